@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/go-json-experiment/json"
 	"github.com/tidwall/btree"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -169,7 +168,7 @@ func (s *State) Load(k Key, value []byte) error {
 	var err error
 	switch k.Kind {
 	case KindHead:
-		err = decode(value, &s.head)
+		err = load(value, func(h *Head) { s.head = *h })
 	case KindRules:
 		err = s.loadRules(value)
 	case KindTask:
@@ -239,15 +238,11 @@ func compileAll(all []operationRecord) []*operation.Contract {
 
 func load[T any](value []byte, use func(*T)) error {
 	v := new(T)
-	if err := decode(value, v); err != nil {
+	if err := events.ReadCanonical(value, v); err != nil {
 		return err
 	}
 	use(v)
 	return nil
-}
-
-func decode(value []byte, v any) error {
-	return json.Unmarshal(value, v, json.RejectUnknownMembers(true))
 }
 
 // EachRecord calls f for every record in loading order.

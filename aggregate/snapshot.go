@@ -180,7 +180,7 @@ func decoded[T any](s *State, value []byte) *T {
 		return nil
 	}
 	v := new(T)
-	if err := decode(value, v); err != nil {
+	if err := events.ReadCanonical(value, v); err != nil {
 		s.unread.set(err)
 		return nil
 	}

@@ -115,10 +115,15 @@ var exactText = json.JoinOptions(canonicalText, jsontext.CanonicalizeRawInts(fal
 
 // appendCanonical appends the canonical form of a value of ours.
 func appendCanonical(dst []byte, v any) ([]byte, error) {
-	value := reflect.ValueOf(v)
-	if v != nil {
+	switch value := reflect.ValueOf(v); {
+	case v == nil:
+	case value.Kind() == reflect.Pointer && !value.IsNil():
+		if encode := encoderOf(value.Type().Elem()); encode != nil {
+			return encode(dst, value.UnsafePointer())
+		}
+	default:
 		if encode := encoderOf(value.Type()); encode != nil {
-			return encode(dst, value)
+			return encode(dst, addressOf(v, value.Type()))
 		}
 	}
 	return appendByLibrary(dst, v)

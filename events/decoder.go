@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"reflect"
-	"slices"
 	"sync"
+	"unsafe"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -15,24 +15,28 @@ import (
 // alone: the bytes that the encoder writes for the value. Everything else is left to the
 // library, which reads it or says what is wrong with it. A test compares the two.
 
-// decoder reads the canonical form of a value of one type into v, which is zero. It
+// decoder reads the canonical form of a value of one type into the zero value at p. It
 // reports whether it could.
-type decoder func(r *reader, v reflect.Value) bool
+type decoder func(r *reader, p unsafe.Pointer) bool
 
 // reader is what the decoders read from.
 type reader struct {
 	rest   []byte
 	data   []byte  // of an event, until its type is read
 	events []Event // of the entry
-	// lately are strings that were read, by their last bytes. An effect's identifiers and
+	// lately are strings that were read, by a hash. An effect's identifiers and
 	// digests come many times, and are kept once.
 	lately [1 << latelyBits]string
-	// The last time that was read. Events that were decided together have the same.
-	timeText string
-	time     Instant
+	// times are those that were read, by a hash. Events that were decided together
+	// have the same few.
+	times [1 << timesBits]struct {
+		text string
+		at   Instant
+	}
 }
 
 const (
+	timesBits   = 6
 	latelyBits  = 10
 	latelyBytes = 128 // what is longer is not remembered
 )
@@ -41,12 +45,15 @@ var readers = sync.Pool{New: func() any { return new(reader) }}
 
 // makeDecoder builds the decoder of a type within the types that hold it; nil if that is
 // left to the library.
-func makeDecoder(t reflect.Type, within []reflect.Type) decoder {
+func makeDecoder(t reflect.Type, within layout) decoder {
 	switch t {
 	case rawType:
 		return decodeRaw
 	case dataType:
-		return decodeLater
+		if !within.event { // only [reader.event] reads it to its end
+			return nil
+		}
+		return decodeData
 	case instantType:
 		return decodeInstant
 	case positionType:
@@ -54,24 +61,26 @@ func makeDecoder(t reflect.Type, within []reflect.Type) decoder {
 	case amountsType:
 		return decodeAmounts
 	}
-	if slices.Contains(within, t) || hasOwnForm(t) {
+	within, known := within.enter(t)
+	if !known {
 		return nil
 	}
-	within = append(slices.Clip(within), t)
 	switch t.Kind() {
 	case reflect.String:
 		return decodeString
 	case reflect.Bool:
 		return decodeBool
-	case reflect.Int, reflect.Int64:
-		return decodeInt
+	case reflect.Int:
+		return decodeInt[int]
+	case reflect.Int64:
+		return decodeInt[int64]
 	case reflect.Uint64:
 		return decodeUint
 	case reflect.Pointer:
 		return pointerDecoder(t.Elem(), makeDecoder(t.Elem(), within))
 	case reflect.Slice:
 		if t.Elem().Kind() != reflect.Uint8 {
-			return sliceDecoder(makeDecoder(t.Elem(), within))
+			return sliceDecoder(t, makeDecoder(t.Elem(), within))
 		}
 	case reflect.Struct:
 		return structDecoder(t, within)
@@ -109,13 +118,24 @@ func (r *reader) keep(b []byte) string {
 	if len(b) == 0 || len(b) > latelyBytes {
 		return string(b)
 	}
-	var end [8]byte
-	copy(end[:], b[max(len(b), len(end))-len(end):])
-	known := &r.lately[binary.LittleEndian.Uint64(end[:])*0x9E3779B97F4A7C15>>(64-latelyBits)]
+	known := &r.lately[scatter(b)>>(64-latelyBits)]
 	if *known != string(b) {
 		*known = string(b)
 	}
 	return *known
+}
+
+// scatter is a hash of the middle and the end of a text, whose high bits are the best.
+func scatter(b []byte) uint64 {
+	const odd = 0x9E3779B97F4A7C15
+	var x uint64
+	if len(b) < 8 {
+		for _, c := range b {
+			x = x<<8 | uint64(c)
+		}
+		return x * odd
+	}
+	return (binary.LittleEndian.Uint64(b[(len(b)-8)/2:])*odd>>32 + binary.LittleEndian.Uint64(b[len(b)-8:])) * odd
 }
 
 // integer reads an integer that every JSON reader represents exactly. Another digit or a
@@ -137,36 +157,31 @@ func (r *reader) integer() (n int64, ok bool) {
 	return n, true
 }
 
-func decodeString(r *reader, v reflect.Value) bool {
+func decodeString(r *reader, p unsafe.Pointer) bool {
 	text, ok := r.text()
-	v.SetString(r.keep(text))
+	*(*string)(p) = r.keep(text)
 	return ok
 }
 
-func decodeBool(r *reader, v reflect.Value) bool {
+func decodeBool(r *reader, p unsafe.Pointer) bool {
 	rest, is := bytes.CutPrefix(r.rest, []byte("true"))
 	if !is {
 		if rest, is = bytes.CutPrefix(r.rest, []byte("false")); !is {
 			return false
 		}
 	}
-	v.SetBool(r.rest[0] == 't')
+	*(*bool)(p) = r.rest[0] == 't'
 	r.rest = rest
 	return true
 }
 
-func decodeInt(r *reader, v reflect.Value) bool {
+func decodeInt[T int | int64](r *reader, p unsafe.Pointer) bool {
 	n, ok := r.integer()
-	v.SetInt(n)
-	return ok && !v.OverflowInt(n)
+	*(*T)(p) = T(n)
+	return ok && int64(T(n)) == n
 }
 
-func decodeUint(r *reader, v reflect.Value) bool {
-	var n uint64
-	ok := r.unsigned(&n)
-	v.SetUint(n)
-	return ok
-}
+func decodeUint(r *reader, p unsafe.Pointer) bool { return r.unsigned((*uint64)(p)) }
 
 func (r *reader) unsigned(to *uint64) bool {
 	n, ok := r.integer()
@@ -174,39 +189,36 @@ func (r *reader) unsigned(to *uint64) bool {
 	return ok && n >= 0
 }
 
-func decodeInstant(r *reader, v reflect.Value) bool {
-	var at Instant
-	ok := r.instant(&at)
-	v.SetInt(int64(at))
-	return ok
-}
+func decodeInstant(r *reader, p unsafe.Pointer) bool { return r.instant((*Instant)(p)) }
 
 func (r *reader) instant(to *Instant) bool {
 	text, ok := r.text()
-	if ok && len(text) > 0 && string(text) == r.timeText {
-		*to = r.time
-		return true
-	}
-	if !ok || to.UnmarshalText(text) != nil {
+	if !ok || len(text) == 0 {
 		return false
 	}
-	r.time, r.timeText = *to, string(text)
+	known := &r.times[scatter(text)>>(64-timesBits)]
+	if known.text != string(text) {
+		if to.UnmarshalText(text) != nil {
+			return false
+		}
+		known.text, known.at = string(text), *to
+	}
+	*to = known.at
 	return true
 }
 
-func decodePosition(r *reader, v reflect.Value) bool {
+func decodePosition(r *reader, p unsafe.Pointer) bool {
 	text, ok := r.text()
 	if !ok {
 		return false
 	}
 	at, err := ParsePosition(string(text))
-	v.Field(0).SetUint(at.Seq)
-	v.Field(1).SetInt(int64(at.Index))
+	*(*Position)(p) = at
 	var again [40]byte
 	return err == nil && bytes.Equal(at.append(again[:0]), text)
 }
 
-func decodeRaw(r *reader, v reflect.Value) bool {
+func decodeRaw(r *reader, p unsafe.Pointer) bool {
 	rest, ok := plainValue(r.rest, MaxDepth)
 	raw := r.rest[:len(r.rest)-len(rest)]
 	if !ok {
@@ -216,17 +228,17 @@ func decodeRaw(r *reader, v reflect.Value) bool {
 			return false
 		}
 	}
-	v.SetBytes(bytes.Clone(raw))
+	*(*Raw)(p) = bytes.Clone(raw)
 	r.rest = r.rest[len(raw):]
 	return true
 }
 
-func decodeAmounts(r *reader, v reflect.Value) bool {
+func decodeAmounts(r *reader, p unsafe.Pointer) bool {
 	if !r.skip('{') {
 		return false
 	}
 	amounts := Amounts{}
-	v.Set(reflect.ValueOf(amounts))
+	*(*Amounts)(p) = amounts
 	if r.skip('}') {
 		return true
 	}
@@ -251,20 +263,22 @@ func pointerDecoder(t reflect.Type, elem decoder) decoder {
 	if elem == nil {
 		return nil
 	}
-	return func(r *reader, v reflect.Value) bool {
-		v.Set(reflect.New(t))
-		return elem(r, v.Elem())
+	return func(r *reader, p unsafe.Pointer) bool {
+		to := reflect.New(t).UnsafePointer()
+		*(*unsafe.Pointer)(p) = to
+		return elem(r, to)
 	}
 }
 
-func sliceDecoder(elem decoder) decoder {
+func sliceDecoder(t reflect.Type, elem decoder) decoder {
 	if elem == nil {
 		return nil
 	}
-	return func(r *reader, v reflect.Value) bool {
+	return func(r *reader, p unsafe.Pointer) bool {
 		if !r.skip('[') {
 			return false
 		}
+		v := reflect.NewAt(t, p).Elem()
 		if r.skip(']') {
 			v.Set(reflect.MakeSlice(v.Type(), 0, 0))
 			return true
@@ -274,7 +288,7 @@ func sliceDecoder(elem decoder) decoder {
 				v.Grow(2)
 			}
 			v.SetLen(n + 1)
-			if !elem(r, v.Index(n)) {
+			if !elem(r, (*sliceHeader)(p).at(n, t.Elem().Size())) {
 				return false
 			}
 			if !r.skip(',') {
@@ -284,19 +298,18 @@ func sliceDecoder(elem decoder) decoder {
 	}
 }
 
-// structDecoder reads the members of a struct in the order of their names; nil if one of
-// them is left to the library.
-func structDecoder(t reflect.Type, within []reflect.Type) decoder {
-	members, ok := sortedMembers(t, within)
+// structDecoder reads the members of a struct; nil if one of them is left to the library.
+func structDecoder(t reflect.Type, within layout) decoder {
+	members, ok := orderedMembers(t, within)
 	decoders := make([]decoder, len(members))
 	for i := range members {
-		decoders[i] = makeDecoder(t.FieldByIndex(members[i].index).Type, within)
+		decoders[i] = makeDecoder(members[i].typ, within)
 		ok = ok && decoders[i] != nil
 	}
 	if !ok {
 		return nil
 	}
-	return func(r *reader, v reflect.Value) bool {
+	return func(r *reader, p unsafe.Pointer) bool {
 		before := byte('{')
 		for i := range members {
 			m := &members[i]
@@ -306,7 +319,7 @@ func structDecoder(t reflect.Type, within []reflect.Type) decoder {
 				}
 				continue
 			}
-			field := m.of(v)
+			field := unsafe.Add(p, m.offset)
 			if !decoders[i](r, field) || m.absent != nil && m.absent(field) {
 				return false
 			}

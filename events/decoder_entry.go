@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"unsafe"
 )
 
 // openOwn decodes an entry as [SealEncoded] writes it. What it does not take is left to
@@ -58,12 +59,16 @@ func readText[T ~string](r *reader, to *T) bool {
 	return ok
 }
 
-var eventDecoder = sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[Event](), nil) })
+var eventDecoder = sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[Event](), layout{event: true}) })
 
-// event reads an event. Its data stands before its type, and waits for it.
+// event reads an event. Its data stands before its type, and is read again if it was taken for that
+// of another one.
 func (r *reader) event(e *Event) bool {
-	if !eventDecoder()(r, reflect.ValueOf(e).Elem()) || e.V != Format {
+	if !eventDecoder()(r, unsafe.Pointer(e)) || e.V != Format {
 		return false
+	}
+	if e.Data != nil && e.Data.Type() == e.Type {
+		return true
 	}
 	form, known := forms[e.Type]
 	if !known {
@@ -78,22 +83,49 @@ func (r *reader) event(e *Event) bool {
 	return ok
 }
 
-// decodeLater leaves the data of an event for when its type is known.
-func decodeLater(r *reader, _ reflect.Value) bool {
-	n := valueLen(r.rest)
-	r.data, r.rest = r.rest[:n], r.rest[n:]
+// usual is how the data of the five events of most effects begins. It is set in init because
+// the forms lead back to it.
+var usual []guess
+
+type guess struct {
+	begins string
+	read   func(*reader) (Data, bool)
+}
+
+func init() {
+	usual = []guess{
+		{`{"binding":`, forms[TypePrepared].own}, {`{"permit":`, forms[TypePermitted].own}, {`{"intent":`, forms[TypeAdmitted].own},
+		{`{"deadline_ms":`, forms[TypeDispatched].own}, {`{"credential_sha256":`, forms[TypeDispatched].own}, {`{"cost":`, forms[TypeSettled].own},
+	}
+}
+
+// decodeData reads the data of an event as what it seems to be, which spares a pass to find its
+// end. In any case it leaves the bytes for when the type is known.
+func decodeData(r *reader, p unsafe.Pointer) bool {
+	all := r.rest
+	for _, g := range usual {
+		if len(all) < len(g.begins) || string(all[:len(g.begins)]) != g.begins {
+			continue
+		}
+		if d, ok := g.read(r); ok {
+			*(*Data)(p), r.data = d, all[:len(all)-len(r.rest)]
+			return true
+		}
+	}
+	n := valueLen(all)
+	r.data, r.rest = all[:n], all[n:]
 	return true
 }
 
 // ownForm is how data of one type is read by its decoder.
 func ownForm[T Data]() func(*reader) (Data, bool) {
-	decode := sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[T](), nil) })
+	decode := sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[T](), layout{}) })
 	var zero T
 	room := sync.Pool{New: func() any { return new(T) }} // a value behind an interface is a copy
 	return func(r *reader) (Data, bool) {
 		d := room.Get().(*T)
 		defer room.Put(d)
-		ok := decode()(r, reflect.ValueOf(d).Elem())
+		ok := decode()(r, unsafe.Pointer(d))
 		read := Data(*d)
 		*d = zero
 		return read, ok

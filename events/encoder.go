@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"unsafe"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -17,9 +18,37 @@ import (
 // once from the type's fields in the order of their names. It writes what the
 // JSON library writes in two passes, which a test compares; a type with anything
 // that is not known here is left to the library.
+//
+// Reflection is asked once for each type. A value is then read through its address and the
+// offsets of its fields, so an encoder must only get the address of a value of its own type.
 
-// encoder appends the canonical form of a value of one type.
-type encoder func(dst []byte, v reflect.Value) ([]byte, error)
+// encoder appends the canonical form of the value of one type at p.
+type encoder func(dst []byte, p unsafe.Pointer) ([]byte, error)
+
+// layout is what the encoder or decoder of a type depends on beside the type.
+type layout struct {
+	within   []reflect.Type // the types that hold it
+	event    bool           // it is read as an event of an entry
+	declared bool           // members stand in the order of the fields, not of their names
+}
+
+// enter is the layout of what a type holds; false if the type is left to the library.
+func (l layout) enter(t reflect.Type) (layout, bool) {
+	known := !slices.Contains(l.within, t) && !hasOwnForm(t)
+	l.within = append(slices.Clip(l.within), t)
+	return l, known
+}
+
+// addressOf is where a value can be read. An interface holds the address of every value that
+// is larger than a word; a smaller one is copied.
+func addressOf(v any, t reflect.Type) unsafe.Pointer {
+	if t.Size() > unsafe.Sizeof(uintptr(0)) {
+		return (*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]
+	}
+	held := reflect.New(t)
+	held.Elem().Set(reflect.ValueOf(v))
+	return held.UnsafePointer()
+}
 
 var encoders sync.Map // reflect.Type → encoder, nil for the library's types
 
@@ -28,7 +57,7 @@ func encoderOf(t reflect.Type) encoder {
 	if known, ok := encoders.Load(t); ok {
 		return known.(encoder)
 	}
-	e := makeEncoder(t, nil)
+	e := makeEncoder(t, layout{})
 	encoders.Store(t, e)
 	return e
 }
@@ -39,6 +68,7 @@ var (
 	instantType  = reflect.TypeFor[Instant]()
 	positionType = reflect.TypeFor[Position]()
 	amountsType  = reflect.TypeFor[Amounts]()
+	objectType   = reflect.TypeFor[map[string]any]()
 	ownForms     = []reflect.Type{
 		reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.MarshalerTo](),
 		reflect.TypeFor[encoding.TextUnmarshaler](), reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[json.UnmarshalerFrom](),
@@ -46,7 +76,7 @@ var (
 )
 
 // makeEncoder builds the encoder of a type within the types that hold it.
-func makeEncoder(t reflect.Type, within []reflect.Type) encoder {
+func makeEncoder(t reflect.Type, within layout) encoder {
 	switch t {
 	case rawType:
 		return encodeRaw
@@ -58,18 +88,22 @@ func makeEncoder(t reflect.Type, within []reflect.Type) encoder {
 		return encodePosition
 	case amountsType:
 		return encodeAmounts
+	case objectType:
+		return func(dst []byte, p unsafe.Pointer) ([]byte, error) { return appendAny(dst, *(*map[string]any)(p)) }
 	}
-	if slices.Contains(within, t) || hasOwnForm(t) {
+	within, known := within.enter(t)
+	if !known {
 		return nil
 	}
-	within = append(slices.Clip(within), t)
 	switch t.Kind() {
 	case reflect.String:
 		return encodeString
 	case reflect.Bool:
 		return encodeBool
-	case reflect.Int, reflect.Int64:
-		return encodeInt
+	case reflect.Int:
+		return encodeInt[int]
+	case reflect.Int64:
+		return encodeInt[int64]
 	case reflect.Uint64:
 		return encodeUint
 	case reflect.Interface:
@@ -80,11 +114,11 @@ func makeEncoder(t reflect.Type, within []reflect.Type) encoder {
 		return pointerEncoder(makeEncoder(t.Elem(), within))
 	case reflect.Slice:
 		if t.Elem().Kind() != reflect.Uint8 {
-			return sliceEncoder(makeEncoder(t.Elem(), within))
+			return sliceEncoder(t.Elem().Size(), makeEncoder(t.Elem(), within))
 		}
 	case reflect.Map:
 		if t.Key().Kind() == reflect.String && !hasOwnForm(t.Key()) {
-			return mapEncoder(makeEncoder(t.Elem(), within))
+			return mapEncoder(t, makeEncoder(t.Elem(), within))
 		}
 	case reflect.Struct:
 		return structEncoder(t, within)
@@ -97,11 +131,11 @@ func hasOwnForm(t reflect.Type) bool {
 	return slices.ContainsFunc(ownForms, func(f reflect.Type) bool { return t.Implements(f) || reflect.PointerTo(t).Implements(f) })
 }
 
-func encodeRaw(dst []byte, v reflect.Value) ([]byte, error) {
-	if v.IsNil() {
+func encodeRaw(dst []byte, p unsafe.Pointer) ([]byte, error) {
+	raw := *(*Raw)(p)
+	if raw == nil {
 		return append(dst, "null"...), nil
 	}
-	raw := v.Bytes()
 	if plain(raw) {
 		return append(dst, raw...), nil
 	}
@@ -109,70 +143,84 @@ func encodeRaw(dst []byte, v reflect.Value) ([]byte, error) {
 }
 
 // encodeAmounts is what the map encoder would do, without reflection.
-func encodeAmounts(dst []byte, v reflect.Value) ([]byte, error) {
-	amounts := v.Interface().(Amounts)
-	var few [8]Unit
-	units := few[:0]
-	for u := range amounts {
-		units = append(units, u)
+func encodeAmounts(dst []byte, p unsafe.Pointer) ([]byte, error) {
+	return appendMap(dst, *(*Amounts)(p), func(dst []byte, n int64) ([]byte, error) { return strconv.AppendInt(dst, n, 10), nil })
+}
+
+// appendMap appends an object with its members in the order of their names.
+func appendMap[K ~string, V any](dst []byte, m map[K]V, value func([]byte, V) ([]byte, error)) (_ []byte, err error) {
+	type member struct {
+		name  string
+		value V
 	}
-	slices.SortFunc(units, func(a, b Unit) int { return compareNames(string(a), string(b)) })
+	var few [4]member
+	members := few[:0]
+	for name, v := range m {
+		if members = append(members, member{string(name), v}); len(members) == len(m) {
+			break // to find the end of a map takes as long as to find a member
+		}
+	}
+	if len(members) > 1 {
+		slices.SortFunc(members, func(a, b member) int { return compareNames(a.name, b.name) })
+	}
 	dst = append(dst, '{')
-	for i, u := range units {
+	for i, m := range members {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = strconv.AppendInt(append(appendText(dst, string(u)), ':'), amounts[u], 10)
+		if dst, err = value(append(appendText(dst, m.name), ':'), m.value); err != nil {
+			return dst, err
+		}
 	}
 	return append(dst, '}'), nil
 }
 
 // encodeData encodes the data of whatever event it is.
-func encodeData(dst []byte, v reflect.Value) ([]byte, error) {
-	if v.IsNil() {
-		return append(dst, "null"...), nil
-	}
-	v = v.Elem()
-	return encoderOf(v.Type())(dst, v) // every type of the sum has one
+func encodeData(dst []byte, p unsafe.Pointer) ([]byte, error) {
+	return appendCanonical(dst, *(*Data)(p))
 }
 
-func encodeInstant(dst []byte, v reflect.Value) ([]byte, error) {
-	dst, err := Instant(v.Int()).AppendText(append(dst, '"'))
+func encodeInstant(dst []byte, p unsafe.Pointer) ([]byte, error) {
+	dst, err := (*Instant)(p).AppendText(append(dst, '"'))
 	return append(dst, '"'), err
 }
 
-func encodePosition(dst []byte, v reflect.Value) ([]byte, error) {
-	dst = Position{Seq: v.Field(0).Uint(), Index: int(v.Field(1).Int())}.append(append(dst, '"'))
+func encodePosition(dst []byte, p unsafe.Pointer) ([]byte, error) {
+	dst = (*Position)(p).append(append(dst, '"'))
 	return append(dst, '"'), nil
 }
 
-func encodeString(dst []byte, v reflect.Value) ([]byte, error) {
-	return appendText(dst, v.String()), nil
+func encodeString(dst []byte, p unsafe.Pointer) ([]byte, error) {
+	return appendText(dst, *(*string)(p)), nil
 }
 
-func encodeBool(dst []byte, v reflect.Value) ([]byte, error) {
-	return strconv.AppendBool(dst, v.Bool()), nil
+func encodeBool(dst []byte, p unsafe.Pointer) ([]byte, error) {
+	return strconv.AppendBool(dst, *(*bool)(p)), nil
 }
 
-func encodeInt(dst []byte, v reflect.Value) ([]byte, error) {
-	return strconv.AppendInt(dst, v.Int(), 10), nil
+func encodeInt[T int | int64](dst []byte, p unsafe.Pointer) ([]byte, error) {
+	return strconv.AppendInt(dst, int64(*(*T)(p)), 10), nil
 }
 
-func encodeUint(dst []byte, v reflect.Value) ([]byte, error) {
-	return strconv.AppendUint(dst, v.Uint(), 10), nil
+func encodeUint(dst []byte, p unsafe.Pointer) ([]byte, error) {
+	return strconv.AppendUint(dst, *(*uint64)(p), 10), nil
 }
 
-// encodeAny writes a value as JSON has them, and leaves every other to the library.
-func encodeAny(dst []byte, v reflect.Value) ([]byte, error) {
-	switch v := v.Interface().(type) {
+func encodeAny(dst []byte, p unsafe.Pointer) ([]byte, error) { return appendAny(dst, *(*any)(p)) }
+
+// appendAny writes a value as JSON has them, and leaves every other to the library.
+func appendAny(dst []byte, v any) ([]byte, error) {
+	switch is := v.(type) {
 	case string:
-		return appendText(dst, v), nil
+		return appendText(dst, is), nil
 	case bool:
-		return strconv.AppendBool(dst, v), nil
+		return strconv.AppendBool(dst, is), nil
 	case int64:
-		return strconv.AppendInt(dst, v, 10), nil
-	case map[string]any, []any:
-		return encoderOf(reflect.TypeOf(v))(dst, reflect.ValueOf(v))
+		return strconv.AppendInt(dst, is, 10), nil
+	case map[string]any:
+		return appendMap(dst, is, appendAny)
+	case []any:
+		return appendCanonical(dst, v)
 	default:
 		return appendByLibrary(dst, v)
 	}
@@ -182,25 +230,37 @@ func pointerEncoder(elem encoder) encoder {
 	if elem == nil {
 		return nil
 	}
-	return func(dst []byte, v reflect.Value) ([]byte, error) {
-		if v.IsNil() {
+	return func(dst []byte, p unsafe.Pointer) ([]byte, error) {
+		if p = *(*unsafe.Pointer)(p); p == nil {
 			return append(dst, "null"...), nil
 		}
-		return elem(dst, v.Elem())
+		return elem(dst, p)
 	}
 }
 
-func sliceEncoder(elem encoder) encoder {
+// sliceHeader is a slice of any type.
+type sliceHeader struct {
+	first    unsafe.Pointer
+	len, cap int
+}
+
+// at is the address of an element, where each has so many bytes.
+func (s *sliceHeader) at(i int, size uintptr) unsafe.Pointer {
+	return unsafe.Add(s.first, uintptr(i)*size)
+}
+
+func sliceEncoder(size uintptr, elem encoder) encoder {
 	if elem == nil {
 		return nil
 	}
-	return func(dst []byte, v reflect.Value) (_ []byte, err error) {
+	return func(dst []byte, p unsafe.Pointer) (_ []byte, err error) {
 		dst = append(dst, '[')
-		for i := range v.Len() {
+		s := (*sliceHeader)(p)
+		for i := range s.len {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			if dst, err = elem(dst, v.Index(i)); err != nil {
+			if dst, err = elem(dst, s.at(i, size)); err != nil {
 				return dst, err
 			}
 		}
@@ -208,31 +268,18 @@ func sliceEncoder(elem encoder) encoder {
 	}
 }
 
-func mapEncoder(elem encoder) encoder {
+func mapEncoder(t reflect.Type, elem encoder) encoder {
 	if elem == nil {
 		return nil
 	}
-	return func(dst []byte, v reflect.Value) (_ []byte, err error) {
-		type member struct {
-			name  string
-			value reflect.Value
+	return func(dst []byte, p unsafe.Pointer) ([]byte, error) {
+		copies := map[string]unsafe.Pointer{} // what a map holds has no address
+		for i := reflect.NewAt(t, p).Elem().MapRange(); i.Next(); {
+			value := reflect.New(t.Elem())
+			value.Elem().SetIterValue(i)
+			copies[i.Key().String()] = value.UnsafePointer()
 		}
-		var few [8]member
-		members := few[:0]
-		for i := v.MapRange(); i.Next(); {
-			members = append(members, member{i.Key().String(), i.Value()})
-		}
-		slices.SortFunc(members, func(a, b member) int { return compareNames(a.name, b.name) })
-		dst = append(dst, '{')
-		for i, m := range members {
-			if i > 0 {
-				dst = append(dst, ',')
-			}
-			if dst, err = elem(append(appendText(dst, m.name), ':'), m.value); err != nil {
-				return dst, err
-			}
-		}
-		return append(dst, '}'), nil
+		return appendMap(dst, copies, elem)
 	}
 }
 

@@ -4,78 +4,80 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unsafe"
 )
 
 // member is a field of a struct, or of one embedded in it.
 type member struct {
-	name   string
 	opener string // the name as it is written, with its colon
-	index  []int
-	absent func(reflect.Value) bool // whether it is left out; nil: never
+	offset uintptr
+	text   bool                      // it is a string, as most are
+	absent func(unsafe.Pointer) bool // whether it is left out; nil: never
 	encode encoder
+	name   string
+	typ    reflect.Type
 }
 
-// of is the field in a value of the struct.
-func (m *member) of(v reflect.Value) reflect.Value {
-	v = v.Field(m.index[0])
-	for _, n := range m.index[1:] {
-		v = v.Field(n)
-	}
-	return v
-}
-
-// structEncoder writes the members of a struct in the order of their names; nil
-// if one of them is left to the library.
-func structEncoder(t reflect.Type, within []reflect.Type) encoder {
-	members, ok := sortedMembers(t, within)
+// structEncoder writes the members of a struct; nil if one of them is left to the library.
+func structEncoder(t reflect.Type, within layout) encoder {
+	members, ok := orderedMembers(t, within)
 	if !ok {
 		return nil
 	}
-	return func(dst []byte, v reflect.Value) (_ []byte, err error) {
-		dst = append(dst, '{')
-		first := len(dst)
+	return func(dst []byte, p unsafe.Pointer) (_ []byte, err error) {
+		before := byte('{')
 		for i := range members {
 			m := &members[i]
-			field := m.of(v)
+			field := unsafe.Add(p, m.offset)
+			if m.text {
+				if s := *(*string)(field); s != "" || m.absent == nil {
+					dst, before = appendText(append(append(dst, before), m.opener...), s), ','
+				}
+				continue
+			}
 			if m.absent != nil && m.absent(field) {
 				continue
 			}
-			if len(dst) > first {
-				dst = append(dst, ',')
-			}
-			if dst, err = m.encode(append(dst, m.opener...), field); err != nil {
+			if dst, err = m.encode(append(append(dst, before), m.opener...), field); err != nil {
 				return dst, err
 			}
+			before = ','
+		}
+		if before == '{' {
+			dst = append(dst, '{')
 		}
 		return append(dst, '}'), nil
 	}
 }
 
-// sortedMembers lists the members of a struct in the order of their names; false if one
-// of them is left to the library.
-func sortedMembers(t reflect.Type, within []reflect.Type) ([]member, bool) {
-	members, ok := membersOf(t, nil, within)
-	slices.SortFunc(members, func(a, b member) int { return compareNames(a.name, b.name) })
-	for i := range members {
-		if i > 0 && members[i].name == members[i-1].name {
+// orderedMembers lists the members of a struct as they are written; false if one of them is
+// left to the library.
+func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
+	members, ok := membersOf(t, 0, within)
+	sorted := slices.SortedFunc(slices.Values(members), func(a, b member) int { return compareNames(a.name, b.name) })
+	for i := range sorted {
+		if i > 0 && sorted[i].name == sorted[i-1].name {
 			return nil, false
 		}
 	}
-	return members, ok
+	if within.declared {
+		return members, ok
+	}
+	return sorted, ok
 }
 
-// membersOf lists the members of a struct that stands at an index of another;
+// membersOf lists the members of a struct that stands at an offset in another;
 // false if one of them is left to the library.
-func membersOf(t reflect.Type, at []int, within []reflect.Type) (all []member, ok bool) {
+func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool) {
 	for i := range t.NumField() {
 		f := t.Field(i)
-		index := append(slices.Clip(at), i)
+		offset := at + f.Offset
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
 		case !f.IsExported() && !f.Anonymous && f.Tag == "": // is no member
 			continue
 		case f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !hasOwnForm(f.Type):
-			inner, ok := membersOf(f.Type, index, within)
+			inner, ok := membersOf(f.Type, offset, within)
 			if !ok {
 				return nil, false
 			}
@@ -89,23 +91,45 @@ func membersOf(t reflect.Type, at []int, within []reflect.Type) (all []member, o
 		if !known || encode == nil {
 			return nil, false
 		}
-		all = append(all, member{name: name, opener: string(appendText(nil, name)) + ":", index: index, absent: absent, encode: encode})
+		all = append(all, member{name: name, opener: string(appendText(nil, name)) + ":", offset: offset, typ: f.Type,
+			text: f.Type.Kind() == reflect.String, absent: absent, encode: encode})
 	}
 	return all, true
 }
 
 // absence says when a field with these options is left out.
-func absence(t reflect.Type, options string) (absent func(reflect.Value) bool, known bool) {
-	switch options {
-	case "":
+func absence(t reflect.Type, options string) (absent func(unsafe.Pointer) bool, known bool) {
+	switch kind := t.Kind(); {
+	case options == "":
 		return nil, true
-	case "omitzero": // of our types with IsZero, the zero value is the only one
-		return reflect.Value.IsZero, true
-	case "omitempty":
-		switch t.Kind() {
-		case reflect.Map, reflect.Slice:
-			return func(v reflect.Value) bool { return v.Len() == 0 }, t != rawType
-		}
+	case options == "omitzero": // of our types with IsZero, the zero value is the only one
+		return zeroTest(t), true
+	case options == "omitempty" && kind == reflect.Slice:
+		return func(p unsafe.Pointer) bool { return (*sliceHeader)(p).len == 0 }, t != rawType
+	case options == "omitempty" && kind == reflect.Map:
+		return func(p unsafe.Pointer) bool { return isZero[unsafe.Pointer](p) || reflect.NewAt(t, p).Elem().Len() == 0 }, true
 	}
 	return nil, false
+}
+
+// zeroTest says whether a value of a type is its zero value.
+func zeroTest(t reflect.Type) func(unsafe.Pointer) bool {
+	switch t.Kind() {
+	case reflect.String:
+		return isZero[string]
+	case reflect.Bool:
+		return isZero[bool]
+	case reflect.Int:
+		return isZero[int]
+	case reflect.Int64, reflect.Uint64:
+		return isZero[uint64]
+	case reflect.Pointer, reflect.Map, reflect.Slice: // each begins with a pointer
+		return isZero[unsafe.Pointer]
+	}
+	return func(p unsafe.Pointer) bool { return reflect.NewAt(t, p).Elem().IsZero() }
+}
+
+func isZero[T comparable](p unsafe.Pointer) bool {
+	var zero T
+	return *(*T)(p) == zero
 }

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"time"
@@ -25,11 +26,39 @@ func (i Instant) Sub(j Instant) time.Duration { return time.Duration(i - j) }
 // IsZero reports whether there is no instant.
 func (i Instant) IsZero() bool { return i == 0 }
 
-func (i Instant) String() string { return i.Time().Format(time.RFC3339Nano) }
+func (i Instant) String() string { return string(i.append(make([]byte, 0, 32))) }
 
 // AppendText writes RFC 3339 in UTC.
-func (i Instant) AppendText(dst []byte) ([]byte, error) {
-	return i.Time().AppendFormat(dst, time.RFC3339Nano), nil
+func (i Instant) AppendText(dst []byte) ([]byte, error) { return i.append(dst), nil }
+
+// append writes what [time.RFC3339Nano] stands for, in a third of the time. Every instant has a
+// year of four digits.
+func (i Instant) append(dst []byte) []byte {
+	t := i.Time()
+	year, month, day := t.Date()
+	hour, minute, second := t.Clock()
+	nanos := t.Nanosecond()
+	text := [...]byte{4: '-', 7: '-', 10: 'T', 13: ':', 16: ':', 19: '.', 28: '0' + byte(nanos%10)}
+	two := func(at, n int) { text[at], text[at+1] = '0'+byte(n)/10, '0'+byte(n)%10 }
+	two(0, year/100)
+	two(2, year%100)
+	two(5, int(month))
+	two(8, day)
+	two(11, hour)
+	two(14, minute)
+	two(17, second)
+	two(20, nanos/1e7)
+	two(22, nanos/1e5%100)
+	two(24, nanos/1e3%100)
+	two(26, nanos/10%100)
+	end := len(text)
+	for text[end-1] == '0' {
+		end--
+	}
+	if nanos == 0 {
+		end-- // the point
+	}
+	return append(append(dst, text[:end]...), 'Z')
 }
 
 // MarshalText writes RFC 3339 in UTC.
@@ -45,7 +74,7 @@ func (i *Instant) UnmarshalText(b []byte) error {
 		return fmt.Errorf("time: year out of range 1970 to 2200")
 	}
 	*i = InstantOf(t)
-	if i.String() != string(b) {
+	if !bytes.Equal(i.append(make([]byte, 0, 32)), b) {
 		return fmt.Errorf("time: want RFC 3339 in UTC, shortest form")
 	}
 	return nil

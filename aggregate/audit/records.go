@@ -1,8 +1,6 @@
 package audit
 
 import (
-	"github.com/go-json-experiment/json"
-
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
@@ -82,7 +80,7 @@ func (r *records[T]) get(name string) *T {
 	value, err := r.store.Get(r.kind + name)
 	v := new(T)
 	if err == nil && value != nil {
-		err = json.Unmarshal(value, v, json.RejectUnknownMembers(true))
+		err = events.ReadCanonical(value, v)
 	}
 	if r.store.failed = err; err != nil || value == nil {
 		return nil

@@ -8,10 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // Patience is how long a call without a deadline waits, beyond the time that
@@ -153,10 +154,20 @@ func replyIn[Reply any](verb string, m *nats.Msg) (Reply, error) {
 	if m.Header.Get(wire.HeaderErrorCode) != "" {
 		return reply, refusalIn(m)
 	}
-	if err := json.Unmarshal(m.Data, &reply); err != nil {
+	if err := decode(m.Data, &reply); err != nil {
 		return reply, fmt.Errorf("%s: decode reply: %w", verb, err)
 	}
 	return reply, nil
+}
+
+var effects = sync.OnceValue(events.NewCodec[wire.Effect])
+
+// decode reads a reply. Most are effects.
+func decode(body []byte, reply any) error {
+	if e, is := reply.(*wire.Effect); is {
+		return effects().Read(body, e)
+	}
+	return json.Unmarshal(body, reply)
 }
 
 func (c *Client) roundTrip(ctx context.Context, subject string, body []byte, patience time.Duration) (*nats.Msg, error) {

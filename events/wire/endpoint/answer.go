@@ -3,12 +3,15 @@ package endpoint
 import (
 	"errors"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
-	"github.com/effectd/effectd/events/wire"
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // answer is the one reply to a request. It does not use micro's own Respond:
@@ -21,12 +24,22 @@ type answer struct {
 
 var text = json.JoinOptions(json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 
+var effects = sync.OnceValue(events.NewCodec[wire.Effect])
+
+// encode writes a reply. Most are effects.
+func encode(reply any) ([]byte, error) {
+	if e, is := reply.(*wire.Effect); is && e != nil {
+		return effects().Append(make([]byte, 0, 2<<10), e)
+	}
+	return json.Marshal(reply, text)
+}
+
 func (a answer) give(reply any, refusal *wire.Error) {
 	if refusal != nil {
 		a.refuse(refusal)
 		return
 	}
-	body, err := json.Marshal(reply, text)
+	body, err := encode(reply)
 	if err != nil {
 		a.service.log.Error("reply cannot be encoded", "endpoint", a.name, "error", err)
 		a.refuse(wire.NewError(wire.LedgerUnavailable, "the reply cannot be encoded"))

@@ -1,0 +1,67 @@
+package events_test
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"pgregory.net/rapid"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// sameReading holds a decoder to the library, with a text and with one byte of it changed.
+func sameReading[T any](t *rapid.T, text []byte, read func([]byte, *T) error, options ...json.Options) {
+	damaged := slices.Clone(text)
+	damaged[rapid.IntRange(0, len(text)-1).Draw(t, "at")] = rapid.SampledFrom([]byte(`x0 "{}[],:-\`)).Draw(t, "byte")
+	for _, text := range [][]byte{text, damaged} {
+		var got, want T
+		err, wanted := read(text, &got), json.Unmarshal(text, &want, options...)
+		if (err == nil) != (wanted == nil) || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%s\n got %+v, %v\nwant %+v, %v", text, got, err, want, wanted)
+		}
+	}
+}
+
+// A reply has the very bytes that the library writes.
+func TestCodecAgreesWithLibrary(t *testing.T) {
+	codec := events.NewCodec[wire.Effect]()
+	rapid.Check(t, func(t *rapid.T) {
+		var e wire.Effect
+		events.Fill(t, reflect.ValueOf(&e).Elem())
+		want, _ := json.Marshal(&e, json.Deterministic(true))
+		got, err := codec.Append(nil, &e)
+		if err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%v\n got %s\nwant %s", err, got, want)
+		}
+		if !codec.ReadsItself(got) {
+			t.Fatalf("left to the library: %s", got)
+		}
+		sameReading(t, got, codec.Read)
+	})
+}
+
+func TestReadCanonicalAgreesWithLibrary(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var e aggregate.Effect
+		events.Fill(t, reflect.ValueOf(&e).Elem())
+		sameReading(t, events.CanonicalOf(&e), events.ReadCanonical[aggregate.Effect], json.RejectUnknownMembers(true))
+	})
+}
+
+func TestInstantIsWrittenAsTimeWritesIt(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		n := rapid.Int64().Draw(t, "instant")
+		for unit := int64(1); unit < 1e13; unit *= 10 {
+			i := events.Instant(n - n%unit)
+			if got, want := i.String(), i.Time().Format(time.RFC3339Nano); got != want {
+				t.Fatalf("got %s, want %s", got, want)
+			}
+		}
+	})
+}
