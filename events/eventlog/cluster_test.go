@@ -140,7 +140,15 @@ func TestClusterLosesItsLeader(t *testing.T) {
 	if err := group.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, mustReadAll(t, writers[0]), tailed)
+	var all []events.Stored
+	await(t, "the cluster answers direct gets again", func() bool {
+		var err error
+		if all, err = readAll(testContext(t), writers[0], 7); err != nil && !errors.Is(err, ErrUnavailable) {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
+	sameEntries(t, all, tailed)
 	for _, e := range tailed {
 		if n := won[e.Seq].Load(); n != 1 {
 			t.Fatalf("entry %d has %d winners", e.Seq, n)
