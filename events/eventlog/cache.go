@@ -8,10 +8,12 @@ import (
 
 const (
 	cacheEntries = 256
-	cacheBytes   = 4 << 20 // of bodies; decoded they take a few times that
+	cacheBytes   = 6 << 20 // of bodies; decoded they take a few times that
 	// bulk is how many messages at once count as a reading of the past. Nobody else in
 	// the process will want the same ones soon, so they are not kept.
 	bulk = 16
+	// bulkBytes is how long several messages are together that count so, too.
+	bulkBytes = 512 << 10
 )
 
 // cache keeps the entries seen last by the digest of their bytes, so that the

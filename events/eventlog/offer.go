@@ -158,10 +158,11 @@ func judge(body []byte, seq uint64) (answer, error) {
 	if err := json.Unmarshal(body, &ack); err != nil {
 		return silent, errors.New("malformed acknowledgement")
 	}
+	if ack.Error.Code == 0 {
+		return acknowledged(ack.Stream, ack.Seq, ack.Duplicate, seq)
+	}
 	err := fmt.Errorf("%s (%d)", ack.Error.Description, ack.Error.Code)
 	switch ack.Error.Code {
-	case 0:
-		return acknowledged(ack.Stream, ack.Seq, ack.Duplicate, seq)
 	case codeWrongSequence, codeWrongSequenceToo:
 		return wrongSequence, err
 	case codeAccountLimit, codeInsufficient, codeMemory, codeStorage:

@@ -77,10 +77,10 @@ func (o *opener) unroll(from uint64, msgs []message, everything bool) (out []eve
 		prev, msgs = events.DigestBytes(msgs[0].body), msgs[1:]
 	}
 	open := func(i int) (events.Stored, error) { return o.open(msgs[i]) }
-	switch {
-	case len(msgs) > bulk && everything:
+	switch past := ofThePast(msgs); {
+	case past && everything:
 		open = o.openAll(msgs)
-	case len(msgs) > bulk:
+	case past:
 		open = func(i int) (events.Stored, error) { return o.openOnce(msgs[i]) }
 	}
 	for i, m := range msgs {
@@ -97,6 +97,16 @@ func (o *opener) unroll(from uint64, msgs []message, everything bool) (out []eve
 		out, prev, next = append(out, s), s.SHA256, next+1
 	}
 	return out, 0, nil
+}
+
+// ofThePast reports whether messages are too many to be kept. They would take the place of the
+// newest entries, and whoever is behind would have to read those, too.
+func ofThePast(msgs []message) bool {
+	size := 0
+	for _, m := range msgs {
+		size += len(m.body)
+	}
+	return len(msgs) > bulk || len(msgs) > 1 && size > bulkBytes
 }
 
 // openAll opens many messages on every processor, which is most of the work of reading a

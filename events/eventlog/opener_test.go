@@ -38,3 +38,20 @@ func TestOpenAll(t *testing.T) {
 		})
 	}
 }
+
+// A reader of the past does not push the newest entry out of the cache, though it reads only a
+// few large entries at a time.
+func TestPastIsNotCached(t *testing.T) {
+	var msgs []message
+	for _, e := range entries(2*cacheBytes/(bulkBytes/2), "a", bulkBytes/2) {
+		msgs = append(msgs, message{e.Seq, e.Body})
+	}
+	o := newOpener("")
+	newest, err := o.open(msgs[len(msgs)-1])
+	for i := 0; i+4 < len(msgs) && err == nil; i += 3 {
+		_, _, err = o.unroll(msgs[i].seq+1, msgs[i:i+4], false)
+	}
+	if _, cached := o.cache.get(newest.SHA256); err != nil || !cached {
+		t.Errorf("cached: %v, %v", cached, err)
+	}
+}
