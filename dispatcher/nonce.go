@@ -4,7 +4,9 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
+	"hash"
 	"io"
 	"sync"
 
@@ -17,31 +19,32 @@ import (
 // that one is never fired (D3). They are derived, and only counted for effects with a claim
 // whose fate is open, however long that takes.
 type nonces struct {
-	mu     sync.Mutex
-	secret []byte // of this process
-	asked  map[events.EffectID]uint64
+	mu    sync.Mutex
+	mac   hash.Hash // with the secret of this process
+	asked map[events.EffectID]uint64
 }
 
 // next is the nonce of one more request for a claim.
 func (n *nonces) next(entropy io.Reader, id events.EffectID) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.secret == nil {
+	if n.mac == nil {
 		secret := make([]byte, sha256.Size)
 		if _, err := io.ReadFull(entropy, secret); err != nil {
 			return "", fmt.Errorf("dispatcher: entropy: %w", err)
 		}
-		n.secret, n.asked = secret, map[events.EffectID]uint64{}
+		n.mac, n.asked = hmac.New(sha256.New, secret), map[events.EffectID]uint64{}
 	}
 	n.asked[id]++
 	return n.of(id, n.asked[id]), nil
 }
 
 func (n *nonces) of(id events.EffectID, request uint64) string {
-	mac := hmac.New(sha256.New, n.secret)
+	mac := n.mac
+	mac.Reset()
 	mac.Write(binary.BigEndian.AppendUint64(nil, request))
 	mac.Write([]byte(id))
-	return fmt.Sprintf("%x", mac.Sum(nil))
+	return hex.EncodeToString(mac.Sum(nil))
 }
 
 // found is the nonce with a digest among those of an effect; empty if it is another process's.
