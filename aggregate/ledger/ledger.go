@@ -173,17 +173,17 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 		l.asking.Add(1)
 		defer l.asking.Add(-1)
 	}
-	timeout, stale := time.NewTimer(patience), time.NewTimer(min(patience, usefulFor(c, patience)))
+	useful := min(patience, usefulFor(c, patience))
+	timeout := time.NewTimer(useful)
 	defer timeout.Stop()
-	defer stale.Stop()
 	for waits := true; waits; {
 		select {
 		case o := <-p.reply:
 			return o.split()
-		case <-stale.C:
-			waits = !l.queue.leave(p)
-		case <-timeout.C:
-			waits = false
+		case <-timeout.C: // what was offered to the log has all of the patience
+			waits = useful < patience && !l.queue.leave(p)
+			timeout.Reset(patience - useful)
+			useful = patience
 		case <-ctx.Done():
 			waits = false
 		}

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/oklog/ulid/v2"
+	"github.com/effectd/effectd/events/workers"
 )
 
 // Run decides and appends until ctx ends; then it answers what waits and returns
@@ -20,6 +22,7 @@ func (l *Ledger) Run(ctx context.Context) error {
 	for w.step(ctx) {
 	}
 	w.stop()
+	w.appending.Close()
 	return nil
 }
 
@@ -31,6 +34,8 @@ type writing struct {
 	open   *batch     // decided on what flying leaves; nil: nothing yet
 	again  []*pending // to be decided before what waits in the queue
 	usual  int        // events of the batch offered last: the next one will be much like it
+
+	appending workers.Workers
 }
 
 // step goes on to the next thing that happens; false when ctx has ended.
@@ -133,7 +138,8 @@ func (w *writing) begin() *batch {
 		base = w.flying.branch
 	}
 	at, _ := w.clock.now()
-	t := &batch{base: base, branch: base.Branch(), at: at, events: make([]events.Event, 0, w.usual), encoded: make([][]byte, 0, w.usual)}
+	t := &batch{base: base, branch: base.Branch(), at: at, events: make([]events.Event, 0, w.usual), encoded: make([][]byte, 0, w.usual),
+		batch: make([]*pending, 0, w.usual), outcomes: make([]Outcome, 0, w.usual)}
 	if stored := w.cfg.Snapshot(); stored != nil {
 		t.branch.Evict(stored, aggregate.Resident)
 	}
@@ -165,7 +171,7 @@ func (w *writing) launch(ctx context.Context) {
 	w.folded.keep(entry.SHA256, t.branch.BranchTouched())
 	w.clock.wrote(t.at)
 	w.appended.Add(t.size)
-	go func() { t.landed <- w.log.Append(ctx, entry) }()
+	w.appending.Go(func() { t.landed <- w.log.Append(ctx, entry) })
 }
 
 // land ends the flight: the branch is adopted and every caller answered (W1, W3),
