@@ -16,10 +16,11 @@ import (
 // ancestors up to the root; in each at one unit after the other, by name, and there
 // at the budget before the exposure. The first lack is the answer.
 func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wire.Error) {
-	amounts := needs(e)
-	for _, task := range chain {
-		for _, u := range sortedUnits(amounts) {
-			want, account := amounts[u], task.Accounts[u]
+	lines := linesFor(e, chain)
+	for i, task := range chain {
+		each := len(lines) / len(chain)
+		for _, l := range lines[i*each:][:each] {
+			u, want, account := l.Unit, l.Amount, task.Accounts[l.Unit]
 			if want > account.free() {
 				return nil, task.exceeded(u, want)
 			}
@@ -28,16 +29,29 @@ func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wi
 			}
 		}
 	}
-	return reservationLines(e, chain), nil
+	return byTask(lines), nil
 }
 
 // reservationLines is what an effect holds in its task and every ancestor.
-func reservationLines(e *Effect, chain []*Task) (lines []events.ReservationLine) {
+func reservationLines(e *Effect, chain []*Task) []events.ReservationLine {
+	return byTask(linesFor(e, chain))
+}
+
+// linesFor is what an effect needs in one task of a chain after the other, unit by unit.
+func linesFor(e *Effect, chain []*Task) (lines []events.ReservationLine) {
+	amounts := needs(e)
+	units := sortedUnits(amounts)
+	lines = slices.Grow(lines, len(chain)*len(units))
 	for _, task := range chain {
-		for u, amount := range needs(e) {
-			lines = append(lines, events.ReservationLine{TaskID: task.ID, Unit: u, Amount: amount})
+		for _, u := range units {
+			lines = append(lines, events.ReservationLine{TaskID: task.ID, Unit: u, Amount: amounts[u]})
 		}
 	}
+	return lines
+}
+
+// byTask sorts lines as the log has them.
+func byTask(lines []events.ReservationLine) []events.ReservationLine {
 	slices.SortFunc(lines, func(a, b events.ReservationLine) int {
 		return cmp.Or(cmp.Compare(a.TaskID, b.TaskID), cmp.Compare(a.Unit, b.Unit))
 	})
@@ -143,7 +157,13 @@ func (s *State) doubt(tenant events.Tenant, lines []events.ReservationLine, sign
 }
 
 func (s *State) eachLine(tenant events.Tenant, lines []events.ReservationLine, f func(*Account, int64)) {
-	for _, task := range linesByTask(lines) {
+	for len(lines) > 0 {
+		n := 1
+		for n < len(lines) && lines[n].TaskID == lines[0].TaskID {
+			n++
+		}
+		task := lines[:n]
+		lines = lines[n:]
 		s.changeTask(tenant, task[0].TaskID, func(t *Task) {
 			for _, l := range task {
 				a := t.Accounts[l.Unit]
@@ -152,18 +172,6 @@ func (s *State) eachLine(tenant events.Tenant, lines []events.ReservationLine, f
 			}
 		})
 	}
-}
-
-// linesByTask groups sorted lines.
-func linesByTask(lines []events.ReservationLine) [][]events.ReservationLine {
-	var out [][]events.ReservationLine
-	for i, l := range lines {
-		if i == 0 || lines[i-1].TaskID != l.TaskID {
-			out = append(out, nil)
-		}
-		out[len(out)-1] = append(out[len(out)-1], l)
-	}
-	return out
 }
 
 // spend charges a cost to the task and every ancestor.
@@ -193,8 +201,16 @@ func (s *State) changeTask(tenant events.Tenant, id events.TaskID, f func(*Task)
 	t := old.clone()
 	f(t)
 	t.changed = s.head.Last.Seq
-	s.tasks.Set(taskKey(tenant, id), t)
-	s.touch(KindTask, taskKey(tenant, id))
+	key := taskKey(tenant, id)
+	s.tasks.Set(key, t)
+	s.touch(KindTask, key)
 }
 
-func sortedUnits(a events.Amounts) []events.Unit { return slices.Sorted(maps.Keys(a)) }
+func sortedUnits(a events.Amounts) []events.Unit {
+	units := make([]events.Unit, 0, len(a))
+	for u := range a {
+		units = append(units, u)
+	}
+	slices.Sort(units)
+	return units
+}

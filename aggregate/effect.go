@@ -200,4 +200,6 @@ type Run struct {
 	Outcome   events.RunOutcome `json:"outcome,omitzero"`
 	Opened    events.Position   `json:"opened,omitzero"` // none in a log of format 1
 	Position  events.Position   `json:"position"`
+
+	recent recent
 }

@@ -4,9 +4,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidwall/btree"
+
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/tidwall/btree"
 )
 
 // Apply folds the next entry. The caller has checked sequence and chain.
@@ -109,7 +110,7 @@ func (s *State) openTask(ev *events.Event, pos events.Position, d events.TaskOpe
 
 func (s *State) changeRun(ev *events.Event, pos events.Position, p events.Principal, f func(*Run)) {
 	key := runKey(ev.Tenant, ev.RunID)
-	r := Run{Tenant: ev.Tenant, ID: ev.RunID, Principal: p, Opened: s.told(pos)}
+	r := Run{Tenant: ev.Tenant, ID: ev.RunID, Principal: p, Opened: s.told(pos), recent: begun()}
 	if old := s.Run(ev.Tenant, ev.RunID); old != nil {
 		r = *old
 	}
@@ -123,10 +124,12 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	e := &Effect{ID: ev.EffectID, Tenant: ev.Tenant, Principal: d.Context.Principal, State: wire.StatePrepared, Prepared: &d,
 		CreatedAt: ev.Time, UpdatedAt: ev.Time, Position: pos}
 	s.causal.Set(e.causalKey(), e.causal())
-	if run := s.Run(ev.Tenant, d.Context.RunID); run == nil {
-		s.changeRun(ev, pos, e.Principal, func(*Run) {})
-	} else { // it is asked for again and again
-		s.runs.Set(runKey(run.Tenant, run.ID), run)
+	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
+		s.changeRun(ev, pos, e.Principal, func(r *Run) { r.recent.use(d.Context.CausalID, pos.Seq) })
+	} else { // it is asked for again and again, and what is stored of it stays
+		run := *old
+		run.recent.use(d.Context.CausalID, pos.Seq)
+		s.runs.Set(runKey(run.Tenant, run.ID), &run)
 	}
 	s.replace(nil, e, size)
 }

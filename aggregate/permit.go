@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -10,9 +11,12 @@ import (
 
 // policyPermit asks the owner's policy: a permit; or what an approval is asked
 // for; or neither.
-func (t *draft) policyPermit(user events.User, e *Effect, chain []*Task, secrets Credential) (permit *events.Permit, waits *policy.Request) {
+func (t *draft) policyPermit(user events.User, e *Effect, parsed operation.Payload, chain []*Task, secrets Credential) (permit *events.Permit, waits *policy.Request) {
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	c := t.s.policyContext(e, contract)
+	if e.Prepared.PayloadRef == "" && bytes.Equal(parsed.Raw(), e.Prepared.Payload) { // it need not be parsed again
+		c.Payload, c.Exposed = contract.Exposed(parsed), nil
+	}
 	decision, request := t.s.ask(policy.ActionCommit, user, contract, c)
 	if !decision.Allow {
 		if asked, request := t.s.ask(policy.ActionRequestApproval, user, contract, c); asked.Allow {
@@ -48,7 +52,7 @@ func (t *draft) permit(e *Effect, chain []*Task, secrets Credential, a events.Au
 
 // policyContext is what policy sees of an effect: exposed payload fields only.
 func (s *State) policyContext(e *Effect, contract *operation.Contract) policy.Context {
-	b := &e.Prepared.Binding
+	b, versions := &e.Prepared.Binding, s.versions(contract.Name)
 	return policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
-		Exposed: func() map[string]any { return contract.ExposedOf(e.Prepared) }, Lacks: s.versions(contract.Name).Lack, Free: s.versions(contract.Name).Free, Supports: s.supports(contract)}
+		Exposed: func() map[string]any { return contract.ExposedOf(e.Prepared) }, Lacks: versions.Lack, Free: versions.Free, Supports: s.supports(contract)}
 }

@@ -231,7 +231,7 @@ func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain
 // record appends what policy makes of the binding.
 func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
-	permit, asks := t.policyPermit(user, about, chain, c.Credential)
+	permit, asks := t.policyPermit(user, about, c.Payload, chain, c.Credential)
 	var unread *operation.Contract
 	if asks != nil || permit != nil && !c.Admit { // somebody will look at it before it is committed
 		unread = c.preview(t, user, about)

@@ -66,16 +66,20 @@ func (s *State) Evict(to Snapshot, most int) {
 	for _, c := range chosen(s.causal, func(c *Causal) bool { return c.Collected && c.changed <= seq }) {
 		s.causal.Delete(causalKey(c.Tenant, c.RunID, c.CausalID))
 	}
-	for _, r := range chosen(s.runs, func(r *Run) bool { return r.Position.Seq <= seq }) {
+	rested := s.evicted // a run that is at work stays until the next time: its next step would read it again
+	if most == 0 {
+		rested = seq
+	}
+	for _, r := range chosen(s.runs, func(r *Run) bool { return max(r.Position.Seq, r.recent.asked) <= rested }) {
 		s.runs.Delete(runKey(r.Tenant, r.ID))
 	}
-	for _, t := range chosen(s.tallies, func(t *Tally) bool { return t.changed <= seq }) {
+	for _, t := range chosen(s.tallies, func(t *Tally) bool { return t.changed <= rested }) {
 		s.tallies.Delete(runKey(t.Tenant, t.RunID))
 	}
 	for _, t := range chosen(s.tasks, func(t *Task) bool { return (t.Closed != nil || t.ExpiresAt <= s.head.Time) && t.changed <= seq }) {
 		s.tasks.Delete(taskKey(t.Tenant, t.ID))
 	}
-	s.floor = s.resident()
+	s.floor, s.evicted = s.resident(), seq
 }
 
 // bury has an effect that was collected not be looked for in a snapshot that may still have it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // records is a snapshot in memory.
@@ -145,5 +147,48 @@ func TestCollectedBeforeEvicting(t *testing.T) {
 	}
 	if d := s.Decide(collect, aggregate.Input{At: w.At, Seq: s.Seq() + 1}); len(d.Events) != 0 {
 		t.Error("it is collected again")
+	}
+}
+
+// A4: every step of a run is known again, whether the run has stayed in memory, was read again, or
+// has more steps than its filter tells apart. A new step of a young run reads nothing.
+func TestStepsOfARun(t *testing.T) {
+	for _, forgetAt := range []int{-1, 0, 20} {
+		w := rehearsal.New()
+		stored := map[aggregate.Key]string{}
+		store(w.State, keysOf(w.State), stored)
+		var ids []events.EffectID
+		step := func(n int) events.CausalID { return events.CausalID(strconv.Itoa(n)) }
+		for n := range 150 {
+			id := done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", step(n)))).EffectID
+			store(w.State, w.Touched, stored)
+			done(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
+			store(w.State, w.Touched, stored)
+			ids = append(ids, id)
+			behind, most := snapshotOf(w.State, stored), 1
+			if n == forgetAt {
+				most = 0
+			}
+			w.State = w.State.Branch()
+			if w.State.Evict(behind, most); w.State.InMemory(id) {
+				t.Fatalf("step %d is still in memory: this shows nothing", n)
+			}
+			if n == 3 {
+				behind.err = errors.New("it was read")
+				s := w.State.Reading()
+				if s.Causal("main", "run", step(4)) != nil || (s.Unread() != nil) != (forgetAt == 0) {
+					t.Errorf("forgotten at %d, a new step: %v", forgetAt, s.Unread())
+				}
+				behind.err = nil
+			}
+			for _, k := range []int{0, n / 2, n} {
+				if c := w.State.Causal("main", "run", step(k)); c == nil || c.EffectID != ids[k] {
+					t.Fatalf("forgotten at %d: behind step %d, step %d names %+v", forgetAt, n, k, c)
+				}
+			}
+		}
+		if got := w.State.RunView(w.State.Run("main", "run"), w.At).Effects[wire.StateSettled]; got != 150 {
+			t.Errorf("forgotten at %d: the run counts %d effects", forgetAt, got)
+		}
 	}
 }

@@ -3,8 +3,9 @@ package aggregate
 import (
 	"fmt"
 
-	"github.com/effectd/effectd/events"
 	"github.com/tidwall/btree"
+
+	"github.com/effectd/effectd/events"
 )
 
 // State is the live state after entry Seq. What is over may be in a [Snapshot] alone: nothing
@@ -32,7 +33,8 @@ type State struct {
 
 	snapshot Snapshot // of what is not in memory; nil: everything is
 	unread   *unread
-	floor    int // records in memory when some were last evicted
+	floor    int    // records in memory when some were last evicted
+	evicted  uint64 // the entry of the snapshot then
 }
 
 // Head is what the ledger is and how far the state has come.
@@ -115,23 +117,26 @@ type Life struct {
 	Standby     bool               `json:"standby,omitzero"` // it has not led yet
 }
 
+// degree is that of the trees. A branch copies each node that it changes, so they are small.
+const degree = 8
+
 // New is the state before the first entry.
 func New() *State {
 	return &State{
 		head:     Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
 		rules:    &rules{users: map[events.Actor]events.User{}, versions: map[events.OperationName][]*Operation{}},
-		tasks:    btree.NewMap[string, *Task](32),
-		effects:  btree.NewMap[string, *Effect](32),
-		causal:   btree.NewMap[string, *Causal](32),
-		runs:     btree.NewMap[string, *Run](32),
-		due:      btree.NewMap[string, events.EffectID](32),
-		over:     btree.NewMap[string, events.EffectID](32),
-		auto:     btree.NewMap[string, events.EffectID](32),
-		open:     btree.NewMap[string, events.EffectID](32),
-		prepared: btree.NewMap[string, int64](32),
-		since:    btree.NewMap[string, events.EffectID](32),
-		totals:   btree.NewMap[string, *Total](32),
-		tallies:  btree.NewMap[string, *Tally](32),
+		tasks:    btree.NewMap[string, *Task](degree),
+		effects:  btree.NewMap[string, *Effect](degree),
+		causal:   btree.NewMap[string, *Causal](degree),
+		runs:     btree.NewMap[string, *Run](degree),
+		due:      btree.NewMap[string, events.EffectID](degree),
+		over:     btree.NewMap[string, events.EffectID](degree),
+		auto:     btree.NewMap[string, events.EffectID](degree),
+		open:     btree.NewMap[string, events.EffectID](degree),
+		prepared: btree.NewMap[string, int64](degree),
+		since:    btree.NewMap[string, events.EffectID](degree),
+		totals:   btree.NewMap[string, *Total](degree),
+		tallies:  btree.NewMap[string, *Tally](degree),
 		touched:  map[Key]struct{}{},
 		unread:   new(unread),
 	}
@@ -192,6 +197,9 @@ func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.Cau
 	key := causalKey(tenant, run, causal)
 	if c, held := s.causal.Get(key); held {
 		return c
+	}
+	if r, held := s.runs.Get(runKey(tenant, run)); held && r.recent.lacks(causal) {
+		return nil
 	}
 	id := s.stored(Key{KindName, key})
 	if id == nil { // most are new

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/effectd/effectd/events"
@@ -55,10 +56,7 @@ func (t *Task) Holds(a events.Actor) bool { return slices.Contains(t.Holders, a)
 // clone returns a record that may be changed.
 func (t *Task) clone() *Task {
 	c := *t
-	c.Accounts = make(map[events.Unit]Account, len(t.Accounts))
-	for u, a := range t.Accounts {
-		c.Accounts[u] = a
-	}
+	c.Accounts = maps.Clone(t.Accounts)
 	return &c
 }
 

@@ -176,7 +176,11 @@ func (s *State) tally(e *Effect, before, now Ending) {
 	run := e.Prepared.Context.RunID
 	key := runKey(e.Tenant, run)
 	next := &Tally{Tenant: e.Tenant, RunID: run, changed: s.head.Last.Seq}
-	if t := find(s, s.tallies, KindTally, key); t != nil {
+	if r, held := s.runs.Get(key); held && r.recent.untallied {
+		tallied := *r
+		tallied.recent.untallied = false
+		s.runs.Set(key, &tallied)
+	} else if t := find(s, s.tallies, KindTally, key); t != nil {
 		next.Endings = slices.Clone(t.Endings)
 	}
 	next.count(before, -1)

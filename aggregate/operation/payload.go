@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -33,8 +34,13 @@ func ParsePayload(raw events.Raw) (Payload, error) {
 // Raw is the canonical JSON that was parsed.
 func (p Payload) Raw() events.Raw { return p.raw }
 
+// decoders are used again: to make one costs more than to read a usual payload.
+var decoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
+
 func decode(raw []byte) (any, error) {
-	dec := jsontext.NewDecoder(bytes.NewReader(raw))
+	dec := decoders.Get().(*jsontext.Decoder)
+	defer decoders.Put(dec)
+	dec.Reset(bytes.NewReader(raw))
 	v, err := decodeValue(dec, number)
 	if err != nil || dec.InputOffset() != int64(len(raw)) {
 		return nil, events.ErrInvalidJSON
@@ -119,7 +125,9 @@ func anyNumber(s string) (any, error) {
 // JSON.
 func lenient(body []byte) (any, bool) {
 	body = bytes.TrimPrefix(body, []byte("\uFEFF")) // RFC 8259 lets a reader ignore it
-	dec := jsontext.NewDecoder(bytes.NewReader(body), jsontext.AllowInvalidUTF8(true))
+	dec := decoders.Get().(*jsontext.Decoder)
+	defer decoders.Put(dec)
+	dec.Reset(bytes.NewReader(body), jsontext.AllowInvalidUTF8(true))
 	v, err := decodeValue(dec, anyNumber)
 	if err != nil {
 		return nil, false
