@@ -66,7 +66,7 @@ const (
 	// 5,000 events a second a rest is short, and so nothing waits long. When more come it
 	// grows to the longest: an event costs a quarter less among many.
 	shortestRest = 5 * time.Millisecond
-	longestRest  = 100 * time.Millisecond
+	longestRest  = 40 * time.Millisecond
 	restPerEvent = time.Second / 5000
 
 	readMost  = 64 // entries at a time
@@ -156,6 +156,9 @@ func (f *Feed) follow(ctx context.Context) error {
 			return err
 		}
 		f.fault.Store(nil)
+		if f.cfg.End().Events >= at.number+window && at.number > first { // enough has come meanwhile (F5)
+			continue
+		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

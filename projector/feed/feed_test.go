@@ -144,3 +144,15 @@ func TestTraces(t *testing.T) {
 		t.Errorf("%q %q, %d traces", of("first"), of("0"), len(known.of))
 	}
 }
+
+// The store is asked only for the trace of an effect whose beginning was not fed.
+func TestTracesAsked(t *testing.T) {
+	var asked []events.EffectID
+	known := Traces{Asked: func(id events.EffectID) string { asked = append(asked, id); return "" }}
+	known.parent(&events.Event{EffectID: "new", Type: events.TypePrepared, Data: events.Prepared{}})
+	known.parent(&events.Event{EffectID: "new", Type: events.TypeSettled})
+	known.parent(&events.Event{EffectID: "old", Type: events.TypeSettled})
+	if len(asked) != 1 || asked[0] != "old" || len(known.without) != 0 {
+		t.Errorf("asked for %v, remembered %v", asked, known.without)
+	}
+}

@@ -31,11 +31,13 @@ type Traces struct {
 	of    map[step]string
 	order []step // a ring, oldest at next
 	next  int
+	// without are effects that are not over, and were fed without a trace: nobody is asked for them.
+	without map[events.EffectID]struct{}
 }
 
 // Note remembers the trace of a step, if that is one; the first stays.
 func (t *Traces) Note(tenant events.Tenant, run events.RunID, causal events.CausalID, parent string) {
-	if run == "" || causal == "" || !traceparent.MatchString(parent) {
+	if parent == "" || run == "" || causal == "" || !traceparent.MatchString(parent) {
 		return
 	}
 	s := step{tenant, run, causal}
@@ -57,11 +59,29 @@ func (t *Traces) parent(ev *events.Event) string {
 	if p, ok := ev.Data.(events.Prepared); ok {
 		t.Note(ev.Tenant, ev.RunID, ev.CausalID, p.Traceparent)
 	}
-	t.mu.Lock()
-	known := t.of[step{ev.Tenant, ev.RunID, ev.CausalID}]
-	t.mu.Unlock()
-	if known == "" && t.Asked != nil && ev.EffectID != "" {
+	known, sure := t.remembered(ev)
+	if !sure && t.Asked != nil && ev.EffectID != "" {
 		known = t.Asked(ev.EffectID)
 	}
 	return known
+}
+
+// remembered is the trace of an event, or that it has none, as far as that is remembered.
+func (t *Traces) remembered(ev *events.Event) (parent string, sure bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if parent = t.of[step{ev.Tenant, ev.RunID, ev.CausalID}]; parent != "" {
+		return parent, true
+	}
+	if p, ok := ev.Data.(events.Prepared); ok && p.Traceparent == "" {
+		if t.without == nil || len(t.without) == mostTraces {
+			t.without = map[events.EffectID]struct{}{}
+		}
+		t.without[ev.EffectID] = struct{}{}
+	}
+	_, sure = t.without[ev.EffectID]
+	if ev.Type == events.TypeSettled || ev.Type == events.TypeRefused {
+		delete(t.without, ev.EffectID)
+	}
+	return "", sure
 }
