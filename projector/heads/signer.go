@@ -40,6 +40,13 @@ type Signer struct {
 	signing sync.Mutex
 	mu      sync.Mutex // guards last
 	last    Signed
+	own     atomic.Pointer[signedBy] // what Own has found last, which is asked ten times a second
+}
+
+// signedBy is a note whose signature is that of a key.
+type signedBy struct {
+	note string
+	key  *checkpoint.Key
 }
 
 // NewSigner recalls the last head; the error is [anchor.ErrDamaged], or what the
@@ -77,8 +84,15 @@ func (s *Signer) Renew(key *checkpoint.Key) { s.key.Store(key) }
 // Own reports whether the last head, if there is one, is signed with the present key.
 func (s *Signer) Own() bool {
 	last := s.Last()
-	_, err := s.Verifier().Open(last.Note)
-	return last.Size == 0 || err == nil
+	asked := signedBy{last.Note, s.key.Load()}
+	if found := s.own.Load(); last.Size == 0 || found != nil && *found == asked {
+		return true
+	}
+	_, err := asked.key.Verifier.Open(last.Note)
+	if err == nil {
+		s.own.Store(&asked)
+	}
+	return err == nil
 }
 
 // Sign signs the end of the tree, if that is further than the last head, or the key another one (J1). seen
@@ -126,6 +140,9 @@ func contains(t tree, now, earlier checkpoint.Head) error {
 func (s *Signer) Adopt(note string) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()
+	if note == s.Last().Note { // as it mostly is: its signature need not be checked again
+		return nil
+	}
 	h, err := s.Verifier().Open(note)
 	if err != nil || h.Size <= s.Last().Size {
 		return nil //nolint:nilerr // of an earlier key, or no head at all: it binds nobody

@@ -123,6 +123,10 @@ func TestSigner(t *testing.T) {
 	if err != nil || stranger.Last().Size != 0 {
 		t.Errorf("adopted a head of another key: %v", err)
 	}
+	before := s.Own()
+	if s.Renew(keyOf(t)); !before || s.Own() {
+		t.Errorf("the last head is its own: %v, and with a new key: %v", before, s.Own())
+	}
 
 	file := filepath.Join(dir, "signed-head")
 	text, err := os.ReadFile(file)
