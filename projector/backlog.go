@@ -2,6 +2,7 @@ package projector
 
 import (
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
@@ -13,10 +14,10 @@ const (
 	storeEvents = 4 << 10
 	storeBytes  = 4 << 20
 	// batchBytes is what storeEvents of a busy ledger take as rows: a batch that grows is copied.
-	batchBytes = 6 << 20
+	batchBytes = 2 << 20
 	// flushEvents is how many stored events a crash may take: as many as are folded
 	// again in about a second.
-	flushEvents = 16 << 10
+	flushEvents = 32 << 10
 	// window is how many bytes of rows are gathered before they are stored while the log
 	// is caught up with: those of some 130,000 events. Of an effect that comes and goes
 	// within a window neither record nor list rows are written. It takes memory, and a

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,6 +101,13 @@ func TestEvictedWithoutStore(t *testing.T) {
 	if v, err := p.Await(context.Background(), seenAt(next, len(w.entries)), terminal); err != nil || v.State != wire.StateSettled {
 		t.Fatal(v, err)
 	}
+	for look, end := time.Tick(time.Millisecond), time.After(time.Minute); p.Fault() != nil || p.State().Reading().Effect(id) == nil; {
+		select {
+		case <-look:
+		case <-end:
+			t.Fatal("the store is not mended:", p.Fault())
+		}
+	}
 	if v := ask[*wire.Effect](t, q, producer, wire.EffectGet, get); v.State != wire.StateSettled {
 		t.Error(v.State)
 	}
@@ -174,4 +182,29 @@ func (p *Projection) look(db *pebble.DB) error {
 	defer p.storing.Unlock()
 	p.show(db)
 	return nil
+}
+
+// The records of effects have files of their own, so that a compaction of digests leaves them alone.
+func TestRecordsHaveOwnFiles(t *testing.T) {
+	p := fresh(t)
+	apply(t, p, newWorld(t).grown(50, 2).entries...)
+	var levels [][]pebble.SSTableInfo
+	err := p.read(func(db *pebble.DB) (err error) {
+		if err = errors.Join(p.store(db), db.Flush()); err == nil {
+			levels, err = db.SSTables()
+		}
+		return err
+	})
+	const effects = byte(aggregate.KindEffect)
+	found := 0
+	for _, file := range slices.Concat(levels...) {
+		if from, to := file.Smallest.UserKey[0], file.Largest.UserKey[0]; from <= effects && effects <= to {
+			if found++; from != to {
+				t.Errorf("a file has the tables %c to %c", from, to)
+			}
+		}
+	}
+	if err != nil || found == 0 {
+		t.Errorf("%d files, %v", found, err)
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
@@ -94,7 +95,7 @@ type Projection struct {
 func Open(dir string, opts Options) (*Projection, error) {
 	opts = opts.withDefaults()
 	f := newFault(opts)
-	db, err := openStore(dir, f, recordsCache)
+	db, err := openStore(dir, f, forRecords)
 	if err != nil {
 		return nil, fmt.Errorf("open projection: %w", err)
 	}

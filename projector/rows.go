@@ -23,7 +23,7 @@ type Rows struct {
 func OpenRows(dir string, opts Options) (*Rows, error) {
 	opts = opts.withDefaults()
 	f := newFault(opts)
-	db, err := openStore(dir, f, rowsCache)
+	db, err := openStore(dir, f, forRows)
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}

@@ -95,17 +95,28 @@ func (s *Scratch) wait(state *aggregate.State) error {
 
 // store writes what has changed until a state.
 func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct{}) error {
-	b := s.db.NewBatch()
+	b := s.db.NewBatchWithSize(2 * batchBytes)
 	if err := s.views.texts.learn(b, state, changed); err != nil {
 		return err
 	}
 	for k := range changed {
-		err := errors.Join(moveLeads(b, s.stored.Leads(k), state.Leads(k)), writeRecord(b, state, k, s.views.texts), nameRecord(b, state, k))
+		err := errors.Join(moveLeads(b, s.storedLeads(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.texts), nameRecord(b, state, k))
 		if err != nil {
 			return err
 		}
 	}
 	return errors.Join(s.stored.Unread(), state.Unread(), s.commit(b))
+}
+
+// storedLeads are the rows that lead to a record as it is stored. An effect that is younger than
+// the store is not looked for.
+func (s *Scratch) storedLeads(state *aggregate.State, k aggregate.Key) []aggregate.Key {
+	if k.Kind == aggregate.KindEffect {
+		if e := state.Effect(events.EffectID(k.ID)); e != nil && e.CreatedAt > s.stored.Head().Time && !s.stored.InMemory(e.ID) {
+			return nil
+		}
+	}
+	return s.stored.Leads(k)
 }
 
 // nameRecord adds the row by which an effect is found that has left memory, or the live state.
@@ -143,9 +154,12 @@ func (s *Scratch) open() (err error) {
 			return err
 		}
 	}
-	s.db, err = openStore(s.dir.Dir(), s.fault, recordsCache)
+	s.db, err = openStore(s.dir.Dir(), s.fault, forRecords)
 	return err
 }
+
+// keptBytes is how much is put before it is stored: Pebble uses a batch of up to 1 MiB again.
+const keptBytes = 512 << 10
 
 // Put keeps a value under a key of the caller's; nil removes it.
 func (s *Scratch) Put(key string, value []byte) error {
@@ -163,6 +177,9 @@ func (s *Scratch) Put(key string, value []byte) error {
 	}
 	var err error
 	s.views.texts.pack(value, func(value []byte) { err = s.kept.Set(row, value, nil) })
+	if err == nil && s.kept.Len() >= keptBytes {
+		return s.keep()
+	}
 	return err
 }
 

@@ -8,25 +8,47 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/effectd/effectd/aggregate"
 )
 
-// filtered has every level say for most keys that they are not there, without a read.
-var filtered = func() (all [7]pebble.LevelOptions) {
+// levels has every level say for most keys that they are not there, without a read.
+var levels = func() (all [7]pebble.LevelOptions) {
 	for i := range all {
-		all[i].FilterPolicy = bloom.FilterPolicy(10)
+		all[i] = pebble.LevelOptions{FilterPolicy: bloom.FilterPolicy(10), BlockSize: 16 << 10}
 	}
 	return all
 }()
 
-// What a store keeps of its files in memory, its memory tables included.
-const (
-	recordsCache = 20 << 20
-	rowsCache    = 12 << 20
+// sizing is what a store takes of memory, in bytes, and where its files end.
+type sizing struct {
+	memTable uint64
+	cache    int64 // of its files, the memory tables included
+	// borders are first bytes of keys, ascending. No file has keys from both sides of one.
+	borders []byte
+}
+
+var (
+	// Records come in the order of their keys, digests anywhere. A file with both would overlap
+	// every older one, and each compaction would write the whole store again.
+	forRecords = sizing{memTable: 8 << 20, cache: 32 << 20,
+		borders: []byte{tableNamed, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
+	forRows = sizing{memTable: 1 << 20, cache: 3 << 20, borders: []byte{'h', 'h' + 1}} // around the hashes of the tree
 )
+
+// span is a [pebble.SpanPolicyFunc] that ends a file at the next border.
+func (s sizing) span(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+	for _, border := range s.borders {
+		if len(first) == 0 || first[0] < border {
+			return policy, []byte{border}, nil
+		}
+	}
+	return policy, nil, nil
+}
 
 // openStore opens Pebble so that nothing it meets ends the process, or keeps it
 // waiting for a disk that does not work.
-func openStore(dir string, f *fault, cache int64) (*pebble.DB, error) {
+func openStore(dir string, f *fault, size sizing) (*pebble.DB, error) {
 	files := f.fence
 	if err := files.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -37,7 +59,7 @@ func openStore(dir string, f *fault, cache int64) (*pebble.DB, error) {
 	}
 	opened := make(chan *pebble.DB, 1)
 	err = f.guard(func() error {
-		db, err := openPebble(dir, files, lock, f, cache)
+		db, err := openPebble(dir, files, lock, f, size)
 		opened <- db
 		return err
 	})
@@ -50,28 +72,32 @@ func openStore(dir string, f *fault, cache int64) (*pebble.DB, error) {
 	}
 }
 
-func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *fault, cache int64) (db *pebble.DB, err error) {
+func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *fault, size sizing) (db *pebble.DB, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			db, err = nil, fmt.Errorf("%w: the store cannot be read: %v", ErrRebuild, r)
 		}
 	}()
-	db, err = pebble.Open(dir, &pebble.Options{
+	o := &pebble.Options{
 		FS:   files,
 		Lock: lock,
 		// The log of the ledger is log enough. One more would double what is written,
 		// and Pebble ends the process when it cannot write its own.
 		DisableWAL:                  true,
 		FormatMajorVersion:          pebble.FormatValueSeparation,
-		MemTableSize:                4 << 20,
-		MemTableStopWritesThreshold: 4,
-		CacheSize:                   cache,
-		Levels:                      filtered, // most names that are looked up are new
-		L0CompactionThreshold:       12,       // rows are read rarely, and written once: merging them often gains little
-		LBaseMaxBytes:               64 << 20,
+		MemTableSize:                size.memTable,
+		MemTableStopWritesThreshold: 2,
+		CacheSize:                   size.cache,
+		Levels:                      levels, // most names that are looked up are new
+		L0CompactionThreshold:       24,     // rows are read rarely, and written once: merging them often gains little
+		L0StopWritesThreshold:       64,
+		LBaseMaxBytes:               16 << 20, // what new digests are merged with each time
 		Logger:                      f,
 		EventListener:               &pebble.EventListener{BackgroundError: f.failed, DataCorruption: f.corruption},
-	})
+	}
+	o.Experimental.SpanPolicyFunc = size.span
+	o.Experimental.ReadSamplingMultiplier = -1 // a read starts no compaction
+	db, err = pebble.Open(dir, o)
 	switch {
 	case err == nil, errors.Is(err, fs.ErrPermission), vfs.IsNoSpaceError(err):
 		return db, err

@@ -63,7 +63,7 @@ func (s *Stored) open(dir string) error {
 	if err := copyStore(s.dir, dir); err != nil {
 		return err
 	}
-	db, err := openStore(s.dir, s.fault, rowsCache)
+	db, err := openStore(s.dir, s.fault, forRows)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -19,6 +20,7 @@ type view struct {
 	seq    uint64
 	sha256 events.Digest
 	*frozen
+	absent atomic.Pointer[aggregate.Key] // the record that was not found last: decide and evolve ask for the same
 }
 
 // frozen reads the rows of a view. It knows nothing of the view, which may end before it.
@@ -54,7 +56,7 @@ func (v *views) take(db *pebble.DB, f *fault, seq uint64, sha256 events.Digest) 
 		v.open = map[*frozen]struct{}{}
 	}
 	v.open[r] = struct{}{}
-	taken := &view{seq, sha256, r}
+	taken := &view{seq: seq, sha256: sha256, frozen: r}
 	runtime.AddCleanup(taken, v.end, r)
 	return taken
 }
@@ -124,8 +126,12 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 		key = keyOf(tableName, names...)
 	}
 	err = v.read(func(rows pebble.Reader) error {
+		if last := v.absent.Load(); last != nil && *last == k {
+			return nil
+		}
 		value, err = v.texts.get(rows, key)
 		if errors.Is(err, pebble.ErrNotFound) {
+			v.absent.Store(&k)
 			return nil
 		}
 		return err

@@ -92,8 +92,11 @@ func signal(ch chan struct{}) {
 func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
 	woken, leave := p.waiting.forEffect(seen.EffectID)
 	defer leave()
-	for {
-		v, err := p.view(seen)
+	for v := seen; ; {
+		var err error
+		if !p.stands(v) || done(v) {
+			v, err = p.view(seen)
+		}
 		if err != nil || done(v) {
 			return v, err
 		}
@@ -109,6 +112,17 @@ func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wi
 			return v, err
 		}
 	}
+}
+
+// stands reports whether an admitted effect is still as it was seen. Time alone changes nothing
+// that is shown of it.
+func (p *Projection) stands(seen *wire.Effect) bool {
+	state := p.State()
+	if seen.State != wire.StateAdmitted || !state.InMemory(seen.EffectID) {
+		return false
+	}
+	e := state.Effect(seen.EffectID)
+	return e != nil && !seen.Position.Less(e.Position)
 }
 
 // view shows an effect at ledger time, as it was seen until that is applied: only

@@ -61,7 +61,11 @@ func (t *Tree) add(entries []events.Stored) error {
 	frontier, at := t.frontier.Clone(), t.at()
 	last := tlog.StoredHashCount(at.Size) / chunk
 	flush := at.Size / flushLeaves
-	hashes := slices.Clone(t.partial)
+	leaves := 0
+	for i := range entries {
+		leaves += len(entries[i].Events)
+	}
+	hashes := append(make([]byte, 0, len(t.partial)+(2*leaves+64)*tlog.HashSize), t.partial...) // a leaf adds two on average
 	err := t.rows.Use(func(db *pebble.DB) error {
 		b := db.NewBatch()
 		defer b.Close() //nolint:errcheck // of memory
