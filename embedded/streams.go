@@ -141,6 +141,9 @@ func newFeed(s *store, traces *feed.Traces, opened func(context.Context) error) 
 
 // feedOpened has auditors read a feed that may be a new one.
 func (n *ownerFiles) feedOpened(ctx context.Context) error {
+	if own := n.connections.server; own != nil {
+		own.BoundCaches()
+	}
 	n.loading.Lock()
 	defer n.loading.Unlock()
 	return n.userConsumers(ctx, n.ledger.State().Users())

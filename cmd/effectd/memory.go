@@ -17,7 +17,7 @@ const (
 
 var memoryFloor atomic.Int64
 
-func init() { memoryFloor.Store(104 << 20) }
+func init() { memoryFloor.Store(152 << 20) }
 
 // hurry lets a command that reads a whole log take more memory, and so spend less time on giving it
 // back.

@@ -64,6 +64,7 @@ func (b *bare) open(ctx context.Context, dir string) error {
 	if b.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: bareLedger, MaxBytes: 64 << 30}); err != nil {
 		return err
 	}
+	b.server.nats.BoundCaches()
 	if err := anchor.Create(vfs.Default, filepath.Join(dir, "anchor"), unmarked); err != nil {
 		return err
 	}

@@ -116,6 +116,7 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 		s.stop()
 		return fmt.Errorf("nats server: start: %w", err)
 	}
+	s.BoundCaches()
 	return nil
 }
 

@@ -1,0 +1,40 @@
+package natsserver
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// The setting is reached in the version of the server that is built in, also of a stream that
+// a start finds.
+func TestBoundCaches(t *testing.T) {
+	s := startServer(t)
+	nc, err := s.Conn(t.Context(), Ledger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	js, _ := jetstream.New(nc)
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "EFFECTS", Subjects: []string{"effects.log"}}); err != nil {
+		t.Fatal(err)
+	}
+	keeps := func(when string, want time.Duration) {
+		t.Helper()
+		var got []time.Duration
+		err := eachStore(s.nats.Load(), func(c *server.FileStoreConfig) { got = append(got, c.CacheExpire) })
+		if err != nil || !slices.Equal(got, []time.Duration{want}) {
+			t.Errorf("%s: %v, %v", when, got, err)
+		}
+	}
+	keeps("as the server has it", 10*time.Second)
+	s.BoundCaches()
+	keeps("bounded", cacheExpire)
+	if err := s.Reopen(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	keeps("after a start", cacheExpire)
+}
