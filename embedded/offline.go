@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go/jetstream"
@@ -12,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/anchor"
 )
@@ -117,7 +120,7 @@ func (n *stopped) connectToCopy(ctx context.Context, store string) (*connections
 		return nil, err
 	}
 	n.onRelease(func(context.Context) error { return copied.Remove() })
-	if err := os.CopyFS(copied.Dir(), os.DirFS(store)); err != nil {
+	if err := os.CopyFS(copied.Dir(), withoutFeed{os.DirFS(store)}); err != nil {
 		return nil, fmt.Errorf("copy the store: %w", err)
 	}
 	private := n.config
@@ -128,6 +131,22 @@ func (n *stopped) connectToCopy(ctx context.Context, store string) (*connections
 	}
 	return conns, err
 }
+
+// withoutFeed is a store without the feed, which may be larger than the log and is of no use to
+// who reads that.
+type withoutFeed struct{ fs.FS }
+
+// ReadDir implements [fs.ReadDirFS].
+func (w withoutFeed) ReadDir(name string) ([]fs.DirEntry, error) {
+	all, err := fs.ReadDir(w.FS, name)
+	return slices.DeleteFunc(all, func(e fs.DirEntry) bool { return e.Name() == wire.FeedStream }), err
+}
+
+// ReadLink implements [fs.ReadLinkFS].
+func (w withoutFeed) ReadLink(name string) (string, error) { return fs.ReadLink(w.FS, name) }
+
+// Lstat implements [fs.ReadLinkFS].
+func (w withoutFeed) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(w.FS, name) }
 
 // Rebuild drops the projection of a stopped node and folds it again from the log,
 // if that is the log which the anchor has seen: a good projection is not given up
