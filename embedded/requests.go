@@ -160,7 +160,7 @@ const takeOverWithin = 10 * time.Second
 // come after that. To confirm the clock may be what the take-over waits for.
 func (q *requests) takeOver(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if r.Verb != wire.LedgerConfirm {
+		if r.Verb != wire.LedgerConfirm && !q.taken() {
 			if refusal := q.awaitTakeOver(ctx); refusal != nil {
 				return nil, refusal
 			}
