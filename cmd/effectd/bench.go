@@ -16,16 +16,20 @@ import (
 
 // benchCmd measures on scratch directories.
 type benchCmd struct {
-	InFlight []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Requests kept open, one row each (default: ${default})."`
-	Duration time.Duration `default:"5s" placeholder:"5s" help:"How long each row is measured on each side (default: ${default})."`
-	Effects  int           `placeholder:"N" help:"Instead, have one ledger settle so many effects, and say for each tenth what it needed. The node is a process of its own, with a service over HTTP."`
-	Dir      string        `placeholder:"DIR" type:"existingdir" help:"Make the scratch directories here, on the disk that is to be measured (default: the directory for temporary files)."`
+	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Requests kept open, one row each (default: ${default})."`
+	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long each row is measured on each side (default: ${default})."`
+	Effects     int           `placeholder:"N" help:"Instead, have one ledger settle so many effects, and say for each tenth what it needed. The node is a process of its own, with a service over HTTP."`
+	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: how the log is stored (default: ${default})."`
+	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Make the scratch directories here, on the disk that is to be measured (default: the directory for temporary files)."`
 }
 
 // Run implements the command.
 func (c *benchCmd) Run(e *env) error {
 	if c.Effects != 0 {
 		return c.grow(e)
+	}
+	if c.Compression != "none" {
+		return &usage{"--compression: it is measured on a ledger that grows", "add --effects 100000"}
 	}
 	o := bench.Options{InFlight: c.InFlight, Duration: c.Duration, Dir: c.Dir}
 	if err := o.Validate(); err != nil {
@@ -52,8 +56,9 @@ func (c *benchCmd) grow(e *env) error {
 	if c.Effects < 10 {
 		return &usage{"--effects: want at least 10 effects", "effectd bench --help"}
 	}
+	mayTake(2 << 30) // the server alone is started in this process, and the node is not
 	steps := newSteps(e.err)
-	o := bench.GrowthOptions{Effects: c.Effects, Program: program, Dir: c.Dir, Progress: steps.step}
+	o := bench.GrowthOptions{Effects: c.Effects, Compression: c.Compression, Program: program, Dir: c.Dir, Progress: steps.step}
 	if len(c.InFlight) == 1 {
 		o.InFlight = c.InFlight[0]
 	}
@@ -70,6 +75,8 @@ func (c *benchCmd) grow(e *env) error {
 		p.line("")
 		p.line(fmt.Sprintf("%d in flight. After a kill the node serves in %.0f ms; the NATS server alone needs %.0f ms for the same store. To verify the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
+		p.line(fmt.Sprintf("A new ledger beside the last tenth settles %s effects a second. The node took %s of memory at most, and the log takes %s of disk for an effect.",
+			perSecond(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect))))
 	})
 	return nil
 }

@@ -9,10 +9,14 @@ import (
 // A ledger that grows is measured in tenths, each effect sent once, and started and verified in
 // the end.
 func TestBenchGrowth(t *testing.T) {
-	r := effectd(t, "bench", "--effects", "40", "--in-flight", "4", "--dir", t.TempDir(), "--json").want(t, 0)
+	r := effectd(t, "bench", "--effects", "40", "--in-flight", "4", "--compression", "s2", "--dir", t.TempDir(), "--json").want(t, 0)
 	g := object[bench.Growth](t, r)
 	if len(g.Tenths) != 10 || g.Tenths[9].Effects != 40 || g.Tenths[9].ResidentBytes == 0 || g.Tenths[9].DiskBytes == 0 || g.StartMS <= 0 || g.BareStartMS <= 0 || g.VerifyMS <= 0 {
 		t.Errorf("%+v", g)
 	}
+	if g.FreshPerS <= 0 || g.PeakResidentBytes <= 0 || g.LogBytesPerEffect <= 0 {
+		t.Errorf("%+v", g)
+	}
+	effectd(t, "bench", "--compression", "s2").want(t, 2).says(t, "--effects")
 	effectd(t, "bench", "--effects", "3").want(t, 2).says(t, "10 effects")
 }

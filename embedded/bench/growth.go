@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,13 +28,20 @@ type GrowthOptions struct {
 	InFlight int    // requests kept open (default 256)
 	Program  string // effectd, as a file
 	Dir      string // as that of [Options]
-	Progress func(step string, done, total int)
+	// Compression is that of the log, as effectd.yaml names it (default none).
+	Compression string
+	Progress    func(step string, done, total int)
 }
 
 // Growth is what one ledger needed while it grew.
 type Growth struct {
 	InFlight int     `json:"in_flight"`
 	Tenths   []Tenth `json:"tenths"`
+	// FreshPerS is the rate of a new ledger over its first 10,000 effects, or a tenth if that is
+	// less. It is measured right before and after the last tenth, since machines drift.
+	FreshPerS         float64 `json:"fresh_per_s"`
+	PeakResidentBytes int64   `json:"peak_resident_bytes"`  // of the process of the node
+	LogBytesPerEffect float64 `json:"log_bytes_per_effect"` // on disk
 	// StartMS is from the start of the process until the node serves, after it was killed;
 	// BareStartMS what the NATS server needs alone for the same store.
 	StartMS     float64 `json:"start_ms"`
@@ -50,7 +58,10 @@ type Tenth struct {
 	DiskBytes     int64     `json:"disk_bytes"`     // of its data directory
 }
 
-const tenths = 10
+const (
+	tenths       = 10
+	freshEffects = 10_000
+)
 
 // Grow runs one ledger, as a process of its own with a service over HTTP, to a number of
 // effects, kills it and starts it again.
@@ -79,6 +90,7 @@ type growing struct {
 	service *http.Server
 	node    *child.Node
 	sends   atomic.Int64
+	settled int
 }
 
 func (g *growing) end() error {
@@ -96,7 +108,13 @@ func (g *growing) run(ctx context.Context) (out Growth, err error) {
 		return out, err
 	}
 	out.InFlight = g.InFlight
+	var fresh sample
 	for n := range tenths {
+		if n == tenths-1 {
+			if err := g.fresh(ctx, &fresh); err != nil {
+				return out, err
+			}
+		}
 		g.Progress(fmt.Sprintf("%d effects", g.Effects/tenths*(n+1)), n, tenths+1)
 		tenth, err := g.grow(ctx, n)
 		if err != nil {
@@ -105,7 +123,33 @@ func (g *growing) run(ctx context.Context) (out Growth, err error) {
 		out.Tenths = append(out.Tenths, tenth)
 	}
 	g.Progress("start and verify", tenths, tenths+1)
-	return out, g.restart(ctx, &out)
+	if out.PeakResidentBytes, err = g.node.Peak(); err != nil {
+		return out, err
+	}
+	g.node.Kill()
+	if err := g.fresh(ctx, &fresh); err != nil {
+		return out, err
+	}
+	out.FreshPerS = rate(fresh.within, fresh.elapsed)
+	log, err := sizeOf(filepath.Join(g.data, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream))
+	if err != nil {
+		return out, err
+	}
+	out.LogBytesPerEffect = quotient(float64(log), float64(g.sends.Load()), 1)
+	err = g.restart(ctx, &out)
+	return out, err
+}
+
+// fresh measures the first effects of a new ledger.
+func (g *growing) fresh(ctx context.Context, sum *sample) error {
+	other := growing{GrowthOptions: g.GrowthOptions, data: g.data + "-fresh"}
+	err := other.open(ctx)
+	if err == nil {
+		var s sample
+		s, err = other.settle(ctx, "fresh", min(freshEffects, g.Effects/tenths))
+		sum.add(s)
+	}
+	return errors.Join(err, other.end(), os.RemoveAll(other.data))
 }
 
 // open makes the ledger and starts its node, with a service that answers at once.
@@ -124,7 +168,7 @@ func (g *growing) open(ctx context.Context) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: g.data}); err != nil {
 		return err
 	}
-	for name, text := range map[string]string{"effectd.yaml": settings,
+	for name, text := range map[string]string{"effectd.yaml": settings + "compression: " + cmp.Or(g.Compression, "none") + "\n",
 		"operations/charge.yaml": strings.Replace(contract, "127.0.0.1:8099", l.Addr().String(), 1)} {
 		if err := os.WriteFile(filepath.Join(g.data, name), []byte(text), 0o600); err != nil {
 			return err
@@ -139,27 +183,32 @@ func (g *growing) open(ctx context.Context) error {
 }
 
 func (g *growing) start(ctx context.Context) (err error) {
-	g.node, err = child.Serve(ctx, g.Program, nil, "--data", g.data, "--console", "off")
+	g.node, err = child.Serve(ctx, g.Program, nil, "--data", g.data, "--listen", "127.0.0.1:0", "--console", "off")
 	return err
+}
+
+// settle has so many effects settled, each sent once.
+func (g *growing) settle(ctx context.Context, name string, effects int) (sample, error) {
+	clients, err := dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
+	if err != nil {
+		return sample{}, err
+	}
+	defer closeAll(clients)
+	s, err := load{clients: clients, inFlight: g.InFlight, wait: wire.WaitTerminal, name: name}.all(ctx, effects)
+	g.settled += effects
+	if sends := g.sends.Load(); err == nil && sends != int64(g.settled) {
+		err = fmt.Errorf("%d effects were sent %d times", g.settled, sends)
+	}
+	return s, err
 }
 
 // grow has a tenth of the effects settled.
 func (g *growing) grow(ctx context.Context, n int) (t Tenth, err error) {
-	clients, err := dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
+	s, err := g.settle(ctx, fmt.Sprintf("tenth-%d", n), g.Effects/tenths)
 	if err != nil {
 		return t, err
 	}
-	defer closeAll(clients)
-	l := load{clients: clients, inFlight: g.InFlight, wait: wire.WaitTerminal, name: fmt.Sprintf("tenth-%d", n)}
-	s, err := l.all(ctx, g.Effects/tenths)
-	if err != nil {
-		return t, err
-	}
-	t.Effects = g.Effects / tenths * (n + 1)
-	if sends := g.sends.Load(); sends != int64(t.Effects) {
-		return t, fmt.Errorf("%d effects were sent %d times", t.Effects, sends)
-	}
-	t.EffectsPerS, t.SettledMS = rate(s.within, s.elapsed), quantilesOf(s.latencies)
+	t.Effects, t.EffectsPerS, t.SettledMS = g.settled, rate(s.within, s.elapsed), quantilesOf(s.latencies)
 	if t.ResidentBytes, err = g.node.Resident(); err != nil {
 		return t, err
 	}
@@ -167,11 +216,12 @@ func (g *growing) grow(ctx context.Context, n int) (t Tenth, err error) {
 	return t, err
 }
 
-// restart kills the node and measures how long the server needs then, how long the node does, and verify.
+// restart measures how long the server needs after the kill, how long the node does, and verify.
 func (g *growing) restart(ctx context.Context, out *Growth) error {
-	g.node.Kill()
-	if err := g.bareStart(ctx, out); err != nil {
-		return err
+	for range 2 { // the first one brings the store into the cache of the system, as it is for the node
+		if err := g.bareStart(ctx, out); err != nil {
+			return err
+		}
 	}
 	began := time.Now()
 	if err := g.start(ctx); err != nil {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"strings"
 	"syscall"
 	"time"
 
@@ -77,16 +78,22 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 }
 
 // Resident is how many bytes of memory it holds.
-func (c *Node) Resident() (int64, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", c.cmd.Process.Pid))
+func (c *Node) Resident() (int64, error) { return c.memory("VmRSS:") }
+
+// Peak is the most that [Node.Resident] has ever been.
+func (c *Node) Peak() (int64, error) { return c.memory("VmHWM:") }
+
+func (c *Node) memory(name string) (int64, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.cmd.Process.Pid))
+	var kib int64
+	if err == nil {
+		_, rest, _ := strings.Cut(string(text), name)
+		_, err = fmt.Sscan(rest, &kib)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("memory of the node: %w", err)
 	}
-	var size, resident int64
-	if _, err := fmt.Sscan(string(text), &size, &resident); err != nil {
-		return 0, fmt.Errorf("memory of the node: %w", err)
-	}
-	return resident * int64(os.Getpagesize()), nil
+	return kib << 10, nil
 }
 
 // Kill ends it without a chance to clean up.
