@@ -38,8 +38,8 @@ func (a *Audit) intent(ev *events.Event, e *life, d events.Admitted) {
 	if e.Permit == nil {
 		return // named as a transition already
 	}
-	a.check(ruleDigests, d.PermitID == e.Permit.ID && i.PermitSHA256 == events.DigestOf(*e.Permit) &&
-		i.AuthorizationSHA256 == events.DigestOf(e.Permit.Authorization), DigestMismatch, "the intent is of another permit")
+	a.check(ruleDigests, d.PermitID == e.Permit.ID && i.PermitSHA256 == events.DigestOf(e.Permit) &&
+		i.AuthorizationSHA256 == events.DigestOf(&e.Permit.Authorization), DigestMismatch, "the intent is of another permit")
 }
 
 // authorized checks that nothing had ended the authority of an effect.

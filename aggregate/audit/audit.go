@@ -37,6 +37,7 @@ func New() *Audit {
 	store := new(stored)
 	a := &Audit{state: aggregate.New(), head: newHead(), rules: newRules(), books: books{}, store: store,
 		runs: newRecords(store, "run ", (*run).resting), lives: newRecords(store, "effect ", (*life).resting)}
+	a.lives.lighten, a.lives.restore = a.lighten, a.restore
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {
 		a.report.Rules[i].Name = ruleNames[i]
@@ -116,7 +117,10 @@ func (a *Audit) Entry(stored events.Stored) {
 		apply(i)
 	}
 	folded()
-	a.check(ruleLedger, e.V == a.head.Format, UnknownVersion, fmt.Sprintf("the entry is of format %d, the log is in format %d", e.V, a.head.Format))
+	a.checkLazy(ruleLedger, e.V == a.head.Format, UnknownVersion,
+		func() string {
+			return fmt.Sprintf("the entry is of format %d, the log is in format %d", e.V, a.head.Format)
+		})
 	a.compareHead(e)
 	a.state.Seal(e.Seq, e.SHA256, e.Time)
 	a.compare(e)
@@ -165,4 +169,13 @@ func (a *Audit) check(r ruleID, ok bool, code Code, message string) bool {
 		a.report.First = f
 	}
 	return false
+}
+
+// checkLazy is [Audit.check] for a message that is only put together if it is needed.
+func (a *Audit) checkLazy(r ruleID, ok bool, code Code, message func() string) {
+	says := ""
+	if !ok {
+		says = message()
+	}
+	a.check(r, ok, code, says)
 }

@@ -115,9 +115,11 @@ func (a *Audit) room(t *task, id events.TaskID, u events.Unit, amount int64) {
 	if known := t.Accounts[u]; known != nil {
 		c = *known
 	}
-	a.check(ruleBudget, c.Reserved+c.Spent+amount <= c.Max, BudgetOverdrawn, fmt.Sprintf("task %s has less %s left than is reserved", id, u))
+	a.checkLazy(ruleBudget, c.Reserved+c.Spent+amount <= c.Max, BudgetOverdrawn,
+		func() string { return fmt.Sprintf("task %s has less %s left than is reserved", id, u) })
 	if limit, capped := t.Exposure[u]; capped {
-		a.check(ruleBudget, c.Reserved+amount <= limit, ExposureOverdrawn, fmt.Sprintf("task %s is exposed beyond its cap of %s", id, u))
+		a.checkLazy(ruleBudget, c.Reserved+amount <= limit, ExposureOverdrawn,
+			func() string { return fmt.Sprintf("task %s is exposed beyond its cap of %s", id, u) })
 	}
 }
 
@@ -146,8 +148,10 @@ func (a *Audit) balanced(e *life) {
 	ids, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for i, t := range tasks {
 		for u, c := range t.Accounts {
-			a.check(ruleBudget, c.Reserved >= 0 && c.Reserved+c.Spent-c.Overrun-t.Beyond[u] <= c.Max, BudgetOverdrawn,
-				fmt.Sprintf("task %s: reserved and spent %s exceed the budget without recorded overrun", ids[i], u))
+			a.checkLazy(ruleBudget, c.Reserved >= 0 && c.Reserved+c.Spent-c.Overrun-t.Beyond[u] <= c.Max, BudgetOverdrawn,
+				func() string {
+					return fmt.Sprintf("task %s: reserved and spent %s exceed the budget without recorded overrun", ids[i], u)
+				})
 		}
 	}
 }
@@ -178,5 +182,6 @@ func (a *Audit) compareTask(key taskKey) {
 		}
 		same = same && len(folded.Accounts) == len(own.Accounts)
 	}
-	a.check(ruleBudget, same, BooksDiffer, fmt.Sprintf("task %s: the fold has other accounts than the log", key.id))
+	a.checkLazy(ruleBudget, same, BooksDiffer,
+		func() string { return fmt.Sprintf("task %s: the fold has other accounts than the log", key.id) })
 }

@@ -3,8 +3,9 @@ package audit
 import (
 	"fmt"
 
-	"github.com/effectd/effectd/events"
 	"github.com/oklog/ulid/v2"
+
+	"github.com/effectd/effectd/events"
 )
 
 // head is how far the log has come.
@@ -27,7 +28,8 @@ func newHead() head {
 // chain checks an entry against the one before it.
 func (a *Audit) chain(e *events.Stored) {
 	h := &a.head
-	a.check(ruleSequence, e.Seq == h.Seq+1, SequenceGap, fmt.Sprintf("entry %d follows entry %d", e.Seq, h.Seq))
+	a.checkLazy(ruleSequence, e.Seq == h.Seq+1, SequenceGap,
+		func() string { return fmt.Sprintf("entry %d follows entry %d", e.Seq, h.Seq) })
 	a.check(ruleChain, e.Prev == h.SHA256, ChainBroken, "prev is not the hash of the entry before")
 	sha := events.DigestBytes(e.Body)
 	a.check(ruleChain, e.SHA256 == sha, ChainBroken, "the entry's hash is not that of its bytes")
@@ -43,7 +45,8 @@ func (a *Audit) chain(e *events.Stored) {
 
 // envelope checks what every event has.
 func (a *Audit) envelope(e *events.Stored, ev *events.Event) {
-	a.check(ruleLedger, ev.V == events.Format, UnknownVersion, fmt.Sprintf("event version %d", ev.V))
+	a.checkLazy(ruleLedger, ev.V == events.Format, UnknownVersion,
+		func() string { return fmt.Sprintf("event version %d", ev.V) })
 	a.check(ruleTime, ev.Time == e.Time, TimeReversed, "the event has another time than its entry")
 	a.check(ruleLedger, ev.Data != nil && ev.Type == ev.Data.Type(), EnvelopeMismatch, "type is not that of the data")
 	a.eventID(ev)

@@ -10,7 +10,8 @@
 //
 // Everything is checked before the event is folded, from what the audit itself
 // has kept of the log; the state of package aggregate is asked only for what the
-// log names for ever (runs, causal ids), and compared in the end.
+// log names for ever (runs, causal ids) and for its copies of the events of effects
+// that have left memory, and compared in the end.
 //
 // Invariants:
 //

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/effectd/effectd/events"
@@ -29,23 +30,34 @@ func (a *Audit) compareHead(e *events.Stored) {
 	if !s.grows && (s.head.Size == 0 || s.reached) {
 		return
 	}
-	var root bool
 	for _, body := range checkpoint.Bodies(e) {
 		s.tree.Add(body)
-		if s.tree.Size() == s.head.Size {
-			root = s.tree.Root() == s.head.Root
-		}
 	}
-	if s.head.Size > 0 && !s.reached && s.tree.Size() >= s.head.Size {
-		a.meetsHead(e, root)
+	meets := s.head.Size > 0 && !s.reached && s.tree.Size() >= s.head.Size
+	if !meets && !s.grows {
+		return
+	}
+	here := headSum(checkpoint.Head{LedgerID: e.LedgerID, Size: s.tree.Size(), Root: s.tree.Root(), Position: a.at, Entry: e.SHA256, Time: e.Time})
+	if meets {
+		a.meetsHead(bytes.Equal(here, headSum(s.head)))
+	}
+	if s.grows && a.store.works() { // a later audit may be held against a head of this entry
+		a.store.failed = a.store.Put(headKey(s.tree.Size()), here)
 	}
 }
 
-// meetsHead checks the entry that the head is of.
-func (a *Audit) meetsHead(e *events.Stored, root bool) {
+// headKey is where the store has the [headSum] of the entry that ends with the event of a number.
+func headKey(size int64) string { return fmt.Sprintf("head %016x", size) }
+
+// headSum is a digest of all that a head says of the log.
+func headSum(h checkpoint.Head) []byte {
+	return []byte(events.DigestBytes(fmt.Appendf(nil, "%q %d %s %s %q %d", h.LedgerID, h.Size, h.Root, h.Position, h.Entry, h.Time)))
+}
+
+// meetsHead records whether the log is what the head says.
+func (a *Audit) meetsHead(same bool) {
 	s := &a.want
 	s.reached = true
-	same := root && a.at == s.head.Position && e.SHA256 == s.head.Entry && e.Time == s.head.Time && e.LedgerID == s.head.LedgerID
 	a.check(ruleHead, same, HeadMismatch, fmt.Sprintf("the log up to here is not the one that was signed at %s: it differs here or before", s.head.Position))
 }
 

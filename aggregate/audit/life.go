@@ -32,7 +32,7 @@ type life struct {
 	Tenant   events.Tenant            `json:"tenant"`
 	Owner    int                      `json:"owner"` // which user of the producer's name
 	Stage    stage                    `json:"stage"`
-	Prepared events.Prepared          `json:"prepared"`
+	Prepared events.Prepared          `json:"prepared,omitzero"`
 	Since    events.Instant           `json:"since"` // when it was prepared
 	Permit   *events.Permit           `json:"permit,omitzero"`
 	Lines    []events.ReservationLine `json:"lines,omitempty"`
@@ -55,7 +55,8 @@ type life struct {
 	Lost       bool              `json:"lost,omitzero"`       // and is unknown since
 	Incomplete bool              `json:"incomplete,omitzero"` // a result has waited outside of the log
 
-	Seen seen `json:"seen,omitzero"` // by its run
+	Seen  seen `json:"seen,omitzero"`  // by its run
+	Light bool `json:"light,omitzero"` // in the store: see [Audit.lighten]
 
 	fields map[string]any // what policy sees of the payload, once it was read and until a permit is checked
 
@@ -183,10 +184,12 @@ func (a *Audit) transition(ev *events.Event, e *life) {
 	a.check(ruleTransitions, !e.Astray || lostTrack(ev), IllegalTransition, "the effect may have been sent elsewhere, and goes on as if not")
 	rule, happened := legal[ev.Type], e.happened(ev.Type)
 	if rule.once != "" {
-		a.check(ruleUnique, !happened, rule.once, fmt.Sprintf("%s for a second time", ev.Type))
+		a.checkLazy(ruleUnique, !happened, rule.once,
+			func() string { return fmt.Sprintf("%s for a second time", ev.Type) })
 	}
 	if !happened || rule.once == "" {
-		a.check(ruleTransitions, slices.Contains(rule.from, e.Stage) || lostTrack(ev), IllegalTransition, fmt.Sprintf("%s of an effect that is %s", ev.Type, e.Stage))
+		a.checkLazy(ruleTransitions, slices.Contains(rule.from, e.Stage) || lostTrack(ev), IllegalTransition,
+			func() string { return fmt.Sprintf("%s of an effect that is %s", ev.Type, e.Stage) })
 	}
 }
 
@@ -194,7 +197,8 @@ func (a *Audit) transition(ev *events.Event, e *life) {
 func (a *Audit) known(ev *events.Event, e *life) bool {
 	result := ev.Type == events.TypeSettled || ev.Type == events.TypeUnknown || ev.Type == events.TypeDispatched
 	if result {
-		a.check(rulePairs, e != nil && (e.Admitted || e.Lost) || lostTrack(ev), ResultNoIntent, fmt.Sprintf("%s without an admission", ev.Type))
+		a.checkLazy(rulePairs, e != nil && (e.Admitted || e.Lost) || lostTrack(ev), ResultNoIntent,
+			func() string { return fmt.Sprintf("%s without an admission", ev.Type) })
 	}
 	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect is not there: never prepared, or collected")
 }

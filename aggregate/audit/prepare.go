@@ -38,8 +38,8 @@ func (a *Audit) bindingDigests(ev *events.Event, d *events.Prepared) {
 	} else { // salted: only who has the payload and the ledger's key can make it anew
 		a.check(ruleDigests, d.PayloadRef == wire.PayloadSubject(ev.Tenant, b.PayloadSHA256), DigestMismatch, "payload_ref is not that of payload_sha256")
 	}
-	a.check(ruleDigests, b.ContextSHA256 == events.DigestOf(*c), DigestMismatch, "context_sha256 is not that of the context")
-	a.check(ruleDigests, d.BindingDigest == events.DigestOf(*b), DigestMismatch, "binding_digest is not that of the binding")
+	a.check(ruleDigests, b.ContextSHA256 == events.DigestOf(c), DigestMismatch, "context_sha256 is not that of the context")
+	a.check(ruleDigests, d.BindingDigest == events.DigestOf(b), DigestMismatch, "binding_digest is not that of the binding")
 	a.check(ruleDigests, b.IdempotencyKey == a.idempotencyKey(b, c), DigestMismatch, "idempotency_key is not derived from the request")
 	a.check(ruleDigests, events.ValidDigest(string(d.RequestSHA256)), DigestMismatch, "request_sha256 is not a digest")
 	a.check(ruleDigests, b.V == events.Format && c.V == events.Format, UnknownVersion, "binding or context of an unknown version")
@@ -144,7 +144,8 @@ func (a *Audit) guaranteed(e *life, c *contract) {
 		}
 	}
 	lacks := c.Withholds(wanted)
-	a.check(ruleContracts, len(lacks) == 0, ContractMismatch, fmt.Sprintf("the contract does not guarantee %s, which was required", lacks))
+	a.checkLazy(ruleContracts, len(lacks) == 0, ContractMismatch,
+		func() string { return fmt.Sprintf("the contract does not guarantee %s, which was required", lacks) })
 }
 
 // previewed checks that what is shown beside a binding is declared by the contract, and

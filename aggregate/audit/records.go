@@ -1,6 +1,9 @@
 package audit
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
@@ -51,8 +54,16 @@ type records[T any] struct {
 	store *stored
 	kind  string // begins their keys in the store
 	rests func(*T) bool
-	held  map[string]*T
-	idle  []string // those that may rest
+	// lighten takes from a record that leaves memory what can be found elsewhere, and restore
+	// brings that back. Nil: it is stored whole.
+	lighten func(*T)
+	restore func(*T) error
+	held    map[string]*T
+	idle    []string // those that may rest
+	// last is the greatest name that went to the store. Effect ids ascend, so a new one is not
+	// looked for there, unless an earlier audit has filled the store.
+	last    string
+	resumed bool
 }
 
 func newRecords[T any](in *stored, kind string, rests func(*T) bool) records[T] {
@@ -61,7 +72,7 @@ func newRecords[T any](in *stored, kind string, rests func(*T) bool) records[T] 
 
 // take gives back what was in memory when an audit was saved.
 func (r *records[T]) take(held map[string]*T) {
-	if held != nil {
+	if r.resumed = true; held != nil {
 		r.held = held
 	}
 	for name := range r.held {
@@ -74,13 +85,15 @@ func (r *records[T]) set(name string, v *T) { r.held[name] = v }
 // get returns a record, wherever it is, to be read and changed until the entry is over; nil if
 // there is none.
 func (r *records[T]) get(name string) *T {
-	if v, ok := r.held[name]; ok || !r.store.works() {
+	if v, ok := r.held[name]; ok || !r.store.works() || name > r.last && !r.resumed {
 		return v
 	}
 	value, err := r.store.Get(r.kind + name)
 	v := new(T)
 	if err == nil && value != nil {
-		err = events.ReadCanonical(value, v)
+		if err = events.ReadCanonical(value, v); err == nil && r.restore != nil {
+			err = r.restore(v)
+		}
 	}
 	if r.store.failed = err; err != nil || value == nil {
 		return nil
@@ -115,8 +128,33 @@ func (r *records[T]) relieve() {
 		if v == nil || !r.rests(v) || !r.store.works() {
 			continue
 		}
+		if r.lighten != nil {
+			r.lighten(v)
+		}
 		events.UseCanonical(v, func(value []byte) { r.store.failed = r.store.Put(r.kind+name, value) })
 		delete(r.held, name)
+		r.last = max(r.last, name)
 	}
 	r.idle = r.idle[:0]
+}
+
+// lighten leaves to the state what that has of a settled effect, too: the data of its events as
+// the log has them, nothing that the fold has computed. Behind a finding they may be others.
+func (a *Audit) lighten(e *life) {
+	if a.report.First == nil && e.Permit != nil && e.Claim != nil && e.Settled != nil && e.Receipt == e.Claim.Receipt {
+		e.Prepared, e.Permit, e.Claim, e.Settled, e.Receipt, e.Light = events.Prepared{}, nil, nil, nil, events.Receipt{}, true
+	}
+}
+
+// restore undoes [Audit.lighten]. No event has changed the effect since, or it had been restored then.
+func (a *Audit) restore(e *life) error {
+	if !e.Light {
+		return nil
+	}
+	kept := a.before.state.Effect(e.ID)
+	if kept == nil || kept.Permit == nil || kept.Claim == nil || kept.Settled == nil {
+		return cmp.Or(a.before.state.Unread(), fmt.Errorf("the record of effect %s is missing", e.ID))
+	}
+	e.Prepared, e.Permit, e.Claim, e.Settled, e.Receipt, e.Light = *kept.Prepared, kept.Permit, &kept.Claim.Dispatched, kept.Settled, kept.Claim.Receipt, false
+	return nil
 }

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,7 +14,7 @@ import (
 )
 
 // savedFormat changes with what an audit checks and saves: then a log is checked anew.
-const savedFormat = 1
+const savedFormat = 2
 
 // saved is what an audit knows beside what its store has.
 type saved struct {
@@ -89,9 +90,6 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 // Seq is the entry behind which the audit goes on.
 func (a *Audit) Seq() uint64 { return a.head.Seq }
 
-// Size is how many events were checked.
-func (a *Audit) Size() int64 { return a.want.tree.Size() }
-
 // place is an entry, and its hash.
 type place struct {
 	Seq    uint64
@@ -130,15 +128,18 @@ func (a *Audit) repeated(e *events.Stored) bool {
 	return true
 }
 
-// metBefore compares a signed head that is of all that was verified before, and no more.
+// metBefore compares a signed head that is of what was verified before, or of a beginning of it.
 func (a *Audit) metBefore() {
-	if head := a.want.head; head.Size == a.want.tree.Size() {
-		here := a.at
-		a.at = events.Position{Seq: a.head.Seq, Index: head.Position.Index}
-		last := events.Stored{Entry: events.Entry{LedgerID: a.head.Ledger, Time: a.head.Time}, SHA256: a.head.SHA256}
-		a.meetsHead(&last, a.want.tree.Root() == head.Root)
-		a.at = here
+	head := a.want.head
+	if head.Size == 0 || head.Size > a.want.tree.Size() || !a.store.works() {
+		return
 	}
+	var seen []byte
+	seen, a.store.failed = a.store.Get(headKey(head.Size))
+	here := a.at
+	a.at = head.Position
+	a.meetsHead(bytes.Equal(seen, headSum(head)))
+	a.at = here
 }
 
 // shorter adds to a report that the log ends before what was verified of it.

@@ -13,7 +13,6 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -33,12 +32,12 @@ const (
 	verifiedBy     = "program" // another one may check more
 )
 
-func openVerified(dir string) (*verifiedDir, error) {
+func openVerified(flag, dir string) (*verifiedDir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, hint(fmt.Errorf("--verified: %w", err), "name a directory that can be made there")
+		return nil, hint(fmt.Errorf("%s: %w", flag, err), "name a directory that can be made there")
 	}
 	if other := foreign(dir); other != "" { // what is removed here must be ours
-		return nil, &usage{"--verified: " + filepath.Join(dir, other) + " is something else", "name a directory of its own, which need not be there yet"}
+		return nil, &usage{flag + ": " + filepath.Join(dir, other) + " is something else", "name a directory of its own, which need not be there yet"}
 	}
 	lock, err := home.Acquire(dir)
 	if err != nil {
@@ -90,18 +89,18 @@ func (v *verifiedDir) at(entry uint64) within {
 }
 
 // begin goes on behind what was verified. It begins anew where there is nothing of this version,
-// or a head is to be met that was signed before: the log is the same all the same.
-func (v *verifiedDir) begin(head checkpoint.Head) (*audit.Audit, *projector.Scratch) {
+// and still finds it if the log is another one.
+func (v *verifiedDir) begin() (*audit.Audit, *projector.Scratch) {
 	var was aggregate.Head
 	if all := v.entries(); len(all) > 0 {
 		a, scratch, err := v.resume(v.at(all[len(all)-1]), &was)
-		if err == nil && (head.Size == 0 || head.Size >= a.Size()) {
+		if err == nil {
 			return a, scratch
 		}
 		if scratch != nil {
 			_ = scratch.Close()
 		}
-		v.unfit = err != nil
+		v.unfit = true
 		_ = v.next().Remove()
 	}
 	a, scratch := audit.New(), projector.NewScratch(func() (projector.Directory, error) {

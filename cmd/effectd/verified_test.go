@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/effectd/effectd/aggregate/audit"
-	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/projector"
+	"github.com/effectd/effectd/projector/anchor"
 )
 
 // What was verified before is not checked again, whether it comes from the ledger or from a file.
@@ -67,15 +70,26 @@ func TestVerified(t *testing.T) {
 	effectd(t, "verify", "--data", dir, "--verified", kept).want(t, 0).prints(t, "was verified before")
 }
 
-// A check that begins anew, since its head is an older one, still knows how far the log had come.
+// A check that begins anew, since another version has verified the log, still knows how far the log had come.
 func beganAnew(t *testing.T, kept string, all []string) {
 	t.Helper()
 	for _, lost := range []int{0, 1} {
-		v, err := openVerified(kept)
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(kept)); err != nil {
+			t.Fatal(err)
+		}
+		v, err := openVerified("--verified", dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		a, scratch := v.begin(checkpoint.Head{Size: 1})
+		earlier, state, err := projector.OpenScratch(v.at(uint64(len(all))))
+		if err == nil {
+			err = errors.Join(earlier.Put(verifiedBy, []byte("another")), earlier.Leave(state))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		a, scratch := v.begin()
 		for _, line := range all[:len(all)-lost] {
 			a.Body([]byte(strings.TrimSpace(line)))
 		}
@@ -101,4 +115,35 @@ func TestVerifiedElsewhere(t *testing.T) {
 		t.Error(err)
 	}
 	effectd(t, "verify", "--verified", mine, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 1).says(t, "--verified: ").says(t, "name a directory")
+}
+
+// With a head that stays the same, each run checks only what is new, and still holds the log against it.
+func TestVerifyFromHead(t *testing.T) {
+	headOf := func(dir string) string {
+		t.Helper()
+		note, err := anchor.LoadHead(vfs.Default, filepath.Join(dir, "anchor"))
+		if err != nil || note == "" {
+			t.Fatalf("%q, %v", note, err)
+		}
+		return writeFile(t, "head", note)
+	}
+	dir, stranger := busyLedger(t, 1), busyLedger(t, 0)
+	head := headOf(dir)
+	first := verified(t, 0, "--data", dir, "--from-head", head)
+	node := serve(t, dir)
+	charges(t, dir, "more", 1)
+	node.signal(t, syscall.SIGTERM)
+	second := verified(t, 0, "--data", dir, "--from-head", head)
+	third := verified(t, 0, "--data", dir, "--from-head", head)
+	if first.Before != 0 || second.Before != uint64(first.Entries) || second.Entries <= first.Entries || third.Before != uint64(second.Entries) {
+		t.Errorf("verified before: %d of %d, %d of %d, %d of %d", first.Before, first.Entries, second.Before, second.Entries, third.Before, third.Entries)
+	}
+
+	key := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", stranger).want(t, 0).out)
+	r := verified(t, 1, "--data", dir, "--from-head", headOf(stranger), "--key", key, "--verified", head+".verified")
+	if r.Before != third.Before || r.First == nil || r.First.Code != audit.HeadMismatch {
+		t.Errorf("the head of another log: %+v, %d verified before", r.First, r.Before)
+	}
+	effectd(t, "verify", "--data", dir, "--from-head", head, "--key", key).want(t, 1).says(t, "--from-head: ")
+	effectd(t, "verify", "--data", dir, "--from-head", head, "--head", "latest").want(t, 2).says(t, "use only one")
 }

@@ -26,6 +26,7 @@ type verifyCmd struct {
 	vouched
 	Anchor   string `placeholder:"DIR" type:"path" help:"Directory of the anchor (default: in the data directory)."`
 	Verified string `placeholder:"DIR" type:"path" help:"Keep here what was verified, and check only what is new the next time."`
+	FromHead string `placeholder:"FILE" type:"existingfile" help:"Hold the log against this signed head, and go on behind what was verified with it before, which is kept in FILE.verified or in --verified."`
 }
 
 // Run implements the command.
@@ -57,7 +58,16 @@ func (c *verifyCmd) Run(e *env) error {
 
 // audit checks what the source has, and a data directory's log against its anchor.
 func (c *verifyCmd) audit(e *env) (audit.Report, error) {
-	head, err := c.head(e, &c.target, c.Anchor)
+	headFlag, dirFlag := "--head", "--verified"
+	if c.FromHead != "" {
+		if c.Head != "" {
+			return audit.New().Report(), &usage{"--from-head and --head each name a head", "use only one of them"}
+		}
+		if c.Head, headFlag = c.FromHead, "--from-head"; c.Verified == "" {
+			c.Verified, dirFlag = c.FromHead+".verified", "--verified (by default beside --from-head)"
+		}
+	}
+	head, err := c.head(e, &c.target, headFlag, c.Anchor)
 	if err != nil {
 		return audit.New().Report(), err
 	}
@@ -68,7 +78,7 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	defer entries.close()
 	entries.signed = head
 	if c.Verified != "" {
-		if entries.verified, err = openVerified(c.Verified); err != nil {
+		if entries.verified, err = openVerified(dirFlag, c.Verified); err != nil {
 			return audit.New().Report(), err
 		}
 		defer entries.verified.close()
@@ -106,7 +116,7 @@ func (s *entries) audit(ctx context.Context, step func(done, total uint64)) (r a
 // begin is the audit for what begins with entry 1, or goes on behind what was verified.
 func (s *entries) begin() (*audit.Audit, *projector.Scratch) {
 	if s.verified != nil {
-		return s.verified.begin(s.signed)
+		return s.verified.begin()
 	}
 	a, scratch := audit.New(), home.ScratchStore()
 	a.Keep(scratch, aggregate.Resident)

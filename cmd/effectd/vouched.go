@@ -144,7 +144,7 @@ func readBounded(file string, most int64) ([]byte, error) {
 }
 
 // head is the signed head that a log is held against; of size 0 if none is asked for.
-func (p *vouched) head(e *env, t *target, anchorDir string) (checkpoint.Head, error) {
+func (p *vouched) head(e *env, t *target, flag, anchorDir string) (checkpoint.Head, error) {
 	if p.Head == "" {
 		return checkpoint.Head{}, nil
 	}
@@ -159,12 +159,12 @@ func (p *vouched) head(e *env, t *target, anchorDir string) (checkpoint.Head, er
 		signed, err = keptHead(p.Head)
 	}
 	if err != nil {
-		return checkpoint.Head{}, fmt.Errorf("--head: %w", err)
+		return checkpoint.Head{}, fmt.Errorf("%s: %w", flag, err)
 	}
 	keys = append(keys, keys[len(keys)-1].Follow(signed.Successors)...)
 	h, err := checkpoint.OpenAny(keys, signed.Head)
 	if err != nil {
-		return h, fmt.Errorf("--head: %w", err)
+		return h, fmt.Errorf("%s: %w", flag, err)
 	}
 	return h, nil
 }
