@@ -14,6 +14,9 @@ type expected struct {
 	tree    checkpoint.Frontier
 	reached bool
 	grows   bool // the tree is needed behind the head, too
+	// verified is how many events an earlier audit has checked. A head of those is compared with
+	// what that has stored, or not at all if this is another log.
+	verified int64
 }
 
 // Expect holds the log against a head that its ledger signed. It is called before the
@@ -33,7 +36,7 @@ func (a *Audit) compareHead(e *events.Stored) {
 	for _, body := range checkpoint.Bodies(e) {
 		s.tree.Add(body)
 	}
-	meets := s.head.Size > 0 && !s.reached && s.tree.Size() >= s.head.Size
+	meets := s.head.Size > s.verified && !s.reached && s.tree.Size() >= s.head.Size
 	if !meets && !s.grows {
 		return
 	}
@@ -63,7 +66,7 @@ func (a *Audit) meetsHead(same bool) {
 
 // unreached adds to a report that the log ends before the head.
 func (a *Audit) unreached(r *Report) {
-	if a.want.head.Size == 0 || a.want.reached {
+	if a.want.head.Size == 0 || a.want.reached || a.want.head.Size <= a.want.verified && r.First != nil {
 		return
 	}
 	f := &Finding{Code: HeadMismatch, Position: a.at, Message: fmt.Sprintf("the log ends here with event %d; a head of %d was signed, up to %s",

@@ -80,7 +80,8 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 		a.books[taskKey{events.Tenant(tenant), events.TaskID(id)}] = t
 	}
 	a.state, a.report, a.head, a.want.tree, a.rulings = state, s.Report, s.Head, s.Tree, s.Rules
-	a.at = events.Position{}
+	a.at, a.want.verified = events.Position{}, s.Tree.Size()
+	a.report.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead]} // that was about another head
 	a.lives.take(s.Lives)
 	a.runs.take(s.Runs)
 	a.again, a.report.Before = s.Head.Seq, s.Head.Seq
@@ -120,18 +121,22 @@ func (a *Audit) repeated(e *events.Stored) bool {
 		return true
 	}
 	a.again = 0
-	a.metBefore()
 	if e.Seq > a.head.Seq {
+		if e.Seq == a.head.Seq+1 && e.Prev == a.head.SHA256 {
+			a.metBefore()
+		}
 		return false // and a gap, unless it is the next one
 	}
 	a.check(ruleChain, e.SHA256 == a.head.SHA256, ChainBroken, notTheLog)
+	a.metBefore()
 	return true
 }
 
 // metBefore compares a signed head that is of what was verified before, or of a beginning of it.
+// After a finding this may be another log, of which the store knows nothing.
 func (a *Audit) metBefore() {
 	head := a.want.head
-	if head.Size == 0 || head.Size > a.want.tree.Size() || !a.store.works() {
+	if head.Size == 0 || head.Size > a.want.tree.Size() || a.report.First != nil || !a.store.works() {
 		return
 	}
 	var seen []byte
