@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -13,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -32,12 +34,25 @@ const (
 	verifiedBy     = "program" // another one may check more
 )
 
-func openVerified(flag, dir string) (*verifiedDir, error) {
+// verifiedInCache is the user's own directory for a ledger; empty if there is none. One beside the
+// file of a head could have come with that file, from the owner who is being audited.
+func verifiedInCache(e *env, ledger events.LedgerID) string {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		fmt.Fprintf(e.err, "The whole log is checked, because there is no cache directory: %v. Use --verified DIR to keep what was verified.\n", err)
+		return ""
+	}
+	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))
+	fmt.Fprintf(e.err, "What was verified is kept in %s.\n", dir)
+	return dir
+}
+
+func openVerified(dir string) (*verifiedDir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, hint(fmt.Errorf("%s: %w", flag, err), "name a directory that can be made there")
+		return nil, hint(fmt.Errorf("--verified: %w", err), "name a directory that can be made there")
 	}
 	if other := foreign(dir); other != "" { // what is removed here must be ours
-		return nil, &usage{flag + ": " + filepath.Join(dir, other) + " is something else", "name a directory of its own, which need not be there yet"}
+		return nil, &usage{"--verified: " + filepath.Join(dir, other) + " is something else", "name a directory of its own, which need not be there yet"}
 	}
 	lock, err := home.Acquire(dir)
 	if err != nil {

@@ -78,7 +78,7 @@ func beganAnew(t *testing.T, kept string, all []string) {
 		if err := os.CopyFS(dir, os.DirFS(kept)); err != nil {
 			t.Fatal(err)
 		}
-		v, err := openVerified("--verified", dir)
+		v, err := openVerified(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,6 +128,8 @@ func TestVerifyFromHead(t *testing.T) {
 		return writeFile(t, "head", note)
 	}
 	dir, stranger := busyLedger(t, 1), busyLedger(t, 0)
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	head := headOf(dir)
 	first := verified(t, 0, "--data", dir, "--from-head", head)
 	node := serve(t, dir)
@@ -139,8 +141,23 @@ func TestVerifyFromHead(t *testing.T) {
 		t.Errorf("verified before: %d of %d, %d of %d, %d of %d", first.Before, first.Entries, second.Before, second.Entries, third.Before, third.Entries)
 	}
 
+	cache, _ := os.UserCacheDir()
+	kept, err := filepath.Glob(filepath.Join(cache, "effectd", "*"))
+	if err != nil || len(kept) != 1 {
+		t.Fatal(kept, err)
+	}
+	all := linesOf(effectd(t, "export", "--data", dir).want(t, 0).out)
+	shorter, last := strings.Join(all[:len(all)-1], ""), all[len(all)-1]
+	own := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", dir).want(t, 0).out)
+	for what, log := range map[string]string{"a shorter log": shorter, "another log": shorter + strings.Replace(last, `"actor":"`, `"actor":"x`, 1)} {
+		r := verified(t, 1, "--export", writeFile(t, "log.jsonl", log), "--from-head", head, "--key", own)
+		if i := slices.IndexFunc(r.Rules, func(r audit.Rule) bool { return strings.Contains(r.Name, "signed head") }); r.Rules[i].Checked != 0 {
+			t.Errorf("%s is judged by what was stored of the first: %+v", what, r.Rules[i])
+		}
+	}
+
 	key := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", stranger).want(t, 0).out)
-	r := verified(t, 1, "--data", dir, "--from-head", headOf(stranger), "--key", key, "--verified", head+".verified")
+	r := verified(t, 1, "--data", dir, "--from-head", headOf(stranger), "--key", key, "--verified", kept[0])
 	if r.Before != third.Before || r.First == nil || r.First.Code != audit.HeadMismatch {
 		t.Errorf("the head of another log: %+v, %d verified before", r.First, r.Before)
 	}

@@ -26,7 +26,7 @@ type verifyCmd struct {
 	vouched
 	Anchor   string `placeholder:"DIR" type:"path" help:"Directory of the anchor (default: in the data directory)."`
 	Verified string `placeholder:"DIR" type:"path" help:"Keep here what was verified, and check only what is new the next time."`
-	FromHead string `placeholder:"FILE" type:"existingfile" help:"Hold the log against this signed head, and go on behind what was verified with it before, which is kept in FILE.verified or in --verified."`
+	FromHead string `placeholder:"FILE" type:"existingfile" help:"Hold the log against this signed head, and check only what is new since you last verified this ledger. What was verified is kept in --verified (default: in your cache directory)."`
 }
 
 // Run implements the command.
@@ -58,14 +58,12 @@ func (c *verifyCmd) Run(e *env) error {
 
 // audit checks what the source has, and a data directory's log against its anchor.
 func (c *verifyCmd) audit(e *env) (audit.Report, error) {
-	headFlag, dirFlag := "--head", "--verified"
+	headFlag := "--head"
 	if c.FromHead != "" {
 		if c.Head != "" {
 			return audit.New().Report(), &usage{"--from-head and --head each name a head", "use only one of them"}
 		}
-		if c.Head, headFlag = c.FromHead, "--from-head"; c.Verified == "" {
-			c.Verified, dirFlag = c.FromHead+".verified", "--verified (by default beside --from-head)"
-		}
+		c.Head, headFlag = c.FromHead, "--from-head"
 	}
 	head, err := c.head(e, &c.target, headFlag, c.Anchor)
 	if err != nil {
@@ -77,8 +75,11 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	}
 	defer entries.close()
 	entries.signed = head
+	if c.FromHead != "" && c.Verified == "" {
+		c.Verified = verifiedInCache(e, head.LedgerID)
+	}
 	if c.Verified != "" {
-		if entries.verified, err = openVerified(dirFlag, c.Verified); err != nil {
+		if entries.verified, err = openVerified(c.Verified); err != nil {
 			return audit.New().Report(), err
 		}
 		defer entries.verified.close()
