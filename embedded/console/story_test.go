@@ -21,11 +21,14 @@ func (b *window) reads() string {
 	return find(b, chromedp.Evaluate[string]("document.body.innerText"))
 }
 
+// painted is the text of a page once that is loaded and drawn. A click before that may be lost.
+const painted = `document.readyState === "complete" && performance.getEntriesByType("paint").length ? document.body.innerText : ""`
+
 // until waits for a text that people see.
 func (b *window) until(text string) {
 	b.Helper()
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string]("document.body ? document.body.innerText : ''")) // it fails between two pages
+		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](painted)) // it fails between two pages
 		if err == nil && strings.Contains(seen, text) {
 			return
 		}
