@@ -136,11 +136,10 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 
 // changeEffect folds an event of an effect that exists.
 func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime events.Instant, size int) {
-	old := s.Effect(ev.EffectID)
+	old := s.recall(ev.EffectID)
 	if old == nil {
 		return
 	}
-	s.recall(old)
 	e := *old
 	e.UpdatedAt, e.Position = ev.Time, pos
 	switch d := ev.Data.(type) {

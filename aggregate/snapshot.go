@@ -114,11 +114,16 @@ func (s *State) InMemory(id events.EffectID) bool {
 // Any reports whether the state holds any record but its head.
 func (s *State) Any() bool { return s.resident() > 0 || s.records > 0 || len(s.rules.users) > 0 }
 
-// recall takes an effect into memory again before it changes.
-func (s *State) recall(e *Effect) {
-	if _, held := s.effects.Get(string(e.ID)); !held {
+// recall is [State.Effect] for an effect that will change: it is taken into memory again.
+func (s *State) recall(id events.EffectID) *Effect {
+	if e, held := s.effects.Get(string(id)); held && e.Prepared != nil {
+		return e
+	}
+	e := s.Effect(id)
+	if e != nil {
 		s.loadEffect(e)
 	}
+	return e
 }
 
 // resident is how many records are in memory, of those that can be evicted.
