@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -99,7 +101,7 @@ func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct
 	if err := s.views.texts.learn(b, state, changed); err != nil {
 		return err
 	}
-	for k := range changed {
+	for _, k := range slices.SortedFunc(maps.Keys(changed), func(a, b aggregate.Key) int { return strings.Compare(a.ID, b.ID) }) { // neighbours in memory and in the store
 		err := errors.Join(moveLeads(b, s.storedLeads(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.texts), nameRecord(b, state, k))
 		if err != nil {
 			return err
@@ -154,7 +156,7 @@ func (s *Scratch) open() (err error) {
 			return err
 		}
 	}
-	s.db, err = openStore(s.dir.Dir(), s.fault, forRecords)
+	s.db, err = openStore(s.dir.Dir(), s.fault, forScratch)
 	return err
 }
 

@@ -26,6 +26,7 @@ type sizing struct {
 	cache    int64 // of its files, the memory tables included
 	// borders are first bytes of keys, ascending. No file has keys from both sides of one.
 	borders []byte
+	plain   bool // its files are not compressed
 }
 
 var (
@@ -33,6 +34,9 @@ var (
 	// every older one, and each compaction would write the whole store again.
 	forRecords = sizing{memTable: 8 << 20, cache: 32 << 20,
 		borders: []byte{tableNamed, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
+	// A scratch store is written as fast as a log can be read, and its long rows are packed already.
+	forScratch = sizing{memTable: 16 << 20, cache: 44 << 20, plain: true,
+		borders: []byte{byte(aggregate.KindHorizon), tableName, tableKept, tableKept + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
 	forRows = sizing{memTable: 1 << 20, cache: 3 << 20, borders: []byte{'h', 'h' + 1}} // around the hashes of the tree
 )
 
@@ -94,6 +98,9 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *fault, size sizi
 		LBaseMaxBytes:               16 << 20, // what new digests are merged with each time
 		Logger:                      f,
 		EventListener:               &pebble.EventListener{BackgroundError: f.failed, DataCorruption: f.corruption},
+	}
+	if size.plain {
+		o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	}
 	o.Experimental.SpanPolicyFunc = size.span
 	o.Experimental.ReadSamplingMultiplier = -1 // a read starts no compaction

@@ -58,6 +58,7 @@ func (c *verifyCmd) Run(e *env) error {
 
 // audit checks what the source has, and a data directory's log against its anchor.
 func (c *verifyCmd) audit(e *env) (audit.Report, error) {
+	hurry()
 	headFlag := "--head"
 	if c.FromHead != "" {
 		if c.Head != "" {
