@@ -38,7 +38,7 @@ type Growth struct {
 	InFlight int     `json:"in_flight"`
 	Tenths   []Tenth `json:"tenths"`
 	// FreshPerS is the rate of a new ledger over its first 10,000 effects, or a tenth if that is
-	// less. It is measured right before and after the last tenth, since machines drift.
+	// less. New ledgers take turns with the last tenth, since machines drift.
 	FreshPerS         float64 `json:"fresh_per_s"`
 	PeakResidentBytes int64   `json:"peak_resident_bytes"`  // of the process of the node
 	LogBytesPerEffect float64 `json:"log_bytes_per_effect"` // on disk
@@ -110,13 +110,8 @@ func (g *growing) run(ctx context.Context) (out Growth, err error) {
 	out.InFlight = g.InFlight
 	var fresh sample
 	for n := range tenths {
-		if n == tenths-1 {
-			if err := g.fresh(ctx, &fresh); err != nil {
-				return out, err
-			}
-		}
 		g.Progress(fmt.Sprintf("%d effects", g.Effects/tenths*(n+1)), n, tenths+1)
-		tenth, err := g.grow(ctx, n)
+		tenth, err := g.grow(ctx, n, &fresh)
 		if err != nil {
 			return out, err
 		}
@@ -127,9 +122,6 @@ func (g *growing) run(ctx context.Context) (out Growth, err error) {
 		return out, err
 	}
 	g.node.Kill()
-	if err := g.fresh(ctx, &fresh); err != nil {
-		return out, err
-	}
 	out.FreshPerS = rate(fresh.within, fresh.elapsed)
 	log, err := sizeOf(filepath.Join(g.data, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream))
 	if err != nil {
@@ -202,11 +194,23 @@ func (g *growing) settle(ctx context.Context, name string, effects int) (sample,
 	return s, err
 }
 
-// grow has a tenth of the effects settled.
-func (g *growing) grow(ctx context.Context, n int) (t Tenth, err error) {
-	s, err := g.settle(ctx, fmt.Sprintf("tenth-%d", n), g.Effects/tenths)
-	if err != nil {
-		return t, err
+// grow has a tenth of the effects settled. The last one takes turns with new ledgers.
+func (g *growing) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err error) {
+	var s sample
+	for left := g.Effects / tenths; left > 0; {
+		turn := left
+		if n == tenths-1 {
+			turn = min(left, 2*freshEffects)
+			if err := g.fresh(ctx, fresh); err != nil {
+				return t, err
+			}
+		}
+		part, err := g.settle(ctx, fmt.Sprintf("tenth-%d-%d", n, s.all/freshEffects), turn)
+		if err != nil {
+			return t, err
+		}
+		s.add(part)
+		left -= turn
 	}
 	t.Effects, t.EffectsPerS, t.SettledMS = g.settled, rate(s.within, s.elapsed), quantilesOf(s.latencies)
 	if t.ResidentBytes, err = g.node.Resident(); err != nil {
