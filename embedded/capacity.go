@@ -107,7 +107,13 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 	if c.config.Compression == home.CompressionS2 {
 		how = jetstream.S2Compression
 	}
-	if err := c.log.Compress(ctx, how); err != nil {
+	changed, err := c.log.Compress(ctx, how)
+	if own := c.connections.server; changed && own != nil {
+		err = own.Compress(wire.LogStream, how == jetstream.S2Compression)
+	} else if changed {
+		c.opts.Logger.Warn("the compression of the log has changed: restart each NATS server for it to take effect", "compression", c.config.Compression)
+	}
+	if err != nil {
 		c.opts.Logger.Warn("the log is stored as before", "err", err)
 	}
 }

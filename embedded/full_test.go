@@ -2,12 +2,16 @@ package embedded_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -145,4 +149,35 @@ func TestFullLogOfPending(t *testing.T) {
 		t.Error("not all of them are shown")
 	}
 	s.served(t, len(admitted))
+}
+
+// Compression takes effect on the disk with the first start that has it configured.
+func TestCompression(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills a block of the log")
+	}
+	t.Parallel()
+	r := newRig(t, newService(t))
+	r.write("effectd.yaml", "compression: s2\n")
+	blocks := filepath.Join(r.dir, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream, "msgs")
+	r.start()
+	r.openTask("shop", 10_000_000)
+	p := r.as("producer")
+	var group errgroup.Group
+	group.SetLimit(32)
+	for n := range 1700 { // more than one block of 8 MiB
+		group.Go(func() error {
+			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the first block is compressed", func() bool {
+		first, err := os.Stat(filepath.Join(blocks, "1.blk"))
+		return err == nil && first.Size() < 3<<20
+	})
+	r.restart()
+	folded(t, readAll(t, r.log()))
 }

@@ -19,16 +19,17 @@ func (s *Stream) Grow(ctx context.Context, bytes int64) error {
 	return s.update(ctx, larger, "give the log more room")
 }
 
-// Compress has the server compress blocks of the log from now on, or leave them as they are.
-// What is stored already stays as it is.
-func (s *Stream) Compress(ctx context.Context, how jetstream.StoreCompression) error {
+// Compress configures how full blocks of the log are stored, and reports whether that is a change.
+// A server follows it from its next start on. What is stored already stays as it is.
+func (s *Stream) Compress(ctx context.Context, how jetstream.StoreCompression) (changed bool, err error) {
 	info, err := s.info(ctx)
 	if err != nil || info.Config.Compression == how {
-		return err
+		return false, err
 	}
 	other := info.Config
 	other.Compression = how
-	return s.update(ctx, other, "change the compression of the log")
+	err = s.update(ctx, other, "change the compression of the log")
+	return err == nil, err
 }
 
 func (s *Stream) update(ctx context.Context, to jetstream.StreamConfig, what string) error {

@@ -2,6 +2,7 @@ package natsserver
 
 import (
 	"errors"
+	"path/filepath"
 	"reflect"
 	"sync"
 	"time"
@@ -14,7 +15,7 @@ import (
 // seconds: more than the rest of a busy node.
 const cacheExpire = 500 * time.Millisecond
 
-var errNoCacheSetting = errors.New("this version of the NATS server keeps its settings elsewhere")
+var errNoSettings = errors.New("this version of the NATS server keeps its settings elsewhere")
 
 // BoundCaches has the streams that exist give the memory of new blocks back early. It is done at
 // each start; call it again when a stream was made.
@@ -26,6 +27,24 @@ func (s *Server) BoundCaches() {
 	if err := eachStore(running, func(c *server.FileStoreConfig) { c.CacheExpire = cacheExpire }); err != nil {
 		s.log.Warn("the NATS server takes more memory under load", "reason", err)
 	}
+}
+
+// Compress has a stream store its next full blocks with S2, or as they are. By itself the server
+// follows the configuration of a stream in that only when it starts.
+func (s *Server) Compress(stream string, s2 bool) error {
+	running := s.nats.Load()
+	if running == nil {
+		return nil
+	}
+	how := server.NoCompression
+	if s2 {
+		how = server.S2Compression
+	}
+	return eachStore(running, func(c *server.FileStoreConfig) {
+		if filepath.Base(c.StoreDir) == stream {
+			c.Compression = how
+		}
+	})
 }
 
 // eachStore calls f with the configuration of each stream on disk, under the lock of its store.
@@ -48,7 +67,7 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 	for _, stream := range streams {
 		has, ok := stream.(interface{ Store() server.StreamStore })
 		if !ok {
-			return errNoCacheSetting
+			return errNoSettings
 		}
 		if store := has.Store(); store != nil && store.Type() == server.FileStorage {
 			var config *server.FileStoreConfig
@@ -61,7 +80,7 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 		}
 	}
 	if !found {
-		return errNoCacheSetting
+		return errNoSettings
 	}
 	return nil
 }
