@@ -17,11 +17,11 @@ const (
 
 var memoryFloor atomic.Int64
 
-func init() { memoryFloor.Store(152 << 20) }
+func init() { memoryFloor.Store(168 << 20) }
 
 // hurry lets a command that reads a whole log take more memory, and so spend less time on giving it
 // back.
-func hurry() { mayTake(384 << 20) }
+func hurry() { mayTake(576 << 20) }
 
 // mayTake has boundMemory allow the process that much, whatever lives.
 func mayTake(bytes int64) { memoryFloor.Store(bytes) }
