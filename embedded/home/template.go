@@ -96,6 +96,7 @@ const ConfigTemplate = `# Configuration of effectd. Every key is optional; comme
 #   ca:                            # what the node trusts of an external server (default: the system's)
 
 # Full blocks of the log can be compressed from now on, with s2, to a fifth of their size.
+# A start after a crash then takes some five times as long.
 # compression: none
 
 # Copies of the log that an external server must keep.
