@@ -103,10 +103,7 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 	if err := c.log.Grow(ctx, bytes); err != nil {
 		c.opts.Logger.Warn("the log keeps its size", "err", err)
 	}
-	how := jetstream.NoCompression
-	if c.config.Compression == home.CompressionS2 {
-		how = jetstream.S2Compression
-	}
+	how := compression(c.config.Compression)
 	changed, err := c.log.Compress(ctx, how)
 	if own := c.connections.server; changed && own != nil {
 		err = own.Compress(wire.LogStream, how == jetstream.S2Compression)
@@ -116,6 +113,14 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 	if err != nil {
 		c.opts.Logger.Warn("the log is stored as before", "err", err)
 	}
+}
+
+// compression is what the setting of that name asks of a stream.
+func compression(setting string) jetstream.StoreCompression {
+	if setting == home.CompressionS2 {
+		return jetstream.S2Compression
+	}
+	return jetstream.NoCompression
 }
 
 // free is the room on the disk, in bytes; unbounded if it cannot be told.

@@ -1,6 +1,8 @@
 package embedded_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -151,7 +154,8 @@ func TestFullLogOfPending(t *testing.T) {
 	s.served(t, len(admitted))
 }
 
-// Compression takes effect on the disk with the first start that has it configured.
+// Compression takes effect on the disk with the first start that has it configured, and in a log
+// that is recovered.
 func TestCompression(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills a block of the log")
@@ -179,5 +183,24 @@ func TestCompression(t *testing.T) {
 		return err == nil && first.Size() < 3<<20
 	})
 	r.restart()
-	folded(t, readAll(t, r.log()))
+	all := readAll(t, r.log())
+	folded(t, all)
+	r.stop()
+	if err := os.RemoveAll(filepath.Join(r.dir, "nats")); err != nil {
+		t.Fatal(err)
+	}
+	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: r.opts, From: "export", Entries: func(_ context.Context, use func(events.Stored) error) (err error) {
+		for _, e := range all {
+			err = errors.Join(err, use(e))
+		}
+		return err
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.weaken(func(c *jetstream.StreamConfig) {
+		if c.Compression != jetstream.S2Compression {
+			t.Errorf("the recovered log is stored with %v", c.Compression)
+		}
+	})
 }

@@ -124,7 +124,7 @@ func found(ctx context.Context, conns *connections, h *home.Home, cfg home.Confi
 	if err != nil {
 		return err
 	}
-	log, err := create(ctx, js, eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes)})
+	log, err := create(ctx, js, eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)})
 	if err != nil {
 		return fmt.Errorf("create the log: %w", err)
 	}

@@ -172,7 +172,7 @@ func (f *refill) run(ctx context.Context, source func(context.Context, func(even
 	if err != nil {
 		return m, err
 	}
-	if f.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: f.n.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes)}); err != nil {
+	if f.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: f.n.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)}); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
 	if err := f.others(ctx, js, 1); err != nil {

@@ -20,6 +20,8 @@ type Config struct {
 	Replicas int
 	// MaxBytes bounds the stream that Create makes (default 1 GiB).
 	MaxBytes int64
+	// Compression is how the stream that Create makes stores its full blocks (default: as they are).
+	Compression jetstream.StoreCompression
 	// AckWait is how long one attempt waits for the server (default 2 s).
 	AckWait time.Duration
 	// Poll makes Tail ask by direct get at this interval instead of making a
@@ -99,6 +101,7 @@ func (c Config) StreamConfig() jetstream.StreamConfig {
 		Retention:   jetstream.LimitsPolicy,
 		Discard:     jetstream.DiscardNew,
 		MaxBytes:    c.MaxBytes,
+		Compression: c.Compression,
 		MaxMsgs:     -1,
 		MaxMsgSize:  -1,
 		Duplicates:  duplicateWindow,
