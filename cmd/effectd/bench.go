@@ -75,8 +75,8 @@ func (c *benchCmd) grow(e *env) error {
 		p.line("")
 		p.line(fmt.Sprintf("%d in flight. After a kill the node serves in %.0f ms; the NATS server alone needs %.0f ms for the same store. To verify the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
-		p.line(fmt.Sprintf("A new ledger beside the last tenth settles %s effects a second. The node took %s of memory at most, and the log takes %s of disk for an effect.",
-			perSecond(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect))))
+		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects a second. The node took %s of memory at most. The log takes %s of disk for an effect (compression: %s); DISK also counts feed, projection and tree.",
+			perSecond(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect)), c.Compression))
 	})
 	return nil
 }
