@@ -149,14 +149,14 @@ func (a *Audit) metBefore() {
 
 // shorter adds to a report that the log ends before what was verified of it.
 func (a *Audit) shorter(r *Report) {
-	had := a.again
+	had, has := a.again, a.past.Seq
 	if a.earlier.Seq > a.head.Seq && !a.part {
-		had = a.earlier.Seq
+		had, has = a.earlier.Seq, a.head.Seq
 	}
 	if had == 0 {
 		return
 	}
-	f := &Finding{Code: SequenceGap, Position: events.Position{Seq: had}, Message: "the log was verified up to this entry before, and does not have it any more"}
+	f := &Finding{Code: SequenceGap, Position: events.Position{Seq: had}, Message: fmt.Sprintf("the log was verified up to this entry before, and does not have it any more: it ends with entry %d", has)}
 	rule := &r.Rules[ruleSequence]
 	rule.Checked, rule.Violations = rule.Checked+1, rule.Violations+1
 	if rule.First == nil {

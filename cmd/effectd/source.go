@@ -29,8 +29,9 @@ type entries struct {
 	close func()
 	seen  func(context.Context) error // whether a log has what its anchor has seen; nil: nobody knows
 
-	verified *verifiedDir    // where what is verified is kept; nil: nowhere
-	signed   checkpoint.Head // that an audit holds them against; of size 0: none
+	verified *verifiedDir      // where what is verified is kept; nil: nowhere
+	signed   checkpoint.Head   // that an audit holds them against; of size 0: none
+	anchored *embedded.Options // where the anchor is that an audit holds a log against; nil: nowhere
 }
 
 // open opens the source; the caller closes it.

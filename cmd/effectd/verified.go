@@ -38,11 +38,14 @@ const (
 // file of a head could have come with that file, from the owner who is being audited.
 func verifiedInCache(e *env, ledger events.LedgerID) string {
 	cache, err := os.UserCacheDir()
+	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))
+	if err == nil {
+		err = os.MkdirAll(dir, 0o700)
+	}
 	if err != nil {
 		fmt.Fprintf(e.err, "The whole log is checked, because there is no cache directory: %v. Use --verified DIR to keep what was verified.\n", err)
 		return ""
 	}
-	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))
 	fmt.Fprintf(e.err, "What was verified is kept in %s.\n", dir)
 	return dir
 }
@@ -52,7 +55,7 @@ func openVerified(dir string) (*verifiedDir, error) {
 		return nil, hint(fmt.Errorf("--verified: %w", err), "name a directory that can be made there")
 	}
 	if other := foreign(dir); other != "" { // what is removed here must be ours
-		return nil, &usage{"--verified: " + filepath.Join(dir, other) + " is something else", "name a directory of its own, which need not be there yet"}
+		return nil, &usage{"--verified: " + filepath.Join(dir, other) + " was not made by effectd verify", "name a directory of its own, which need not be there yet"}
 	}
 	lock, err := home.Acquire(dir)
 	if err != nil {

@@ -2,7 +2,9 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -132,14 +134,21 @@ func TestVerifyFromHead(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	head := headOf(dir)
 	first := verified(t, 0, "--data", dir, "--from-head", head)
+	earlier := filepath.Join(t.TempDir(), "earlier")
+	if out, err := exec.Command("cp", "-a", dir, earlier).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
 	node := serve(t, dir)
 	charges(t, dir, "more", 1)
 	node.signal(t, syscall.SIGTERM)
+	verified(t, 4, "--data", dir, "--from-head", head, "--anchor", filepath.Join(stranger, "anchor")) // so nothing of it is kept
 	second := verified(t, 0, "--data", dir, "--from-head", head)
 	third := verified(t, 0, "--data", dir, "--from-head", head)
 	if first.Before != 0 || second.Before != uint64(first.Entries) || second.Entries <= first.Entries || third.Before != uint64(second.Entries) {
 		t.Errorf("verified before: %d of %d, %d of %d, %d of %d", first.Before, first.Entries, second.Before, second.Entries, third.Before, third.Entries)
 	}
+
+	effectd(t, "verify", "--data", earlier, "--from-head", head).want(t, 1).says(t, "use --head FILE").prints(t, fmt.Sprint("it ends with entry ", first.Entries))
 
 	cache, _ := os.UserCacheDir()
 	kept, err := filepath.Glob(filepath.Join(cache, "effectd", "*"))
@@ -163,4 +172,8 @@ func TestVerifyFromHead(t *testing.T) {
 	}
 	effectd(t, "verify", "--data", dir, "--from-head", head, "--key", key).want(t, 1).says(t, "--from-head: ")
 	effectd(t, "verify", "--data", dir, "--from-head", head, "--head", "latest").want(t, 2).says(t, "use only one")
+	effectd(t, "verify", "--passport", head, "--from-head", head).want(t, 2).says(t, "are for a log")
+	t.Setenv("HOME", head) // no directory can be made in a file
+	t.Setenv("XDG_CACHE_HOME", head)
+	effectd(t, "verify", "--data", dir, "--from-head", head).want(t, 0).says(t, "The whole log is checked")
 }

@@ -32,6 +32,9 @@ type verifyCmd struct {
 // Run implements the command.
 func (c *verifyCmd) Run(e *env) error {
 	if file := c.passport(); file != "" {
+		if c.FromHead != "" || c.Verified != "" {
+			return &usage{"--from-head and --verified are for a log, and this is a receipt or passport", "check it with --key alone"}
+		}
 		return c.checkPassport(e, &c.target, file)
 	}
 	report, err := c.audit(e)
@@ -47,6 +50,9 @@ func (c *verifyCmd) Run(e *env) error {
 		report.First = &audit.Finding{Code: code, Position: events.Position{Seq: distrust.Seq}, Message: distrust.Reason}
 	}
 	e.show(report, func(p *page) { reportPage(p, &report) })
+	if report.First != nil && report.Before > 0 {
+		fmt.Fprintf(e.err, "The log was compared with the one verified before, in %s, and the counts include that. To check an older export or another ledger by itself, use --head FILE without --verified.\n", c.Verified)
+	}
 	switch {
 	case distrust != nil:
 		return exitUnreachable
@@ -87,11 +93,10 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	}
 	bars := newProgress(e.err)
 	defer bars.end()
-	report, err := entries.audit(e.ctx, func(done, total uint64) { bars.step("verify", done, total) })
-	if err == nil && entries.log != nil && c.NATS == "" {
-		err = embedded.CheckAnchor(e.ctx, embedded.Options{Data: c.Data, Anchor: c.Anchor}, entries.log)
+	if entries.log != nil && c.NATS == "" {
+		entries.anchored = &embedded.Options{Data: c.Data, Anchor: c.Anchor}
 	}
-	return report, err
+	return entries.audit(e.ctx, func(done, total uint64) { bars.step("verify", done, total) })
 }
 
 // audit checks every entry. What cannot be read is a *eventlog.Distrust, with the
@@ -103,16 +108,29 @@ func (s *entries) audit(ctx context.Context, step func(done, total uint64)) (r a
 	if s.file != nil {
 		r, err = s.auditTaken(ctx, a, step)
 	} else {
-		err = readAll(ctx, s.log, max(a.Seq(), 1), step, func(e events.Stored) error {
-			a.Entry(e)
-			return s.unread(a)
-		})
+		err = s.auditLog(ctx, a, step)
 		r = a.Report()
 	}
 	if s.verified != nil {
 		return r, errors.Join(err, s.verified.end(a, scratch, err == nil && r.First == nil && r.Begins == 0))
 	}
 	return r, errors.Join(err, scratch.Close())
+}
+
+// auditLog reads a log from the last entry that was verified, or from its end if it has become shorter.
+func (s *entries) auditLog(ctx context.Context, a *audit.Audit, step func(done, total uint64)) error {
+	last, err := s.log.Last(ctx)
+	if err != nil {
+		return err
+	}
+	err = readAll(ctx, s.log, max(min(a.Seq(), last), 1), step, func(e events.Stored) error {
+		a.Entry(e)
+		return s.unread(a)
+	})
+	if err != nil || s.anchored == nil {
+		return err
+	}
+	return embedded.CheckAnchor(ctx, *s.anchored, s.log)
 }
 
 // begin is the audit for what begins with entry 1, or goes on behind what was verified.
