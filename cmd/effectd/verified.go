@@ -43,10 +43,10 @@ func verifiedInCache(e *env, ledger events.LedgerID) string {
 		err = os.MkdirAll(dir, 0o700)
 	}
 	if err != nil {
-		fmt.Fprintf(e.err, "The whole log is checked, because there is no cache directory: %v. Use --verified DIR to keep what was verified.\n", err)
+		_, _ = fmt.Fprintf(e.err, "The whole log is checked, because there is no cache directory: %v. Use --verified DIR to keep what was verified.\n", err)
 		return ""
 	}
-	fmt.Fprintf(e.err, "What was verified is kept in %s.\n", dir)
+	_, _ = fmt.Fprintf(e.err, "What was verified is kept in %s.\n", dir)
 	return dir
 }
 

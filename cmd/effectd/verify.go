@@ -51,7 +51,7 @@ func (c *verifyCmd) Run(e *env) error {
 	}
 	e.show(report, func(p *page) { reportPage(p, &report) })
 	if report.First != nil && report.Before > 0 {
-		fmt.Fprintf(e.err, "The log was compared with the one verified before, in %s, and the counts include that. To check an older export or another ledger by itself, use --head FILE without --verified.\n", c.Verified)
+		_, _ = fmt.Fprintf(e.err, "The log was compared with the one verified before, in %s, and the counts include that. To check an older export or another ledger by itself, use --head FILE without --verified.\n", c.Verified)
 	}
 	switch {
 	case distrust != nil:
