@@ -1,0 +1,46 @@
+package workers
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+)
+
+// The first call ends only after the second one, so they must run at the same time.
+func TestInOrderKeepsTheOrderOfConcurrentCalls(t *testing.T) {
+	second := make(chan struct{})
+	got := slices.Collect(InOrder(slices.Values([]int{0, 1, 2, 3}), func(n int) int {
+		switch n {
+		case 0:
+			<-second
+		case 1:
+			close(second)
+		}
+		return 10 * n
+	}))
+	if want := []int{0, 10, 20, 30}; !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+}
+
+func TestInOrderEndsWithItsCaller(t *testing.T) {
+	var drawn, begun, ended atomic.Int64
+	var over atomic.Bool
+	endless := func(yield func(int64) bool) {
+		defer over.Store(true)
+		for yield(drawn.Add(1)) {
+		}
+	}
+	const last = 100
+	for n := range InOrder(endless, func(n int64) int64 { begun.Add(1); defer ended.Add(1); return n }) {
+		if n == last {
+			break
+		}
+	}
+	if !over.Load() || begun.Load() != ended.Load() {
+		t.Errorf("inputs ended: %v; %d of %d calls ended", over.Load(), ended.Load(), begun.Load())
+	}
+	if ahead := drawn.Load() - last; ahead > mostAhead+1 {
+		t.Errorf("%d inputs were drawn ahead", ahead)
+	}
+}
