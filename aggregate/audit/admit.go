@@ -9,10 +9,10 @@ import (
 
 // admitted checks the one record that consumes a permit: its digests, its
 // reservation, and that everything of SPEC 7 stood.
-func (a *Audit) admitted(ev *events.Event, e *life, d events.Admitted) {
+func (a *Audit) admitted(ev *events.Event, e *life, d events.Admitted, s *sums) {
 	first := !e.Admitted
 	a.freshID(string(d.ReservationID), "the reservation's id")
-	a.intent(ev, e, d)
+	a.intent(ev, e, d, s)
 	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "another actor than the producer admits")
 	a.authorized(e)
 	if r := a.runOf(e); r != nil {
@@ -27,10 +27,10 @@ func (a *Audit) admitted(ev *events.Event, e *life, d events.Admitted) {
 }
 
 // intent recomputes what an admission commits to.
-func (a *Audit) intent(ev *events.Event, e *life, d events.Admitted) {
+func (a *Audit) intent(ev *events.Event, e *life, d events.Admitted, s *sums) {
 	i := d.Intent
 	a.check(ruleDigests, i.V == events.Format, UnknownVersion, "intent of an unknown version")
-	a.check(rulePairs, ev.IntentSHA256 == events.DigestOf(i), IntentMismatch, "intent_sha256 is not that of the intent")
+	a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "intent_sha256 is not that of the intent")
 	a.check(ruleDigests, i.BindingDigest == e.Prepared.BindingDigest && i.ContextSHA256 == e.Prepared.Binding.ContextSHA256 &&
 		i.IdempotencyKey == e.Prepared.Binding.IdempotencyKey, DigestMismatch, "the intent is of another binding, context or key")
 	a.check(ruleReservations, d.ReservationID == i.Reservation.ReservationID && slices.Equal(d.Reservation, i.Reservation.Lines), ReservationWrong,
@@ -38,8 +38,11 @@ func (a *Audit) intent(ev *events.Event, e *life, d events.Admitted) {
 	if e.Permit == nil {
 		return // named as a transition already
 	}
-	a.check(ruleDigests, d.PermitID == e.Permit.ID && i.PermitSHA256 == events.DigestOf(e.Permit) &&
-		i.AuthorizationSHA256 == events.DigestOf(&e.Permit.Authorization), DigestMismatch, "the intent is of another permit")
+	if e.permitSums == (permitSums{}) {
+		e.permitSums = sumsOfPermit(e.Permit)
+	}
+	a.check(ruleDigests, d.PermitID == e.Permit.ID && i.PermitSHA256 == e.permitSums.permit &&
+		i.AuthorizationSHA256 == e.permitSums.authorization, DigestMismatch, "the intent is of another permit")
 }
 
 // authorized checks that nothing had ended the authority of an effect.

@@ -74,7 +74,7 @@ func (a *Audit) Report() Report {
 func (a *Audit) Body(body []byte) {
 	e, err := events.Open(body)
 	if err == nil {
-		a.Entry(e)
+		a.Next(Digest(e))
 		return
 	}
 	a.at = events.Position{Seq: a.head.Seq + 1}
@@ -96,24 +96,31 @@ func (a *Audit) Body(body []byte) {
 
 // Entry checks the next entry.
 func (a *Audit) Entry(stored events.Stored) {
-	e := &stored
+	d := Digest(stored)
+	d.sha256 = events.DigestBytes(stored.Body)
+	a.Next(d)
+}
+
+// Next is [Audit.Entry] for an entry that was digested beforehand.
+func (a *Audit) Next(d Digested) {
+	e := &d.Stored
 	if a.at = (events.Position{Seq: e.Seq}); a.repeated(e) {
 		return
 	}
 	a.report.Entries++
 	a.now = e.Time
 	if a.part {
-		a.partial(e)
+		a.partial(&d)
 		return
 	}
-	a.chain(e)
+	a.chain(e, d.sha256)
 	apply, folded := a.fold(e)
 	for i := range e.Events {
 		ev := &e.Events[i]
 		a.report.Events++
 		a.at = events.Position{Seq: e.Seq, Index: i}
 		a.envelope(e, ev)
-		a.event(ev)
+		a.event(ev, &d.sums[i])
 		apply(i)
 	}
 	folded()
@@ -130,7 +137,7 @@ func (a *Audit) Entry(stored events.Stored) {
 }
 
 // event checks one event and keeps what later ones build on.
-func (a *Audit) event(ev *events.Event) {
+func (a *Audit) event(ev *events.Event, s *sums) {
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened, events.LedgerRecovered, events.OperationRegistered, events.OperationRetired, events.PolicyChanged, events.AccessChanged, events.LimitsChanged, events.KeyChanged, events.PasskeysChanged:
 		a.rulings = append(a.rulings, ruling{a.at.Seq, events.CanonicalOf(ev)})
@@ -146,9 +153,9 @@ func (a *Audit) event(ev *events.Event) {
 	case events.Collected:
 		a.collected(d)
 	case events.Prepared:
-		a.prepared(ev, d)
+		a.prepared(ev, d, s)
 	default:
-		a.effect(ev)
+		a.effect(ev, s)
 	}
 }
 

@@ -25,13 +25,12 @@ func newHead() head {
 	return head{Format: 1, SHA256: events.ZeroDigest, IDs: map[events.EventID]bool{}, Nodes: map[string]events.Incarnation{}}
 }
 
-// chain checks an entry against the one before it.
-func (a *Audit) chain(e *events.Stored) {
+// chain checks an entry, whose bytes have the digest sha, against the one before it.
+func (a *Audit) chain(e *events.Stored, sha events.Digest) {
 	h := &a.head
 	a.checkLazy(ruleSequence, e.Seq == h.Seq+1, SequenceGap,
 		func() string { return fmt.Sprintf("entry %d follows entry %d", e.Seq, h.Seq) })
 	a.check(ruleChain, e.Prev == h.SHA256, ChainBroken, "prev is not the hash of the entry before")
-	sha := events.DigestBytes(e.Body)
 	a.check(ruleChain, e.SHA256 == sha, ChainBroken, "the entry's hash is not that of its bytes")
 	if h.Ledger == "" && len(e.Events) > 0 {
 		opened, ok := e.Events[0].Data.(events.LedgerOpened)

@@ -60,6 +60,8 @@ type life struct {
 
 	fields map[string]any // what policy sees of the payload, once it was read and until a permit is checked
 
+	permitSums permitSums // of Permit; empty if the record was stored since
+
 	Refusal  events.AdmissionRefused `json:"refusal,omitzero"` // the last one
 	Refusals int                     `json:"refusals,omitzero"`
 }
@@ -123,7 +125,7 @@ func (e *life) happened(t events.Type) bool {
 }
 
 // effect checks an event about an effect that exists, and moves it on.
-func (a *Audit) effect(ev *events.Event) {
+func (a *Audit) effect(ev *events.Event, s *sums) {
 	e := a.lives.get(string(ev.EffectID))
 	if !a.known(ev, e) {
 		return
@@ -133,10 +135,11 @@ func (a *Audit) effect(ev *events.Event) {
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		a.permitted(ev, e, d)
+		e.permitSums = s.permitSums
 	case events.Refused:
 		a.refused(ev, e, d)
 	case events.Admitted:
-		a.admitted(ev, e, d)
+		a.admitted(ev, e, d, s)
 	case events.Dispatched:
 		a.dispatched(ev, e, d)
 	case events.Unknown:

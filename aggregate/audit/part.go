@@ -14,8 +14,8 @@ import (
 func (a *Audit) Part() { a.part = true }
 
 // partial checks the next entry of a part.
-func (a *Audit) partial(e *events.Stored) {
-	h := &a.head
+func (a *Audit) partial(d *Digested) {
+	e, h := &d.Stored, &a.head
 	if h.Seq == 0 {
 		h.Ledger, a.report.Begins = e.LedgerID, e.Seq
 	} else {
@@ -26,17 +26,17 @@ func (a *Audit) partial(e *events.Stored) {
 		a.check(ruleTime, e.Time >= h.Time, TimeReversed, "the entry is older than the one before")
 	}
 	h.Format = e.V
-	h.Seq, h.SHA256, h.Time = e.Seq, events.DigestBytes(e.Body), max(h.Time, e.Time)
+	h.Seq, h.SHA256, h.Time = e.Seq, d.sha256, max(h.Time, e.Time)
 	for i := range e.Events {
 		a.report.Events++
 		a.at = events.Position{Seq: e.Seq, Index: i}
 		a.envelope(e, &e.Events[i])
-		a.alone(&e.Events[i])
+		a.alone(&e.Events[i], &d.sums[i])
 	}
 }
 
 // alone recomputes the digests of what an event holds whole.
-func (a *Audit) alone(ev *events.Event) {
+func (a *Audit) alone(ev *events.Event, s *sums) {
 	switch d := ev.Data.(type) {
 	case events.OperationRegistered:
 		c, err := operation.CompileIn(a.head.Format, "contract", []byte(d.Contract))
@@ -46,9 +46,9 @@ func (a *Audit) alone(ev *events.Event) {
 	case events.PolicyChanged:
 		a.check(ruleDigests, d.PolicySHA256 == events.DigestBytes([]byte(d.Policy)), DigestMismatch, "policy_sha256 is not that of the policy")
 	case events.Prepared:
-		a.bindingDigests(ev, &d)
+		a.bindingDigests(ev, &d, s)
 	case events.Admitted:
-		a.check(rulePairs, ev.IntentSHA256 == events.DigestOf(d.Intent), IntentMismatch, "intent_sha256 is not that of the intent")
+		a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "intent_sha256 is not that of the intent")
 		a.check(ruleReservations, d.ReservationID == d.Intent.Reservation.ReservationID && slices.Equal(d.Reservation, d.Intent.Reservation.Lines),
 			ReservationWrong, "the reservation is not that of the intent")
 	case events.Dispatched:

@@ -118,13 +118,14 @@ func (a *Audit) receipted(ev *events.Event) *life {
 
 // lived moves an effect on by one event, and checks what its events say of each other.
 func (a *Audit) lived(ev *events.Event, e *life) *life {
+	s := sumsOf(ev.Data)
 	if d, first := ev.Data.(events.Prepared); first {
 		a.check(ruleUnique, e == nil, DuplicateEffect, "the effect is prepared already")
 		a.freshID(string(ev.EffectID), "effect_id")
 		if a.head.Format = 2; d.Binding.IdempotencyKey == a.keyOfEffect(&d.Binding) { // nothing else here tells the format
 			a.head.Format = 1
 		}
-		a.bindingDigests(ev, &d)
+		a.bindingDigests(ev, &d, &s)
 		return &life{ID: ev.EffectID, Tenant: ev.Tenant, Prepared: d, Since: ev.Time}
 	}
 	if !a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was not prepared") {
@@ -135,8 +136,9 @@ func (a *Audit) lived(ev *events.Event, e *life) *life {
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		a.permitOf(e, &d.Permit)
+		e.permitSums = s.permitSums
 	case events.Admitted:
-		a.intent(ev, e, d)
+		a.intent(ev, e, d, &s)
 		e.Admitted, e.Intent, e.Receipt = true, ev.IntentSHA256, a.receipt(ev)
 	case events.Dispatched:
 		a.check(ruleReceipts, d.Receipt == e.Receipt, ReceiptMismatch, "the receipt is not that of the admission")

@@ -12,12 +12,12 @@ import (
 )
 
 // prepared checks a binding against its own digests, its contract and who asked.
-func (a *Audit) prepared(ev *events.Event, d events.Prepared) {
+func (a *Audit) prepared(ev *events.Event, d events.Prepared, s *sums) {
 	e := &life{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.place(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time}
 	a.freshID(string(ev.EffectID), "effect_id")
 	a.check(ruleUnique, a.lives.get(string(ev.EffectID)) == nil, DuplicateEffect, "the effect id is prepared already")
 	a.check(ruleUnique, !a.before.names(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "run_id and causal_id name another effect")
-	a.bindingDigests(ev, &d)
+	a.bindingDigests(ev, &d, s)
 	a.asked(ev, e)
 	a.contracted(e)
 	a.lives.set(string(ev.EffectID), e)
@@ -30,16 +30,16 @@ func (a *Audit) prepared(ev *events.Event, d events.Prepared) {
 	r.begin(e.ID)
 }
 
-// bindingDigests recomputes everything that a prepared event digests.
-func (a *Audit) bindingDigests(ev *events.Event, d *events.Prepared) {
+// bindingDigests holds every digest of a prepared event against the one that was made anew.
+func (a *Audit) bindingDigests(ev *events.Event, d *events.Prepared, s *sums) {
 	b, c := &d.Binding, &d.Context
 	if d.PayloadRef == "" {
-		a.check(ruleDigests, b.PayloadSHA256 == events.DigestBytes(d.Payload), DigestMismatch, "payload_sha256 is not that of the payload")
+		a.check(ruleDigests, b.PayloadSHA256 == s.payload, DigestMismatch, "payload_sha256 is not that of the payload")
 	} else { // salted: only who has the payload and the ledger's key can make it anew
 		a.check(ruleDigests, d.PayloadRef == wire.PayloadSubject(ev.Tenant, b.PayloadSHA256), DigestMismatch, "payload_ref is not that of payload_sha256")
 	}
-	a.check(ruleDigests, b.ContextSHA256 == events.DigestOf(c), DigestMismatch, "context_sha256 is not that of the context")
-	a.check(ruleDigests, d.BindingDigest == events.DigestOf(b), DigestMismatch, "binding_digest is not that of the binding")
+	a.check(ruleDigests, b.ContextSHA256 == s.context, DigestMismatch, "context_sha256 is not that of the context")
+	a.check(ruleDigests, d.BindingDigest == s.binding, DigestMismatch, "binding_digest is not that of the binding")
 	a.check(ruleDigests, b.IdempotencyKey == a.idempotencyKey(b, c), DigestMismatch, "idempotency_key is not derived from the request")
 	a.check(ruleDigests, events.ValidDigest(string(d.RequestSHA256)), DigestMismatch, "request_sha256 is not a digest")
 	a.check(ruleDigests, b.V == events.Format && c.V == events.Format, UnknownVersion, "binding or context of an unknown version")

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -16,6 +14,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/workers"
 )
 
 // poll is how often a reader that may not make consumers looks for new entries.
@@ -77,61 +76,49 @@ func (t *target) runningLog(e *env) (eventlog.Log, func(), error) {
 // readAll hands out every entry in order, from one on, and tells how far it is. A log that
 // cannot be trusted is a *eventlog.Distrust, after what is good before it.
 func readAll(ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	return readAs(ctx, log, from, step, func(e events.Stored) events.Stored { return e }, use)
+}
+
+// readAs is [readAll] for what prepare makes of each entry. That runs on every processor, ahead of use.
+func readAs[T any](ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), prepare func(events.Stored) T, use func(T) error) error {
 	last, err := log.Last(ctx)
 	if err != nil {
 		return err
 	}
-	next := from
-	for p := range ahead(ctx, func() (p part, last bool) {
-		p.entries, p.err = log.Read(ctx, next, 0)
-		next += uint64(len(p.entries))
-		return p, p.err != nil || len(p.entries) == 0
-	}) {
-		for _, s := range p.entries {
-			if err := use(s); err != nil {
+	var ended error // of the reading; it is over when the loop is
+	reads := func(yield func([]events.Stored) bool) {
+		for next := from; ended == nil; {
+			var entries []events.Stored
+			entries, ended = log.Read(ctx, next, 0)
+			if len(entries) == 0 || !yield(entries) {
+				return
+			}
+			next += uint64(len(entries))
+		}
+	}
+	done := from - 1
+	for part := range workers.InOrder(reads, mapped(prepare)) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		for _, e := range part {
+			if err := use(e); err != nil {
 				return err
 			}
 		}
-		if p.err != nil || len(p.entries) == 0 {
-			return p.err
-		}
-		end := p.entries[len(p.entries)-1].Seq
-		step(end, max(last, end))
+		done += uint64(len(part))
+		step(done, max(last, done))
 	}
-	return ctx.Err()
+	return ended
 }
 
-// part is what one read of a log gave.
-type part struct {
-	entries []events.Stored
-	err     error
-}
-
-// ahead gives what a function reads until it says that this was the last, and has it read on
-// while somebody uses what it read before.
-func ahead[T any](ctx context.Context, read func() (next T, last bool)) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		ctx, cancel := context.WithCancel(ctx)
-		found := make(chan T, 8)
-		var reading sync.WaitGroup
-		defer reading.Wait()
-		defer cancel()
-		reading.Go(func() {
-			defer close(found)
-			for last := false; !last; {
-				var next T
-				next, last = read()
-				select {
-				case found <- next:
-				case <-ctx.Done():
-					return
-				}
-			}
-		})
-		for next := range found {
-			if !yield(next) {
-				return
-			}
+// mapped is f for many values at once.
+func mapped[In, Out any](f func(In) Out) func([]In) []Out {
+	return func(all []In) []Out {
+		out := make([]Out, len(all))
+		for i := range all {
+			out[i] = f(all[i])
 		}
+		return out
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/workers"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -123,8 +124,8 @@ func (s *entries) auditLog(ctx context.Context, a *audit.Audit, step func(done, 
 	if err != nil {
 		return err
 	}
-	err = readAll(ctx, s.log, max(min(a.Seq(), last), 1), step, func(e events.Stored) error {
-		a.Entry(e)
+	err = readAs(ctx, s.log, max(min(a.Seq(), last), 1), step, audit.Digest, func(e audit.Digested) error {
+		a.Next(e)
 		return s.unread(a)
 	})
 	if err != nil || s.anchored == nil {
@@ -185,7 +186,7 @@ func (s *entries) auditTaken(ctx context.Context, a *audit.Audit, step func(done
 		case t.fault != nil:
 			a.Body(body)
 		default:
-			a.Entry(t.entry)
+			a.Next(t.entry)
 			next = t.entry.Seq
 		}
 		next++
@@ -197,21 +198,53 @@ func (s *entries) auditTaken(ctx context.Context, a *audit.Audit, step func(done
 // taken is what stands next in a file: stored bytes, and the entry that they are.
 type taken struct {
 	body        []byte
-	entry       events.Stored
+	entry       audit.Digested
 	err, fault  error // why there are none; why they are no entry
 	done, total uint64
 }
 
-// opened reads a file, and decodes what follows while somebody judges what was read. It ends
-// with what has an error.
+// takenTogether is how many bytes of a file one processor decodes at a time.
+const takenTogether = 512 << 10
+
+// opened reads a file, and decodes what follows on every processor while somebody judges what was
+// read. It ends with what has an error, or with ctx.
 func (s *entries) opened(ctx context.Context) iter.Seq[taken] {
-	return ahead(ctx, func() (t taken, last bool) {
-		if t.body, t.err = s.file.Body(); t.err == nil {
-			t.entry, t.fault = events.Open(t.body)
+	return func(yield func(taken) bool) {
+		for part := range workers.InOrder(s.parts, mapped(taken.decoded)) {
+			for _, t := range part {
+				if ctx.Err() != nil || !yield(t) {
+					return
+				}
+			}
 		}
+	}
+}
+
+// parts gives the stored bytes of a file, up to what has an error.
+func (s *entries) parts(yield func([]taken) bool) {
+	var part []taken
+	for size := 0; ; {
+		var t taken
+		t.body, t.err = s.file.Body()
 		t.done, t.total = s.file.Progress()
-		return t, t.err != nil
-	})
+		part = append(part, t)
+		if size += len(t.body); size < takenTogether && len(part) < 1024 && t.err == nil {
+			continue
+		}
+		if !yield(part) || t.err != nil {
+			return
+		}
+		part, size = nil, 0
+	}
+}
+
+func (t taken) decoded() taken {
+	if t.err == nil {
+		var e events.Stored
+		e, t.fault = events.Open(t.body)
+		t.entry = audit.Digest(e)
+	}
+	return t
 }
 
 // violations counts what every rule found.
