@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/workers"
 )
 
 // Kind is the kind of a stored record.
@@ -282,23 +283,54 @@ func recordsOf[T any](s *State, held *btree.Map[string, *T], kind Kind, give fun
 }
 
 // Digest is the SHA-256 over every record in loading order, but for what sums up the log beside
-// them: equal states, equal digests, in every version.
+// them: equal states, equal digests, in every version. The records are hashed on every processor.
 func (s *State) Digest() events.Digest {
 	all := sha256.New()
+	for lines := range workers.InOrder(s.digested, digestLines) {
+		all.Write(lines)
+	}
+	return events.Digest(hex.EncodeToString(all.Sum(nil)))
+}
+
+// encodedRecords are some records, with their values one behind the other.
+type encodedRecords struct {
+	keys   []Key
+	ends   []int // of each value
+	values []byte
+}
+
+// digested gives the records that [State.Digest] covers, some at a time.
+func (s *State) digested(yield func(encodedRecords) bool) {
+	var part encodedRecords
+	wanted := true
 	s.eachRecord(func(k Key, b []byte) {
-		switch k.Kind {
-		case KindTotal, KindTally:
+		switch {
+		case !wanted, k.Kind == KindTotal, k.Kind == KindTally:
 			return
-		case KindHead:
+		case k.Kind == KindHead:
 			head := s.head
 			head.Failing = nil
 			b = events.CanonicalOf(head)
-		default:
 		}
-		all.Write([]byte{byte(k.Kind)})
-		all.Write([]byte(k.ID))
-		all.Write([]byte{0})
-		all.Write([]byte(events.DigestBytes(b)))
+		part.values = append(part.values, b...)
+		part.keys, part.ends = append(part.keys, k), append(part.ends, len(part.values))
+		if len(part.keys) == rowsTogether {
+			wanted = yield(part)
+			part = encodedRecords{values: make([]byte, 0, len(part.values)+len(part.values)/8)}
+		}
 	})
-	return events.Digest(hex.EncodeToString(all.Sum(nil)))
+	if wanted {
+		yield(part)
+	}
+}
+
+// digestLines is what the digest of a state has of each record: its key, and the digest of its value.
+func digestLines(part encodedRecords) (lines []byte) {
+	begin := 0
+	for i, k := range part.keys {
+		lines = append(append(append(lines, byte(k.Kind)), k.ID...), 0)
+		lines = append(lines, events.DigestBytes(part.values[begin:part.ends[i]])...)
+		begin = part.ends[i]
+	}
+	return lines
 }
