@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -332,4 +333,100 @@ func TestBackup(t *testing.T) {
 	if _, err := OpenBackup(t.TempDir()); !errors.Is(err, eventlog.ErrUnavailable) {
 		t.Error(err)
 	}
+}
+
+// R5: what stands between the beginning and the last member is not read. If it were, this
+// nonsense would be refused, or be given up with all that stands behind it.
+func TestGoesOnWithoutReadingTheMiddle(t *testing.T) {
+	log := logOf("L", 5, 2000)
+	for _, name := range forms {
+		t.Run(name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), name)
+			export(t, file, log[0])
+			nonsense := bytes.Repeat([]byte("\n\n\x1f\x8b\x08\x28\xb5\x2f\xfd\n"), 100)
+			before := append(contentOf(t, file), nonsense...)
+			rest := filepath.Join(t.TempDir(), name)
+			export(t, rest, log[1:4]...)
+			before = append(before, contentOf(t, rest)...)
+			if err := os.WriteFile(file, before, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if next := nextOf(t, file); next != 5 {
+				t.Fatalf("it goes on with entry %d", next)
+			}
+			export(t, file, log[4])
+			if !bytes.HasPrefix(contentOf(t, file), before) || nextOf(t, file) != 6 {
+				t.Error("what was there is changed, or the new entry is missing")
+			}
+		})
+	}
+}
+
+// R4: bytes of a torn member that look like the beginning of another one are given up with it.
+func TestTornMemberWithMagicInside(t *testing.T) {
+	log := logOf("L", 3, 2000)
+	for name, magic := range map[string][]byte{forms[1]: gzipMagic, forms[2]: zstdMagic} {
+		file := filepath.Join(t.TempDir(), name)
+		export(t, file, log[0])
+		export(t, file, log[1])
+		whole := len(contentOf(t, file))
+		export(t, file, log[2])
+		torn := append(contentOf(t, file)[:whole+20], bytes.Repeat(append(slices.Clone(magic), 0, 0, 0, 0, 0, 0, 0, 1), 3)...)
+		if err := os.WriteFile(file, torn, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		export(t, file, log[nextOf(t, file)-1:]...)
+		got, err := read(t, file)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		same(t, got, log)
+	}
+}
+
+// R1: members that are compressed at the same time stand in the order of the log.
+func TestMembersKeepTheirOrder(t *testing.T) {
+	log := logOf("L", 50, 500<<10)
+	for _, name := range forms[1:] {
+		file := filepath.Join(t.TempDir(), name)
+		export(t, file, log...)
+		got, err := read(t, file)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		same(t, got, log)
+	}
+}
+
+func TestLastIndexAcrossChunks(t *testing.T) {
+	const size, chunk = 200_000, 64 << 10
+	for _, want := range []int{-1, 0, size - chunk - 4, size - chunk - 3, size - chunk - 1, size - chunk, size - 4} {
+		text := make([]byte, size)
+		if want >= 0 {
+			copy(text[want:], zstdMagic)
+		}
+		if got, err := lastIndex(bytes.NewReader(text), size, zstdMagic); got != int64(want) || err != nil {
+			t.Errorf("%d, %v; want %d", got, err, want)
+		}
+	}
+}
+
+func contentOf(t *testing.T, file string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+// nextOf is the entry that an export lacks.
+func nextOf(t *testing.T, file string) uint64 {
+	t.Helper()
+	w, err := Append(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	return w.Next()
 }

@@ -11,9 +11,11 @@
 // Invariants:
 //
 //	R1  What is written is what is stored, byte for byte; a line is an entry.
-//	R2  Memory is bounded by the largest entry, however long the log is.
+//	R2  Memory is bounded by the largest entry and a few members, however long the log is.
 //	R3  A file that was cut, and a backup that lacks what its store had counted, are
 //	    never taken for a shorter log: the end is a [eventlog.Distrust].
 //	R4  Writing goes on after the last whole line. What stands behind that is given
 //	    up only when the first new entry is written; a whole member never is.
+//	R5  To go on with an export takes as long for a long one as for a short one: only its
+//	    beginning and its end are read.
 package archive

@@ -3,11 +3,11 @@ package archive
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"errors"
 	"io"
 	"path/filepath"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -33,16 +33,36 @@ func formNamed(file string) form {
 
 const magicSize = 4
 
+// How a member begins. That of gzip includes the one method that there is.
+var (
+	gzipMagic = []byte{0x1f, 0x8b, 0x08}
+	zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
+)
+
 // formOf is the form that the first bytes have.
 func formOf(in *bufio.Reader) form {
 	magic, _ := in.Peek(magicSize)
 	switch {
-	case bytes.HasPrefix(magic, []byte{0x1f, 0x8b}):
+	case bytes.HasPrefix(magic, gzipMagic[:2]):
 		return gzipped
-	case bytes.Equal(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}):
+	case bytes.Equal(magic, zstdMagic):
 		return zstandard
 	}
 	return plain
+}
+
+// compress makes one member of a text.
+func compress(text []byte, f form) (_ []byte, err error) {
+	var out bytes.Buffer
+	var z io.WriteCloser
+	if f == gzipped {
+		z = gzip.NewWriter(&out)
+	} else if z, err = zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1)); err != nil {
+		return nil, err
+	}
+	_, err = z.Write(text)
+	err = errors.Join(err, z.Close())
+	return out.Bytes(), err
 }
 
 // maxWindow bounds what a compressed file may make its reader hold.

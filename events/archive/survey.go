@@ -2,13 +2,14 @@ package archive
 
 import (
 	"bufio"
-	"compress/gzip"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/effectd/effectd/events"
@@ -17,7 +18,8 @@ import (
 // errNoExport: a file that holds something else is not written to.
 var errNoExport = errors.New("it is there already, and is no export")
 
-// survey finds out where an existing file can be gone on with.
+// survey finds out where an existing file can be gone on with. It reads its beginning and its end
+// alone (R5).
 func (w *Writer) survey() error {
 	info, err := w.file.Stat()
 	if err != nil || info.Size() == 0 {
@@ -28,9 +30,9 @@ func (w *Writer) survey() error {
 	}
 	switch w.form {
 	case gzipped:
-		return w.surveyGzip(info.Size())
+		return w.surveyMembers(info.Size(), gzipMagic, w.gzipMember)
 	case zstandard:
-		return w.surveyZstd(info.Size())
+		return w.surveyMembers(info.Size(), zstdMagic, w.zstdMember)
 	}
 	return w.surveyPlain(info.Size())
 }
@@ -63,13 +65,38 @@ func (w *Writer) recognize(size int64) error {
 
 // surveyPlain looks at the last whole line alone.
 func (w *Writer) surveyPlain(size int64) error {
-	start := max(0, size-2*maxLine)
+	end, err := lastIndex(w.file, size, []byte{'\n'})
+	if err != nil {
+		return err
+	}
+	before, err := lastIndex(w.file, end, []byte{'\n'})
+	if err != nil {
+		return err
+	}
+	start := before + 1
 	found := tailOf(io.NewSectionReader(w.file, start, size-start))
 	if found.err != nil || found.end > 0 && found.last.Seq == 0 {
 		return errors.New("its last line is no entry: name another file")
 	}
 	w.last, w.good, w.next = found.last, start+found.end, found.last.Seq+1
 	return nil
+}
+
+// lastIndex is where a pattern stands last in the bytes before an offset; -1 if nowhere.
+func lastIndex(r io.ReaderAt, before int64, pattern []byte) (int64, error) {
+	chunk := make([]byte, 64<<10)
+	for before >= int64(len(pattern)) {
+		from := max(0, before-int64(len(chunk)))
+		text := chunk[:before-from]
+		if _, err := r.ReadAt(text, from); err != nil {
+			return 0, err
+		}
+		if i := bytes.LastIndex(text, pattern); i >= 0 {
+			return from + int64(i), nil
+		}
+		before = from + int64(len(pattern)) - 1 // it may stand across the border
+	}
+	return -1, nil
 }
 
 // tail is what a text of lines ends with.
@@ -103,36 +130,54 @@ func tailOf(r io.Reader) (t tail) {
 	return t
 }
 
-// add takes the next member of a compressed file into account: whether it is whole,
-// and where it ends. It reports whether another one may follow.
-func (w *Writer) add(t tail, whole bool, end int64) (bool, error) {
-	if t.last.Seq > 0 {
-		w.last = t.last
+// readMember reads the member that begins at an offset of a file of some size: what its text ends
+// with, where it ends itself, and whether it is whole.
+type readMember func(at, size int64) (t tail, end int64, whole bool)
+
+// surveyMembers looks at the last whole member that has an entry, and at what stands behind it.
+func (w *Writer) surveyMembers(size int64, magic []byte, read readMember) error {
+	at, err := w.lastMember(size, magic, read)
+	for err == nil && at < size {
+		t, end, whole := read(at, size)
+		if t.last.Seq > 0 {
+			w.last = t.last
+		}
+		if !whole {
+			break
+		}
+		if t.torn || t.last.Seq == 0 {
+			return errors.New("it has a whole compressed member that does not end with an entry: name another file")
+		}
+		w.good, w.next, at = end, w.last.Seq+1, end
 	}
-	if !whole {
-		return false, nil
-	}
-	if t.torn || t.last.Seq == 0 {
-		return false, errors.New("it has a whole compressed member that does not end with an entry: name another file")
-	}
-	w.good, w.next = end, w.last.Seq+1
-	return true, nil
+	return err
 }
 
-func (w *Writer) surveyGzip(size int64) error {
-	in := &byteCounter{r: bufio.NewReader(io.NewSectionReader(w.file, 0, size))}
-	z, err := gzip.NewReader(in)
-	for more := true; err == nil && more; {
-		z.Multistream(false)
-		t := tailOf(z)
-		if more, err = w.add(t, t.err == nil, in.n); err != nil {
-			return err
+// lastMember is where the last whole member with an entry begins; 0 if there is none. Compressed
+// bytes may look like the beginning of a member, but then no checksum and no entry follow. Nor can
+// an entry hold a member: JSON has neither of the magic numbers.
+func (w *Writer) lastMember(size int64, magic []byte, read readMember) (int64, error) {
+	for before := size; ; {
+		at, err := lastIndex(w.file, before, magic)
+		if at <= 0 || err != nil {
+			return 0, err
 		}
-		if more {
-			err = z.Reset(in) // a torn header is given up, as a torn member is
+		if t, _, whole := read(at, size); whole && t.last.Seq > 0 {
+			return at, nil
 		}
+		before = at
 	}
-	return nil
+}
+
+func (w *Writer) gzipMember(at, size int64) (t tail, end int64, whole bool) {
+	in := &byteCounter{r: bufio.NewReader(io.NewSectionReader(w.file, at, size-at))}
+	z, err := gzip.NewReader(in)
+	if err != nil {
+		return t, size, false // a torn header is given up, as a torn member is
+	}
+	z.Multistream(false)
+	t = tailOf(z)
+	return t, at + in.n, t.err == nil
 }
 
 // byteCounter gives the decompressor bytes one by one, so that it takes none of the
@@ -156,22 +201,15 @@ func (c *byteCounter) ReadByte() (byte, error) {
 	return b, err
 }
 
-func (w *Writer) surveyZstd(size int64) error {
-	for at := int64(0); at < size; {
-		end, whole := frameEnd(w.file, at, size)
-		z, err := zstd.NewReader(io.NewSectionReader(w.file, at, end-at), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
-		if err != nil {
-			return err
-		}
-		t := tailOf(z)
-		z.Close()
-		more, err := w.add(t, whole && t.err == nil, end)
-		if err != nil || !more {
-			return err
-		}
-		at = end
+func (w *Writer) zstdMember(at, size int64) (t tail, end int64, whole bool) {
+	end, whole = frameEnd(w.file, at, size)
+	z, release, err := expand(io.NewSectionReader(w.file, at, end-at), zstandard)
+	if err != nil {
+		return t, size, false
 	}
-	return nil
+	defer release()
+	t = tailOf(z)
+	return t, end, whole && t.err == nil
 }
 
 // frameEnd finds where a zstd frame ends (RFC 8878, 3.1.1); size and false if the

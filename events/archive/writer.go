@@ -2,13 +2,13 @@ package archive
 
 import (
 	"bufio"
-	"compress/gzip"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 
-	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/events"
@@ -18,18 +18,27 @@ import (
 // after a crash.
 const memberBytes = 8 << 20
 
+// mostCompressing bounds the members that are compressed at a time, however many processors there are.
+const mostCompressing = 8
+
+// member is compressed text.
+type member struct {
+	bytes []byte
+	err   error
+}
+
 // Writer appends entries to an export. It is not safe for concurrent use.
 type Writer struct {
-	file  *os.File
-	form  form
-	last  events.Stored // that the file holds whole, whether it stays or not
-	good  int64         // where writing goes on
-	next  uint64        // the first entry behind that
-	begun bool
+	file *os.File
+	form form
+	last events.Stored // that the file holds whole, whether it stays or not
+	good int64         // where writing goes on
+	next uint64        // the first entry behind that
 
-	out    *bufio.Writer
-	member io.WriteCloser // nil between members, and in a plain file
-	filled int
+	out         *bufio.Writer // nil until the first entry
+	text        []byte        // lines of the next member
+	compressing []chan member // members that are not written yet, the oldest first
+	failed      error         // of a member: nothing may stand behind one that is missing
 }
 
 // Append opens an export to go on with it, or a new one, compressed as its name
@@ -62,10 +71,9 @@ func (w *Writer) Next() uint64 { return w.next }
 
 // begin gives up what stands behind the last good line.
 func (w *Writer) begin() error {
-	if w.begun {
+	if w.out != nil {
 		return nil
 	}
-	w.begun = true
 	if err := w.file.Truncate(w.good); err != nil {
 		return err
 	}
@@ -76,63 +84,61 @@ func (w *Writer) begin() error {
 	return nil
 }
 
-// Write appends the stored bytes of an entry.
+// Write appends the stored bytes of an entry. Members are compressed on every processor, so an
+// error may be about an entry that was given before.
 func (w *Writer) Write(body []byte) (int, error) {
 	if err := w.begin(); err != nil {
 		return 0, err
 	}
-	out, err := w.line()
-	if err != nil {
-		return 0, err
-	}
-	n, err := out.Write(body)
-	if err == nil {
-		_, err = out.Write([]byte{'\n'})
-	}
-	if w.filled += len(body) + 1; err == nil && w.filled >= memberBytes {
-		err = w.endMember()
-	}
-	return n, err
-}
-
-// line is where the next line goes: the file, or the present member.
-func (w *Writer) line() (io.Writer, error) {
 	if w.form == plain {
-		return w.out, nil
-	}
-	if w.member == nil {
-		if w.form == gzipped {
-			w.member = gzip.NewWriter(w.out)
-			return w.member, nil
+		n, err := w.out.Write(body)
+		if err == nil {
+			err = w.out.WriteByte('\n')
 		}
-		z, err := zstd.NewWriter(w.out, zstd.WithEncoderConcurrency(1))
-		if err != nil {
-			return nil, err
-		}
-		w.member = z
+		return n, err
 	}
-	return w.member, nil
+	if w.failed != nil {
+		return 0, w.failed
+	}
+	if w.text = append(append(w.text, body...), '\n'); len(w.text) >= memberBytes {
+		w.endMember()
+		w.writeMembers(min(runtime.GOMAXPROCS(0), mostCompressing))
+		w.text = make([]byte, 0, memberBytes+memberBytes/8)
+	}
+	return len(body), w.failed
 }
 
-func (w *Writer) endMember() error {
-	w.filled = 0
-	if w.member == nil {
-		return nil
+// endMember has the gathered lines compressed.
+func (w *Writer) endMember() {
+	text, done := w.text, make(chan member, 1)
+	if len(text) == 0 {
+		return
 	}
-	err := w.member.Close()
-	w.member = nil
-	return err
+	w.text, w.compressing = nil, append(w.compressing, done)
+	go func() {
+		compressed, err := compress(text, w.form)
+		done <- member{compressed, err}
+	}()
+}
+
+// writeMembers writes the oldest members, until no more than so many are left.
+func (w *Writer) writeMembers(left int) {
+	for ; len(w.compressing) > left; w.compressing = w.compressing[1:] {
+		m := <-w.compressing[0]
+		if w.failed = cmp.Or(w.failed, m.err); w.failed == nil {
+			_, w.failed = w.out.Write(m.bytes)
+		}
+	}
 }
 
 // Close makes everything durable and closes the file. It must be called, and its
 // error be looked at.
 func (w *Writer) Close() error {
-	var err error
-	if w.begun {
-		if err = w.endMember(); err == nil {
-			err = w.out.Flush()
-		}
-		if err == nil {
+	w.endMember()
+	w.writeMembers(0)
+	err := w.failed
+	if err == nil && w.out != nil {
+		if err = w.out.Flush(); err == nil {
 			err = w.file.Sync()
 		}
 	}
