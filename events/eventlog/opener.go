@@ -38,11 +38,10 @@ func (o *opener) open(m message) (events.Stored, error) {
 
 // openOnce is [opener.open] for what need not be kept.
 func (o *opener) openOnce(m message) (events.Stored, error) {
-	sum := events.DigestBytes(m.body)
-	s, known := o.cache.get(sum)
+	s, known := o.cache.of(m)
 	if !known {
 		var err error
-		if s, err = events.OpenHashed(m.body, sum); err != nil {
+		if s, err = events.Open(m.body); err != nil {
 			return events.Stored{}, Unread(m.seq, err)
 		}
 	}

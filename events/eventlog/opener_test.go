@@ -55,3 +55,27 @@ func TestPastIsNotCached(t *testing.T) {
 		t.Errorf("cached: %v, %v", cached, err)
 	}
 }
+
+// L5: the cache answers for the very bytes that it has seen, not for others with their sequence.
+func TestCacheTellsEntriesOfOneSequenceApart(t *testing.T) {
+	offered, stored := entry(nil, "a", 0), entry(nil, "b", 0)
+	o := newOpener("")
+	o.cache.put(offered)
+	damaged := slices.Clone(offered.Body)
+	damaged[0] = '['
+	if _, err := o.open(message{1, damaged}); err == nil {
+		t.Error("damaged bytes are taken for the entry that was offered")
+	}
+	for _, want := range []events.Stored{stored, offered, stored} {
+		got, err := o.open(message{1, slices.Clone(want.Body)})
+		if err != nil || got.SHA256 != want.SHA256 || got.Writer != want.Writer {
+			t.Errorf("the entry of %s, %v; want that of %s", got.Writer, err, want.Writer)
+		}
+	}
+	for _, e := range entries(2*cacheEntries, "a", 0) {
+		o.cache.put(e)
+	}
+	if len(o.cache.at) > cacheEntries {
+		t.Errorf("%d sequences are kept", len(o.cache.at))
+	}
+}
