@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"slices"
+
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -15,6 +17,9 @@ type Input struct {
 	// Seq and Index are where the first event of the decision will stand.
 	Seq   uint64
 	Index int
+	// Buffer, if there is one, is what [Decision.Encoded] is appended to and points into. Else
+	// each event gets memory of its own.
+	Buffer *[]byte
 }
 
 // Decision is what a command leads to. Events and Refusal may both be there: a
@@ -114,7 +119,12 @@ type composed struct {
 func (t *draft) compose(about subject, data events.Data) composed {
 	ev := t.event(about, data)
 	ev.ID = events.EventID(t.id())
-	return composed{ev, events.CanonicalOf(&ev)}
+	if t.in.Buffer == nil {
+		return composed{ev, events.CanonicalOf(&ev)}
+	}
+	begin := len(*t.in.Buffer)
+	*t.in.Buffer = events.AppendCanonical(*t.in.Buffer, &ev)
+	return composed{ev, slices.Clip((*t.in.Buffer)[begin:])}
 }
 
 // event is what emit appends, without its id.

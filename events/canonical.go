@@ -140,26 +140,6 @@ func appendByLibrary(dst []byte, v any) ([]byte, error) {
 // scratch holds buffers that encodings are made in.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// encode calls use with the canonical form of a value of ours, which must not be
-// kept.
-func encode(v any, use func([]byte)) error {
-	buffer := scratch.Get().(*[]byte)
-	defer scratch.Put(buffer)
-	b, err := appendCanonical((*buffer)[:0], v)
-	if err != nil {
-		return err
-	}
-	*buffer = b
-	use(b)
-	return nil
-}
-
-func mustEncode(v any, use func([]byte)) {
-	if err := encode(v, use); err != nil {
-		panic(fmt.Sprintf("events: canonical form of %T: %v", v, err))
-	}
-}
-
 // CanonicalOf encodes a value of ours in canonical form. It panics on a value
 // that JSON cannot hold, which only a defect of the program can produce.
 // Integers in events must be within ±(2^53−1); sums of them may be beyond, and
@@ -169,12 +149,26 @@ func CanonicalOf(v any) (form Raw) {
 	return form
 }
 
+// AppendCanonical appends what [CanonicalOf] returns.
+func AppendCanonical(dst []byte, v any) []byte {
+	dst, err := appendCanonical(dst, v)
+	if err != nil {
+		panic(fmt.Sprintf("events: canonical form of %T: %v", v, err))
+	}
+	return dst
+}
+
 // UseCanonical calls use with what [CanonicalOf] returns, which must not be kept.
-func UseCanonical(v any, use func([]byte)) { mustEncode(v, use) }
+func UseCanonical(v any, use func([]byte)) {
+	buffer := scratch.Get().(*[]byte)
+	defer scratch.Put(buffer)
+	*buffer = AppendCanonical((*buffer)[:0], v)
+	use(*buffer)
+}
 
 // DigestOf is the SHA-256 of the canonical form of a value of ours.
 func DigestOf(v any) (digest Digest) {
-	mustEncode(v, func(b []byte) { digest = DigestBytes(b) })
+	UseCanonical(v, func(b []byte) { digest = DigestBytes(b) })
 	return digest
 }
 

@@ -18,7 +18,8 @@ type batch struct {
 	batch    []*pending
 	outcomes []Outcome // of the batch
 	events   []events.Event
-	encoded  [][]byte
+	encoded  [][]byte // in buffer, until the batch is sealed
+	buffer   *[]byte
 	bytes    int
 
 	size   int64      // what it takes in the log, once sealed
@@ -35,12 +36,17 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 	if full := l.noCapacity(t, command); full != nil {
 		command = aggregate.RefuseForRoom{Of: command, Why: full}
 	}
-	o.Decision = t.branch.Decide(command, aggregate.Input{At: t.at, ID: l.newID(t.at), Seq: t.base.Seq() + 1, Index: len(t.events)})
+	used := len(*t.buffer)
+	o.Decision = t.branch.Decide(command, aggregate.Input{At: t.at, ID: l.newID(t.at), Seq: t.base.Seq() + 1, Index: len(t.events), Buffer: t.buffer})
 	t.events = append(t.events, o.Events...)
 	t.encoded = append(t.encoded, o.Encoded...)
 	for _, b := range o.Encoded {
 		t.bytes += len(b)
 	}
+	if len(o.Events) == 0 { // what was encoded for a refusal counts against no bound
+		*t.buffer = (*t.buffer)[:used]
+	}
+	o.Encoded = nil // the next batch writes over it
 	t.batch, t.outcomes = append(t.batch, p), append(t.outcomes, o)
 	return true
 }
@@ -69,6 +75,7 @@ func (t *batch) seal(writer events.Incarnation) events.Stored {
 	entry := events.SealEncoded(events.Entry{V: t.branch.Format(), LedgerID: id, Seq: head.Seq + 1, Prev: head.SHA256, Time: t.at,
 		Writer: writer, Events: t.events}, t.encoded)
 	t.branch.Seal(entry.Seq, entry.SHA256, t.at)
+	t.encoded, t.buffer = nil, nil
 	t.size = int64(len(entry.Body)) + entryBytes
 	return entry
 }

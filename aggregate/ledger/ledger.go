@@ -93,7 +93,7 @@ func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
 
 // Outcome is what became of a command.
 type Outcome struct {
-	aggregate.Decision
+	aggregate.Decision // without Encoded
 	// State holds what the decision left, durably; it may be later. Read only.
 	State *aggregate.State
 	// At is the ledger time of the decision.

@@ -33,7 +33,10 @@ type writing struct {
 	flying *batch     // offered to the log; nil: none
 	open   *batch     // decided on what flying leaves; nil: nothing yet
 	again  []*pending // to be decided before what waits in the queue
-	usual  int        // events of the batch offered last: the next one will be much like it
+	buffer []byte     // holds the encoded events of open; sealing copies them
+
+	// usual is the size of the batch offered last: the next one will be much like it.
+	usual struct{ commands, events int }
 
 	appending workers.Workers
 }
@@ -138,8 +141,10 @@ func (w *writing) begin() *batch {
 		base = w.flying.branch
 	}
 	at, _ := w.clock.now()
-	t := &batch{base: base, branch: base.Branch(), at: at, events: make([]events.Event, 0, w.usual), encoded: make([][]byte, 0, w.usual),
-		batch: make([]*pending, 0, w.usual), outcomes: make([]Outcome, 0, w.usual)}
+	w.buffer = w.buffer[:0]
+	t := &batch{base: base, branch: base.Branch(), at: at, buffer: &w.buffer,
+		events: make([]events.Event, 0, w.usual.events), encoded: make([][]byte, 0, w.usual.events),
+		batch: make([]*pending, 0, w.usual.commands), outcomes: make([]Outcome, 0, w.usual.commands)}
 	if stored := w.cfg.Snapshot(); stored != nil {
 		t.branch.Evict(stored, aggregate.Resident)
 	}
@@ -159,7 +164,7 @@ func (w *writing) launch(ctx context.Context) {
 		w.again = slices.Concat(t.batch, w.again)
 		return
 	}
-	w.flying, w.usual = t, len(t.events)
+	w.flying, w.usual.commands, w.usual.events = t, len(t.batch), len(t.events)
 	t.landed = make(chan error, 1)
 	offered := w.cfg.Read()
 	w.launched.Store(&offered)
