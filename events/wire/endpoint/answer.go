@@ -26,10 +26,13 @@ var text = json.JoinOptions(json.Deterministic(true), jsontext.AllowInvalidUTF8(
 
 var effects = sync.OnceValue(events.NewCodec[wire.Effect])
 
-// encode writes a reply. Most are effects.
-func encode(reply any) ([]byte, error) {
+// buffers hold replies until the connection has copied them.
+var buffers = sync.Pool{New: func() any { return new([2 << 10]byte) }}
+
+// encode writes a reply, into a buffer if it is an effect that fits, as most are.
+func encode(buffer []byte, reply any) ([]byte, error) {
 	if e, is := reply.(*wire.Effect); is && e != nil {
-		return effects().Append(make([]byte, 0, 2<<10), e)
+		return effects().Append(buffer[:0], e)
 	}
 	return json.Marshal(reply, text)
 }
@@ -39,7 +42,9 @@ func (a answer) give(reply any, refusal *wire.Error) {
 		a.refuse(refusal)
 		return
 	}
-	body, err := encode(reply)
+	buffer := buffers.Get().(*[2 << 10]byte)
+	defer buffers.Put(buffer)
+	body, err := encode(buffer[:], reply)
 	if err != nil {
 		a.service.log.Error("reply cannot be encoded", "endpoint", a.name, "error", err)
 		a.refuse(wire.NewError(wire.LedgerUnavailable, "the reply cannot be encoded"))
