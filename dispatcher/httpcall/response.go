@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/http"
 	"strings"
+	"sync"
 )
 
 // fault is an answer that was read but cannot be accepted.
@@ -54,11 +55,17 @@ func (b *bounded) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// readers are used again: the buffer of one is larger than most answers.
+var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
+
 // receive reads one complete final response. The status is returned as soon as
 // the head is known, also beside an error.
 func receive(conn io.Reader, method string, opts Options) (Answer, error) {
 	in := &bounded{r: conn, left: opts.MaxHead}
-	buffer := bufio.NewReader(in)
+	buffer := readers.Get().(*bufio.Reader)
+	buffer.Reset(in)
+	defer readers.Put(buffer)
+	defer buffer.Reset(nil)
 	response, err := head(buffer, method)
 	if err != nil {
 		return Answer{}, explain(in, err)
