@@ -8,6 +8,9 @@
 //	                 ├▶ books: every account of every task  (SPEC 10)
 //	                 └▶ then fold it, and compare the books with the state
 //
+// The digests of an entry depend on no other one. [Digest] makes them on any
+// goroutine, ahead of the one that judges the entries in order.
+//
 // Everything is checked before the event is folded, from what the audit itself
 // has kept of the log; the state of package aggregate is asked only for what the
 // log names for ever (runs, causal ids) and for its copies of the events of effects
