@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
@@ -134,7 +135,7 @@ func TestCutAnywhere(t *testing.T) {
 				if err := os.WriteFile(file, text[:cut], 0o600); err != nil {
 					t.Fatal(err)
 				}
-				if got, err := read(t, file); err == nil && ends[cut] != len(got) || err != nil && ends[cut] > 0 {
+				if got, err := read(t, file); err == nil && ends[cut] != len(got) || err != nil && ends[cut] > 0 || err != nil && strings.Contains(err.Error(), "EOF") && cut > 10 {
 					t.Fatalf("cut at %d of %d: %d entries, %v", cut, len(text), len(got), err)
 				}
 				w, err := Append(file)
@@ -429,4 +430,48 @@ func nextOf(t *testing.T, file string) uint64 {
 	}
 	defer w.Close()
 	return w.Next()
+}
+
+// failsOnce is a disk that is full for one write.
+type failsOnce struct {
+	io.Writer
+	failed bool
+}
+
+func (f *failsOnce) Write(p []byte) (int, error) {
+	if f.failed {
+		return f.Writer.Write(p)
+	}
+	f.failed = true
+	n, _ := f.Writer.Write(p[:len(p)/2])
+	return n, syscall.ENOSPC
+}
+
+// R4: nothing is written behind a member that failed, and the next export goes on before it.
+func TestFullDisk(t *testing.T) {
+	log := logOf("L", 16, 500<<10)
+	for _, name := range forms {
+		file := filepath.Join(t.TempDir(), name)
+		export(t, file, log[0])
+		w, err := Append(file)
+		if err == nil {
+			err = w.begin()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.out.Reset(&failsOnce{Writer: w.file})
+		for _, s := range log[1:] {
+			_, _ = w.Write(s.Body) // Close says it, too
+		}
+		if err := w.Close(); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("%s: %v", name, err)
+		}
+		export(t, file, log[nextOf(t, file)-1:]...)
+		got, err := read(t, file)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		same(t, got, log)
+	}
 }

@@ -16,6 +16,6 @@
 //	    never taken for a shorter log: the end is a [eventlog.Distrust].
 //	R4  Writing goes on after the last whole line. What stands behind that is given
 //	    up only when the first new entry is written; a whole member never is.
-//	R5  To go on with an export takes as long for a long one as for a short one: only its
-//	    beginning and its end are read.
+//	R5  To go on with an export, only its first bytes and its last whole line or member are
+//	    read, with what stands behind that. A crash damages no compressed member before those.
 package archive

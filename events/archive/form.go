@@ -3,11 +3,12 @@ package archive
 import (
 	"bufio"
 	"bytes"
+	"compress/gzip"
 	"errors"
 	"io"
 	"path/filepath"
 
-	"github.com/klauspost/compress/gzip"
+	fastgzip "github.com/klauspost/compress/gzip" // for writing; its reader gives less of a file that is cut
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -56,7 +57,7 @@ func compress(text []byte, f form) (_ []byte, err error) {
 	var out bytes.Buffer
 	var z io.WriteCloser
 	if f == gzipped {
-		z = gzip.NewWriter(&out)
+		z = fastgzip.NewWriter(&out)
 	} else if z, err = zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1)); err != nil {
 		return nil, err
 	}

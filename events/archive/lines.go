@@ -16,6 +16,9 @@ const maxLine = 16 << 20
 // errTorn: the last line has no end, and is no whole entry.
 var errTorn = errors.New("the last line is cut off")
 
+// errTornMember: a compressed file ends within a member.
+var errTornMember = errors.New("the compressed file is cut off")
+
 // What programs that edit texts do to a copy.
 var (
 	errConverted = errors.New("this copy was converted: its lines end with CR and LF; take the file as effectd wrote it, or turn CR LF into LF")

@@ -44,6 +44,9 @@ func Open(file string) (*Reader, error) {
 		if err == nil || errors.Is(err, io.EOF) {
 			return line, err
 		}
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			err = errTornMember
+		}
 		return nil, r.cut(err)
 	}
 	return r, nil

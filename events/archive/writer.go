@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// memberBytes is how much text a compressed member holds: so much is written again
-// after a crash.
+// memberBytes is how much text a compressed member holds. A crash takes the members that
+// are not written yet, and the next export writes them again.
 const memberBytes = 8 << 20
 
 // mostCompressing bounds the members that are compressed at a time, however many processors there are.
@@ -121,14 +121,25 @@ func (w *Writer) endMember() {
 	}()
 }
 
-// writeMembers writes the oldest members, until no more than so many are left.
+// writeMembers writes the oldest members, until no more than so many are left. Each is durable
+// before the next is written, so a power loss can damage only the last one (R5).
 func (w *Writer) writeMembers(left int) {
 	for ; len(w.compressing) > left; w.compressing = w.compressing[1:] {
 		m := <-w.compressing[0]
 		if w.failed = cmp.Or(w.failed, m.err); w.failed == nil {
 			_, w.failed = w.out.Write(m.bytes)
 		}
+		if w.failed == nil {
+			w.failed = w.sync()
+		}
 	}
+}
+
+func (w *Writer) sync() error {
+	if err := w.out.Flush(); err != nil {
+		return err
+	}
+	return w.file.Sync()
 }
 
 // Close makes everything durable and closes the file. It must be called, and its
@@ -138,9 +149,7 @@ func (w *Writer) Close() error {
 	w.writeMembers(0)
 	err := w.failed
 	if err == nil && w.out != nil {
-		if err = w.out.Flush(); err == nil {
-			err = w.file.Sync()
-		}
+		err = w.sync()
 	}
 	return errors.Join(err, w.file.Close())
 }
