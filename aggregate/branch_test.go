@@ -1,7 +1,9 @@
 package aggregate_test
 
 import (
+	"bytes"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/effectd/effectd/aggregate"
@@ -28,5 +30,23 @@ func TestBranchIsReadWhileItsOriginChanges(t *testing.T) {
 	}
 	if s.Digest() != w.State.Digest() {
 		t.Error("the origin is another state")
+	}
+}
+
+// Decisions that share a buffer encode what they would without it, and leave each other's bytes alone.
+func TestDecisionsShareABuffer(t *testing.T) {
+	w := rehearsal.New()
+	plain, buffered, buffer := w.State.Branch(), w.State.Branch(), make([]byte, 0, 16)
+	var want, got [][]byte
+	for i, step := range []events.CausalID{"a", "b", "c"} {
+		c := rehearsal.WithCredential(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", step),
+			aggregate.Credential{By: rehearsal.Charge(1).Digest, SHA256: events.ZeroDigest})
+		in := aggregate.Input{At: w.At, ID: [16]byte{6: byte(i)}, Seq: w.State.Seq() + 1, Index: len(want)}
+		want = append(want, plain.Decide(c, in).Encoded...)
+		in.Buffer = &buffer
+		got = append(got, buffered.Decide(c, in).Encoded...)
+	}
+	if len(want) != 9 || !slices.EqualFunc(got, want, bytes.Equal) || !bytes.Equal(buffer, bytes.Join(want, nil)) {
+		t.Errorf("%s\nwant\n%s", bytes.Join(got, []byte("\n")), bytes.Join(want, []byte("\n")))
 	}
 }

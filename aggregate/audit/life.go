@@ -60,7 +60,7 @@ type life struct {
 
 	fields map[string]any // what policy sees of the payload, once it was read and until a permit is checked
 
-	permitSums permitSums // of Permit; empty if the record was stored since
+	permitSums permitSums // of Permit; not stored, and made anew when empty
 
 	Refusal  events.AdmissionRefused `json:"refusal,omitzero"` // the last one
 	Refusals int                     `json:"refusals,omitzero"`

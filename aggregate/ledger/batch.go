@@ -43,7 +43,7 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 	for _, b := range o.Encoded {
 		t.bytes += len(b)
 	}
-	if len(o.Events) == 0 { // what was encoded for a refusal counts against no bound
+	if len(o.Events) == 0 { // drop what was encoded and refused: no limit of an entry would bound it
 		*t.buffer = (*t.buffer)[:used]
 	}
 	o.Encoded = nil // the next batch writes over it
