@@ -17,7 +17,16 @@ import (
 // testdata/format1.tgz holds a ledger that the program of commit 4532134 made, with an
 // export, a passport, and what it answered about effects and tasks.
 func TestFirstFormat(t *testing.T) {
-	dir := firstLedger(t)
+	t.Run("with its projection", func(t *testing.T) { saysTheSame(t, firstLedger(t)) })
+	t.Run("rebuilt", func(t *testing.T) {
+		dir := firstLedger(t)
+		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
+		saysTheSame(t, dir)
+	})
+}
+
+// saysTheSame holds a ledger of version 0.1.0 against what that version said of it.
+func saysTheSame(t *testing.T, dir string) {
 	ledger, file := filepath.Join(dir, "ledger"), func(name string) string { return filepath.Join(dir, name) }
 	const digest = "031e7f0a731b6cfde01647e20a57b2982e317e1a60b6f1d9f71a36ffcfcf87a7"
 	effectd(t, "verify", "--data", ledger).want(t, 0).prints(t, digest, "Every rule holds.")
