@@ -143,7 +143,7 @@ func TestVerifyFromHead(t *testing.T) {
 	node.signal(t, syscall.SIGTERM)
 	verified(t, 4, "--data", dir, "--from-head", head, "--anchor", filepath.Join(stranger, "anchor")) // so nothing of it is kept
 	second := verified(t, 0, "--data", dir, "--from-head", head)
-	third := verified(t, 0, "--data", dir, "--from-head", head)
+	third := verified(t, 0, "--data", dir, "--from-head", "latest")
 	if first.Before != 0 || second.Before != uint64(first.Entries) || second.Entries <= first.Entries || third.Before != uint64(second.Entries) {
 		t.Errorf("verified before: %d of %d, %d of %d, %d of %d", first.Before, first.Entries, second.Before, second.Entries, third.Before, third.Entries)
 	}

@@ -27,7 +27,7 @@ type verifyCmd struct {
 	vouched
 	Anchor   string `placeholder:"DIR" type:"path" help:"Directory of the anchor (default: in the data directory)."`
 	Verified string `placeholder:"DIR" type:"path" help:"Keep here what was verified, and check only what is new the next time."`
-	FromHead string `placeholder:"FILE" type:"existingfile" help:"Hold the log against this signed head, and check only what is new since you last verified this ledger. What was verified is kept in --verified (default: in your cache directory)."`
+	FromHead string `placeholder:"FILE|latest" help:"Hold the log against this signed head, as --head does, and check only what is new since you last verified this ledger. What was verified is kept in --verified (default: in your cache directory)."`
 }
 
 // Run implements the command.
