@@ -94,7 +94,7 @@ func classify(err error) (*wire.Error, exit) {
 		return wire.NewError(wire.Forbidden, err.Error()), exitRefused
 	case errors.Is(err, errMayBeDone):
 		return wire.NewError(wire.CommitUnknown, err.Error()), exitUnknown
-	case errors.Is(err, client.ErrUnreachable), errors.Is(err, errNotRunning), errors.Is(err, eventlog.ErrUnavailable):
+	case errors.Is(err, client.ErrUnreachable), errors.Is(err, errNotRunning), errors.Is(err, eventlog.ErrUnavailable) && !errors.Is(err, context.Canceled):
 		return wire.NewError(wire.LedgerUnavailable, err.Error()), exitUnreachable
 	case errors.Is(err, context.Canceled):
 		return wire.NewError(codeFailed, "interrupted"), exitRefused

@@ -103,6 +103,9 @@ func (c *exportCmd) goOn(e *env, entries *entries, file *archive.Writer) (uint64
 	if err == nil {
 		err = entries.at(e.ctx, has.Seq, func(s events.Stored) { same = s })
 	}
+	if err == nil && same.Seq == 0 && entries.file != nil {
+		err = hint(&eventlog.Distrust{Seq: has.Seq, Reason: c.Out + " ends with it, and the source ends earlier"}, "read a later copy of the log, or name another file")
+	}
 	if err == nil && same.SHA256 != has.SHA256 {
 		err = &eventlog.Distrust{Seq: has.Seq, Reason: "it is not the one that " + c.Out + " ends with"}
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 )
 
 // busyLedger is a ledger at rest that has charged some accounts.
@@ -135,6 +137,17 @@ func TestExport(t *testing.T) {
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--tenant", "nobody").want(t, 0).prints(t, "no such entry")
 	short := writeFile(t, "short", begun)
 	effectd(t, "export", "--data", dir, "--from", fmt.Sprint(len(linesOf(begun))+2), "--out", short).want(t, 2).says(t, "would be missing")
+	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).says(t, "the source ends earlier", "a later copy")
+}
+
+// Who interrupts a command while it opens the log is not told that the ledger is away.
+func TestInterruptedIsNoOutage(t *testing.T) {
+	if said, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.Canceled)); said.Message != "interrupted" || code != exitRefused {
+		t.Errorf("%v, exit code %d", said, code)
+	}
+	if _, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.DeadlineExceeded)); code != exitUnreachable {
+		t.Errorf("a log that does not answer: exit code %d", code)
+	}
 }
 
 // What was done to an export is found, where it was done; a part says what it cannot
