@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -24,6 +25,9 @@ const (
 	grace = 5500 * time.Millisecond
 	// margin is kept of the caller's time, so that the ledger's own answer arrives in it.
 	margin = 500 * time.Millisecond
+	// lastChance is how much of the caller's time a repetition needs, a quarter of it at most. A later
+	// one would not be answered in time, and so turn "nothing was done" into "it may have been done".
+	lastChance = 250 * time.Millisecond
 
 	// maxInFlight is how many questions of a client the ledger gets at a time: it refuses a user who has
 	// 1,024 requests in flight. The others take their turn.
@@ -55,6 +59,7 @@ type question struct {
 // ask repeats the question until something answers it, or ctx ends.
 func (q *question) ask(ctx context.Context) (Result, error) {
 	wait, pause := firstWait, firstPause
+	needed := min(lastChance, timeLeft(ctx)/4)
 	for {
 		e, err := q.request(ctx, wait)
 		result, err := q.interpret(e, err)
@@ -72,6 +77,10 @@ func (q *question) ask(ctx context.Context) (Result, error) {
 			return q.unanswered(ctx)
 		case <-time.After(pause/2 + rand.N(pause)):
 			pause = min(2*pause, longestPause)
+		}
+		if q.known == nil && timeLeft(ctx) < needed {
+			<-ctx.Done()
+			return q.unanswered(ctx)
 		}
 	}
 }
@@ -212,10 +221,15 @@ func classed(class, err error) error {
 
 // within is how long a request may wait so that its answer still finds the caller.
 func within(ctx context.Context, wait time.Duration) time.Duration {
+	left := timeLeft(ctx)
+	return max(time.Millisecond, min(wait, left-min(margin, left/4)))
+}
+
+// timeLeft is the time until the caller's deadline; without one, the longest duration.
+func timeLeft(ctx context.Context) time.Duration {
 	end, bounded := ctx.Deadline()
 	if !bounded {
-		return wait
+		return math.MaxInt64
 	}
-	left := time.Until(end) //nolint:forbidigo // the deadline is by the caller's clock
-	return max(time.Millisecond, min(wait, left-min(margin, left/4)))
+	return time.Until(end) //nolint:forbidigo // the deadline is by the caller's clock
 }

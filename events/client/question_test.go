@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,6 +45,30 @@ func settled(m *nats.Msg) {
 
 func wish(step string) Request {
 	return Request{Task: "t", Run: "r", Step: step, Operation: "o", Payload: struct{}{}}
+}
+
+// A request is not repeated when its answer could not come in time any more.
+func TestNoRepetitionAtTheLastMoment(t *testing.T) {
+	var asked atomic.Int64
+	var late <-chan time.Time
+	begun := make(chan struct{})
+	c := scripted(t, func(m *nats.Msg) {
+		if <-begun; asked.Add(1) == 1 {
+			<-late
+		}
+		reply := nats.NewMsg(m.Reply)
+		reply.Header.Set(wire.HeaderErrorCode, "503")
+		reply.Data = []byte(`{"error":{"code":"ledger_unavailable","message":"no node leads at present"}}`)
+		_ = m.RespondMsg(reply)
+	})
+	const patience = 2 * time.Second
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	late = time.After(patience - lastChance)
+	close(begun)
+	if _, err := c.Do(ctx, wish("s")); !errors.Is(err, ErrUnreachable) || asked.Load() > 1 {
+		t.Errorf("%v, after %d requests", err, asked.Load())
+	}
 }
 
 // The caller's time is what is waited for, not the four seconds that the ledger waits by itself. The

@@ -12,6 +12,12 @@ const grace = 5000;
 const pause = { first: 100, most: 2000 };
 
 /**
+ * How much of the caller's time a repetition needs, in milliseconds, and a quarter of it at most. A later
+ * one would not be answered in time, and so turn "nothing was done" into "it may have been done".
+ */
+const lastChance = 250;
+
+/**
  * What is asked: to do it; to see how it stands; or to wait until it is over, also for a person.
  *
  * @typedef {"do" | "look" | "wait"} Purpose
@@ -50,6 +56,7 @@ export class Repetition {
    * @returns {Promise<import("../index.js").Result>}
    */
   async run(subject, body, traceparent) {
+    const needed = Math.min(lastChance, this.#until.left / 4);
     for (let longest = wait.first, rest = pause.first; this.#until.left > (this.#known ? 50 : 1); ) {
       const answer = await this.#once(longest, (timeout) => {
         const text = extend(body, { wait: this.#purpose === "look" ? "none" : "terminal", timeout_ms: timeout });
@@ -64,6 +71,10 @@ export class Repetition {
       }
       await this.#until.pause(Math.min(rest * (0.5 + Math.random() / 2), this.#until.left));
       rest = Math.min(2 * rest, pause.most);
+      if (!this.#known && this.#until.left < needed) {
+        await this.#until.pause(Math.max(0, this.#until.left));
+        break;
+      }
     }
     return this.#known ?? this.#fail();
   }

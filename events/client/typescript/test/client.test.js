@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { NoAnswer, open, Unreachable } from "@effectd/client";
-import { connect, nkeys } from "@nats-io/transport-node";
+import { connect, headers, nkeys } from "@nats-io/transport-node";
 
 // What the client does beside what every client does, on a NATS server without users;
 // and on an address of the test's own where nobody listens.
@@ -48,6 +48,22 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     const client = await asking(t, "garbled", (message) => message.respond(asked++ ? settled : "<html>"));
     assert.equal((await client.do(request)).kind, "settled");
     assert.equal(asked, 2);
+  });
+
+  test("does not repeat when the answer could not come in time any more", async (t) => {
+    let asked = 0;
+    const refusal = headers();
+    refusal.set("Nats-Service-Error-Code", "503");
+    refusal.set("Nats-Service-Error", "ledger_unavailable");
+    const client = await asking(t, "late", async (message) => {
+      asked++;
+      await late;
+      message.respond(JSON.stringify({ error: { code: "ledger_unavailable", message: "no node leads at present" } }), { headers: refusal });
+    });
+    const asks = client.do(request, { timeout: 2000 });
+    const late = new Promise((resolve) => setTimeout(resolve, 1760));
+    await assert.rejects(asks);
+    assert.ok(asked <= 1, `${asked} requests`);
   });
 
   test("asks for what it was given, whatever becomes of that", async (t) => {
