@@ -34,12 +34,16 @@ func logOf(ledger events.LedgerID, n, size int) (log []events.Stored) {
 	return log
 }
 
+// smallMembers is how much text the members of these tests hold.
+const smallMembers = 64 << 10
+
 func export(t *testing.T, file string, entries ...events.Stored) {
 	t.Helper()
 	w, err := Append(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+	w.memberBytes = smallMembers
 	for _, s := range entries {
 		if _, err := w.Write(s.Body); err != nil {
 			t.Fatal(err)
@@ -162,7 +166,7 @@ func TestCutAnywhere(t *testing.T) {
 
 // A long export is written in members, so that little is lost with the last one.
 func TestMembers(t *testing.T) {
-	log := logOf("L", 40, 600<<10)
+	log := logOf("L", 40, smallMembers/16)
 	for _, name := range forms[1:] {
 		file := filepath.Join(t.TempDir(), name)
 		export(t, file, log...)
@@ -387,7 +391,7 @@ func TestTornMemberWithMagicInside(t *testing.T) {
 
 // R1: members that are compressed at the same time stand in the order of the log.
 func TestMembersKeepTheirOrder(t *testing.T) {
-	log := logOf("L", 50, 500<<10)
+	log := logOf("L", 100, smallMembers/8)
 	for _, name := range forms[1:] {
 		file := filepath.Join(t.TempDir(), name)
 		export(t, file, log...)
@@ -449,7 +453,7 @@ func (f *failsOnce) Write(p []byte) (int, error) {
 
 // R4: nothing is written behind a member that failed, and the next export goes on before it.
 func TestFullDisk(t *testing.T) {
-	log := logOf("L", 16, 500<<10)
+	log := logOf("L", 40, smallMembers/8)
 	for _, name := range forms {
 		file := filepath.Join(t.TempDir(), name)
 		export(t, file, log[0])
@@ -460,6 +464,7 @@ func TestFullDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		w.memberBytes = smallMembers
 		w.out.Reset(&failsOnce{Writer: w.file})
 		for _, s := range log[1:] {
 			_, _ = w.Write(s.Body) // Close says it, too

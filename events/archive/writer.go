@@ -35,6 +35,8 @@ type Writer struct {
 	good int64         // where writing goes on
 	next uint64        // the first entry behind that
 
+	memberBytes int // see the constant; tests have smaller members
+
 	out         *bufio.Writer // nil until the first entry
 	text        []byte        // lines of the next member
 	compressing []chan member // members that are not written yet, the oldest first
@@ -49,7 +51,7 @@ func Append(name string) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{file: f, form: formNamed(name), next: 1}
+	w := &Writer{file: f, form: formNamed(name), next: 1, memberBytes: memberBytes}
 	if err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
 		err = errors.New("another process writes it")
 	}
@@ -100,10 +102,10 @@ func (w *Writer) Write(body []byte) (int, error) {
 	if w.failed != nil {
 		return 0, w.failed
 	}
-	if w.text = append(append(w.text, body...), '\n'); len(w.text) >= memberBytes {
+	if w.text = append(append(w.text, body...), '\n'); len(w.text) >= w.memberBytes {
 		w.endMember()
 		w.writeMembers(min(runtime.GOMAXPROCS(0), mostCompressing))
-		w.text = make([]byte, 0, memberBytes+memberBytes/8)
+		w.text = make([]byte, 0, w.memberBytes+w.memberBytes/8)
 	}
 	return len(body), w.failed
 }
