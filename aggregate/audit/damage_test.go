@@ -154,7 +154,10 @@ func TestDamageIsFoundAmongMany(t *testing.T) {
 	if len(kinds) < 40 {
 		t.Errorf("%d kinds", len(kinds))
 	}
-	for _, c := range kinds {
+	for i, c := range kinds {
+		if testing.Short() && i%8 != 0 {
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			d := damagedOf(s)
