@@ -1,0 +1,28 @@
+package aggregate_test
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+// The digest of a state that is hashed in several parts is that of its records one after the other.
+func TestDigestOfManyRecords(t *testing.T) {
+	w := rehearsal.New()
+	for n := range 600 {
+		done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", events.CausalID(strconv.Itoa(n)))))
+	}
+	var lines []byte
+	w.State.EachRecord(func(k aggregate.Key, value []byte) {
+		if k.Kind != aggregate.KindTotal && k.Kind != aggregate.KindTally {
+			lines = fmt.Appendf(lines, "%c%s\x00%s", k.Kind, k.ID, events.DigestBytes(value))
+		}
+	})
+	if got, want := w.State.Digest(), events.DigestBytes(lines); got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
