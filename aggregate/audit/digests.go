@@ -2,8 +2,8 @@ package audit
 
 import "github.com/effectd/effectd/events"
 
-// Digested is an entry with the digests that follow from it alone. They are half of the work of
-// an audit and depend on no other entry, so many entries can be digested at the same time.
+// Digested is an entry with the digests that follow from it alone. They depend on no other entry,
+// so many entries can be digested at the same time.
 type Digested struct {
 	events.Stored
 	sha256 events.Digest // of its bytes

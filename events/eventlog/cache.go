@@ -19,7 +19,7 @@ const (
 
 // cache keeps the entries seen last by the digest of their bytes, so that the
 // writer, the projector and the dispatcher of one process decode an entry once.
-// What it returns was decoded from bytes with this very digest, or from these very bytes.
+// It finds an entry by that digest, or by comparing its bytes with those of a message.
 type cache struct {
 	mu    sync.Mutex
 	known map[events.Digest]events.Stored
