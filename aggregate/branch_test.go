@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/effectd/effectd/aggregate"
@@ -30,6 +31,37 @@ func TestBranchIsReadWhileItsOriginChanges(t *testing.T) {
 	}
 	if s.Digest() != w.State.Digest() {
 		t.Error("the origin is another state")
+	}
+}
+
+// A published state is branched by whoever goes on from it: the writer, and a node that steps down
+// or takes over. The race detector judges this test.
+func TestBranchesOfASharedState(t *testing.T) {
+	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
+	w.Pick = rand.New(rand.NewPCG(1, 3)).IntN
+	for range 100 {
+		w.Step()
+	}
+	shared, half := aggregate.New(), len(w.Entries)/2
+	for i := range half {
+		shared.Apply(&w.Entries[i])
+	}
+	before, after := shared.Digest(), w.State.Digest()
+	var all sync.WaitGroup
+	for _, origin := range []*aggregate.State{shared, shared, shared.Reading()} {
+		all.Go(func() {
+			b := origin.Branch()
+			for i := half; i < len(w.Entries); i++ {
+				b.Apply(&w.Entries[i])
+			}
+			if b.Digest() != after {
+				t.Error("a branch has come to another state")
+			}
+		})
+	}
+	all.Wait()
+	if shared.Digest() != before {
+		t.Error("the branches have changed their origin")
 	}
 }
 

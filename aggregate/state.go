@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"fmt"
+	"sync"
 
 	"github.com/tidwall/btree"
 
@@ -9,8 +10,8 @@ import (
 )
 
 // State is the live state after entry Seq. What is over may be in a [Snapshot] alone: nothing
-// that the state says depends on that. It is not safe for concurrent use; [State.Branch] gives
-// an independent one.
+// that the state says depends on that. While nobody changes it, any number of goroutines may read
+// and branch it; [State.Branch] gives one that may be changed.
 type State struct {
 	head     Head
 	rules    *rules // immutable; replaced when the log changes it
@@ -30,6 +31,10 @@ type State struct {
 	holding  int              // effects that hold a reservation
 	kept     int64            // bytes for what must still be recorded of effects
 	touched  map[Key]struct{} // records changed since Branch
+
+	// branching is held while the trees are copied: a copy writes to its origin too. All states
+	// that come from one have the same lock, since [State.Reading] shares the trees.
+	branching *sync.Mutex
 
 	snapshot Snapshot // of what is not in memory; nil: everything is
 	unread   *unread
@@ -139,6 +144,8 @@ func New() *State {
 		tallies:  btree.NewMap[string, *Tally](degree),
 		touched:  map[Key]struct{}{},
 		unread:   new(unread),
+
+		branching: new(sync.Mutex),
 	}
 }
 
@@ -146,6 +153,8 @@ func New() *State {
 // constant time. Another goroutine may use it while the origin changes: no
 // record that both have is ever changed, only replaced.
 func (s *State) Branch() *State {
+	s.branching.Lock()
+	defer s.branching.Unlock()
 	b := *s
 	b.tasks, b.effects, b.causal, b.runs = s.tasks.Copy(), s.effects.Copy(), s.causal.Copy(), s.runs.Copy()
 	b.due, b.over, b.auto, b.open, b.prepared = s.due.Copy(), s.over.Copy(), s.auto.Copy(), s.open.Copy(), s.prepared.Copy()
