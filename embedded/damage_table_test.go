@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strings"
@@ -68,6 +69,9 @@ func TestDamage(t *testing.T) {
 			r.remove("projection")
 		}, 0, 0, "limits the age"},
 	} {
+		if leftOut(name) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := sc.copy(t)
@@ -82,6 +86,10 @@ func TestDamage(t *testing.T) {
 
 // repairs is what can be made again, and is: the projection alone, and one of the
 // anchor's two slots.
+// leftOut chooses the cases that a short run does without, about three of four: each reads more
+// than a block of log several times.
+func leftOut(name string) bool { return testing.Short() && crc32.ChecksumIEEE([]byte(name))%4 != 0 }
+
 func (sc *scene) repairs(t *testing.T) {
 	garble := func(pattern string) func(*rig) {
 		return func(r *rig) {
@@ -116,6 +124,9 @@ func (sc *scene) repairs(t *testing.T) {
 		"second slot of the anchor":    func(r *rig) { r.slot(1) },
 		"anchor behind":                func(r *rig) { r.replace("anchor", filepath.Join(sc.earlier, "anchor")) },
 	} {
+		if leftOut(name) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := sc.copy(t)

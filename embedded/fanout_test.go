@@ -16,7 +16,10 @@ import (
 // up the others (SPEC 5).
 func TestFanOutEnds(t *testing.T) {
 	t.Parallel()
-	const held, admitted = 4500, 500
+	held, admitted := 4500, 500
+	if testing.Short() {
+		held, admitted = 900, 100
+	}
 	for name, c := range map[string]struct {
 		end     func(*rig) error
 		typ     events.Type
@@ -84,7 +87,7 @@ func TestFanOutEnds(t *testing.T) {
 			}
 			eventually(t, "all is recorded", func() bool {
 				states := r.status().Effects
-				return states[wire.StateRefused] == held && states[wire.StateSettled] == admitted
+				return states[wire.StateRefused] == int64(held) && states[wire.StateSettled] == int64(admitted)
 			})
 			asRefused()
 			close(let)
