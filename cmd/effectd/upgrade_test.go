@@ -37,7 +37,8 @@ func released(t *testing.T) string {
 		}
 		t.Skipf("version 0.1.0 is not in this repository: %s", out)
 	}
-	build := exec.Command("go", "build", "-o", file, "./cmd/effectd")
+	// Its modules are other versions, which no other build has compiled. Without inlining that takes a third less time.
+	build := exec.Command("go", "build", "-gcflags=github.com/...=-l -dwarf=false", "-o", file, "./cmd/effectd")
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build version 0.1.0: %v\n%s", err, out)
