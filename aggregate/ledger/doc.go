@@ -12,7 +12,7 @@
 //	    is acknowledged.
 //	W2  One entry is in flight; while its fate is open nothing else is appended.
 //	W3  The adopted state is exactly the fold of the log: a branch is adopted only
-//	    with the acknowledgement of the entry that holds its events.
+//	    with the acknowledgement of the entry that holds its events. It never goes back.
 //	W4  A caller that stops waiting is told commit_unknown unless its command was
 //	    provably never offered to the log.
 //	W5  Ledger time never goes back, and no entry is written while the clock is not

@@ -103,10 +103,15 @@ type Outcome struct {
 // State is the state of the last acknowledged entry. Read only.
 func (l *Ledger) State() *aggregate.State { return l.state.Load() }
 
+// adopt publishes a state, unless a later one is published already: [Ledger.CatchUp] may run
+// beside the writer (W3).
 func (l *Ledger) adopt(s *aggregate.State) {
-	l.state.Store(s)
 	l.waiting.Lock()
 	defer l.waiting.Unlock()
+	if s.Seq() < l.State().Seq() {
+		return
+	}
+	l.state.Store(s)
 	if l.adopted != nil {
 		close(l.adopted)
 		l.adopted = nil

@@ -252,7 +252,7 @@ func answer(batch []*pending, e *wire.Error) {
 	}
 }
 
-// CatchUp folds what others appended. Only before Run, or from it.
+// CatchUp folds what others appended. It may be called while the writer runs.
 func (l *Ledger) CatchUp(ctx context.Context) error {
 	state := l.state.Load().Branch()
 	if stored := l.cfg.Snapshot(); stored != nil { // the one before may have ended

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -239,5 +240,35 @@ func TestSucceededWriterDecidesNothing(t *testing.T) {
 	w.lands(t)
 	if o := <-again.reply; o.Refusal != nil {
 		t.Fatal(o.Refusal)
+	}
+}
+
+// slowEnd is a log that has something happen after it has found its end, before it says so.
+type slowEnd struct {
+	appendLog
+	meanwhile func()
+}
+
+func (s slowEnd) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
+	entries, err := s.appendLog.Read(ctx, from, most)
+	if len(entries) == 0 {
+		s.meanwhile()
+	}
+	return entries, err
+}
+
+// An entry that is acknowledged while somebody catches up stays in the state (W3).
+func TestCatchUpBesideTheWriter(t *testing.T) {
+	w := newWriting(t, "o")
+	w.log = slowEnd{w.log, func() {
+		w.asks(t, "o", "meanwhile")
+		w.launches(t)
+		w.lands(t)
+	}}
+	if err := w.CatchUp(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if w.State().Task("main", "meanwhile") == nil {
+		t.Errorf("the state has gone back to entry %d", w.State().Seq())
 	}
 }
