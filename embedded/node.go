@@ -308,10 +308,11 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.stopping()
 	select {
 	case <-n.done:
+		err = errors.Join(err, n.err)
 	case <-ctx.Done():
 		err = errors.Join(err, context.Cause(ctx))
 	}
-	return errors.Join(err, n.err, n.self.release(ctx))
+	return errors.Join(err, n.self.release(ctx))
 }
 
 // Done is closed when the node has ended.
