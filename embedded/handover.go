@@ -152,11 +152,10 @@ func (n *leadership) handedOver(ctx context.Context, m *nats.Msg) {
 	if refusal != nil || request.To != n.incarnation || !strings.HasPrefix(m.Reply, wire.InboxPrefix) || n.ledger.Distrusted() != "" {
 		return
 	}
-	n.want(&request)
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, handOverWithin)
 		defer cancel()
-		if n.awaitLead(ctx) == nil {
+		if n.want(ctx, &request) == nil {
 			_ = m.Respond([]byte("{}")) // who does not hear it sees it in the log
 		}
 	}()

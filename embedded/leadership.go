@@ -63,7 +63,7 @@ type leadership struct {
 	capacity *capacity
 	sending  *sending
 	deciding *running            // the own writer, or the fold of another's
-	wanted   chan *wire.HandOver // has an item while this node is to take over; nil: from nobody
+	wanted   chan *wire.HandOver // is sent to while this node is to take over; nil: from nobody
 	handed   *wire.HandOver      // what the former leader has left to this node
 	handing  sync.Mutex          // held while this node hands over
 }
@@ -71,7 +71,7 @@ type leadership struct {
 // newLeadership finds out who decides from now on. Why the log is not trusted, if it is not, stays:
 // then nothing is decided.
 func newLeadership(ctx context.Context, files *ownerFiles, sending *sending, distrust error) *leadership {
-	n := &leadership{self: files.self, files: files, capacity: files.capacity, sending: sending, wanted: make(chan *wire.HandOver, 1)}
+	n := &leadership{self: files.self, files: files, capacity: files.capacity, sending: sending, wanted: make(chan *wire.HandOver)}
 	state := n.projection.State().Branch()
 	if distrust == nil && n.shared() && n.findsLeader(ctx) {
 		n.ledger.other.Store(n.newRemote(state))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -129,18 +130,39 @@ func (n *leadership) TakeOver(ctx context.Context) error {
 	if n.ledger.writes() {
 		return nil
 	}
-	if !n.asksToCede(ctx) {
-		n.want(nil)
+	if n.asksToCede(ctx) {
+		handing, cancel := context.WithTimeout(ctx, drainWithin+handOverWithin)
+		defer cancel()
+		if n.awaitLead(handing) == nil {
+			return nil
+		}
 	}
-	return n.awaitLead(ctx)
+	return n.want(ctx, nil)
 }
 
-// want has this node take over.
-func (n *leadership) want(handed *wire.HandOver) {
-	select {
-	case n.wanted <- handed:
-	default:
+// want has this node take over, and waits until it leads. The request ends with the call: one that
+// stayed would take the ledger from whoever leads after this node.
+func (n *leadership) want(ctx context.Context, handed *wire.HandOver) error {
+	if n.leads() { // it may have been succeeded, and not know yet
+		last, err := n.log.Last(ctx)
+		if err == nil {
+			err = n.projection.AwaitPosition(ctx, events.Position{Seq: last})
+		}
+		if err != nil {
+			return err
+		}
 	}
+	for !n.leads() || n.leader() != n.incarnation {
+		if ctx.Err() != nil || n.ledger.Distrusted() != "" {
+			return isStandby()
+		}
+		select {
+		case n.wanted <- handed:
+			return n.awaitLead(ctx)
+		case <-time.After(lookForSuccessor / 5):
+		}
+	}
+	return nil
 }
 
 // awaitLead waits until this node leads.
