@@ -84,12 +84,12 @@ func TestDamage(t *testing.T) {
 	t.Run("far behind", func(t *testing.T) { sc.farBehind(t) })
 }
 
-// repairs is what can be made again, and is: the projection alone, and one of the
-// anchor's two slots.
 // leftOut chooses the cases that a short run does without, about three of four: each reads more
 // than a block of log several times.
 func leftOut(name string) bool { return testing.Short() && crc32.ChecksumIEEE([]byte(name))%4 != 0 }
 
+// repairs is what can be made again, and is: the projection alone, and one of the
+// anchor's two slots.
 func (sc *scene) repairs(t *testing.T) {
 	garble := func(pattern string) func(*rig) {
 		return func(r *rig) {
