@@ -107,6 +107,7 @@ func statusPage(p *page, s *wire.Status) {
 	p.field("ledger time", clockTime(s.Time))
 	p.field("node", s.Node+", "+s.Program+standbyWords(s.Standby))
 	p.field("policy", "revision "+number(s.PolicyRevision))
+	p.field("profile", s.Limits.Profile)
 	p.field("records", of(s.Usage.EffectRecords, s.Limits.EffectRecords, number))
 	p.field("live state", of(s.Usage.LiveBytes, s.Limits.LiveBytes, size))
 	p.field("log", size(s.Usage.LogBytes)+" of "+size(s.Limits.LogBytes))

@@ -20,7 +20,7 @@ type policyCmd struct {
 	Show  policyShowCmd  `cmd:"" help:"Show the policy that decides: the text in the log."`
 	Check policyCheckCmd `cmd:"" help:"Check a policy file against the operations, without a node."`
 	Test  policyTestCmd  `cmd:"" help:"Ask a policy example questions, and compare the answers."`
-	Apply policyApplyCmd `cmd:"" help:"Have the running node load policy.cedar, operations and users."`
+	Apply policyApplyCmd `cmd:"" help:"Have the running node load policy.cedar, operations, users and limits."`
 	Fetch policyFetchCmd `cmd:"" help:"Write policy and users of the log into the owner's files."`
 }
 
@@ -222,13 +222,16 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
+	users, limits := known && node.UsersRevision != before.UsersRevision, known && node.LimitsRevision != before.LimitsRevision
 	e.show(struct {
-		PolicySHA256 events.Digest `json:"policy_sha256"`
-		Revision     int64         `json:"revision,omitzero"`
-		Changed      bool          `json:"changed"`
-		Known        bool          `json:"known"`
-		Later        []string      `json:"later,omitempty"` // settings of effectd.yaml that hold from the next start on
-	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.Later}, func(p *page) {
+		PolicySHA256  events.Digest `json:"policy_sha256"`
+		Revision      int64         `json:"revision,omitzero"`
+		Changed       bool          `json:"changed"`
+		UsersChanged  bool          `json:"users_changed,omitzero"`
+		LimitsChanged bool          `json:"limits_changed,omitzero"`
+		Known         bool          `json:"known"`
+		Later         []string      `json:"later,omitempty"` // settings of effectd.yaml that hold from the next start on
+	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, users, limits, known, node.Later}, func(p *page) {
 		p.field("policy", h.PolicyFile())
 		p.field("sha256", string(digest))
 		switch {
@@ -238,6 +241,12 @@ func (c *policyApplyCmd) Run(e *env) error {
 			p.field("revision", number(node.PolicyRevision)+", as before: the text is the same")
 		default:
 			p.field("revision", number(node.PolicyRevision)+", from now on, for whatever is not sent yet")
+		}
+		if users {
+			p.field("users", "changed to revision "+number(node.UsersRevision))
+		}
+		if limits {
+			p.field("limits", "changed to revision "+number(node.LimitsRevision))
 		}
 		if known && len(node.Later) > 0 {
 			p.field("not yet", laterWords(h, node))

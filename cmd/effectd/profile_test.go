@@ -2,8 +2,12 @@ package main
 
 import (
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -21,5 +25,38 @@ func TestInitProfiles(t *testing.T) {
 	}
 	if records, bytes := limits(); records != 0 || bytes != 0 {
 		t.Errorf("the default is limited to %d records of %d bytes", records, bytes)
+	}
+}
+
+// Whoever applies other limits or users beside the same policy is told that they hold, once.
+func TestApplySaysWhatElseChanged(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...).want(t, 0) }
+	says := func(line string, args ...string) {
+		t.Helper()
+		if out := do(args...).out; !regexp.MustCompile("(?m)^" + line + "$").MatchString(out) {
+			t.Errorf("no line %q:\n%s", line, out)
+		}
+	}
+	do("init", "--profile", "local")
+	defer end(t, serve(t, dir))
+	says("profile +local", "ledger", "status")
+
+	writeTo(t, dir, "effectd.yaml", "limits: {profile: service}\n")
+	says("limits +changed to revision 2", "policy", "apply")
+	says("profile +service", "ledger", "status")
+
+	h, err := home.Open(dir, "")
+	if err == nil {
+		_, _, err = h.AddUser(home.NewUser{Principal: "second", Role: events.RoleProducer})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out := do("policy", "apply", "--json").out; !strings.Contains(out, `"changed":false,"users_changed":true,"known":true`) {
+		t.Errorf("a new user alone: %s", out)
+	}
+	if out := do("policy", "apply").out; strings.Contains(out, "changed to") {
+		t.Errorf("nothing is new: %s", out)
 	}
 }
