@@ -127,15 +127,11 @@ func (n *leadership) succeed(ctx context.Context) {
 // TakeOver makes this node the leader. Who leads hands over; who does not answer is
 // succeeded all the same.
 func (n *leadership) TakeOver(ctx context.Context) error {
-	if n.ledger.writes() {
+	if n.ledger.writes() && (!n.shared() || !n.leads()) { // nobody can succeed it, or it is at its start
 		return nil
 	}
-	if n.asksToCede(ctx) {
-		handing, cancel := context.WithTimeout(ctx, drainWithin+handOverWithin)
-		defer cancel()
-		if n.awaitLead(handing) == nil {
-			return nil
-		}
+	if !n.ledger.writes() && n.asksToCede(ctx) && n.awaitLead(ctx, drainWithin+handOverWithin) {
+		return nil
 	}
 	return n.want(ctx, nil)
 }
@@ -143,7 +139,7 @@ func (n *leadership) TakeOver(ctx context.Context) error {
 // want has this node take over, and waits until it leads. The request ends with the call: one that
 // stayed would take the ledger from whoever leads after this node.
 func (n *leadership) want(ctx context.Context, handed *wire.HandOver) error {
-	if n.leads() { // it may have been succeeded, and not know yet
+	if n.leads() && n.ledger.Distrusted() == "" { // it may have been succeeded, and not know yet
 		last, err := n.log.Last(ctx)
 		if err == nil {
 			err = n.projection.AwaitPosition(ctx, events.Position{Seq: last})
@@ -158,19 +154,21 @@ func (n *leadership) want(ctx context.Context, handed *wire.HandOver) error {
 		}
 		select {
 		case n.wanted <- handed:
-			return n.awaitLead(ctx)
+			n.awaitLead(ctx, entersEvery) // and ask again, should the attempt fail
 		case <-time.After(lookForSuccessor / 5):
 		}
 	}
 	return nil
 }
 
-// awaitLead waits until this node leads.
-func (n *leadership) awaitLead(ctx context.Context) error {
+// awaitLead waits until this node leads, at most so long; false if it does not.
+func (n *leadership) awaitLead(ctx context.Context, most time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
 	for !n.leads() {
 		if !pause(ctx, lookForSuccessor/5) || n.ledger.Distrusted() != "" {
-			return isStandby()
+			return false
 		}
 	}
-	return nil
+	return true
 }
