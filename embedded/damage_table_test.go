@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strings"
@@ -69,9 +68,6 @@ func TestDamage(t *testing.T) {
 			r.remove("projection")
 		}, 0, 0, "limits the age"},
 	} {
-		if leftOut(name) {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := sc.copy(t)
@@ -83,10 +79,6 @@ func TestDamage(t *testing.T) {
 	t.Run("forked", func(t *testing.T) { sc.forked(t) })
 	t.Run("far behind", func(t *testing.T) { sc.farBehind(t) })
 }
-
-// leftOut chooses the cases that a short run does without, about three of four: each reads more
-// than a block of log several times.
-func leftOut(name string) bool { return testing.Short() && crc32.ChecksumIEEE([]byte(name))%4 != 0 }
 
 // repairs is what can be made again, and is: the projection alone, and one of the
 // anchor's two slots.
@@ -124,9 +116,6 @@ func (sc *scene) repairs(t *testing.T) {
 		"second slot of the anchor":    func(r *rig) { r.slot(1) },
 		"anchor behind":                func(r *rig) { r.replace("anchor", filepath.Join(sc.earlier, "anchor")) },
 	} {
-		if leftOut(name) {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := sc.copy(t)
