@@ -42,6 +42,9 @@ type reload struct {
 	UsersRevision  int64         `json:"users_revision"`   // of the rules
 	LimitsRevision int64         `json:"limits_revision"`  // of the rules
 	RetiredSHA256  events.Digest `json:"retired_sha256"`   // of the retired versions as the last one found them
+
+	// AlsoChanged is what the last one has changed in the log beside policy and operations: "limits", "users".
+	AlsoChanged []string `json:"also_changed,omitempty"`
 }
 
 func (n *directory) announcementFile() string { return filepath.Join(n.home.Dir(), "node.json") }

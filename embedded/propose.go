@@ -124,6 +124,7 @@ func (n *ownerFiles) sayAtStart(err error) {
 // there to be asked for, before the policy that was meant for them. The caller
 // holds loading.
 func (n *ownerFiles) loadRules(ctx context.Context) error {
+	n.reload.AlsoChanged = nil
 	if !n.ledger.writes() { // a standby may be behind the rules that it proposes to change
 		if _, err := n.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{}); err != nil {
 			return err
@@ -167,6 +168,7 @@ func (n *ownerFiles) loadRules(ctx context.Context) error {
 		if err := n.enact(ctx, aggregate.ChangeAccess{Users: users.table, Replaces: users.revision}); err != nil {
 			return fmt.Errorf("%s: %w", users.file, err)
 		}
+		n.reload.AlsoChanged = append(n.reload.AlsoChanged, "users")
 	}
 	if policy.changed() {
 		if err := n.enact(ctx, aggregate.ChangePolicy{Text: string(p.policy), Replaces: policy.revision}); err != nil {
@@ -204,6 +206,7 @@ func (n *ownerFiles) enactLimits(ctx context.Context, limits events.Limits, s so
 		n.opts.Logger.Warn("the limits stay as they are: have them loaded by effectd policy apply once this node leads, or the ledger is upgraded", "file", s.file)
 		return nil
 	}
+	n.reload.AlsoChanged = append(n.reload.AlsoChanged, "limits")
 	n.capacity.growLog(ctx, limits.LogBytes)
 	return nil
 }

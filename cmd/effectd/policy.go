@@ -222,16 +222,14 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
-	users, limits := known && node.UsersRevision != before.UsersRevision, known && node.LimitsRevision != before.LimitsRevision
 	e.show(struct {
-		PolicySHA256  events.Digest `json:"policy_sha256"`
-		Revision      int64         `json:"revision,omitzero"`
-		Changed       bool          `json:"changed"`
-		UsersChanged  bool          `json:"users_changed,omitzero"`
-		LimitsChanged bool          `json:"limits_changed,omitzero"`
-		Known         bool          `json:"known"`
-		Later         []string      `json:"later,omitempty"` // settings of effectd.yaml that hold from the next start on
-	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, users, limits, known, node.Later}, func(p *page) {
+		PolicySHA256 events.Digest `json:"policy_sha256"`
+		Revision     int64         `json:"revision,omitzero"`
+		Changed      bool          `json:"changed"`
+		Known        bool          `json:"known"`
+		AlsoChanged  []string      `json:"also_changed,omitempty"` // "limits", "users"
+		Later        []string      `json:"later,omitempty"`        // settings of effectd.yaml that hold from the next start on
+	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later}, func(p *page) {
 		p.field("policy", h.PolicyFile())
 		p.field("sha256", string(digest))
 		switch {
@@ -242,12 +240,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 		default:
 			p.field("revision", number(node.PolicyRevision)+", from now on, for whatever is not sent yet")
 		}
-		if users {
-			p.field("users", "changed to revision "+number(node.UsersRevision))
-		}
-		if limits {
-			p.field("limits", "changed to revision "+number(node.LimitsRevision))
-		}
+		p.field("also changed", strings.Join(node.AlsoChanged, ", "))
 		if known && len(node.Later) > 0 {
 			p.field("not yet", laterWords(h, node))
 		}

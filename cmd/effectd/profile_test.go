@@ -39,12 +39,11 @@ func TestApplySaysWhatElseChanged(t *testing.T) {
 		}
 	}
 	do("init", "--profile", "local")
-	defer end(t, serve(t, dir))
+	node := serve(t, dir)
 	says("profile +local", "ledger", "status")
 
 	writeTo(t, dir, "effectd.yaml", "limits: {profile: service}\n")
-	says("limits +changed to revision 2", "policy", "apply")
-	says("profile +service", "ledger", "status")
+	says("also changed +limits", "policy", "apply")
 
 	h, err := home.Open(dir, "")
 	if err == nil {
@@ -53,10 +52,13 @@ func TestApplySaysWhatElseChanged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out := do("policy", "apply", "--json").out; !strings.Contains(out, `"changed":false,"users_changed":true,"known":true`) {
+	if out := do("policy", "apply", "--json").out; !strings.Contains(out, `"changed":false,"known":true,"also_changed":["users"]`) {
 		t.Errorf("a new user alone: %s", out)
 	}
-	if out := do("policy", "apply").out; strings.Contains(out, "changed to") {
+	if out := do("policy", "apply").out; strings.Contains(out, "also changed") {
 		t.Errorf("nothing is new: %s", out)
 	}
+	end(t, node) // a start has read the whole log; a running node may show an entry a moment after it is written
+	defer end(t, serve(t, dir))
+	says("profile +service", "ledger", "status")
 }

@@ -43,6 +43,7 @@ type running struct {
 	Reloads        int64         `json:"reloads"`
 	Refused        string        `json:"refused"`
 	Later          []string      `json:"later"`
+	AlsoChanged    []string      `json:"also_changed"`
 	UsersSHA256    events.Digest `json:"users_sha256"`
 	PolicySHA256   events.Digest `json:"policy_sha256"`
 	PolicyRevision int64         `json:"policy_revision"`
