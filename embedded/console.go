@@ -31,6 +31,9 @@ func (s seen) Ask(r endpoint.Request) (any, *wire.Error) {
 // State implements [console.Node].
 func (s seen) State() *aggregate.State { return s.node.self.projection.State() }
 
+// Fresh implements [console.Node].
+func (s seen) Fresh(ctx context.Context) { _ = s.node.queries.Fresh(ctx) } // it fails only where the request or the node ends
+
 // Now implements [console.Node].
 func (s seen) Now() events.Instant { return s.node.self.ledger.instant() }
 

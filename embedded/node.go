@@ -46,6 +46,7 @@ type Node struct {
 	checkpoints *checkpoints
 	feed        *feed.Feed
 	backup      *backup // nil: none is kept
+	queries     *projector.Queries
 	answers     answers
 	notifier    *notify.Notifier // nil: nobody is to be told anything
 	web         []*web.Server
@@ -144,9 +145,9 @@ func connectParts(ctx context.Context, d *directory) (*Node, error) {
 	}
 
 	n.requests = &requests{ledger: s.ledger, taken: s.taken.Load, traces: traces, tracer: d.opts.tracer(), denials: denials.Noting, refused: s.monitor.Refused, log: d.opts.Logger}
-	queries := projector.NewQueries(s.projection, s.reader(), n)
-	n.answers = answers{reads: queries.Serve(), commands: commands.Serve(), upgrade: s.upgrade,
-		proofs: map[wire.Verb]endpoint.Serve{wire.ProofInclusion: n.checkpoints.proveInclusion(queries), wire.ProofConsistency: n.checkpoints.proveConsistency}}
+	n.queries = projector.NewQueries(s.projection, s.reader(), n)
+	n.answers = answers{reads: n.queries.Serve(), commands: commands.Serve(), upgrade: s.upgrade,
+		proofs: map[wire.Verb]endpoint.Serve{wire.ProofInclusion: n.checkpoints.proveInclusion(n.queries), wire.ProofConsistency: n.checkpoints.proveConsistency}}
 	n.answers.reads[wire.DenialsRead], n.answers.reads[wire.LedgerUsage] = n.queue.denialList, n.capacity.usage
 	return n, nil
 }

@@ -86,7 +86,7 @@ const freshness = 2 * time.Second
 // without one, until it is fresh.
 func (q *Queries) reach(ctx context.Context, minPosition string, timeoutMS int64) *wire.Error {
 	if minPosition == "" {
-		return q.fresh(ctx)
+		return q.Fresh(ctx)
 	}
 	at, err := events.ParsePosition(minPosition)
 	if err != nil {
@@ -102,11 +102,11 @@ func (q *Queries) reach(ctx context.Context, minPosition string, timeoutMS int64
 	return unreadable(err)
 }
 
-// fresh waits until the projection holds what this node has acknowledged: who got
+// Fresh waits until the projection holds what this node has acknowledged: who got
 // a reply here reads its own write here. A projection that does not get there
 // answers with the position it has; a request that is ended meanwhile is not
 // answered from before that write.
-func (q *Queries) fresh(ctx context.Context) *wire.Error {
+func (q *Queries) Fresh(ctx context.Context) *wire.Error {
 	if q.projection.stopped.Load() {
 		return nil
 	}

@@ -23,6 +23,8 @@ type Node interface {
 	Ask(endpoint.Request) (any, *wire.Error)
 	// State is the ledger as this node knows it, of all tenants and users. It does not change.
 	State() *aggregate.State
+	// Fresh waits, for some seconds at most, until State has all that anybody was told of.
+	Fresh(ctx context.Context)
 	// Now is ledger time.
 	Now() events.Instant
 	Health() Health

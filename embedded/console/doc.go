@@ -16,4 +16,5 @@
 //	C5  What users wrote is shown as text, and never decides how a page looks or what it does.
 //	C6  Reading works without script. What a page costs does not grow with the ledger.
 //	C7  A page on which a passkey signs shows all that the signature covers, and cuts nothing short.
+//	C8  A page is as fresh as a read by NATS: it has what was acknowledged before it was asked for.
 package console

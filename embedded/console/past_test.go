@@ -27,6 +27,7 @@ type pastNode struct {
 }
 
 func (n pastNode) State() *aggregate.State                 { return n.World.State }
+func (n pastNode) Fresh(context.Context)                   {}
 func (n pastNode) Now() events.Instant                     { return n.At }
 func (n pastNode) Ask(endpoint.Request) (any, *wire.Error) { return 1, nil }
 func (n pastNode) Health() Health                          { return Health{} }
@@ -80,6 +81,37 @@ func TestPastIsWhole(t *testing.T) {
 	}
 	if answer := get(); answer.Code != http.StatusOK || !strings.Contains(answer.Body.String(), string(id)) {
 		t.Errorf("opened again: %d %s", answer.Code, answer.Body)
+	}
+}
+
+// behind is a node whose state stays as it is until somebody waits for it.
+type behind struct {
+	pastNode
+	state *aggregate.State
+}
+
+func (n *behind) State() *aggregate.State { return n.state }
+func (n *behind) Fresh(context.Context)   { n.state = n.World.State }
+
+// A page has what was acknowledged before it was asked for (C8).
+func TestPageIsFresh(t *testing.T) {
+	w := rehearsal.New()
+	n := &behind{pastNode{World: w}, w.State.Branch()}
+	s, err := New(Config{Node: n, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	user, _ := w.State.User(rehearsal.Auditor.Actor())
+	link, _ := s.sessions.offer(endpoint.Caller{Tenant: "main", Principal: "auditor"}, user.PublicKey)
+	secret, _ := s.sessions.begin(link, "")
+	_, _, revision := w.State.Policy()
+	w.Do(aggregate.ChangePolicy{Text: "permit (principal, action, resource); // just now", Replaces: revision})
+	r, answer := httptest.NewRequest(http.MethodGet, "http://localhost/policy", nil), httptest.NewRecorder()
+	r.AddCookie(&http.Cookie{Name: "effectd", Value: secret})
+	s.ServeHTTP(answer, r)
+	if answer.Code != http.StatusOK || !strings.Contains(answer.Body.String(), "// just now") {
+		t.Errorf("%d %s", answer.Code, answer.Body)
 	}
 }
 

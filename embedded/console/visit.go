@@ -57,6 +57,7 @@ func (s *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 	if open == nil {
 		return nil
 	}
+	s.node.Fresh(r.Context()) // C8
 	user, known := s.node.State().User(events.ActorOf(open.who.Tenant, open.who.Principal))
 	if !known || !s.opens(user, open.key) || user.Expired(s.node.Now()) {
 		s.sessions.end(cookie.Value)
