@@ -1,7 +1,6 @@
 package console_test
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"net/http"
@@ -52,24 +51,11 @@ func (w *world) processorTime() time.Duration {
 
 // follow opens a page as a browser does, and reads it again whenever it is told to.
 func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, b.url+"/live", nil)
-	if err != nil {
-		return
-	}
-	for _, c := range b.cookies {
-		r.AddCookie(c)
-	}
-	answer, err := http.DefaultTransport.RoundTrip(r)
-	if err != nil {
-		return
-	}
-	defer answer.Body.Close()
-	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
-		if len(lines.Text()) > 5 && lines.Text()[:5] == "data:" {
-			b.send(http.MethodGet, path, nil, "X-Live", "1")
-			reads.Add(1)
-		}
-	}
+	_ = b.told(ctx, "/live", func() bool {
+		b.send(http.MethodGet, path, nil, "X-Live", "1")
+		reads.Add(1)
+		return true
+	})
 }
 
 // What each page costs with 10,000 effects of which 900 wait for approval, and what 200 open pages take of the rate.

@@ -17,4 +17,5 @@
 //	C6  Reading works without script. What a page costs does not grow with the ledger.
 //	C7  A page on which a passkey signs shows all that the signature covers, and cuts nothing short.
 //	C8  A page is as fresh as a read by NATS: it has what was acknowledged before it was asked for.
+//	C9  A page that follows the ledger is also told of what has changed while it was not connected.
 package console

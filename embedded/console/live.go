@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -63,7 +64,7 @@ func (f *followers) pace() time.Duration {
 func again(r *http.Request) bool { return r.Header.Get("X-Live") != "" }
 
 // live tells an open page when to read itself again: when the log has gone on or, with the name of an effect,
-// when that has changed.
+// when that has changed. The page says after which entry it was made.
 func (v *visit) live() {
 	out, ok := v.w.(http.Flusher)
 	if !ok {
@@ -78,44 +79,50 @@ func (v *visit) live() {
 	defer context.AfterFunc(v.ctx, cancel)()
 	id := events.EffectID(v.r.URL.Query().Get("effect"))
 	say := func(format string, args ...any) { _, _ = fmt.Fprintf(v.w, format, args...); out.Flush() }
-	say("retry: 2000\n: the ledger is at %d\n\n", v.node.State().Seq())
-	for last := time.Now(); ; last = time.Now() {
-		if !v.changes(ctx, id) {
-			return
-		}
+	say("retry: 2000\n: the ledger is at %d\n\n", v.seq)
+	has := markOf(v.node.State(), id)
+	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
+	missed := err == nil && after < has.seq // while the page was loaded, or had no connection (C9)
+	for last := time.Now(); missed || v.changes(ctx, id, has); last, missed = time.Now(), false {
 		if !pause(ctx, v.followers.pace()-time.Since(last)) || v.visit(v.w, v.r) == nil { // the session may be over
 			return
 		}
-		say("data: %d\n\n", v.node.State().Seq())
+		has = markOf(v.node.State(), id) // before the page is told: what it reads then is no older
+		say("data: %d\n\n", has.seq)
 	}
 }
 
+// mark is how much of the ledger a page has at least.
+type mark struct {
+	seq uint64
+	// written is how long the events of its effect are: it grows with each of them. 0 if there is no such effect.
+	written int64
+}
+
+func markOf(s *aggregate.State, id events.EffectID) mark {
+	m := mark{seq: s.Seq()}
+	if e := s.Effect(id); e != nil {
+		m.written = e.Size
+	}
+	return m
+}
+
 // changes waits until there is something new to read, or for long enough; false when nobody reads any more.
-func (v *visit) changes(ctx context.Context, id events.EffectID) bool {
-	before := written(v.node.State(), id)
+func (v *visit) changes(ctx context.Context, id events.EffectID, has mark) bool {
 	ctx, cancel := context.WithTimeout(ctx, latest)
 	defer cancel()
-	for {
-		err := v.node.Await(ctx, v.node.State().Seq()+1)
-		now := v.node.State()
+	for now := has; ; pause(ctx, look) {
+		err := v.node.Await(ctx, now.seq+1)
+		now = markOf(v.node.State(), id)
 		switch {
 		case ctx.Err() != nil:
 			return errors.Is(ctx.Err(), context.DeadlineExceeded)
 		case err != nil:
 			return false
-		case id == "" || written(now, id) != before:
+		case id == "" || now.written != has.written:
 			return true
 		}
-		pause(ctx, look)
 	}
-}
-
-// written is how long the events of an effect are: it grows with each of them. 0 if there is no such effect.
-func written(s *aggregate.State, id events.EffectID) int64 {
-	if e := s.Effect(id); e != nil {
-		return e.Size
-	}
-	return 0
 }
 
 // pause waits, and reports false when ctx has ended.

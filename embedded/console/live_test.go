@@ -1,9 +1,19 @@
 package console_test
 
 import (
+	"bufio"
+	"cmp"
+	"context"
+	"html"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/effectd/effectd/events/wire"
 )
 
 // An open page is told that the ledger has gone on.
@@ -18,5 +28,54 @@ func TestFollowed(t *testing.T) {
 			t.Fatal("nobody reads the page again")
 		}
 		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// told opens the stream of a page, and calls read whenever the page is to read itself again, until that is false.
+func (b *browser) told(ctx context.Context, stream string, read func() bool) error {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, b.url+stream, nil)
+	if err != nil {
+		return err
+	}
+	for _, c := range b.cookies {
+		r.AddCookie(c)
+	}
+	answer, err := http.DefaultTransport.RoundTrip(r)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	lines := bufio.NewScanner(answer.Body)
+	for lines.Scan() {
+		if strings.HasPrefix(lines.Text(), "data:") && !read() {
+			return nil
+		}
+	}
+	return cmp.Or(lines.Err(), io.EOF)
+}
+
+// A page hears of what has happened between its making and its connection (C9).
+func TestMissedWhileNotConnected(t *testing.T) {
+	w := newWorld(t)
+	x := w.lose("r", "lost", "dora", 900)
+	b := w.signedIn("operator")
+	streams := map[string]string{}
+	for _, path := range []string{"/", "/effects/" + string(x.EffectID)} {
+		_, text := b.get(path)
+		found := regexp.MustCompile(`data-live="([^"]+)"`).FindStringSubmatch(text)
+		if found == nil {
+			t.Fatalf("%s does not follow the ledger", path)
+		}
+		streams[path] = html.UnescapeString(found[1])
+	}
+	if x, err := w.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: x.EffectID}); err != nil || x.State != wire.StateSettled {
+		t.Fatal(x.State, err)
+	}
+	for path, stream := range streams {
+		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second) // after 45 every page is told
+		if err := b.told(ctx, stream, func() bool { return false }); err != nil {
+			t.Errorf("%s is not told: %v", path, err)
+		}
+		cancel()
 	}
 }

@@ -126,10 +126,7 @@ func (p *page) Entries() []entry {
 
 // Follows is the address that tells the page when to read itself again.
 func (p *page) Follows() string {
-	if id := p.r.PathValue("id"); id != "" {
-		return "/live?effect=" + url.QueryEscape(id)
-	}
-	return "/live"
+	return p.To("/live", "after", p.seq, "effect", p.r.PathValue("id"))
 }
 
 // Then is the point of the log that the page shows; nil: now.

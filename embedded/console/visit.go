@@ -23,6 +23,7 @@ type visit struct {
 	who     endpoint.Caller
 	user    events.User
 	began   time.Time
+	seq     uint64  // of the ledger when the visit began: the page has all up to there
 	past    *moment // that the page shows; nil: now
 }
 
@@ -58,12 +59,13 @@ func (s *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 		return nil
 	}
 	s.node.Fresh(r.Context()) // C8
-	user, known := s.node.State().User(events.ActorOf(open.who.Tenant, open.who.Principal))
+	state := s.node.State()
+	user, known := state.User(events.ActorOf(open.who.Tenant, open.who.Principal))
 	if !known || !s.opens(user, open.key) || user.Expired(s.node.Now()) {
 		s.sessions.end(cookie.Value)
 		return nil
 	}
-	return &visit{Console: s, w: w, r: r, session: open, who: open.who, user: user, began: time.Now()}
+	return &visit{Console: s, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq()}
 }
 
 // authentic reports whether a form is one of this session (C2).
