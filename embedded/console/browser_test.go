@@ -47,7 +47,11 @@ func chromium(w *world, more ...chromedp.ExecAllocatorOption) *window {
 	}
 	ctx, cancel := context.WithTimeout(w.Context(), 2*patience)
 	w.Cleanup(cancel)
-	ctx, cancel = chromedp.NewExecAllocator(ctx, append(more, chromedp.ExecPath(program), chromedp.Headless, chromedp.NoSandbox, chromedp.DisableGPU, chromedp.NoFirstRun, chromedp.UserDataDir(w.TempDir()))...)
+	options := append(more, chromedp.ExecPath(program), chromedp.Headless, chromedp.DisableGPU, chromedp.NoFirstRun, chromedp.UserDataDir(w.TempDir()))
+	for _, feature := range []string{"background-networking", "component-update", "sync"} {
+		options = append(options, chromedp.Flag("disable-"+feature, true))
+	}
+	ctx, cancel = chromedp.NewExecAllocator(ctx, options...)
 	w.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	w.Cleanup(cancel)
@@ -83,10 +87,50 @@ func find[T any](b *window, a chromedp.Action[T]) T {
 	return v
 }
 
+// shown is the text of a page that is loaded and drawn, since a click before that may be lost, and that is not about
+// to make way for another one.
+const shown = `document.readyState === "complete" && performance.getEntriesByType("paint").length &&
+	!window.left && !document.querySelector("meta[http-equiv=refresh]") ? document.body.innerText : ""`
+
+// until waits for a text that people see, and returns all that they see with it.
+func (b *window) until(text string) string {
+	b.Helper()
+	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](shown)) // it fails between two pages
+		if err == nil && seen != "" && strings.Contains(seen, text) {
+			return seen
+		}
+		if time.Now().After(deadline) {
+			b.Fatalf("the page does not say %q: %v\n%s", text, err, seen)
+		}
+	}
+}
+
+// leaves runs an action that leads to another page, and waits for that. A click returns while the former page is
+// still there, which may have the same words and the same buttons as the next.
+func (b *window) leaves(by chromedp.Action[chromedp.Void]) {
+	b.Helper()
+	b.does(chromedp.Evaluate[chromedp.Void]("void (window.left = true)"), by)
+	b.until("")
+}
+
+// follows clicks a link, or a button that sends a form.
+func (b *window) follows(selector string) {
+	b.Helper()
+	b.leaves(chromedp.Click(selector))
+}
+
+func (b *window) opens(path string) {
+	b.Helper()
+	b.leaves(chromedp.Navigate(b.url + path))
+}
+
 // signIn opens the link of a user and presses its button.
 func (b *window) signIn(who string) {
 	b.Helper()
-	b.does(chromedp.Navigate(b.link(who)), chromedp.Click("main button.primary"), chromedp.WaitVisible(".top nav"))
+	b.leaves(chromedp.Navigate(b.link(who)))
+	b.follows("main button.primary")
+	b.does(chromedp.WaitVisible(".top nav"))
 }
 
 // looks makes the window as wide as a phone, or wider, and light or dark.

@@ -169,18 +169,19 @@ func approves(t *testing.T, w *world, address string) {
 	c.device()
 	c.opens(w.invite("approver"))
 	c.until("It signs on " + w.url)
-	c.does(chromedp.Click(`form[data-passkey] button:enabled`))
+	c.follows(`form[data-passkey] button:enabled`)
 	c.until("Nothing waits for you")
 	w.pay("shop", "r", "1", "alice", 6000)
 	c.opens("/approvals")
-	c.does(chromedp.Click(`//a[.="Approve…"]`), chromedp.Click(`form[data-passkey] button:enabled`))
+	c.follows(`//a[.="Approve…"]`)
+	c.follows(`form[data-passkey] button:enabled`)
 	c.until("by a signed approval")
 }
 
 // device gives the browser a device that keeps passkeys, and always finds its user.
 func (b *window) device() {
 	b.Helper()
-	b.does(chromedp.Navigate(b.url))
+	b.opens("/")
 	if _, err := chromedp.Call(b.ctx, webauthn.Enable, webauthn.EnableParams{}); err != nil {
 		b.Fatal(err)
 	}

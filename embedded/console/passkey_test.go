@@ -174,25 +174,25 @@ func TestPasskeyInBrowser(t *testing.T) {
 	c.device()
 	c.opens(w.invite("approver"))
 	c.until("You were invited by the test")
-	c.does(chromedp.Click(`form[data-passkey] button:enabled`))
+	c.follows(`form[data-passkey] button:enabled`)
 	c.until("Nothing waits for you")
 
 	hidden := strings.Repeat("a long name ", 60) + "the end"
 	one, denied := w.pay("shop", "r", "1", hidden, 6000), w.pay("shop", "r", "2", "bob", 7000)
 	sign := func(do string) {
 		t.Helper()
-		c.does(chromedp.Click(`form[data-passkey] button:enabled`))
+		c.follows(`form[data-passkey] button:enabled`)
 		c.until(do)
 	}
 	c.opens("/effects/" + string(one.EffectID))
-	c.does(chromedp.Click(`//a[.="Approve…"]`))
-	c.until("What is signed, exactly")
-	if !strings.Contains(c.reads(), "the end") {
+	c.follows(`//a[.="Approve…"]`)
+	if !strings.Contains(c.until("What is signed, exactly"), "the end") {
 		t.Error("the page cuts short what is signed")
 	}
 	sign("by a signed approval")
 	c.opens("/approvals")
-	c.does(chromedp.Click(`//a[.="Deny…"]`), chromedp.SendKeys(`input[name=reason]`, "not ours"))
+	c.follows(`//a[.="Deny…"]`)
+	c.does(chromedp.SendKeys(`input[name=reason]`, "not ours"))
 	sign("not ours")
 	if x, err := w.as("producer").Get(t.Context(), wire.GetRequest{EffectID: denied.EffectID}); err != nil || x.Reason != events.ReasonApprovalDenied || x.Detail != "not ours" {
 		t.Errorf("%s %s %v", x.Reason, x.Detail, err)
@@ -202,21 +202,25 @@ func TestPasskeyInBrowser(t *testing.T) {
 	w.pay("shop", "r", "4", "carla", 8000)
 	c.opens("/approvals")
 	c.until("The same was denied")
-	c.does(chromedp.Click(`label.every input`), chromedp.Click(`button[value=approve]`))
+	c.does(chromedp.Click(`label.every input`))
+	c.follows(`button[value=approve]`)
 	c.until("Approve 2 effects, USD 150.00?")
 	sign("Approve: 2 of 2 done")
 
 	// An operator states that an unknown effect had none.
 	lost := w.lose("r", "lost", "dora", 900)
 	c.opens(w.invite("operator"))
-	c.does(chromedp.Click(`form[data-passkey] button:enabled`), chromedp.WaitVisible(".top nav"))
+	c.follows(`form[data-passkey] button:enabled`)
+	c.does(chromedp.WaitVisible(".top nav"))
 	c.opens("/effects/" + string(lost.EffectID))
 	c.does(chromedp.Click(`//summary[.="State the outcome"]`), chromedp.SendKeys(`input[name=source]`, "the books"), chromedp.SendKeys(`input[name=reference]`, "page 7"),
 		chromedp.Click(`//button[.="Nothing happened…"]`))
 	c.until("USD 9.00, is free then")
 	sign("from the books: page 7")
 
-	c.does(chromedp.Click(`details.who summary`), chromedp.Evaluate[chromedp.Void](`document.querySelector("form[action='/sign-out'] button").click()`))
+	c.does(chromedp.Click(`details.who summary`))
+	c.leaves(chromedp.Evaluate[chromedp.Void](`document.querySelector("form[action='/sign-out'] button").click()`))
 	c.until("Sign in with a passkey")
-	c.does(chromedp.Click(`form[data-passkey] button:enabled`), chromedp.WaitVisible(".top nav"))
+	c.follows(`form[data-passkey] button:enabled`)
+	c.does(chromedp.WaitVisible(".top nav"))
 }

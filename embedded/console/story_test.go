@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
@@ -14,34 +13,6 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// reads is the text that people see.
-func (b *window) reads() string {
-	b.Helper()
-	return find(b, chromedp.Evaluate[string]("document.body.innerText"))
-}
-
-// painted is the text of a page once that is loaded and drawn. A click before that may be lost.
-const painted = `document.readyState === "complete" && performance.getEntriesByType("paint").length ? document.body.innerText : ""`
-
-// until waits for a text that people see.
-func (b *window) until(text string) {
-	b.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](painted)) // it fails between two pages
-		if err == nil && strings.Contains(seen, text) {
-			return
-		}
-		if time.Now().After(deadline) {
-			b.Fatalf("the page does not say %q: %v\n%s", text, err, seen)
-		}
-	}
-}
-
-func (b *window) opens(path string) {
-	b.Helper()
-	b.does(chromedp.Navigate(b.url + path))
-}
 
 // One night with the console, in a real browser.
 func TestNight(t *testing.T) {
@@ -53,9 +24,9 @@ func TestNight(t *testing.T) {
 	if title := find(b, chromedp.Title()); title != "(5) Needs you · effectd" {
 		t.Errorf("the title is %q", title)
 	}
-	b.does(chromedp.Click(`//a[contains(., "account/mallory")]`))
+	b.follows(`//a[contains(., "account/mallory")]`)
 	b.until("Possibly done, and nothing proves it")
-	b.does(chromedp.Click(`//button[.="Ask the service"]`))
+	b.follows(`//button[.="Ask the service"]`)
 	b.until("Done: settled: succeeded.")
 	b.until("reconciled")
 
@@ -76,24 +47,25 @@ func TestNight(t *testing.T) {
 	w.lose("night", "invoice-20", "rosa", 300)
 	w.lose("night", "invoice-21", "sam", 200)
 	b.opens("/")
-	b.does(chromedp.Click(`//button[.="Ask about all…"]`))
+	b.follows(`//button[.="Ask about all…"]`)
 	b.until("Ask the service: 2 effects, USD 5.00?")
-	b.does(chromedp.Click(`main button[value=reconcile]`))
+	b.follows(`main button[value=reconcile]`)
 	b.until("Ask the service: 2 of 2 done")
 
 	// Many at once, after a count.
 	b.opens("/effects?state=prepared")
-	b.does(chromedp.Click(`input[name=all]`), chromedp.Click(`button[value=revoke]`))
+	b.does(chromedp.Click(`input[name=all]`))
+	b.follows(`button[value=revoke]`)
 	b.until("Revoke: 3 effects, USD 2\u202f755.00?")
-	b.does(chromedp.SendKeys(`input[name=reason]`, "the shop is closed"), chromedp.Click(`main button[value=revoke]`))
+	b.does(chromedp.SendKeys(`input[name=reason]`, "the shop is closed"))
+	b.follows(`main button[value=revoke]`)
 	b.until("Revoke: 3 of 3 done")
 	list, err := w.as("operator").List(t.Context(), wire.ListRequest{State: "refused"})
 	if err != nil || len(list.Items) != 3 || list.Items[0].Reason != events.ReasonRevoked || list.Items[0].Detail != "the shop is closed" {
 		t.Errorf("%+v, %v", list.Items, err)
 	}
 	b.opens("/")
-	b.until("91 %")
-	if text := b.reads(); strings.Contains(text, "unknown effect") || strings.Contains(text, "approval\n") {
+	if text := b.until("91 %"); strings.Contains(text, "unknown effect") || strings.Contains(text, "approval\n") {
 		t.Errorf("something is left to do:\n%s", text)
 	}
 
@@ -103,12 +75,11 @@ func TestNight(t *testing.T) {
 	b.opens("/?at=" + before.String())
 	b.until("As it was")
 	b.until("held by 2 unknown effects")
-	b.does(chromedp.Click(`//a[contains(., "account/mallory")]`))
-	b.until("Possibly done, and nothing proves it")
-	if text := b.reads(); strings.Contains(text, "reconcile started") || strings.Contains(text, "Ask the service") {
+	b.follows(`//a[contains(., "account/mallory")]`)
+	if text := b.until("Possibly done, and nothing proves it"); strings.Contains(text, "reconcile started") || strings.Contains(text, "Ask the service") {
 		t.Errorf("the past knows what came later, or can be changed:\n%s", text)
 	}
-	b.does(chromedp.Click(`//a[.="Back to now"]`))
+	b.follows(`//a[.="Back to now"]`)
 	b.until("What proves it")
 }
 
@@ -167,9 +138,9 @@ func TestWithoutScript(t *testing.T) {
 	}
 	b.signIn("operator")
 	b.until("held by 2 unknown effects")
-	b.does(chromedp.Click(`//a[contains(., "account/mallory")]`))
+	b.follows(`//a[contains(., "account/mallory")]`)
 	b.until("What happened")
-	b.does(chromedp.Click(`//button[.="Ask the service"]`))
+	b.follows(`//button[.="Ask the service"]`)
 	b.until("Done: settled: succeeded.")
 }
 
@@ -187,19 +158,21 @@ func TestKeyboard(t *testing.T) {
 	}
 	press("?")
 	b.until("Next and previous")
-	press("\r", "e") // the button that closes the list
+	press("\r") // the button that closes the list
+	b.leaves(chromedp.KeyEvent("e"))
 	b.until("Older effects")
 	b.until("follows the ledger") // the keys are there
-	press("h")
+	b.leaves(chromedp.KeyEvent("h"))
 	b.until("held by 2 unknown effects")
 	b.until("follows the ledger")
-	press("j", "j", "k", "\r")
+	press("j", "j", "k")
+	b.leaves(chromedp.KeyEvent("\r"))
 	b.until("Possibly done, and nothing proves it")
 	for focus := ""; focus != "Ask the service"; {
 		press("\t")
 		focus = find(b, chromedp.Evaluate[string]("document.activeElement.innerText || ''"))
 	}
-	press("\r")
+	b.leaves(chromedp.KeyEvent("\r"))
 	b.until("Done: settled: succeeded.")
 }
 
@@ -227,7 +200,7 @@ func TestUsersText(t *testing.T) {
 	if title := find(c, chromedp.Title()); !strings.HasSuffix(title, "effectd") || strings.HasPrefix(title, "owned") {
 		t.Errorf("the title is %q", title)
 	}
-	if !strings.Contains(c.reads(), fmt.Sprintf(`\u{%x}KO`, 0x202e)) {
+	if !strings.Contains(c.until(""), fmt.Sprintf(`\u{%x}KO`, 0x202e)) {
 		t.Error("a mark that turns the text around is not shown")
 	}
 }
