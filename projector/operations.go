@@ -10,7 +10,10 @@ import (
 
 // operations answers operation.list: every registered version, and which of them a producer
 // need not ask for.
-func (q *Queries) operations(_ context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+func (q *Queries) operations(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+	if refusal := q.Fresh(ctx); refusal != nil {
+		return nil, refusal
+	}
 	state := q.projection.State()
 	user, known := state.User(c.Actor())
 	if !known {

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -215,26 +215,45 @@ func TestGetWaits(t *testing.T) {
 
 // Who got a reply reads its own write, even before it is applied; nothing is
 // waited for when nothing more is applied.
-func TestReadsOwnWrites(t *testing.T) {
+func TestReadsOwnWrites(t *testing.T) { synctest.Test(t, readsOwnWrites) }
+
+func readsOwnWrites(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
 	apply(t, p, w.entries...)
 	id := w.admitted()
 	q := NewQueries(p, w.log, standing(len(w.entries)))
-	got := make(chan *wire.Effect, 1)
-	go func() { got <- ask[*wire.Effect](t, q, producer, wire.EffectGet, byID(id)) }()
-	for waits := false; !waits; runtime.Gosched() {
-		p.waiting.mu.Lock()
-		waits = len(p.waiting.positions) > 0
-		p.waiting.mu.Unlock()
-		if len(got) > 0 {
-			t.Fatal("answered from before the write")
+	reads := map[wire.Verb]string{wire.EffectGet: byID(id), wire.EffectHistory: byID(id), wire.EffectList: "{}", wire.PermitPending: "{}", wire.TaskGet: `{"task_id":"root"}`,
+		wire.TaskList: "{}", wire.RunGet: `{"run_id":"r1"}`, wire.OperationList: "{}", wire.LedgerStatus: "{}"}
+	answered := make(chan wire.Verb, len(reads))
+	for verb := range q.Serve() {
+		who := producer
+		if verb == wire.PermitPending {
+			who = approver
 		}
+		go func() {
+			if _, refusal := call(q, who, verb, reads[verb]); refusal != nil {
+				t.Errorf("%s: %v", verb, refusal)
+			}
+			answered <- verb
+		}()
+	}
+	synctest.Wait()
+	if len(answered) > 0 {
+		t.Errorf("%s is answered from before the write", <-answered)
 	}
 	apply(t, p, w.entries[len(w.entries)-1])
-	if v := <-got; v.EffectID != id || v.State != wire.StateAdmitted {
-		t.Errorf("%+v", v)
+	if synctest.Wait(); len(answered) != len(reads) {
+		t.Errorf("%d of %d reads are answered", len(answered), len(reads))
 	}
+
+	// The status is told also where the projection does not get there.
+	began := time.Now()
+	ask[*wire.Status](t, NewQueries(p, w.log, standing(len(w.entries)+1)), producer, wire.LedgerStatus, "{}")
+	if waited := time.Since(began); waited != freshness {
+		t.Errorf("the status takes %s", waited)
+	}
+
 	w.log.Put([]byte("corrupt"))
 	if err := p.Run(context.Background(), w.log); !errors.Is(err, eventlog.ErrUntrusted) {
 		t.Fatal(err)

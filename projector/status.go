@@ -11,12 +11,13 @@ import (
 
 // status answers ledger.status. Effects are counted in the caller's tenant, by
 // the state that the log has recorded; usage is the whole ledger's.
-func (q *Queries) status(_ context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+	standing := q.standingOnceFresh(ctx)
 	state := q.projection.State()
 	if _, known := state.User(c.Actor()); !known {
 		return nil, wire.NotInTable()
 	}
-	head, standing := state.Head(), q.node.Standing()
+	head := state.Head()
 	_, _, revision := state.Policy()
 	out := &wire.Status{
 		LedgerID: head.LedgerID, Stream: wire.LogStream, Store: head.Store, StoreFingerprint: head.Fingerprint, Position: head.Last, Seq: head.Seq,
@@ -34,6 +35,17 @@ func (q *Queries) status(_ context.Context, c aggregate.Caller, _ wire.EmptyRequ
 		return true
 	})
 	return out, nil
+}
+
+// standingOnceFresh is how the node stands, and waits meanwhile as [Queries.Fresh] does. The status is what
+// people ask for when the log or the projection hangs: the two waits do not add up, and nothing is refused.
+func (q *Queries) standingOnceFresh(ctx context.Context) Standing {
+	ctx, cancel := context.WithTimeout(ctx, freshness)
+	defer cancel()
+	go func() { defer cancel(); _ = q.Fresh(ctx) }()
+	standing := q.node.Standing()
+	<-ctx.Done()
+	return standing
 }
 
 func linesOf(text string) []string {

@@ -58,7 +58,6 @@ func TestApplySaysWhatElseChanged(t *testing.T) {
 	if out := do("policy", "apply").out; strings.Contains(out, "also changed") {
 		t.Errorf("nothing is new: %s", out)
 	}
-	end(t, node) // a start has read the whole log; a running node may show an entry a moment after it is written
-	defer end(t, serve(t, dir))
 	says("profile +service", "ledger", "status")
+	end(t, node)
 }
