@@ -62,12 +62,17 @@ func (s *Server) lists(o offer) bool {
 
 // refresh has the list of tools be what the ledger offers now. Sessions are told of what changed.
 func (s *Server) refresh(ctx context.Context) error {
+	turn := s.asked.Add(1)
 	all, err := s.cfg.Client.Operations(ctx)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if turn < s.answered { // a later question was answered sooner
+		return nil
+	}
+	s.answered = turn
 	s.operations = offers(all.Items)
 	for name, o := range s.operations {
 		if !s.lists(o) {

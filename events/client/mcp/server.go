@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
@@ -41,7 +42,9 @@ type Server struct {
 
 	protocol *slog.Logger
 
+	asked      atomic.Uint64 // how often the ledger was asked for its operations
 	mu         sync.Mutex
+	answered   uint64           // which of those questions they are the answer to
 	operations map[string]offer // by the name of their tool, as the ledger listed them last
 	listed     map[string]offer // those that have a tool
 }

@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -25,12 +26,17 @@ type scripted struct {
 	operations atomic.Pointer[[]wire.Operation]
 	submitted  sync.Map // by causal id
 	silent     atomic.Bool
+	delay      atomic.Pointer[func()] // of the next list of operations, once that is made
 }
 
 func (l *scripted) serve(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	switch r.Verb {
 	case wire.OperationList:
-		return wire.List[wire.Operation]{Items: *l.operations.Load()}, nil
+		list := wire.List[wire.Operation]{Items: *l.operations.Load()}
+		if delay := l.delay.Swap(nil); delay != nil {
+			(*delay)()
+		}
+		return list, nil
 	case wire.TaskGet:
 		return wire.Task{TaskID: "t", Budgets: map[events.Unit]wire.Budget{"usd_cents": {Max: 5, Available: 5}}}, nil
 	case wire.EffectSubmit:
@@ -72,6 +78,12 @@ func bus(t *testing.T) (url string) {
 func connected(t *testing.T) (*sdk.ClientSession, *scripted) {
 	t.Helper()
 	url := bus(t)
+	ledger := scriptedOn(t, url)
+	return session(t, url), ledger
+}
+
+func scriptedOn(t *testing.T, url string) *scripted {
+	t.Helper()
 	nc, err := nats.Connect(url)
 	if err != nil {
 		t.Fatal(err)
@@ -91,11 +103,10 @@ func connected(t *testing.T) (*sdk.ClientSession, *scripted) {
 	if err := nc.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	return session(t, url), ledger
+	return ledger
 }
 
-// session is that of a client with a server of its own.
-func session(t *testing.T, url string) *sdk.ClientSession {
+func serverOn(t *testing.T, url string) *Server {
 	t.Helper()
 	c, err := client.Dial(url, "", "main", "producer")
 	if err != nil {
@@ -106,6 +117,13 @@ func session(t *testing.T, url string) *sdk.ClientSession {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return s
+}
+
+// session is that of a client with a server of its own.
+func session(t *testing.T, url string) *sdk.ClientSession {
+	t.Helper()
+	s := serverOn(t, url)
 	here, there := sdk.NewInMemoryTransports()
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(t.Context(), there) }()
@@ -145,6 +163,22 @@ func TestCallsWhileContractsChange(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// T5: an answer that comes late does not bring back a contract that promised more.
+func TestLateListIsDropped(t *testing.T) {
+	url := bus(t)
+	ledger, s := scriptedOn(t, url), serverOn(t, url)
+	made, goOn, late := make(chan struct{}), make(chan struct{}), make(chan error)
+	ledger.delay.Store(new(func() { close(made); <-goOn }))
+	go func() { late <- s.refresh(t.Context()) }()
+	<-made
+	ledger.operations.Store(&[]wire.Operation{promising("charge", 2)})
+	err := s.refresh(t.Context())
+	close(goOn)
+	if err = errors.Join(err, <-late); err != nil || s.operations["charge"].Version != 2 {
+		t.Errorf("version %d is offered: %v", s.operations["charge"].Version, err)
+	}
 }
 
 // T6: a ledger that says nothing costs no more than [AnswerWithin], and is no error (T4).
