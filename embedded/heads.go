@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -189,7 +190,12 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 // before the log is blamed.
 func (c *checkpoints) sign(ctx context.Context) error {
 	before := c.signer.Last().Note
-	seen := func(h checkpoint.Head) error { return c.Mark(ctx, h.Position.Seq, h.Entry) }
+	seen := func(h checkpoint.Head) error {
+		if err := c.tellKeys(ctx); err != nil { // the key that is about to sign may have come a moment ago
+			return err
+		}
+		return c.Mark(ctx, h.Position.Seq, h.Entry)
+	}
 	err := c.signer.Sign(c.tree, seen)
 	if errors.Is(err, heads.ErrContradicted) {
 		if err = c.tree.Renew(); err == nil {
@@ -318,8 +324,12 @@ func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
 		if refusal != nil {
 			return nil, refusal
 		}
-		p.Successors = c.successors()
-		return p, c.unproven(c.signer.Prove(c.tree, p))
+		p.Successors = c.successors(c.signer.Last().Note)
+		err := c.signer.Prove(c.tree, p)
+		if err == nil && !slices.Equal(p.Successors, c.successors(p.Head)) {
+			err = errors.New("the key has just been changed")
+		}
+		return p, c.unproven(err)
 	}
 }
 
@@ -345,7 +355,7 @@ func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) 
 		proof, err = &wire.Consistency{Head: c.signer.Last().Note, Size: request.Size, Hashes: []string{}}, nil
 	}
 	if proof != nil {
-		proof.Successors = c.successors()
+		proof.Successors = c.successors(proof.Head)
 	}
 	return proof, c.unproven(err)
 }

@@ -6,10 +6,12 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/checkpoint"
 )
 
 // renewKeys signs with the key that is there now, and finds what the log has to know of it.
 func (c *checkpoints) renewKeys() {
+	key, unread := c.home.HeadKey() // first: a change is noted before its key is there
 	changes, err := c.home.KeyChanges()
 	if err != nil {
 		c.opts.Logger.Error("the log is not told which keys of the ledger were changed", "error", err)
@@ -20,9 +22,8 @@ func (c *checkpoints) renewKeys() {
 	if c.signer == nil {
 		return
 	}
-	key, err := c.home.HeadKey()
-	if err != nil {
-		c.opts.Logger.Error("heads are signed with the former key", "error", err)
+	if unread != nil {
+		c.opts.Logger.Error("heads are signed with the former key", "error", unread)
 		return
 	}
 	c.signer.Renew(key)
@@ -47,12 +48,25 @@ func (c *checkpoints) tellKeys(ctx context.Context) error {
 	return nil
 }
 
-// successors lead from the key that heads were signed with first to the present one.
-func (c *checkpoints) successors() (out []string) {
+// successors lead from the key that heads were signed with first to the one that has signed a head, and
+// no further: a witness believes only the last key that it is led to.
+func (c *checkpoints) successors(head string) (out []string) {
 	for _, k := range c.ledger.State().Head().Keys {
-		if k.Key == events.KeyOfHeads && k.Statement != "" {
-			out = append(out, k.Statement)
+		if k.Key != events.KeyOfHeads || k.Statement == "" {
+			continue
 		}
+		if signedBy(k.Former, head) {
+			break
+		}
+		out = append(out, k.Statement)
 	}
 	return out
+}
+
+func signedBy(key, head string) bool {
+	v, err := checkpoint.ParseVerifier(key)
+	if err == nil {
+		_, err = v.Open(head)
+	}
+	return err == nil
 }

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"context"
 	"os"
 	"strings"
 	"testing"
@@ -61,5 +62,33 @@ func TestCheckpoints(t *testing.T) {
 	}
 	if refusal := c.signs(); refusal == nil || refusal.Code != wire.Unsupported {
 		t.Errorf("without its key it proves something: %v", refusal)
+	}
+}
+
+// Wherever a change of the key falls, a witness that knows the first key is led to the one that has signed the last
+// head. Else it would say that the ledger contradicts itself.
+func TestKeyChangesBetweenSteps(t *testing.T) {
+	s, _ := leads(t, newLedger(t))
+	c := openCheckpoints(streams(t, s), s)
+	first := c.signer.Verifier()
+	if err := s.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.tendHeads(t.Context(), true) {
+		t.Fatal(err, c.reason())
+	}
+	for _, step := range []struct {
+		name string
+		do   func(context.Context) error
+	}{{"signs before it has looked for changes", c.sign}, {"has told the log, and not signed yet", c.tellKeys}} {
+		if _, err := s.home.RotateHeads(); err != nil {
+			t.Fatal(err)
+		}
+		c.renewKeys()
+		if err := step.do(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		head := c.signer.Last().Note
+		keys := first.Follow(c.successors(head))
+		if _, err := keys[len(keys)-1].Open(head); err != nil || len(keys) != 2 {
+			t.Errorf("a node that %s leads to key %d: %v", step.name, len(keys), err)
+		}
 	}
 }
