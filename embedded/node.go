@@ -248,7 +248,9 @@ func (n *Node) begin(ctx context.Context) error {
 // follow keeps up with the log all that is made from it.
 func (n *Node) follow(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
-	for _, work := range []func(context.Context){n.self.foldLog, n.self.keepAnchor, n.self.watch, n.self.scrub, n.checkpoints.keepHeads, n.capacity.measure,
+	places := n.capacity.places()
+	for _, work := range []func(context.Context){n.self.foldLog, n.self.keepAnchor, n.self.watch, n.self.scrub, n.checkpoints.keepHeads,
+		func(ctx context.Context) { n.capacity.measure(ctx, places) },
 		func(ctx context.Context) { n.capacity.measureBeside(ctx, n.checkpoints.js) }} {
 		n.group.Go(func() error { work(ctx); return nil })
 	}
