@@ -12,7 +12,8 @@ type work struct {
 	mu    sync.Mutex
 	known map[events.EffectID]bool // in a line, or running
 	lines map[events.OperationName]*line
-	// start is called, without the lock, for an effect that got a slot.
+	// start is called for an effect that got a slot. It has the lock, so that nothing starts after
+	// [work.hold], and must not wait.
 	start func(task)
 	held  bool // no slots are given any more
 }
@@ -37,8 +38,8 @@ func newWork(start func(task)) *work {
 // add puts an effect in its line, once.
 func (w *work) add(t task) {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	if w.known[t.id] {
-		w.mu.Unlock()
 		return
 	}
 	w.known[t.id] = true
@@ -48,32 +49,25 @@ func (w *work) add(t task) {
 		w.lines[t.operation] = l
 	}
 	l.waiting = append(l.waiting, t)
-	w.mu.Unlock()
-	w.fill(t.operation)
+	w.fill(l)
 }
 
 // done frees the slot of an effect that is settled, unknown, or another's.
 func (w *work) done(t task) {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	delete(w.known, t.id)
-	w.lines[t.operation].running--
-	w.mu.Unlock()
-	w.fill(t.operation)
+	l := w.lines[t.operation]
+	l.running--
+	w.fill(l)
 }
 
-// fill gives free slots to waiting effects.
-func (w *work) fill(o events.OperationName) {
-	for {
-		w.mu.Lock()
-		l := w.lines[o]
-		if w.held || l == nil || len(l.waiting) == 0 || l.running >= l.waiting[0].slots {
-			w.mu.Unlock()
-			return
-		}
+// fill gives free slots to waiting effects. The caller holds the lock.
+func (w *work) fill(l *line) {
+	for !w.held && len(l.waiting) > 0 && l.running < l.waiting[0].slots {
 		t := l.waiting[0]
 		l.waiting = l.waiting[1:]
 		l.running++
-		w.mu.Unlock()
 		w.start(t)
 	}
 }
