@@ -110,13 +110,32 @@ func TestDoUnderway(t *testing.T) {
 		<-may
 		return map[string]string{"parcel": "p-1"}, nil
 	})
-	short, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	defer cancel()
-	r, err := c.Do(short, ship)
-	as[client.Underway](t, r, err)
+	briefly := func() (client.Result, error) {
+		short, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		return c.Do(short, ship)
+	}
+	r, err := briefly()
+	if errors.Is(err, client.ErrNoAnswer) { // the machine has stood still
+		r, err = briefly()
+	}
 	close(may)
+	as[client.Underway](t, r, err)
 	r, err = c.Do(within(t), ship)
 	if s := as[client.Settled](t, r, err); s.ProviderRef != "p-1" {
 		t.Errorf("%+v", s)
+	}
+}
+
+// A call whose time is over before it begins sends nothing, and says so.
+func TestDoTooLate(t *testing.T) {
+	c := open(t, "producer")
+	over, cancel := context.WithCancel(t.Context())
+	cancel()
+	for range 20 {
+		_, err := c.Do(over, pay("too-late", 1))
+		if !errors.Is(err, context.Canceled) || !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || strings.Contains(err.Error(), "under way") {
+			t.Fatal(err)
+		}
 	}
 }

@@ -60,7 +60,7 @@ type question struct {
 func (q *question) ask(ctx context.Context) (Result, error) {
 	wait, pause := firstWait, firstPause
 	needed := min(lastChance, timeLeft(ctx)/4)
-	for {
+	for ctx.Err() == nil {
 		e, err := q.request(ctx, wait)
 		result, err := q.interpret(e, err)
 		if result != nil || err != nil {
@@ -80,9 +80,9 @@ func (q *question) ask(ctx context.Context) (Result, error) {
 		}
 		if q.known == nil && timeLeft(ctx) < needed {
 			<-ctx.Done()
-			return q.unanswered(ctx)
 		}
 	}
+	return q.unanswered(ctx)
 }
 
 // errClosed: no request leaves a client after Close.
