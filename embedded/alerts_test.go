@@ -238,6 +238,7 @@ func TestAlertOfLeader(t *testing.T) {
 	writer.stop()
 	standby.stop()
 	leader := writer.serve("--nats", x.server.ClientURL(), "--nkey", x.keyFile, "--console", "127.0.0.1:0")
+	heard(t, x.connect().Conn(), writer.home().LedgerID())
 	standby.opts.Console = "127.0.0.1:0"
 	standby.start()
 	p := watchesAll(t, leader.ready.MetricsURL, standby.node.Ready().MetricsURL)
@@ -245,8 +246,10 @@ func TestAlertOfLeader(t *testing.T) {
 	if standby.node.Writes() {
 		t.Fatal("the standby leads")
 	}
+	x.stop() // without the log nobody can succeed it before Prometheus has looked
 	leader.kill()
 	p.Fired("it is killed", "EffectdNoLeader")
+	x.start()
 	p.Fires("the standby leads", "EffectdDown")
 }
 

@@ -53,7 +53,7 @@ func (r *rig) submitting(causal string, amount int, wait string) <-chan answered
 // ask submits a charge that needs an approval, and does not wait.
 func (r *rig) ask(causal string, amount int) wire.Effect {
 	r.Helper()
-	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, amount), Wait: wire.WaitNone})
+	e, err := r.submits(charge("r", causal, amount), wire.WaitNone)
 	if err != nil || e.State != wire.StatePrepared || e.Permit.State != wire.PermitPendingState {
 		r.Fatal(err, show(e))
 	}

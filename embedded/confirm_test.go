@@ -37,7 +37,7 @@ func TestConfirmedBesideALeader(t *testing.T) {
 		t.Error("the standby has another key for the heads than the leader")
 	}
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-	held, err := producer.Prepare(t.Context(), charge("r", "held", 1))
+	held, err := insists(func() (wire.Effect, error) { return producer.Prepare(t.Context(), charge("r", "held", 1)) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -97,7 +97,7 @@ func TestConsumerOfNextUser(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			batch, err := c.FetchNoWait(1)
+			batch, err := c.Fetch(1, jetstream.FetchMaxWait(patience))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -149,7 +149,11 @@ func waiting(t testing.TB, c *client.Client, consumer string) (n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	batch, err := from.FetchNoWait(100)
+	pending := int(from.CachedInfo().NumPending)
+	if pending == 0 {
+		return 0
+	}
+	batch, err := from.Fetch(pending, jetstream.FetchMaxWait(patience))
 	if err != nil {
 		t.Fatal(err)
 	}

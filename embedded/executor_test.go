@@ -44,8 +44,7 @@ func ships(t *testing.T, edits ...string) *rig {
 
 func (r *rig) ship(causal string) wire.Effect {
 	r.Helper()
-	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds(),
-		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "ship", Payload: events.Raw(`{"order":"o-1"}`), SealedContext: sealed("r", causal)}})
+	e, err := r.submits(wire.PrepareRequest{TaskID: "shop", Operation: "ship", Payload: events.Raw(`{"order":"o-1"}`), SealedContext: sealed("r", causal)}, wire.WaitTerminal)
 	if err != nil {
 		r.Fatal(err)
 	}

@@ -7,13 +7,19 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
 func (r *rig) openTask(id events.TaskID, cents int64) {
 	r.Helper()
-	if _, err := r.as("operator").TaskOpen(r.Context(), taskRequest(id, cents)); err != nil {
-		r.Fatal(err)
+	opens(r, r.as("operator"), taskRequest(id, cents))
+}
+
+func opens(t testing.TB, operator *client.Client, task wire.TaskOpenRequest) {
+	t.Helper()
+	if _, err := insists(func() (wire.Task, error) { return operator.TaskOpen(t.Context(), task) }); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -45,13 +51,23 @@ func unhurried(call func() (wire.Effect, error)) (e wire.Effect, err error) {
 	}
 }
 
+// submits asks for an effect as the producer. Among several nodes a leader that has stood still for a
+// second says at once to ask again.
+func (r *rig) submits(request wire.PrepareRequest, wait string) (wire.Effect, error) {
+	r.Helper()
+	call := func() (wire.Effect, error) {
+		return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: patience.Milliseconds()})
+	}
+	if r.opts.NATSURL != "" {
+		return insists(call)
+	}
+	return unhurried(call)
+}
+
 // submit charges 5 and waits for the end.
 func (r *rig) submit(run, causal string) wire.Effect {
 	r.Helper()
-	e, err := unhurried(func() (wire.Effect, error) {
-		return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge(run, causal, 5), Wait: wire.WaitTerminal,
-			TimeoutMS: patience.Milliseconds()})
-	})
+	e, err := r.submits(charge(run, causal, 5), wire.WaitTerminal)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -61,7 +77,7 @@ func (r *rig) submit(run, causal string) wire.Effect {
 // submitAndGo charges 5 and does not wait.
 func (r *rig) submitAndGo(run, causal string) wire.Effect {
 	r.Helper()
-	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge(run, causal, 5), Wait: wire.WaitNone})
+	e, err := r.submits(charge(run, causal, 5), wire.WaitNone)
 	if err != nil {
 		r.Fatal(err)
 	}

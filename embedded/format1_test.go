@@ -47,12 +47,12 @@ func TestSeveralNodesStayInFormat1(t *testing.T) {
 		}
 	}
 	stays("the first leads", first)
-	succeeds(t, first, second)
+	x.succeeds(t, first, second)
 	stays("the second leads", second)
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
 	first.start() // a standby: it waits with the limits
 	stays("the first is back", first)
-	succeeds(t, second, first)
+	x.succeeds(t, second, first)
 	stays("the first leads again", first)
 	for _, entry := range readAll(t, x.log(first.home().LedgerID())) {
 		if entry.V != 1 {

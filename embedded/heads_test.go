@@ -226,6 +226,7 @@ func TestHeadsOfSeveralNodes(t *testing.T) {
 		h = next
 	}
 
+	eventually(t, "the head is published", func() bool { return first.newest(v).Size >= h.Size })
 	first.stop()
 	writes(second)
 	if s := persist(t, patience, operator.Status); s.Heads.Signing || !strings.Contains(s.Heads.Reason, "copy "+second.home().HeadKeyFile()) || s.Heads.Size < h.Size {

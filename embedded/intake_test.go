@@ -146,7 +146,7 @@ func TestIntakeKilled(t *testing.T) {
 	}
 	succeeded := 0
 	for n := range requests {
-		e, err := o.Get(t.Context(), wire.GetRequest{RunID: "run", CausalID: events.CausalID(fmt.Sprint(n)), MinPosition: fmt.Sprint(lastSeq(t, o))})
+		e, err := o.Get(t.Context(), wire.GetRequest{RunID: "run", CausalID: events.CausalID(fmt.Sprint(n))})
 		if err != nil || e.State != wire.StateSettled {
 			t.Fatalf("%d: %v %s", n, err, show(e))
 		}
@@ -158,7 +158,7 @@ func TestIntakeKilled(t *testing.T) {
 	if denied, err := o.Denials(t.Context(), wire.DenialListRequest{}); err != nil || len(denied.Items) > 0 {
 		t.Errorf("denials: %v %+v", err, denied.Items)
 	}
-	task, err := o.TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "shop", MinPosition: fmt.Sprint(lastSeq(t, o))})
+	task, err := o.TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "shop"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -198,7 +198,7 @@ func (l *load) comesToRest(faults int) {
 			l.Errorf("reconcile: %v %s", err, show(e))
 		}
 	}
-	task, err := o.TaskGet(l.Context(), wire.TaskGetRequest{TaskID: "shop", MinPosition: fmt.Sprint(lastSeq(l, o))})
+	task, err := o.TaskGet(l.Context(), wire.TaskGetRequest{TaskID: "shop"})
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -248,15 +248,6 @@ func (l *lives) uses(r *rig, p *process) (end func()) {
 	}
 }
 
-func lastSeq(t testing.TB, o *client.Client) uint64 {
-	t.Helper()
-	s, err := o.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s.Seq
-}
-
 // afterwards waits until nothing moves any more, and compares what the ledger says
 // of each effect with what the service saw. It returns the unknown effects.
 func afterwards(t testing.TB, o *client.Client, s *service, known *acknowledged, kills int) (unknown []events.EffectID) {
@@ -272,7 +263,9 @@ func afterwards(t testing.TB, o *client.Client, s *service, known *acknowledged,
 	if len(twice) > 0 {
 		t.Fatalf("sent twice: %v", twice)
 	}
+	s.mu.Lock()
 	served := maps.Clone(s.requests)
+	s.mu.Unlock()
 	for id, admitted := range known.effects {
 		e, err := o.Get(t.Context(), wire.GetRequest{EffectID: id})
 		if err != nil {

@@ -213,9 +213,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 	for i := range tasks {
 		open := taskRequest(events.TaskID(fmt.Sprintf("task-%d", i)), 1_000_000)
 		open.Budgets["effects"] = budgeted
-		if _, err := operator.TaskOpen(t.Context(), open); err != nil {
-			t.Fatal(err)
-		}
+		opens(t, operator, open)
 	}
 	h := &history{began: time.Now()}
 	var others []*client.Client // whom a fault of one server leaves connected to another

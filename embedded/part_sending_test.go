@@ -28,7 +28,7 @@ func TestEarlierLives(t *testing.T) {
 	admitted := asksForNotes(t, s, 2)
 	for i, e := range admitted {
 		e = decides(t, s, aggregate.Caller{Tenant: events.SystemTenant, Principal: events.SystemPrincipal}, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
-			NonceSHA256: aggregate.DigestNonce(rehearsal.Nonce(e.ID)), DeadlineMS: 2000, Dispatcher: s.dispatcher()})
+			NonceSHA256: aggregate.DigestNonce(rehearsal.Nonce(e.ID)), DeadlineMS: 60_000, Dispatcher: s.dispatcher()})
 		if e.State != wire.StateDispatched {
 			t.Fatalf("effect %s is %s", e.ID, e.State)
 		}

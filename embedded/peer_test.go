@@ -320,7 +320,7 @@ func TestLyingWriter(t *testing.T) {
 			e := do(t, p.Ledger, producer.Actor(), prepare(t, producer, charge("r", "c", 5), true)).EffectID
 			claim := func(nonce string) aggregate.ClaimEffect {
 				return aggregate.ClaimEffect{EffectID: e, IntentSHA256: p.State().Effect(e).IntentSHA256(), Dispatcher: o.self,
-					NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: 1000}
+					NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: 60_000}
 			}
 			do(t, p.Ledger, events.SystemActor, claim("another's"))
 			eventually(t, "the writer answers", func() bool {

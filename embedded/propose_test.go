@@ -28,10 +28,11 @@ func owners(t *testing.T, s *service) (x *external, first, second *rig) {
 }
 
 // succeeds stops one node and waits until the other leads.
-func succeeds(t *testing.T, gone, next *rig) {
+func (x *external) succeeds(t *testing.T, gone, next *rig) {
 	t.Helper()
 	gone.stop()
 	eventually(t, "the other takes over", func() bool { return next.node.Writes() })
+	heard(t, x.connect().Conn(), next.home().LedgerID()) // a node that starts before that takes the lead
 }
 
 // Whoever takes over has files that may be older than the rules: it loads none. Nor does a
@@ -66,10 +67,10 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 		})
 		refusedWith(t, err, wire.PolicyDenied)
 	}
-	succeeds(t, first, second)
+	x.succeeds(t, first, second)
 	first.start() // with its older files, standing by
 	forbidden("the second leads")
-	succeeds(t, second, first)
+	x.succeeds(t, second, first)
 	forbidden("the first leads, with older files")
 	first.stop()
 	first.start()
@@ -134,7 +135,7 @@ func TestFilesWithoutARecord(t *testing.T) {
 // nothing else: whoever takes over, or starts with an older effectd.yaml, leaves them.
 func TestTakingOverKeepsTheLimits(t *testing.T) {
 	t.Parallel()
-	_, first, second := owners(t, newService(t))
+	x, first, second := owners(t, newService(t))
 	records := func(r *rig) int64 { return r.status().Limits.EffectRecords }
 	if got := records(first); got != 10_000 {
 		t.Fatalf("a file without limits has changed them to %d", got)
@@ -148,10 +149,10 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 			t.Fatalf("%s: the limit is %d", when, got)
 		}
 	}
-	succeeds(t, first, second)
+	x.succeeds(t, first, second)
 	first.start()
 	keeps("the second leads", second)
-	succeeds(t, second, first)
+	x.succeeds(t, second, first)
 	keeps("the first leads, with an older file", first)
 	first.stop()
 	first.start()
@@ -180,7 +181,7 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 	s := newService(t)
 	x, first, second := owners(t, s)
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-	held, err := producer.Prepare(t.Context(), charge("r", "held", 5))
+	held, err := insists(func() (wire.Effect, error) { return producer.Prepare(t.Context(), charge("r", "held", 5)) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,9 +202,9 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 		}
 	}
 	is("the second has proposed it")
-	succeeds(t, first, second)
+	x.succeeds(t, first, second)
 	first.start()
-	succeeds(t, second, first)
+	x.succeeds(t, second, first)
 	is("the first leads again, with older files")
 	// Its server still lets the former key in.
 	e, err := insists(func() (wire.Effect, error) {

@@ -197,9 +197,7 @@ func TestRollingRestarts(t *testing.T) {
 	s := newService(t)
 	f := newFleet(t, s, "timeout: 60s", "timeout: 5s")
 	producer, operator := dial(t, f.url(2), f.rigs[0].dir, "producer"), dial(t, f.url(2), f.rigs[0].dir, "operator")
-	if _, err := operator.TaskOpen(t.Context(), taskRequest("shop", 10_000_000)); err != nil {
-		t.Fatal(err)
-	}
+	opens(t, operator, taskRequest("shop", 10_000_000))
 	settled := len(f.entries())
 	pause, frozen := time.Second, 6*time.Second
 	if *rolling > 0 {

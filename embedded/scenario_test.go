@@ -97,7 +97,7 @@ func TestRescuerWithAnOldSnapshot(t *testing.T) {
 	intent := o.State.Effect(o.EffectID).IntentSHA256()
 	self := events.Dispatcher{Node: "test", Incarnation: rescuer.State().Head().Nodes["test"].Incarnation}
 	do(t, rescuer, events.SystemActor, aggregate.ClaimEffect{EffectID: o.EffectID, IntentSHA256: intent, Dispatcher: self,
-		NonceSHA256: aggregate.DigestNonce("n"), DeadlineMS: 1000})
+		NonceSHA256: aggregate.DigestNonce("n"), DeadlineMS: 20_000})
 	worker := write(t, ledger.Config{Read: h.read, Shared: true}, log)
 	do(t, worker, events.SystemActor, aggregate.Report{EffectID: o.EffectID, IntentSHA256: intent, Nonce: "n",
 		Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified}})

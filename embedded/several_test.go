@@ -90,7 +90,7 @@ func persist[T any](t testing.TB, within time.Duration, call func(context.Contex
 
 // insists repeats a call for as long as the ledger says to ask again: under load another
 // node may have taken over.
-func insists(call func() (wire.Effect, error)) (e wire.Effect, err error) {
+func insists[T any](call func() (T, error)) (e T, err error) {
 	for over := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
 		e, err = call()
 		switch codeOf(err) {

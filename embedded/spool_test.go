@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -30,6 +31,7 @@ type bench struct {
 	spool *spool.Spool
 	dir   string
 	fault atomic.Pointer[func(events.Stored) error] // what becomes of an entry before it is stored
+	lost  atomic.Int64                              // claims of the dispatcher that had no answer
 	ahead atomic.Int64                              // of the wall clock, in nanoseconds
 	// hurried callers of the writer soon stop waiting, also for what goes well on a slow
 	// machine: see underWay.
@@ -75,7 +77,7 @@ func (b *bench) start() {
 		b.Fatal(err)
 	}
 	d := dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, Retry: 10 * time.Millisecond, Logger: logger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, l, unmarked{}, b.spool)
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, countsLost{l, &b.lost}, unmarked{}, b.spool)
 	eventually(b, "the spool is replayed", func() bool { return d.Replay(b.Context()) == nil })
 	for _, id := range l.State().Orphans() {
 		b.do(events.SystemActor, aggregate.Orphaned{EffectID: id})
@@ -97,6 +99,20 @@ func (b *bench) start() {
 		b.stop = func() {}
 	}
 	b.Cleanup(func() { b.stop() })
+}
+
+// countsLost is a writer that counts the claims which it has not answered.
+type countsLost struct {
+	*ledger.Ledger
+	lost *atomic.Int64
+}
+
+func (c countsLost) Do(ctx context.Context, who events.Actor, command aggregate.Command) (ledger.Outcome, error) {
+	o, err := c.Ledger.Do(ctx, who, command)
+	if _, claim := command.(aggregate.ClaimEffect); claim && err != nil {
+		c.lost.Add(1)
+	}
+	return o, err
 }
 
 // fails sets what becomes of entries with an event of a type; nil: nothing.
@@ -239,15 +255,18 @@ func TestClaimNotAnswered(t *testing.T) {
 	b := newBench(t, s, true)
 	let, held := make(chan struct{}), make(chan struct{}, 64)
 	b.fails(events.TypeDispatched, func() error { held <- struct{}{}; <-let; return nil })
-	id := b.submit("c")
+	goOn := sync.OnceFunc(func() { close(let) })
+	defer goOn()
+	// The claim keeps the writer from answering, perhaps before the submit has its answer.
+	eventually(t, "it is admitted", func() bool {
+		_, _ = b.Do(t.Context(), producer.Actor(), prepare(t, producer, charge("r", "c", 5), true))
+		return b.State().Causal("main", "r", "c") != nil
+	})
+	id := b.State().Causal("main", "r", "c").EffectID
 	take(t, "the claim is on its way", held)
-	// Both the claim and at least one more request for it time out: the writer is busy.
-	for range 3 {
-		if _, err := b.Do(t.Context(), events.SystemActor, aggregate.ReadBarrier{}); codeOf(err) != wire.LedgerUnavailable {
-			t.Fatal(err)
-		}
-	}
-	close(let)
+	before := b.lost.Load()
+	eventually(t, "the claim is not answered, nor when it is asked for again", func() bool { return b.lost.Load() >= before+2 })
+	goOn()
 	e := b.settles(id)
 	if e.Settled.Outcome != events.OutcomeNoEffect || e.Settled.Reason != events.ReasonNotSent {
 		t.Fatalf("%+v", e.Settled)

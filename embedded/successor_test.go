@@ -39,7 +39,7 @@ func TestSuccessorBeforeTheFiles(t *testing.T) {
 			if !loads {
 				r.write("operations/fault.yaml", "name: fault\n")
 			}
-			r.leap(8 * time.Second)
+			r.leap(12 * time.Second) // the clock is trusted again 7 s from now
 			r.start()
 			if r.status().LedgerID == "" {
 				t.Error("the operator is not served")
