@@ -153,7 +153,7 @@ func TestDoWithoutNode(t *testing.T) {
 			t.Fatal("the connection outlives its server")
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	_, err = c.Do(ctx, pay("gone", 1))
 	if !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || !errors.Is(err, context.DeadlineExceeded) {

@@ -23,7 +23,7 @@ import (
 func scripted(t *testing.T, answer func(*nats.Msg)) *Client {
 	t.Helper()
 	url := bareServer(t)
-	ledger, err := nats.Connect(url)
+	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}

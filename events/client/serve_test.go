@@ -26,7 +26,7 @@ func executes(t *testing.T, do func(context.Context, client.Job) (any, error)) {
 func serves(t *testing.T, c *client.Client, do func(context.Context, client.Job) (any, error)) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
+	ended, before := make(chan error, 1), c.Conn().NumSubscriptions()
 	go func() { ended <- c.Serve(ctx, "ship", do) }()
 	t.Cleanup(func() {
 		cancel()
@@ -34,13 +34,13 @@ func serves(t *testing.T, c *client.Client, do func(context.Context, client.Job)
 			t.Error(err)
 		}
 	})
-	subscribed(t, c, ended)
+	subscribed(t, c, before, ended)
 }
 
-// subscribed waits until the server knows of an executor.
-func subscribed(t *testing.T, c *client.Client, ended <-chan error) {
+// subscribed waits until the server knows of an executor, whose connection had some subscriptions before.
+func subscribed(t *testing.T, c *client.Client, before int, ended <-chan error) {
 	t.Helper()
-	for c.Conn().NumSubscriptions() == 0 {
+	for c.Conn().NumSubscriptions() == before {
 		select {
 		case err := <-ended:
 			t.Fatal(err)
@@ -135,7 +135,7 @@ func TestServeAfterRestart(t *testing.T) {
 	away, leave := context.WithCancel(t.Context())
 	other, left := user("executor"), make(chan error, 1)
 	go func() { left <- other.Serve(away, "ship", nil) }()
-	subscribed(t, other, left)
+	subscribed(t, other, 0, left)
 	if err := node.Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -21,11 +22,13 @@ func proxied(t *testing.T, cfg Config) (s *Stream, p *proxy, direct *Stream) {
 	srv := startServer(t, t.TempDir())
 	direct = create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	p = startProxy(t, srv.Addr().String())
-	cfg.LedgerID = ledger
+	short := cfg.AckWait
+	cfg.LedgerID, cfg.AckWait = ledger, time.Minute
 	s, err := Attach(testContext(t), connect(t, p.url()), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.cfg.AckWait = cmp.Or(short, defaultAckWait)
 	return s, p, direct
 }
 

@@ -1,7 +1,6 @@
 package eventlog
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -154,10 +153,14 @@ func TestClusterLosesItsLeader(t *testing.T) {
 			t.Fatalf("entry %d has %d winners", e.Seq, n)
 		}
 	}
-	if _, there, err := writers[0].atLeader(context.WithoutCancel(ctx), last+1); err != nil || there {
-		t.Fatal(there, err)
-	}
-	if _, err := Seen(context.WithoutCancel(ctx), writers[0], last); err != nil {
-		t.Fatal(err)
-	}
+	await(t, "answer of the leader", func() bool {
+		_, there, err := writers[0].atLeader(testContext(t), last+1)
+		if err == nil {
+			_, err = Seen(testContext(t), writers[0], last)
+		}
+		if there || err != nil && !errors.Is(err, ErrUnavailable) {
+			t.Fatal(there, err)
+		}
+		return err == nil
+	})
 }
