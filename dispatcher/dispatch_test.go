@@ -279,7 +279,7 @@ func TestAnotherWins(t *testing.T) {
 		}
 		effect := e.Events[0].EffectID
 		_, refuse = other.Do(context.Background(), events.SystemActor, aggregate.ClaimEffect{EffectID: effect, IntentSHA256: e.Events[0].IntentSHA256,
-			Dispatcher: events.Dispatcher{Node: "another", Incarnation: "another"}, NonceSHA256: aggregate.DigestNonce("another's"), DeadlineMS: 1000})
+			Dispatcher: events.Dispatcher{Node: "another", Incarnation: "another"}, NonceSHA256: aggregate.DigestNonce("another's"), DeadlineMS: 60_000})
 		return nil
 	}
 	_, stop := b.dispatches()

@@ -63,8 +63,8 @@ func deafPort(t *testing.T) string {
 		t.Fatal(err)
 	}
 	address := (&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: name.(*syscall.SockaddrInet4).Port}).String()
-	for range 16 {
-		c, err := net.DialTimeout("tcp", address, 20*time.Millisecond)
+	for patience, n := time.Minute, 0; n < 16; patience, n = 20*time.Millisecond, n+1 { // an empty queue takes one
+		c, err := net.DialTimeout("tcp", address, patience)
 		if err != nil {
 			return address
 		}

@@ -57,7 +57,7 @@ func startWith(t *testing.T, o *server.Options) *server.Server {
 func options(s *server.Server, user string) Options {
 	return Options{Now: time.Now, Deadline: time.Now().Add(patience), Shutdown: errStop,
 		Connect: func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
-			return nats.Connect(s.ClientURL(), append([]nats.Option{nats.UserInfo(user, "p")}, opts...)...)
+			return nats.Connect(s.ClientURL(), append([]nats.Option{nats.UserInfo(user, "p"), nats.Timeout(time.Minute)}, opts...)...)
 		}}
 }
 
