@@ -3,6 +3,7 @@ package main
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -16,22 +17,22 @@ func TestUserForATime(t *testing.T) {
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("user", "add", "--role", "auditor", "--expires", "yesterday", "guest").want(t, 2).says(t, "--expires")
 	do("user", "add", "--role", "auditor", "--expires", "4s", "guest").want(t, 0)
-	do("user", "list").want(t, 0).prints(t, "EXPIRES")
 	before, err := client.Dial(readyOf(t, node).NATSURL, filepath.Join(dir, "keys", "guest.nk"), "main", "guest")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer before.Close()
 	ended := before.Conn().StatusChanged(nats.RECONNECTING, nats.CLOSED)
-	for do("list", "--as", "guest").code == 0 {
-		if t.Context().Err() != nil {
+	do("user", "list").want(t, 0).prints(t, "EXPIRES")
+	for over := time.Now().Add(longest); do("list", "--as", "guest").code == 0; {
+		if time.Now().After(over) {
 			t.Fatal("the user is still let in")
 		}
 	}
 	if before.Conn().IsConnected() {
 		select {
 		case <-ended:
-		case <-t.Context().Done():
+		case <-time.After(longest):
 			t.Error("the connection from before goes on")
 		}
 	}

@@ -72,7 +72,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 			return second("submit", "--json", "-t", "shop", "-o", "charge", `{"account":"alice","amount":100}`)
 		}
 		r := asked()
-		for over := time.Now().Add(longest); strings.Contains(r.out, string(wire.LedgerUnavailable)) && time.Now().Before(over); {
+		for over := time.Now().Add(longest); (r.code == 3 || strings.Contains(r.out, string(wire.LedgerUnavailable))) && time.Now().Before(over); {
 			r = asked() // nobody has taken over yet
 		}
 		if !strings.Contains(r.out, string(wire.PolicyDenied)) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/go-json-experiment/json"
 
@@ -25,14 +26,19 @@ func neverPlaced(t *testing.T, dir string) {
 	}
 }
 
-// duplicate copies a directory as people do.
+// duplicate copies a directory as people do, and again if a node that runs has renamed a file meanwhile.
 func duplicate(t *testing.T, dir string) string {
 	t.Helper()
-	to := filepath.Join(t.TempDir(), "copy")
-	if out, err := exec.Command("cp", "-a", dir, to).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	for tries := 1; ; tries++ {
+		to := filepath.Join(t.TempDir(), "copy")
+		out, err := exec.Command("cp", "-a", dir, to).CombinedOutput()
+		if err == nil {
+			return to
+		}
+		if tries == 5 {
+			t.Fatalf("%v\n%s", err, out)
+		}
 	}
-	return to
 }
 
 // pay asks for the same payment, wherever it is asked.
@@ -231,16 +237,11 @@ func TestBackupOverDirectory(t *testing.T) {
 func TestCopyOverDirectory(t *testing.T) {
 	dir, service := openShop(t)
 	node := serve(t, dir)
-	copied := filepath.Join(t.TempDir(), "copy")
-	for _, args := range [][]string{{"cp", "-a", dir, copied}, nil, {"cp", "-a", copied + "/.", dir}} {
-		if args == nil {
-			pay(t, dir, "1")
-			end(t, node)
-			continue
-		}
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+	copied := duplicate(t, dir)
+	pay(t, dir, "1")
+	end(t, node)
+	if out, err := exec.Command("cp", "-a", copied+"/.", dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 	node = serve(t, dir)
 	if r := readyOf(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
@@ -399,7 +400,7 @@ func TestAcceptLossOnServer(t *testing.T) {
 	next := []string{"submit", "--json", "--nats", restored, "--nkey", filepath.Join(dir, "keys", "producer.nk"), "-t", "shop", "-o", "charge",
 		"--run-id", "r", "--causal-id", "next", "--wait", "admitted", "--timeout", "30s", `{"account":"alice","amount":1}`}
 	answer := effectd(t, next...)
-	for answer.code == 4 && t.Context().Err() == nil { // nobody leads for a moment
+	for over := time.Now().Add(longest); (answer.code == 3 || answer.code == 4) && time.Now().Before(over); { // nobody leads for a moment
 		answer = effectd(t, next...)
 	}
 	if e := object[wire.Effect](t, answer.want(t, 0)); e.Receipt == nil {

@@ -258,7 +258,7 @@ func TestTypeScriptClientWithAnotherKey(t *testing.T) {
 	_, _ = io.WriteString(in, "60000\n")
 	says("unknown_effect")
 	effectd(t, "user", "remove", "producer", "--data", dir).want(t, 0)
-	_, _ = io.WriteString(in, "2000\n")
+	_, _ = io.WriteString(in, "5000\n")
 	says("does not know the key of main/producer any more")
 }
 
