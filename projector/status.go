@@ -3,6 +3,7 @@ package projector
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events/eventlog"
@@ -12,12 +13,12 @@ import (
 // status answers ledger.status. Effects are counted in the caller's tenant, by
 // the state that the log has recorded; usage is the whole ledger's.
 func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
-	standing := q.standingOnceFresh(ctx)
+	q.freshSoon(ctx)
 	state := q.projection.State()
 	if _, known := state.User(c.Actor()); !known {
 		return nil, wire.NotInTable()
 	}
-	head := state.Head()
+	head, standing := state.Head(), q.node.Standing()
 	_, _, revision := state.Policy()
 	out := &wire.Status{
 		LedgerID: head.LedgerID, Stream: wire.LogStream, Store: head.Store, StoreFingerprint: head.Fingerprint, Position: head.Last, Seq: head.Seq,
@@ -37,15 +38,15 @@ func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRe
 	return out, nil
 }
 
-// standingOnceFresh is how the node stands, and waits meanwhile as [Queries.Fresh] does. The status is what
-// people ask for when the log or the projection hangs: the two waits do not add up, and nothing is refused.
-func (q *Queries) standingOnceFresh(ctx context.Context) Standing {
-	ctx, cancel := context.WithTimeout(ctx, freshness)
+// statusWaits bounds the wait of a status: it is what people ask for when the log or the projection hangs.
+const statusWaits = time.Second
+
+// freshSoon is [Queries.Fresh] that gives up after statusWaits, and refuses nothing.
+func (q *Queries) freshSoon(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, statusWaits)
 	defer cancel()
-	go func() { defer cancel(); _ = q.Fresh(ctx) }()
-	standing := q.node.Standing()
+	go func() { defer cancel(); _ = q.Fresh(ctx) }() // its question to the log has a bound of its own
 	<-ctx.Done()
-	return standing
 }
 
 func linesOf(text string) []string {
