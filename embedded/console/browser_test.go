@@ -55,6 +55,12 @@ func chromium(w *world, more ...chromedp.ExecAllocatorOption) *window {
 	w.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	w.Cleanup(cancel)
+	switch err := chromedp.Do(ctx); {
+	case err != nil && strings.Contains(err.Error(), "sandbox") && os.Getenv(needed) == "":
+		w.Skip("needs a chromium whose sandbox works on this system: ", err)
+	case err != nil:
+		w.Fatal(err)
+	}
 	return &window{w, ctx}
 }
 
