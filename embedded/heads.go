@@ -327,7 +327,7 @@ func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
 		p.Successors = c.successors(c.signer.Last().Note)
 		err := c.signer.Prove(c.tree, p)
 		if err == nil && !slices.Equal(p.Successors, c.successors(p.Head)) {
-			err = errors.New("the key has just been changed")
+			return nil, wire.NewError(wire.LedgerUnavailable, "the key of the ledger has just been changed; ask again")
 		}
 		return p, c.unproven(err)
 	}

@@ -148,8 +148,18 @@ func connectParts(ctx context.Context, d *directory) (*Node, error) {
 	n.queries = projector.NewQueries(s.projection, s.reader(), n)
 	n.answers = answers{reads: n.queries.Serve(), commands: commands.Serve(), upgrade: s.upgrade,
 		proofs: map[wire.Verb]endpoint.Serve{wire.ProofInclusion: n.checkpoints.proveInclusion(n.queries), wire.ProofConsistency: n.checkpoints.proveConsistency}}
-	n.answers.reads[wire.DenialsRead], n.answers.reads[wire.LedgerUsage] = n.queue.denialList, n.capacity.usage
+	n.answers.reads[wire.DenialsRead], n.answers.reads[wire.LedgerUsage] = n.fresh(n.queue.denialList), n.fresh(n.capacity.usage)
 	return n, nil
+}
+
+// fresh has a read wait for what was acknowledged, as those of the projection do.
+func (n *Node) fresh(read endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		if refusal := n.queries.Fresh(ctx); refusal != nil {
+			return nil, refusal
+		}
+		return read(ctx, r)
+	}
 }
 
 // reach connects a directory that is in its place with its NATS server. It refuses to begin beside
