@@ -12,8 +12,8 @@ type work struct {
 	mu    sync.Mutex
 	known map[events.EffectID]bool // in a line, or running
 	lines map[events.OperationName]*line
-	// start is called for an effect that got a slot. It has the lock, so that nothing starts after
-	// [work.hold], and must not wait.
+	// start is called for an effect that got a slot. It is called under the lock, so that nothing
+	// starts after [work.hold], and must not block.
 	start func(task)
 	held  bool // no slots are given any more
 }

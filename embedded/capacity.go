@@ -51,7 +51,8 @@ var ErrStore = errors.New("the disk was full or failed; with room again, the nod
 const reopenRoom = 32 << 20
 
 // measure keeps the answers of [capacity.full] and [capacity.inLog] up to date, and has the store
-// opened anew that could not be written and can be again. The places must stay what they were before the node served.
+// opened anew that could not be written and can be again. It distrusts the ledger when one of the
+// places is removed or exchanged.
 func (c *capacity) measure(ctx context.Context, places []place) {
 	for pause(ctx, lookEvery) {
 		c.measureOnce(ctx)

@@ -11,7 +11,7 @@ import (
 
 // renewKeys signs with the key that is there now, and finds what the log has to know of it.
 func (c *checkpoints) renewKeys() {
-	key, unread := c.home.HeadKey() // first: a change is noted before its key is there
+	key, unread := c.home.HeadKey() // read before the changes: a rotation notes its change, then writes the key
 	changes, err := c.home.KeyChanges()
 	if err != nil {
 		c.opts.Logger.Error("the log is not told which keys of the ledger were changed", "error", err)

@@ -64,7 +64,7 @@ func (f *followers) pace() time.Duration {
 func again(r *http.Request) bool { return r.Header.Get("X-Live") != "" }
 
 // live tells an open page when to read itself again: when the log has gone on or, with the name of an effect,
-// when that has changed. The page says after which entry it was made.
+// when that has changed. The parameter "after" is the last entry that the page was made from.
 func (v *visit) live() {
 	out, ok := v.w.(http.Flusher)
 	if !ok {

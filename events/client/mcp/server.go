@@ -44,7 +44,7 @@ type Server struct {
 
 	asked      atomic.Uint64 // how often the ledger was asked for its operations
 	mu         sync.Mutex
-	answered   uint64           // which of those questions they are the answer to
+	answered   uint64           // the number of the question that operations is the answer to
 	operations map[string]offer // by the name of their tool, as the ledger listed them last
 	listed     map[string]offer // those that have a tool
 }
