@@ -1,0 +1,5 @@
+//go:build soak
+
+package tiertest
+
+const current = soakTier

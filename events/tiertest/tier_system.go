@@ -1,0 +1,5 @@
+//go:build system && !soak
+
+package tiertest
+
+const current = systemTier
