@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -52,6 +53,12 @@ func lockDirectory(o Options, h *home.Home) (*directory, error) {
 	if c.Format > home.FileFormat {
 		o.Logger.Warn("the settings are written for a newer version of effectd: what this one does not know of them is left out", "file", h.ConfigFile(), "format", c.Format)
 	}
+	if o.FailoverTimeout != 0 {
+		c.FailoverTimeout = home.Duration(o.FailoverTimeout)
+		if err := c.Validate(); err != nil {
+			return nil, fmt.Errorf("option FailoverTimeout: %w", err)
+		}
+	}
 	lock, err := home.Acquire(h.Dir())
 	if err != nil {
 		return nil, err
@@ -61,6 +68,11 @@ func lockDirectory(o Options, h *home.Home) (*directory, error) {
 
 // Name is what the log calls the node of this directory.
 func (d *directory) Name() string { return d.home.Node(d.config) }
+
+// scaled returns a default timeout between nodes, scaled in proportion to failover_timeout.
+func (d *directory) scaled(timeout time.Duration) time.Duration {
+	return time.Duration(float64(timeout) * float64(d.config.FailoverTimeout) / float64(home.DefaultFailoverTimeout))
+}
 
 // openAnchor reads what is known of the log outside of it. The anchor is nil if it cannot be
 // read.

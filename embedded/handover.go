@@ -134,8 +134,8 @@ func (n *leadership) handOver(ctx context.Context, to events.Incarnation) bool {
 		return false
 	}
 	request := wire.HandOver{From: n.incarnation, To: to, Taken: n.roster.Cede(to)}
-	within(drainWithin, func() bool { return own.Asking() == 0 })
-	ctx, cancel := context.WithTimeout(ctx, handOverWithin)
+	within(n.scaled(drainWithin), func() bool { return own.Asking() == 0 })
+	ctx, cancel := context.WithTimeout(ctx, n.scaled(handOverWithin))
 	defer cancel()
 	_, err := n.connections.ledger.RequestWithContext(ctx, wire.NodeSubject(n.home.LedgerID(), wire.NodeHandOver), events.CanonicalOf(request))
 	if err != nil {
@@ -153,7 +153,7 @@ func (n *leadership) handedOver(ctx context.Context, m *nats.Msg) {
 		return
 	}
 	go func() {
-		ctx, cancel := context.WithTimeout(ctx, handOverWithin)
+		ctx, cancel := context.WithTimeout(ctx, n.scaled(handOverWithin))
 		defer cancel()
 		if n.want(ctx, &request) == nil {
 			_ = m.Respond([]byte("{}")) // who does not hear it sees it in the log
@@ -163,7 +163,7 @@ func (n *leadership) handedOver(ctx context.Context, m *nats.Msg) {
 
 // asksToCede asks the leader to hand over to this node; false if none says that it does.
 func (n *leadership) asksToCede(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	ctx, cancel := context.WithTimeout(ctx, n.scaled(askWithin))
 	defer cancel()
 	_, err := n.connections.ledger.RequestWithContext(ctx, wire.NodeSubject(n.home.LedgerID(), wire.NodeCede), events.CanonicalOf(wire.HandOver{From: n.incarnation}))
 	return err == nil
@@ -183,7 +183,7 @@ func (n *leadership) askedToCede(ctx context.Context, m *nats.Msg) {
 func (n *leadership) handOverToAny(ctx context.Context) {
 	for _, successor := range n.roster.Successors() {
 		if n.handOver(ctx, successor) {
-			within(handOverWithin, func() bool { return !n.ledger.writes() })
+			within(n.scaled(handOverWithin), func() bool { return !n.ledger.writes() })
 			return
 		}
 	}
@@ -195,7 +195,7 @@ func (n *leadership) leave() {
 	n.roster.Leave()
 	_ = n.roster.Tell(n.beat) // else the others find out
 	if len(n.roster.Successors()) > 0 {
-		within(drainWithin, func() bool { return n.roster.Busy() == 0 })
+		within(n.scaled(drainWithin), func() bool { return n.roster.Busy() == 0 })
 	}
 }
 

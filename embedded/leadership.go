@@ -47,7 +47,7 @@ func (n *leadership) newWriter(s *aggregate.State) *ledger.Ledger {
 // servers it has an answer before stock clients give up, whatever happens to the log.
 func (n *leadership) answerTimeout() time.Duration {
 	if n.shared() {
-		return wire.DefaultWait - time.Second
+		return n.scaled(wire.DefaultWait - time.Second)
 	}
 	return 0
 }

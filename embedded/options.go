@@ -36,6 +36,9 @@ type Options struct {
 	NoMetrics bool
 	// ShutdownBudget is what running sends get on a stop; default 30 s.
 	ShutdownBudget time.Duration
+	// FailoverTimeout overrides failover_timeout in effectd.yaml: how long the leader of several
+	// nodes may be silent before a standby takes over.
+	FailoverTimeout time.Duration
 	// Traces take the spans of what becomes of each effect. Nil: there are none, and the trace of a
 	// request is passed on as it came.
 	Traces trace.TracerProvider

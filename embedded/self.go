@@ -33,7 +33,7 @@ type self struct {
 
 func newSelf(s *store) *self {
 	n := &self{store: s, incarnation: events.Incarnation(newID())}
-	n.roster = roster.New(n.incarnation, time.Now, n.awake)
+	n.roster = roster.New(n.incarnation, time.Duration(s.config.FailoverTimeout), time.Now, n.awake)
 	return n
 }
 
@@ -51,7 +51,7 @@ func (n *self) leaderless() bool {
 	if n.ledger.writes() {
 		return !n.taken.Load()
 	}
-	return time.Since(started)-time.Duration(n.led.Load()) > 5*time.Second
+	return time.Since(started)-time.Duration(n.led.Load()) > n.scaled(5*time.Second)
 }
 
 func (n *self) hearsLeader() { n.led.Store(int64(time.Since(started))) }
@@ -69,7 +69,7 @@ func (n *self) findsLeader(ctx context.Context) bool {
 // otherLeads asks whether another node leads. It is certain that none does when nobody
 // listens.
 func (n *self) otherLeads(ctx context.Context) (leads, certain bool) {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	ctx, cancel := context.WithTimeout(ctx, n.scaled(askWithin))
 	defer cancel()
 	leader, err := peer.Writer(ctx, n.connections.ledger, n.home.LedgerID())
 	if err == nil && leader.Node == n.Name() && leader.Incarnation != n.incarnation {

@@ -34,7 +34,7 @@ func (n *leadership) leaderless(ctx context.Context) bool {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	entering.Go(func() { n.enters(ctx) })
-	heard, missed, patience := time.Now(), 0, silentFor+mathrand.N(silentMore)
+	heard, missed, patience := time.Now(), 0, n.scaled(silentFor+mathrand.N(silentMore))
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()
 	for n.ledger.Distrusted() == "" {
@@ -130,7 +130,7 @@ func (n *leadership) TakeOver(ctx context.Context) error {
 	if n.ledger.writes() && (!n.shared() || !n.leads()) { // nobody can succeed it, or it is at its start
 		return nil
 	}
-	if !n.ledger.writes() && n.asksToCede(ctx) && n.awaitLead(ctx, drainWithin+handOverWithin) {
+	if !n.ledger.writes() && n.asksToCede(ctx) && n.awaitLead(ctx, n.scaled(drainWithin+handOverWithin)) {
 		return nil
 	}
 	return n.want(ctx, nil)

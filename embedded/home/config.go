@@ -58,6 +58,9 @@ type Config struct {
 	// Replicas is the least number of copies of the log on an external server
 	// (default 3); the embedded server keeps one.
 	Replicas int `yaml:"replicas"`
+	// FailoverTimeout is how long the leader of several nodes may be silent before a standby takes
+	// over (default 2 s). The other timeouts between nodes grow in proportion.
+	FailoverTimeout Duration `yaml:"failover_timeout"`
 	// Backup is a directory, best on another machine's disk, that the node keeps a copy of log, protected
 	// payloads and waiting requests in (default: none), and BackupEvery how often (default 1 min).
 	Backup      string   `yaml:"backup"`
@@ -164,6 +167,7 @@ func (c Config) Validate() error {
 	}{
 		{"permit_ttl", c.PermitTTL, time.Second, 365 * 24 * time.Hour},
 		{"shutdown_budget", c.ShutdownBudget, time.Millisecond, time.Hour},
+		{"failover_timeout", c.FailoverTimeout, DefaultFailoverTimeout, time.Hour},
 		{"checkpoint_every", c.CheckpointEvery, 10 * time.Millisecond, 24 * time.Hour},
 		{"backup_every", c.BackupEvery, 10 * time.Millisecond, 24 * time.Hour},
 		{"scrub_every", c.ScrubEvery, time.Minute, 365 * 24 * time.Hour},
@@ -193,6 +197,9 @@ const (
 	ProfileService = "service" // bounded by the log and the disk
 )
 
+// DefaultFailoverTimeout is the default, and the minimum, of [Config.FailoverTimeout].
+const DefaultFailoverTimeout = 2 * time.Second
+
 // CompressionS2 has the server compress blocks of the log that are full.
 const CompressionS2 = "s2"
 
@@ -212,6 +219,7 @@ func (c Config) WithDefaults() Config {
 	or(&l.RequestsInFlight, 1024)
 	or(&c.PermitTTL, Duration(300*time.Second))
 	or(&c.ShutdownBudget, Duration(30*time.Second))
+	or(&c.FailoverTimeout, Duration(DefaultFailoverTimeout))
 	or(&c.BackupEvery, Duration(time.Minute))
 	or(&c.ScrubEvery, Duration(24*time.Hour))
 	or(&c.DiskReserve, 256*mib)

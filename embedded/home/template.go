@@ -101,4 +101,9 @@ const ConfigTemplate = `# Configuration of effectd. Every key is optional; comme
 
 # Copies of the log that an external server must keep.
 # replicas: 3
+
+# With several nodes, how long the leader may be silent before a standby takes over. Raise it on
+# machines that stall for seconds. Requests then wait longer during a failover. Use the same value on
+# every node.
+# failover_timeout: 2s
 `

@@ -28,11 +28,11 @@ func (r *Roster) Look() {
 	var mine []due
 	for id, q := range r.kept {
 		there, waited := r.there(q.by), now.Sub(q.heard)
-		if waited > keep || there && r.nodes[q.by].mute && waited > missed {
+		if waited > r.timers.keep || there && r.nodes[q.by].mute && waited > r.timers.missed {
 			delete(r.kept, id)
 			continue
 		}
-		if there && (q.taken || waited <= missed || q.by == r.successor) {
+		if there && (q.taken || waited <= r.timers.missed || q.by == r.successor) {
 			continue
 		}
 		if q.Command && q.duty == Serve {
@@ -44,7 +44,7 @@ func (r *Roster) Look() {
 		}
 	}
 	for id, at := range r.over {
-		if now.Sub(at) > told {
+		if now.Sub(at) > r.timers.told {
 			delete(r.over, id)
 		}
 	}
@@ -68,7 +68,7 @@ func (r *Roster) stood() {
 		gap = 0
 	}
 	r.looked = now
-	if gap < still {
+	if gap < r.timers.stall {
 		return
 	}
 	for i, n := range r.nodes {

@@ -39,27 +39,28 @@ type Request struct {
 	Act     func(Duty)
 }
 
-// How long nodes wait for each other.
-const (
-	// Silence is after how long without a word a node is gone.
-	Silence = 2 * time.Second
-	// missed is after how long a node that is there must have missed a request, if its beats
-	// do not name the request.
-	missed = 1500 * time.Millisecond
-	// still is how long this process must have stood for others to have missed it.
-	still = time.Second
-	// keep is for how long a request is kept, told for how long that another node has it.
-	keep = 10 * time.Minute
-	told = 10 * time.Second
-	// mostKept bounds what is kept of the others' requests.
-	mostKept = 1 << 14
-)
+// mostKept bounds the number of requests that are kept for other nodes.
+const mostKept = 1 << 14
+
+// timers are the timeouts of a roster. All derive from silence.
+type timers struct {
+	silence time.Duration // a node without a heartbeat for this long is gone
+	missed  time.Duration // a live node that has not reported a request by then has missed it
+	stall   time.Duration // other nodes may notice a stall of this length
+	keep    time.Duration // how long a request is kept for another node
+	told    time.Duration // how long to remember that another node took a request
+}
+
+func newTimers(silence time.Duration) timers {
+	return timers{silence: silence, missed: silence * 3 / 4, stall: silence / 2, keep: 300 * silence, told: 5 * silence}
+}
 
 // Roster is what a node knows of the others. It is safe for concurrent use.
 type Roster struct {
-	self  events.Incarnation
-	now   func() time.Time
-	woken func() // called, on its own, when this process has stood still
+	self   events.Incarnation
+	timers timers
+	now    func() time.Time
+	woken  func() // called, on its own, when this process has stood still
 
 	mu        sync.Mutex
 	absent    bool // this node answers only if nobody else is there
@@ -93,8 +94,8 @@ type request struct {
 
 // New returns the roster of a node that knows nobody yet, and has not joined. woken is called when this
 // process has stood still; it calls [Roster.Awake] when all is read that came meanwhile.
-func New(self events.Incarnation, now func() time.Time, woken func()) *Roster {
-	return &Roster{self: self, now: now, woken: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*request{},
+func New(self events.Incarnation, silence time.Duration, now func() time.Time, woken func()) *Roster {
+	return &Roster{self: self, timers: newTimers(silence), now: now, woken: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*request{},
 		over: map[ID]time.Time{}, own: map[ID]struct{}{}, news: wire.NodeBeat{Incarnation: self}}
 }
 
@@ -161,7 +162,7 @@ func (r *Roster) Answered(id ID) {
 // there reports whether another node has said a word lately.
 func (r *Roster) there(i events.Incarnation) bool {
 	n, known := r.nodes[i]
-	return known && r.now().Sub(n.heard) < Silence
+	return known && r.now().Sub(n.heard) < r.timers.silence
 }
 
 // pick names one of those who are there, the same for all, and each equally often.

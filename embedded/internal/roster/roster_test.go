@@ -23,7 +23,7 @@ type world struct {
 func newWorld(t *testing.T, names ...events.Incarnation) *world {
 	w := &world{T: t, time: time.Unix(1_800_000_000, 0), nodes: map[events.Incarnation]*Roster{}, still: map[events.Incarnation]bool{}, acts: map[ID][]string{}}
 	for _, name := range names {
-		w.nodes[name] = New(name, func() time.Time { return w.time }, func() {})
+		w.nodes[name] = New(name, 2*time.Second, func() time.Time { return w.time }, func() {})
 		w.nodes[name].Join()
 		w.nodes[name].Leads(names[0])
 	}
@@ -118,7 +118,7 @@ func TestLeaderStandsStill(t *testing.T) {
 	w := newWorld(t, "a", "b")
 	w.still["a"] = true
 	before, read := w.asks("before", true), w.asks("read 1", false)
-	w.passes(Silence + 500*time.Millisecond)
+	w.passes(2500 * time.Millisecond)
 	w.became(before, fmt.Sprint("b", Unknown))
 	w.became(read, fmt.Sprint("b", Serve))
 	w.became(w.asks("while the leader is silent", true), fmt.Sprint("b", Unknown))
@@ -133,7 +133,7 @@ func TestLeaderStandsStill(t *testing.T) {
 func TestMissedRequest(t *testing.T) {
 	w := newWorld(t, "a", "b")
 	command := w.asks("command", true, "a")
-	w.passes(missed + 300*time.Millisecond)
+	w.passes(1800 * time.Millisecond)
 	w.became(command, fmt.Sprint("b", Unknown))
 }
 
