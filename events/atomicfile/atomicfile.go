@@ -1,0 +1,50 @@
+// Package atomicfile replaces files atomically and durably. After a crash, a file has either its
+// old content or all of its new content.
+//
+// The new content is written to PATH.tmp first, so crashes leave at most one temporary file for
+// each path. Callers must therefore not replace the same path concurrently.
+package atomicfile
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// Write replaces the file at path with content.
+func Write(path string, content []byte, mode os.FileMode) error {
+	return Replace(path, mode, func(f *os.File) error {
+		_, err := f.Write(content)
+		return err
+	})
+}
+
+// Replace replaces the file at path with an empty file that fill has written to. If fill fails, the
+// old file is unchanged. fill must not close the file.
+func Replace(path string, mode os.FileMode, fill func(*os.File) error) error {
+	temporary := path + ".tmp"
+	// A file left by a crash may have a wider mode, so it is not reused.
+	if err := os.Remove(temporary); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(fill(f), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(temporary, path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(temporary))
+	}
+	return Sync(filepath.Dir(path))
+}
+
+// Sync flushes a file or a directory to disk.
+func Sync(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}

@@ -1,0 +1,115 @@
+// Package nodefile reads and writes node.json, which a running node keeps in its data directory.
+// The file tells local commands and clients how to reach the node, and reports the last reload.
+package nodefile
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
+)
+
+// Name is the name of the file in a data directory.
+const Name = "node.json"
+
+// Info is the content of node.json.
+type Info struct {
+	NATSURL  string `json:"nats_url"`
+	Console  string `json:"console_url,omitzero"`       // public URL of the console
+	LocalURL string `json:"console_local_url,omitzero"` // URL of the console on this machine
+	PID      int    `json:"pid"`
+	LedgerID string `json:"ledger_id"`
+	Config   string `json:"config"`               // configuration directory
+	Data     string `json:"data"`                 // data directory, to detect a copy
+	Waits    bool   `json:"waits,omitzero"`       // the node is waiting for confirm-place
+	External bool   `json:"external,omitzero"`    // the node uses an external NATS server
+	TLSCA    string `json:"tls_ca,omitzero"`      // CA file for the external server
+	TLSCert  string `json:"tls_cert,omitzero"`    // the embedded server's certificate, as PEM
+	TLSName  string `json:"tls_name,omitzero"`    // host name in that certificate
+	Secrets  string `json:"credentials,omitzero"` // the service manager's credentials directory
+	// Passkeys lists the registered passkeys of each user who has any.
+	Passkeys map[events.Actor][]events.Passkey `json:"passkeys,omitempty"`
+	Reload
+}
+
+// Reload is the result of the last time that the node loaded its configuration files.
+type Reload struct {
+	Reloads        int64         `json:"reloads"`          // number of reloads since the start
+	Refused        string        `json:"refused,omitzero"` // why the files were refused
+	Later          []string      `json:"later,omitempty"`  // changed settings that need a restart
+	UsersSHA256    events.Digest `json:"users_sha256"`     // digest of the users that were read
+	PolicySHA256   events.Digest `json:"policy_sha256"`    // digest of the policy that was read
+	PolicyRevision int64         `json:"policy_revision"`  // revision in the log
+	UsersRevision  int64         `json:"users_revision"`   // revision in the log
+	LimitsRevision int64         `json:"limits_revision"`  // revision in the log
+	RetiredSHA256  events.Digest `json:"retired_sha256"`   // digest of the retired versions
+
+	// AlsoChanged lists "limits" and "users" if the reload changed them in the log.
+	AlsoChanged []string `json:"also_changed,omitempty"`
+}
+
+// A CopyError is returned for a file that was copied along with its data directory.
+type CopyError struct {
+	Original string // the directory of the node that wrote the file
+}
+
+func (e *CopyError) Error() string { return "the directory is a copy of " + e.Original }
+
+// Is reports that a copy matches [os.ErrNotExist], because no node has announced itself there.
+func (e *CopyError) Is(target error) bool { return target == os.ErrNotExist }
+
+// Read reads node.json in dir. The error matches [os.ErrNotExist] if no node has announced itself
+// there. A node that was killed leaves its file, so success does not prove that the node is running.
+func Read(dir string) (Info, error) {
+	text, err := os.ReadFile(filepath.Join(dir, Name))
+	if err != nil {
+		return Info{}, err
+	}
+	var info Info
+	if err := json.Unmarshal(text, &info); err != nil {
+		return Info{}, fmt.Errorf("parse %s: %w", filepath.Join(dir, Name), err)
+	}
+	// If info.Data does not exist here, the node may see dir under that path, as in a container.
+	if original, err := os.Stat(info.Data); err == nil {
+		if own, err := os.Stat(dir); err == nil && !os.SameFile(original, own) {
+			return Info{}, &CopyError{Original: info.Data}
+		}
+	}
+	return info, nil
+}
+
+// Write replaces node.json in dir.
+func Write(dir string, info Info) error {
+	text, err := json.Marshal(info)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(filepath.Join(dir, Name), append(text, '\n'), 0o600)
+}
+
+// TLS returns the configuration that verifies the node's NATS server. It returns nil if the file
+// specifies no certificate.
+func (i Info) TLS() (*tls.Config, error) {
+	certificates := []byte(i.TLSCert)
+	if i.TLSCert == "" && i.TLSCA != "" {
+		var err error
+		if certificates, err = os.ReadFile(i.TLSCA); err != nil {
+			return nil, err
+		}
+	}
+	if len(certificates) == 0 {
+		return nil, nil
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(certificates) {
+		return nil, errors.New(Name + " specifies no valid PEM certificate")
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, ServerName: i.TLSName}, nil
+}

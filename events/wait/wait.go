@@ -1,0 +1,31 @@
+// Package wait sleeps and polls until a context is canceled.
+package wait
+
+import (
+	"context"
+	"time"
+)
+
+// For sleeps for d, or until ctx is canceled. It reports whether ctx is still active.
+func For(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+	return ctx.Err() == nil
+}
+
+// Until calls done at the given interval until it returns true, timeout has passed or ctx is
+// canceled. It reports whether done returned true.
+func Until(ctx context.Context, timeout, interval time.Duration, done func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for !done() {
+		if !For(ctx, interval) {
+			return false
+		}
+	}
+	return true
+}
