@@ -28,7 +28,7 @@ import (
 )
 
 // Version of the program: a semantic version.
-const Version = "0.1.0"
+const Version = "0.3.0"
 
 // Program names the program in the log.
 const Program = "effectd/" + Version
