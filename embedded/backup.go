@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -62,7 +63,7 @@ func (b *backup) run(ctx context.Context) {
 			b.fault.Store(&backupFault{err, before.since})
 		}
 	}
-	for pause(ctx, time.Duration(b.config.BackupEvery)) {
+	for wait.For(ctx, time.Duration(b.config.BackupEvery)) {
 		write(ctx)
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastHeadWithin)

@@ -11,9 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
@@ -21,6 +20,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -54,7 +54,7 @@ const reopenRoom = 32 << 20
 // opened anew that could not be written and can be again. It distrusts the ledger when one of the
 // places is removed or exchanged.
 func (c *capacity) measure(ctx context.Context, places []place) {
-	for pause(ctx, lookEvery) {
+	for wait.For(ctx, lookEvery) {
 		c.measureOnce(ctx)
 		if path := removed(places); path != "" {
 			c.ledger.Distrust(path + " was removed or exchanged under the running node: what is written there is lost")

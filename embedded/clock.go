@@ -1,7 +1,6 @@
 package embedded
 
 import (
-	"context"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/ledger"
@@ -22,13 +21,4 @@ func now() ledger.Reading {
 // over too early: the leader records what is over.
 func standbyTime(r ledger.Reading, last events.Instant) events.Instant {
 	return max(min(r.Wall, events.InstantOf(started).Add(r.Mono)), last)
-}
-
-// pause waits between two looks at something that tells nobody when it changes; false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/roster"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -48,7 +49,7 @@ func (n *leadership) lookAround(ctx context.Context) {
 		if i%beatEvery == 0 {
 			_ = n.roster.Tell(n.beat) // what was not sent is in the next one
 		}
-		pause(ctx, lookAroundEvery)
+		wait.For(ctx, lookAroundEvery)
 	}
 }
 
@@ -203,6 +204,6 @@ func (n *leadership) leave() {
 func within(d time.Duration, so func() bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
-	for !so() && pause(ctx, 5*time.Millisecond) {
+	for !so() && wait.For(ctx, 5*time.Millisecond) {
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector"
@@ -118,10 +119,10 @@ func (c *checkpoints) keepHeads(ctx context.Context) {
 			wanted = true
 		}
 		if !c.tendHeads(ctx, wanted) {
-			pause(ctx, headTrouble)
+			wait.For(ctx, headTrouble)
 		}
 		if wanted { // who comes meanwhile is served by one more
-			pause(ctx, headPause)
+			wait.For(ctx, headPause)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/peer"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -154,7 +155,7 @@ func (n *leadership) tellAlive(ctx context.Context) {
 // lookAfter dispatches what another node was given and did not claim: it may have
 // ended before.
 func (n *leadership) lookAfter(ctx context.Context) {
-	for pause(ctx, time.Second) {
+	for wait.For(ctx, time.Second) {
 		_ = n.sending.endOrphans(ctx) // of a standby that has begun anew; else the next time
 		n.sending.effects.LookAfter(n.ledger.instant().Add(-unclaimedFor))
 	}
@@ -163,7 +164,7 @@ func (n *leadership) lookAfter(ctx context.Context) {
 // succeeded waits until another node has taken the ledger over, ctx ends, or the log
 // is not trusted.
 func (n *leadership) succeeded(ctx context.Context) {
-	for n.ledger.Distrusted() == "" && pause(ctx, lookForSuccessor) {
+	for n.ledger.Distrusted() == "" && wait.For(ctx, lookForSuccessor) {
 		switch head, life := n.projection.State().Head(), *n.life.Load(); {
 		case !n.shared(), head.Writer().Incarnation == n.incarnation:
 		case head.Nodes[n.Name()].Follows(life): // who began at the same time heard nobody

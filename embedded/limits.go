@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -74,7 +75,7 @@ const besideEvery = 5 * time.Second
 // measureBeside looks at the streams beside the log until ctx ends.
 func (c *capacity) measureBeside(ctx context.Context, js jetstream.JetStream) {
 	var unfed lag
-	for ok := true; ok; ok = pause(ctx, besideEvery) {
+	for ok := true; ok; ok = wait.For(ctx, besideEvery) {
 		c.beside.Store(c.lookBeside(ctx, js, &unfed))
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // MoveResult is what was moved.
@@ -152,12 +153,12 @@ func (n *stopped) copyTo(next, dir string) error {
 	if err := h.SettleBeside(c, filepath.Base(dir), &home.Confirmation{Allowed: []events.OperationName{}}); err != nil {
 		return err
 	}
-	return errors.Join(syncTree(next), syncPath(filepath.Dir(dir)))
+	return errors.Join(syncTree(next), atomicfile.Sync(filepath.Dir(dir)))
 }
 
 // arrived removes the tombstone from the copy.
 func arrived(dir string) error {
-	err := syncPath(filepath.Dir(dir))
+	err := atomicfile.Sync(filepath.Dir(dir))
 	if err == nil {
 		var h *home.Home
 		if h, err = home.Open(dir, ""); err == nil {

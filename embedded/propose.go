@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -102,7 +103,7 @@ func (n *ownerFiles) proposeFromStandby(ctx context.Context) {
 		if first {
 			n.opts.Logger.Warn("the owner's files are not proposed yet", "error", err)
 		}
-		pause(ctx, time.Second)
+		wait.For(ctx, time.Second)
 	}
 }
 
@@ -322,7 +323,7 @@ func (n *ownerFiles) followUsers(ctx context.Context) {
 				n.opts.Logger.Warn("changed users are not let in yet", "error", err)
 			}
 		}
-		pause(ctx, 100*time.Millisecond)
+		wait.For(ctx, 100*time.Millisecond)
 	}
 }
 
@@ -340,7 +341,7 @@ func (n *ownerFiles) enact(ctx context.Context, c aggregate.Command) error {
 		if !n.shared() || !undecided(err) {
 			return err
 		}
-		if !pause(ctx, 200*time.Millisecond) {
+		if !wait.For(ctx, 200*time.Millisecond) {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector/feed"
@@ -176,7 +177,7 @@ func (q *requests) awaitTakeOver(ctx context.Context) *wire.Error {
 		if _, trusted := q.ledger.Now(); !trusted {
 			return wire.NewError(wire.ClockUntrusted, "the node has not taken the ledger over yet: its clock is not trusted; wait or confirm it")
 		}
-		if !pause(ctx, 20*time.Millisecond) {
+		if !wait.For(ctx, 20*time.Millisecond) {
 			return wire.NewError(wire.LedgerUnavailable, "the node has not taken the ledger over yet")
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -116,7 +117,7 @@ func (s *stores) swap() error {
 	if err != nil {
 		return fmt.Errorf("put the recovered store in its place: %w", err)
 	}
-	return syncPath(filepath.Dir(s.present))
+	return atomicfile.Sync(filepath.Dir(s.present))
 }
 
 // end tidies up once the anchor vouches for the present store.
@@ -137,7 +138,7 @@ func (s *stores) keep(dir string) error {
 		return nil
 	}
 	s.aside = s.present + ".damaged-" + time.Now().UTC().Format("20060102T150405.000Z")
-	return errors.Join(os.Rename(dir, s.aside), syncPath(filepath.Dir(s.aside)))
+	return errors.Join(os.Rename(dir, s.aside), atomicfile.Sync(filepath.Dir(s.aside)))
 }
 
 func syncTree(dir string) error {
@@ -145,14 +146,6 @@ func syncTree(dir string) error {
 		if err != nil {
 			return err
 		}
-		return syncPath(path)
+		return atomicfile.Sync(path)
 	})
-}
-
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

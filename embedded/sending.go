@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/reconciler"
 )
 
@@ -81,7 +82,7 @@ func (n *sending) deliveries(ctx context.Context) (eventlog.Deliveries, error) {
 			return d, err
 		}
 		n.opts.Logger.Warn("nothing is dispatched yet", "error", err)
-		pause(ctx, time.Second)
+		wait.For(ctx, time.Second)
 	}
 }
 
@@ -101,7 +102,7 @@ func (n *sending) settleEarlierLives(ctx context.Context) bool {
 			return false
 		}
 		n.opts.Logger.Warn("earlier results cannot be recorded yet", "error", err)
-		pause(ctx, time.Second)
+		wait.For(ctx, time.Second)
 	}
 	return false
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -68,7 +69,7 @@ func (n *leadership) enters(ctx context.Context) {
 			n.sending.settled()
 			return
 		}
-		pause(ctx, entersEvery)
+		wait.For(ctx, entersEvery)
 	}
 }
 
@@ -166,7 +167,7 @@ func (n *leadership) awaitLead(ctx context.Context, most time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	for !n.leads() {
-		if !pause(ctx, lookForSuccessor/5) || n.ledger.Distrusted() != "" {
+		if !wait.For(ctx, lookForSuccessor/5) || n.ledger.Distrusted() != "" {
 			return false
 		}
 	}

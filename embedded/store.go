@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/anchor"
@@ -211,7 +212,7 @@ func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 func (s *store) keepAnchor(ctx context.Context) {
 	for ctx.Err() == nil {
 		s.markEnd(ctx)
-		pause(ctx, time.Second)
+		wait.For(ctx, time.Second)
 	}
 }
 
@@ -246,13 +247,13 @@ func (s *store) watch(ctx context.Context) {
 // those who ask.
 func (s *store) scrub(ctx context.Context) {
 	s.doubt(ctx, 0, time.Duration(s.config.ScrubEvery), func(ctx context.Context) error {
-		return s.reread(ctx, s.ledger.State().Seq(), func(took time.Duration) { pause(ctx, 4*took) })
+		return s.reread(ctx, s.ledger.State().Seq(), func(took time.Duration) { wait.For(ctx, 4*took) })
 	})
 }
 
 // doubt looks for damage again and again, until ctx ends or it is found.
 func (s *store) doubt(ctx context.Context, first, every time.Duration, look func(context.Context) error) {
-	for next := first; pause(ctx, next); {
+	for next := first; wait.For(ctx, next); {
 		err := look(ctx)
 		if errors.Is(err, eventlog.ErrUntrusted) {
 			s.ledger.Distrust(err.Error())

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -95,7 +96,7 @@ func (n *self) openWithin(ctx context.Context, l *ledger.Ledger, limits events.L
 // takenOver waits until the take-over is in the log.
 func (n *leadership) takenOver(ctx context.Context) bool {
 	for !n.taken.Load() {
-		if !pause(ctx, time.Second) || n.ledger.Distrusted() != "" {
+		if !wait.For(ctx, time.Second) || n.ledger.Distrusted() != "" {
 			return false
 		}
 		if _, trusted := n.ledger.Now(); !trusted {

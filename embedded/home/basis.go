@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // Basis is what the owner's files in this place were made from. It is kept in the data
@@ -83,7 +84,7 @@ func (h *Home) rebase(change func(*Basis)) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", h.basisFile(), err)
 	}
-	return writeFile(h.basisFile(), append(text, '\n'), fileMode)
+	return atomicfile.Write(h.basisFile(), append(text, '\n'), fileMode)
 }
 
 // ConfigName names the configuration directory: as it lies in the data directory, empty if it

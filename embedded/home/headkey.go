@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
@@ -46,7 +47,7 @@ func (h *Home) MakeHeadKey() error {
 	if err != nil {
 		return err
 	}
-	return writeFile(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
+	return atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
 // RenewHeadKey makes another key, and puts the present one aside: it may have signed a part of
@@ -65,7 +66,7 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 	defer clear(former)
 	aside := h.HeadKeyFile() + ".until-" + at.Time().UTC().Format("20060102T150405Z")
 	if err == nil {
-		err = writeFile(aside, former, secretMode)
+		err = atomicfile.Write(aside, former, secretMode)
 	}
 	if err != nil {
 		return "", fmt.Errorf("key of the heads: %w", err)
@@ -85,7 +86,7 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return key.Verifier.String(), writeFile(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
+	return key.Verifier.String(), atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
 // FormerHeadKey undoes [Home.RenewHeadKey], as long as nothing was signed with the new key.
@@ -109,7 +110,7 @@ func (h *Home) FormerHeadKey(renewed string) error {
 	if err != nil {
 		return fmt.Errorf("key of the heads: %w", err)
 	}
-	return syncDir(h.KeysDir())
+	return atomicfile.Sync(h.KeysDir())
 }
 
 // Joined says that the ledger was made elsewhere, and this is a further node of it.

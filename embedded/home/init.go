@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // InitOptions is what a new ledger begins with.
@@ -182,7 +183,7 @@ func writeOnce(path, text string) error {
 	if exists(path) {
 		return nil
 	}
-	return writeFile(path, []byte(text), fileMode)
+	return atomicfile.Write(path, []byte(text), fileMode)
 }
 
 func (h *Home) writeIdentity(file string) error {
@@ -190,7 +191,7 @@ func (h *Home) writeIdentity(file string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
-	return writeFile(file, append(text, '\n'), fileMode)
+	return atomicfile.Write(file, append(text, '\n'), fileMode)
 }
 
 // Renew makes the directory that of another node: the one it was copied from may still run,

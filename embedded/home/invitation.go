@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // InvitationLife is how long an invitation can be used.
@@ -37,7 +38,7 @@ func (h *Home) Invite(i Invitation) (secret string, err error) {
 func (h *Home) writeInvitation(secret string, i Invitation) error {
 	text, err := json.Marshal(i)
 	if err == nil {
-		err = writeFile(h.invitationFile(secret), append(text, '\n'), secretMode)
+		err = atomicfile.Write(h.invitationFile(secret), append(text, '\n'), secretMode)
 	}
 	if err != nil {
 		return fmt.Errorf("invitation: %w", err)
@@ -67,7 +68,7 @@ func (h *Home) UseInvitation(secret string, at events.Instant, use func(Invitati
 	if err := use(i); err != nil {
 		return errors.Join(err, h.writeInvitation(secret, i))
 	}
-	return syncDir(h.invitationsDir())
+	return atomicfile.Sync(h.invitationsDir())
 }
 
 func (h *Home) invitationsDir() string { return filepath.Join(h.dir, "invitations") }

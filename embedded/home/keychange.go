@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
@@ -59,7 +60,7 @@ func (h *Home) noteChange(c events.KeyChanged) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(h.changesFile(), append(text, '\n'), fileMode)
+	return atomicfile.Write(h.changesFile(), append(text, '\n'), fileMode)
 }
 
 // HeadKeys are the public keys that heads of this ledger were signed with, the present one last.
@@ -106,7 +107,7 @@ func (h *Home) RotateHeads() (c events.KeyChanged, err error) {
 	if err != nil {
 		return c, err
 	}
-	return c, writeFile(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
+	return c, atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
 // RotatePayloads makes another key for protected payloads. The former one stays behind it in the
@@ -203,7 +204,7 @@ func (h *Home) FinishLedgerKey(file string) (c events.KeyChanged, err error) {
 		err = os.Rename(h.NextLedgerKeyFile(file), file)
 	}
 	if err == nil {
-		err = syncDir(filepath.Dir(file))
+		err = atomicfile.Sync(filepath.Dir(file))
 	}
 	if err != nil {
 		return c, err

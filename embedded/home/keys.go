@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/client"
 )
 
@@ -112,7 +113,7 @@ func newSeed() (seed []byte, publicKey string, err error) {
 func writeSeed(file string, seed []byte) error {
 	text := append(append(make([]byte, 0, len(seed)+1), seed...), '\n')
 	defer clear(text)
-	return writeFile(file, text, secretMode)
+	return atomicfile.Write(file, text, secretMode)
 }
 
 // PayloadKeyFile is where the key of the protected payloads lies. Every node of the

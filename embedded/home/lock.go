@@ -31,7 +31,7 @@ func Acquire(dir string) (*Lock, error) {
 		_, err = f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("lock %s: %w", dir, errors.Join(err, f.Close()))
+		return nil, fmt.Errorf("lock %s: %w", dir, errors.Join(err, (&Lock{f}).Release()))
 	}
 	return &Lock{file: f}, nil
 }
@@ -49,7 +49,7 @@ func Unlocked(dir string) error {
 	if err != nil {
 		return err
 	}
-	return f.Close()
+	return (&Lock{f}).Release()
 }
 
 func tryLock(dir string, how int) (*os.File, error) {
@@ -71,7 +71,7 @@ func holder(dir string) string {
 	return ""
 }
 
-// flock opens a file or directory and locks it. Closing it unlocks.
+// flock opens a file or directory and locks it. Unlock it with [Lock.Release].
 func flock(path string, flag, how int) (*os.File, error) {
 	f, err := os.OpenFile(path, flag, secretMode)
 	if err != nil {

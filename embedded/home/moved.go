@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // Moved is the tombstone of a ledger: moved.json, in the directory that it has left. A copy
@@ -72,7 +73,7 @@ func writeMoved(dir string, m Moved) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(movedFile(dir), append(text, '\n'), fileMode)
+	return atomicfile.Write(movedFile(dir), append(text, '\n'), fileMode)
 }
 
 // Arrived removes the tombstone that a copy has brought along.

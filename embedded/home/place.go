@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // Place is where a data directory is: place.json. A ledger that finds itself elsewhere is a
@@ -187,35 +188,18 @@ func (h *Home) Lose(c Config, since events.Instant) error {
 }
 
 func (h *Home) writePlace(is Place) error {
-	tmp := h.PlaceFile() + ".new"
-	if err := removeFile(tmp); err != nil {
-		return fmt.Errorf("place: %w", err)
-	}
-	if err := writeFile(tmp, nil, fileMode); err != nil { // it has its birth from here on
-		return fmt.Errorf("place: %w", err)
-	}
-	is.Born, is.Anchor = born(tmp), born(h.anchorFile())
-	text, err := json.Marshal(is)
-	if err == nil {
-		err = overwrite(tmp, append(text, '\n'))
-	}
-	if err == nil {
-		err = os.Rename(tmp, h.PlaceFile())
-	}
-	if err != nil {
-		return fmt.Errorf("place: %w", err)
-	}
-	return syncDir(h.dir)
-}
-
-// overwrite fills an empty file.
-func overwrite(path string, content []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
+	err := atomicfile.Replace(h.PlaceFile(), fileMode, func(f *os.File) error {
+		is.Born, is.Anchor = born(f.Name()), born(h.anchorFile()) // a rename keeps the creation time
+		text, err := json.Marshal(is)
+		if err == nil {
+			_, err = f.Write(append(text, '\n'))
+		}
 		return err
+	})
+	if err != nil {
+		return fmt.Errorf("place: %w", err)
 	}
-	_, err = f.Write(content)
-	return errors.Join(err, f.Sync(), f.Close())
+	return nil
 }
 
 // machine is the digest of the machine's id, which is nobody's business; empty if there is

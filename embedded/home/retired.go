@@ -9,6 +9,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 const retiredHeader = `# Operation versions that take no new effects any more: a proposal that effectd serve
@@ -78,5 +79,5 @@ func (h *Home) writeRetired(all []Retired) error {
 	if err != nil {
 		return fmt.Errorf("retired operations: %w", err)
 	}
-	return writeFile(h.RetiredFile(), append([]byte(retiredHeader), text...), fileMode)
+	return atomicfile.Write(h.RetiredFile(), append([]byte(retiredHeader), text...), fileMode)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // nextSuffix is of the file with a key that has not taken the place of the former one yet.
@@ -103,7 +104,7 @@ func (r *Rotation) Finish() error {
 	if err := os.Rename(r.KeyFile+nextSuffix, r.KeyFile); err != nil {
 		return err
 	}
-	return syncDir(r.home.KeysDir())
+	return atomicfile.Sync(r.home.KeysDir())
 }
 
 // Undo gives the user its former key back.

@@ -96,3 +96,36 @@ func TestSmallFilesAsSaved(t *testing.T) {
 		}
 	}
 }
+
+func TestPreviousSecret(t *testing.T) {
+	const pem = "-----BEGIN PRIVATE KEY-----\nAAAA\nBBBB\n-----END PRIVATE KEY-----"
+	dir, credentials := t.TempDir(), t.TempDir()
+	for file, text := range map[string]string{
+		filepath.Join(dir, "KEY"):                     pem + "\n",
+		filepath.Join(dir, "KEY.previous"):            pem + "\n",
+		filepath.Join(dir, "BOTH.previous"):           "file",
+		filepath.Join(dir, "DECLARED.previous"):       "file",
+		filepath.Join(dir, "MISNAMED_PREVIOUS"):       "file",
+		filepath.Join(credentials, "HANDED.previous"): "handed",
+	} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv(CredentialsEnv, credentials)
+	for _, name := range []string{"BOTH", "DECLARED", "DECLARED_ONLY"} {
+		t.Setenv(name+"_PREVIOUS", "environment")
+	}
+	isDeclared := func(name string) bool { return strings.HasPrefix(name, "DECLARED") }
+	for name, want := range map[string]string{
+		"KEY": pem, "HANDED": "handed", "BOTH": "environment", "DECLARED": "file",
+		"DECLARED_ONLY": "", "MISNAMED": "", "MISSING": "", "": "", "../" + filepath.Base(dir) + "/KEY": "",
+	} {
+		if got, err := PreviousSecret(dir, name, isDeclared); got != want || errors.Is(err, os.ErrNotExist) != (want == "") {
+			t.Errorf("the previous value of %q is %q, %v; want %q", name, got, err, want)
+		}
+	}
+	if got, err := Secret(dir, "KEY"); got != pem {
+		t.Errorf("a secret with several lines is read as %q, %v", got, err)
+	}
+}

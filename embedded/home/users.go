@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // The decisions about users that an error leaves to the caller.
@@ -233,7 +234,7 @@ func (h *Home) SetPolicy(text string) error {
 	if err := keepBefore(h.PolicyFile()); err != nil {
 		return err
 	}
-	return writeFile(h.PolicyFile(), []byte(text), fileMode)
+	return atomicfile.Write(h.PolicyFile(), []byte(text), fileMode)
 }
 
 func keepBefore(file string) error {
@@ -244,7 +245,7 @@ func keepBefore(file string) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(file+".before", text, fileMode)
+	return atomicfile.Write(file+".before", text, fileMode)
 }
 
 // DeleteKey deletes the key of a user who is out of the table.
@@ -280,7 +281,7 @@ func (h *Home) writeUsers(users []events.User) error {
 	if err != nil {
 		return fmt.Errorf("users: %w", err)
 	}
-	return writeFile(h.UsersFile(), append([]byte(usersHeader), text...), fileMode)
+	return atomicfile.Write(h.UsersFile(), append([]byte(usersHeader), text...), fileMode)
 }
 
 // freeKeyFile is the first place that holds no other user's key.
@@ -299,5 +300,5 @@ func (h *Home) lockKeys() (unlock func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("users: %w", err)
 	}
-	return func() { _ = f.Close() }, nil
+	return func() { _ = (&Lock{f}).Release() }, nil
 }
