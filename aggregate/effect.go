@@ -91,6 +91,62 @@ func (e *Effect) IntentSHA256() events.Digest {
 	return e.Admission.IntentSHA256
 }
 
+// FirstID returns the id of the first attempt of the effect's step. Expressions read it as
+// effect_id, so that the service receives the same request in every attempt.
+func (e *Effect) FirstID() events.EffectID {
+	if r := e.Prepared.Binding.Retry; r != nil {
+		return r.FirstEffectID
+	}
+	return e.ID
+}
+
+// FirstCausalID returns the causal id that the producer chose for the effect's step.
+func (e *Effect) FirstCausalID() events.CausalID {
+	if r := e.Prepared.Binding.Retry; r != nil {
+		return r.FirstCausalID
+	}
+	return e.Prepared.Context.CausalID
+}
+
+// SentAt returns the earliest time at which the request can have been sent. That is the time of
+// the claim or, if this log has no claim, the time at which the effect was prepared.
+func (e *Effect) SentAt() events.Instant {
+	if e.Claim != nil {
+		return e.Claim.At
+	}
+	return e.CreatedAt
+}
+
+// ProviderRef returns the service's reference for the effect, or "" if there is none.
+func (e *Effect) ProviderRef() string {
+	switch {
+	case e.Settled != nil && e.Settled.ProviderRef != "":
+		return e.Settled.ProviderRef
+	case e.Completion != nil:
+		return e.Completion.ProviderRef
+	}
+	return ""
+}
+
+// SealedResult returns the encrypted result of an effect with a protected payload, or "".
+func (e *Effect) SealedResult() string { return e.resultEvidence().ResultSealed }
+
+// resultEvidence returns the evidence that contains the effect's current result. The result of a
+// completion replaces the result of the acceptance.
+func (e *Effect) resultEvidence() *events.Evidence {
+	switch {
+	case e.Completion != nil && hasResult(&e.Completion.Evidence):
+		return &e.Completion.Evidence
+	case e.Settled != nil:
+		return &e.Settled.Evidence
+	case e.Unknown != nil && e.Unknown.Evidence != nil:
+		return e.Unknown.Evidence
+	}
+	return &events.Evidence{}
+}
+
+func hasResult(e *events.Evidence) bool { return len(e.Result) > 0 || e.ResultSealed != "" }
+
 // ExpiresAt is when the authority that the effect has or waits for ends.
 func (e *Effect) ExpiresAt() events.Instant {
 	if e.Permit != nil {

@@ -18,7 +18,9 @@ type Sealing struct {
 	// Former are what RequestSHA256 would have been under the keys before: the request may be a
 	// repeated one.
 	Former []events.Digest
-	Stored bool // the sealed payload is durable where [wire.PayloadSubject] says
+	// FormerPayloads are the values of PayloadSHA256 under the former keys.
+	FormerPayloads []events.Digest
+	Stored         bool // the sealed payload is durable where [wire.PayloadSubject] says
 }
 
 // keep is what a prepared event holds of its payload: all, or, if it is protected,

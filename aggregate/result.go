@@ -17,6 +17,10 @@ type Result struct {
 	Cost        events.Amounts  `json:"cost,omitempty"` // measured, per unit; a unit that is absent was not measured
 	CostInvalid bool            `json:"cost_invalid,omitzero"`
 	ProviderRef string          `json:"provider_ref,omitzero"`
+	// Retry reports that the matched rule, which Evidence.Rule identifies, has "retry: true".
+	Retry bool `json:"retry,omitzero"`
+	// RetryAfterMS is the delay that the service requested, or 0.
+	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 }
 
 // In is the result as a log of a format can hold it. What a program may have left alive
@@ -24,6 +28,9 @@ type Result struct {
 func (r Result) In(format int) Result {
 	if format < 2 && r.over() {
 		r.Evidence.Cleanup = nil
+	}
+	if format < 3 {
+		r.Retry, r.RetryAfterMS, r.Evidence.Result, r.Evidence.ResultSealed = false, 0, nil, ""
 	}
 	return r
 }
@@ -37,11 +44,14 @@ type NotSent string
 func (e NotSent) Error() string { return string(e) }
 
 // Kept is what may be kept of a result: no secret, and of a protected payload nothing
-// that its contract does not expose.
+// that its contract does not expose. With a protected payload, Evidence.Result may still contain
+// hidden fields, so the caller must move it into Evidence.ResultSealed.
 func (r Result) Kept(c *operation.Contract, p operation.Payload, secrets []string) Result {
 	r = r.Scrubbed(secrets)
 	if c.Payload == operation.PayloadProtected {
+		result := r.Evidence.Result
 		r = r.Scrubbed(c.Hidden(p))
+		r.Evidence.Result = result
 		r.Evidence.SHA256 = "" // of an answer, or a file: whoever guesses the payload could tell by it
 	}
 	return r
@@ -59,6 +69,9 @@ func (r Result) Scrubbed(secrets []string) Result {
 		r.Evidence.Detail = strings.ReplaceAll(r.Evidence.Detail, secret, scrubbed)
 		if len(r.Evidence.Named) > 0 {
 			r.Evidence.Named = scrubJSON(r.Evidence.Named, quoted)
+		}
+		if len(r.Evidence.Result) > 0 {
+			r.Evidence.Result = scrubJSON(r.Evidence.Result, quoted)
 		}
 	}
 	return r

@@ -49,7 +49,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 		v.Completion = &wire.Completion{Outcome: c.Outcome, Reason: c.Reason, Evidence: c.Evidence, Cost: c.Cost, CostInvalid: c.CostInvalid,
 			ProviderRef: c.ProviderRef, At: c.At}
 	}
-	v.AuditIncomplete = e.AuditIncomplete()
+	v.Result, v.AuditIncomplete = e.resultEvidence().Result, e.AuditIncomplete()
 	s.showLapse(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
 	v.Permit = permitView(e, v)

@@ -46,9 +46,37 @@ type Binding struct {
 	PayloadSHA256    Digest         `json:"payload_sha256"`
 	PolicyRevision   int64          `json:"policy_revision"`
 	Precondition     Raw            `json:"precondition,omitzero"`
+	References       References     `json:"references,omitempty"` // log format 3
 	Resource         string         `json:"resource"`
+	Retry            *Retry         `json:"retry,omitzero"` // nil in a step's first attempt; log format 3
 	TaskID           TaskID         `json:"task_id"`
 	V                int            `json:"v"`
+}
+
+// Retry links an effect to the earlier attempts of its step. Each of them provably had no effect.
+type Retry struct {
+	FirstCausalID CausalID `json:"first_causal_id"`
+	// FirstClaimAt is the time of the step's first claim, from which the service's retention of
+	// the idempotency key counts. It is zero if no earlier attempt was claimed.
+	FirstClaimAt  Instant  `json:"first_claim_at,omitzero"`
+	FirstEffectID EffectID `json:"first_effect_id"`
+	Number        int      `json:"number"` // 2 for the first retry
+	Previous      EffectID `json:"previous"`
+}
+
+// MaxStepAttempts is the largest number of attempts of one step, including the first.
+const MaxStepAttempts = 10
+
+// References maps a payload member that names an effect to the values that expressions can read
+// from that effect. The values are fixed when the referring effect is prepared.
+type References map[string]Reference
+
+// Reference contains the values of one referenced effect. A value is absent if the effect has none
+// or the contract does not read it.
+type Reference struct {
+	EffectID    EffectID `json:"effect_id"`
+	ProviderRef string   `json:"provider_ref,omitzero"`
+	Result      Raw      `json:"result,omitzero"`
 }
 
 // OnPermit says what follows once the permit is issued.
@@ -153,6 +181,10 @@ const (
 	ReasonCredentialChanged Reason = "credential_changed" // of settled alone: a secret is not what the permit binds
 	ReasonContextMismatch   Reason = "effect_context_mismatch"
 )
+
+// ReasonContradicted ends an unclaimed attempt because an earlier attempt of its step was
+// contradicted. Since log format 3.
+const ReasonContradicted Reason = "contradicted"
 
 // ReasonRunFinished is told to executors alone: the run of what they do has its outcome.
 const ReasonRunFinished Reason = "run_finished"

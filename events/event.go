@@ -8,7 +8,7 @@ const Format = 1
 // says which members and events an entry may hold, and by which rules it was decided. A
 // ledger writes the one that its log is in ([LedgerOpened]), so that nodes of an earlier
 // version can go on beside later ones.
-const LogFormat = 2
+const LogFormat = 3
 
 // Type is the name of an event, in the past tense.
 type Type string

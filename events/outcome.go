@@ -95,12 +95,24 @@ type Evidence struct {
 	Detail    string   `json:"detail,omitzero"`    // what happened, in words
 	Named     Raw      `json:"named,omitzero"`     // the values the matched rule names
 	Reference string   `json:"reference,omitzero"` // operator: document, ticket, statement
-	Rule      string   `json:"rule,omitzero"`      // the contract's rule that matched, such as "outcomes[0]"
-	SHA256    Digest   `json:"sha256,omitzero"`    // of the response body
-	Source    string   `json:"source"`             // "adapter", "query", "resubmission", "operator", "ledger"
-	Status    int64    `json:"status,omitzero"`    // the service's status: HTTP code, exit code
-	Who       Actor    `json:"who,omitzero"`
+	// Result is the value of the matched rule's result expression, at most [MaxResult] bytes in
+	// addition to the rest. Since log format 3.
+	Result Raw `json:"result,omitzero"`
+	// ResultSealed replaces Result if the payload is protected. It is the encrypted result in
+	// base64, at most [MaxSealedResult] bytes. Shredding the payload destroys its key.
+	ResultSealed string `json:"result_sealed,omitzero"`
+	Rule         string `json:"rule,omitzero"`   // the contract's rule that matched, such as "outcomes[0]"
+	SHA256       Digest `json:"sha256,omitzero"` // of the response body
+	Source       string `json:"source"`          // "adapter", "query", "resubmission", "operator", "ledger"
+	Status       int64  `json:"status,omitzero"` // the service's status: HTTP code, exit code
+	Who          Actor  `json:"who,omitzero"`
 }
+
+// The size limits of [Evidence.Result] and [Evidence.ResultSealed], in bytes.
+const (
+	MaxResult       = 8 << 10
+	MaxSealedResult = 11 << 10
+)
 
 // Cleanup says what became of all processes that the run of a program has started.
 type Cleanup struct {
@@ -113,20 +125,24 @@ type Cleanup struct {
 type Settled struct {
 	AttemptID AttemptID `json:"attempt_id,omitzero"`
 	// AuditIncomplete: the result waited in the spool while the ledger was away.
-	AuditIncomplete bool      `json:"audit_incomplete,omitzero"`
-	Cost            Amounts   `json:"cost"` // what was charged, per unit; {} with no_effect
-	CostInvalid     bool      `json:"cost_invalid,omitzero"`
-	Evidence        Evidence  `json:"evidence"`
-	Late            bool      `json:"late,omitzero"`
-	Means           Means     `json:"means,omitzero"`
-	Outcome         Outcome   `json:"outcome"`
-	Overrun         Amounts   `json:"overrun,omitempty"` // the part of cost above the reservation
-	ProviderRef     string    `json:"provider_ref,omitzero"`
-	PublicKey       string    `json:"public_key,omitzero"`
-	Reason          Reason    `json:"reason"`
-	Signature       string    `json:"signature,omitzero"`
-	Statement       string    `json:"statement,omitzero"`
-	WebAuthn        *WebAuthn `json:"webauthn,omitzero"` // instead of Signature
+	AuditIncomplete bool     `json:"audit_incomplete,omitzero"`
+	Cost            Amounts  `json:"cost"` // what was charged, per unit; {} with no_effect
+	CostInvalid     bool     `json:"cost_invalid,omitzero"`
+	Evidence        Evidence `json:"evidence"`
+	Late            bool     `json:"late,omitzero"`
+	Means           Means    `json:"means,omitzero"`
+	Outcome         Outcome  `json:"outcome"`
+	Overrun         Amounts  `json:"overrun,omitempty"` // the part of cost above the reservation
+	ProviderRef     string   `json:"provider_ref,omitzero"`
+	PublicKey       string   `json:"public_key,omitzero"`
+	Reason          Reason   `json:"reason"`
+	// Retry records that the rule which proved no_effect allows another attempt. RetryAfterMS is
+	// the delay that the service requested. Both since log format 3.
+	Retry        bool      `json:"retry,omitzero"`
+	RetryAfterMS int64     `json:"retry_after_ms,omitzero"`
+	Signature    string    `json:"signature,omitzero"`
+	Statement    string    `json:"statement,omitzero"`
+	WebAuthn     *WebAuthn `json:"webauthn,omitzero"` // instead of Signature
 }
 
 // Unknown: dispatch possibly happened and nothing proves the outcome.

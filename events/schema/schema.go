@@ -31,6 +31,7 @@ var requests = map[wire.Verb]reflect.Type{
 	wire.RunFinish:         reflect.TypeFor[wire.RunRequest](),
 	wire.RunGet:            reflect.TypeFor[wire.RunRequest](),
 	wire.EffectHistory:     reflect.TypeFor[wire.HistoryRequest](),
+	wire.EffectResponse:    reflect.TypeFor[wire.ResponseRequest](),
 	wire.LedgerConfirm:     reflect.TypeFor[wire.EmptyRequest](),
 	wire.OperationList:     reflect.TypeFor[wire.EmptyRequest](),
 	wire.DenialsRead:       reflect.TypeFor[wire.DenialListRequest](),
@@ -59,6 +60,7 @@ var replies = map[string]reflect.Type{
 	"ledger.confirm-clock": reflect.TypeFor[wire.ClockReply](),
 	"ledger.upgrade":       reflect.TypeFor[wire.UpgradeReply](),
 	"effect.history":       reflect.TypeFor[wire.History](),
+	"effect.response":      reflect.TypeFor[wire.Response](),
 	"operation.list":       reflect.TypeFor[wire.List[wire.Operation]](),
 	"permit.decisions":     reflect.TypeFor[wire.Decisions](),
 	"permit.pending":       reflect.TypeFor[wire.PendingList](),
@@ -84,7 +86,8 @@ var replyOf = map[wire.Verb]string{
 	wire.EffectReconcile: "effect", wire.EffectSettle: "effect", wire.EffectAcknowledge: "effect",
 	wire.RunCancel: "run", wire.RunFinish: "run", wire.RunGet: "run",
 	wire.OperationList: "operation.list", wire.LedgerStatus: "ledger.status", wire.LedgerUsage: "ledger.usage", wire.LedgerConfirm: "ledger.confirm-clock", wire.LedgerUpgrade: "ledger.upgrade", wire.DenialsRead: "denial.list",
-	wire.PayloadShred: "effect", wire.ProofInclusion: "proof.inclusion", wire.ProofConsistency: "proof.consistency",
+	wire.EffectResponse: "effect.response",
+	wire.PayloadShred:   "effect", wire.ProofInclusion: "proof.inclusion", wire.ProofConsistency: "proof.consistency",
 }
 
 // severalOf are the replies of the verbs that decide about several effects at once, if they are asked to.
@@ -113,6 +116,7 @@ var summaries = map[wire.Verb]string{
 	wire.EffectGet:         "Show an effect.",
 	wire.EffectList:        "List effects, newest first.",
 	wire.EffectHistory:     "Show the events of an effect.",
+	wire.EffectResponse:    "Show the service's response to an effect, if it was kept.",
 	wire.EffectWithdraw:    "End one's own effect before it is sent.",
 	wire.PermitPending:     "Show what waits for approval, with the statements to sign.",
 	wire.PermitApprove:     "Issue a permit by a signed approval.",

@@ -21,6 +21,7 @@ const (
 	UnknownTask               Code = "unknown_task"
 	UnknownOperation          Code = "unknown_operation"
 	UnknownRun                Code = "unknown_run"
+	NoResponse                Code = "no_response"
 	BindingMismatch           Code = "binding_mismatch"
 	PermitRequired            Code = "permit_required"
 	TooLate                   Code = "too_late"
@@ -57,7 +58,7 @@ var statuses = map[Code]int{
 	InvalidRequest: 400, InvalidPayload: 400, InputSchemaViolation: 400, PreconditionUnsupported: 400,
 	ApprovalInvalid: 401,
 	PolicyDenied:    403, EffectContextMismatch: 403, Forbidden: 403, SelfApproval: 403,
-	UnknownEffect: 404, UnknownTask: 404, UnknownOperation: 404, UnknownRun: 404,
+	UnknownEffect: 404, UnknownTask: 404, UnknownOperation: 404, UnknownRun: 404, NoResponse: 404,
 	BindingMismatch: 409, PermitRequired: 409, TooLate: 409, IllegalTransition: 409, RunUnresolved: 409, RunFinished: 409, OutcomeMismatch: 409,
 	TaskExists: 409, AttemptInProgress: 409,
 	Expired: 410, TaskClosed: 410, Revoked: 410, RunCancelled: 410, OperationRetired: 410, IdempotencyWindowExpired: 410,

@@ -129,13 +129,15 @@ type (
 	}
 	// SendResult is what a send proved; without an outcome nothing is.
 	SendResult struct {
-		Outcome     events.Outcome  `json:"outcome"`
-		Means       events.Means    `json:"means,omitzero"`
-		Reason      events.Reason   `json:"reason"`
-		Evidence    events.Evidence `json:"evidence"`
-		Cost        events.Amounts  `json:"cost,omitempty"`
-		CostInvalid bool            `json:"cost_invalid,omitzero"`
-		ProviderRef string          `json:"provider_ref,omitzero"`
+		Outcome      events.Outcome  `json:"outcome"`
+		Means        events.Means    `json:"means,omitzero"`
+		Reason       events.Reason   `json:"reason"`
+		Evidence     events.Evidence `json:"evidence"`
+		Cost         events.Amounts  `json:"cost,omitempty"`
+		CostInvalid  bool            `json:"cost_invalid,omitzero"`
+		ProviderRef  string          `json:"provider_ref,omitzero"`
+		Retry        bool            `json:"retry,omitzero"`          // log format 3
+		RetryAfterMS int64           `json:"retry_after_ms,omitzero"` // log format 3
 	}
 	// EnterRequest says that a life of a node has begun, and that its earlier ones are over.
 	EnterRequest struct {

@@ -21,6 +21,8 @@ func RefusalError(r events.Reason) *Error {
 		return NewError(RunCancelled, "its run was cancelled")
 	case events.ReasonOperationRetired:
 		return NewError(OperationRetired, "its operation version is retired")
+	case events.ReasonContradicted:
+		return NewError(Revoked, "new evidence shows that an earlier attempt of the step may have taken effect")
 	case events.ReasonContextMismatch:
 		return NewError(EffectContextMismatch, "the context differs from the sealed one")
 	}

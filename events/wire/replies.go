@@ -67,6 +67,14 @@ type Effect struct {
 	Detail           string                   `json:"detail,omitzero"` // of a refused one: why, in the words of who ended it
 	Evidence         *events.Evidence         `json:"evidence,omitzero"`
 	ProviderRef      string                   `json:"provider_ref,omitzero"`
+	Result           events.Raw               `json:"result,omitzero"`         // the value of the matched rule's result expression
+	Retryable        bool                     `json:"retryable,omitzero"`      // a submit with retry creates the next attempt
+	RetryAfterMS     int64                    `json:"retry_after_ms,omitzero"` // the delay that the service requested
+	RetryNumber      int                      `json:"retry_number,omitzero"`   // 2, 3, …; absent in a step's first attempt
+	LatestAttempt    events.EffectID          `json:"latest_attempt,omitzero"` // if the step has a later attempt
+	HeldBy           HeldBy                   `json:"held_by,omitzero"`        // why an admitted effect waits
+	HeldUntil        events.Instant           `json:"held_until,omitzero"`     // as in [Held]
+	HeldDetail       string                   `json:"held_detail,omitzero"`    // as in [Held]
 	Cost             events.Amounts           `json:"cost,omitempty"`
 	Overrun          events.Amounts           `json:"overrun,omitempty"`
 	CostInvalid      bool                     `json:"cost_invalid,omitzero"`
@@ -315,6 +323,8 @@ type Status struct {
 	Intake           Intake          `json:"intake"`
 	Heads            Heads           `json:"heads"`
 	Feed             Feed            `json:"feed"`
+	// Held lists the operations whose admitted effects wait, with the reasons.
+	Held []Held `json:"held,omitempty"`
 	// Troubles are what does not work at present though the ledger is trusted, such as on a
 	// full disk: each with its cause. It goes on by itself once that is gone.
 	Troubles []string `json:"troubles,omitzero"`

@@ -17,6 +17,8 @@ const (
 	EffectList    Verb = "effect.list"
 	// EffectHistory answers with the events of one effect.
 	EffectHistory Verb = "effect.history"
+	// EffectResponse returns the service's response to an effect, if it was kept.
+	EffectResponse Verb = "effect.response"
 	// LedgerConfirm lets an operator trust the wall clock as it stands.
 	LedgerConfirm     Verb = "ledger.confirm-clock"
 	EffectWithdraw    Verb = "effect.withdraw"
@@ -58,7 +60,7 @@ func Verbs() []Verb {
 		TaskOpen, TaskCloseVerb, TaskGet, EffectPrepare, EffectAdmit, EffectSubmit, EffectGet, EffectList, EffectWithdraw,
 		PermitPending, PermitApprove, PermitDeny, PermitRevoke, EffectReconcile, EffectSettle, EffectAcknowledge,
 		RunCancel, RunFinish, RunGet, OperationList, LedgerStatus, EffectHistory, LedgerConfirm, DenialsRead,
-		TaskList, PayloadShred, ProofInclusion, ProofConsistency, LedgerUsage, LedgerUpgrade,
+		TaskList, PayloadShred, ProofInclusion, ProofConsistency, LedgerUsage, LedgerUpgrade, EffectResponse,
 	}
 }
 
@@ -126,6 +128,9 @@ type (
 		PrepareRequest
 		Wait      string `json:"wait,omitzero"`
 		TimeoutMS int64  `json:"timeout_ms,omitzero"`
+		// Retry creates the step's next attempt if its latest attempt is retryable. It is not part
+		// of the request digest.
+		Retry bool `json:"retry,omitzero"`
 	}
 	// AdmitRequest admits a prepared effect.
 	AdmitRequest struct {

@@ -9,23 +9,24 @@ import (
 
 // Streams and subjects (SPEC 4, 6, 12).
 const (
-	LogStream     = "EFFECTS"
-	LogSubject    = "effects.log"
-	RequestStream = "EFFECT_REQUESTS"
-	FeedStream    = "EFFECT_FEED"
-	DenialStream  = "EFFECT_DENIALS"
-	PayloadStream = "EFFECT_PAYLOADS"
-	HeadStream    = "EFFECT_HEADS"
-	HeadSubject   = "effects.head" // signed heads of the log (SPEC 17)
-	APIPrefix     = "effects.api."
-	RequestPrefix = "effects.requests."
-	DeniedPrefix  = "effects.denied."
-	PayloadPrefix = "effects.payload."
-	FeedPrefix    = "effects.event."
-	NodePrefix    = "effects.node."
-	ExecPrefix    = "effects.exec."
-	ServiceName   = "effectd"
-	InboxPrefix   = "_INBOX."
+	LogStream      = "EFFECTS"
+	LogSubject     = "effects.log"
+	RequestStream  = "EFFECT_REQUESTS"
+	FeedStream     = "EFFECT_FEED"
+	DenialStream   = "EFFECT_DENIALS"
+	PayloadStream  = "EFFECT_PAYLOADS"
+	ResponseStream = "EFFECT_RESPONSES"
+	HeadStream     = "EFFECT_HEADS"
+	HeadSubject    = "effects.head" // signed heads of the log (SPEC 17)
+	APIPrefix      = "effects.api."
+	RequestPrefix  = "effects.requests."
+	DeniedPrefix   = "effects.denied."
+	PayloadPrefix  = "effects.payload."
+	FeedPrefix     = "effects.event."
+	NodePrefix     = "effects.node."
+	ExecPrefix     = "effects.exec."
+	ServiceName    = "effectd"
+	InboxPrefix    = "_INBOX."
 	// CrossAccountPrefix begins the server's own name for the reply subject of a
 	// request from another account.
 	CrossAccountPrefix = "_R_."

@@ -87,7 +87,9 @@ export interface Binding {
   payload_sha256: string;
   policy_revision: number;
   precondition?: unknown;
+  references?: Record<string, Reference>;
   resource: string;
+  retry?: Retry;
   task_id: string;
   v: number;
 }
@@ -116,7 +118,7 @@ export interface ClockReply {
   clock_trusted: boolean;
 }
 
-export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "cost_unbounded" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "too_late" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unsupported" | "wait_timeout";
+export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "cost_unbounded" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "no_response" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "too_late" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unsupported" | "wait_timeout";
 
 export interface Collectable {
   by: string;
@@ -193,6 +195,14 @@ export interface Decided {
   detail?: string;
   evidence?: Evidence;
   provider_ref?: string;
+  result?: unknown;
+  retryable?: boolean;
+  retry_after_ms?: number;
+  retry_number?: number;
+  latest_attempt?: string;
+  held_by?: string;
+  held_until?: string;
+  held_detail?: string;
   cost?: Amounts;
   overrun?: Amounts;
   cost_invalid?: boolean;
@@ -272,6 +282,14 @@ export interface Effect {
   detail?: string;
   evidence?: Evidence;
   provider_ref?: string;
+  result?: unknown;
+  retryable?: boolean;
+  retry_after_ms?: number;
+  retry_number?: number;
+  latest_attempt?: string;
+  held_by?: string;
+  held_until?: string;
+  held_detail?: string;
   cost?: Amounts;
   overrun?: Amounts;
   cost_invalid?: boolean;
@@ -322,6 +340,8 @@ export interface Evidence {
   detail?: string;
   named?: unknown;
   reference?: string;
+  result?: unknown;
+  result_sealed?: string;
   rule?: string;
   sha256?: string;
   source: string;
@@ -374,6 +394,14 @@ export interface Heads {
   size?: number;
   position: string;
   time?: string;
+}
+
+export interface Held {
+  operation: string;
+  held_by: string;
+  effects: number;
+  until?: string;
+  detail?: string;
 }
 
 export interface HistoryItem {
@@ -588,6 +616,12 @@ export interface ReconcileRequest {
   deadline_ms?: number;
 }
 
+export interface Reference {
+  effect_id: string;
+  provider_ref?: string;
+  result?: unknown;
+}
+
 export interface Referenced {
   field: string;
   effect_id: string;
@@ -603,6 +637,32 @@ export interface ReservationLine {
   amount: number;
   task_id: string;
   unit: string;
+}
+
+export interface Response {
+  effect_id: string;
+  status: number;
+  headers: Record<string, string>;
+  body: string;
+  encoding?: string;
+  truncated: boolean;
+}
+
+export interface ResponseRequest {
+  effect_id?: string;
+  run_id?: string;
+  causal_id?: string;
+  intent_sha256?: string;
+  idempotency_key?: string;
+  min_position?: string;
+}
+
+export interface Retry {
+  first_causal_id: string;
+  first_claim_at?: string;
+  first_effect_id: string;
+  number: number;
+  previous: string;
 }
 
 export interface Run {
@@ -668,6 +728,7 @@ export interface Status {
   intake: Intake;
   heads: Heads;
   feed: Feed;
+  held?: Held[];
   troubles?: string[];
   warnings?: string[];
   time: string;
@@ -698,6 +759,7 @@ export interface SubmitRequest {
   subject?: string;
   wait?: string;
   timeout_ms?: number;
+  retry?: boolean;
 }
 
 export interface Task {
@@ -823,4 +885,5 @@ export interface Verbs {
   "proof.consistency": { request: ConsistencyRequest; reply: Consistency };
   "ledger.usage": { request: EmptyRequest; reply: UsageReply };
   "ledger.upgrade": { request: EmptyRequest; reply: UpgradeReply };
+  "effect.response": { request: ResponseRequest; reply: Response };
 }

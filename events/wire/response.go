@@ -1,0 +1,35 @@
+package wire
+
+import "github.com/effectd/effectd/events"
+
+// ResponseRequest reads the kept response of an effect, which it identifies like a [GetRequest].
+type ResponseRequest struct {
+	EffectID       events.EffectID `json:"effect_id,omitzero"`
+	RunID          events.RunID    `json:"run_id,omitzero"`
+	CausalID       events.CausalID `json:"causal_id,omitzero"`
+	IntentSHA256   events.Digest   `json:"intent_sha256,omitzero"`
+	IdempotencyKey string          `json:"idempotency_key,omitzero"`
+	MinPosition    string          `json:"min_position,omitzero"`
+}
+
+// GetRequest returns the request that reads the same effect.
+func (r ResponseRequest) GetRequest() GetRequest {
+	return GetRequest{EffectID: r.EffectID, RunID: r.RunID, CausalID: r.CausalID,
+		IntentSHA256: r.IntentSHA256, IdempotencyKey: r.IdempotencyKey, MinPosition: r.MinPosition}
+}
+
+func (r *ResponseRequest) check() *Error {
+	get := r.GetRequest()
+	return get.check()
+}
+
+// Response is the reply to effect.response: the service's response, with secrets scrubbed.
+type Response struct {
+	EffectID events.EffectID   `json:"effect_id"`
+	Status   int64             `json:"status"`
+	Headers  map[string]string `json:"headers"`
+	Body     string            `json:"body"`
+	// Encoding is "base64" if the body is not valid UTF-8 and Body contains its encoding.
+	Encoding  string `json:"encoding,omitzero"`
+	Truncated bool   `json:"truncated"`
+}
