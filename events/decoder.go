@@ -60,6 +60,8 @@ func makeDecoder(t reflect.Type, within layout) decoder {
 		return decodePosition
 	case amountsType:
 		return decodeAmounts
+	case reflect.TypeFor[References]():
+		return referencesDecoder(makeDecoder(t.Elem(), within))
 	}
 	within, known := within.enter(t)
 	if !known {
@@ -255,6 +257,38 @@ func decodeAmounts(r *reader, p unsafe.Pointer) bool {
 		amounts[Unit(unit)], last = amount, unit
 		if !r.skip(',') {
 			return r.skip('}')
+		}
+	}
+}
+
+// referencesDecoder returns the decoder of [References], whose values elem decodes.
+func referencesDecoder(elem decoder) decoder {
+	if elem == nil {
+		return nil
+	}
+	return func(r *reader, p unsafe.Pointer) bool {
+		if !r.skip('{') {
+			return false
+		}
+		references := References{}
+		*(*References)(p) = references
+		if r.skip('}') {
+			return true
+		}
+		for last := ""; ; {
+			text, ok := r.text()
+			if !ok || !r.skip(':') {
+				return false
+			}
+			member := r.keep(text)
+			var value Reference
+			if !elem(r, unsafe.Pointer(&value)) || len(references) > 0 && compareNames(last, member) >= 0 {
+				return false
+			}
+			references[member], last = value, member
+			if !r.skip(',') {
+				return r.skip('}')
+			}
 		}
 	}
 }
