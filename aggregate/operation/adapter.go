@@ -21,15 +21,8 @@ type Exec struct {
 	// in the words of the contract. Without it a success is accepted only: a program that
 	// merely repeats its input exits with 0 as well.
 	Guarantees string
-}
-
-// Precondition says how the state that the producer saw is passed on.
-type Precondition struct {
-	Header   string        // kind http
-	Validity time.Duration // of what the producer saw: a binding that relies on it lives no longer; 0: no bound
-	Required bool          // a request without one is refused
-
-	from *program
+	// SecretsInEnv is true if the program receives the declared secrets as environment variables.
+	SecretsInEnv bool
 }
 
 // Idempotency is what the service promises for equal keys.
@@ -38,10 +31,14 @@ type Idempotency struct {
 	Scope              string
 	Retention          time.Duration
 	Concurrent         bool
-	MismatchRejected   bool
+	MismatchRejected   bool // a known key with another payload is refused
+	MismatchReplayed   bool // a known key with another payload gets the first response, and does nothing
 	coversResubmission bool
 	form               *keyForm // in which the service gets the key; nil: as it is
 }
+
+// MismatchHarmless reports whether the service does nothing for a known key with another payload.
+func (i *Idempotency) MismatchHarmless() bool { return i.MismatchRejected || i.MismatchReplayed }
 
 // expression compiles a CEL expression written as text, or as a bare number or
 // boolean.
@@ -81,9 +78,10 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 	case KindFile:
 		out.file = c.fileWrite(n, l, out.Exposes)
 	default:
-		c.section(n, "kind", "method", "url", "headers", "body", "argv", "sha256", "guarantees", "root", "path", "content", "mode")
+		keys := []string{"kind", "method", "url", "headers", "body", "argv", "sha256", "guarantees", "root", "path", "content", "mode"}
+		c.section(n, c.since3(c.since3(keys, requestKeys3...), "keep_alive", "secrets_in")...)
 	}
-	out.Precondition = c.precondition(out.Kind, s.get("precondition"), l, &headers)
+	out.Precondition = c.precondition(out.Kind, s.get("precondition"), l, out.send, &headers)
 	out.Idempotency = c.idempotency(out.Kind, s.get("idempotency"), &headers)
 	for _, key := range []string{"outcomes", "audit", "cleanup"} {
 		if n := s.get(key); out.Kind == KindFile && n != nil {
@@ -95,8 +93,8 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 func (c *compiler) need(n *node, name string) *node { return section{n, c}.need(name) }
 
 func (c *compiler) exec(n *node) *Exec {
-	s := c.section(n, c.known([]string{"kind", "argv", "sha256"}, "guarantees")...)
-	out := &Exec{}
+	s := c.section(n, c.since3(c.known([]string{"kind", "argv", "sha256"}, "guarantees"), "secrets_in")...)
+	out := &Exec{SecretsInEnv: c.oneOf(s.get("secrets_in"), "env") != ""}
 	if why := s.get("guarantees"); why != nil {
 		out.Guarantees = c.promise(why)
 	}
@@ -124,32 +122,11 @@ var hexDigest = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 func isDigest(s string) bool { return hexDigest.MatchString(s) }
 
-func (c *compiler) precondition(kind string, n *node, l *language, taken *headerNames) *Precondition {
-	if n == nil {
-		return nil
-	}
-	keys := c.known([]string{"from", "validity"}, "required")
-	switch kind {
-	case KindHTTP, "":
-		keys = append(keys, "header")
-	case KindNATS, KindExec:
-		c.fault(n, "kind %s has no precondition", kind)
-		return nil
-	}
-	s := c.section(n, keys...)
-	out := &Precondition{Validity: c.duration(s.get("validity"), time.Second, maxExpires, 0), Required: c.boolean(s.get("required"))}
-	if kind == KindHTTP {
-		out.Header = c.headerName(s.need("header"), taken)
-	}
-	out.from = c.expression(s.need("from"), l, seePrecondition, types.StringKind)
-	return out
-}
-
 func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempotency {
 	if n == nil {
 		return nil
 	}
-	keys := []string{"scope", "retention", "concurrent", "mismatch_rejected"}
+	keys := c.since3([]string{"scope", "retention", "concurrent", "mismatch_rejected"}, "mismatch")
 	switch kind {
 	case KindHTTP, "":
 		keys = append(keys, c.known([]string{"header"}, "format")...)
@@ -163,6 +140,12 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 		Concurrent:       c.boolean(s.get("concurrent")),
 		MismatchRejected: c.boolean(s.get("mismatch_rejected")),
 	}
+	if mismatch := c.oneOf(s.get("mismatch"), "rejected", "replayed"); mismatch != "" {
+		if older := s.get("mismatch_rejected"); older != nil && out.MismatchRejected != (mismatch == "rejected") {
+			c.fault(older, "contradicts mismatch: %s; remove one of the two", mismatch)
+		}
+		out.MismatchRejected, out.MismatchReplayed = mismatch == "rejected", mismatch == "replayed"
+	}
 	if scope := s.get("scope"); scope != nil {
 		out.Scope = c.str(scope)
 	}
@@ -175,7 +158,7 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 			taken.take(out.Header)
 		}
 	}
-	out.coversResubmission = out.Scope != "" && out.Retention > 0 && out.Concurrent && out.MismatchRejected
+	out.coversResubmission = out.Scope != "" && out.Retention > 0 && out.Concurrent && out.MismatchHarmless()
 	return out
 }
 

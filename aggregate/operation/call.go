@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-
-	"github.com/effectd/effectd/events"
 )
 
 var (
@@ -27,10 +25,12 @@ type Call struct {
 	URL    string
 	Header [][2]string // name and value, in the order of the contract
 	Body   []byte      // nil: none
+	// Transport is what the sender must add: authentication, TLS material and a proxy. It is nil if
+	// the contract sets none of these.
+	Transport *Transport
+	// Secrets holds the value of every secret that Transport names.
+	Secrets Held
 }
-
-// maxBody bounds a body, in bytes.
-const maxBody = 4 << 20
 
 // HTTPSend builds the one protected request of kind http.
 func (c *Contract) HTTPSend(in Input) (Call, error) {
@@ -48,7 +48,7 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 	if err != nil {
 		return Call{}, fmt.Errorf("%w: %w", ErrUnsendable, err)
 	}
-	if state != "" {
+	if state != "" && c.Precondition.Header != "" {
 		call.Header = append(call.Header, [2]string{c.Precondition.Header, state})
 	}
 	return call, nil
@@ -64,48 +64,14 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	}
 	v := c.scope(in)
 	call, err := c.Reconcile.query.build(v)
+	// Without any name for the effect, the response could be about anything.
+	if v.byRef && !v.byKey && in.ProviderRef == "" && (err == nil || errors.Is(err, errSegment)) {
+		return Call{}, ErrNameless
+	}
 	if err != nil {
 		return Call{}, fmt.Errorf("reconcile.query.%w", err)
 	}
-	if v.byRef && !v.byKey && in.ProviderRef == "" { // the answer would be about anything
-		return Call{}, ErrNameless
-	}
 	return call, nil
-}
-
-// CheckPrecondition says whether a request may carry this precondition, or none. The
-// error wraps [ErrPrecondition], or is [ErrNoPrecondition].
-func (c *Contract) CheckPrecondition(raw events.Raw) error {
-	state, err := c.precondition(raw)
-	if err == nil && state == "" && c.Precondition != nil && c.Precondition.Required {
-		return ErrNoPrecondition
-	}
-	return err
-}
-
-// precondition is the text to pass on, empty for none.
-func (c *Contract) precondition(raw events.Raw) (string, error) {
-	if len(raw) == 0 || string(raw) == "null" {
-		return "", nil
-	}
-	if c.Precondition == nil {
-		return "", ErrPrecondition
-	}
-	value, err := c.Precondition.from.eval(c.scope(Input{Precondition: raw}))
-	if err != nil {
-		return "", fmt.Errorf("%w: precondition.from cannot be computed", ErrPrecondition)
-	}
-	state, err := textOf(value)
-	switch {
-	case err != nil || state == "" || len(state) > maxRendered:
-		return "", fmt.Errorf("%w: precondition.from gives no text", ErrPrecondition)
-	case c.Kind == KindFile && !isDigest(state):
-		return "", fmt.Errorf("%w: precondition.from gives no SHA-256 in lower-case hex", ErrPrecondition)
-	}
-	if _, err := escapeLine(state); err != nil {
-		return "", fmt.Errorf("%w: precondition.from gives %w", ErrPrecondition, err)
-	}
-	return state, nil
 }
 
 // build renders a request. Errors wrap [ErrUnsendable] and name the key.
@@ -118,7 +84,13 @@ func (r *request) build(v *scope) (Call, error) {
 			return Call{}, fmt.Errorf("headers: %w: %s", ErrSecretMissing, name)
 		}
 	}
-	out := Call{Method: r.method}
+	out := Call{Method: r.method, Transport: r.transport}
+	if r.transport != nil {
+		out.Secrets = Held{}
+		for _, name := range r.transport.Secrets() {
+			out.Secrets[name], _ = v.Secret(name)
+		}
+	}
 	var err error
 	if out.URL, err = r.renderURL(v); err != nil {
 		return Call{}, fmt.Errorf("url: %w: %w", ErrUnsendable, err)
@@ -151,22 +123,4 @@ func (r *request) renderURL(v *scope) (string, error) {
 		return "", errors.New("not the declared scheme and host")
 	}
 	return out, nil
-}
-
-func (r *request) renderBody(v *scope) ([]byte, error) {
-	if r.body == nil {
-		if r.defaultBody {
-			return v.Payload.raw, nil
-		}
-		return nil, nil
-	}
-	value, err := r.body.eval(v)
-	if err != nil {
-		return nil, errBody
-	}
-	out, err := jsonOf(value)
-	if err == nil && len(out) > maxBody {
-		err = fmt.Errorf("longer than %d bytes", maxBody)
-	}
-	return out, err
 }

@@ -1,7 +1,9 @@
 package operation
 
 import (
+	"fmt"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
@@ -14,6 +16,9 @@ type Response struct {
 	Status  int64             // HTTP code, exit code
 	Headers map[string]string // names in lower case
 	Body    []byte            // bounded by the adapter
+	// Tokens are the credentials that were derived from secrets for the request, such as an OAuth
+	// token. They are scrubbed like secrets.
+	Tokens []string
 }
 
 // Verdict is what the first rule that matches makes of an answer. Without a match it
@@ -30,10 +35,24 @@ type Verdict struct {
 	Nameless    string         // the first rule whose condition holds, but which lacks something that it has to name
 	Lacks       string         // what that rule lacks, such as a provider_ref
 	Garbled     bool           // the rules read JSON, and an answer with a status of success is not JSON
+	// Retry is true if the rule says retry: true. The outcome is then no_effect.
+	Retry bool
+	// Result is the scrubbed value of the rule's result, as canonical JSON of at most [events.MaxResult]
+	// bytes. It is nil if the rule has none, if the value is null, or if ResultError is set.
+	Result events.Raw
+	// ResultError explains why the rule's result is missing. It never affects the outcome.
+	ResultError string
+	// Incomplete explains why a query that did not find the effect proves nothing (O13).
+	Incomplete string
 }
+
+func (r Response) isSuccess() bool { return r.Status >= 200 && r.Status < 300 }
 
 // NoMatch says why the rules prove nothing.
 func (v Verdict) NoMatch() string {
+	if v.Incomplete != "" {
+		return v.Incomplete
+	}
 	if v.Nameless == "" {
 		return "no rule of the contract matches the answer"
 	}
@@ -43,30 +62,41 @@ func (v Verdict) NoMatch() string {
 // Classify reads the answer to the one send. False: no rule matches, the outcome
 // is unknown.
 func (c *Contract) Classify(r Response, in Input) (Verdict, bool) {
-	return c.classify(c.outcomes, r, in)
+	return c.match(c.outcomes, c.responseScope(r, in))
 }
 
 // ClassifyResubmit reads the answer to a request that was sent again with the
 // same key.
 func (c *Contract) ClassifyResubmit(r Response, in Input) (Verdict, bool) {
-	return c.classify(c.resubmitRules, r, in)
+	return c.match(c.resubmitRules, c.responseScope(r, in))
 }
 
-// ClassifyQuery reads the answer to the reconciling query.
+// ClassifyQuery classifies a single response to the reconciling query. It does not conclude that
+// the effect is absent if more pages remain. Use [Contract.RunQuery] to read them.
 func (c *Contract) ClassifyQuery(r Response, in Input) (Verdict, bool) {
 	if c.Reconcile == nil {
 		return Verdict{}, false
 	}
-	return c.classify(c.Reconcile.rules, r, in)
+	v := c.responseScope(r, in)
+	verdict, ok := c.match(c.Reconcile.rules, v)
+	if ok && verdict.claimsAbsence() {
+		next, err := c.nextPage(c.Reconcile.query.origin(), v)
+		if next != "" {
+			err = errPagesRemain
+		}
+		if err != nil {
+			return Verdict{Incomplete: err.Error()}, false
+		}
+	}
+	return verdict, ok
 }
 
-func (c *Contract) classify(rules []rule, r Response, in Input) (Verdict, bool) {
-	v := c.scope(in)
-	v.response = &answer{Response: r}
-	scrub := func(s string) string { return c.Scrub(s, in.Secret) }
+// match returns the verdict of the first rule that matches the response in v.
+func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
+	scrubber := sync.OnceValue(func() *Scrubber { return c.Scrubber(v.Input, v.response.Tokens...) })
 	nameless, lacks := "", ""
 	for i := range rules {
-		verdict, ok := rules[i].read(v, scrub)
+		verdict, ok := rules[i].read(v, scrubber)
 		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {
 			break // the service may know the effect nevertheless (O9)
 		}
@@ -80,14 +110,19 @@ func (c *Contract) classify(rules []rule, r Response, in Input) (Verdict, bool) 
 	return Verdict{Nameless: nameless, Lacks: lacks, Garbled: v.response.garbled}, false
 }
 
-// read is false when the rule does not match or cannot be evaluated (O6). A cost
-// is not part of the match: that it is wrong does not undo what happened.
-func (r *rule) read(v *scope, scrub func(string) string) (Verdict, bool) {
+// read returns false if the rule does not match or cannot be evaluated (O6). Cost and result are
+// not part of the match, because an invalid value does not undo what happened.
+func (r *rule) read(v *scope, scrubber func() *Scrubber) (Verdict, bool) {
 	match, err := r.when.eval(v)
+	if err != nil && v.response.isSuccess() && r.when.reads("response", "xml") {
+		// One child and several have different shapes, so the rule may have missed the effect (O9).
+		return Verdict{Nameless: r.name, Lacks: "when does not fit the XML of the response"}, false
+	}
 	if err != nil || match != types.True {
 		return Verdict{}, false
 	}
-	out := Verdict{Rule: r.name, Outcome: r.outcome, Means: r.means, NotFound: r.notFound}
+	scrub := func(s string) string { return scrubber().Text(s) }
+	out := Verdict{Rule: r.name, Outcome: r.outcome, Means: r.means, NotFound: r.notFound, Retry: r.retry}
 	named := naming{}
 	if r.providerRef != nil {
 		ref, err := r.providerRef.eval(v)
@@ -119,17 +154,51 @@ func (r *rule) read(v *scope, scrub func(string) string) (Verdict, bool) {
 	if out.Named = named.raw(); out.Named == nil && len(r.audit)+len(r.cleanup) > 0 {
 		return Verdict{Nameless: r.name, Lacks: "audit is too long to keep"}, false
 	}
+	if r.result != nil {
+		out.Result, out.ResultError = r.readResult(v, scrubber())
+	}
 	return out, true
 }
 
-// answer resolves response.*; its JSON is read once, when first asked for.
+func (r *rule) readResult(v *scope, scrubber *Scrubber) (result events.Raw, problem string) {
+	value, err := r.result.eval(v)
+	if err != nil {
+		return nil, r.name + ".result cannot be computed from the response"
+	}
+	native, err := nativeOf(value)
+	if err != nil {
+		return nil, r.name + ".result is not JSON, or has a number beyond ±(2^53−1)"
+	}
+	if native == nil {
+		return nil, ""
+	}
+	if result = events.CanonicalOf(scrubber.value(native)); len(result) > events.MaxResult {
+		return nil, fmt.Sprintf("%s.result is larger than %d bytes", r.name, events.MaxResult)
+	}
+	return result, ""
+}
+
+// answer resolves response.*. It parses the body on first use.
 type answer struct {
 	Response
-	read bool
-	json any
-	// garbled: a rule asked for the JSON of an answer of success that has a body
-	// and is none, such as the page of a proxy.
+	json, xml parsedBody
+	// garbled is true if a rule read a successful response as JSON or XML, and its body is something
+	// else, such as a proxy's error page.
 	garbled bool
+}
+
+type parsedBody struct {
+	done  bool
+	value any // nil if the body could not be parsed
+}
+
+func (a *answer) parsed(body *parsedBody, parse func([]byte) (any, bool)) any {
+	if !body.done {
+		value, ok := parse(a.Body)
+		*body = parsedBody{true, value}
+		a.garbled = a.garbled || !ok && len(a.Body) > 0 && a.isSuccess()
+	}
+	return body.value
 }
 
 func (a *answer) resolve(name string) (any, bool) {
@@ -141,13 +210,11 @@ func (a *answer) resolve(name string) (any, bool) {
 	case "response.text":
 		return strings.ToValidUTF8(string(a.Body), "\uFFFD"), true
 	case "response.json":
-		if !a.read {
-			a.read = true
-			var ok bool
-			a.json, ok = lenient(a.Body)
-			a.garbled = !ok && len(a.Body) > 0 && a.Status >= 200 && a.Status < 300
-		}
-		return a.json, true
+		return a.parsed(&a.json, lenient), true
+	case "response.xml":
+		return a.parsed(&a.xml, parseXML), true
+	case "response.links":
+		return parseLinks(a.Headers["link"]), true
 	default:
 		return nil, false
 	}

@@ -60,6 +60,11 @@ type Contract struct {
 	Concurrency int           // sends at a time
 	Payload     string        // [PayloadPlain] or [PayloadProtected]
 
+	Rate               Rate          // limits the sends across all nodes
+	WaitsIfUnreachable bool          // on_unreachable: wait
+	ResponseKeep       time.Duration // how long a response is kept; see [Contract.ResponseLimit]
+	ReturnResponse     bool          // every response is kept, and the producer may read it
+
 	Kind    string        // of the adapter
 	Exposes []string      // payload fields that policy and approvers see
 	Secrets []string      // names
@@ -84,6 +89,10 @@ type Contract struct {
 	file          *fileWrite // kind file
 	outcomes      []rule
 	resubmitRules []rule
+	referenceUses []referenceUse
+	sampled       []string
+	secretUses    []secretUse
+	warnings      []Doubt
 
 	guarantees []events.Guarantee
 	decimals   bool      // the schema calls something a number; see [Contract.scope]
@@ -165,6 +174,16 @@ func (c *Contract) Lifetime(conditional bool) time.Duration {
 	return c.Expires
 }
 
+// MinFormat returns the lowest log format in which the contract can be registered.
+func (c *Contract) MinFormat() int {
+	for format := 1; format < c.Format; format++ {
+		if _, err := CompileIn(format, c.File, []byte(c.Text)); err == nil {
+			return format
+		}
+	}
+	return c.Format
+}
+
 // Compile reads a contract as a log of the newest format holds it. The error is
 // [Faults]; file is how they name the text.
 func Compile(file string, source []byte) (*Contract, error) {
@@ -230,8 +249,9 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 }
 
 func (c *compiler) contract(root *node) *Contract {
-	s := c.section(root, c.known([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
-		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")...)
+	keys := c.known([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
+		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
+	s := c.section(root, c.since3(keys, "rate", "on_unreachable", "response_keep", "return_response")...)
 	c.integer(s.get("format"), 1, 1, 1) // of the file: there is one
 	out := &Contract{
 		Name:        events.OperationName(c.token(s.need("name"))),
@@ -251,12 +271,13 @@ func (c *compiler) contract(root *node) *Contract {
 		out.Payload = c.oneOf(n, PayloadPlain, PayloadProtected)
 	}
 	out.schema, out.Input = c.input(s.need("input"))
+	c.inputSchema = s.get("input")
 	out.fields = fieldsOf(s.get("input"))
 	c.exposable(s.get("exposes"), s.get("input"))
 	out.refs = c.references(s.get("input"), s.get("exposes"))
 	out.decimals = c.decimals && c.format >= 2
-	l := &language{secrets: out.Secrets, proposed: c.proposed, format: c.format}
-	out.resource = c.target(s.need("resource"), l, seePayload, out.Exposes, segmentEscape)
+	l := &language{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
+	out.resource = c.target(s.need("resource"), l, seeInBound, out.Exposes, segmentEscape)
 	c.costs(out, s.get("cost"), l)
 	c.demands(out, s)
 	c.adapter(out, s, l)
@@ -264,6 +285,11 @@ func (c *compiler) contract(root *node) *Contract {
 	out.outcomes = c.rules(s.get("outcomes"), l, ruleOutcome)
 	c.reconcile(out, s.get("reconcile"), l)
 	out.Preview = c.preview(s.get("preview"), l, out.Exposes)
+	c.pacing(out, s)
+	c.keeping(out, s)
+	c.checkSecretsUsed(out, s.get("secrets"))
+	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings
+	out.sampled = l.sampled
 	out.promise()
 	return out
 }

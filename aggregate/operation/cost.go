@@ -42,7 +42,7 @@ func (c *compiler) costTerms(n *node, l *language, s sight) []costTerm {
 }
 
 func (c *compiler) costs(out *Contract, n *node, l *language) {
-	out.cost = c.costTerms(n, l, seePayload)
+	out.cost = c.costTerms(n, l, seeInBound)
 	out.Units = make([]events.Unit, len(out.cost))
 	for i, term := range out.cost {
 		out.Units[i] = term.unit

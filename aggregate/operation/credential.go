@@ -4,14 +4,47 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 )
 
 // ShowsSecrets reports whether a send shows the service a secret.
-func (c *Contract) ShowsSecrets() bool { return c.send != nil && len(c.send.secrets) > 0 }
+func (c *Contract) ShowsSecrets() bool { return len(c.sentSecrets()) > 0 }
+
+// sentSecrets returns the names of the secrets that a send uses, which are the ones a permit binds.
+func (c *Contract) sentSecrets() []string {
+	switch {
+	case c.send != nil:
+		return c.send.secrets
+	case c.Exec != nil && c.Exec.SecretsInEnv:
+		return c.Secrets
+	default:
+		return nil
+	}
+}
+
+// ExecEnv returns the NAME=value pairs that a program of kind exec receives. There are none without
+// secrets_in: env. The error wraps [ErrUnsendable].
+func (c *Contract) ExecEnv(secret func(name string) (string, bool)) (env []string, err error) {
+	if c.Exec == nil {
+		return nil, nil
+	}
+	for _, name := range c.sentSecrets() {
+		value, ok := secret(name)
+		if !ok {
+			return nil, fmt.Errorf("%w: %s", ErrSecretMissing, name)
+		}
+		if strings.Contains(value, "\x00") {
+			return nil, fmt.Errorf("%w: secret %s contains a NUL byte, which an environment variable cannot", ErrUnsendable, name)
+		}
+		env = append(env, name+"="+value)
+	}
+	return env, nil
+}
 
 // AsksWithSecrets reports whether the reconciling query shows the service a secret.
 func (c *Contract) AsksWithSecrets() bool {
@@ -26,7 +59,7 @@ func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, boo
 		return ""
 	}
 	values := map[string]any{}
-	for _, name := range c.send.secrets {
+	for _, name := range c.sentSecrets() {
 		values[name] = nil
 		if v, ok := secret(name); ok {
 			values[name] = v

@@ -58,8 +58,11 @@ type field struct {
 	value        *node
 }
 
-// get returns the value of a field, nil when it is absent.
+// get returns the value of a field, nil when it or n is absent.
 func (n *node) get(name string) *node {
+	if n == nil {
+		return nil
+	}
 	for i := range n.fields {
 		if n.fields[i].name == name {
 			return n.fields[i].value

@@ -18,25 +18,25 @@ import (
 // environments holds a *cel.Env for each [view] that was asked for.
 var environments sync.Map
 
-// view is what expressions see, and whether they calculate with decimals exactly, as they
-// do since the second format of the log.
+// A view identifies an environment: the variables that it declares, and the version of the language.
 type view struct {
-	sight sight
-	exact bool
+	sight  sight
+	format int
 }
 
 // clock names the functions whose results depend on tables of the machine.
 var clock = []string{"getFullYear", "getMonth", "getDayOfYear", "getDate", "getDayOfMonth", "getDayOfWeek",
 	"getHours", "getMinutes", "getSeconds", "getMilliseconds"}
 
-// What every expression may call, and the bounds that it keeps; in logs of the first
-// format, and since.
-var (
-	firstFunctions = sync.OnceValue(func() *cel.Env { return functions(false) })
-	exactFunctions = sync.OnceValue(func() *cel.Env { return functions(true) })
-)
+// libraries holds the functions and limits of expressions for each log format, from format 1.
+var libraries = [...]func() *cel.Env{
+	sync.OnceValue(func() *cel.Env { return functions(1) }),
+	sync.OnceValue(func() *cel.Env { return functions(2) }),
+	sync.OnceValue(func() *cel.Env { return functions(3) }),
+}
 
-func functions(exact bool) *cel.Env {
+func functions(format int) *cel.Env {
+	exact := format >= 2 // decimals are calculated exactly
 	subset := env.NewLibrarySubset()
 	for _, name := range clock {
 		subset.AddExcludedFunctions(env.NewFunction(name))
@@ -58,16 +58,16 @@ func functions(exact bool) *cel.Env {
 		subset.AddExcludedFunctions(env.NewFunction(overloads.TypeConvertString, env.NewOverload(overloads.DoubleToString, nil, nil)))
 		opts = append(opts, written())
 	}
+	if format >= 3 {
+		opts = append(opts, format3Library()...)
+	}
 	e, err := cel.NewCustomEnv(opts...)
 	return must(e, err)
 }
 
 // environment declares what an expression with this sight sees, without secrets.
 func environment(s sight, format int) *cel.Env {
-	at, calls := view{s, format >= 2}, firstFunctions
-	if at.exact {
-		calls = exactFunctions
-	}
+	at := view{s, min(max(format, 1), len(libraries))}
 	if e, ok := environments.Load(at); ok {
 		return e.(*cel.Env)
 	}
@@ -87,10 +87,16 @@ func environment(s sight, format int) *cel.Env {
 	declare(seeResponse, "response.headers", cel.MapType(cel.StringType, cel.StringType))
 	declare(seeResponse, "response.json", cel.DynType)
 	declare(seeResponse, "response.text", cel.StringType)
-	if at.exact && s&seeResponse != 0 { // a page, or no body at all, does not show that a member is absent
+	if at.format >= 3 {
+		declare(seeReferences, "references", cel.MapType(cel.StringType, cel.MapType(cel.StringType, cel.DynType)))
+		declare(seeSentAt, "sent_at", cel.TimestampType)
+		declare(seeResponse, "response.xml", cel.DynType)
+		declare(seeResponse, "response.links", cel.MapType(cel.StringType, cel.StringType))
+	}
+	if at.format >= 2 && s&seeResponse != 0 { // a page, or no body at all, does not show that a member is absent
 		seen = append(seen, cel.EnableErrorOnBadPresenceTest(true))
 	}
-	e, err := calls().Extend(seen...)
+	e, err := libraries[at.format-1]().Extend(seen...)
 	built, _ := environments.LoadOrStore(at, must(e, err))
 	return built.(*cel.Env)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"cel.dev/cel-go/common/types"
 
@@ -43,7 +44,11 @@ type examiner struct {
 // Examine tries every expression of a proposed contract.
 func Examine(c *Contract) Examination {
 	x := &examiner{Contract: c, root: (&compiler{format: c.Format}).parse([]byte(c.Text))}
+	x.out.Doubts = slices.Clone(c.warnings)
 	samples := c.samples()
+	for i := range samples {
+		samples[i].Payload = c.withSampleReferences(samples[i].Payload)
+	}
 	x.out.Payloads = len(samples)
 	if len(samples) == 0 {
 		x.doubt("input", "no payload was found that it allows, so nothing was tried", "give one in examples, beside type", true)
@@ -147,7 +152,7 @@ func (x *examiner) unrendered(key string, err error, s sample) {
 func (x *examiner) input(s sample) Input {
 	resource, _ := x.Resource(s.Payload)
 	return Input{Payload: s.Payload, Resource: resource, EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M", IdempotencyKey: events.IdempotencyKey("ek_" + events.ZeroDigest),
-		ProviderRef: "ref-1", Secret: func(string) (string, bool) { return "secret", true }}
+		ProviderRef: "ref-1", SentAt: time.Unix(1_700_000_000, 0), Secret: func(string) (string, bool) { return "secret", true }}
 }
 
 // preconditions are none, unless one is required, and one that has what the contract reads.
@@ -156,13 +161,12 @@ func (x *examiner) preconditions() (out []events.Raw) {
 	if p == nil || !p.Required {
 		out = append(out, nil)
 	}
-	if from := x.find("precondition.from"); p != nil && from != nil {
-		r := readsOf(from.text)
+	if p != nil {
 		filler := "x1"
 		if x.Kind == KindFile {
 			filler = string(events.ZeroDigest)
 		}
-		if raw := events.CanonicalOf(r.made(filler, "precondition")); x.CheckPrecondition(raw) == nil {
+		if raw := x.SamplePrecondition(filler); x.CheckPrecondition(raw) == nil {
 			out = append(out, raw)
 		}
 	}
@@ -193,7 +197,7 @@ func (x *examiner) sent(s sample) {
 			_, err := x.HTTPQuery(in)
 			try(err, "reconcile.query.")
 			in.ProviderRef = ""
-			if _, err := x.HTTPQuery(in); errors.Is(err, ErrNameless) {
+			if _, err := x.HTTPQuery(in); errors.Is(err, ErrNameless) && x.Reconcile.AutoFor == 0 {
 				x.doubt("reconcile.query", "asks by provider_ref alone, which nobody knows of an effect whose answer was lost: it stays unknown", "ask by idempotency_key", true)
 			}
 		}
@@ -378,4 +382,15 @@ func answersFor(rule *node) (out []Response) {
 		}
 	}
 	return out
+}
+
+// withSampleReferences gives each effect that p names a provider reference, and a result that has
+// every member that an expression reads.
+func (c *Contract) withSampleReferences(p Payload) Payload {
+	values := events.References{}
+	for _, r := range c.References(c.Exposed(p)) {
+		result := readsOf(c.sampled...).made(int64(20), "references", r.Field, "result")
+		values[r.Field] = events.Reference{EffectID: r.Effect, ProviderRef: "ref-0", Result: events.CanonicalOf(result)}
+	}
+	return p.WithReferences(values)
 }

@@ -25,7 +25,7 @@ const (
 )
 
 // sight is the set of variables that an expression may see.
-type sight uint8
+type sight uint16
 
 const (
 	seePayload      sight = 1 << iota // payload
@@ -35,22 +35,30 @@ const (
 	seeProviderRef                    // provider_ref
 	seeResponse                       // response.status, .headers, .json, .text
 	seeSecrets                        // secret.NAME
+	seeReferences                     // references, since format 3
+	seeSentAt                         // sent_at, since format 3
 )
 
 // What expressions see in each place.
 const (
-	seeInTarget  = seePayload | seeResource | seeBinding
-	seeInQuery   = seeInTarget | seeProviderRef
+	seeInBound   = seePayload | seeReferences
+	seeInTarget  = seeInBound | seeResource | seeBinding
+	seeInQuery   = seeInTarget | seeProviderRef | seeSentAt
 	seeInContent = seeInTarget | seePrecondition
 	seeInRule    = seeInContent | seeResponse
-	seeInPreview = seePayload | seeResource | seePrecondition // it is read before there is a binding
+	seeInPreview = seeInBound | seeResource | seePrecondition // it is read before there is a binding
 )
 
 // language compiles the expressions of one contract; it knows its secrets.
 type language struct {
-	secrets  []string
-	proposed bool // not in the log yet
-	format   int  // of the log that holds it, or will
+	secrets       []string
+	proposed      bool           // not in the log yet
+	format        int            // of the log that holds it, or will
+	refs          []string       // payload fields that name effects
+	referenceUses []referenceUse // of all expressions so far
+	// sampled holds the expressions that use precondition or references. Samples of those
+	// variables are built from them.
+	sampled []string
 }
 
 // program is a compiled expression and what it uses.
@@ -60,38 +68,64 @@ type program struct {
 	fields  []string // top-level payload fields, as used
 	whole   bool     // uses payload other than by field name
 	swells  bool     // repeats text that is not a short constant
+	uses    []variableUse
+	// convert is set since format 3, where the result may be an optional or a timestamp. If
+	// convertDeep is set, a list or map in the result may contain one.
+	convert, convertDeep bool
 }
 
-// compile checks an expression against what it may see and the kinds of result
-// it may have. The error is for the owner who wrote it.
-func (l *language) compile(source string, s sight, results ...types.Kind) (*program, error) {
+// check parses and type-checks an expression. The program that it returns describes the expression
+// but cannot be evaluated yet.
+func (l *language) check(source string, s sight) (*program, *cel.Ast, *cel.Env, error) {
 	if by := commentIn(source); by != "" && l.proposed {
-		return nil, errors.New(behind(by))
+		return nil, nil, nil, errors.New(behind(by))
 	}
 	e := environment(s, l.format)
 	parsed, issues := e.Parse(source)
 	if err := issueError(issues); err != nil {
-		return nil, err
+		return nil, nil, nil, err
 	}
-	p := &program{}
+	p := &program{uses: variableUses(parsed.NativeRep())}
 	p.walk(parsed.NativeRep().Expr())
 	if err := l.checkSecrets(p.secrets, s); err != nil {
-		return nil, err
+		return nil, nil, nil, err
 	}
 	if p.swells {
-		return nil, fmt.Errorf("CEL: what replace and join put in is a constant of at most %d bytes", maxFiller)
+		return nil, nil, nil, fmt.Errorf("CEL: what replace and join put in is a constant of at most %d bytes", maxFiller)
 	}
 	if len(p.secrets) > 0 {
 		e = withSecrets(e, p.secrets)
 	}
+	if l.format >= 3 {
+		allowNull(parsed.NativeRep())
+	}
 	checked, issues := e.Check(parsed)
-	if err := issueError(issues); err != nil {
+	return p, checked, e, issueError(issues)
+}
+
+// compile checks an expression against the variables it may use and the kinds of result it may
+// have. The error is addressed to the author of the file.
+func (l *language) compile(source string, s sight, results ...types.Kind) (*program, error) {
+	p, checked, e, err := l.check(source, s)
+	if err != nil {
 		return nil, err
 	}
-	if kind := checked.OutputType().Kind(); kind != types.DynKind && !slices.Contains(results, kind) {
+	if err := l.noteReferences(p.uses); err != nil {
+		return nil, err
+	}
+	if p.reads("precondition") || p.reads("references") {
+		l.sampled = append(l.sampled, source)
+	}
+	result := checked.OutputType()
+	if p.convert = l.format >= 3; p.convert {
+		result = plainType(result)
+		for _, t := range checked.NativeRep().TypeMap() {
+			p.convertDeep = p.convertDeep || plainType(t) != t
+		}
+	}
+	if kind := result.Kind(); kind != types.DynKind && !slices.Contains(results, kind) {
 		return nil, fmt.Errorf("CEL: gives %s, which cannot be used here", checked.OutputType())
 	}
-	var err error
 	p.Program, err = e.Program(checked, cel.CostLimit(maxEvalCost), cel.MemoryLimit(maxEvalMemory),
 		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderLiterals))
 	if err != nil {
@@ -154,6 +188,9 @@ func (p *program) eval(v *scope) (ref.Val, error) {
 	if out == nil || types.IsUnknownOrError(out) {
 		return nil, fmt.Errorf("no value")
 	}
+	if p.convert {
+		out = plainValue(out, p.convertDeep)
+	}
 	return out, nil
 }
 
@@ -176,6 +213,10 @@ func (p *program) walk(e ast.Expr) {
 				p.walkMember(args[0], string(name))
 				return
 			}
+		}
+		if operand, name, optional := selection(e); optional && operand.Kind() == ast.IdentKind && identifier(operand) == "payload" {
+			p.fields = append(p.fields, name)
+			return
 		}
 		if call.IsMemberFunction() {
 			p.walk(call.Target())

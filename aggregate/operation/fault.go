@@ -44,8 +44,12 @@ type compiler struct {
 	demanded demands
 	refs     []*node // its formats that name effects
 	// unfounded: nothing says why the answer to the send is enough for completed.
-	unfounded bool
-	faults    Faults
+	unfounded   bool
+	inputSchema *node
+	send        *request // the adapter's request, once it is parsed
+	secretUses  []secretUse
+	warnings    []Doubt
+	faults      Faults
 }
 
 // fault reports what is wrong with a value, unless it could not even be read.
@@ -65,8 +69,12 @@ func (c *compiler) err() error {
 	if len(c.faults) == 0 {
 		return nil
 	}
+	c.sortFaults()
+	return c.faults
+}
+
+func (c *compiler) sortFaults() {
 	slices.SortStableFunc(c.faults, func(a, b Fault) int {
 		return cmp.Or(a.Line-b.Line, a.Column-b.Column, strings.Compare(a.Key, b.Key))
 	})
-	return c.faults
 }

@@ -31,11 +31,7 @@ func (c *Contract) Classifies() bool { return c.Kind == KindFile || len(c.outcom
 
 // completes reports whether some answer proves that the effect is done.
 func (c *Contract) completes() bool {
-	rules := slices.Concat(c.outcomes, c.resubmitRules)
-	if c.Reconcile != nil {
-		rules = append(rules, c.Reconcile.rules...)
-	}
-	return c.Kind == KindFile || slices.ContainsFunc(rules, func(r rule) bool { return r.means == events.MeansCompleted })
+	return c.Kind == KindFile || slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.means == events.MeansCompleted })
 }
 
 // Guarantees lists what the contract gives, in order; never nil.

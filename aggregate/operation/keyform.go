@@ -19,12 +19,19 @@ var keyForms = map[string]func(hex string) string{
 	"hex32": func(hex string) string { return hex[:32] },
 	"hex40": func(hex string) string { return hex[:40] },
 	"uuid":  uuid,
+	"uuid4": uuid4,
 }
 
 // uuid is one of version 8 (RFC 9562): its bits are the maker's own.
 func uuid(hex string) string {
 	variant := "89ab"[strings.IndexByte("0123456789abcdef", hex[16])%4]
 	return hex[:8] + "-" + hex[8:12] + "-8" + hex[13:16] + "-" + string(variant) + hex[17:20] + "-" + hex[20:32]
+}
+
+// uuid4 is [uuid] with the version bits of a random UUID, for services that accept no other.
+func uuid4(hex string) string {
+	id := uuid(hex)
+	return id[:14] + "4" + id[15:]
 }
 
 // keyForm is literal text with one form in it.
@@ -41,10 +48,13 @@ func (c *compiler) keyForm(n *node) *keyForm {
 	if source == "" {
 		return nil
 	}
-	out := &keyForm{}
+	out, forms := &keyForm{}, maps.Clone(keyForms)
+	if c.format < 3 {
+		delete(forms, "uuid4")
+	}
 	pieces, err := splitTemplate(source)
 	for _, p := range pieces {
-		switch form := keyForms[p.source]; {
+		switch form := forms[p.source]; {
 		case p.source != "" && (form == nil || out.form != nil):
 			out.form, err = nil, errOpen
 		case p.source != "":
@@ -57,7 +67,7 @@ func (c *compiler) keyForm(n *node) *keyForm {
 	}
 	around := out.before + out.after
 	if err != nil || out.form == nil || len(around) > maxKeyText || strings.ContainsFunc(around, func(r rune) bool { return r < ' ' || r > '~' }) {
-		names := slices.Sorted(maps.Keys(keyForms))
+		names := slices.Sorted(maps.Keys(forms))
 		c.fault(n, "want one of ${%s}, with at most %d characters of ASCII around it", strings.Join(names, "}, ${"), maxKeyText)
 		return nil
 	}
@@ -74,7 +84,7 @@ func (c *Contract) KeyHeader() string {
 	switch {
 	case c.Idempotency != nil:
 		return c.Idempotency.Header
-	case c.Format < 2 || c.send == nil || slices.ContainsFunc(c.send.headers, func(h header) bool { return strings.EqualFold(h.name, keyHeader) }):
+	case c.Format < 2 || c.send == nil || c.send.hasHeader(keyHeader):
 		return ""
 	}
 	return keyHeader
@@ -84,13 +94,13 @@ func (c *Contract) KeyHeader() string {
 // shows of it.
 func KeyIn(text string, key events.IdempotencyKey) bool {
 	hex, ok := strings.CutPrefix(string(key), "ek_")
-	return ok && isDigest(hex) && (strings.Contains(text, hex[:32]) || strings.Contains(text, uuid(hex)))
+	return ok && isDigest(hex) && (strings.Contains(text, hex[:32]) || strings.Contains(text, uuid(hex)) || strings.Contains(text, uuid4(hex)))
 }
 
 // keyHead is the least that all forms begin with.
 const keyHead = 12
 
-var uuidHead = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-8`)
+var uuidHead = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[48]`)
 
 // KeyHeads are beginnings of keys that a text may hold a form of.
 func KeyHeads(text string) (out []events.IdempotencyKey) {

@@ -1,9 +1,7 @@
 package operation
 
 import (
-	"cmp"
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -90,25 +88,4 @@ func refOf(v ref.Val, scrub func(string) string) (string, error) {
 func recordable(s string) bool {
 	says := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsNumber(r) }
 	return len(s) <= maxRef && utf8.ValidString(s) && strings.ContainsFunc(s, says)
-}
-
-// Scrub replaces the values of the contract's secrets in text that is going to
-// be kept.
-func (c *Contract) Scrub(text string, secret func(name string) (string, bool)) string {
-	if secret == nil || text == "" || len(c.Secrets) == 0 {
-		return text
-	}
-	type known struct{ name, value string }
-	var all []known
-	for _, name := range c.Secrets {
-		if value, ok := secret(name); ok && len(value) >= minSecret {
-			all = append(all, known{name, value})
-		}
-	}
-	// The longest first: one secret may be part of another.
-	slices.SortStableFunc(all, func(a, b known) int { return cmp.Compare(len(b.value), len(a.value)) })
-	for _, k := range all {
-		text = strings.ReplaceAll(text, k.value, "[secret "+k.name+"]")
-	}
-	return text
 }

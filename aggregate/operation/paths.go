@@ -7,6 +7,8 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
+
+	"github.com/effectd/effectd/events"
 )
 
 // An answer has no schema. What its rules read of it says what it may look like.
@@ -20,7 +22,7 @@ type reads struct {
 }
 
 func (r *reads) in(source string) {
-	parsed, issues := environment(seeInRule|seeProviderRef, 2).Parse(source)
+	parsed, issues := environment(seeInRule|seeProviderRef, events.LogFormat).Parse(source)
 	if issues != nil && issues.Err() != nil {
 		return
 	}
@@ -41,7 +43,11 @@ func (r *reads) path(e ast.Expr) []any {
 		}
 	case ast.CallKind:
 		call := e.AsCall()
-		if args := call.Args(); call.FunctionName() == operators.Index && args[1].Kind() == ast.LiteralKind {
+		selects := slices.Contains([]string{operators.Index, operators.OptIndex, operators.OptSelect}, call.FunctionName())
+		if call.FunctionName() == "orValue" && call.IsMemberFunction() {
+			return r.path(call.Target())
+		}
+		if args := call.Args(); selects && args[1].Kind() == ast.LiteralKind {
 			if of := r.path(args[0]); of != nil {
 				return append(slices.Clip(of), args[1].AsLiteral().Value())
 			}

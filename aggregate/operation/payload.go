@@ -19,6 +19,8 @@ import (
 type Payload struct {
 	raw   events.Raw
 	value any // nil, bool, int64, float64, string, []any or map[string]any
+	// references is nil unless [Payload.WithReferences] has set it.
+	references map[string]any
 }
 
 // ParsePayload decodes JSON that is in canonical form (see [events.Canonicalize]).

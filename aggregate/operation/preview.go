@@ -44,7 +44,7 @@ func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 		show:         c.expression(s.need("show"), l, sees|seeResponse, givesJSON...),
 	}
 	if q := s.need("query"); q != nil {
-		out.query = c.httpRead(q, l, sees, exposes, methods...)
+		out.query = c.httpRead(q, l, sees, exposes, false, methods...)
 	}
 	return out
 }
@@ -80,12 +80,10 @@ func (c *Contract) Show(r Response, in Input) (events.Raw, error) {
 	if c.Preview == nil {
 		return nil, ErrUnsupported
 	}
-	if r.Status < 200 || r.Status > 299 {
+	if !r.isSuccess() {
 		return nil, fmt.Errorf("the service answered with status %d", r.Status)
 	}
-	v := c.scope(in)
-	v.response = &answer{Response: r}
-	value, err := c.Preview.show.eval(v)
+	value, err := c.Preview.show.eval(c.responseScope(r, in))
 	if err != nil {
 		return nil, errors.New("preview.show cannot be computed from the answer")
 	}

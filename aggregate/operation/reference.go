@@ -70,3 +70,6 @@ var effectFormat = &jsonschema.Format{Name: effectRef, Validate: func(v any) err
 	}
 	return nil
 }}
+
+// ReferenceFields returns the payload fields that name other effects, in the order of the schema.
+func (c *Contract) ReferenceFields() []string { return slices.Clone(c.refs) }

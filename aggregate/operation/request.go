@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"cel.dev/cel-go/common/types"
 )
 
 // request is one HTTP request of a contract, compiled.
@@ -15,53 +17,61 @@ type request struct {
 	headers      []header
 	body         *program // nil: see defaultBody
 	defaultBody  bool     // the payload
-	bodyless     bool     // the contract says so
-	contentType  string   // of a body, when the headers do not say
-	secrets      []string // that it needs, sorted
+	encoding     string
+	repeatLists  bool       // form_lists: repeat
+	transport    *Transport // nil if nothing is set
+	next         *program   // of a query: the URL of the next page; may be nil
+	contentType  string     // of a body, when the headers do not say
+	secrets      []string   // that it needs, sorted
 }
-
-// noBody stands in place of the expression of a body; as an expression it has no meaning.
-const noBody = "none"
 
 type header struct {
 	name  string
 	value *template
 }
 
-// httpSend reads the adapter of kind http.
+// requestKeys3 are the keys that every request has since log format 3.
+var requestKeys3 = append([]string{"encoding", "form_lists"}, transportKeys...)
+
+// httpSend parses the adapter of kind http.
 func (c *compiler) httpSend(n *node, l *language, exposes []string, taken *headerNames) *request {
-	s := c.section(n, "kind", "method", "url", "headers", "body")
-	out := c.request(s, l, seeInTarget, seeInContent|seeSecrets, exposes, taken)
-	out.method = c.oneOf(s.need("method"), "POST", "PUT", "PATCH", "DELETE", "GET")
-	out.defaultBody = out.method != "GET" && !out.bodyless
-	c.bodyless(s, out)
+	s := c.section(n, c.since3(c.since3([]string{"kind", "method", "url", "headers", "body"}, requestKeys3...), "keep_alive")...)
+	out := &request{method: c.oneOf(s.need("method"), "POST", "PUT", "PATCH", "DELETE", "GET")}
+	c.body(out, s, l, seeInContent|seeSecrets, out.method != "GET")
+	c.request(out, s, l, seeInContent, exposes, taken)
+	c.send = out
 	return out
 }
 
-// httpRead reads a query or preview, of one of the methods.
-func (c *compiler) httpRead(n *node, l *language, s sight, exposes []string, methods ...string) *request {
-	sec := c.section(n, "method", "url", "headers", "body")
-	var taken headerNames
-	out := c.request(sec, l, s&^seePrecondition, s|seeSecrets, exposes, &taken)
-	out.method = "GET"
-	if method := sec.get("method"); method != nil {
+// httpRead parses a query or a preview, which must use one of the methods. If paged is true, it may
+// have the key next.
+func (c *compiler) httpRead(n *node, l *language, sees sight, exposes []string, paged bool, methods ...string) *request {
+	keys := c.since3([]string{"method", "url", "headers", "body"}, requestKeys3...)
+	if paged {
+		keys = c.since3(keys, "next")
+	}
+	s := c.section(n, keys...)
+	out := &request{method: "GET"}
+	if method := s.get("method"); method != nil {
 		out.method = c.oneOf(method, methods...)
 	}
-	c.bodyless(sec, out)
-	return out
-}
-
-func (c *compiler) bodyless(s section, r *request) {
-	if body := s.get("body"); body != nil && safe(r.method) && !r.bodyless {
-		c.fault(body, "%s has no body", r.method)
+	c.body(out, s, l, sees|seeSecrets, false)
+	c.request(out, s, l, sees, exposes, &headerNames{})
+	if paged {
+		out.next = c.expression(s.get("next"), l, sees|seeResponse, types.StringKind, types.NullTypeKind)
 	}
+	return out
 }
 
 // safe are the methods that ask for nothing but an answer (RFC 9110, section 9.2.1).
 func safe(method string) bool { return method == "GET" || method == "HEAD" }
 
-func (c *compiler) request(s section, l *language, inURL, inContent sight, exposes []string, taken *headerNames) *request {
-	out := &request{}
+// request parses the URL, the headers and the transport of out, whose body is already parsed.
+func (c *compiler) request(out *request, s section, l *language, sees sight, exposes []string, taken *headerNames) {
+	inURL, inContent := sees, sees|seeSecrets
+	if c.format < 3 {
+		inURL &^= seePrecondition
+	}
 	if n := s.need("url"); n != nil {
 		c.url(out, n, l, inURL, exposes)
 	}
@@ -76,17 +86,32 @@ func (c *compiler) request(s section, l *language, inURL, inContent sight, expos
 		}
 		out.headers = append(out.headers, header{name: c.headerName(name, taken), value: value})
 	}
-	if body := s.get("body"); c.format >= 2 && body != nil && body.shape == text && body.text == noBody {
-		out.bodyless = true
-	} else if out.body = c.expression(body, l, inContent, givesJSON...); out.body != nil {
+	if out.body != nil {
 		out.secrets = append(out.secrets, out.body.secrets...)
 	}
 	if taken.take("Content-Type") {
-		out.contentType = "application/json"
+		out.contentType = defaultContentTypes[out.encoding]
 	}
+	out.transport = c.transport(s, out, c.send, l)
+	out.secrets = append(out.secrets, out.transport.Secrets()...)
 	slices.Sort(out.secrets)
 	out.secrets = slices.Compact(out.secrets)
-	return out
+}
+
+func (r *request) hasHeader(name string) bool {
+	return slices.ContainsFunc(r.headers, func(h header) bool { return strings.EqualFold(h.name, name) })
+}
+
+// requests returns the send, the query and the preview, as far as the contract has them.
+func (c *Contract) requests() []*request {
+	all := []*request{c.send}
+	if c.Reconcile != nil {
+		all = append(all, c.Reconcile.query)
+	}
+	if c.Preview != nil {
+		all = append(all, c.Preview.query)
+	}
+	return slices.DeleteFunc(all, func(r *request) bool { return r == nil })
 }
 
 // url compiles the URL of a request. Scheme, host and port are literal.

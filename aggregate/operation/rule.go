@@ -2,6 +2,7 @@ package operation
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,8 @@ type rule struct {
 	outcome     events.Outcome // zero with notFound
 	means       events.Means
 	notFound    bool
+	retry       bool
+	result      *program // nil if the rule has none
 	providerRef *program // nil: none named
 	cost        []costTerm
 	audit       []demand
@@ -38,10 +41,10 @@ func (c *compiler) rules(n *node, l *language, set ruleSet) []rule {
 }
 
 func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
-	keys := c.known([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup")
+	keys := c.since3(c.known([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup"), "retry", "result")
 	sees := seeInRule
 	if set == ruleQuery {
-		keys, sees = append(keys, "not_found"), sees|seeProviderRef
+		keys, sees = append(keys, "not_found"), sees|seeInQuery
 	}
 	s := c.section(n, keys...)
 	out := rule{name: name, when: c.expression(s.need("when"), l, sees, givesBool...)}
@@ -49,7 +52,7 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 		out.notFound = c.boolean(s.get("not_found"))
 	}
 	if out.notFound {
-		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup"} {
+		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "result"} {
 			if extra := s.get(key); extra != nil {
 				c.fault(extra, "not_found says that nothing is known; it has no %s", key)
 			}
@@ -71,6 +74,11 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 		}
 		out.cost = c.costTerms(cost, l, sees)
 	}
+	out.retry = c.boolean(s.get("retry"))
+	if out.retry && out.outcome != events.OutcomeNoEffect && out.outcome != "" {
+		c.fault(s.get("retry"), "needs outcome no_effect, because only an effect that provably did not happen can be retried")
+	}
+	out.result = c.expression(s.get("result"), l, sees, givesJSON...)
 	c.meets(&out, s, l, sees)
 	return out
 }
@@ -96,6 +104,7 @@ type Reconcile struct {
 	SettlingWindow       time.Duration
 	ResubmitSameKey      bool
 	Auto                 bool
+	AutoFor              time.Duration // how long the ledger polls an accepted job; 0 for not at all
 
 	query *request
 	rules []rule
@@ -104,22 +113,26 @@ type Reconcile struct {
 // maxSettling bounds the time that a service may take to show what it did.
 const maxSettling = 7 * 24 * time.Hour
 
+const maxAutoFor = 365 * 24 * time.Hour
+
 func (c *compiler) reconcile(out *Contract, n *node, l *language) {
 	if n == nil {
 		out.resubmitRules = defaultResubmitRules(out.outcomes)
 		return
 	}
-	s := c.section(n, "query", "rules", "not_found_is_conclusive", "settling_window", "resubmit_same_key", "resubmit_rules", "auto")
+	keys := []string{"query", "rules", "not_found_is_conclusive", "settling_window", "resubmit_same_key", "resubmit_rules", "auto"}
+	s := c.section(n, c.since3(keys, "auto_for")...)
 	r := &Reconcile{
 		NotFoundIsConclusive: c.boolean(s.get("not_found_is_conclusive")),
 		SettlingWindow:       c.duration(s.get("settling_window"), 0, maxSettling, 0),
 		ResubmitSameKey:      c.boolean(s.get("resubmit_same_key")),
 		Auto:                 c.boolean(s.get("auto")),
+		AutoFor:              c.duration(s.get("auto_for"), time.Second, maxAutoFor, 0),
 		rules:                c.rules(s.get("rules"), l, ruleQuery),
 	}
 	if q := s.get("query"); q != nil {
 		r.Query = true
-		r.query = c.httpRead(q, l, seeInQuery|seeInContent, out.Exposes, "GET", "HEAD", "POST")
+		r.query = c.httpRead(q, l, seeInQuery|seeInContent, out.Exposes, true, "GET", "HEAD", "POST")
 		if len(r.rules) == 0 {
 			s.need("rules")
 		}
@@ -140,6 +153,9 @@ func (c *compiler) reconcilable(s section, r *Reconcile) {
 	if r.NotFoundIsConclusive {
 		c.fault(s.get("not_found_is_conclusive"), "it needs a query: declare reconcile.query")
 	}
+	if r.AutoFor > 0 {
+		c.fault(s.get("auto_for"), "it needs a query: declare reconcile.query")
+	}
 	if r.Auto {
 		c.fault(s.get("auto"), "it needs a query: declare reconcile.query")
 	}
@@ -149,7 +165,7 @@ func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *langu
 	own := s.get("resubmit_rules")
 	if r.ResubmitSameKey && (out.Idempotency == nil || !out.Idempotency.coversResubmission) {
 		c.fault(s.get("resubmit_same_key"), "needs idempotency with %s",
-			strings.Join([]string{"scope", "retention", "concurrent: true", "mismatch_rejected: true"}, ", "))
+			strings.Join([]string{"scope", "retention", "concurrent: true", "mismatch_rejected: true (or mismatch: rejected or replayed)"}, ", "))
 	}
 	if own == nil {
 		out.resubmitRules = defaultResubmitRules(out.outcomes)
@@ -171,4 +187,23 @@ func defaultResubmitRules(outcomes []rule) []rule {
 		}
 	}
 	return out
+}
+
+// allRules returns the rules for the send, the query and a resubmission. It may repeat a rule.
+func (c *Contract) allRules() []rule {
+	rules := slices.Concat(c.outcomes, c.resubmitRules)
+	if c.Reconcile != nil {
+		rules = append(rules, c.Reconcile.rules...)
+	}
+	return rules
+}
+
+// RuleRetries reports whether the rule with this name, such as "outcomes[2]", says retry: true.
+func (c *Contract) RuleRetries(name string) bool {
+	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.retry })
+}
+
+// HasResult reports whether any rule has a result.
+func (c *Contract) HasResult() bool {
+	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.result != nil })
 }

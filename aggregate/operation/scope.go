@@ -2,6 +2,7 @@ package operation
 
 import (
 	"strings"
+	"time"
 
 	"cel.dev/cel-go/cel"
 
@@ -19,6 +20,9 @@ type Input struct {
 	// Secret answers with the value of a declared secret. It is asked when a
 	// header or body is built and when a response is scrubbed; nil knows none.
 	Secret func(name string) (string, bool)
+	// SentAt is the time of the claim, which queries read as sent_at. If it is zero, an expression
+	// that reads it fails.
+	SentAt time.Time
 }
 
 // scope resolves the variables of one evaluation. Which of them an expression
@@ -46,6 +50,13 @@ func (c *Contract) scope(in Input) *scope {
 	return s
 }
 
+// responseScope returns the scope for expressions that read a response.
+func (c *Contract) responseScope(r Response, in Input) *scope {
+	s := c.scope(in)
+	s.response = &answer{Response: r}
+	return s
+}
+
 // ResolveName answers with the value of a variable.
 func (s *scope) ResolveName(name string) (any, bool) {
 	switch name {
@@ -53,6 +64,10 @@ func (s *scope) ResolveName(name string) (any, bool) {
 		return s.payload, true
 	case "precondition":
 		return s.precondition, true
+	case "references":
+		return s.Payload.references, s.Payload.references != nil
+	case "sent_at":
+		return s.SentAt.UTC(), !s.SentAt.IsZero()
 	case "resource":
 		return s.Resource, true
 	case "effect_id":

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -35,6 +36,14 @@ func (c *compiler) known(keys []string, since2 ...string) []string {
 		return keys
 	}
 	return append(keys, since2...)
+}
+
+// since3 adds the keys that exist since log format 3.
+func (c *compiler) since3(keys []string, added ...string) []string {
+	if c.format < 3 {
+		return keys
+	}
+	return append(slices.Clip(keys), added...)
 }
 
 // need returns a field that must be there, nil with a fault when it is not.
@@ -88,15 +97,21 @@ func (c *compiler) integer(n *node, low, high, absent int64) int64 {
 	return v
 }
 
+var wholeDays = regexp.MustCompile(`^([0-9]{1,5})d$`)
+
 func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Duration {
 	if n == nil {
 		return absent
 	}
-	if n.shape != text {
+	if n.shape != text && (c.format < 3 || n.text != "0") {
 		c.fault(n, "want a duration such as 10m, 2s or 24h, got %s", n.shape)
 		return absent
 	}
 	d, err := time.ParseDuration(n.text)
+	if m := wholeDays.FindStringSubmatch(n.text); m != nil && c.format >= 3 {
+		d, err = time.ParseDuration(m[1] + "h")
+		d *= 24
+	}
 	switch {
 	case err != nil:
 		c.fault(n, "want a duration such as 10m, 2s or 24h")

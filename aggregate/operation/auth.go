@@ -1,0 +1,201 @@
+package operation
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// The values of [Auth.Kind].
+const (
+	AuthBasic  = "basic"
+	AuthOAuth2 = "oauth2"
+	AuthSigV4  = "aws_sigv4"
+)
+
+// The values of [Auth.Grant].
+const (
+	GrantClientCredentials = "client_credentials"
+	GrantJWTBearer         = "jwt_bearer"
+)
+
+// The values of [Auth.ClientAuth].
+const (
+	ClientAuthBasic = "basic" // in the Authorization header
+	ClientAuthBody  = "body"  // as client_id and client_secret in the form
+)
+
+// Auth describes how a request is authenticated. Only the fields of its Kind are set.
+type Auth struct {
+	Kind string
+
+	// Kind basic.
+	User     Identity
+	Password string // name of a secret; if empty, the password is empty
+
+	// Kind oauth2.
+	Grant    string
+	TokenURL string
+	Scopes   []string
+	Header   string // header that carries the bare token; if empty, "Authorization: Bearer TOKEN"
+
+	// Grant client_credentials.
+	ClientID     Identity
+	ClientSecret string // name of a secret
+	ClientAuth   string
+	Params       [][2]string // additional form parameters of the token request
+
+	// Grant jwt_bearer.
+	Issuer   Identity
+	Key      string // name of the secret that holds an RSA private key in PEM
+	KeyID    string // optional kid header
+	Subject  string // optional sub claim
+	Audience string // aud claim; the default is TokenURL
+
+	// Kind aws_sigv4.
+	Service, Region string
+	AccessKeyID     string // name of a secret
+	SecretAccessKey string // name of a secret
+	SessionToken    string // name of a secret; optional
+}
+
+// An Identity is a user name or client ID. The file either gives it literally or names a secret.
+type Identity struct {
+	Literal string
+	Secret  string
+}
+
+// Value returns the identity. It returns false if the identity is a secret that has no value.
+func (i Identity) Value(secret func(name string) (string, bool)) (string, bool) {
+	if i.Secret == "" {
+		return i.Literal, true
+	}
+	return secret(i.Secret)
+}
+
+// setsHeader reports whether authentication writes the named header.
+func (a *Auth) setsHeader(name string) bool {
+	names := []string{cmp.Or(a.Header, "Authorization")}
+	if a.Kind == AuthSigV4 {
+		names = append(names, "X-Amz-Date", "X-Amz-Security-Token")
+	}
+	return slices.ContainsFunc(names, func(set string) bool { return strings.EqualFold(set, name) })
+}
+
+func (c *compiler) auth(n *node, l *language) *Auth {
+	if n.isDisabled() {
+		return nil
+	}
+	if n.shape != object {
+		c.fault(n, "want a mapping, got %s", n.shape)
+		return nil
+	}
+	out := &Auth{Kind: c.oneOf(c.need(n, "kind"), AuthBasic, AuthOAuth2, AuthSigV4)}
+	switch out.Kind {
+	case AuthBasic:
+		c.basicAuth(out, n, l)
+	case AuthOAuth2:
+		c.oauth(out, n, l)
+	case AuthSigV4:
+		s := c.section(n, "kind", "service", "region", "access_key_id", "secret_access_key", "session_token")
+		out.Service, out.Region = c.awsName(s.need("service")), c.awsName(s.need("region"))
+		out.AccessKeyID = c.secret(s.need("access_key_id"), l, checkHeaderValue)
+		out.SecretAccessKey = c.secret(s.need("secret_access_key"), l, nil)
+		out.SessionToken = c.secret(s.get("session_token"), l, checkHeaderValue)
+	default:
+		return nil
+	}
+	return out
+}
+
+func (c *compiler) basicAuth(out *Auth, n *node, l *language) {
+	s := c.section(n, "kind", "user", "password")
+	user := s.need("user")
+	// Without a password the user name is the credential, so it must be a secret.
+	if user != nil && (s.get("password") == nil || upperCaseName.MatchString(user.text) || slices.Contains(l.secrets, user.text)) {
+		out.User.Secret = c.secret(user, l, checkUser)
+	} else if out.User.Literal = c.literal(user); strings.Contains(out.User.Literal, ":") {
+		c.fault(user, "a user name cannot contain a colon")
+	}
+	out.Password = c.secret(s.get("password"), l, nil)
+}
+
+// oauthParams are the parameters of a token request that have their own keys.
+var oauthParams = []string{"grant_type", "scope", "client_id", "client_secret"}
+
+func (c *compiler) oauth(out *Auth, n *node, l *language) {
+	out.Grant = GrantClientCredentials
+	if grant := n.get("grant"); grant != nil {
+		out.Grant = c.oneOf(grant, GrantClientCredentials, GrantJWTBearer)
+	}
+	keys := []string{"kind", "grant", "token_url", "scopes", "header"}
+	switch out.Grant {
+	case GrantJWTBearer:
+		s := c.section(n, append(keys, "issuer", "key", "key_id", "subject", "audience")...)
+		out.Issuer = c.identity(s.need("issuer"), l)
+		out.Key = c.secret(s.need("key"), l, checkRSAKey)
+		out.KeyID, out.Subject = c.literal(s.get("key_id")), c.literal(s.get("subject"))
+		out.Audience = c.literal(s.get("audience"))
+	case GrantClientCredentials:
+		s := c.section(n, append(keys, "client_id", "client_secret", "client_auth", "params")...)
+		out.ClientID = c.identity(s.need("client_id"), l)
+		out.ClientSecret = c.secret(s.need("client_secret"), l, nil)
+		out.ClientAuth = cmp.Or(c.oneOf(s.get("client_auth"), ClientAuthBasic, ClientAuthBody), ClientAuthBasic)
+		for _, f := range c.mapFields(s.get("params"), maxNames) {
+			if slices.Contains(oauthParams, f.name) {
+				c.fault(f.value, "effectd sets this parameter")
+			}
+			out.Params = append(out.Params, [2]string{f.name, c.literal(f.value)})
+		}
+	}
+	tokenURL := c.need(n, "token_url")
+	if out.TokenURL = c.literal(tokenURL); out.TokenURL != "" {
+		if message := badURL(&template{parts: []part{{literal: out.TokenURL}}}); message != "" {
+			c.fault(tokenURL, "%s", message)
+		}
+	}
+	if out.Grant == GrantJWTBearer {
+		out.Audience = cmp.Or(out.Audience, out.TokenURL)
+	}
+	out.Scopes = c.names(n.get("scopes"), maxNames, oauthScope.MatchString, "one scope, without spaces or quotes")
+	out.Header = c.headerName(n.get("header"), &headerNames{})
+	if strings.EqualFold(out.Header, "Authorization") {
+		out.Header = ""
+	}
+}
+
+// oauthScope matches a scope-token of RFC 6749, section 3.3.
+var oauthScope = regexp.MustCompile(`^[!#-\[\]-~]+$`)
+
+// identity parses a value that names a secret if one has that name, and is literal otherwise.
+func (c *compiler) identity(n *node, l *language) Identity {
+	value := c.literal(n)
+	if slices.Contains(l.secrets, value) {
+		return Identity{Secret: value}
+	}
+	if upperCaseName.MatchString(value) && strings.Contains(value, "_") {
+		c.warn(n, "looks like the name of a secret, but is sent literally", "list it in secrets if it is a secret")
+	}
+	return Identity{Literal: value}
+}
+
+// literal parses a string that is not a template.
+func (c *compiler) literal(n *node) string {
+	value := c.str(n)
+	if strings.Contains(value, "${") {
+		c.fault(n, "this value is literal and cannot contain ${…}")
+		return ""
+	}
+	return value
+}
+
+var awsName = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
+
+func (c *compiler) awsName(n *node) string {
+	name := c.str(n)
+	if name != "" && !awsName.MatchString(name) {
+		c.fault(n, "want a literal name such as s3 or us-east-1")
+	}
+	return name
+}

@@ -1,0 +1,125 @@
+package operation
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"cel.dev/cel-go/common/types"
+)
+
+// The values of the key encoding.
+const (
+	encodingJSON = "json"
+	encodingForm = "form"
+	encodingRaw  = "raw"
+)
+
+// defaultContentTypes apply if the headers of a request have no Content-Type.
+var defaultContentTypes = map[string]string{
+	encodingJSON: "application/json",
+	encodingForm: "application/x-www-form-urlencoded",
+	encodingRaw:  "application/octet-stream",
+}
+
+// bodyKinds are the types that the body expression may have.
+var bodyKinds = map[string][]types.Kind{
+	encodingJSON: givesJSON,
+	encodingForm: {types.MapKind},
+	encodingRaw:  {types.StringKind, types.BytesKind},
+}
+
+// noBody is the value of body for a request without one. It is not a valid expression.
+const noBody = "none"
+
+// maxBody limits the size of a body, in bytes.
+const maxBody = 4 << 20
+
+// body parses the body of r and its encoding. If the file has no body and sendsPayload is true,
+// the payload is the body.
+func (c *compiler) body(r *request, s section, l *language, sees sight, sendsPayload bool) {
+	body := s.get("body")
+	r.encoding = encodingJSON
+	if c.format >= 3 {
+		r.encoding = cmp.Or(c.oneOf(s.get("encoding"), encodingJSON, encodingForm, encodingRaw), encodingJSON)
+		lists := s.get("form_lists")
+		r.repeatLists = c.oneOf(lists, "indexed", "repeat") == "repeat"
+		if lists != nil && r.encoding != encodingForm {
+			c.fault(lists, "needs encoding: form")
+		}
+	}
+	switch {
+	case body == nil:
+		r.defaultBody = sendsPayload
+	case c.format >= 2 && body.shape == text && body.text == noBody:
+	default:
+		r.body = c.expression(body, l, sees, bodyKinds[r.encoding]...)
+		if safe(r.method) {
+			c.fault(body, "%s has no body", r.method)
+		}
+	}
+	switch {
+	case r.body == nil && !r.defaultBody:
+	case r.encoding == encodingRaw && r.defaultBody:
+		c.fault(s.get("encoding"), "raw needs a body that gives a string or bytes, such as body: payload.text")
+	case r.encoding == encodingForm:
+		c.checkForm(r, cmp.Or(body, s.get("encoding")), l, sees)
+	case s.get("encoding") == nil:
+		c.checkContentType(s.get("headers"))
+	}
+}
+
+// checkContentType warns if a JSON body is labeled as something else.
+func (c *compiler) checkContentType(headers *node) {
+	for _, f := range headers.members() {
+		mediaType, _, _ := strings.Cut(strings.ToLower(f.value.text), ";")
+		if strings.EqualFold(f.name, "Content-Type") && !strings.Contains(mediaType, "json") {
+			c.warn(f.value, "Content-Type is not JSON, but the body is sent as JSON because encoding is not set",
+				"set encoding to form or raw, or to json if that is intended")
+		}
+	}
+}
+
+// renderBody returns nil for a request without a body.
+func (r *request) renderBody(v *scope) ([]byte, error) {
+	if r.body == nil {
+		switch {
+		case !r.defaultBody:
+			return nil, nil
+		case r.encoding == encodingForm:
+			return limitBody(encodeForm(v.Payload.value, r.repeatLists))
+		default:
+			return v.Payload.raw, nil
+		}
+	}
+	value, err := r.body.eval(v)
+	if err != nil {
+		return nil, errBody
+	}
+	switch r.encoding {
+	case encodingRaw:
+		out, ok := bytesOf(value)
+		if !ok {
+			return nil, errors.New("encoding raw needs a string or bytes")
+		}
+		return limitBody(out, nil)
+	case encodingForm:
+		native, err := nativeOf(value)
+		if err != nil {
+			return nil, err
+		}
+		return limitBody(encodeForm(native, r.repeatLists))
+	default:
+		return limitBody(jsonOf(value))
+	}
+}
+
+var errBodyTooLong = fmt.Errorf("longer than %d bytes", maxBody)
+
+func limitBody(body []byte, err error) ([]byte, error) {
+	if err == nil && len(body) > maxBody {
+		return nil, errBodyTooLong
+	}
+	return body, err
+}

@@ -1,0 +1,193 @@
+package operation
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+)
+
+var (
+	errFormNotMap   = errors.New("encoding form needs a map")
+	errNestedList   = errors.New("a form cannot hold a nested list (a list directly inside a list)")
+	errRepeatedMap  = errors.New("a form whose form_lists is repeat cannot hold a map inside a list")
+	errFormBrackets = errors.New("a nested member of a form has an empty name or a bracket in its name")
+)
+
+// encodeForm encodes a JSON object as application/x-www-form-urlencoded, with members in the order
+// of their names. Null values, empty lists and empty maps produce no parameter.
+func encodeForm(value any, repeatLists bool) ([]byte, error) {
+	members, ok := value.(map[string]any)
+	if !ok {
+		return nil, errFormNotMap
+	}
+	f := formEncoder{out: []byte{}, repeatLists: repeatLists}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if err := f.add(url.QueryEscape(name), members[name], false); err != nil {
+			return nil, err
+		}
+	}
+	return f.out, nil
+}
+
+type formEncoder struct {
+	out         []byte
+	repeatLists bool
+}
+
+// add appends the parameters for a value. The name is already escaped.
+func (f *formEncoder) add(name string, value any, inList bool) error {
+	var text string
+	switch value := value.(type) {
+	case nil:
+		return nil
+	case []any:
+		return f.addList(name, value, inList)
+	case map[string]any:
+		return f.addMap(name, value, inList)
+	case string:
+		text = value
+	case bool:
+		text = strconv.FormatBool(value)
+	case int64:
+		text = strconv.FormatInt(value, 10)
+	case float64:
+		text = strconv.FormatFloat(value, 'f', -1, 64)
+	}
+	if len(f.out) > 0 {
+		f.out = append(f.out, '&')
+	}
+	// Check as the body grows, because a long name is repeated for every item below it.
+	if f.out = append(f.out, name+"="+url.QueryEscape(text)...); len(f.out) > maxBody {
+		return errBodyTooLong
+	}
+	return nil
+}
+
+func (f *formEncoder) addList(name string, items []any, inList bool) error {
+	if inList {
+		return errNestedList
+	}
+	for i, item := range items {
+		itemName := name
+		if !f.repeatLists {
+			itemName += "[" + strconv.Itoa(i) + "]"
+		}
+		if err := f.add(itemName, item, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *formEncoder) addMap(name string, members map[string]any, inList bool) error {
+	if inList && f.repeatLists {
+		return errRepeatedMap
+	}
+	for _, member := range slices.Sorted(maps.Keys(members)) {
+		// Services decode a name before they split it, so escaping a bracket would not help (O3).
+		if member == "" || strings.ContainsAny(member, "[]") {
+			return errFormBrackets
+		}
+		if err := f.add(name+"["+url.QueryEscape(member)+"]", members[member], false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkForm reports a body that a form cannot hold, as far as the expression and the payload's
+// schema show it. encodeForm refuses the remaining cases when it renders the request.
+func (c *compiler) checkForm(r *request, at *node, l *language, sees sight) {
+	source := "payload"
+	if r.body != nil {
+		source = at.text
+	}
+	_, checked, _, err := l.check(source, sees)
+	if err == nil {
+		f := formChecker{tree: checked.NativeRep(), input: c.inputSchema, repeatLists: r.repeatLists}
+		if kinds := f.schemaOf(f.tree.Expr()).get("type").words(); len(kinds) > 0 && !slices.Contains(kinds, "object") {
+			err = errFormNotMap
+		} else {
+			err = f.expression(f.tree.Expr(), false)
+		}
+	}
+	if err != nil {
+		c.fault(at, "%s", err)
+	}
+}
+
+type formChecker struct {
+	tree        *ast.AST
+	input       *node // the payload's schema; nil if the file has none
+	repeatLists bool
+}
+
+// place checks the position of one list or map.
+func (f formChecker) place(isList, isMap, inList bool) error {
+	switch {
+	case inList && isList:
+		return errNestedList
+	case inList && isMap && f.repeatLists:
+		return errRepeatedMap
+	}
+	return nil
+}
+
+func (f formChecker) expression(e ast.Expr, inList bool) error {
+	err := cmp.Or(f.celType(f.tree.GetType(e.ID()), inList), f.schema(f.schemaOf(e), inList))
+	switch e.Kind() {
+	case ast.ListKind:
+		for _, item := range e.AsList().Elements() {
+			err = cmp.Or(err, f.expression(item, true))
+		}
+	case ast.MapKind:
+		for _, entry := range e.AsMap().Entries() {
+			err = cmp.Or(err, f.expression(entry.AsMapEntry().Value(), false))
+		}
+	case ast.CallKind:
+		if call := e.AsCall(); call.FunctionName() == operators.Conditional {
+			err = cmp.Or(err, f.expression(call.Args()[1], inList), f.expression(call.Args()[2], inList))
+		}
+	}
+	return err
+}
+
+func (f formChecker) celType(t *types.Type, inList bool) error {
+	isList, isMap := t.Kind() == types.ListKind, t.Kind() == types.MapKind
+	if err := f.place(isList, isMap, inList); err != nil || !isList && !isMap {
+		return err
+	}
+	return f.celType(t.Parameters()[len(t.Parameters())-1], isList)
+}
+
+func (f formChecker) schema(n *node, inList bool) error {
+	if n == nil {
+		return nil
+	}
+	kinds := n.get("type").words()
+	err := cmp.Or(f.place(slices.Contains(kinds, "array"), slices.Contains(kinds, "object"), inList),
+		f.schema(n.get("items"), true), f.schema(n.get("additionalProperties"), false))
+	for _, property := range n.get("properties").members() {
+		err = cmp.Or(err, f.schema(property.value, false))
+	}
+	return err
+}
+
+// schemaOf returns the schema of an expression that selects a part of the payload, or else nil.
+func (f formChecker) schemaOf(e ast.Expr) *node {
+	if e.Kind() == ast.IdentKind && identifier(e) == "payload" {
+		return f.input
+	}
+	if operand, name, _ := selection(e); operand != nil {
+		return f.schemaOf(operand).get("properties").get(name)
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package operation
+
+import (
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+// Defaults and limits for kept responses.
+const (
+	DefaultResponseKeep = 7 * 24 * time.Hour
+
+	maxResponseKeep     = 365 * 24 * time.Hour
+	maxKeptResponse     = 16 << 10 // bytes
+	maxReturnedResponse = 1 << 20  // bytes
+)
+
+func (c *compiler) keeping(out *Contract, s section) {
+	keep, returned := s.get("response_keep"), s.get("return_response")
+	out.ResponseKeep = c.duration(keep, 0, maxResponseKeep, DefaultResponseKeep)
+	out.ReturnResponse = c.boolean(returned)
+	switch {
+	case out.ReturnResponse && out.Kind == KindFile:
+		c.fault(returned, "kind file has no response")
+	case out.ReturnResponse && out.ResponseKeep == 0:
+		c.fault(returned, "needs a response_keep above 0s")
+	}
+}
+
+// ResponseLimit returns how many bytes of the body to keep of a response with the given outcome,
+// which is empty if it is unknown. Zero means that the response is not kept at all.
+func (c *Contract) ResponseLimit(outcome events.Outcome) int {
+	switch {
+	case c.ReturnResponse:
+		return maxReturnedResponse
+	case c.ResponseKeep == 0 || c.Payload == PayloadProtected || outcome == events.OutcomeSucceeded:
+		return 0
+	default:
+		return maxKeptResponse
+	}
+}

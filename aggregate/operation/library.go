@@ -1,0 +1,154 @@
+package operation
+
+import (
+	"encoding/base64"
+	"net/url"
+	"strings"
+	"time"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/overloads"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+)
+
+// format3Library returns the syntax and functions that expressions have since log format 3. The
+// version of the optional library is fixed, so that an upgrade of CEL changes no contract (O11).
+func format3Library() []cel.EnvOption {
+	unary := func(id string, from, to *cel.Type, f func(ref.Val) ref.Val) cel.FunctionOpt {
+		return cel.Overload(id, []*cel.Type{from}, to, cel.UnaryBinding(f))
+	}
+	encode := func(v ref.Val) ref.Val {
+		b, _ := bytesOf(v)
+		return types.String(base64.StdEncoding.EncodeToString(b))
+	}
+	return []cel.EnvOption{
+		cel.OptionalTypes(cel.OptionalTypesVersion(2)),
+		cel.Function("base64.encode",
+			unary("base64_encode_bytes", cel.BytesType, cel.StringType, encode),
+			unary("base64_encode_string", cel.StringType, cel.StringType, encode)),
+		cel.Function("base64.decode", unary("base64_decode_string", cel.StringType, cel.BytesType, decodeBase64)),
+		cel.Function("url.encode", unary("url_encode_string", cel.StringType, cel.StringType, func(v ref.Val) ref.Val {
+			return types.String(strings.ReplaceAll(url.QueryEscape(string(v.(types.String))), "+", "%20"))
+		})),
+		cel.Function("xml.children", cel.Overload("xml_children", []*cel.Type{cel.DynType, cel.StringType},
+			cel.ListType(cel.DynType), cel.BinaryBinding(xmlChildren))),
+	}
+}
+
+// bytesOf returns the content of a string or of bytes.
+func bytesOf(v ref.Val) ([]byte, bool) {
+	switch v := v.(type) {
+	case types.String:
+		return []byte(v), true
+	case types.Bytes:
+		return append([]byte{}, v...), true
+	default:
+		return nil, false
+	}
+}
+
+// decodeBase64 accepts the standard and the URL-safe alphabet, with or without padding.
+func decodeBase64(v ref.Val) ref.Val {
+	for _, e := range []*base64.Encoding{base64.StdEncoding, base64.RawStdEncoding, base64.URLEncoding, base64.RawURLEncoding} {
+		if b, err := e.DecodeString(string(v.(types.String))); err == nil {
+			return types.Bytes(b)
+		}
+	}
+	return types.NewErr("invalid base64")
+}
+
+// xmlChildren returns the children of an element that have a name, as a list of any length.
+func xmlChildren(element, name ref.Val) ref.Val {
+	var children []ref.Val
+	switch element := element.(type) {
+	case types.String: // an element without children
+	case traits.Mapper:
+		child, found := element.Find(name)
+		if list, ok := child.(traits.Lister); ok {
+			return list
+		}
+		if found {
+			children = append(children, child)
+		}
+	default:
+		return types.NewErr("not an XML element")
+	}
+	return types.NewRefValList(adapter{}, children)
+}
+
+// allowNull rewrites `c ? "text" : null` and `o.orValue(null)` to use dyn(null). CEL's type checker
+// would reject them, but null is how an expression omits a form member or ends the pages.
+func allowNull(tree *ast.AST) {
+	factory, id := ast.NewExprFactory(), ast.MaxID(tree)
+	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if e.Kind() != ast.CallKind {
+			return
+		}
+		args := e.AsCall().Args()
+		switch e.AsCall().FunctionName() {
+		case operators.Conditional:
+			args = args[1:]
+		case "orValue":
+		default:
+			return
+		}
+		for _, arg := range args {
+			if arg.Kind() == ast.LiteralKind && arg.AsLiteral() == types.NullValue {
+				id++
+				arg.SetKindCase(factory.NewCall(arg.ID(), overloads.TypeConvertDyn, factory.NewLiteral(id, types.NullValue)))
+			}
+		}
+	}))
+}
+
+// plainValue converts the values of format 3 that JSON lacks. An optional becomes its value or
+// null, and a timestamp becomes an RFC 3339 string in UTC. If deep is false, plainValue does not
+// descend into lists and maps.
+func plainValue(v ref.Val, deep bool) ref.Val {
+	switch v := v.(type) {
+	case *types.Optional:
+		if !v.HasValue() {
+			return types.NullValue
+		}
+		return plainValue(v.GetValue(), deep)
+	case types.Timestamp:
+		return types.String(v.UTC().Format(time.RFC3339Nano))
+	case traits.Lister:
+		if deep {
+			var items []ref.Val
+			for it := v.Iterator(); it.HasNext() == types.True; {
+				items = append(items, plainValue(it.Next(), true))
+			}
+			return types.NewRefValList(adapter{}, items)
+		}
+	case traits.Mapper:
+		if deep {
+			members := map[ref.Val]ref.Val{}
+			for it := v.Iterator(); it.HasNext() == types.True; {
+				if key := it.Next(); key.Type() == types.StringType {
+					members[key] = plainValue(v.Get(key), true)
+				} else {
+					return v // not JSON in any case
+				}
+			}
+			return types.NewRefValMap(adapter{}, members)
+		}
+	}
+	return v
+}
+
+// plainType returns the type of what plainValue returns for a value of type t.
+func plainType(t *types.Type) *types.Type {
+	switch {
+	case t.Kind() == types.TimestampKind:
+		return types.StringType
+	case t.Kind() == types.OpaqueKind && t.TypeName() == types.OptionalType.TypeName() && len(t.Parameters()) == 1:
+		return plainType(t.Parameters()[0])
+	default:
+		return t
+	}
+}

@@ -1,0 +1,95 @@
+package operation
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A Rate limits the sends of an operation to Count in each Per. The zero Rate sets no limit.
+type Rate struct {
+	Count int64
+	Per   time.Duration // a second, a minute or an hour
+}
+
+var rateUnits = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}
+
+// Interval returns the time between two evenly spaced sends, rounded up. It is zero without a limit.
+func (r Rate) Interval() time.Duration {
+	if r.Count == 0 {
+		return 0
+	}
+	return (r.Per + time.Duration(r.Count) - 1) / time.Duration(r.Count)
+}
+
+// String returns the rate as an operation file writes it, or "" without a limit.
+func (r Rate) String() string {
+	for unit, per := range rateUnits {
+		if per == r.Per {
+			return strconv.FormatInt(r.Count, 10) + "/" + unit
+		}
+	}
+	return ""
+}
+
+var rateSyntax = regexp.MustCompile(`^([1-9][0-9]{0,8})/([smh])$`)
+
+func (c *compiler) pacing(out *Contract, s section) {
+	if n := s.get("rate"); n != nil {
+		if m := rateSyntax.FindStringSubmatch(n.text); m != nil {
+			count, _ := strconv.ParseInt(m[1], 10, 64) // at most nine digits
+			out.Rate = Rate{count, rateUnits[m[2]]}
+		} else {
+			c.fault(n, "want a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
+		}
+	}
+	n := s.get("on_unreachable")
+	out.WaitsIfUnreachable = c.oneOf(n, "fail", "wait") == "wait"
+	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != "" {
+		c.fault(n, "wait needs kind http, because only that adapter connects before the claim")
+	}
+}
+
+// HonorsRetryAfter reports whether a Retry-After header delays the later sends of the operation.
+func (c *Contract) HonorsRetryAfter() bool { return c.Rate.Count > 0 || c.WaitsIfUnreachable }
+
+// MaxRetryAfter is the longest delay that a service can request.
+const MaxRetryAfter = 10 * time.Minute
+
+// RetryAfter returns the delay that a 429 or 503 response requests, at most [MaxRetryAfter]. It
+// returns zero for another status, and for a header that is missing, malformed or in the past.
+//
+// A date is measured from the response's Date header if there is one, because the service's clock
+// may differ from now.
+func (r Response) RetryAfter(now time.Time) time.Duration {
+	value := strings.TrimSpace(r.Headers["retry-after"])
+	if r.Status != 429 && r.Status != 503 {
+		return 0
+	}
+	if delaySeconds.MatchString(value) {
+		seconds, _ := strconv.ParseFloat(value, 64) // +Inf if it is out of range
+		return time.Duration(min(seconds, MaxRetryAfter.Seconds()) * float64(time.Second))
+	}
+	until, ok := parseHTTPDate(value)
+	if !ok {
+		return 0
+	}
+	if date, ok := parseHTTPDate(r.Headers["date"]); ok {
+		now = date
+	}
+	return max(0, min(until.Sub(now), MaxRetryAfter))
+}
+
+// delaySeconds also matches a fraction, which RFC 9110 does not allow but Shopify sends.
+var delaySeconds = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
+
+// parseHTTPDate parses the three formats of RFC 9110, section 5.6.7.
+func parseHTTPDate(value string) (time.Time, bool) {
+	for _, layout := range []string{"Mon, 02 Jan 2006 15:04:05 GMT", "Monday, 02-Jan-06 15:04:05 GMT", time.ANSIC} {
+		if t, err := time.Parse(layout, value); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}

@@ -1,0 +1,124 @@
+package operation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"cel.dev/cel-go/common/types"
+
+	"github.com/effectd/effectd/events"
+)
+
+// Precondition describes how the state that the producer saw is passed to the service.
+type Precondition struct {
+	Header   string        // for kind http; empty if the body or the URL carries the precondition
+	Validity time.Duration // limits the lifetime of a binding with a precondition; 0 for no limit
+	Required bool          // a request without a precondition is refused
+
+	from *program
+}
+
+// precondition parses the precondition section. For kinds other than http, send is nil.
+func (c *compiler) precondition(kind string, n *node, l *language, send *request, taken *headerNames) *Precondition {
+	if n == nil {
+		return nil
+	}
+	keys := c.known([]string{"from", "validity"}, "required")
+	switch kind {
+	case KindHTTP, "":
+		keys = append(keys, "header")
+	case KindNATS, KindExec:
+		c.fault(n, "kind %s has no precondition", kind)
+		return nil
+	}
+	s := c.section(n, keys...)
+	out := &Precondition{Validity: c.duration(s.get("validity"), time.Second, maxExpires, 0), Required: c.boolean(s.get("required"))}
+	if kind == KindHTTP && (s.get("header") != nil || c.format < 3 || !send.reads("precondition")) {
+		out.Header = c.headerName(s.need("header"), taken)
+	}
+	out.from = c.expression(s.need("from"), l, seePrecondition, types.StringKind)
+	return out
+}
+
+// CheckPrecondition reports whether a new request may carry this precondition, or none. The error
+// wraps [ErrPrecondition], or is [ErrNoPrecondition].
+func (c *Contract) CheckPrecondition(raw events.Raw) error {
+	return c.CheckPreconditionIn(events.LogFormat, raw)
+}
+
+// CheckPreconditionIn is like [Contract.CheckPrecondition] for a request that a log of the given
+// format has recorded. Logs before format 3 may hold blank and wildcard preconditions.
+func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
+	state, err := c.precondition(raw)
+	if err != nil || c.Precondition == nil {
+		return err
+	}
+	p := c.Precondition
+	if state == "" && p.Required {
+		return ErrNoPrecondition
+	}
+	if state == "" || format < 3 {
+		return nil
+	}
+	tags := entityTags(state)
+	// If-None-Match: * is not a wildcard in this sense: it forbids changing anything that exists.
+	wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
+	switch {
+	case p.Required && (len(tags) == 0 || wildcard):
+		return ErrNoPrecondition
+	case len(tags) == 0:
+		return fmt.Errorf("%w: precondition.from gives blank text", ErrPrecondition)
+	}
+	return nil
+}
+
+// entityTags returns the non-blank items of a comma-separated list. It strips what lenient servers
+// strip: spaces, quotes and the weak prefix. It also strips invisible characters.
+func entityTags(list string) (tags []string) {
+	ignored := func(r rune) bool { return r == '"' || unicode.IsSpace(r) || r != '/' && r != '%' && deceptive(r) }
+	for tag := range strings.SplitSeq(list, ",") {
+		tag = strings.TrimPrefix(strings.TrimFunc(tag, ignored), "W/")
+		if tag = strings.TrimFunc(tag, ignored); tag != "" {
+			tags = append(tags, tag)
+		}
+	}
+	return tags
+}
+
+// precondition returns the text to pass on, or "" if the request has no precondition.
+func (c *Contract) precondition(raw events.Raw) (string, error) {
+	if len(raw) == 0 || string(raw) == "null" {
+		return "", nil
+	}
+	if c.Precondition == nil {
+		return "", ErrPrecondition
+	}
+	value, err := c.Precondition.from.eval(c.scope(Input{Precondition: raw}))
+	if err != nil {
+		return "", fmt.Errorf("%w: precondition.from cannot be computed", ErrPrecondition)
+	}
+	state, err := textOf(value)
+	switch {
+	case err != nil || state == "" || len(state) > maxRendered:
+		return "", fmt.Errorf("%w: precondition.from gives no text", ErrPrecondition)
+	case c.Kind == KindFile && !isDigest(state):
+		return "", fmt.Errorf("%w: precondition.from gives no SHA-256 in lower-case hex", ErrPrecondition)
+	}
+	if _, err := escapeLine(state); err != nil {
+		return "", fmt.Errorf("%w: precondition.from gives %w", ErrPrecondition, err)
+	}
+	return state, nil
+}
+
+// SamplePrecondition returns a precondition that has every member that an expression reads. Each
+// has the value filler, unless an expression compares it with a constant. The result is nil if the
+// contract takes no precondition.
+func (c *Contract) SamplePrecondition(filler string) events.Raw {
+	if c.Precondition == nil {
+		return nil
+	}
+	return events.CanonicalOf(readsOf(c.sampled...).made(filler, "precondition"))
+}

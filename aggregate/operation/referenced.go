@@ -1,0 +1,85 @@
+package operation
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
+
+// WithReferences returns p together with the values that expressions read as references.MEMBER.
+// An empty value is absent, so reading it is an error. Every function that evaluates an expression, including
+// [Contract.Resource] and [Contract.Bound], takes the values from the payload that it is given.
+func (p Payload) WithReferences(values events.References) Payload {
+	p.references = make(map[string]any, len(values))
+	for field, r := range values {
+		members := map[string]any{}
+		if r.ProviderRef != "" {
+			members["provider_ref"] = r.ProviderRef
+		}
+		if result, ok := lenient(r.Result); ok {
+			members["result"] = result
+		}
+		p.references[field] = members
+	}
+	return p
+}
+
+// A referenceUse records that some expression reads references.FIELD.MEMBER.
+type referenceUse struct {
+	field, member string
+	guarded       bool // the expression handles an absent member
+}
+
+// ReadsReferences reports whether any expression uses the variable references.
+func (c *Contract) ReadsReferences() bool { return len(c.referenceUses) > 0 }
+
+// ReadsReference reports which values expressions read of the effect that a payload field names.
+// Only those need to be fixed in the binding.
+func (c *Contract) ReadsReference(field string) (providerRef, result bool) {
+	for _, use := range c.referenceUses {
+		if use.field == field {
+			providerRef = providerRef || use.member == "provider_ref"
+			result = result || use.member == "result"
+		}
+	}
+	return providerRef, result
+}
+
+// CheckReferences returns an error if an effect that p names lacks a value that the contract
+// needs. A value is not needed if an expression tests for it with has() or selects it with .?.
+func (c *Contract) CheckReferences(p Payload) error {
+	fields, _ := p.value.(map[string]any)
+	for _, use := range c.referenceUses {
+		id, named := fields[use.field].(string)
+		if !named || use.member == "" || slices.Contains(c.referenceUses, referenceUse{use.field, use.member, true}) {
+			continue
+		}
+		values, _ := p.references[use.field].(map[string]any)
+		if _, ok := values[use.member]; !ok {
+			return fmt.Errorf("payload.%s names effect %s, which has no %s; the operation needs it", use.field, id, use.member)
+		}
+	}
+	return nil
+}
+
+var referenceMembers = []string{"provider_ref", "result"}
+
+// noteReferences validates and records how an expression uses the variable references.
+func (l *language) noteReferences(uses []variableUse) error {
+	for _, use := range uses {
+		switch path := use.path; {
+		case path[0] != "references":
+		case len(path) > 1 && !slices.Contains(l.refs, path[1]):
+			return fmt.Errorf("references.%s: input has no such member with format: %s", path[1], effectRef)
+		case len(path) == 2 && use.tested:
+			l.referenceUses = append(l.referenceUses, referenceUse{field: path[1]})
+		case len(path) > 2 && slices.Contains(referenceMembers, path[2]):
+			l.referenceUses = append(l.referenceUses, referenceUse{path[1], path[2], use.optional || use.tested})
+		default:
+			return errors.New("write references.MEMBER.provider_ref or references.MEMBER.result")
+		}
+	}
+	return nil
+}

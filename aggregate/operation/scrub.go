@@ -1,0 +1,257 @@
+package operation
+
+import (
+	"cmp"
+	"encoding/base64"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// A Scrubber removes secrets from text that is going to be stored or shown (O12).
+//
+// It finds a secret as it is and in base64 (standard or URL-safe, at any offset of a longer encoded
+// string). It finds both through up to two layers of URL, JSON or XML escaping or line wrapping.
+// Values shorter than four bytes are ignored, because they occur everywhere.
+//
+// The zero Scrubber changes nothing. Once nothing more is added, it is safe for concurrent use.
+type Scrubber struct {
+	needles map[string]needle
+	lengths map[string][]int // lengths of the needles by their first minSecret bytes, longest first
+	filter  [64]uint64       // bit set over prefixHash, which saves most lookups in lengths
+}
+
+// A needle is one spelling of a secret.
+type needle struct {
+	placeholder string
+	// In base64, the character before and the one after may hold some bits of the secret.
+	before, after bool
+}
+
+// Scrubber returns a scrubber for the contract's secrets, for tokens and, if the payload is
+// protected, for its hidden fields.
+func (c *Contract) Scrubber(in Input, tokens ...string) *Scrubber {
+	s := &Scrubber{}
+	if in.Secret != nil {
+		for _, name := range c.Secrets {
+			if value, ok := in.Secret(name); ok {
+				s.AddNamed(name, value)
+				if _, password, ok := strings.Cut(value, ":"); ok && c.isProxyAuth(name) {
+					s.AddNamed(name, password)
+				}
+			}
+		}
+	}
+	s.Add(tokens...)
+	if c.Payload == PayloadProtected {
+		s.Add(c.Hidden(in.Payload)...)
+	}
+	return s
+}
+
+func (c *Contract) isProxyAuth(name string) bool {
+	return slices.ContainsFunc(c.requests(), func(r *request) bool { return r.transport != nil && r.transport.ProxyAuth == name })
+}
+
+// Scrub replaces the values of the contract's secrets in text. See [Scrubber].
+func (c *Contract) Scrub(text string, secret func(name string) (string, bool)) string {
+	return c.Scrubber(Input{Secret: secret}).Text(text)
+}
+
+// Add adds values that are replaced with "[secret]", such as OAuth tokens.
+func (s *Scrubber) Add(values ...string) {
+	for _, value := range values {
+		s.add(value, "[secret]")
+	}
+}
+
+// AddNamed adds a value that is replaced with "[secret NAME]".
+func (s *Scrubber) AddNamed(name, value string) { s.add(value, "[secret "+name+"]") }
+
+var urlSafe = strings.NewReplacer("+", "-", "/", "_")
+
+func (s *Scrubber) add(value, placeholder string) {
+	if len(value) < minSecret {
+		return
+	}
+	// A server trims a header value, and a form has + for a space.
+	for _, plain := range []string{value, strings.TrimSpace(value), strings.ReplaceAll(value, " ", "+")} {
+		s.addNeedle(plain, needle{placeholder: placeholder})
+	}
+	// OAuth escapes a client secret before it encodes it (RFC 6749, section 2.3.1).
+	for _, plain := range slices.Compact([]string{value, url.QueryEscape(value)}) {
+		for offset := range 3 {
+			encoded := base64.RawStdEncoding.EncodeToString(append(make([]byte, offset), plain...))
+			from, to := 8*offset, 8*(offset+len(plain)) // in bits
+			inner := encoded[(from+5)/6 : to/6]         // the characters that depend only on the secret
+			n := needle{placeholder, from%6 != 0, to%6 != 0}
+			s.addNeedle(inner, n)
+			s.addNeedle(urlSafe.Replace(inner), n)
+		}
+	}
+}
+
+func (s *Scrubber) addNeedle(text string, n needle) {
+	if _, known := s.needles[text]; known || len(text) < minSecret {
+		return
+	}
+	if s.needles == nil {
+		s.needles, s.lengths = map[string]needle{}, map[string][]int{}
+	}
+	s.needles[text] = n
+	prefix := text[:minSecret]
+	if i, found := slices.BinarySearchFunc(s.lengths[prefix], len(text), func(a, b int) int { return b - a }); !found {
+		s.lengths[prefix] = slices.Insert(s.lengths[prefix], i, len(text))
+	}
+	h := prefixHash(prefix)
+	s.filter[h/64] |= 1 << (h % 64)
+}
+
+// prefixHash returns a 12-bit hash of the first four bytes of s.
+func prefixHash(s string) uint32 {
+	return (uint32(s[0]) | uint32(s[1])<<8 | uint32(s[2])<<16 | uint32(s[3])<<24) * 2654435761 >> 20
+}
+
+// A match is the range of a text that holds a secret.
+type match struct {
+	start, end  int
+	placeholder string
+}
+
+// maxLayers is the number of nested encodings that a Scrubber undoes.
+const maxLayers = 2
+
+// find returns the matches in text and in what text decodes to within the given number of layers.
+func (s *Scrubber) find(text string, layers int) []match {
+	matches := s.findLiteral(text)
+	if layers == 0 {
+		return matches
+	}
+	for _, e := range escapings {
+		if decoded, changed := e.decode(text); changed {
+			for _, m := range s.find(decoded.text, layers-1) {
+				matches = append(matches, match{decoded.source(m.start), decoded.source(m.end), m.placeholder})
+			}
+		}
+	}
+	return matches
+}
+
+func (s *Scrubber) findLiteral(text string) (matches []match) {
+	covered := 0 // end of the last match
+	for i := 0; i+minSecret <= len(text); i++ {
+		if h := prefixHash(text[i:]); s.filter[h/64]&(1<<(h%64)) == 0 {
+			continue
+		}
+		for _, length := range s.lengths[text[i:i+minSecret]] {
+			// Overlapping secrets are found too. Requiring that a match extends the last one by a
+			// part of its length keeps the work linear for a repetitive secret such as "aaaa…".
+			if i+length > len(text) || i < covered && i+length-covered <= length/16 {
+				continue
+			}
+			n, ok := s.needles[text[i:i+length]]
+			if !ok {
+				continue
+			}
+			m := match{i, i + length, n.placeholder}
+			covered = m.end
+			if n.before && m.start > 0 && isBase64(text[m.start-1]) {
+				m.start--
+			}
+			if n.after && m.end < len(text) && isBase64(text[m.end]) {
+				m.end++
+			}
+			matches = append(matches, m)
+			break
+		}
+	}
+	return matches
+}
+
+func isBase64(c byte) bool { return isWord(c) || c == '+' || c == '/' || c == '-' }
+
+// Text returns text with a placeholder for each secret. Scrub before you truncate, because a part
+// of a secret is not recognized.
+func (s *Scrubber) Text(text string) string {
+	if len(s.needles) == 0 {
+		return text
+	}
+	matches := s.find(text, maxLayers)
+	if len(matches) == 0 {
+		return text
+	}
+	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Or(a.start-b.start, b.end-a.end) })
+	var out strings.Builder
+	done := 0
+	for _, m := range matches {
+		if m.start >= done {
+			out.WriteString(text[done:m.start])
+			out.WriteString(m.placeholder)
+		}
+		done = max(done, m.end)
+	}
+	out.WriteString(text[done:])
+	return out.String()
+}
+
+// JSON scrubs the strings, member names and numbers of a canonical JSON value, and returns canonical
+// JSON. A number that contains a secret becomes a string. Invalid input is treated as a string.
+func (s *Scrubber) JSON(raw events.Raw) events.Raw {
+	if len(raw) == 0 || len(s.needles) == 0 {
+		return raw
+	}
+	value, err := decode(raw)
+	if err != nil {
+		value = strings.ToValidUTF8(string(raw), "\uFFFD")
+	}
+	return events.CanonicalOf(s.value(value))
+}
+
+func (s *Scrubber) value(v any) any {
+	switch v := v.(type) {
+	case string:
+		return strings.ToValidUTF8(s.Text(v), "\uFFFD")
+	case int64, float64:
+		digits := string(events.CanonicalOf(v))
+		if scrubbed := s.Text(digits); scrubbed != digits {
+			return scrubbed
+		}
+	case []any:
+		out := make([]any, len(v))
+		for i, item := range v {
+			out[i] = s.value(item)
+		}
+		return out
+	case map[string]any:
+		out := make(map[string]any, len(v))
+		for _, name := range slices.Sorted(maps.Keys(v)) { // two names may become the same
+			out[s.value(name).(string)] = s.value(v[name])
+		}
+		return out
+	}
+	return v
+}
+
+// Response returns a scrubbed copy of r without its cookie and authentication headers.
+func (s *Scrubber) Response(r Response) Response {
+	out := Response{Status: r.Status, Headers: map[string]string{}, Body: []byte(s.Text(string(r.Body)))}
+	for name, value := range r.Headers {
+		if !isCredentialHeader(name) {
+			out.Headers[s.Text(name)] = s.Text(value)
+		}
+	}
+	return out
+}
+
+// isCredentialHeader reports whether a header may carry a credential that effectd does not know,
+// such as a new session. It covers Set-Cookie, WWW-Authenticate and X-Amz-Security-Token, but not
+// the counters of rate limits, such as X-RateLimit-Remaining-Tokens.
+func isCredentialHeader(name string) bool {
+	name = strings.ToLower(name)
+	return strings.HasSuffix(name, "token") || strings.HasSuffix(name, "-auth") ||
+		slices.ContainsFunc([]string{"cookie", "authenticat", "authoriz", "api-key", "apikey", "secret"},
+			func(word string) bool { return strings.Contains(name, word) })
+}

@@ -1,0 +1,123 @@
+package operation
+
+import (
+	"crypto/rsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// A secretCheck validates the value of a secret. Its error completes the sentence "secret NAME …"
+// and never quotes the value. It can read related secrets through secret.
+type secretCheck func(value string, secret func(name string) (string, bool)) error
+
+// A secretUse is a setting that needs a secret in a particular form.
+type secretUse struct {
+	name  string
+	at    Fault // position of the setting
+	check secretCheck
+}
+
+// CheckSecrets validates the values of the secrets that auth, tls and proxy_auth name: that
+// certificates and keys can be parsed, that a key belongs to its certificate, and so on. Each fault
+// has the position of the setting. A secret without a value is skipped, because another node may
+// have it. The result is nil if there is no fault.
+func (c *Contract) CheckSecrets(secret func(name string) (string, bool)) Faults {
+	report := compiler{file: c.File}
+	for _, use := range c.secretUses {
+		if value, ok := secret(use.name); ok {
+			if err := use.check(value, secret); err != nil {
+				report.faultAt(use.at.Line, use.at.Column, use.at.Key, "secret %s %v", use.name, err)
+			}
+		}
+	}
+	report.sortFaults()
+	return report.faults
+}
+
+func checkCertificates(value string, _ func(string) (string, bool)) error {
+	count := 0
+	for block, rest := pem.Decode([]byte(value)); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
+		count++
+		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
+			return fmt.Errorf("has an unreadable certificate (number %d)", count)
+		}
+	}
+	switch begun := strings.Count(value, "-----BEGIN CERTIFICATE-----"); {
+	case begun == 0:
+		return errors.New("contains no PEM certificate; the secret holds the PEM text, not a file name")
+	case begun > count: // pem.Decode skips malformed blocks
+		return errors.New("has a truncated or malformed PEM certificate")
+	}
+	return nil
+}
+
+// checkKeyOf returns a check for the private key of the certificate in the named secret.
+func checkKeyOf(certName string) secretCheck {
+	return func(value string, secret func(string) (string, bool)) error {
+		if _, err := parsePrivateKey(value); err != nil {
+			return err
+		}
+		// A missing or unreadable certificate is not a fault of the key.
+		if cert, ok := secret(certName); ok && checkCertificates(cert, nil) == nil {
+			if _, err := tls.X509KeyPair([]byte(cert), []byte(value)); err != nil {
+				return fmt.Errorf("is not the private key of the first certificate in %s", certName)
+			}
+		}
+		return nil
+	}
+}
+
+func checkRSAKey(value string, _ func(string) (string, bool)) error {
+	key, err := parsePrivateKey(value)
+	if _, ok := key.(*rsa.PrivateKey); err == nil && !ok {
+		return errors.New("is not an RSA key; jwt_bearer signs with RS256")
+	}
+	return err
+}
+
+func parsePrivateKey(value string) (any, error) {
+	for block, rest := pem.Decode([]byte(value)); block != nil; block, rest = pem.Decode(rest) {
+		if !strings.HasSuffix(block.Type, "PRIVATE KEY") {
+			continue
+		}
+		if key, err := x509.ParsePKCS8PrivateKey(block.Bytes); err == nil {
+			return key, nil
+		}
+		if key, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
+			return key, nil
+		}
+		if key, err := x509.ParseECPrivateKey(block.Bytes); err == nil {
+			return key, nil
+		}
+		return nil, errors.New("has an unreadable private key; use an unencrypted PKCS #8, PKCS #1 or SEC 1 key")
+	}
+	return nil, errors.New("contains no PEM private key; the secret holds the PEM text, not a file name")
+}
+
+func checkUserPassword(value string, _ func(string) (string, bool)) error {
+	if !strings.Contains(value, ":") {
+		return errors.New("does not have the form user:password")
+	}
+	return nil
+}
+
+func checkUser(value string, _ func(string) (string, bool)) error {
+	if strings.Contains(value, ":") {
+		return errors.New("contains a colon, which a user name cannot")
+	}
+	return nil
+}
+
+func checkHeaderValue(value string, _ func(string) (string, bool)) error {
+	if _, err := escapeLine(value); err != nil {
+		return fmt.Errorf("contains %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,168 @@
+package operation
+
+import (
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Transport describes how a request reaches its service and authenticates to it. It holds the
+// names of secrets, never their values. It is shared between calls, so do not modify it.
+type Transport struct {
+	Auth      *Auth // nil if the request has no authentication other than its headers
+	TLS       TLS
+	Proxy     string        // http://HOST:PORT of a CONNECT proxy; empty for a direct connection
+	ProxyAuth string        // name of the secret that holds user:password for the proxy
+	KeepAlive time.Duration // how long an idle connection may be reused; zero for reads
+}
+
+// TLS names the secrets that hold PEM material. Cert and Key are both set or both empty.
+type TLS struct {
+	CA, Cert, Key string
+}
+
+// Secrets returns the sorted names of all secrets that t uses. A nil t uses none.
+func (t *Transport) Secrets() []string {
+	if t == nil {
+		return nil
+	}
+	names := []string{t.TLS.CA, t.TLS.Cert, t.TLS.Key, t.ProxyAuth}
+	if a := t.Auth; a != nil {
+		names = append(names, a.User.Secret, a.Password, a.ClientID.Secret, a.ClientSecret, a.Issuer.Secret, a.Key,
+			a.AccessKeyID, a.SecretAccessKey, a.SessionToken)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+}
+
+// transportKeys are the keys that the adapter, a query and a preview have in common.
+var transportKeys = []string{"auth", "tls", "proxy", "proxy_auth"}
+
+// disabled is the value of auth, tls or proxy that prevents inheritance.
+const disabled = "none"
+
+const maxKeepAlive = 10 * time.Minute
+
+// transport parses the transport settings of r. If r has the origin of parent, it inherits each
+// setting that it does not declare. The result is nil if there is no setting.
+func (c *compiler) transport(s section, r, parent *request, l *language) *Transport {
+	if c.format < 3 {
+		return nil
+	}
+	var out Transport
+	if parent != nil && parent.transport != nil && parent.origin() == r.origin() {
+		out = *parent.transport
+		if r.hasHeader("Authorization") {
+			out.Auth = nil
+		}
+	}
+	out.KeepAlive = c.duration(s.get("keep_alive"), 0, maxKeepAlive, 0)
+	if n := s.get("auth"); n != nil {
+		out.Auth = c.auth(n, l)
+	}
+	if out.Auth != nil {
+		for _, f := range s.get("headers").members() {
+			if out.Auth.setsHeader(f.name) {
+				c.faultAt(f.line, f.column, f.value.key, "auth sets this header; remove one of the two")
+			}
+		}
+	}
+	if n := s.get("tls"); n != nil {
+		out.TLS = c.tls(n, l)
+		secureToken := out.Auth != nil && strings.HasPrefix(out.Auth.TokenURL, "https:")
+		if out.TLS != (TLS{}) && r.scheme == "http" && !secureToken {
+			c.fault(n, "has no effect on an http:// URL; use https://")
+		}
+	}
+	if n := s.get("proxy"); n != nil {
+		out.Proxy, out.ProxyAuth = c.proxy(n), "" // another proxy must not get the inherited password
+	}
+	if n := s.get("proxy_auth"); n != nil {
+		out.ProxyAuth = c.secret(n, l, checkUserPassword)
+		if proxy := s.get("proxy"); out.Proxy == "" && (proxy == nil || proxy.isDisabled()) {
+			c.fault(n, "needs proxy")
+		}
+	}
+	if out == (Transport{}) {
+		return nil
+	}
+	return &out
+}
+
+func (n *node) isDisabled() bool { return n.shape == text && n.text == disabled }
+
+// members returns the fields of a mapping, or nil if n is absent.
+func (n *node) members() []field {
+	if n == nil {
+		return nil
+	}
+	return n.fields
+}
+
+func (c *compiler) tls(n *node, l *language) TLS {
+	if n.isDisabled() {
+		return TLS{}
+	}
+	s := c.section(n, "ca", "cert", "key")
+	out := TLS{CA: c.secret(s.get("ca"), l, checkCertificates)}
+	if s.get("cert") != nil || s.get("key") != nil {
+		out.Cert = c.secret(s.need("cert"), l, checkCertificates)
+		out.Key = c.secret(s.need("key"), l, checkKeyOf(out.Cert))
+	}
+	if n.shape == object && len(n.fields) == 0 {
+		c.fault(n, "want ca, or cert and key, or all three")
+	}
+	return out
+}
+
+// proxy returns the URL of a proxy with an explicit port.
+func (c *compiler) proxy(n *node) string {
+	source := c.str(n)
+	if source == "" || n.isDisabled() {
+		return ""
+	}
+	u, err := url.Parse(source)
+	switch {
+	case strings.Contains(source, "@"):
+		c.fault(n, "credentials in a URL; put user:password into a secret and name it in proxy_auth")
+	case err != nil || u.Scheme != "http" || u.Hostname() == "" || !validPort(u) ||
+		strings.ContainsAny(source, "?#$") || u.Path != "" && u.Path != "/":
+		c.fault(n, "want a literal http://HOST:PORT")
+	default:
+		return origin(u.Scheme, u.Host)
+	}
+	return ""
+}
+
+// origin returns scheme://host:port in a form that can be compared.
+func origin(scheme, host string) string {
+	u := url.URL{Host: strings.ToLower(host)}
+	if u.Port() == "" {
+		u.Host += map[string]string{"http": ":80", "https": ":443"}[scheme]
+	}
+	return scheme + "://" + u.Host
+}
+
+func (r *request) origin() string { return origin(r.scheme, r.host) }
+
+// upperCaseName matches the conventional spelling of a secret's name.
+var upperCaseName = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$`)
+
+// secret parses the name of a declared secret. If check is not nil, [Contract.CheckSecrets] calls
+// it with the value. An error never repeats the text, because it may be a pasted credential (O8).
+func (c *compiler) secret(n *node, l *language, check secretCheck) string {
+	name := c.str(n)
+	if name == "" {
+		return ""
+	}
+	if !slices.Contains(l.secrets, name) {
+		c.fault(n, "want the name of a secret that is listed in secrets")
+		return ""
+	}
+	if check != nil {
+		c.secretUses = append(c.secretUses, secretUse{name, Fault{Line: n.line, Column: n.column, Key: n.key}, check})
+	}
+	return name
+}

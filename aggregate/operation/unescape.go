@@ -1,0 +1,111 @@
+package operation
+
+import (
+	"html"
+	"sort"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+)
+
+// An escaping is an encoding that a [Scrubber] undoes. Its decoder works on any text: it leaves
+// everything unchanged that is not a valid escape sequence.
+type escaping struct {
+	starts string // the bytes that can start an escape sequence
+	// unescape decodes the sequence at the start of s. It returns size 0 if there is none.
+	unescape func(s string) (value string, size int)
+}
+
+var escapings = []escaping{
+	{"%", unescapeURL},
+	{`\`, unescapeJSON},
+	{"&", unescapeXML},
+	{"\r\n", func(string) (string, int) { return "", 1 }}, // base64 is often wrapped
+}
+
+// A decodedText can map its offsets back to the text that it was decoded from.
+type decodedText struct {
+	text   string
+	shifts []shift // ascending
+}
+
+// A shift records corresponding offsets just after an escape sequence.
+type shift struct{ decoded, source int }
+
+// source returns the offset in the source text that corresponds to an offset in d.text.
+func (d decodedText) source(offset int) int {
+	i := sort.Search(len(d.shifts), func(i int) bool { return d.shifts[i].decoded > offset })
+	if i == 0 {
+		return offset
+	}
+	return d.shifts[i-1].source + offset - d.shifts[i-1].decoded
+}
+
+func (e escaping) decode(text string) (d decodedText, changed bool) {
+	var out strings.Builder
+	copied := 0
+	for i := 0; ; {
+		skip := strings.IndexAny(text[i:], e.starts)
+		if skip < 0 {
+			break
+		}
+		i += skip
+		value, size := e.unescape(text[i:])
+		if size == 0 {
+			i++
+			continue
+		}
+		out.WriteString(text[copied:i])
+		out.WriteString(value)
+		i += size
+		copied = i
+		d.shifts = append(d.shifts, shift{out.Len(), i})
+	}
+	if copied == 0 {
+		return d, false
+	}
+	out.WriteString(text[copied:])
+	d.text = out.String()
+	return d, true
+}
+
+// hexAfter parses a fixed number of hexadecimal digits that follow prefix at the start of s.
+func hexAfter(s, prefix string, digits int) (rune, bool) {
+	s, ok := strings.CutPrefix(s, prefix)
+	if !ok || len(s) < digits {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(s[:digits], 16, 16)
+	return rune(n), err == nil
+}
+
+func unescapeURL(s string) (string, int) {
+	if b, ok := hexAfter(s, "%", 2); ok {
+		return string([]byte{byte(b)}), 3
+	}
+	return "", 0
+}
+
+func unescapeJSON(s string) (string, int) {
+	if r, ok := hexAfter(s, `\u`, 4); ok {
+		if low, ok := hexAfter(s[6:], `\u`, 4); ok && utf16.IsSurrogate(r) {
+			return string(utf16.DecodeRune(r, low)), 12
+		}
+		return string(r), 6
+	}
+	if len(s) > 1 {
+		if i := strings.IndexByte(`"\/bfnrt`, s[1]); i >= 0 {
+			return "\"\\/\b\f\n\r\t"[i : i+1], 2
+		}
+	}
+	return "", 0
+}
+
+func unescapeXML(s string) (string, int) {
+	const longest = 12
+	entity := s[:strings.IndexByte(s[:min(len(s), longest)], ';')+1]
+	if value := html.UnescapeString(entity); value != entity && strings.Count(entity, "&") == 1 {
+		return value, len(entity)
+	}
+	return "", 0
+}

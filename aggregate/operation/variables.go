@@ -1,0 +1,104 @@
+package operation
+
+import (
+	"slices"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+)
+
+// A variableUse is one place where an expression reads a variable, such as payload.items.
+type variableUse struct {
+	path     []string // the variable, then the member names that are selected from it
+	optional bool     // the last member is selected with .? or [?]
+	tested   bool     // the last member is only the argument of has()
+}
+
+// variableUses lists the uses of variables in a parsed expression. Variables of comprehensions are
+// left out, also if they hide another variable.
+func variableUses(tree *ast.AST) (uses []variableUse) {
+	for _, e := range ast.MatchDescendants(ast.NavigateAST(tree), ast.KindMatcher(ast.IdentKind)) {
+		if isLoopVariable(e) {
+			continue
+		}
+		use := variableUse{path: []string{identifier(e)}}
+		for parent, ok := e.Parent(); ok; parent, ok = e.Parent() {
+			operand, name, optional := selection(parent)
+			if operand == nil || operand.ID() != e.ID() {
+				break
+			}
+			use.path = append(use.path, name)
+			if len(use.path) <= referenceDepth {
+				use.optional = optional || use.optional && len(use.path) > 2
+				use.tested = parent.Kind() == ast.SelectKind && parent.AsSelect().IsTestOnly()
+			}
+			e = parent
+		}
+		uses = append(uses, use)
+	}
+	return uses
+}
+
+// referenceDepth is the length of the path references.MEMBER.result. The flags of a variableUse
+// describe at most that much of its path.
+const referenceDepth = 3
+
+func isLoopVariable(ident ast.NavigableExpr) bool {
+	name, e := ident.AsIdent(), ident
+	for parent, ok := e.Parent(); ok; parent, ok = e.Parent() {
+		if parent.Kind() == ast.ComprehensionKind {
+			loop := parent.AsComprehension()
+			inside := e.ID() != loop.IterRange().ID() && e.ID() != loop.AccuInit().ID()
+			if inside && (name == loop.IterVar() || name == loop.AccuVar()) {
+				return true
+			}
+		}
+		e = parent
+	}
+	return false
+}
+
+// selection takes apart x.name, x["name"], x.?name and x[?"name"]. For any other expression,
+// operand is nil.
+func selection(e ast.Expr) (operand ast.Expr, name string, optional bool) {
+	if e.Kind() == ast.SelectKind {
+		return e.AsSelect().Operand(), e.AsSelect().FieldName(), false
+	}
+	if e.Kind() != ast.CallKind {
+		return nil, "", false
+	}
+	function, args := e.AsCall().FunctionName(), e.AsCall().Args()
+	optional = function == operators.OptSelect || function == operators.OptIndex
+	if (optional || function == operators.Index) && args[1].Kind() == ast.LiteralKind {
+		if name, ok := args[1].AsLiteral().(types.String); ok {
+			return args[0], string(name), optional
+		}
+	}
+	return nil, "", false
+}
+
+// reads reports whether the expression uses the variable, or the member of it, that path names. A
+// nil program reads nothing.
+func (p *program) reads(path ...string) bool {
+	if p == nil {
+		return false
+	}
+	for _, use := range p.uses {
+		if len(use.path) >= len(path) && slices.Equal(use.path[:len(path)], path) {
+			return true
+		}
+	}
+	return false
+}
+
+// reads reports whether any expression in the template uses the variable.
+func (t *template) reads(variable string) bool {
+	return t != nil && slices.ContainsFunc(t.parts, func(p part) bool { return p.program.reads(variable) })
+}
+
+// reads reports whether the URL, a header or the body uses the variable.
+func (r *request) reads(variable string) bool {
+	return r.url.reads(variable) || r.body.reads(variable) ||
+		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.reads(variable) })
+}

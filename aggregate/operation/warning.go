@@ -1,0 +1,40 @@
+package operation
+
+import (
+	"slices"
+	"strings"
+)
+
+// warn records a setting that is valid but probably does not do what its author expects.
+func (c *compiler) warn(n *node, message, next string) {
+	c.warnings = append(c.warnings, Doubt{Line: n.line, Column: n.column, Key: n.key, Says: message, Next: next, Warning: true})
+}
+
+// Warnings returns the warnings to show when the file is loaded, in the order of the text. They do
+// not prevent loading. [Examine] reports them too.
+func (c *Contract) Warnings() []Fault {
+	report := compiler{file: c.File}
+	for _, w := range c.warnings {
+		report.faultAt(w.Line, w.Column, w.Key, "%s; %s", w.Says, w.Next)
+	}
+	report.sortFaults()
+	return report.faults
+}
+
+// checkSecretsUsed warns about declared secrets that nothing receives.
+func (c *compiler) checkSecretsUsed(out *Contract, n *node) {
+	unused := slices.DeleteFunc(slices.Clone(out.Secrets), func(name string) bool {
+		return slices.Contains(out.sentSecrets(), name) ||
+			slices.ContainsFunc(out.requests(), func(r *request) bool { return slices.Contains(r.secrets, name) })
+	})
+	names := strings.Join(unused, ", ")
+	switch {
+	case len(unused) == 0:
+	case out.Kind == KindExec:
+		c.warn(n, "the program does not receive "+names, "set adapter.secrets_in: env to pass secrets as environment variables")
+	case out.Kind == KindHTTP:
+		c.warn(n, "no request uses "+names, "use it in auth, tls, a header or the body, or remove it")
+	default:
+		c.warn(n, "kind "+out.Kind+" passes no secrets, and no query uses "+names, "remove it from secrets")
+	}
+}

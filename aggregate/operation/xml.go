@@ -1,0 +1,93 @@
+package operation
+
+import (
+	"bytes"
+	"encoding/xml"
+	"errors"
+	"io"
+	"strings"
+)
+
+// Limits of response.xml (O7).
+const (
+	maxXMLDepth = 64
+	maxXMLNodes = 100_000 // elements and attributes
+)
+
+// An xmlElement is an element whose end tag has not been read yet.
+type xmlElement struct {
+	members map[string]any
+	text    []byte
+}
+
+func (e *xmlElement) add(name string, value any) {
+	if e.members == nil {
+		e.members = map[string]any{}
+	}
+	switch earlier := e.members[name].(type) {
+	case nil:
+		e.members[name] = value
+	case []any:
+		e.members[name] = append(earlier, value)
+	default:
+		e.members[name] = []any{earlier, value}
+	}
+}
+
+func (e *xmlElement) value() any {
+	if e.members == nil {
+		return string(e.text)
+	}
+	if text := bytes.TrimSpace(e.text); len(text) > 0 {
+		e.members["#text"] = string(text)
+	}
+	return e.members
+}
+
+// parseXML converts a document to a map from the name of its root element to the root's value.
+//
+// An element without attributes and children is its text. Any other element is a map of its
+// children by local name, its attributes as "@name" and its text as "#text". Children with the same
+// name form a list. Entities that a DTD declares are never expanded.
+//
+// parseXML returns false if body is not one well-formed UTF-8 document within the limits.
+func parseXML(body []byte) (any, bool) {
+	decoder := xml.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte("\uFEFF"))))
+	decoder.CharsetReader = func(charset string, r io.Reader) (io.Reader, error) {
+		if !strings.EqualFold(charset, "us-ascii") {
+			return nil, errors.ErrUnsupported
+		}
+		return r, nil
+	}
+	document := &xmlElement{}
+	open := []*xmlElement{document}
+	for nodes := 0; ; {
+		token, err := decoder.Token()
+		if err != nil {
+			if !errors.Is(err, io.EOF) || document.members == nil || len(bytes.TrimSpace(document.text)) > 0 {
+				return nil, false
+			}
+			return document.members, true
+		}
+		current := open[len(open)-1]
+		switch token := token.(type) {
+		case xml.StartElement:
+			nodes += 1 + len(token.Attr)
+			if nodes > maxXMLNodes || len(open) > maxXMLDepth || document.members != nil {
+				return nil, false
+			}
+			child := &xmlElement{}
+			for _, a := range token.Attr {
+				if a.Name.Space != "xmlns" && a.Name != (xml.Name{Local: "xmlns"}) {
+					child.add("@"+a.Name.Local, a.Value)
+				}
+			}
+			open = append(open, child)
+		case xml.EndElement: // the decoder has checked that it closes current
+			open = open[:len(open)-1]
+			open[len(open)-1].add(token.Name.Local, current.value())
+		case xml.CharData:
+			current.text = append(current.text, token...)
+		}
+	}
+}
