@@ -13,6 +13,7 @@ import (
 
 // No advice leads to asking anew for an effect that may have happened, or may yet.
 func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
+	t.Parallel()
 	for code := range advice {
 		for _, x := range []wire.Effect{
 			{State: wire.StateAdmitted},
@@ -34,6 +35,7 @@ func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 
 // What is missing is named, and a hint can be typed as it is printed.
 func TestHintsNameWhatTheyAreAbout(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	serve(t, dir)
@@ -61,6 +63,7 @@ func TestHintsNameWhatTheyAreAbout(t *testing.T) {
 // An effect that is unknown stays the one to look at when its run was cancelled, or its task
 // closed; and a request that was to be a repetition is led to what there is.
 func TestAdviceAfterTheEndOfAuthority(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	again := payments.Contract(service.URL) + "  resubmit_same_key: true\n"

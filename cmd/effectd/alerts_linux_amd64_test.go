@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -14,12 +13,14 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/alerttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // The clock of a node steps by two hours. Its alert fires, and once the clock is confirmed those of what
 // has been left alone for two hours then. Status, doctor and /readyz tell the same.
 func TestAlertsOfTime(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
@@ -31,7 +32,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 `
 	})
 	var clock *wallClock
-	node := startBy(t, exec.Command(binary, "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
+	node := startBy(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
 		if clock, err = startWithClock(c); errors.Is(err, errNoClock) {
 			t.Skip(err)
 		}
@@ -45,7 +46,10 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := alerttest.Watch(t, string(rules), ready.MetricsURL)
+	fires := func(string, ...string) {}
+	if tiertest.Pick(false, false, true) { // Prometheus takes part in the soak tier only
+		fires = alerttest.Watch(t, string(rules), ready.MetricsURL).Fires
+	}
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	says := func(code, readiness int, words ...string) {
 		t.Helper()
@@ -79,29 +83,17 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	if e := ask("waits", `{"account":"alice","amount":2000}`, "none"); e.State != wire.StatePrepared {
 		t.Fatalf("%+v", e)
 	}
-	p.Fires("nothing is old yet")
+	fires("nothing is old yet")
 	says(0, http.StatusOK)
 	if err := clock.step(2 * time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	p.Fires("the clock steps", "EffectdClockNotTrusted")
+	fires("the clock steps", "EffectdClockNotTrusted")
 	says(int(exitUnreachable), http.StatusServiceUnavailable, "clock")
 	do("ledger", "confirm-clock").want(t, 0)
-	p.Fires("two hours have passed", "EffectdApprovalWaits", "EffectdUnknownForLong")
+	fires("two hours have passed", "EffectdApprovalWaits", "EffectdUnknownForLong")
 	says(0, http.StatusOK, "an effect has been unknown for 2h", "an effect has waited for a person for 2h")
 	do("acknowledge", string(lost.EffectID), "--reason", "not worth a call").want(t, 0)
 	do("withdraw", "--run-id", "r", "--causal-id", "waits").want(t, 0)
-	p.Fires("somebody has looked after both")
-}
-
-// edit changes a text file.
-func edit(t *testing.T, file string, change func(string) string) {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = os.WriteFile(file, []byte(change(string(text))), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	fires("somebody has looked after both")
 }

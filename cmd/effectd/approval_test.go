@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -14,6 +13,7 @@ import (
 
 // Charges above 10.00 wait for a person who signs on the command line.
 func TestApprovals(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	file := filepath.Join(dir, "policy.cedar")
@@ -104,11 +104,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	go func() {
 		done <- effectd(t, "submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "4", "--wait", "terminal", "--timeout", "50s", `{"account":"dave","amount":1001}`, "--data", dir)
 	}()
-	for deadline := time.Now().Add(longest); len(pending()) == 0; {
-		if time.Now().After(deadline) {
-			t.Fatal("nothing waits")
-		}
-	}
+	eventually(t, "an effect waits for approval", func() bool { return len(pending()) > 0 })
 	do("approve", string(pending()[0].EffectID)).want(t, 0).says(t, "dave", "nobody is there to ask") // by a program
 	if e := object[wire.Effect](t, (<-done).want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", e)

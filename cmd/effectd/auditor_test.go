@@ -19,6 +19,7 @@ func exampleDir(t *testing.T) string {
 // An auditor who does not read the log sees that an effect was, and what became of it, and by
 // no command what was asked for.
 func TestAuditorWithoutLog(t *testing.T) {
+	t.Parallel()
 	dir := exampleDir(t)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	serve(t, dir)
@@ -68,6 +69,7 @@ func field(t *testing.T, r ran, name string) string {
 
 // The doctor names who reads in the log what the policy keeps from them.
 func TestDoctorOnReaders(t *testing.T) {
+	t.Parallel()
 	dir := exampleDir(t)
 	effectd(t, "user", "add", "--role", "auditor", "--no-log", "blind", "--data", dir).want(t, 0)
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "reads every") {

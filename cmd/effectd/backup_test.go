@@ -9,12 +9,15 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // After the loss of a machine its backup, keys and files give everything back: also sealed payloads, and
 // what waited in the queue, which is done once.
 func TestBackupOfAll(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir, kept, notes := ledgerDir(t), t.TempDir(), t.TempDir()
 	service := withCharge(t, dir)
 	policy, err := os.ReadFile(filepath.Join(dir, "policy.cedar"))
@@ -32,7 +35,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			t.Fatal(err)
 		}
 	}
-	node := serve(t, dir)
+	node := serveProcess(t, dir)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	do("prepare", "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", "held", `{"name":"a","text":"b"}`).want(t, 0)
@@ -67,7 +70,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	do("ledger", "confirm-place").want(t, 0)
 	node = serve(t, dir)
 	var queued wire.Effect
-	for deadline := time.Now().Add(longest); queued.EffectID == ""; {
+	for deadline := time.Now().Add(longest); queued.EffectID == ""; time.Sleep(20 * time.Millisecond) {
 		if r := do("get", "--json", "--run-id", "r", "--causal-id", "queued"); r.code == 0 {
 			queued = object[wire.Effect](t, r)
 		}

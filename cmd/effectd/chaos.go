@@ -112,12 +112,12 @@ func (c *chaosCmd) options(e *env) (o chaos.Options, err error) {
 		o.Contract, o.File = string(text), filepath.Base(c.Contract)
 	}
 	if c.Payload != "" {
-		if o.Payload, err = document(e.in, "payload", c.Payload); err != nil {
+		if o.Payload, err = e.document("payload", c.Payload); err != nil {
 			return o, err
 		}
 	}
 	if c.Precondition != "" {
-		if o.Precondition, err = document(e.in, "precondition", c.Precondition); err != nil {
+		if o.Precondition, err = e.document("precondition", c.Precondition); err != nil {
 			return o, err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded/chaos"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // wantSurvived opens a signed report and checks that every trial came to its end,
@@ -35,6 +36,7 @@ func wantSurvived(t *testing.T, signed chaos.Signed) chaos.Report {
 
 // What the manual calls the totals of a report stands in each, also where it is nothing.
 func TestTotalsOfAReport(t *testing.T) {
+	t.Parallel()
 	manual, err := os.ReadFile("../../docs/operation-files.md")
 	if err != nil {
 		t.Fatal(err)
@@ -59,6 +61,7 @@ func TestTotalsOfAReport(t *testing.T) {
 // A contract of one's own, against a service of one's own: whose book agrees with
 // the report, effect by effect.
 func TestChaosOwnContract(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	service, err := payments.Open("tell nobody")
 	if err != nil {
@@ -72,7 +75,7 @@ func TestChaosOwnContract(t *testing.T) {
 	dir := t.TempDir()
 	file, report := writeTo(t, dir, "charge.yaml", payments.Contract(service.URL)), filepath.Join(dir, "report.json")
 	writeTo(t, dir, payments.Token, "tell nobody")
-	made := effectd(t, "chaos", "--json", "--contract", file, "--payload", `{"account":"erin","amount":7}`, "--secrets", dir, "--out", report).want(t, 0)
+	made := spawn(t, "chaos", "--json", "--contract", file, "--payload", `{"account":"erin","amount":7}`, "--secrets", dir, "--out", report).want(t, 0)
 	r := wantSurvived(t, object[chaos.Signed](t, made))
 	if !strings.HasPrefix(service.URL, r.Service) || r.Service == "" {
 		t.Errorf("service: %s, want the origin of %s", r.Service, service.URL)
@@ -103,6 +106,7 @@ func TestChaosOwnContract(t *testing.T) {
 
 // What cannot be tried out is refused before anything is sent.
 func TestChaosRefuses(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	good := payments.Contract("http://127.0.0.1:1/charges")
 	for name, c := range map[string]struct{ contract, payload, says string }{

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -62,6 +63,8 @@ func gated(t *testing.T, dir, service string) *gate {
 // and once more to stay: nothing is written on a clock that nobody confirmed, nothing
 // is sent twice, no result is lost, nothing that was over comes back.
 func TestClockIsSet(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	const day = 24 * time.Hour
 	for name, step := range map[string]time.Duration{"a day forward": day, "a day back": -day} {
 		t.Run(name, func(t *testing.T) {
@@ -71,7 +74,7 @@ func TestClockIsSet(t *testing.T) {
 			gate := gated(t, dir, service.URL)
 			var clock *wallClock
 			serveOn := func() *served {
-				return startBy(t, exec.Command(binary, "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
+				return startBy(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
 					if clock, err = startWithClock(c); errors.Is(err, errNoClock) {
 						t.Skip(err)
 					}

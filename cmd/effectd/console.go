@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
 	"runtime"
 	"strings"
@@ -49,7 +48,7 @@ func (c *consoleCmd) Run(e *env) error {
 	path := strings.TrimPrefix(url, at)
 	url = public + path
 	if !c.NoOpen && !e.json && terminal(e.in) {
-		browse(url)
+		e.browse(url)
 	}
 	e.show(consoleLink{URL: url, User: user}, func(p *page) { p.line(url) })
 	e.note("It signs in as %s, once, within a minute.", user)
@@ -86,11 +85,11 @@ func (c *consoleCmd) where() (who identity, at, public string, err error) {
 }
 
 // browse opens a page on a desktop. Where there is none, the link is printed all the same.
-func browse(url string) {
+func (e *env) browse(url string) {
 	open := "xdg-open"
 	if runtime.GOOS == "darwin" {
 		open = "open"
-	} else if os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "" {
+	} else if e.getenv("DISPLAY") == "" && e.getenv("WAYLAND_DISPLAY") == "" {
 		return
 	}
 	if cmd := exec.Command(open, url); cmd.Start() == nil {

@@ -17,6 +17,7 @@ import (
 
 // The command signs in who has the key, and says why where there is no console.
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	effectd(t, "init", "--example", "--data", dir).want(t, 0)
 	node := serve(t, dir, "--console", "127.0.0.1:0")
@@ -90,6 +91,7 @@ func provesEffect(t *testing.T, dir, link string) {
 
 // Links begin with the address that the owner names, and one that cannot be is refused at the start.
 func TestPublicConsole(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	config := filepath.Join(dir, "effectd.yaml")
 	if err := os.WriteFile(config, []byte("console: {url: 'http://ledger.example.org'}\n"), 0o600); err != nil {

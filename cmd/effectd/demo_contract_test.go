@@ -9,6 +9,7 @@ import (
 
 // The demo's contract compiles: a fault would show only at the start of its node.
 func TestDemoContract(t *testing.T) {
+	t.Parallel()
 	if _, err := operation.Compile("charge.yaml", []byte(payments.Contract("http://127.0.0.1:8099/charges"))); err != nil {
 		t.Fatal(err)
 	}

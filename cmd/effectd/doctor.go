@@ -87,7 +87,7 @@ func (c *doctorCmd) examine(e *env) []diagnosis {
 	contracts, found := c.operations(e, h)
 	all = append(append(all, found...), owner(h))
 	all = append(all, readersOf(h, contracts)...)
-	all = append(all, secretsOf(h, contracts)...)
+	all = append(all, secretsOf(e, h, contracts)...)
 	all = append(all, programsOf(contracts)...)
 	running := c.node(e, h, contracts)
 	if slices.ContainsFunc(running, func(d diagnosis) bool { return d.Check == "node" && d.Verdict == "ok" }) { // it says so itself

@@ -178,11 +178,11 @@ func owner(h *home.Home) diagnosis {
 }
 
 // secretsOf looks for what the contracts read when they send.
-func secretsOf(h *home.Home, contracts []*operation.Contract) []diagnosis {
+func secretsOf(e *env, h *home.Home, contracts []*operation.Contract) []diagnosis {
 	var out []diagnosis
 	for _, c := range contracts {
 		for _, name := range c.Secrets {
-			out = append(out, secret(h, c.Name, name))
+			out = append(out, secret(e, h, c.Name, name))
 		}
 		if c.Payload == operation.PayloadProtected {
 			out = append(out, payloadKey(h, c.Name))
@@ -210,18 +210,18 @@ func payloadKey(h *home.Home, op events.OperationName) diagnosis {
 	return fine("payloads", about+": readable by the owner alone")
 }
 
-func secret(h *home.Home, op events.OperationName, name string) diagnosis {
+func secret(e *env, h *home.Home, op events.OperationName, name string) diagnosis {
 	about := fmt.Sprintf("%s of %s", name, op)
 	file := filepath.Join(h.SecretsDir(), name)
 	if open, err := openToOthers(file); err == nil && open {
 		return fault("secret", about+": "+file+" can be read by others", "chmod 600 "+file)
 	} else if err == nil {
-		if _, err := home.ReadSecret(file); err != nil && os.Getenv(name) == "" {
+		if _, err := home.ReadSecret(file); err != nil && e.getenv(name) == "" {
 			return fault("secret", about+": "+err.Error(), "write the secret into it; until then its effects end as no_effect, unsendable")
 		}
 		return fine("secret", about+": in a file")
 	}
-	if os.Getenv(name) != "" {
+	if e.getenv(name) != "" {
 		return fine("secret", about+": in this environment")
 	}
 	if handed(h, name) {

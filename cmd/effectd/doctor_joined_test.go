@@ -4,11 +4,15 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A node that joined has no users, policy or operations, and the doctor wants none there. What the
 // node lacks to do its part is said.
 func TestDoctorOfJoinedNode(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	needNATSServer(t)
 	dir, url, own := onOwnServer(t)
 	on := []string{"--nats", url, "--nkey", own}

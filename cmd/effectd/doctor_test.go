@@ -15,6 +15,7 @@ import (
 // Contracts end in .yaml or .yml; what else lies among them is named, and is no
 // reason for an exit code.
 func TestDoctorNamesStrayFiles(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	at := func(name string) string { return filepath.Join(dir, "operations", name) }
@@ -55,6 +56,7 @@ func TestDoctorNamesStrayFiles(t *testing.T) {
 
 // What serve would refuse, the doctor finds: running and at rest.
 func TestDoctorFindsChangedVersion(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
@@ -89,6 +91,7 @@ func TestDoctorFindsChangedVersion(t *testing.T) {
 
 // A queue that is off while the ledger is not trusted needs no other ledger.
 func TestDoctorOnQueue(t *testing.T) {
+	t.Parallel()
 	off := wire.Intake{Reason: "why"}
 	if d := queued(&off, false); strings.Contains(d.Do, "init") || d.Verdict != "warning" {
 		t.Errorf("%+v", d)
@@ -100,6 +103,7 @@ func TestDoctorOnQueue(t *testing.T) {
 
 // A feed that does not go on is named with its reason; one that is merely behind is well.
 func TestDoctorOnFeed(t *testing.T) {
+	t.Parallel()
 	if d := followed(&wire.Feed{Behind: 5, Reason: "why"}); d.Verdict != "warning" || !strings.Contains(d.Says, "5 events behind: why") {
 		t.Errorf("%+v", d)
 	}
@@ -110,6 +114,7 @@ func TestDoctorOnFeed(t *testing.T) {
 
 // A program that is not the pinned one is named, and the contract that wants it.
 func TestDoctorLooksAtPrograms(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	program := filepath.Join(t.TempDir(), "grant")
 	text := "#!/bin/sh\n"
@@ -168,6 +173,7 @@ func openUp(t *testing.T, file string) {
 
 // A secret that its own mode lets everybody read is a fault only where others reach it.
 func TestDoctorSaysWhatOthersRead(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	writeTo(t, dir, "operations/pay.yaml", "name: pay\nversion: 1\ninput: {type: object}\nresource: x\nsecrets: [TOKEN]\n"+
 		"adapter: {kind: http, method: POST, url: \"http://127.0.0.1:1/\", headers: {Authorization: \"${secret.TOKEN}\"}}\n")

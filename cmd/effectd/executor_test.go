@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -19,6 +20,8 @@ var cliExecutor = regexp.MustCompile(`(?m)^nats (.* reply .*)$`)
 // The executors of the documents work: the one in Go, and the stock command line with
 // its script.
 func TestExecutorsOfTheDocuments(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	page := docPage(t, "adapters.md")
 	text, err := os.ReadFile("../../docs/executor/main.go")
 	if err != nil {

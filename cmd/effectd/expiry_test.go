@@ -8,10 +8,13 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A user who was added for a time is refused after it, also over a connection from before.
 func TestUserForATime(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir := ledgerDir(t)
 	node := serve(t, dir)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -24,11 +27,7 @@ func TestUserForATime(t *testing.T) {
 	defer before.Close()
 	ended := before.Conn().StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	do("user", "list").want(t, 0).prints(t, "EXPIRES")
-	for over := time.Now().Add(longest); do("list", "--as", "guest").code == 0; {
-		if time.Now().After(over) {
-			t.Fatal("the user is still let in")
-		}
-	}
+	eventually(t, "the user is refused", func() bool { return do("list", "--as", "guest").code != 0 })
 	if before.Conn().IsConnected() {
 		select {
 		case <-ended:

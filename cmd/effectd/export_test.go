@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // busyLedger is a ledger at rest that has charged some accounts.
@@ -70,6 +71,7 @@ func verified(t *testing.T, code int, args ...string) audit.Report {
 // The log of a running and of a stopped node is the same lines, in every form, and
 // verifies without the ledger (SPEC 17).
 func TestExport(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
@@ -142,6 +144,7 @@ func TestExport(t *testing.T) {
 
 // Who interrupts a command while it opens the log is not told that the ledger is away.
 func TestInterruptedIsNoOutage(t *testing.T) {
+	t.Parallel()
 	if said, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.Canceled)); said.Message != "interrupted" || code != exitRefused {
 		t.Errorf("%v, exit code %d", said, code)
 	}
@@ -153,6 +156,7 @@ func TestInterruptedIsNoOutage(t *testing.T) {
 // What was done to an export is found, where it was done; a part says what it cannot
 // show (SPEC 17).
 func TestVerifyExport(t *testing.T) {
+	t.Parallel()
 	dir := busyLedger(t, 2)
 	zipped := filepath.Join(t.TempDir(), "log.gz")
 	effectd(t, "export", "--data", dir, "--out", zipped).want(t, 0)
@@ -268,6 +272,8 @@ func backedUp(t *testing.T, dir string) string {
 // A backup by the stock client, and what it is restored to on another server, are the
 // same log (SPEC 17).
 func TestBackup(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	needNATSServer(t)
 	dir := busyLedger(t, 2)
 	backup := backedUp(t, dir)

@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // natsServer is the stock server, built once from the version that the embedded
 // one has.
 var natsServer = sync.OnceValues(func() (string, error) {
-	file := filepath.Join(filepath.Dir(binary), "nats-server")
+	file := filepath.Join(buildDir, "nats-server")
 	out, err := exec.Command("go", "build", "-o", file, "github.com/nats-io/nats-server/v2").CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%w\n%s", err, out)
@@ -25,12 +26,13 @@ var natsServer = sync.OnceValues(func() (string, error) {
 	return file, err
 })
 
-// needNATSServer skips a test where the stock server cannot be built.
+// needNATSServer returns the path of the stock server, which is built next to the effectd binary.
 func needNATSServer(t *testing.T) string {
 	t.Helper()
+	binary(t)
 	file, err := natsServer()
 	if err != nil {
-		t.Skipf("the NATS server cannot be built here: %v", err)
+		t.Fatalf("build the NATS server: %v", err)
 	}
 	return file
 }
@@ -53,6 +55,8 @@ func startNATS(t *testing.T, config string) (*served, string) {
 // A ledger on a server of the owner's, from nothing: each step says what the next
 // one is (SPEC 2, 12, 20).
 func TestExternal(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	needNATSServer(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -117,4 +121,15 @@ func TestExternal(t *testing.T) {
 	}
 	server.signal(t, syscall.SIGTERM)
 	do("serve", "--nats", url, "--nkey", key).want(t, 1).says(t, "the NATS server does not serve this ledger")
+}
+
+// awaitLeader waits until the ledger's status comes from a node that leads and dispatches. flags
+// say how to reach the ledger.
+func awaitLeader(t *testing.T, flags ...string) {
+	t.Helper()
+	eventually(t, "a node leads", func() bool {
+		r := effectd(t, append([]string{"ledger", "status", "--json"}, flags...)...)
+		status := object[wire.Status](t, r)
+		return r.code == 0 && !status.Standby && status.Dispatching
+	})
 }

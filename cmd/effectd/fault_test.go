@@ -16,14 +16,17 @@ import (
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // A node that was killed leaves node.json behind: commands say so, verify reads
 // the directory at rest, and the next node starts.
 func TestKilled(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir := ledgerDir(t)
-	if code := serve(t, dir).signal(t, syscall.SIGKILL); code == 0 {
+	if code := serveProcess(t, dir).signal(t, syscall.SIGKILL); code == 0 {
 		t.Fatal("it was not killed")
 	}
 	if !exists(filepath.Join(dir, "node.json")) {
@@ -43,6 +46,8 @@ func TestKilled(t *testing.T) {
 
 // Who reads a node's log may stand still, or go: the node does neither.
 func TestNobodyReadsTheLog(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	for name, gone := range map[string]bool{"stands still": false, "is gone": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := ledgerDir(t)
@@ -54,7 +59,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 			if !gone {
 				stuff(t, write)
 			}
-			cmd := exec.Command(binary, "serve", "--data", dir, "--listen", "127.0.0.1:0")
+			cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 			cmd.Stderr = write
 			node := startUntil(t, cmd, "effectd serves")
 			write.Close()
@@ -86,6 +91,7 @@ func stuff(t *testing.T, pipe *os.File) {
 
 // An untrusted ledger is served for reading, says why, and is exit code 4.
 func TestUntrusted(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	if err := os.RemoveAll(filepath.Join(dir, "anchor")); err != nil {
 		t.Fatal(err)
@@ -137,6 +143,7 @@ func flip(t *testing.T, block, text string) {
 // A log that the server would cut short: verify says that the anchor has seen
 // more, leaves the evidence as it is, and rebuild gives up no projection for it.
 func TestCutLog(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
 	block := theBlock(t, dir)
@@ -165,6 +172,7 @@ func TestCutLog(t *testing.T) {
 
 // A flipped bit in the store: verify names the position and does not succeed.
 func TestDamaged(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	flip(t, theBlock(t, dir), "access-changed")
 	r := effectd(t, "verify", "--json", "--data", dir)
@@ -178,7 +186,8 @@ func TestDamaged(t *testing.T) {
 
 // The line that a node begins with says where its health is, also where it picked the port.
 func TestServeSaysWhereHealthIs(t *testing.T) {
-	node := startUntil(t, exec.Command(binary, "serve", "--data", ledgerDir(t), "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0"), "effectd serves")
+	t.Parallel()
+	node := invocation{}.start(t, "serve", "--data", ledgerDir(t), "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0")
 	_, at, _ := strings.Cut(node.first, "health and metrics on ")
 	answer, err := http.Get(at + "/readyz")
 	if err != nil {

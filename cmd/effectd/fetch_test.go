@@ -7,15 +7,17 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // Two nodes have the owner's files. What one of them applies holds, whoever leads; the
 // other is told that its files are older, and takes the log's, or insists.
 func TestFilesOfTwoNodes(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "first")
 	first := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	first("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
@@ -66,15 +68,10 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	if code := leader.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatal(leader.errs)
 	}
+	awaitLeader(t, "--data", other)
 	denied := func() {
 		t.Helper()
-		asked := func() ran {
-			return second("submit", "--json", "-t", "shop", "-o", "charge", `{"account":"alice","amount":100}`)
-		}
-		r := asked()
-		for over := time.Now().Add(longest); (r.code == 3 || strings.Contains(r.out, string(wire.LedgerUnavailable))) && time.Now().Before(over); {
-			r = asked() // nobody has taken over yet
-		}
+		r := second("submit", "--json", "-t", "shop", "-o", "charge", `{"account":"alice","amount":100}`)
 		if !strings.Contains(r.out, string(wire.PolicyDenied)) {
 			t.Errorf("%+v", r)
 		}

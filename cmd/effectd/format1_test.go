@@ -17,6 +17,7 @@ import (
 // testdata/format1.tgz holds a ledger that the program of commit 4532134 made, with an
 // export, a passport, and what it answered about effects and tasks.
 func TestFirstFormat(t *testing.T) {
+	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { saysTheSame(t, firstLedger(t)) })
 	t.Run("rebuilt", func(t *testing.T) {
 		dir := firstLedger(t)
@@ -65,6 +66,7 @@ func saysTheSame(t *testing.T, dir string) {
 // What is left of such a ledger goes on, too: the gap is said in the newest format, before
 // anything else is written.
 func TestFirstFormatAfterLoss(t *testing.T) {
+	t.Parallel()
 	dir := firstLedger(t)
 	fresh := restored(t, filepath.Join(dir, "ledger"))
 	effectd(t, "recover", "--data", fresh, "--export", filepath.Join(dir, "log.jsonl"), "--accept-loss").want(t, 0).prints(t, "confirm-place")
@@ -97,6 +99,7 @@ func firstLedger(t *testing.T) string {
 // Who had a name in a log of version 0.1.0 keeps what is under it after the upgrade, also with
 // a key that was changed before. Who gets the name later does not.
 func TestUsersOfFirstFormat(t *testing.T) {
+	t.Parallel()
 	ledger := filepath.Join(firstLedger(t), "ledger")
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", ledger)...) }
 	repeat := []string{"submit", "--task", "office", "--operation", "charge", "--run-id", "monday", "--causal-id", "paid", `{"account":"acct-1","amount":700}`}

@@ -87,6 +87,7 @@ func goldenSteps() []step {
 }
 
 func TestTables(t *testing.T) {
+	t.Parallel()
 	task := &wire.Task{TaskID: "shop", Parent: "root", Holders: []events.Actor{"main/producer", "main/second"}, ExpiresAt: goldenAt(25 * time.Hour),
 		Closed:   &wire.TaskClosure{At: goldenAt(-time.Minute), By: "main/operator", Reason: "done"},
 		Budgets:  map[events.Unit]wire.Budget{"usd_cents": {Max: 10000, Spent: 1200, Reserved: 700, Unknown: 700, Available: 8100}, "effects": {Max: 1000, Spent: 1, Reserved: 1, Unknown: 1, Available: 998}},
@@ -158,6 +159,7 @@ func TestTables(t *testing.T) {
 
 // A list of nothing says so, and is no table without rows.
 func TestEmptyLists(t *testing.T) {
+	t.Parallel()
 	for says, write := range map[string]func(*page){
 		"no effects":                 func(p *page) { effectRows(p, nil, goldenNow) },
 		"no tasks":                   func(p *page) { treeRows(p, nil, goldenNow) },
@@ -194,6 +196,7 @@ func golden(t *testing.T, name string, got []byte) {
 }
 
 func TestDuration(t *testing.T) {
+	t.Parallel()
 	for want, d := range map[string]time.Duration{
 		"0 ms": 0, "0.4 ms": 400 * time.Microsecond, "35 ms": 35 * time.Millisecond, "1.2 s": 1290 * time.Millisecond, "59.9 s": 59999 * time.Millisecond,
 		"1 m": time.Minute, "2 m 5 s": 125 * time.Second, "1 h": time.Hour + 59*time.Second, "3 h 4 m": 3*time.Hour + 4*time.Minute,
@@ -208,6 +211,7 @@ func TestDuration(t *testing.T) {
 // M4: a claim that does not hold says what was expected and what was found, and
 // fails the demo.
 func TestFalseClaim(t *testing.T) {
+	t.Parallel()
 	var out, errs bytes.Buffer
 	s := &story{env: &env{out: &out, err: &errs}}
 	reached := false

@@ -16,6 +16,7 @@ var (
 // Every file and every test that the page of guarantees names exists; each row names
 // a test, and each promise a file.
 func TestGuarantees(t *testing.T) {
+	t.Parallel()
 	page := docPage(t, "guarantees.md")
 	rows := 0
 	for line := range strings.Lines(page) {

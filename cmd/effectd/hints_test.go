@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -14,6 +15,8 @@ var hintedCommand = regexp.MustCompile(`effectd [a-z][^;,\n]*`)
 
 // What a command tells people to do next works as it is printed, from anywhere.
 func TestHintsAreCommands(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	writeTo(t, dir, "policy.cedar", largeNeedApproval)
@@ -46,7 +49,7 @@ func TestHintsAreCommands(t *testing.T) {
 			t.Errorf("%s names %d commands, want %d: %s", name, len(found), c.commands, c.said.err)
 		}
 		for _, command := range found {
-			run := exec.CommandContext(t.Context(), "sh", "-c", strings.Replace(command, "effectd", binary, 1))
+			run := exec.CommandContext(t.Context(), "sh", "-c", strings.Replace(command, "effectd", binary(t), 1))
 			run.Dir = t.TempDir()
 			out, _ := run.CombinedOutput()
 			text := string(out)

@@ -45,7 +45,7 @@ func (c *keysRotateCmd) Run(e *env) error {
 	}
 	known := false
 	if changed.PublicKey != "" && changed.Key != events.KeyOfLedger {
-		node, err := reloaded(e.ctx, h, func(running) bool { return true })
+		node, err := e.reloaded(h, func(running) bool { return true })
 		if known = err == nil || node.Refused != ""; !known && !errors.Is(err, errNotRunning) {
 			return hint(err, "the key is changed; the node uses it from its next start on")
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -30,6 +31,7 @@ adapter: {kind: file, root: ROOT, path: "${payload.name}.txt", content: payload.
 // What was signed or sealed with a former key stays good, who knew that one learns of the next, and
 // the log says so.
 func TestRotateKeys(t *testing.T) {
+	t.Parallel()
 	dir, notes, away := ledgerDir(t), t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "operations", "hush.yaml"), []byte(strings.ReplaceAll(secretNote, "ROOT", notes)), 0o600); err != nil {
 		t.Fatal(err)
@@ -86,7 +88,7 @@ func TestRotateKeys(t *testing.T) {
 	node = serve(t, dir)
 	note("submit", "after", "four").want(t, 0)
 	watch().want(t, 0)
-	for deadline := time.Now().Add(longest); ; {
+	for deadline := time.Now().Add(longest); ; time.Sleep(20 * time.Millisecond) {
 		r := do("watch", "--from", "1", "--type", "key-changed", "--count", "3", "--json").want(t, 0)
 		if strings.Count(r.out, "\n") == 3 && inOrder(r.out, `"heads"`, `"payloads"`, `"ledger"`) {
 			break
@@ -103,6 +105,7 @@ func TestRotateKeys(t *testing.T) {
 
 // For a grace time a user has two keys, and signs with either.
 func TestRotateWithGrace(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	node := serve(t, dir)
 	url := nodeURL(t, dir)
@@ -130,11 +133,7 @@ func TestRotateWithGrace(t *testing.T) {
 	if asks(first).code == 0 {
 		t.Error("the key before the former one is good")
 	}
-	for deadline := time.Now().Add(longest); asks(second).code == 0; {
-		if time.Now().After(deadline) {
-			t.Fatal("the former key is good for ever")
-		}
-	}
+	eventually(t, "the former key is refused", func() bool { return asks(second).code != 0 })
 	asks(own).want(t, 0)
 	effectd(t, "user", "rotate", "operator", "--grace", "-1s", "--data", dir).want(t, 2)
 	effectd(t, "verify", "--data", dir).want(t, 0)
@@ -146,6 +145,8 @@ func TestRotateWithGrace(t *testing.T) {
 // On a server of its owner's the ledger has its next key once that server lets it in, also where the log was
 // moved there by hand.
 func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	needNATSServer(t)
 	dir, streams := ledgerDir(t), filepath.Join(t.TempDir(), "streams")
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -171,11 +172,7 @@ func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
 	do("keys", "rotate", "ledger").want(t, 0).prints(t, "effectd nats-config", "--finish")
 	do("keys", "rotate", "ledger", "--finish").want(t, 1).says(t, "Authorization Violation", "first have the NATS servers load effectd nats-config again")
 	loads(config())
-	for deadline := time.Now().Add(longest); do("keys", "rotate", "ledger", "--finish").code != 0; {
-		if time.Now().After(deadline) {
-			t.Fatal("the server does not let the next key in")
-		}
-	}
+	eventually(t, "the server accepts the next key", func() bool { return do("keys", "rotate", "ledger", "--finish").code == 0 })
 	if readFile(t, key) == readFile(t, former) {
 		t.Fatal("the ledger has its former key")
 	}
@@ -185,7 +182,7 @@ func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
 	node = serve(t, dir, "--nats", url, "--nkey", key)
 	do("watch", "--from", "1", "--type", "key-changed", "--count", "1", "--json").want(t, 0).prints(t, `"ledger"`)
 	loads(config())
-	for deadline := time.Now().Add(longest); ; {
+	for deadline := time.Now().Add(longest); ; time.Sleep(20 * time.Millisecond) {
 		err := embedded.LetsIn(t.Context(), embedded.Options{Data: dir, NATSURL: url, NKeyFile: former, Logger: slog.New(slog.DiscardHandler)})
 		if errors.Is(err, embedded.ErrServer) {
 			break

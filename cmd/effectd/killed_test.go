@@ -14,13 +14,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A killed node is at rest as soon as it holds nothing, though its process stays
 // in the table until its parent asks for it.
 func TestKilledNodeIsAtRest(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir := ledgerDir(t)
-	cmd := exec.Command(binary, "serve", "--data", dir, "--listen", "127.0.0.1:0")
+	cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 	out, in := io.Pipe()
 	cmd.Stdout = in
 	if err := cmd.Start(); err != nil {
@@ -51,6 +54,7 @@ func TestKilledNodeIsAtRest(t *testing.T) {
 // The copy of the store that a killed command leaves is removed by the next one. What is
 // in use, or was not made by effectd, stays.
 func TestKilledCopyIsRemoved(t *testing.T) {
+	tiertest.System(t)
 	dir, tmp := ledgerDir(t), t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	copies := func() []string {
@@ -64,7 +68,7 @@ func TestKilledCopyIsRemoved(t *testing.T) {
 		if time.Since(begun) > longest {
 			t.Fatal("no command was killed while it had a copy")
 		}
-		cmd := exec.Command(binary, "verify", "--data", dir)
+		cmd := exec.Command(binary(t), "verify", "--data", dir)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

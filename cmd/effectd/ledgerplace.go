@@ -70,22 +70,22 @@ func (c *ledgerPlaceCmd) Run(e *env) error {
 	if c.Show {
 		return nil
 	}
-	return placeTaken(e.ctx, h)
+	return e.placeTaken(h)
 }
 
 // placeTaken has the running node go on, and waits until it does.
-func placeTaken(ctx context.Context, h *home.Home) error {
+func (e *env) placeTaken(h *home.Home) error {
 	node, err := runningOn(h)
 	if err == nil {
-		err = hangUp(h, node)
+		err = e.hangUp(h, node)
 	}
 	if errors.Is(err, errNotRunning) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, reloadTime)
+	ctx, cancel := context.WithTimeout(e.ctx, reloadTime)
 	defer cancel()
 	for {
-		if node, e := runningOn(h); err == nil && e == nil && !node.Waits && (node.External || !h.Unsaid()) {
+		if node, readErr := runningOn(h); err == nil && readErr == nil && !node.Waits && (node.External || !h.Unsaid()) {
 			return nil
 		}
 		select {
@@ -95,7 +95,7 @@ func placeTaken(ctx context.Context, h *home.Home) error {
 		}
 		if err != nil { // it was starting
 			if node, err = runningOn(h); err == nil {
-				err = hangUp(h, node)
+				err = e.hangUp(h, node)
 			}
 		}
 	}

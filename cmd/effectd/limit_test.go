@@ -31,6 +31,7 @@ forbid (principal, action == Action::"commit", resource) when { context.payload.
 // No fraction, absent field or other spelling gets past a forbid, an operation that has
 // no such field is not meant, and who decides sees every character (SPEC 11).
 func TestNothingPassesALimit(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	writeTo(t, dir, "operations/pay.yaml", payContract)
 	writeTo(t, dir, "operations/note.yaml", plainNote)

@@ -9,6 +9,7 @@ import (
 
 // A list is narrowed by whatever an effect shows, by a node and from its log alike.
 func TestListNarrows(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)

@@ -19,13 +19,16 @@ import (
 func main() {
 	boundMemory()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, os.Args[1:], &env{in: os.Stdin, out: os.Stdout, err: os.Stderr, now: time.Now})
+	code := run(ctx, os.Args[1:], &env{process: osProcess{}, in: os.Stdin, out: os.Stdout, err: os.Stderr, now: time.Now})
 	stop()
 	os.Exit(code)
 }
 
-// env is where a command runs: its streams, the form of its answers, its clock.
+// An env holds everything that a command takes from its surroundings.
 type env struct {
+	process
+	dir string // the working directory; if empty, that of the process
+
 	ctx  context.Context
 	in   io.Reader
 	out  io.Writer
@@ -50,10 +53,10 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	}
 	args = asAsked(args)
 	e.json = slices.Contains(args, "--json") // a wrong command is said in that form, too
-	parser, err := newParser(&cli,
+	parser, err := newParser(&cli, append(e.parserOptions(),
 		kong.Writers(help, e.err),
 		kong.Exit(func(n int) { exited = n; panic(exit(n)) }), // --help
-	)
+	)...)
 	if err != nil {
 		panic(err) // a defect of the program
 	}

@@ -9,10 +9,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // The manual page is one that man(1) can show, and has every command, flag and exit code.
 func TestManual(t *testing.T) {
+	t.Parallel()
 	page := effectd(t, "man").want(t, 0).out
 	parser, err := newParser(&cli{})
 	if err != nil {
@@ -35,6 +38,13 @@ func TestManual(t *testing.T) {
 			t.Errorf("the page of commands does not say %q", row)
 		}
 	}
+}
+
+// groff formats the manual page without warnings.
+func TestManualFormats(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	page := effectd(t, "man").want(t, 0).out
 	groff, err := exec.LookPath("groff")
 	skipUnless(t, err == nil, "groff")
 	cmd := exec.Command(groff, "-man", "-ww", "-z")
@@ -46,6 +56,7 @@ func TestManual(t *testing.T) {
 
 // What a shell completes.
 func TestCompletions(t *testing.T) {
+	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
 		t.Fatal(err)
@@ -80,6 +91,8 @@ func TestCompletions(t *testing.T) {
 
 // Each shell asks the program, and takes what it says.
 func TestShells(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir := t.TempDir()
 	writeTo(t, dir, "a file", "")
 	for _, c := range []struct{ shell, ask, files string }{
@@ -95,7 +108,7 @@ func TestShells(t *testing.T) {
 			for ask, want := range map[string]string{c.ask: "close", c.files: "a file"} {
 				cmd := exec.Command(shell, "-c", ask)
 				cmd.Dir = dir
-				cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"), "HOME="+dir)
+				cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary(t))+":"+os.Getenv("PATH"), "HOME="+dir)
 				out, err := cmd.CombinedOutput()
 				if lines := strings.Split(string(out), "\n"); err != nil || !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(strings.ReplaceAll(l, `\`, ""), want) }) || len(lines) != 2 {
 					t.Errorf("%v\n%s\n%s", err, ask, out)
@@ -107,6 +120,7 @@ func TestShells(t *testing.T) {
 
 // A program says what it was built from, as far as the toolchain has noted it.
 func TestVersion(t *testing.T) {
+	t.Parallel()
 	settings := []debug.BuildSetting{{Key: "vcs.revision", Value: "abc"}, {Key: "vcs.time", Value: "2026-03-17T12:00:00Z"}, {Key: "vcs.modified", Value: "true"}}
 	for _, c := range []struct {
 		info *debug.BuildInfo

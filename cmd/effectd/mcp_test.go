@@ -3,8 +3,8 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/client/mcp"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -48,9 +49,10 @@ type agent struct {
 
 func connectAgent(t *testing.T, dir string, args ...string) *agent {
 	t.Helper()
-	cmd := exec.Command(binary, append([]string{"mcp", "--data", dir, "--task", "bills"}, args...)...)
-	cmd.Stderr = os.Stderr
-	return connectBy(t, &sdk.CommandTransport{Command: cmd})
+	stdin, requests := io.Pipe()
+	responses, stdout := io.Pipe()
+	invocation{}.background(t, stdin, stdout, append([]string{"mcp", "--data", dir, "--task", "bills"}, args...)...)
+	return connectBy(t, &sdk.IOTransport{Reader: responses, Writer: requests})
 }
 
 func connectBy(t *testing.T, transport sdk.Transport) *agent {
@@ -136,6 +138,7 @@ func billed(t *testing.T, s *payments.Service, account string, times int) {
 
 // One agent, and all that a tool can answer.
 func TestAgent(t *testing.T) {
+	t.Parallel()
 	dir, service := agentLedger(t)
 	a := connectAgent(t, dir)
 
@@ -292,7 +295,7 @@ func TestAgent(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := ""
-		for deadline := time.Now().Add(longest); got != parent; {
+		for deadline := time.Now().Add(longest); got != parent; time.Sleep(10 * time.Millisecond) {
 			m, err := stream.GetLastMsgForSubject(t.Context(), "effects.event.main.charge.settled")
 			if err != nil || time.Now().After(deadline) {
 				t.Fatalf("the feed has the trace %q, %v", got, err)
@@ -340,8 +343,11 @@ func TestAgent(t *testing.T) {
 
 // A client that asks for it is told that a slow call is under way; the call itself ends in time.
 func TestAgentIsAnsweredInTime(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir, service := agentLedger(t)
 	a := connectAgent(t, dir)
+	t.Cleanup(func() { _ = service.Close(t.Context()) }) // releases the request, which the node waits for
 	service.HoldNext()
 	params := &sdk.CallToolParams{Name: "charge", Arguments: bill("slow", "anna", 100)}
 	params.SetProgressToken("p")
@@ -367,6 +373,7 @@ func TestAgentIsAnsweredInTime(t *testing.T) {
 
 // What a contract does not promise is named, and under the strict profile not sent.
 func TestAgentProfiles(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	text := payments.Contract(service.URL)

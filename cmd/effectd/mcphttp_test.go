@@ -21,12 +21,13 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client/mcp"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // serveAgents runs "effectd mcp --http" on a free port.
 func serveAgents(t *testing.T, dir string, args ...string) (url string) {
 	t.Helper()
-	s := start(t, exec.Command(binary, append([]string{"mcp", "--json", "--data", dir, "--task", "bills", "--http", "127.0.0.1:0"}, args...)...))
+	s := invocation{}.start(t, append([]string{"mcp", "--json", "--data", dir, "--task", "bills", "--http", "127.0.0.1:0"}, args...)...)
 	var ready struct {
 		URL string `json:"url"`
 	}
@@ -50,6 +51,7 @@ func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // Who has the token pays by HTTP; nobody else, and no web page, gets in.
 func TestAgentByHTTP(t *testing.T) {
+	t.Parallel()
 	dir, service := agentLedger(t)
 	file := filepath.Join(t.TempDir(), "token")
 	url := serveAgents(t, dir, "--token-file", file)
@@ -120,6 +122,8 @@ func ownName(t *testing.T) string {
 
 // Where others may connect, agents are served with the node's certificate, as it is now.
 func TestAgentByTLS(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
 	service := withCharge(t, dir)
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
@@ -153,6 +157,8 @@ func TestAgentByTLS(t *testing.T) {
 
 // What the page on agents has programs and people start shows the tools that it speaks of.
 func TestAgentsPage(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	page, dir := docPage(t, "agents.md"), filepath.Join(t.TempDir(), "effectd-data")
 	effectd(t, "init", "--example", "card-payment", "--data", dir).want(t, 0)
 	serve(t, dir)
@@ -181,13 +187,13 @@ func TestAgentsPage(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &config); err != nil || config.Servers["effectd"].Command != "effectd" {
 		t.Fatalf("%v: %s", err, text)
 	}
-	shows(connectBy(t, &sdk.CommandTransport{Command: exec.Command(binary, config.Servers["effectd"].Args...)}))
+	shows(connectBy(t, &sdk.CommandTransport{Command: exec.Command(binary(t), config.Servers["effectd"].Args...)}))
 
 	line := regexp.MustCompile(`(?m)^effectd (mcp .*) --http 127\.0\.0\.1:8233 --token-file agent\.token$`).FindStringSubmatch(page)
 	if line == nil {
 		t.Fatal("the page does not say how to serve by HTTP")
 	}
-	cmd := exec.Command(binary, append(strings.Fields(line[1]), "--http", "127.0.0.1:0", "--token-file", "agent.token")...)
+	cmd := exec.Command(binary(t), append(strings.Fields(line[1]), "--http", "127.0.0.1:0", "--token-file", "agent.token")...)
 	cmd.Dir = filepath.Dir(dir)
 	_, url, _ := strings.Cut(start(t, cmd).first, "on ")
 	token, err := os.ReadFile(filepath.Join(cmd.Dir, "agent.token"))
@@ -199,6 +205,7 @@ func TestAgentsPage(t *testing.T) {
 
 // An open stream hears of new tools, by HTTP too.
 func TestAgentByHTTPHearsOfTools(t *testing.T) {
+	t.Parallel()
 	dir, service := agentLedger(t)
 	a := connectBy(t, &sdk.StreamableClientTransport{Endpoint: serveAgents(t, dir, "--open-loopback")})
 	if _, err := a.ListTools(t.Context(), nil); err != nil {
@@ -221,6 +228,7 @@ func TestAgentByHTTPHearsOfTools(t *testing.T) {
 
 // What would let others in is refused before anything listens.
 func TestAgentFlags(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	for flags, says := range map[string]string{
 		"--http 127.0.0.1:0":                "--token-file",

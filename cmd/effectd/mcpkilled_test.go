@@ -23,11 +23,13 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// manyBills is what the scripted agent has to pay.
-const manyBills = 100
+// manyBills is the number of bills that the scripted agent pays. 36 bills cover every victim at
+// every moment once.
+var manyBills = tiertest.Pick(0, 36, 100)
 
 // agentEnv has the test binary be the scripted agent: it names the data directory.
 const agentEnv = "EFFECTD_TEST_AGENT"
@@ -113,9 +115,11 @@ func (g *gateway) open(t *testing.T, service string) string {
 	return front.URL + at.Path
 }
 
-// An agent pays a hundred bills, while its node, its server and itself are killed at every boundary: each bill is charged
+// An agent pays many bills, while its node, its server and itself are killed at every boundary: each bill is charged
 // once.
 func TestAgentPaysOnce(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	var g gateway
@@ -123,7 +127,7 @@ func TestAgentPaysOnce(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "operations", "charge.yaml"), []byte(contract), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	node := serve(t, dir)
+	node := serveProcess(t, dir)
 	effectd(t, "task", "open", "bills", "-b", "usd_cents=100", "--holder", "main/producer", "--data", dir).want(t, 0)
 	a := startPayer(t, dir)
 
@@ -133,7 +137,7 @@ func TestAgentPaysOnce(t *testing.T) {
 		"agent":  func() { a.kill() },
 	}
 	revive := map[string]func(){
-		"node":   func() { node = serve(t, dir) },
+		"node":   func() { node = serveProcess(t, dir) },
 		"server": func() {},
 		"agent":  func() { a = startPayer(t, dir) },
 	}
@@ -186,7 +190,7 @@ func startPayer(t *testing.T, dir string) *payer {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(self)
-	cmd.Env = append(os.Environ(), agentEnv+"="+dir, "EFFECTD_TEST_BINARY="+binary)
+	cmd.Env = append(os.Environ(), agentEnv+"="+dir, "EFFECTD_TEST_BINARY="+binary(t))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {

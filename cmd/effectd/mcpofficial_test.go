@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // official runs a script of the packages that the protocol's authors publish, to its end, and gives what it printed.
@@ -39,6 +41,8 @@ func official(t *testing.T, script string, args ...string) string {
 
 // The official conformance suite passes for all that applies.
 func TestAgentConformance(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir, _ := agentLedger(t)
 	known, err := filepath.Abs("testdata/mcp-conformance.yaml")
 	if err != nil {
@@ -53,9 +57,11 @@ func TestAgentConformance(t *testing.T) {
 
 // The official TypeScript client and the inspector list the tools, and call one: once charged, whoever asks.
 func TestAgentOfficialClients(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir, service := agentLedger(t)
 	const arguments = `{"step":"pay-anna","payload":{"account":"anna","amount":100}}`
-	server := []string{binary, "mcp", "--data", dir, "--task", "bills"}
+	server := []string{binary(t), "mcp", "--data", dir, "--task", "bills"}
 	out := official(t, "testdata/mcp-client.mjs", append([]string{`{"name":"charge","arguments":` + arguments + `}`}, server...)...)
 	if lines := strings.Split(out, "\n"); len(lines) < 3 || lines[0] != `["budget","charge","effect_status"]` || !strings.Contains(lines[1], `"repeat":false`) || !strings.Contains(lines[2], `"repeat":true`) {
 		t.Errorf("the client: %s", out)

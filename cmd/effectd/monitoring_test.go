@@ -6,17 +6,16 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // What is written out is what promtool takes, and fires when it should.
 func TestAlertRules(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
 	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		if os.Getenv("EFFECTD_TEST_ALL") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("promtool is not installed")
-	}
+	skipUnless(t, err == nil, "promtool")
 	dir := t.TempDir()
 	effectd(t, "monitoring", "--out", dir).want(t, 0)
 	cases, err := os.ReadFile("testdata/alerts_test.yaml")
@@ -40,6 +39,7 @@ func TestAlertRules(t *testing.T) {
 
 // The page says of every alert what to do, and of no other.
 func TestMonitoringPage(t *testing.T) {
+	t.Parallel()
 	rules, err := monitoring.ReadFile("monitoring/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)

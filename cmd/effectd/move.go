@@ -21,7 +21,7 @@ func (c *moveCmd) Run(e *env) error {
 	to, dir := c.To, ""
 	if !strings.Contains(to, ":") {
 		var err error
-		if dir, err = filepath.Abs(to); err != nil {
+		if dir, err = filepath.Abs(e.path(to)); err != nil {
 			return err
 		}
 		to = dir

@@ -57,6 +57,7 @@ func addNewer(t *testing.T, dir string) (seq uint64) {
 // What a later version has written is no damage: a node reads on up to there, writes
 // nothing, and every command says what to do.
 func TestNewerLog(t *testing.T) {
+	t.Parallel()
 	dir := busyLedger(t, 2)
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(dir, "before.jsonl")).want(t, 0)
 	anchor := readFile(t, filepath.Join(dir, "anchor", "anchor"))
@@ -101,6 +102,7 @@ func TestNewerLog(t *testing.T) {
 
 // The files beside the log tell a later version from damage too.
 func TestNewerFiles(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	file := filepath.Join(dir, "ledger.json")
 	text := strings.Replace(readFile(t, file), `"v":1`, `"v":9,"place":"x"`, 1)

@@ -11,6 +11,7 @@ import (
 
 // Commands in a text get the flags by which the ledger was named, where they take them.
 func TestNextNamesTheLedger(t *testing.T) {
+	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
 		t.Fatal(err)
@@ -52,6 +53,7 @@ func TestNextNamesTheLedger(t *testing.T) {
 
 // The manual and the hints agree on which commands are for one role alone.
 func TestWhoUsesACommand(t *testing.T) {
+	t.Parallel()
 	rows := regexp.MustCompile("(?m)^\\| `([a-z -]+)` \\| [^|]* \\| ([^|;]*[^|; ])").FindAllStringSubmatch(docPage(t, "commands.md"), -1)
 	if len(rows) < 60 {
 		t.Fatalf("%d commands are on the page", len(rows))

@@ -7,13 +7,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -52,7 +52,10 @@ func withCharge(t *testing.T, dir string) *payments.Service {
 	return s
 }
 
+// The later tiers run this test against a child process, with real signals.
 func TestServe(t *testing.T) {
+	t.Parallel()
+	serve := tiertest.Pick(serve, serveProcess, serveProcess)
 	dir := ledgerDir(t)
 	node := serve(t, dir)
 	var ready embedded.Ready
@@ -67,11 +70,7 @@ func TestServe(t *testing.T) {
 		dispatching := func() bool {
 			return object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 0)).Dispatching
 		}
-		for deadline := time.Now().Add(longest); !dispatching(); { // it serves a moment before
-			if time.Now().After(deadline) {
-				t.Fatalf("it does not dispatch\n%s", node.errs)
-			}
-		}
+		eventually(t, "the node dispatches", dispatching)
 		if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, "trusted, dispatching") || strings.Contains(r.out, "fault") {
 			t.Error(r.out)
 		}
@@ -104,6 +103,8 @@ func TestServe(t *testing.T) {
 // An operation file that is added is known after SIGHUP; one that is changed
 // under its version is refused, and what was loaded stays.
 func TestReload(t *testing.T) {
+	t.Parallel()
+	serve := tiertest.Pick(serve, serveProcess, serveProcess)
 	dir := ledgerDir(t)
 	node := serve(t, dir)
 	withCharge(t, dir)
@@ -113,14 +114,12 @@ func TestReload(t *testing.T) {
 	if known() != 0 {
 		t.Fatal("known before the reload")
 	}
-	if err := syscall.Kill(node.cmd.Process.Pid, syscall.SIGHUP); err != nil {
+	var announced running
+	readJSON(t, filepath.Join(dir, "node.json"), &announced)
+	if err := (testProcess{}).requestReload(announced); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(longest); known() == 0; {
-		if time.Now().After(deadline) {
-			t.Fatalf("not loaded\n%s", node.errs)
-		}
-	}
+	eventually(t, "the operation is loaded", func() bool { return known() > 0 })
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
@@ -137,6 +136,7 @@ func TestReload(t *testing.T) {
 
 // One charge through every command, and the exit codes of every end.
 func TestEffects(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	node := serve(t, dir)
@@ -227,16 +227,18 @@ func inOrder(text string, words ...string) bool {
 
 // M4: the demo holds, and says so.
 func TestDemo(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	for _, story := range []struct {
 		args   []string
 		claims int
 	}{{[]string{"demo"}, 20}, {[]string{"demo", "--agent"}, 10}} {
-		r := effectd(t, story.args...).want(t, 0)
+		r := spawn(t, story.args...).want(t, 0)
 		if strings.Contains(r.out, "✗") || strings.Count(r.out, "✓") < story.claims {
 			t.Error(r.out)
 		}
 		t.Log(r.out)
-		for line := range strings.Lines(effectd(t, append(story.args, "--json")...).want(t, 0).out) {
+		for line := range strings.Lines(spawn(t, append(story.args, "--json")...).want(t, 0).out) {
 			var c checked
 			if err := json.Unmarshal([]byte(line), &c); err != nil || !c.OK {
 				t.Errorf("%s: %v", line, err)

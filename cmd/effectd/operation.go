@@ -134,7 +134,7 @@ func (c *operationRetireCmd) retired(e *env, h *home.Home, gone home.Retired) (k
 		return false, err
 	}
 	digest := events.DigestOf(all)
-	_, err = reloaded(e.ctx, h, func(r running) bool { return r.RetiredSHA256 == digest })
+	_, err = e.reloaded(h, func(r running) bool { return r.RetiredSHA256 == digest })
 	if !errors.Is(err, errNotRunning) {
 		return err == nil, err
 	}

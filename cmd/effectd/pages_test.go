@@ -18,6 +18,7 @@ import (
 
 // The table of commands has every command, in the order and with the words of the help.
 func TestCommandTable(t *testing.T) {
+	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
 		t.Fatal(err)
@@ -44,6 +45,7 @@ var commandRow = regexp.MustCompile("(?m)^(## .*|\\| `[a-z -]+` \\| [^|]*[^| ])(
 // The page of requests has every verb with who may ask it, and every code with its
 // number.
 func TestProtocolPage(t *testing.T) {
+	t.Parallel()
 	page := docPage(t, "protocol.md")
 	roles := []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
 	asked := map[string]string{}
@@ -78,6 +80,7 @@ func TestProtocolPage(t *testing.T) {
 
 // The page of the architecture has every package, and names no file that is not there.
 func TestArchitecture(t *testing.T) {
+	t.Parallel()
 	page := docPage(t, "architecture.md")
 	for _, m := range namedFile.FindAllStringSubmatch(page, -1) {
 		if _, err := os.Stat(filepath.Join("../..", m[1])); err != nil && strings.Contains(m[1], "/") && m[1] != "nats/" {
@@ -111,6 +114,7 @@ func TestArchitecture(t *testing.T) {
 
 // Every "SPEC n" in the code leads to a section of the specification.
 func TestCitedSections(t *testing.T) {
+	t.Parallel()
 	sections := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^## ([0-9]+) `).FindAllStringSubmatch(docPage(t, "specification.md"), -1) {
 		sections[m[1]] = true

@@ -110,7 +110,7 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID}); err != nil {
 		return err
 	}
-	if _, err = reloaded(e.ctx, h, func(r running) bool {
+	if _, err = e.reloaded(h, func(r running) bool {
 		return !slices.ContainsFunc(r.Passkeys[who], func(p events.Passkey) bool { return p.ID == found[0].ID })
 	}); err != nil {
 		return hint(err, "the passkey is removed as soon as the node can: correct what is wrong, then: effectd policy apply")

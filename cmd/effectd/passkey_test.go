@@ -12,6 +12,7 @@ import (
 
 // The owner invites an approver, who registers a passkey, and removes it when the phone is lost.
 func TestInvite(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	effectd(t, "user", "invite", "approver", "--data", dir).want(t, 4).says(t, "effectd serve")
 	serve(t, dir, "--console", "127.0.0.1:0")

@@ -13,6 +13,7 @@ import (
 // A protected payload is shredded, the log verified as before, and the ledger says
 // what it holds.
 func TestPayloadShred(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	file := filepath.Join(dir, "operations", "charge.yaml")

@@ -7,13 +7,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -95,6 +95,7 @@ func once(t *testing.T, s *payments.Service, want int) {
 // A copy of a ledger says so, and writes and sends nothing before its owner has it go on. What
 // was open is unknown there and never sent; what is asked again has the key that it had.
 func TestCopyAsks(t *testing.T) {
+	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
 	held := object[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
@@ -142,6 +143,7 @@ func TestCopyAsks(t *testing.T) {
 // A directory under another name, and a backup that was put back in its place, ask too; a link
 // to the directory does not.
 func TestPlaces(t *testing.T) {
+	t.Parallel()
 	dir, _ := openShop(t)
 	trusted := func(dir string, want bool) {
 		t.Helper()
@@ -217,6 +219,7 @@ cd "$0" && find . -type f | while read -r f; do
 
 // A backup that is put over the directory replaces only what has changed since, and asks all the same.
 func TestBackupOverDirectory(t *testing.T) {
+	t.Parallel()
 	dir, service := openShop(t)
 	backup := duplicate(t, dir)
 	node := serve(t, dir)
@@ -235,6 +238,7 @@ func TestBackupOverDirectory(t *testing.T) {
 // A copy that was made while the node ran, and is put over the directory, has the very files that
 // say where that is: the directory has seen more than the copy, and asks.
 func TestCopyOverDirectory(t *testing.T) {
+	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
 	copied := duplicate(t, dir)
@@ -256,6 +260,7 @@ func TestCopyOverDirectory(t *testing.T) {
 // A ledger that was moved goes on in its new place with all that it had, and the old one says
 // where it is.
 func TestMove(t *testing.T) {
+	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
 	paid := pay(t, dir, "1")
@@ -321,6 +326,7 @@ func restored(t *testing.T, dir string) string {
 // Keys, files and an export are enough to go on after a total loss, and the service recognizes
 // what the ledger has forgotten.
 func TestTotalLoss(t *testing.T) {
+	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
 	known := pay(t, dir, "known")
@@ -352,6 +358,8 @@ func TestTotalLoss(t *testing.T) {
 // A log that was restored on a server of its own with less than was seen goes on with
 // --accept-loss, for every node, once its owner has confirmed it.
 func TestAcceptLossOnServer(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	needNATSServer(t)
 	natsClient(t)
 	dir, url, own := onOwnServer(t)
@@ -399,11 +407,8 @@ func TestAcceptLossOnServer(t *testing.T) {
 	end(t, node)
 	next := []string{"submit", "--json", "--nats", restored, "--nkey", filepath.Join(dir, "keys", "producer.nk"), "-t", "shop", "-o", "charge",
 		"--run-id", "r", "--causal-id", "next", "--wait", "admitted", "--timeout", "30s", `{"account":"alice","amount":1}`}
-	answer := effectd(t, next...)
-	for over := time.Now().Add(longest); (answer.code == 3 || answer.code == 4) && time.Now().Before(over); { // nobody leads for a moment
-		answer = effectd(t, next...)
-	}
-	if e := object[wire.Effect](t, answer.want(t, 0)); e.Receipt == nil {
+	awaitLeader(t, "--nats", restored, "--nkey", filepath.Join(dir, "keys", "operator.nk"))
+	if e := object[wire.Effect](t, effectd(t, next...).want(t, 0)); e.Receipt == nil {
 		t.Errorf("%+v", e)
 	}
 	end(t, standby)
@@ -411,6 +416,7 @@ func TestAcceptLossOnServer(t *testing.T) {
 
 // Without any copy --accept-loss goes on with what the store has.
 func TestAcceptLossWithoutCopy(t *testing.T) {
+	t.Parallel()
 	dir, _ := openShop(t)
 	node := serve(t, dir)
 	known := pay(t, dir, "known")
@@ -431,13 +437,14 @@ func TestAcceptLossWithoutCopy(t *testing.T) {
 
 // The first line of a node on a copy says where it serves before it says why it only reads, and what to do.
 func TestServeSaysThatItIsACopy(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
 	moved := dir + "-moved"
 	if err := os.Rename(dir, moved); err != nil {
 		t.Fatal(err)
 	}
-	node := startUntil(t, exec.Command(binary, "serve", "--data", moved, "--listen", "127.0.0.1:0", "--console", "off"), "effectd serves")
+	node := invocation{}.start(t, "serve", "--data", moved, "--listen", "127.0.0.1:0", "--console", "off")
 	if !inOrder(node.first, "on nats://127.0.0.1:", ". It only reads: it was at", "If none has, have this one go on: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
 		t.Error(node.first)
 	}

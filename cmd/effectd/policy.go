@@ -209,7 +209,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
-	node, err := reloaded(e.ctx, h, func(r running) bool { return r.PolicySHA256 == digest })
+	node, err := e.reloaded(h, func(r running) bool { return r.PolicySHA256 == digest })
 	known := err == nil
 	if errors.Is(err, errNotRunning) {
 		_, _, err = c.read(e, h, h.PolicyFile())

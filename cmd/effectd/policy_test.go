@@ -51,6 +51,7 @@ type appliedPolicy struct {
 // A policy is checked, applied to a running node and shown; one with a fault
 // changes nothing (SPEC 11, 20).
 func TestPolicy(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -98,6 +99,7 @@ func TestPolicy(t *testing.T) {
 
 // Examples say what a policy does, and which policy does it.
 func TestPolicyExamples(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	file := writeTo(t, dir, "examples.yaml", examples)
@@ -154,6 +156,7 @@ func TestPolicyExamples(t *testing.T) {
 // A removed user is disconnected and stays out; its effects stay; the last
 // operator cannot be removed (SPEC 12).
 func TestUserRemove(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
@@ -215,6 +218,7 @@ func TestUserRemove(t *testing.T) {
 
 // What the owner applies holds at once, but for the settings that a node takes only when it starts.
 func TestSettingsThatWaitForAStart(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	node := serve(t, dir)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...).want(t, 0) }

@@ -13,6 +13,7 @@ import (
 
 // A new ledger is bounded by its disk, unless init is told to keep the limits of a local one.
 func TestInitProfiles(t *testing.T) {
+	t.Parallel()
 	limits := func(flags ...string) (records, bytes int64) {
 		dir := filepath.Join(t.TempDir(), "data")
 		effectd(t, append([]string{"init", "--data", dir}, flags...)...).want(t, 0)
@@ -30,6 +31,7 @@ func TestInitProfiles(t *testing.T) {
 
 // Whoever applies other limits or users beside the same policy is told that they hold, once.
 func TestApplySaysWhatElseChanged(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...).want(t, 0) }
 	says := func(line string, args ...string) {

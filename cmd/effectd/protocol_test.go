@@ -25,6 +25,7 @@ import (
 // What the page says that a client sends, byte for byte, is one whole request, and the
 // answer has the form that it shows.
 func TestBytesOfTheProtocol(t *testing.T) {
+	t.Parallel()
 	_, section, _ := strings.Cut(docPage(t, "protocol.md"), "## Writing a client")
 	blocks := fencedAs(section, "text")
 	if len(blocks) != 2 {

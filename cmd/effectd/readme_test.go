@@ -19,6 +19,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -40,6 +41,8 @@ func blocksOf(text string) (out []block) {
 
 // Every command in the documents works as written, in order, in an empty directory.
 func TestDocuments(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	files, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)
@@ -50,6 +53,7 @@ func TestDocuments(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
 			if strings.Contains(string(text), "\nnats-server ") {
 				needNATSServer(t) // beside the binary
 			}
@@ -87,16 +91,13 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Dir(binary) + ":" + os.Getenv("PATH")
+	path := filepath.Dir(binary(t)) + ":" + os.Getenv("PATH")
 	kind, words, merged := strings.Cut(b.mark, " until: ")
 	kind, client := strings.CutSuffix(" "+kind, " with nats")
-	if client {
-		found := stockCommand()
-		if found == "" {
-			t.Logf("not run, the nats command is not installed: %s", b.text)
-			return nil
-		}
-		path = filepath.Dir(found) + ":" + path
+	found := stockCommand()
+	skipUnless(t, found != "" || !client, "the nats command")
+	if found != "" {
+		path += ":" + filepath.Dir(found)
 	}
 	cmd := exec.Command("sh", "-eu", "-c", b.text)
 	background := strings.TrimSpace(kind) == "background"
@@ -142,7 +143,7 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 // feed, the test may not be.
 func fed(t *testing.T, dir string) {
 	t.Helper()
-	for deadline := time.Now().Add(longest); ; {
+	for deadline := time.Now().Add(longest); ; time.Sleep(20 * time.Millisecond) {
 		s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0))
 		if s.Feed.Last > 0 && s.Feed.Behind == 0 {
 			return
@@ -159,9 +160,9 @@ func (s *served) hears(t *testing.T, dir string) {
 	t.Helper()
 	for n, late := 0, time.After(longest); ; n++ {
 		select {
-		case err := <-s.ended:
-			if err != nil {
-				t.Errorf("%s: %v", s.first, err)
+		case <-s.done:
+			if s.code != 0 {
+				t.Errorf("%s: exit code %d", s.first, s.code)
 			}
 			return
 		case <-late:
@@ -216,6 +217,7 @@ func stockClient(t *testing.T, dir, text string) {
 // The contracts of the documents compile, and every key that a contract may have
 // stands among them: what the compiler knows is what it names when it does not.
 func TestOperationFiles(t *testing.T) {
+	t.Parallel()
 	page := docPage(t, "operation-files.md")
 	contracts := fencedAs(page, "yaml")
 	if len(contracts) < 2 {
@@ -258,6 +260,7 @@ func TestOperationFiles(t *testing.T) {
 
 // The page of clients shows the program that its test runs.
 func TestProgramOfClients(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../docs/payroll/main.go")
 	if err != nil {
 		t.Fatal(err)
@@ -269,6 +272,7 @@ func TestProgramOfClients(t *testing.T) {
 
 // The README shows the operation that "init --example" makes.
 func TestExampleInReadme(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)
@@ -280,6 +284,7 @@ func TestExampleInReadme(t *testing.T) {
 
 // Every link between the documents leads somewhere.
 func TestLinks(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"log/slog"
-	"runtime/debug"
 
 	"github.com/effectd/effectd/embedded"
 )
@@ -12,7 +11,7 @@ type rebuildCmd struct{ nodeFlags }
 
 // Run implements the command.
 func (c *rebuildCmd) Run(e *env) error {
-	debug.SetGCPercent(200) // it may run beside other programs, and for long
+	e.setGCPercent(200) // it may run beside other programs, and for long
 	bars := newProgress(e.err)
 	defer bars.end()
 	o, err := c.options(e, slog.New(slog.DiscardHandler), bars)

@@ -15,6 +15,7 @@ import (
 // All that is unknown is asked about at once, once each; what cannot be asked about
 // stays, and the exit code says so.
 func TestReconcileAll(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	text, _, _ := strings.Cut(payments.Contract(service.URL), "reconcile:\n")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -113,8 +114,9 @@ func distrusted(t *testing.T, dir, all string, known wire.Effect) {
 }
 
 // Every damage of the store is recovered from each of the sources (SPEC 16, 18).
+// The default tier covers the cases that recover from an export.
 func TestRecover(t *testing.T) {
-	needNATSServer(t)
+	t.Parallel()
 	sound := busyLedger(t, 2)
 	var known wire.Effect
 	{
@@ -130,9 +132,12 @@ func TestRecover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sources := map[string][]string{"export": {"--export", export}, "nats": mirrorOf(t, sound)}
-	if _, err := exec.LookPath("nats"); err == nil {
-		sources["backup"] = []string{"--backup", backedUp(t, sound)}
+	sources := map[string][]string{"export": {"--export", export}}
+	if tiertest.Pick(false, true, true) {
+		sources["nats"] = mirrorOf(t, sound)
+		if stockCommand() != "" {
+			sources["backup"] = []string{"--backup", backedUp(t, sound)}
+		}
 	}
 	index := func(t *testing.T, dir string) string {
 		return filepath.Join(filepath.Dir(theBlock(t, dir)), "index.db")
@@ -152,6 +157,10 @@ func TestRecover(t *testing.T) {
 		"no store at all":                {"nats", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Join(dir, "nats")) }},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.from != "export" {
+				tiertest.System(t)
+			}
+			t.Parallel()
 			if sources[c.from] == nil {
 				t.Skip("the nats command is not installed")
 			}
@@ -189,6 +198,7 @@ func tear(block, text string) error {
 // What is not this ledger's whole log is refused, and changes nothing; what the copy
 // lacks is taken from the damaged store, if it is there.
 func TestRecoverFromLess(t *testing.T) {
+	t.Parallel()
 	sound := busyLedger(t, 2)
 	all := effectd(t, "export", "--data", sound).want(t, 0).out
 	lines := linesOf(all)
@@ -239,6 +249,8 @@ func TestRecoverFromLess(t *testing.T) {
 
 // A recovery that is killed is begun again, wherever it was.
 func TestRecoverKilled(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir := busyLedger(t, 2)
 	export := filepath.Join(t.TempDir(), "log")
 	effectd(t, "export", "--data", dir, "--out", export).want(t, 0)
@@ -247,7 +259,7 @@ func TestRecoverKilled(t *testing.T) {
 	}
 	damaged := readFile(t, theBlock(t, dir))
 	for after := 5 * time.Millisecond; after < 400*time.Millisecond; after *= 2 {
-		cmd := exec.Command(binary, "recover", "--data", dir, "--export", export)
+		cmd := exec.Command(binary(t), "recover", "--data", dir, "--export", export)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -285,6 +297,8 @@ func onOwnServer(t *testing.T) (dir, url, own string) {
 // A log that its owner restored on another server is another store: the node takes it
 // only when told to, and only if it has all that was seen.
 func TestRecoverRestoredStream(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	needNATSServer(t)
 	natsClient(t)
 	dir, url, own := onOwnServer(t)

@@ -13,6 +13,7 @@ import (
 // with it, and whoever checks the files is told what to do. testdata/preview1.tgz holds a
 // ledger of the program of commit 4532134, with a preview that asks with POST.
 func TestRegisteredGoesOn(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join("testdata", "preview1.tgz"), "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/effectd/effectd/embedded/home"
@@ -21,8 +20,8 @@ const reloadTime = 30 * time.Second
 // reloaded has the running node load the owner's files, and waits until it says
 // that it has loaded, or refused, what is meant: another reload may be under way
 // with what stood there before. errNotRunning if no node runs.
-func reloaded(ctx context.Context, h *home.Home, meant func(running) bool) (running, error) {
-	ctx, cancel := context.WithTimeout(ctx, reloadTime)
+func (e *env) reloaded(h *home.Home, meant func(running) bool) (running, error) {
+	ctx, cancel := context.WithTimeout(e.ctx, reloadTime)
 	defer cancel()
 	var told running
 	for {
@@ -32,7 +31,7 @@ func reloaded(ctx context.Context, h *home.Home, meant func(running) bool) (runn
 			return node, err
 		case err != nil:
 		case told.PID != node.PID:
-			if err = hangUp(h, node); err == nil {
+			if err = e.hangUp(h, node); err == nil {
 				told = node
 			} else if errors.Is(err, errNotRunning) {
 				return node, err
@@ -52,13 +51,13 @@ func reloaded(ctx context.Context, h *home.Home, meant func(running) bool) (runn
 }
 
 // reloadedUsers is reloaded for the table of users; false if no node runs.
-func reloadedUsers(ctx context.Context, h *home.Home) (running, bool, error) {
+func (e *env) reloadedUsers(h *home.Home) (running, bool, error) {
 	users, err := h.Users()
 	if err != nil {
 		return running{}, false, err
 	}
 	digest := events.DigestOf(users)
-	node, err := reloaded(ctx, h, func(r running) bool { return r.UsersSHA256 == digest })
+	node, err := e.reloaded(h, func(r running) bool { return r.UsersSHA256 == digest })
 	if errors.Is(err, errNotRunning) {
 		return node, false, nil
 	}
@@ -68,7 +67,7 @@ func reloadedUsers(ctx context.Context, h *home.Home) (running, bool, error) {
 // hangUp tells the running node to load its files. Its number is believed only
 // when it is that of the process that holds the directory: a number that a dead
 // node left behind may be any process by now.
-func hangUp(h *home.Home, node running) error {
+func (e *env) hangUp(h *home.Home, node running) error {
 	err := home.Unlocked(h.Dir())
 	switch {
 	case err == nil:
@@ -80,7 +79,7 @@ func hangUp(h *home.Home, node running) error {
 	if err != nil || strings.TrimSpace(string(holder)) != strconv.Itoa(node.PID) {
 		return errors.New("the node is starting")
 	}
-	if err := syscall.Kill(node.PID, syscall.SIGHUP); err != nil {
+	if err := e.requestReload(node); err != nil {
 		return fmt.Errorf("tell the node to reload: %w", err)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 // A limit on a field that a new version of the operation calls otherwise is no limit passed:
 // what it cannot look at any more is forbidden, until the policy is corrected.
 func TestLimitOnRenamedField(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	writeTo(t, dir, "operations/pay.yaml", payContract)
 	writeTo(t, dir, "operations/refund.yaml", strings.Replace(payContract, "name: pay", "name: refund", 1))

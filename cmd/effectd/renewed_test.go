@@ -74,6 +74,7 @@ func (s *shopping) lost() {
 
 // A user that is removed and added again while the node is stopped is another user.
 func TestRenewedUser(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	s := goShopping(t, dir)
@@ -87,6 +88,7 @@ func TestRenewedUser(t *testing.T) {
 // A user that gets another key stays who it is, whether the node runs or not; the former
 // key is refused.
 func TestRotatedUser(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	s := goShopping(t, dir)

@@ -20,6 +20,7 @@ import (
 // What a node answered at a position is what the log says later about that position,
 // whether a node runs or not.
 func TestPast(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
@@ -119,6 +120,7 @@ func TestPast(t *testing.T) {
 // What is before the damage is shown, and the damage named. What needs no damaged
 // entry is not held up by it.
 func TestPastOfDamagedLog(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
 	flip(t, theBlock(t, dir), "policy-changed")
@@ -137,6 +139,7 @@ func TestPastOfDamagedLog(t *testing.T) {
 // A projection that went wrong at one entry: that entry is found, from the log and
 // beside the projection of another node, and a rebuild mends it.
 func TestDamagedProjection(t *testing.T) {
+	t.Parallel()
 	dir, whole := ledgerDir(t), filepath.Join(t.TempDir(), "whole")
 	node := serve(t, dir)
 	for _, id := range []string{"a", "b", "c"} {

@@ -10,6 +10,7 @@ import (
 
 // A task and a request demand what operations guarantee; whoever looks sees it.
 func TestRequire(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	writeTo(t, dir, "operations/note.yaml", plainNote)

@@ -38,7 +38,7 @@ func (c *userRotateCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	node, known, err := reloadedUsers(e.ctx, h)
+	node, known, err := e.reloadedUsers(h)
 	switch {
 	case err != nil && usersOutdated(h):
 		return notChanged(err, r.Undo())

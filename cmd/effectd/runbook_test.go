@@ -9,14 +9,17 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // A ledger that has worked goes from its own server to a cluster by the commands of the runbook, and
 // does nothing twice there.
 func TestToACluster(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	needNATSServer(t)
-	t.Setenv("PATH", filepath.Dir(natsClient(t))+":"+os.Getenv("PATH"))
+	natsClient(t)
 	page, err := os.ReadFile("../../docs/runbook.md")
 	if err != nil {
 		t.Fatal(err)

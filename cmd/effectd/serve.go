@@ -8,10 +8,7 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"os/signal"
-	"runtime/debug"
 	"strings"
-	"syscall"
 
 	"github.com/effectd/effectd/embedded"
 )
@@ -56,7 +53,7 @@ func (c *serveCmd) Run(e *env) error {
 		return err
 	}
 	o.Listen = c.Listen
-	sent, err := traces(e.ctx, log)
+	sent, err := e.traces(log)
 	if err != nil {
 		return err
 	}
@@ -71,13 +68,9 @@ func (c *serveCmd) Run(e *env) error {
 	default:
 		o.Console = c.Console
 	}
-	reloads := make(chan os.Signal, 1) // before the start: a hang-up must never end the process
-	signal.Notify(reloads, syscall.SIGHUP)
-	defer signal.Stop(reloads)
-	unread := make(chan os.Signal, 1) // the reader of the output may end. The signal is caught, since programs that the node starts would inherit an ignored one
-	signal.Notify(unread, syscall.SIGPIPE)
-	defer signal.Stop(unread)
-	manager := &supervisor{log: log}
+	reloads, stop := e.reloadRequests(c.Data) // before the start, so that SIGHUP never kills the node
+	defer stop()
+	manager := &supervisor{log: log, notify: e.notify}
 	watched, unwatched := context.WithCancel(context.WithoutCancel(e.ctx)) // also while it stops
 	defer unwatched()
 	go manager.watch(watched)
@@ -102,8 +95,8 @@ func (c *serveCmd) Run(e *env) error {
 			e.ready(node.Ready())
 		}
 		manager.serves(node)
-		go debug.FreeOSMemory() // a start takes several times what serving does
-		if err = attend(e.ctx, node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
+		go e.freeMemory() // a start takes several times what serving does
+		if err = e.attend(node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
 			return err
 		}
 		log.Info("the place of the ledger is confirmed: the node starts anew")
@@ -112,8 +105,8 @@ func (c *serveCmd) Run(e *env) error {
 }
 
 // attend serves until a signal, or until the node ends by itself.
-func attend(ctx context.Context, node *embedded.Node, reloads <-chan os.Signal, manager *supervisor) error {
-	log := manager.log
+func (e *env) attend(node *embedded.Node, reloads <-chan os.Signal, manager *supervisor) error {
+	ctx, log := e.ctx, manager.log
 	for {
 		select {
 		case <-reloads:
@@ -130,7 +123,7 @@ func attend(ctx context.Context, node *embedded.Node, reloads <-chan os.Signal, 
 		case <-ctx.Done():
 			manager.stops()
 			log.Info("stopping; once more to stop at once")
-			signal.Reset(os.Interrupt, syscall.SIGTERM)
+			e.exitOnNextSignal()
 			return node.Stop(context.WithoutCancel(ctx))
 		}
 	}

@@ -47,7 +47,7 @@ func (c *settleCmd) settle(e *env, who identity, l *client.Client) error {
 	evidence := c.stated(operator)
 	if c.Evidence != "" {
 		var err error
-		if evidence, err = document(e.in, "evidence", c.Evidence); err != nil {
+		if evidence, err = e.document("evidence", c.Evidence); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 // What an operator does about unknown effects, and a producer about its run.
 func TestSettleAndRuns(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	serve(t, dir)
@@ -81,6 +82,7 @@ func TestSettleAndRuns(t *testing.T) {
 // What is proven may have 8 KiB. Who brings more is refused, and the same again would be, too. An
 // operator sees what became of the run.
 func TestLongEvidence(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	serve(t, dir)

@@ -56,11 +56,11 @@ func (w *wish) request(e *env) (wire.PrepareRequest, error) {
 	r := wire.PrepareRequest{TaskID: events.TaskID(w.Task), Operation: events.OperationName(w.Operation), Version: w.Version, MaxCost: w.MaxCost,
 		Require: guarantees(w.Require)}
 	var err error
-	if r.Payload, err = document(e.in, "payload", w.Payload); err != nil {
+	if r.Payload, err = e.document("payload", w.Payload); err != nil {
 		return r, err
 	}
 	if w.Precondition != "" {
-		if r.Precondition, err = document(e.in, "precondition", w.Precondition); err != nil {
+		if r.Precondition, err = e.document("precondition", w.Precondition); err != nil {
 			return r, err
 		}
 	}
@@ -78,14 +78,14 @@ func (w *wish) request(e *env) (wire.PrepareRequest, error) {
 func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand.Reader).String() }
 
 // document reads JSON from the argument, @FILE or - for standard input.
-func document(in io.Reader, what, text string) (events.Raw, error) {
+func (e *env) document(what, text string) (events.Raw, error) {
 	raw := []byte(text)
 	var err error
 	switch {
 	case text == "-":
-		raw, err = io.ReadAll(in)
+		raw, err = io.ReadAll(e.in)
 	case strings.HasPrefix(text, "@"):
-		raw, err = os.ReadFile(text[1:])
+		raw, err = os.ReadFile(e.path(text[1:]))
 	}
 	if err == nil {
 		raw, err = events.PlainText(raw)

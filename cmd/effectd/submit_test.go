@@ -1,9 +1,8 @@
 package main
 
 import (
-	"bufio"
+	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -15,6 +14,7 @@ import (
 // Who waits for the end of an effect is told at once that a person has to decide first; and, where
 // it did not happen, how to ask again.
 func TestSubmitSaysWhatToDo(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	writeTo(t, dir, "policy.cedar", `permit (principal, action, resource); forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };`)
@@ -25,25 +25,15 @@ func TestSubmitSaysWhatToDo(t *testing.T) {
 		return []string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal", "--timeout", longest.String(), "--data", dir, payload}
 	}
 
-	asks := exec.Command(binary, submit("large", `{"account":"alice","amount":1500}`)...)
-	errs, err := asks.StderrPipe()
-	if err == nil {
-		err = asks.Start()
+	asks := invocation{}.background(t, strings.NewReader(""), open{io.Discard}, submit("large", `{"account":"alice","amount":1500}`)...)
+	eventually(t, "submit prints a note", func() bool { return asks.errs.String() != "" })
+	said := asks.errs.String()
+	if !strings.Contains(said, "waits for approval") {
+		t.Fatalf("stderr: %q", said)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = asks.Process.Kill() }()
-	said := bufio.NewScanner(errs)
-	if !said.Scan() || !strings.Contains(said.Text(), "waits for approval") {
-		t.Fatalf("it says %q", said.Text())
-	}
-	do("approve", regexp.MustCompile(`[0-9A-Z]{26}`).FindString(said.Text()), "--yes").want(t, 0)
-	for said.Scan() {
-		t.Errorf("it says more: %s", said.Text())
-	}
-	if err := asks.Wait(); err != nil {
-		t.Error(err)
+	do("approve", regexp.MustCompile(`[0-9A-Z]{26}`).FindString(said), "--yes").want(t, 0)
+	if code := asks.wait(t); code != 0 || asks.errs.String() != said {
+		t.Errorf("exit code %d, stderr: %s", code, asks.errs)
 	}
 
 	if err := os.Remove(filepath.Join(dir, "secrets", payments.Token)); err != nil {

@@ -14,13 +14,14 @@ import (
 // supervisor is the service manager that has started this process, by sd_notify(3). Where none
 // has, nobody is told anything.
 type supervisor struct {
-	log  *slog.Logger
-	node atomic.Pointer[embedded.Node] // the one that serves; nil while one starts
+	log    *slog.Logger
+	notify func(state string) error
+	node   atomic.Pointer[embedded.Node] // the one that serves; nil while one starts
 }
 
 // tell says how the service stands.
 func (s *supervisor) tell(state string) {
-	if _, err := daemon.SdNotify(false, state); err != nil {
+	if err := s.notify(state); err != nil {
 		s.log.Warn("the service manager cannot be told how this node stands", "state", state, "error", err)
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -82,13 +83,15 @@ func newTill(t *testing.T, token string) *till {
 // load ends first what is being sent: nothing is lost, and nothing is sent twice. The token of the
 // service is a credential, and not in the data directory.
 func TestStoppedAtWork(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	dir, credentials := ledgerDir(t), t.TempDir()
 	service := newTill(t, "a credential")
 	writeTo(t, dir, "operations/charge.yaml", payments.Contract(service.URL))
 	writeTo(t, credentials, payments.Token, "a credential\n")
 	manager, socket := notified(t)
 	serving := func() *exec.Cmd {
-		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", "127.0.0.1:0")
+		cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 		cmd.Env = append(os.Environ(), "CREDENTIALS_DIRECTORY="+credentials, "NOTIFY_SOCKET="+socket, "WATCHDOG_USEC=400000")
 		return cmd
 	}
@@ -141,9 +144,15 @@ func TestStoppedAtWork(t *testing.T) {
 
 // The watchdog is fed while the node lives, and not while it does not.
 func TestWatchdog(t *testing.T) {
-	manager, socket := notified(t)
-	t.Setenv("NOTIFY_SOCKET", socket)
-	s := &supervisor{log: slog.New(slog.DiscardHandler)}
+	t.Parallel()
+	states := make(chan string, 1)
+	s := &supervisor{log: slog.New(slog.DiscardHandler), notify: func(state string) error {
+		select {
+		case states <- state:
+		default:
+		}
+		return nil
+	}}
 	ctx, cancel := context.WithCancel(t.Context())
 	asked, answers, ended := make(chan bool), make(chan error), make(chan bool)
 	go func() {
@@ -154,15 +163,14 @@ func TestWatchdog(t *testing.T) {
 		<-asked
 		answers <- errors.New("it hangs")
 	}
-	<-asked // what it said before is in the socket
-	if err := manager.socket.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
-	if n, err := manager.socket.Read(make([]byte, 100)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("fed while it hangs: %d bytes, %v", n, err)
+	<-asked // the previous round is complete
+	if len(states) > 0 {
+		t.Errorf("sent %s while the node hangs", <-states)
 	}
 	answers <- nil
-	manager.next(t, "WATCHDOG=1")
+	if state := <-states; state != "WATCHDOG=1" {
+		t.Errorf("sent %s", state)
+	}
 	cancel()
 	for done := false; !done; {
 		select {

@@ -10,6 +10,7 @@ import (
 
 // A producer hands parts of its task on, and everybody draws what they may read.
 func TestTaskTree(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	serve(t, dir)

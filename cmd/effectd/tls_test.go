@@ -15,6 +15,7 @@ import (
 // With TLS the commands of the directory trust its certificate by themselves;
 // from elsewhere they are told what to trust.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
 	withCharge(t, dir)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -72,6 +73,7 @@ func TestTLS(t *testing.T) {
 
 // A listener that other machines reach without TLS is warned of.
 func TestWithoutTLS(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	node := serve(t, dir, "--listen", "0.0.0.0:0")
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, "warning") || !strings.Contains(r.out, "without TLS") {

@@ -26,6 +26,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/tracecontext"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -115,6 +116,8 @@ outcomes: [{when: response.status == 200, outcome: succeeded, means: completed}]
 // An effect is one trace: from the producer's message over what a person decides, the request that the
 // service gets, and a restart of the node, to what is found out in the end.
 func TestTraces(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	const trace, token = "0af7651916cd43dd8448eb211c80319c", "secret-token"
 	const parent = "00-" + trace + "-b7ad6b7169203331-01"
 	asked := make(chan string, 8) // the traceparent of each request to the service
@@ -146,7 +149,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		}
 	}
 	run := func() *served {
-		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json")
+		cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json")
 		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+collects.URL, "OTEL_BSP_SCHEDULE_DELAY=50")
 		return start(t, cmd)
 	}
@@ -238,12 +241,10 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 
 // What traces cannot be sent as is said at the start.
 func TestTracesElsewhere(t *testing.T) {
+	t.Parallel()
 	dir, collects := ledgerDir(t), newReceiver(t)
-	for variable, word := range map[string]string{"OTEL_TRACES_EXPORTER=zipkin": "otlp", "OTEL_EXPORTER_OTLP_PROTOCOL=grpc": "http/protobuf"} {
-		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", "127.0.0.1:0")
-		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+collects.URL, variable)
-		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), word) {
-			t.Errorf("%s: %v: %s", variable, err, out)
-		}
+	for _, c := range []struct{ variable, value, want string }{{"OTEL_TRACES_EXPORTER", "zipkin", "otlp"}, {"OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "http/protobuf"}} {
+		env := map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": collects.URL, c.variable: c.value}
+		invocation{env: env}.run(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, c.want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 // Numbers, help and mistakes mean what people mean by them.
 func TestCommandsAsTyped(t *testing.T) {
+	t.Parallel()
 	effectd(t, "help").want(t, 0).prints(t, "Start here:")
 	effectd(t, "help", "task", "open").want(t, 0).prints(t, "--budget")
 	effectd(t, "--version").want(t, 0).prints(t, "effectd")
@@ -41,6 +42,7 @@ func TestCommandsAsTyped(t *testing.T) {
 
 // Files are read as editors save them, or the cause is named.
 func TestFilesAsSaved(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	serve(t, dir)

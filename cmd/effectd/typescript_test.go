@@ -21,25 +21,11 @@ import (
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 const typeScriptClient = "../../events/client/typescript"
-
-// needed is set where everything is installed that tests may need: there they do not skip.
-const needed = "EFFECTD_TEST_ALL"
-
-// skipUnless skips a test for want of something, or fails where all has to be there.
-func skipUnless(t *testing.T, there bool, what string) {
-	t.Helper()
-	switch {
-	case there:
-	case os.Getenv(needed) != "":
-		t.Fatalf("%s is set, and there is no %s", needed, what)
-	default:
-		t.Skipf("needs %s: .ci/run installs it", what)
-	}
-}
 
 // nodeProject is a copy of the TypeScript client with what it needs beside it, as .ci/run
 // has installed it.
@@ -106,6 +92,7 @@ func nodeTests(t *testing.T, client string, env []string, files ...string) {
 
 // The TypeScript client is of the program's version, and declares what it prints.
 func TestTypeScriptVersion(t *testing.T) {
+	t.Parallel()
 	var packed struct{ Version string }
 	text, err := os.ReadFile(filepath.Join(typeScriptClient, "package.json"))
 	if err == nil {
@@ -123,6 +110,8 @@ func TestTypeScriptVersion(t *testing.T) {
 
 // What is declared of the TypeScript client is what it does, and what the pages show fits it.
 func TestTypeScriptTypes(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	client := nodeProject(t)
 	compiler := filepath.Join(filepath.Dir(client), "node_modules", "typescript", "bin", "tsc")
 	skipUnless(t, exists(compiler), "typescript in bin")
@@ -142,6 +131,8 @@ func TestTypeScriptTypes(t *testing.T) {
 
 // The TypeScript client does what every client does.
 func TestTypeScriptCases(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	client := nodeProject(t)
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true})
 	if err != nil {
@@ -176,6 +167,8 @@ outcomes:
 
 // The TypeScript client works with a ledger: effects, approvals, executors.
 func TestTypeScriptClient(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	client := nodeProject(t)
 	dir := ledgerDir(t)
 	withCharge(t, dir)
@@ -199,6 +192,8 @@ forbid (principal, action == Action::"commit", resource == Operation::"charge") 
 
 // On its data directory a node is trusted by its own certificate.
 func TestTypeScriptClientWithTLS(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	client := nodeProject(t)
 	dir := ledgerDir(t)
 	certtest.New(t).Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
@@ -217,6 +212,8 @@ func TestTypeScriptClientWithTLS(t *testing.T) {
 
 // A client whose user gets another key goes on with it, and one whose user is removed says so.
 func TestTypeScriptClientWithAnotherKey(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	client := nodeProject(t)
 	dir := ledgerDir(t)
 	serve(t, dir)
@@ -264,13 +261,15 @@ func TestTypeScriptClientWithAnotherKey(t *testing.T) {
 
 // Payments that are repeated while their ledger is killed and comes back are made once.
 func TestTypeScriptClientOutlivesTheNode(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	const payments = 200
 	client := nodeProject(t)
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	address := fmt.Sprint("127.0.0.1:", porttest.Free(t))
 	begin := func() *served {
-		return start(t, exec.Command(binary, "serve", "--data", dir, "--listen", address, "--json"))
+		return start(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", address, "--json"))
 	}
 	node := begin()
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
@@ -310,9 +309,8 @@ func TestTypeScriptClientOutlivesTheNode(t *testing.T) {
 // A newcomer gets as far as the page of the TypeScript client says, with the client
 // installed from its folder; and it can be installed from its package.
 func TestTypeScriptPage(t *testing.T) {
-	if os.Getenv(needed) == "" {
-		t.Skipf("installs packages from their registry: %s is not set", needed)
-	}
+	tiertest.Soak(t)
+	t.Parallel()
 	client, dir := clientCopy(t), t.TempDir()
 	text, err := os.ReadFile(filepath.Join(client, "README.md"))
 	if err != nil {

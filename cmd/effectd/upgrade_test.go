@@ -19,6 +19,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -28,13 +29,10 @@ const firstVersion = "4532134"
 // released builds version 0.1.0 beside the program under test.
 func released(t *testing.T) string {
 	t.Helper()
-	dir := filepath.Join(filepath.Dir(binary), "released")
+	dir := filepath.Join(filepath.Dir(binary(t)), "released")
 	file := filepath.Join(dir, "effectd-"+firstVersion)
 	out, err := exec.Command("sh", "-ec", `mkdir -p "$0"; git -C ../.. archive "$1" > "$0/source.tar"; tar -x -f "$0/source.tar" -C "$0"`, dir, firstVersion).CombinedOutput()
 	if err != nil { // a copy of the repository without its history
-		if os.Getenv("EFFECTD_TEST_ALL") != "" {
-			t.Fatalf("version 0.1.0 is needed: %v\n%s", err, out)
-		}
 		t.Skipf("version 0.1.0 is not in this repository: %s", out)
 	}
 	// Its modules are other versions, which no other build has compiled. Without inlining that takes a third less time.
@@ -116,9 +114,8 @@ func (c *customer) goesOn(when string) {
 // Two nodes on a server of the owner's go from version 0.1.0 to this one, back, and forth again, one after
 // the other and under load; then the log goes over to its new format. Nothing is lost, and nothing done twice.
 func TestRollingUpgrade(t *testing.T) {
-	if os.Getenv("EFFECTD_TEST_ALL") == "" {
-		t.Skip("it builds version 0.1.0 and a NATS server, and rolls two nodes: .ci/run does that")
-	}
+	tiertest.Soak(t)
+	t.Parallel()
 	needNATSServer(t)
 	before := released(t)
 	var mu sync.Mutex
@@ -172,7 +169,7 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 		}
 		args := []string{"serve", "--data", dirs[i], "--nats", url, "--nkey", key, "--json"}
-		if program == binary {
+		if program == binary(t) {
 			args = append(args, "--console", "off")
 		}
 		nodes[i] = start(t, exec.Command(program, args...))
@@ -204,8 +201,8 @@ func TestRollingUpgrade(t *testing.T) {
 		node    int
 		program string
 		when    string
-	}{{1, binary, "with one new node"}, {0, binary, "with new nodes"}, {0, before, "with one node that went back"}, {1, before, "with nodes that went back"},
-		{0, binary, "with one new node again"}, {1, binary, "with new nodes again"}} {
+	}{{1, binary(t), "with one new node"}, {0, binary(t), "with new nodes"}, {0, before, "with one node that went back"}, {1, before, "with nodes that went back"},
+		{0, binary(t), "with one new node again"}, {1, binary(t), "with new nodes again"}} {
 		run(step.node, step.program)
 		c.goesOn(step.when)
 	}
@@ -236,6 +233,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 // A node that is too old for the owner's files serves on, and says so.
 func TestFilesOfLaterFormat(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
 	users, err := os.ReadFile(filepath.Join(dir, "users.yaml"))

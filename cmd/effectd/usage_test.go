@@ -1,8 +1,8 @@
 package main
 
 import (
+	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +15,7 @@ import (
 
 // M1: what makes no sense is exit code 2, with the way out.
 func TestUsage(t *testing.T) {
+	t.Parallel()
 	for name, args := range map[string]string{
 		"no command":             "",
 		"unknown command":        "frobnicate",
@@ -48,19 +49,19 @@ func TestUsage(t *testing.T) {
 
 // An answer that nobody can read is no success.
 func TestFullOutput(t *testing.T) {
+	t.Parallel()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
 		t.Skip("no /dev/full here")
 	}
 	defer full.Close()
-	c := exec.Command(binary, "version")
-	c.Stdout = full
-	if err := c.Run(); err == nil || c.ProcessState.ExitCode() != 1 {
-		t.Errorf("exit: %v", err)
+	if code := (invocation{}).call(t.Context(), nil, full, io.Discard, []string{"version"}); code != 1 {
+		t.Errorf("exit code %d", code)
 	}
 }
 
 func TestHelp(t *testing.T) {
+	t.Parallel()
 	for _, args := range [][]string{{"--help"}, {"submit", "--help"}, {"task", "open", "--help"}} {
 		if r := effectd(t, args...).want(t, 0); !strings.Contains(r.out, "Usage: effectd") || r.err != "" {
 			t.Errorf("%v: %s %s", args, r.out, r.err)
@@ -71,6 +72,7 @@ func TestHelp(t *testing.T) {
 // Whoever names a directory without a ledger has most likely mistyped it: every command
 // says so before it says how to make one. Only who serves is told that first.
 func TestWithoutLedger(t *testing.T) {
+	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
 		t.Fatal(err)
@@ -110,6 +112,7 @@ func TestWithoutLedger(t *testing.T) {
 
 // With a ledger and no node, every client command is exit code 4.
 func TestWithoutNode(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	for _, args := range [][]string{{"get", "x"}, {"list"}, {"watch"}, {"ledger", "status"}, {"task", "get", "x"}, {"submit", "-t", "x", "-o", "x", "{}"}} {
 		effectd(t, append(args, "--data", dir)...).want(t, 4).says(t, "effectd serve")
@@ -122,6 +125,7 @@ func TestWithoutNode(t *testing.T) {
 }
 
 func TestInit(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	made := object[struct {
 		LedgerID string   `json:"ledger_id"`
@@ -141,4 +145,19 @@ func TestInit(t *testing.T) {
 	if r := effectd(t, "nats-config", "--stream", "--data", dir).want(t, 0); !strings.Contains(r.out, `"deny_delete": true`) {
 		t.Errorf("stream: %s", r.out)
 	}
+}
+
+// A command takes relative paths and environment variables from its invocation.
+func TestWorkingDirectoryAndEnvironment(t *testing.T) {
+	t.Parallel()
+	here := invocation{dir: t.TempDir()}
+	here.run(t, "init").want(t, 0).prints(t, filepath.Join(here.dir, defaultData))
+	writeTo(t, here.dir, "note.yaml", plainNote)
+	writeTo(t, here.dir, "twice.json", `{"a":1,"a":2}`)
+	here.run(t, "operation", "check", "note.yaml").prints(t, filepath.Join(here.dir, "note.yaml"))
+	here.run(t, "submit", "-t", "x", "-o", "x", "@twice.json").want(t, 1).says(t, "invalid_payload")
+
+	here.env = map[string]string{"EFFECTD_DATA": "other"}
+	here.run(t, "user", "list").want(t, 1).says(t, filepath.Join(here.dir, "other"))
+	here.run(t, "user", "list", "--data", defaultData).want(t, 0)
 }

@@ -46,7 +46,7 @@ func (c *userAddCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	node, known, err := reloadedUsers(e.ctx, h)
+	node, known, err := e.reloadedUsers(h)
 	if err != nil && usersOutdated(h) {
 		return notChanged(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
@@ -135,7 +135,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 	case err != nil:
 		return err
 	}
-	node, known, err := reloadedUsers(e.ctx, h)
+	node, known, err := e.reloadedUsers(h)
 	if err != nil && usersOutdated(h) {
 		return notChanged(err, h.PutBack(gone))
 	}

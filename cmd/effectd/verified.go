@@ -37,7 +37,7 @@ const (
 // verifiedInCache is the user's own directory for a ledger; empty if there is none. One beside the
 // file of a head could have come with that file, from the owner who is being audited.
 func verifiedInCache(e *env, ledger events.LedgerID) string {
-	cache, err := os.UserCacheDir()
+	cache, err := e.cacheDir()
 	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)

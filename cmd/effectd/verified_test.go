@@ -20,6 +20,7 @@ import (
 // What was verified before is not checked again, whether it comes from the ledger or from a file.
 // Another log, and a damaged one, are found, and leave what was verified as it was.
 func TestVerified(t *testing.T) {
+	t.Parallel()
 	dir, kept := busyLedger(t, 2), filepath.Join(t.TempDir(), "verified")
 	all := linesOf(effectd(t, "export", "--data", dir).want(t, 0).out)
 	n := uint64(len(all))
@@ -107,6 +108,7 @@ func beganAnew(t *testing.T, kept string, all []string) {
 
 // A directory that has something else in it stays as it is.
 func TestVerifiedElsewhere(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	mine := filepath.Join(dir, "next", "mine")
 	if err := errors.Join(os.Mkdir(filepath.Dir(mine), 0o700), os.WriteFile(mine, nil, 0o600)); err != nil {
@@ -121,6 +123,7 @@ func TestVerifiedElsewhere(t *testing.T) {
 
 // With a head that stays the same, each run checks only what is new, and still holds the log against it.
 func TestVerifyFromHead(t *testing.T) {
+	t.Parallel()
 	headOf := func(dir string) string {
 		t.Helper()
 		note, err := anchor.LoadHead(vfs.Default, filepath.Join(dir, "anchor"))
@@ -130,8 +133,12 @@ func TestVerifyFromHead(t *testing.T) {
 		return writeFile(t, "head", note)
 	}
 	dir, stranger := busyLedger(t, 1), busyLedger(t, 0)
-	t.Setenv("HOME", t.TempDir())
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	cache := t.TempDir()
+	effectd := invocation{env: map[string]string{"XDG_CACHE_HOME": cache}}.run
+	verified := func(t *testing.T, code int, args ...string) audit.Report {
+		t.Helper()
+		return object[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
+	}
 	head := headOf(dir)
 	first := verified(t, 0, "--data", dir, "--from-head", head)
 	earlier := filepath.Join(t.TempDir(), "earlier")
@@ -150,7 +157,6 @@ func TestVerifyFromHead(t *testing.T) {
 
 	effectd(t, "verify", "--data", earlier, "--from-head", head).want(t, 1).says(t, "use --head FILE").prints(t, fmt.Sprint("it ends with entry ", first.Entries))
 
-	cache, _ := os.UserCacheDir()
 	kept, err := filepath.Glob(filepath.Join(cache, "effectd", "*"))
 	if err != nil || len(kept) != 1 {
 		t.Fatal(kept, err)
@@ -173,7 +179,6 @@ func TestVerifyFromHead(t *testing.T) {
 	effectd(t, "verify", "--data", dir, "--from-head", head, "--key", key).want(t, 1).says(t, "--from-head: ")
 	effectd(t, "verify", "--data", dir, "--from-head", head, "--head", "latest").want(t, 2).says(t, "use only one")
 	effectd(t, "verify", "--passport", head, "--from-head", head).want(t, 2).says(t, "are for a log")
-	t.Setenv("HOME", head) // no directory can be made in a file
-	t.Setenv("XDG_CACHE_HOME", head)
+	effectd = invocation{env: map[string]string{"XDG_CACHE_HOME": head}}.run // a file, not a directory
 	effectd(t, "verify", "--data", dir, "--from-head", head).want(t, 0).says(t, "The whole log is checked")
 }

@@ -156,7 +156,7 @@ func (p *vouched) head(e *env, t *target, flag, anchorDir string) (checkpoint.He
 	if p.Head == latest {
 		signed, err = latestHead(e, t, anchorDir)
 	} else {
-		signed, err = keptHead(p.Head)
+		signed, err = keptHead(e.path(p.Head))
 	}
 	if err != nil {
 		return checkpoint.Head{}, fmt.Errorf("%s: %w", flag, err)

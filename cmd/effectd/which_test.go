@@ -9,6 +9,7 @@ import (
 
 // What an effect is called elsewhere is told apart by its form.
 func TestNamesOfAnEffect(t *testing.T) {
+	t.Parallel()
 	const uuid, short = "01234567-89ab-8def-8123-456789abcdef", "0123456789abcdef0123456789abcdef"
 	for name, want := range map[string]wire.GetRequest{
 		"01JZ8M6B7C8D9E0F1G2H3J4K5M":      {EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M"},

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -14,6 +13,7 @@ import (
 
 // On a terminal a table is as wide as that, and its ids stay whole. Elsewhere each row is a line.
 func TestTableFitsTerminal(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	serve(t, dir)
@@ -21,7 +21,7 @@ func TestTableFitsTerminal(t *testing.T) {
 	effectd(t, "submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", "--data", dir, `{"account":"somebody","amount":1500}`).want(t, 0)
 	for _, table := range [][]string{{"list"}, {"history", "--run-id", "r", "--causal-id", "1"}, {"doctor"}, {"operation", "list"}, {"user", "list"}} {
 		table = append(table, "--data", dir)
-		wide, narrow := effectd(t, table...).out, onTerminal(t, 80, exec.Command(binary, table...))
+		wide, narrow := effectd(t, table...).out, onTerminal(t, 80, table)
 		if strings.Join(strings.Fields(wide), "") == "" || strings.Count(narrow, "\n") < strings.Count(wide, "\n") {
 			t.Errorf("%s and\n%s", wide, narrow)
 		}
@@ -34,7 +34,7 @@ func TestTableFitsTerminal(t *testing.T) {
 }
 
 // onTerminal runs a command on a terminal with so many columns.
-func onTerminal(t *testing.T, columns uint16, cmd *exec.Cmd) string {
+func onTerminal(t *testing.T, columns uint16, args []string) string {
 	t.Helper()
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -56,14 +56,10 @@ func onTerminal(t *testing.T, columns uint16, cmd *exec.Cmd) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd.Stdout = end
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	end.Close()
-	out, _ := io.ReadAll(terminal) // ends with an error when the program has gone
-	if err := cmd.Wait(); err != nil {
-		t.Errorf("%s: %v", cmd, err)
+	command := invocation{}.background(t, nil, end, args...)
+	out, _ := io.ReadAll(terminal) // fails when the command has closed its end
+	if code := command.wait(t); code != 0 {
+		t.Errorf("%v: exit code %d", args, code)
 	}
 	return string(out)
 }

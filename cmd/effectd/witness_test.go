@@ -28,6 +28,7 @@ func stopped(t *testing.T, s *served) {
 // Somebody who has the public key and a file checks a receipt; a witness elsewhere
 // sees what a ledger cannot see of itself: that its whole disk is an older one.
 func TestWitness(t *testing.T) {
+	t.Parallel()
 	dir, elsewhere := ledgerDir(t), t.TempDir()
 	withCharge(t, dir)
 	effectd(t, "keys", "--ledger", "--data", dir).want(t, 1).says(t, "effectd serve")

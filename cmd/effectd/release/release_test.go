@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // nobody is an ordinary user, whom tests that run as root use.
@@ -24,9 +26,7 @@ var outputs = []string{"effectd", "effectd.deb", "effectd.rpm", "effectd-image.t
 
 // Everything that is installed is built, and does its work where it was put.
 func TestRelease(t *testing.T) {
-	if os.Getenv("EFFECTD_TEST_ALL") == "" {
-		t.Skip("builds all packages: .ci/run does")
-	}
+	tiertest.Soak(t)
 	dist, again := scratch(t), scratch(t)
 	run(t, exec.Command("./build", dist))
 	t.Run("the same commit makes the same bytes", func(t *testing.T) {
@@ -189,9 +189,7 @@ func unpack(t *testing.T, archive io.ReadCloser, root string) {
 // The module can be installed from its repository, and does its work elsewhere: here a local
 // repository stands for it.
 func TestGoInstall(t *testing.T) {
-	if os.Getenv("EFFECTD_TEST_ALL") == "" {
-		t.Skip("builds the program anew: .ci/run does")
-	}
+	tiertest.Soak(t)
 	git := func(args ...string) string { return strings.TrimSpace(run(t, exec.Command("git", args...))) }
 	commit, bin := git("rev-parse", "HEAD"), scratch(t)
 	install := exec.Command("go", "install", "github.com/effectd/effectd/cmd/effectd@"+commit)

@@ -1,0 +1,288 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestMain(m *testing.M) {
+	if dir := os.Getenv(agentEnv); dir != "" {
+		if err := payBills(dir); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
+	// demo, chaos and bench start their own executable as a node. If they run in process, that
+	// executable is this test binary.
+	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
+		main()
+	}
+	os.Unsetenv("EFFECTD_DATA")
+	debug.SetGCPercent(gcPercent)
+	code := m.Run()
+	removeBuildDir()
+	os.Exit(code)
+}
+
+// longest bounds every wait in these tests. It detects hangs, and does not measure speed.
+const longest = 5 * time.Minute
+
+// eventually polls until ok returns true, and fails the test if that takes longer than [longest].
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(longest); !ok(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
+// testProcess is the [process] of a command that runs inside the test binary. Its value is the
+// command's whole environment.
+type testProcess map[string]string
+
+// inProcessNodes maps the data directory of each in-process node to its channel of reload requests.
+var inProcessNodes sync.Map
+
+func (p testProcess) getenv(name string) string { return p[name] }
+func (testProcess) exitOnNextSignal()           {}
+func (testProcess) notify(string) error         { return nil }
+func (testProcess) setGCPercent(int)            {}
+func (testProcess) freeMemory()                 {}
+
+func (p testProcess) cacheDir() (string, error) {
+	if dir := p["XDG_CACHE_HOME"]; dir != "" {
+		return dir, nil
+	}
+	return "", errors.New("XDG_CACHE_HOME is not set")
+}
+
+func (testProcess) reloadRequests(data string) (<-chan os.Signal, func()) {
+	requests := make(chan os.Signal, 1)
+	inProcessNodes.LoadOrStore(data, requests) // a second node fails on the directory's lock
+	return requests, func() { inProcessNodes.CompareAndDelete(data, requests) }
+}
+
+func (testProcess) requestReload(node running) error {
+	if node.PID != os.Getpid() {
+		return osProcess{}.requestReload(node)
+	}
+	requests, ok := inProcessNodes.Load(node.Data)
+	if !ok {
+		return fmt.Errorf("no in-process node serves %s", node.Data)
+	}
+	select {
+	case requests.(chan os.Signal) <- syscall.SIGHUP:
+	default: // pending signals coalesce
+	}
+	return nil
+}
+
+// An invocation describes the surroundings of a command that runs in process.
+type invocation struct {
+	stdin string
+	env   map[string]string
+	dir   string // the working directory; by default that of the test
+}
+
+// call runs a command and returns its exit code.
+func (i invocation) call(ctx context.Context, in io.Reader, out, errs io.Writer, args []string) int {
+	return run(ctx, args, &env{process: testProcess(i.env), dir: i.dir, in: in, out: out, err: errs, now: time.Now})
+}
+
+// run runs a command to completion.
+func (i invocation) run(t *testing.T, args ...string) ran {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), longest)
+	defer cancel()
+	var out, errs syncBuffer
+	code := i.call(ctx, strings.NewReader(i.stdin), &out, &errs, args)
+	if ctx.Err() != nil {
+		t.Fatalf("effectd %s: %v\n%s", strings.Join(args, " "), ctx.Err(), &errs)
+	}
+	return ran{code, out.String(), errs.String()}
+}
+
+// background starts a command. The command is interrupted when the test ends.
+func (i invocation) background(t *testing.T, in io.Reader, out io.WriteCloser, args ...string) *served {
+	ctx, interrupt := context.WithCancel(context.Background())
+	s := &served{errs: &syncBuffer{}, done: make(chan struct{}), interrupt: interrupt}
+	go func() {
+		defer close(s.done)
+		s.code = i.call(ctx, in, out, s.errs, args)
+		_ = out.Close()
+	}()
+	t.Cleanup(func() { s.signal(t, syscall.SIGTERM) })
+	return s
+}
+
+// start starts a command and waits for its first line on standard output.
+func (i invocation) start(t *testing.T, args ...string) *served {
+	t.Helper()
+	out, in := io.Pipe()
+	s := i.background(t, strings.NewReader(i.stdin), in, args...)
+	s.awaitLine(t, firstLineWith(out, "", func() {}))
+	return s
+}
+
+// effectd runs a command in process, to completion.
+func effectd(t *testing.T, args ...string) ran {
+	t.Helper()
+	return invocation{}.run(t, args...)
+}
+
+// effectdWith is like [effectd], with text on standard input.
+func effectdWith(t *testing.T, stdin string, args ...string) ran {
+	t.Helper()
+	return invocation{stdin: stdin}.run(t, args...)
+}
+
+// serve starts a node in process, on free ports, and waits until it is ready.
+func serve(t *testing.T, dir string, args ...string) *served {
+	t.Helper()
+	return invocation{}.start(t, serveArgs(dir, args)...).wantReady(t)
+}
+
+func serveArgs(dir string, more []string) []string {
+	return append([]string{"serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"}, more...)
+}
+
+// served is a command that runs in the background, in process or as a child process.
+type served struct {
+	cmd       *exec.Cmd          // nil in process
+	interrupt context.CancelFunc // nil for a child process
+	first     string             // the line on standard output that announced readiness
+	errs      *syncBuffer
+	done      chan struct{} // closed when the command has exited
+	code      int           // the exit code, once done is closed
+}
+
+// firstLineWith delivers the first line that contains words, discards the others, and calls atEOF
+// when out ends. The channel is closed if there is no such line.
+func firstLineWith(out io.Reader, words string, atEOF func()) <-chan string {
+	line := make(chan string, 1)
+	go func() {
+		defer atEOF()
+		for lines := bufio.NewScanner(out); lines.Scan(); {
+			if strings.Contains(lines.Text(), words) {
+				line <- lines.Text()
+				break
+			}
+		}
+		close(line)
+		_, _ = io.Copy(io.Discard, out)
+	}()
+	return line
+}
+
+func (s *served) awaitLine(t *testing.T, line <-chan string) {
+	t.Helper()
+	select {
+	case text, ok := <-line:
+		if !ok {
+			t.Fatalf("the command exited with code %d before it was ready\n%s", s.wait(t), s.errs)
+		}
+		s.first = text
+	case <-time.After(longest):
+		t.Fatalf("the command did not become ready\n%s", s.errs)
+	}
+}
+
+func (s *served) wantReady(t *testing.T) *served {
+	t.Helper()
+	if !strings.Contains(s.first, `"ready":true`) {
+		t.Fatalf("the node is not ready: %s\n%s", s.first, s.errs)
+	}
+	return s
+}
+
+// wait waits for the command to exit, and returns its exit code.
+func (s *served) wait(t *testing.T) int {
+	t.Helper()
+	select {
+	case <-s.done:
+	case <-time.After(longest):
+		t.Fatalf("the command did not exit\n%s", s.errs)
+	}
+	return s.code
+}
+
+// signal sends a signal, waits for the command to exit, and returns its exit code.
+func (s *served) signal(t *testing.T, sig syscall.Signal) int {
+	t.Helper()
+	switch {
+	case s.cmd != nil:
+		if err := s.cmd.Process.Signal(sig); err != nil {
+			t.Fatal(err)
+		}
+	case sig == syscall.SIGTERM, sig == syscall.SIGINT:
+		s.interrupt()
+	default:
+		t.Fatalf("cannot send %v to a command that runs in process; use serveProcess", sig)
+	}
+	return s.wait(t)
+}
+
+// syncBuffer collects output that a test may read while it is being written.
+type syncBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *syncBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *syncBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+// ledgerDir is a fresh ledger.
+func ledgerDir(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "data")
+	effectd(t, "init", "--data", dir).want(t, 0)
+	return dir
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// edit changes a text file.
+func edit(t *testing.T, file string, change func(string) string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = os.WriteFile(file, []byte(change(string(text))), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// skipUnless skips a later-tier test if a third-party program is missing.
+func skipUnless(t *testing.T, installed bool, what string) {
+	t.Helper()
+	if !installed {
+		t.Skipf("needs %s, which .ci/run installs", what)
+	}
+}

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+)
+
+// ran is how a command ended.
+type ran struct {
+	code     int
+	out, err string
+}
+
+var ledgerFlags = regexp.MustCompile(` --(?:data|config|as|nats|nkey|tls-ca) [^ ;,\n]+`)
+
+// want checks the exit code.
+func (r ran) want(t *testing.T, code int) ran {
+	t.Helper()
+	if r.code != code {
+		t.Fatalf("exit code %d, want %d\nstdout: %s\nstderr: %s", r.code, code, r.out, r.err)
+	}
+	return r
+}
+
+// says checks that standard error has all the words, with or without the flags that name the ledger.
+func (r ran) says(t *testing.T, words ...string) ran {
+	t.Helper()
+	for _, w := range words {
+		if !strings.Contains(r.err, w) && !strings.Contains(ledgerFlags.ReplaceAllString(r.err, ""), w) {
+			t.Errorf("stderr does not say %q: %s", w, r.err)
+		}
+	}
+	return r
+}
+
+// prints checks that standard output has all the words.
+func (r ran) prints(t *testing.T, words ...string) ran {
+	t.Helper()
+	for _, w := range words {
+		if !strings.Contains(r.out, w) {
+			t.Errorf("stdout does not say %q: %s", w, r.out)
+		}
+	}
+	return r
+}
+
+// object decodes the one line of JSON on standard output.
+func object[T any](t *testing.T, r ran) T {
+	t.Helper()
+	var v T
+	if strings.Count(r.out, "\n") != 1 {
+		t.Fatalf("want one line, got %q (stderr %s)", r.out, r.err)
+	}
+	if err := json.Unmarshal([]byte(r.out), &v); err != nil {
+		t.Fatalf("%v: %s", err, r.out)
+	}
+	return v
+}

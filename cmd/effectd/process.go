@@ -1,0 +1,108 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"reflect"
+	"runtime/debug"
+	"strings"
+	"syscall"
+
+	"github.com/alecthomas/kong"
+	"github.com/coreos/go-systemd/v22/daemon"
+)
+
+// A process is the operating-system process that a command runs in. Commands reach process-wide
+// state only through it, so that tests can run many commands and nodes in one process.
+type process interface {
+	// getenv returns an environment variable, or "" if it is not set.
+	getenv(name string) string
+	// cacheDir returns the user's cache directory.
+	cacheDir() (string, error)
+
+	// reloadRequests delivers requests to reload the node of a data directory until stop is called.
+	reloadRequests(data string) (requests <-chan os.Signal, stop func())
+	// requestReload asks a running node to reload its files. It does not wait for the reload.
+	requestReload(node running) error
+	// exitOnNextSignal makes the next SIGINT or SIGTERM kill the process.
+	exitOnNextSignal()
+	// notify sends a state to the service manager, if there is one. See sd_notify(3).
+	notify(state string) error
+
+	setGCPercent(percent int)
+	freeMemory()
+}
+
+// osProcess is the real process.
+type osProcess struct{}
+
+func (osProcess) getenv(name string) string { return os.Getenv(name) }
+func (osProcess) cacheDir() (string, error) { return os.UserCacheDir() }
+func (osProcess) exitOnNextSignal()         { signal.Reset(os.Interrupt, syscall.SIGTERM) }
+func (osProcess) setGCPercent(percent int)  { debug.SetGCPercent(percent) }
+func (osProcess) freeMemory()               { debug.FreeOSMemory() }
+
+func (osProcess) reloadRequests(string) (<-chan os.Signal, func()) {
+	requests := make(chan os.Signal, 1)
+	signal.Notify(requests, syscall.SIGHUP)
+	// A node must outlive the reader of its output. SIGPIPE is caught, not ignored, because
+	// programs that the node starts would inherit an ignored signal.
+	brokenPipe := make(chan os.Signal, 1)
+	signal.Notify(brokenPipe, syscall.SIGPIPE)
+	return requests, func() {
+		signal.Stop(requests)
+		signal.Stop(brokenPipe)
+	}
+}
+
+func (osProcess) requestReload(node running) error { return syscall.Kill(node.PID, syscall.SIGHUP) }
+
+func (osProcess) notify(state string) error {
+	_, err := daemon.SdNotify(false, state)
+	return err
+}
+
+// path resolves a relative path against the command's working directory.
+func (e *env) path(name string) string {
+	if e.dir == "" || filepath.IsAbs(name) {
+		return name
+	}
+	return filepath.Join(e.dir, name)
+}
+
+// parserOptions makes kong use the command's environment and working directory.
+func (e *env) parserOptions() []kong.Option {
+	options := []kong.Option{kong.Resolvers(kong.ResolverFunc(e.resolveFlag))}
+	mappers := kong.NewRegistry().RegisterDefaults()
+	for _, name := range []string{"path", "existingfile", "existingdir"} {
+		mapper := e.pathMapper(mappers.ForNamedType(name, reflect.TypeFor[string]()))
+		mappers.RegisterName(name, mapper) // kong looks up the mapper of slice elements there
+		options = append(options, kong.NamedMapper(name, mapper))
+	}
+	return options
+}
+
+// resolveFlag returns the value of an omitted flag that has an environment variable. The value
+// replaces the one that kong has read from the real environment.
+func (e *env) resolveFlag(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
+	if len(flag.Envs) == 0 {
+		return nil, nil
+	}
+	return cmp.Or(e.getenv(flag.Envs[0]), flag.Default), nil
+}
+
+// pathMapper resolves a relative path before next decodes it.
+func (e *env) pathMapper(next kong.Mapper) kong.MapperFunc {
+	return func(ctx *kong.DecodeContext, target reflect.Value) error {
+		token := ctx.Scan.Peek()
+		name, _ := token.Value.(string)
+		isSpecial := name == "" || name == "-" || strings.HasPrefix(name, "~/")
+		if target.Kind() == reflect.String && token.IsValue() && !isSpecial {
+			ctx.Scan.Pop()
+			ctx.Scan.PushTyped(e.path(name), kong.FlagValueToken)
+		}
+		return next.Decode(ctx, target)
+	}
+}
