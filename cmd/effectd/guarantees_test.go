@@ -1,6 +1,12 @@
 package main
 
 import (
+	"cmp"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,12 +15,12 @@ import (
 )
 
 var (
-	namedTest = regexp.MustCompile("`([a-z/]+)\\.(Test[A-Za-z0-9]+)`")
-	namedFile = regexp.MustCompile("`([a-z_/]+(?:\\.go|/))`")
+	namedTest = regexp.MustCompile("`([a-z0-9/]+)\\.(Test\\w+)`(?: \\((system|soak)\\))?")
+	namedFile = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
 )
 
-// Every file and every test that the page of guarantees names exists; each row names
-// a test, and each promise a file.
+// Every file and test that docs/guarantees.md cites exists, and each test is cited with its tier.
+// Each row cites a test, and each promise cites a file.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "guarantees.md")
@@ -50,28 +56,76 @@ func TestGuarantees(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	packages := map[string]map[string]string{}
 	for _, m := range namedTest.FindAllStringSubmatch(page, -1) {
-		if !hasTest(t, m[1], m[2]) {
-			t.Errorf("%s has no %s", m[1], m[2])
+		dir, name, cited := m[1], m[2], cmp.Or(m[3], "default")
+		if packages[dir] == nil {
+			packages[dir] = testTiers(t, filepath.Join("../..", dir))
+		}
+		switch tier := packages[dir][name]; tier {
+		case cited:
+		case "":
+			t.Errorf("%s has no %s", dir, name)
+		default:
+			t.Errorf("%s.%s is in the %s tier, but is cited for the %s tier", dir, name, tier, cited)
 		}
 	}
 }
 
-// hasTest reports whether a package has a test.
-func hasTest(t *testing.T, dir, name string) bool {
+func TestTierOfATest(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeTo(t, dir, "a_test.go", `package a
+func TestPlain(t *testing.T)   { /* tiertest.Soak(t) */ n := tiertest.Pick(1, 2, 3) }
+func TestSystem(t *testing.T)  { tiertest.System(t) }
+func TestSoak(t *testing.T)    { t.Parallel(); tiertest.Soak(t); tiertest.System(t) }
+func TestSubtest(t *testing.T) { t.Run("slow", func(t *testing.T) { tiertest.Soak(t) }) }
+func helper(t *testing.T)      { tiertest.Soak(t) }`)
+	want := map[string]string{"TestPlain": "default", "TestSystem": "system", "TestSoak": "soak", "TestSubtest": "default"}
+	if got := testTiers(t, dir); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// testTiers returns the tier of each test function in a directory.
+func testTiers(t *testing.T, dir string) map[string]string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join("../..", dir, "*_test.go"))
+	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
+	tiers := map[string]string{}
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(string(text), "\nfunc "+name+"(t *testing.T) {") {
-			return true
+		for _, decl := range file.Decls {
+			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && strings.HasPrefix(f.Name.Name, "Test") {
+				tiers[f.Name.Name] = tierOf(f)
+			}
 		}
 	}
-	return false
+	return tiers
+}
+
+// tierOf returns the tier that a test's own statements select. Calls in subtests, conditions and
+// helpers do not count.
+func tierOf(test *ast.FuncDecl) string {
+	tier := "default"
+	for _, statement := range test.Body.List {
+		expression, ok := statement.(*ast.ExprStmt)
+		if !ok {
+			continue
+		}
+		if call, ok := expression.X.(*ast.CallExpr); ok {
+			switch types.ExprString(call.Fun) {
+			case "tiertest.Soak":
+				return "soak"
+			case "tiertest.System":
+				tier = "system"
+			}
+		}
+	}
+	return tier
 }

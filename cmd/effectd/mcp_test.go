@@ -25,6 +25,11 @@ import (
 // agentLedger is a served ledger with a payment service, and the task "bills" with 20.00.
 func agentLedger(t *testing.T) (dir string, service *payments.Service) {
 	t.Helper()
+	return agentLedgerOn(t, serve)
+}
+
+func agentLedgerOn(t *testing.T, serve func(*testing.T, string, ...string) *served) (dir string, service *payments.Service) {
+	t.Helper()
 	dir = ledgerDir(t)
 	service = withCharge(t, dir)
 	if err := appendTo(filepath.Join(dir, "policy.cedar"), agentPolicy); err != nil {
@@ -99,9 +104,15 @@ func (a *agent) try(ctx context.Context, tool string, arguments any) (told, erro
 	return out, err
 }
 
+// call calls a tool. A tool stops waiting after a few seconds, so call asks effect_status while the
+// effect is in flight, as the result instructs. It never repeats a call that failed.
 func (a *agent) call(t *testing.T, tool string, arguments any) told {
 	t.Helper()
 	out, err := a.try(t.Context(), tool, arguments)
+	for repeat := out.Repeat; err == nil && out.Code == "" && (out.State == wire.StateAdmitted || out.State == wire.StateDispatched); {
+		out, err = a.try(t.Context(), "effect_status", map[string]any{"effect_id": out.EffectID})
+		out.Repeat = repeat
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -345,30 +356,24 @@ func TestAgent(t *testing.T) {
 func TestAgentIsAnsweredInTime(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir, service := agentLedger(t)
+	dir, service := agentLedgerOn(t, serveProcess) // a graceful stop would wait for the held request
 	a := connectAgent(t, dir)
-	t.Cleanup(func() { _ = service.Close(t.Context()) }) // releases the request, which the node waits for
 	service.HoldNext()
 	params := &sdk.CallToolParams{Name: "charge", Arguments: bill("slow", "anna", 100)}
 	params.SetProgressToken("p")
-	var r *sdk.CallToolResult
-	for tries, took := 0, longest; took > mcp.AnswerWithin; tries++ { // a short stall makes one late; the step stays the same
-		if tries == 3 {
-			t.Fatalf("it is answered after %s", took)
-		}
-		began := time.Now()
-		var err error
-		if r, err = a.CallTool(t.Context(), params); err != nil || r.IsError {
-			t.Fatalf("%+v, %v", r, err)
-		}
-		took = time.Since(began)
+	began := time.Now()
+	r, err := a.CallTool(t.Context(), params) // returns although the service never responds
+	if err != nil || r.IsError {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	// A stall of the machine can exceed the bound, so only the soak tier checks it in real time.
+	if took := time.Since(began); tiertest.Pick(false, false, true) && took > mcp.AnswerWithin {
+		t.Errorf("the call returned after %s", took)
 	}
 	if text := r.Content[0].(*sdk.TextContent).Text; !strings.Contains(text, "being sent") || !strings.Contains(text, "effect_status") {
 		t.Error(text)
 	}
-	if len(a.progress) == 0 {
-		t.Error("no progress")
-	}
+	eventually(t, "progress is reported", func() bool { return len(a.progress) > 0 })
 }
 
 // What a contract does not promise is named, and under the strict profile not sent.
