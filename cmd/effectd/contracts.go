@@ -14,16 +14,16 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// contracts are operation files to start from, each for a kind of service.
+// contracts contains the operation files that "init --example" can write.
 //
 //go:embed contracts/*.yaml
 var contracts embed.FS
 
-// contractNames are those of the files, sorted.
+// contractNames returns the sorted names of the embedded contracts.
 func contractNames() []string {
 	files, err := contracts.ReadDir("contracts")
 	if err != nil {
-		panic(err) // it is in the program
+		panic(err) // The directory is embedded.
 	}
 	names := make([]string, len(files))
 	for i, f := range files {
@@ -32,16 +32,16 @@ func contractNames() []string {
 	return names
 }
 
-// exampleName is the operation that init puts into a new ledger. Without a name it is the one
-// that needs no service.
+// An exampleName identifies the operation that init writes into a new ledger.
 type exampleName string
 
+// noteExample is the default, because it needs no service.
 const noteExample exampleName = "note"
 
-// IsBool has the flag stand alone, too; kong calls it.
+// IsBool tells kong that the flag is valid without a value.
 func (*exampleName) IsBool() bool { return true }
 
-// Decode takes the name behind the flag, if there is one; kong calls it.
+// Decode consumes the name after the flag, if there is one. kong calls it.
 func (n *exampleName) Decode(ctx *kong.DecodeContext) error {
 	next := ctx.Scan.Peek()
 	given := fmt.Sprint(next.Value)
@@ -61,7 +61,7 @@ func (n *exampleName) Decode(ctx *kong.DecodeContext) error {
 	return nil
 }
 
-// write puts the operation into a data directory, and returns its file.
+// write writes the operation into a data directory, and returns the path of its file.
 func (n exampleName) write(dir string) (string, error) {
 	if n == noteExample {
 		return writeNote(dir)
@@ -74,7 +74,7 @@ func (n exampleName) write(dir string) (string, error) {
 	return file, nil
 }
 
-// secrets are the files of a data directory that hold what the operation shows its service.
+// secrets returns the paths at which the node looks for the operation's secrets.
 func (n exampleName) secrets(dir string) (files []string) {
 	text, err := contracts.ReadFile("contracts/" + string(n) + ".yaml")
 	if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,9 +21,10 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/chaos"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
-// contractText is an operation file to start from, as init writes it.
+// contractText returns a shipped contract, as init writes it.
 func contractText(t *testing.T, name string) string {
 	t.Helper()
 	text, err := contracts.ReadFile("contracts/" + name + ".yaml")
@@ -31,11 +34,9 @@ func contractText(t *testing.T, name string) string {
 	return string(text)
 }
 
-// answerRow is a row of a table in docs/contracts.md.
-var answerRow = regexp.MustCompile("^\\| `([0-9]{3})`(?: `(.*)`)? \\| ([a-z_]+)(, accepted)?")
-
-// Who starts from one is told where its secret goes, and can put it there.
+// init names the file of each secret, and creates its directory.
 func TestContractNamesItsSecret(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	file := filepath.Join(dir, "secrets", "PAYMENTS_KEY")
 	effectd(t, "init", "--example", "card-payment", "--data", dir).want(t, 0).prints(t, file)
@@ -44,8 +45,22 @@ func TestContractNamesItsSecret(t *testing.T) {
 	}
 }
 
-// The page says of every contract what answers prove, and the contract reads them so.
+func TestInitHelpListsContracts(t *testing.T) {
+	t.Parallel()
+	help := strings.FieldsFunc(effectd(t, "init", "--help").want(t, 0).out, func(r rune) bool { return strings.ContainsRune(" \n,.", r) })
+	for _, name := range contractNames() {
+		if !slices.Contains(help, name) {
+			t.Errorf("the help does not list %s", name)
+		}
+	}
+}
+
+// responseRow matches a row of docs/contracts.md: status, a header or a body, and the conclusion.
+var responseRow = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(.*)`)? \\| ([a-z_]+(?:, accepted|, retryable)?)")
+
+// Each contract concludes from a response what docs/contracts.md says.
 func TestContractsReadAnswers(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../../docs/contracts.md")
 	if err != nil {
 		t.Fatal(err)
@@ -59,40 +74,50 @@ func TestContractsReadAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		row := answerRow.FindStringSubmatch(line)
-		if row == nil {
+		if c == nil || !strings.HasPrefix(line, "| `") {
 			continue
+		}
+		row := responseRow.FindStringSubmatch(line)
+		if row == nil {
+			t.Fatalf("%s: cannot parse %s", c.Name, line)
 		}
 		rows[string(c.Name)]++
 		status, _ := strconv.ParseInt(row[1], 10, 64)
-		verdict, _ := c.Classify(operation.Response{Status: status, Body: []byte(row[2])}, operation.Input{})
-		got := string(verdict.Outcome)
-		if got == "" {
-			got = "unknown"
+		response := operation.Response{Status: status, Headers: map[string]string{row[2]: row[3]}, Body: []byte(row[4])}
+		verdict, _ := c.Classify(response, operation.Input{Precondition: c.SamplePrecondition("u1")})
+		got := cmp.Or(string(verdict.Outcome), "unknown")
+		if verdict.Outcome == events.OutcomeSucceeded && verdict.Means == events.MeansAccepted {
+			got += ", accepted"
 		}
-		if accepted := verdict.Outcome == events.OutcomeSucceeded && verdict.Means == events.MeansAccepted; got != row[3] || accepted != (row[4] != "") {
-			t.Errorf("%s: %s %s is %s, %s; the page says %s%s", c.Name, row[1], row[2], got, verdict.Means, row[3], row[4])
+		if verdict.Retry {
+			got += ", retryable"
+		}
+		if got != row[5] {
+			t.Errorf("%s concludes %q for %s", c.Name, got, line)
 		}
 	}
 	for _, name := range contractNames() {
 		if rows[name] < 4 {
-			t.Errorf("%s: %d answers are on the page", name, rows[name])
+			t.Errorf("%s: only %d responses are documented", name, rows[name])
 		}
 	}
 }
 
-// Each contract holds its promises against a service that behaves as such services say they do.
+// The templates survive a fault at every boundary, against a service that keeps their promises. The
+// system tier tries only card-payment.
 func TestContractsSurvive(t *testing.T) {
-	if testing.Short() {
-		t.Skip("about forty faults each")
-	}
+	tiertest.System(t)
+	t.Parallel()
 	for name, asked := range map[string][]string{
 		"card-payment":  {`{"customer":"erin","amount":7}`},
-		"refund":        {`{"charge_ref":"ch_1","amount":7}`},
+		"refund":        {`{"amount":7}`},
 		"email":         {`{"to":"erin@example.com","subject":"hello","text":"there"}`},
 		"x402-payment":  {`{"pay_to":"0x00000000000000000000000000000000000000aa","amount":7,"authorization":{"signature":"0x1"}}`},
 		"delete-object": {`{"name":"report"}`, `{"etag":"\"1\""}`},
 	} {
+		if name != "card-payment" && tiertest.Pick(true, true, false) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			service := &faithful{answers: map[string]answered{}, object: `"1"`}
@@ -100,7 +125,7 @@ func TestContractsSurvive(t *testing.T) {
 			defer server.Close()
 			text := regexp.MustCompile(`https://[a-z]+\.example`).ReplaceAllString(contractText(t, name), server.URL)
 			// A scratch ledger has no charge that a refund could name.
-			text = strings.Replace(text, "required: [charge, charge_ref,", "required: [charge_ref,", 1)
+			text = strings.NewReplacer("required: [charge,", "required: [", "${payload.charge}", "ch_1", "references.charge.provider_ref", `"ch_1"`).Replace(text)
 			dir := t.TempDir()
 			for _, secret := range []string{"PAYMENTS_KEY", "MAIL_KEY", "FACILITATOR_KEY", "STORAGE_KEY"} {
 				writeTo(t, dir, secret, "secret")
@@ -119,13 +144,13 @@ func TestContractsSurvive(t *testing.T) {
 	}
 }
 
-// faithful is a service as the public pages of such services describe them: under a key it does
-// something once, keeps the answer, and refuses the key with other parameters.
+// faithful is a service that acts once for a key, repeats its response, and refuses the key with
+// other parameters.
 type faithful struct {
 	mu      sync.Mutex
 	answers map[string]answered // by idempotency key
 	again   int                 // requests that came with a known key
-	object  string              // ETag of the one stored object; empty: it is gone
+	object  string              // ETag of the only stored object, or "" once it is deleted
 }
 
 type answered struct {
@@ -150,16 +175,17 @@ func (f *faithful) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	status, answer := http.StatusUnauthorized, map[string]any{"error": "who are you?"}
 	switch {
 	case r.Header.Get("Authorization") != "Bearer secret":
-	case r.Method == http.MethodGet:
+	case isRead:
 		status, answer = f.found(r)
 	default:
 		status, answer = f.once(r, body)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	if r.Method == http.MethodGet && f.object != "" {
+	if isRead && f.object != "" {
 		w.Header().Set("ETag", f.object)
 	}
 	w.WriteHeader(status)
@@ -168,7 +194,7 @@ func (f *faithful) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// once does what is asked for under a new key.
+// once performs a request unless its key is known.
 func (f *faithful) once(r *http.Request, body []byte) (int, map[string]any) {
 	key := r.Header.Get("Idempotency-Key")
 	if known, ok := f.answers[key]; ok {
@@ -179,16 +205,16 @@ func (f *faithful) once(r *http.Request, body []byte) (int, map[string]any) {
 		return known.status, known.body
 	}
 	id := fmt.Sprintf("id_%d", len(f.answers)+1)
-	a := answered{request: body, status: http.StatusOK, body: map[string]any{"id": id, "status": "succeeded", "amount": 7}}
+	a := answered{request: body, status: http.StatusOK, body: map[string]any{"id": id, "status": "succeeded", "amount": 7, "metadata": map[string]any{"effect": key}}}
 	switch {
 	case r.Method == http.MethodDelete:
 		a.status = f.remove(r)
 	case r.URL.Path == "/settle":
-		a.body = map[string]any{"status": "settled", "transaction": "0x" + id}
+		a.body = map[string]any{"success": true, "transaction": "0x" + id}
 	}
 	f.answers[key] = a
 	if r.URL.Path == "/settle" && len(f.answers)%3 == 0 { // broadcast, and not seen yet
-		return a.status, map[string]any{"status": "pending"}
+		return http.StatusBadRequest, map[string]any{"success": false, "errorReason": "settlement_pending", "transaction": "0x" + id}
 	}
 	return a.status, a.body
 }
@@ -204,15 +230,9 @@ func (f *faithful) remove(r *http.Request) int {
 	return http.StatusNoContent
 }
 
-// found answers questions about what was done.
+// found responds to a query.
 func (f *faithful) found(r *http.Request) (int, map[string]any) {
 	key := r.URL.Query().Get("effect")
-	if name, ok := strings.CutPrefix(r.URL.Path, "/payments/"); ok {
-		if a, known := f.answers[name]; known {
-			return http.StatusOK, a.body
-		}
-		return http.StatusNotFound, map[string]any{"error": "unknown"}
-	}
 	if strings.HasPrefix(r.URL.Path, "/bucket/") {
 		if f.object == "" {
 			return http.StatusNotFound, map[string]any{"error": "gone"}

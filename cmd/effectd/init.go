@@ -16,7 +16,7 @@ type initCmd struct {
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"With --nats: file with the nkey seed of the ledger there (default: keys/ledger.nk of the data directory, made when it is missing)."`
 
 	Profile string      `enum:"service,local" default:"service" help:"Bounds of the ledger: service, by the log and the disk, or local, 10,000 effects of 64 MiB (default: ${default})."`
-	Example exampleName `placeholder:"NAME" help:"Put an operation to start from into it: note (default), which publishes notes as files, or card-payment, delete-object, email, refund, x402-payment."`
+	Example exampleName `placeholder:"NAME" help:"Add an example operation: note (default), which publishes notes as files, or stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email, delete-object."`
 }
 
 // Validate wants a key only for an external server; kong calls it.

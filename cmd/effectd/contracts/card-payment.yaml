@@ -1,5 +1,5 @@
-# A card payment, as services with idempotency keys take it: the first answer under a key is
-# kept for a day and given again, and the same key with other parameters is refused.
+# A template for a card payment service with idempotency keys. It describes no particular service, so
+# test its promises with "effectd operation probe". For Stripe, start from stripe-payment.
 name: card-payment
 version: 1
 description: Charge a customer's card.
@@ -21,16 +21,39 @@ adapter:
   headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
   body: '{"customer": payload.customer, "amount": payload.amount, "currency": "usd", "metadata": {"effect": idempotency_key}}'
 secrets: [PAYMENTS_KEY]
+# To be probed: the service charges once for a key, and rejects the key with other parameters.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
-  - {when: 'response.status == 200 && response.json.status == "succeeded"', outcome: succeeded, means: completed, provider_ref: response.json.id, cost: {usd_cents: response.json.amount}}
+  - when: response.status == 200 && response.json.status == "succeeded"
+    outcome: succeeded
+    means: completed
+    provider_ref: response.json.id
+    cost: {usd_cents: response.json.amount}
   - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}}
-  - {when: "response.status in [400, 401, 403, 404, 429]", outcome: no_effect}
+  - {when: response.status == 429, outcome: no_effect, retry: true}
+  # An error about the key means that an earlier request used it, and may have charged the card.
+  - when: response.status in [400, 401, 403, 404] && !response.text.lowerAscii().contains("idempoten")
+    outcome: no_effect
 reconcile:
-  query: {method: GET, url: "https://payments.example/v1/charges?effect=${idempotency_key}", headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}}
+  query:
+    url: https://payments.example/v1/charges?effect=${idempotency_key}
+    headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
+  # A service may ignore a filter that it does not know, so every rule compares the key.
   rules:
-    - {when: 'response.status == 200 && response.json.data.exists(c, c.status == "succeeded")', outcome: succeeded, means: completed, provider_ref: "response.json.data[0].id", cost: {usd_cents: "response.json.data[0].amount"}}
-    - {when: 'response.status == 200 && response.json.data.exists(c, c.status == "failed")', outcome: failed, cost: {usd_cents: "0"}}
-    - {when: response.status == 200 && size(response.json.data) == 0, not_found: true}
+    - when: response.status == 200 && response.json.data.exists(c, c.metadata.effect == idempotency_key && c.status == "succeeded")
+      outcome: succeeded
+      means: completed
+      provider_ref: >-
+        response.json.data.filter(c, c.?metadata.orValue(null) != null
+        && c.metadata.?effect.orValue("") == idempotency_key && c.status == "succeeded")[0].id
+      cost:
+        usd_cents: >-
+          response.json.data.filter(c, c.?metadata.orValue(null) != null
+          && c.metadata.?effect.orValue("") == idempotency_key && c.status == "succeeded")[0].amount
+    - when: response.status == 200 && response.json.data.exists(c, c.metadata.effect == idempotency_key && c.status == "failed")
+      outcome: failed
+      cost: {usd_cents: "0"}
+    - when: response.status == 200 && !response.text.contains(idempotency_key) && has(response.json.data)
+      not_found: true
   not_found_is_conclusive: false
   resubmit_same_key: true

@@ -1,5 +1,6 @@
-# The deletion of a stored object, only as it was seen: its ETag is the precondition, so a newer
-# object of the name stays.
+# A template for deleting a stored object, if it is still the one that the producer has seen. It
+# describes no particular service, so test its promises with "effectd operation probe". For Amazon S3,
+# start from s3-delete.
 name: delete-object
 version: 1
 description: Delete a stored object.
@@ -19,13 +20,21 @@ adapter:
   headers: {Authorization: "Bearer ${secret.STORAGE_KEY}"}
   body: none
 secrets: [STORAGE_KEY]
+# To be probed: a store that ignores If-Match on DELETE, as MinIO does, destroys a newer object.
 precondition: {header: If-Match, from: precondition.etag, required: true}
 outcomes:
   - {when: response.status == 204, outcome: succeeded, means: completed}
-  - {when: "response.status in [400, 401, 403, 404, 412, 429]", outcome: no_effect}
+  - {when: response.status == 429, outcome: no_effect, retry: true}
+  # 404 is not listed: a proxy that repeats the request gets it after its first try deleted the object.
+  # Remove 412 too if your store responds with it for a missing object, and is behind such a proxy.
+  - {when: "response.status in [400, 401, 403, 412]", outcome: no_effect}
 reconcile:
-  query: {method: GET, url: "https://storage.example/bucket/${payload.name}", headers: {Authorization: "Bearer ${secret.STORAGE_KEY}"}}
+  query:
+    method: HEAD
+    url: https://storage.example/bucket/${payload.name}
+    headers: {Authorization: "Bearer ${secret.STORAGE_KEY}"}
+  # The query only informs the operator. A missing object may have been deleted by somebody else, and
+  # an object with the same ETag may have been stored again.
   rules:
     - {when: response.status == 200 && response.headers.etag == precondition.etag, not_found: true}
-  not_found_is_conclusive: true
-  settling_window: 1m
+  not_found_is_conclusive: false

@@ -1,17 +1,18 @@
-# A refund of a charge that this ledger made. Approvers see which one.
+# A template for refunding a charge that card-payment made on this ledger. It describes no particular
+# service, so test its promises with "effectd operation probe". For Stripe, start from stripe-refund.
 name: refund
 version: 1
 description: Give a customer money back.
 input:
   type: object
-  required: [charge, charge_ref, amount]
+  required: [charge, amount]
   additionalProperties: false
   properties:
-    charge: {type: string, format: effect-ref, description: The effect that charged.}
-    charge_ref: {type: string, minLength: 1, maxLength: 100, description: The service's name for that charge.}
+    charge: {type: string, format: effect-ref, description: The effect id of the charge.}
+    charge_ref: {type: string, maxLength: 100, description: Ignored. The charge is the one that the effect made.}
     amount: {type: integer, minimum: 1, description: In cents.}
-resource: charge/${payload.charge_ref}
-exposes: [charge, charge_ref, amount]
+resource: charge/${payload.charge}
+exposes: [charge, amount]
 cost: {usd_cents: payload.amount}
 timeout: 30s
 adapter:
@@ -19,19 +20,40 @@ adapter:
   method: POST
   url: https://payments.example/v1/refunds
   headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
-  body: '{"charge": payload.charge_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
+  # The service's id of the charge comes from the effect that approvers see, not from the producer.
+  body: '{"charge": references.charge.provider_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
 secrets: [PAYMENTS_KEY]
+# To be probed: the service refunds once for a key, and rejects the key with other parameters.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
-  - {when: 'response.status == 200 && response.json.status == "succeeded"', outcome: succeeded, means: completed, provider_ref: response.json.id}
-  - {when: 'response.status == 200 && response.json.status == "pending"', outcome: succeeded, means: accepted, provider_ref: response.json.id}
+  # A refund that has succeeded at the service can still fail at the customer's bank.
+  - when: response.status == 200 && response.json.status in ["succeeded", "pending"]
+    outcome: succeeded
+    means: accepted
+    provider_ref: response.json.id
   - {when: 'response.status == 200 && response.json.status == "failed"', outcome: failed, cost: {usd_cents: "0"}}
-  - {when: "response.status in [400, 401, 403, 404, 429]", outcome: no_effect}
+  - {when: response.status == 429, outcome: no_effect, retry: true}
+  # An error about the key means that an earlier request used it, and may have refunded the charge.
+  - when: response.status in [400, 401, 403, 404] && !response.text.lowerAscii().contains("idempoten")
+    outcome: no_effect
 reconcile:
-  query: {method: GET, url: "https://payments.example/v1/refunds?effect=${idempotency_key}", headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}}
+  query:
+    url: https://payments.example/v1/refunds?effect=${idempotency_key}
+    headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
+  # A service may ignore a filter that it does not know, so every rule compares the key.
   rules:
-    - {when: 'response.status == 200 && response.json.data.exists(r, r.status == "succeeded")', outcome: succeeded, means: completed, provider_ref: "response.json.data[0].id"}
-    - {when: 'response.status == 200 && response.json.data.exists(r, r.status == "failed")', outcome: failed, cost: {usd_cents: "0"}}
-    - {when: response.status == 200 && size(response.json.data) == 0, not_found: true}
+    - when: >-
+        response.status == 200 && response.json.data.exists(r, r.metadata.effect == idempotency_key
+        && r.status in ["succeeded", "pending"])
+      outcome: succeeded
+      means: accepted
+      provider_ref: >-
+        response.json.data.filter(r, r.?metadata.orValue(null) != null
+        && r.metadata.?effect.orValue("") == idempotency_key && r.status in ["succeeded", "pending"])[0].id
+    - when: response.status == 200 && response.json.data.exists(r, r.metadata.effect == idempotency_key && r.status == "failed")
+      outcome: failed
+      cost: {usd_cents: "0"}
+    - when: response.status == 200 && !response.text.contains(idempotency_key) && has(response.json.data)
+      not_found: true
   not_found_is_conclusive: false
   resubmit_same_key: true

@@ -1,0 +1,79 @@
+# Deletes a pod, if it is still the one that the producer has seen: --precondition '{"uid": "…"}', and
+# optionally "resource_version". Replace the server in both URLs. For another kind of object, replace
+# "api/v1" and "pods" too.
+#
+# KUBE_CA is the cluster's certificate authority, so responses come from the API server itself and not
+# from a proxy that repeats requests. For a client certificate, remove both Authorization headers and
+# write tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}.
+#
+# Sources:
+# [types]  https://github.com/kubernetes/apimachinery, pkg/apis/meta/v1/types.go
+# [server] kube-apiserver --help, version 1.34
+name: kubernetes-delete
+version: 1
+description: Delete a Kubernetes pod.
+input:
+  type: object
+  required: [namespace, name]
+  additionalProperties: false
+  properties:
+    namespace: {type: string, pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", maxLength: 63}
+    name: {type: string, pattern: "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$", maxLength: 253}
+  examples:
+    - {namespace: default, name: web-0}
+resource: pod/${payload.namespace}/${payload.name}
+exposes: [namespace, name]
+cost: {}
+timeout: 70s
+on_unreachable: wait
+adapter:
+  kind: http
+  method: DELETE
+  url: https://kubernetes.default.svc/api/v1/namespaces/${payload.namespace}/pods/${payload.name}
+  headers: {Authorization: "Bearer ${secret.KUBE_TOKEN}"}
+  tls: {ca: KUBE_CA}
+  body: >-
+    {"apiVersion": "v1", "kind": "DeleteOptions",
+    "preconditions": {"uid": precondition.uid, ?"resourceVersion": precondition.?resource_version}}
+secrets: [KUBE_TOKEN, KUBE_CA]
+precondition: {from: precondition.uid, required: true} # DeleteOptions.preconditions [types]
+outcomes:
+  - when: response.status == 200 && response.json.kind == "Status" && response.json.status == "Success" # [types]
+    outcome: succeeded
+    means: completed
+    provider_ref: precondition.uid
+  # The object stays until its grace period ends and its finalizers are removed. [types]
+  - when: response.status in [200, 202] && response.json.metadata.uid == precondition.uid
+    outcome: succeeded
+    means: accepted
+    provider_ref: precondition.uid
+  - {when: response.status == 429, outcome: no_effect, retry: true} # It may always be retried. [types]
+  # Conflict means that a precondition is not fulfilled. [types]
+  - when: >-
+      response.json.kind == "Status" && response.json.status == "Failure"
+      && response.json.reason in ["Conflict", "Unauthorized", "Forbidden", "BadRequest", "Invalid"]
+    outcome: no_effect
+    result: '{"reason": response.json.reason, "message": response.json.?message.orValue("")}'
+reconcile:
+  query:
+    url: https://kubernetes.default.svc/api/v1/namespaces/${payload.namespace}/pods/${payload.name}
+    headers: {Authorization: "Bearer ${secret.KUBE_TOKEN}"}
+  rules:
+    # The accepted deletion has finished. Without a provider_ref the response was lost, and somebody
+    # else may have deleted the object.
+    - when: >-
+        provider_ref != "" && (response.status == 200 && response.json.metadata.uid != provider_ref
+        || response.status == 404 && response.json.reason == "NotFound" && response.json.details.name == payload.name)
+      outcome: succeeded
+      means: completed
+    - when: response.status == 200 && response.json.metadata.uid == provider_ref
+      outcome: succeeded
+      means: accepted
+    # A uid never changes, and a deletionTimestamp is never removed. [types]
+    - when: response.status == 200 && response.json.metadata.uid == precondition.uid && !has(response.json.metadata.deletionTimestamp)
+      not_found: true
+  # By default the server abandons a request after one minute (--request-timeout). [server]
+  not_found_is_conclusive: true
+  settling_window: 5m
+  auto: true
+  auto_for: 24h

@@ -1,0 +1,62 @@
+# Sends an email through Resend. Replace the "from" address with one of your verified domain. The
+# query needs a key with full access.
+#
+# Sources:
+# [api]         https://github.com/resend/resend-openapi, resend.json
+# [idempotency] https://resend.com/docs/dashboard/emails/idempotency-keys
+# [errors]      https://github.com/resend/resend-skills, skills/resend/references/sending/best-practices.md
+name: resend-email
+version: 1
+description: Send an email through Resend.
+input:
+  type: object
+  required: [to, subject, text]
+  additionalProperties: false
+  properties:
+    to: {type: string, format: email}
+    subject: {type: string, minLength: 1, maxLength: 200}
+    text: {type: string, minLength: 1, maxLength: 20000}
+  examples:
+    - {to: delivered@resend.dev, subject: Your order, text: It has shipped.}
+resource: mailbox/${payload.to}
+exposes: [to, subject]
+cost: {emails: "1"}
+timeout: 30s
+rate: 2/s # Resend's default limit; raise it to your account's.
+on_unreachable: wait
+adapter:
+  kind: http
+  method: POST
+  url: https://api.resend.com/emails
+  headers: {Authorization: "Bearer ${secret.RESEND_KEY}"}
+  body: '{"from": "onboarding@resend.dev", "to": [payload.to], "subject": payload.subject, "text": payload.text}'
+secrets: [RESEND_KEY]
+# For 24 hours Resend repeats its response and sends no second email. [idempotency] A concurrent
+# request, and the key with another payload, get 409. [errors]
+idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
+outcomes:
+  - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id} # [api]
+  - {when: response.status == 429, outcome: no_effect, retry: true} # [errors]
+  - {when: "response.status in [400, 401, 403, 422]", outcome: no_effect} # [errors]
+reconcile:
+  # An email can be read only by Resend's id. [api] After a lost response, use resubmit_same_key.
+  query:
+    url: https://api.resend.com/emails/${provider_ref}
+    headers: {Authorization: "Bearer ${secret.RESEND_KEY}"}
+  rules:
+    # The values of last_event. [api]
+    - when: >-
+        response.status == 200 && response.json.id == provider_ref
+        && response.json.last_event in ["delivered", "opened", "clicked", "complained"]
+      outcome: succeeded
+      means: completed
+    - when: >-
+        response.status == 200 && response.json.id == provider_ref
+        && response.json.last_event in ["bounced", "failed", "canceled", "suppressed"]
+      outcome: failed
+      result: '{"last_event": response.json.last_event}'
+    - when: response.status == 200 && response.json.id == provider_ref
+      outcome: succeeded
+      means: accepted
+  resubmit_same_key: true # [idempotency]
+  auto_for: 72h

@@ -1,0 +1,64 @@
+# Creates an object in an S3 bucket, and never replaces one. Replace the bucket and the region in both
+# URLs and in auth. The credentials need s3:PutObject and s3:GetObject.
+#
+# Sources:
+# [writes] https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
+# [guide]  Amazon S3 User Guide (https://github.com/awsdocs/amazon-s3-userguide): UsingMetadata, RESTAuthentication
+name: s3-put
+version: 1
+description: Store a new object in S3.
+input:
+  type: object
+  required: [key, content]
+  additionalProperties: false
+  properties:
+    key: {type: string, minLength: 1, maxLength: 250, not: {pattern: "(^|/)\\.{0,2}(/|$)"}, description: 'No part is empty, "." or "..".'}
+    content: {type: string, description: The text to store.}
+  examples:
+    - {key: reports/2026.txt, content: Revenue rose.}
+resource: object/${payload.key}
+exposes: [key]
+cost: {objects: "1"}
+timeout: 60s
+on_unreachable: wait
+adapter:
+  kind: http
+  method: PUT
+  url: https://your-bucket.s3.us-east-1.amazonaws.com/${payload.key}
+  auth: {kind: aws_sigv4, service: s3, region: us-east-1, access_key_id: S3_ACCESS_KEY_ID, secret_access_key: S3_SECRET_ACCESS_KEY}
+  headers:
+    Content-Type: text/plain; charset=utf-8
+    If-None-Match: "*" # The write fails if the key exists. [writes]
+    X-Amz-Meta-Effect: ${idempotency_key} # S3 stores it with the object. [guide]
+  encoding: raw
+  body: payload.content # For binary data: base64.decode(payload.content)
+secrets: [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY]
+outcomes:
+  - when: response.status == 200 # [writes]
+    outcome: succeeded
+    means: completed
+    provider_ref: response.headers.etag
+  # The key exists. [writes] A proxy that repeats the request also gets 412, for the object that its
+  # first try created, so this counts only if the store itself responds. nginx replaces the header.
+  - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"]
+    outcome: no_effect
+  # Errors that the store reports before it writes. A repeated request cannot cause them.
+  - when: >-
+      response.status in [400, 403, 404] && response.xml.Error.Code in ["AccessDenied", "InvalidAccessKeyId",
+      "SignatureDoesNotMatch", "RequestTimeTooSkewed", "AuthorizationHeaderMalformed", "NoSuchBucket"]
+    outcome: no_effect
+    result: '{"code": response.xml.Error.Code}'
+reconcile:
+  query:
+    method: HEAD
+    url: https://your-bucket.s3.us-east-1.amazonaws.com/${payload.key}
+  rules:
+    - when: response.status == 200 && response.headers["x-amz-meta-effect"] == idempotency_key # [guide]
+      outcome: succeeded
+      means: completed
+      provider_ref: response.headers.etag
+    - when: response.status in [200, 404] && response.headers[?"x-amz-meta-effect"].orValue("") != idempotency_key
+      not_found: true
+  # The object may have been created, and then deleted or replaced.
+  not_found_is_conclusive: false
+  auto: true

@@ -1,0 +1,101 @@
+# Charges a customer's saved card through Stripe. Put a test key into secrets/STRIPE_KEY first.
+#
+# Sources:
+# [api]         Stripe's OpenAPI document, version 2026-08-26.dahlia, /v1/payment_intents
+# [idempotency] https://docs.stripe.com/api/idempotent_requests
+# [errors]      https://docs.stripe.com/error-low-level
+name: stripe-payment
+version: 1
+description: Charge a customer's saved card through Stripe.
+input:
+  type: object
+  required: [customer, payment_method, amount]
+  additionalProperties: false
+  properties:
+    customer: {type: string, pattern: "^cus_[A-Za-z0-9]+$", maxLength: 255}
+    payment_method: {type: string, pattern: "^[A-Za-z0-9_]+$", maxLength: 255, description: "A saved card, pm_…"}
+    amount: {type: integer, minimum: 50, maximum: 99999999, description: In cents.}
+  examples:
+    - {customer: cus_123, payment_method: pm_card_visa, amount: 500}
+resource: customer/${payload.customer}
+exposes: [customer, payment_method, amount]
+cost: {usd_cents: payload.amount}
+timeout: 80s
+on_unreachable: wait
+adapter:
+  kind: http
+  method: POST
+  url: https://api.stripe.com/v1/payment_intents
+  headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
+  encoding: form
+  # error_on_requires_action fails a payment that would otherwise wait for the customer. [api]
+  body: >-
+    {"amount": payload.amount, "currency": "usd", "customer": payload.customer,
+    "payment_method": payload.payment_method, "payment_method_types": ["card"], "confirm": true,
+    "off_session": true, "error_on_requires_action": true, "metadata": {"effect": idempotency_key}}
+secrets: [STRIPE_KEY]
+# Stripe keeps a key for at least 24 hours, does not execute a concurrent request with the same key,
+# and rejects the key with other parameters. [idempotency]
+idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
+outcomes:
+  # The statuses of a PaymentIntent. [api]
+  - when: response.status == 200 && response.json.status == "succeeded"
+    outcome: succeeded
+    means: completed
+    provider_ref: response.json.id
+    cost: {usd_cents: response.json.amount_received}
+  - when: response.status == 200 && response.json.status == "processing"
+    outcome: succeeded
+    means: accepted
+    provider_ref: response.json.id
+  - when: response.status == 200 && response.json.status in ["requires_payment_method", "canceled"]
+    outcome: failed
+    provider_ref: response.json.id
+    cost: {usd_cents: "0"}
+  # The card was declined. [api] [errors]
+  - when: response.status == 402 && response.json.error.type == "card_error"
+    outcome: failed
+    cost: {usd_cents: "0"}
+    result: '{"code": response.json.error.?code.orValue(null), "decline_code": response.json.error.?decline_code.orValue(null)}'
+  # Rate limiters run before the idempotency layer, so the same key can succeed later. [errors]
+  - when: response.status == 429 && has(response.json.error.type) && !has(response.json.error.payment_intent)
+    outcome: no_effect
+    retry: true
+  # Content errors. An idempotency_error is not one, because an earlier request used the key. [errors]
+  - when: >-
+      response.status in [400, 401, 403, 404] && response.json.error.type == "invalid_request_error"
+      && !has(response.json.error.payment_intent)
+    outcome: no_effect
+reconcile:
+  # The query lists the customer's payments, because search can be an hour behind. [api]
+  query:
+    url: https://api.stripe.com/v1/payment_intents?customer=${payload.customer}&limit=100
+    headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
+    next: >-
+      response.json.has_more
+      ? "https://api.stripe.com/v1/payment_intents?customer=" + payload.customer + "&limit=100&starting_after="
+      + response.json.data[size(response.json.data) - 1].id : null
+  rules:
+    - when: response.status == 200 && response.json.data.exists(p, p.metadata.effect == idempotency_key && p.status == "succeeded")
+      outcome: succeeded
+      means: completed
+      provider_ref: response.json.data.filter(p, p.metadata.?effect.orValue("") == idempotency_key)[0].id
+      cost: {usd_cents: 'response.json.data.filter(p, p.metadata.?effect.orValue("") == idempotency_key)[0].amount_received'}
+    - when: response.status == 200 && response.json.data.exists(p, p.metadata.effect == idempotency_key && p.status == "processing")
+      outcome: succeeded
+      means: accepted
+      provider_ref: response.json.data.filter(p, p.metadata.?effect.orValue("") == idempotency_key)[0].id
+    # Before its first attempt a PaymentIntent also requires a payment method, but has no error. [api]
+    - when: >-
+        response.status == 200 && response.json.data.exists(p, p.metadata.effect == idempotency_key
+        && (p.status == "canceled" || p.status == "requires_payment_method" && p.last_payment_error != null))
+      outcome: failed
+      provider_ref: response.json.data.filter(p, p.metadata.?effect.orValue("") == idempotency_key)[0].id
+      cost: {usd_cents: "0"}
+    - when: response.status == 200 && response.json.data.all(p, p.metadata.?effect.orValue("") != idempotency_key)
+      not_found: true
+  # None of the sources limits how late a payment can appear in the list.
+  not_found_is_conclusive: false
+  resubmit_same_key: true # Stripe repeats its first response, even a 500. [idempotency]
+  auto: true
+  auto_for: 168h

@@ -1,0 +1,81 @@
+# Refunds a payment that stripe-payment made on this ledger. Put a test key into secrets/STRIPE_KEY
+# first.
+#
+# Sources:
+# [api]         Stripe's OpenAPI document, version 2026-08-26.dahlia, /v1/refunds
+# [idempotency] https://docs.stripe.com/api/idempotent_requests
+# [errors]      https://docs.stripe.com/error-low-level
+# [refunds]     https://docs.stripe.com/refunds
+name: stripe-refund
+version: 1
+description: Refund all or part of a Stripe payment.
+input:
+  type: object
+  required: [payment, amount]
+  additionalProperties: false
+  properties:
+    payment: {type: string, format: effect-ref, description: The effect id of the payment.}
+    amount: {type: integer, minimum: 1, maximum: 99999999, description: In cents.}
+resource: payment/${payload.payment}
+exposes: [payment, amount]
+cost: {usd_cents: payload.amount}
+timeout: 80s
+on_unreachable: wait
+adapter:
+  kind: http
+  method: POST
+  url: https://api.stripe.com/v1/refunds
+  headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
+  encoding: form
+  # The PaymentIntent comes from the effect that approvers see, not from the producer.
+  body: '{"payment_intent": references.payment.provider_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
+secrets: [STRIPE_KEY]
+# Stripe keeps a key for at least 24 hours, does not execute a concurrent request with the same key,
+# and rejects the key with other parameters. [idempotency]
+idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
+outcomes:
+  # Stripe submits a refund to the customer's bank, where it can fail, so no status is treated as
+  # completed. [api] [refunds]
+  - when: response.status == 200 && response.json.status in ["succeeded", "pending", "requires_action"]
+    outcome: succeeded
+    means: accepted
+    provider_ref: response.json.id
+  - when: response.status == 200 && response.json.status in ["failed", "canceled"]
+    outcome: failed
+    provider_ref: response.json.id
+    cost: {usd_cents: "0"}
+  # Rate limiters run before the idempotency layer, so the same key can succeed later. [errors]
+  - when: response.status == 429 && has(response.json.error.type)
+    outcome: no_effect
+    retry: true
+  # Content errors. An idempotency_error is not one, because an earlier request used the key. [errors]
+  - when: response.status in [400, 401, 403, 404] && response.json.error.type == "invalid_request_error"
+    outcome: no_effect
+reconcile:
+  # Refunds cannot be searched by metadata, so the query lists the payment's refunds. [api]
+  query:
+    url: https://api.stripe.com/v1/refunds?payment_intent=${references.payment.provider_ref}&limit=100
+    headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
+    next: >-
+      response.json.has_more
+      ? "https://api.stripe.com/v1/refunds?payment_intent=" + references.payment.provider_ref
+      + "&limit=100&starting_after=" + response.json.data[size(response.json.data) - 1].id : null
+  rules:
+    - when: >-
+        response.status == 200 && response.json.data.exists(r, r.metadata.effect == idempotency_key
+        && r.status in ["succeeded", "pending", "requires_action"])
+      outcome: succeeded
+      means: accepted
+      provider_ref: response.json.data.filter(r, r.metadata != null && r.metadata.?effect.orValue("") == idempotency_key)[0].id
+    - when: >-
+        response.status == 200 && response.json.data.exists(r, r.metadata.effect == idempotency_key
+        && r.status in ["failed", "canceled"])
+      outcome: failed
+      cost: {usd_cents: "0"}
+    - when: response.status == 200 && response.json.data.all(r, r.metadata == null || r.metadata.?effect.orValue("") != idempotency_key)
+      not_found: true
+  # None of the sources limits how late a refund can appear in the list.
+  not_found_is_conclusive: false
+  resubmit_same_key: true # Stripe repeats its first response, even a 500. [idempotency]
+  auto: true
+  auto_for: 720h # Polls for a late failure.

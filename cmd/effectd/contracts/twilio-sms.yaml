@@ -1,0 +1,64 @@
+# Sends a text message through Twilio. Replace the account SID in both URLs, and the From number.
+# Twilio's document declares no idempotency key, and no way to list messages by a key, so only an
+# operator can settle an effect whose response was lost.
+#
+# Sources:
+# [api]   https://github.com/twilio/twilio-oai, spec/json/twilio_api_v2010.json
+# [20429] https://www.twilio.com/docs/api/errors/20429
+name: twilio-sms
+version: 1
+description: Send a text message.
+input:
+  type: object
+  required: [to, text]
+  additionalProperties: false
+  properties:
+    to: {type: string, pattern: "^\\+[1-9][0-9]{1,14}$", description: A phone number in E.164 format.}
+    text: {type: string, minLength: 1, maxLength: 1600}
+  examples:
+    - {to: "+15555550123", text: Your order has shipped.}
+resource: phone/${payload.to}
+exposes: [to, text]
+cost: {messages: "1"} # Twilio bills a long message as several segments. [api]
+timeout: 30s
+on_unreachable: wait
+adapter:
+  kind: http
+  method: POST
+  url: https://api.twilio.com/2010-04-01/Accounts/AC00000000000000000000000000000000/Messages.json
+  auth: {kind: basic, user: TWILIO_ACCOUNT_SID, password: TWILIO_AUTH_TOKEN} # [api]
+  encoding: form
+  body: '{"To": payload.to, "From": "+15555550100", "Body": payload.text}'
+secrets: [TWILIO_ACCOUNT_SID, TWILIO_AUTH_TOKEN]
+outcomes:
+  # Twilio has created the message, which does not prove delivery. [api]
+  - when: response.status == 201 && response.json.status in ["accepted", "scheduled", "queued", "sending", "sent", "delivered"]
+    outcome: succeeded
+    means: accepted
+    provider_ref: response.json.sid
+  - when: response.status == 201 && response.json.status in ["failed", "undelivered"]
+    outcome: failed
+    provider_ref: response.json.sid
+  # A request that gets 429 was not processed and is safe to retry. [20429]
+  - when: response.status == 429
+    outcome: no_effect
+    retry: true
+  # Assumption, not in the sources: a client error with a Twilio error code creates no message.
+  - when: response.status in [400, 401, 403, 404] && has(response.json.code)
+    outcome: no_effect
+    result: '{"code": response.json.code}'
+reconcile:
+  # The delivery status of an accepted message. [api]
+  query:
+    url: https://api.twilio.com/2010-04-01/Accounts/AC00000000000000000000000000000000/Messages/${provider_ref}.json
+  rules:
+    - when: response.status == 200 && response.json.sid == provider_ref && response.json.status in ["delivered", "read"]
+      outcome: succeeded
+      means: completed
+    - when: response.status == 200 && response.json.sid == provider_ref && response.json.status in ["failed", "undelivered", "canceled"]
+      outcome: failed
+      result: '{"code": response.json.?error_code.orValue(null)}'
+    - when: response.status == 200 && response.json.sid == provider_ref
+      outcome: succeeded
+      means: accepted
+  auto_for: 72h

@@ -1,0 +1,63 @@
+# Has an x402 facilitator settle a signed payment: protocol version 2, scheme "exact". Replace the URL.
+# The network and the asset are USDC on the Base Sepolia test network; replace them together.
+#
+# The core protocol has no query and no idempotency key. Only an operator can settle an unknown effect,
+# by looking up the authorization's nonce on the chain.
+#
+# Sources, in https://github.com/coinbase/x402:
+# [spec]        specs/x402-specification-v2.md
+# [facilitator] typescript/packages/mechanisms/evm/src/exact/facilitator/eip3009.ts
+name: x402-settle
+version: 1
+description: Settle a signed x402 payment.
+input:
+  type: object
+  required: [pay_to, amount, payment]
+  additionalProperties: false
+  properties:
+    pay_to: {type: string, pattern: "^0x[0-9a-fA-F]{40}$"}
+    amount: {type: integer, minimum: 1, description: In millionths of a dollar.}
+    payment: {type: object, description: The PaymentPayload that the buyer's wallet has signed.}
+  examples:
+    - {pay_to: "0x00000000000000000000000000000000000000aa", amount: 10000, payment: {x402Version: 2}}
+resource: wallet/${payload.pay_to}
+exposes: [pay_to, amount]
+payload: protected # Anybody who has the signed authorization can broadcast it.
+cost: {usd_millionths: payload.amount}
+timeout: 90s
+adapter:
+  kind: http
+  method: POST
+  url: https://facilitator.example/settle
+  headers: {Authorization: "Bearer ${secret.FACILITATOR_KEY}"} # The protocol specifies no authentication.
+  # The requirements come from the fields that policy and approvers see. The facilitator refuses an
+  # authorization for another recipient or amount. [spec 6.1.2, 7.2]
+  body: >-
+    {"x402Version": 2, "paymentPayload": payload.payment,
+    "paymentRequirements": {"scheme": "exact", "network": "eip155:84532", "amount": string(payload.amount),
+    "asset": "0x036CbD53842c5426634e7929541eC2318f3dCF7e", "payTo": payload.pay_to, "maxTimeoutSeconds": 60,
+    "extra": {"name": "USDC", "version": "2"}}}
+secrets: [FACILITATOR_KEY]
+outcomes:
+  - when: response.status == 200 && response.json.success == true # [spec 5.3, 7.2]
+    outcome: succeeded
+    means: completed
+    provider_ref: response.json.transaction
+  # A failure with a transaction was broadcast. One without may have been too, because the facilitator
+  # drops the hash if its wait for the receipt fails. [facilitator] So only the errors of
+  # verification count. [spec 9]
+  - when: >-
+      response.status in [200, 400] && response.json.success == false && response.json.?transaction.orValue("") == ""
+      && response.json.errorReason in ["insufficient_funds", "invalid_network", "invalid_payload",
+      "invalid_payment_requirements", "invalid_scheme", "unsupported_scheme", "invalid_x402_version",
+      "invalid_exact_evm_payload_signature", "invalid_exact_evm_payload_recipient_mismatch",
+      "invalid_exact_evm_payload_authorization_valid_after", "invalid_exact_evm_payload_authorization_valid_before",
+      "invalid_exact_evm_payload_authorization_value_mismatch"]
+    outcome: no_effect
+    result: '{"errorReason": response.json.errorReason}'
+  # Assumption, not in the sources: a facilitator authenticates and limits requests before it settles.
+  - when: response.status == 429 && !response.text.matches("transaction|errorReason")
+    outcome: no_effect
+    retry: true
+  - when: response.status in [401, 403] && !response.text.matches("transaction|errorReason")
+    outcome: no_effect
