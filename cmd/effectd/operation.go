@@ -16,6 +16,8 @@ import (
 type operationCmd struct {
 	List   operationListCmd   `cmd:"" help:"List the operations that can be asked for, and what they guarantee."`
 	Check  operationCheckCmd  `cmd:"" help:"Say what an operation file promises, and try its expressions, without a node."`
+	Render operationRenderCmd `cmd:"" help:"Print the request that an operation file would send, with secrets masked."`
+	Probe  operationProbeCmd  `cmd:"" help:"Test the promises of an operation file against a sandbox of its service."`
 	Retire operationRetireCmd `cmd:"" help:"End a version of an operation for good: it takes no new effects, and what is not sent yet ends."`
 }
 

@@ -14,6 +14,7 @@ import (
 // A retired version takes no new effect, and what was not sent ends; a version that
 // nobody knows cannot be retired, and leaves nothing behind (SPEC 4, 7, 21).
 func TestRetire(t *testing.T) {
+	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }

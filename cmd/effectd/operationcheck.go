@@ -13,6 +13,7 @@ import (
 // operationCheckCmd says what contracts promise, and tries them.
 type operationCheckCmd struct {
 	Files []string `arg:"" name:"file" type:"existingfile" help:"Operation files."`
+	secretSource
 }
 
 // examined is what is said of one operation file.
@@ -68,7 +69,7 @@ func (c *operationCheckCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		k := examine(file, source)
+		k := examine(file, source, c.lookup(file))
 		bad = bad || !k.Good
 		if e.json {
 			e.object(k)
@@ -87,7 +88,8 @@ func (c *operationCheckCmd) Run(e *env) error {
 	return nil
 }
 
-func examine(file string, source []byte) examined {
+// examine checks one file. It validates the certificates and keys that secret finds.
+func examine(file string, source []byte, secret func(name string) (string, bool)) examined {
 	out := examined{File: file, Good: true, Promises: []promise{}, Lacks: []promise{}, Found: []finding{}}
 	c, err := operation.Propose(file, source)
 	var faults operation.Faults
@@ -112,6 +114,10 @@ func examine(file string, source []byte) examined {
 	for _, d := range x.Doubts {
 		out.Good = out.Good && d.Warning
 		out.Found = append(out.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning})
+	}
+	for _, f := range c.CheckSecrets(secret) {
+		out.Good = false
+		out.Found = append(out.Found, finding{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message})
 	}
 	return out
 }

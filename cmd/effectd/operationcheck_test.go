@@ -11,6 +11,7 @@ import (
 // A file is checked without a ledger: what it promises, what it does not, and where an
 // expression has no value for what the schema allows.
 func TestOperationCheck(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "pay.yaml")
 	writeTo(t, dir, "pay.yaml", payContract)

@@ -1,0 +1,76 @@
+package probe
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// An attempt is one request, and what the contract's outcomes conclude from its response.
+type attempt struct {
+	in       operation.Input
+	err      error // If not nil, there is no response.
+	response operation.Response
+	verdict  operation.Verdict
+	excerpt  string // the start of the body, without secrets
+}
+
+const maxExcerpt = 160
+
+func (p *prober) exchange(in operation.Input) attempt {
+	a := attempt{in: in}
+	var call operation.Call
+	if call, a.err = p.Contract.HTTPSend(in); a.err != nil {
+		return a
+	}
+	if a.response, a.err = p.Do(p.ctx, call); a.err != nil {
+		return a
+	}
+	a.verdict, _ = p.Contract.Classify(a.response, in)
+	text := strings.Join(strings.Fields(p.Contract.Scrubber(in).Text(string(a.response.Body))), " ")
+	a.excerpt = fmt.Sprintf("%.*s", maxExcerpt, text)
+	return a
+}
+
+func (a attempt) succeeded() bool { return a.verdict.Outcome == events.OutcomeSucceeded }
+
+// ref returns the provider's reference for a success, or "" if there is none.
+func (a attempt) ref() string {
+	if !a.succeeded() {
+		return ""
+	}
+	return a.verdict.ProviderRef
+}
+
+// isRefused reports whether the service declined the request because of its content. An error about
+// credentials, a timeout and a rate limit are not such refusals.
+func (a attempt) isRefused() bool {
+	status := a.response.Status
+	if a.err != nil || a.succeeded() || a.verdict.Retry || slices.Contains([]int64{401, 403, 407, 408, 429}, status) {
+		return false
+	}
+	return status >= 400 && status < 500 || a.verdict.Outcome == events.OutcomeNoEffect
+}
+
+// String completes a sentence whose subject is the request.
+func (a attempt) String() string {
+	switch {
+	case a.err != nil:
+		return "got no response: " + a.err.Error()
+	case a.ref() != "":
+		return "succeeded as " + a.ref()
+	case a.succeeded():
+		return fmt.Sprintf("succeeded with status %d", a.response.Status)
+	}
+	text := fmt.Sprintf("got status %d (%s)", a.response.Status, a.verdict.Outcome)
+	if a.verdict.Outcome == "" {
+		text = fmt.Sprintf("got status %d (no rule matches)", a.response.Status)
+	}
+	if a.excerpt != "" {
+		text += ": " + a.excerpt
+	}
+	return text
+}

@@ -1,0 +1,132 @@
+package probe
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+)
+
+const concurrentSends = 4
+
+// doubtAboutRefs returns why equal references would not show that the service acted once, or "" if
+// they would.
+func (p *prober) doubtAboutRefs() string {
+	first := p.first()
+	if first.ref() == "" {
+		return "the rule for a success has no provider_ref, so one action and two look the same"
+	}
+	switch control := p.control(); control.ref() {
+	case "":
+		return fmt.Sprintf("for comparison the payload was sent under another key, and that request %s", control)
+	case first.ref():
+		return fmt.Sprintf("another key also gets the reference %s, so it does not identify an action", first.ref())
+	}
+	return ""
+}
+
+func (p *prober) firstFailed() (Verdict, string) {
+	return CannotBeTold, fmt.Sprintf("the first request %s", p.first())
+}
+
+// actedAgain reports whether both attempts succeeded with different references.
+func actedAgain(first, second attempt) bool {
+	return first.ref() != "" && second.ref() != "" && first.ref() != second.ref()
+}
+
+func (p *prober) sameKey() (Verdict, string) {
+	first := p.first()
+	if !first.succeeded() {
+		return p.firstFailed()
+	}
+	second := p.send(first.in)
+	resubmits := p.Contract.Reconcile != nil && p.Contract.Reconcile.ResubmitSameKey
+	switch {
+	case actedAgain(first, second):
+		return DoesNotHold, fmt.Sprintf("the same request under one key succeeded twice, as %s and %s", first.ref(), second.ref())
+	case second.isRefused():
+		if v, matched := p.Contract.ClassifyResubmit(second.response, second.in); resubmits && matched && !isSuccess(v) {
+			return DoesNotHold, fmt.Sprintf("the repeat of a success got status %d, which resubmit_same_key would record as %s by %s",
+				second.response.Status, v.Outcome, v.Rule)
+		}
+		if control := p.control(); !control.succeeded() {
+			return CannotBeTold, fmt.Sprintf("the repeat was refused, but the same payload under another key %s", control)
+		}
+		return Holds, fmt.Sprintf("the repeat was refused with status %d, and another key succeeded", second.response.Status)
+	case !second.succeeded() || first.ref() != second.ref():
+		return CannotBeTold, fmt.Sprintf("the repeat %s", second)
+	}
+	if doubt := p.doubtAboutRefs(); doubt != "" {
+		return CannotBeTold, doubt
+	}
+	return Holds, fmt.Sprintf("the repeat got the same reference, %s, and another key got a new one", first.ref())
+}
+
+func (p *prober) concurrentKey() (Verdict, string) {
+	if !p.first().succeeded() {
+		return p.firstFailed()
+	}
+	p.pace(concurrentSends)
+	in := WithNewKey(p.Input)
+	attempts := make([]attempt, concurrentSends)
+	var group sync.WaitGroup
+	for i := range attempts {
+		group.Go(func() { attempts[i] = p.exchange(in) })
+	}
+	group.Wait()
+
+	var refs []string
+	for _, a := range attempts {
+		if a.ref() != "" && !slices.Contains(refs, a.ref()) {
+			refs = append(refs, a.ref())
+		}
+	}
+	if len(refs) > 1 {
+		return DoesNotHold, fmt.Sprintf("%d simultaneous requests under one key got %d different references", concurrentSends, len(refs))
+	}
+	if doubt := p.doubtAboutRefs(); doubt != "" {
+		return CannotBeTold, doubt
+	}
+	for _, a := range attempts {
+		if a.ref() == "" && (len(refs) == 0 || !a.isRefused()) {
+			return CannotBeTold, fmt.Sprintf("one of %d simultaneous requests %s", concurrentSends, a)
+		}
+	}
+	return Holds, fmt.Sprintf("%d simultaneous requests under one key got only the reference %s", concurrentSends, refs[0])
+}
+
+func (p *prober) keyMismatch() (Verdict, string) {
+	if p.Other == nil {
+		return CannotBeTold, "it needs --other-payload"
+	}
+	first := p.first()
+	if !first.succeeded() {
+		return p.firstFailed()
+	}
+	other := first.in
+	other.Payload, other.Resource = p.Other.Payload, p.Other.Resource
+	second := p.send(other)
+	promisesRejection := p.Contract.Idempotency.MismatchRejected
+	switch {
+	case actedAgain(first, second):
+		return DoesNotHold, fmt.Sprintf("another payload under the key of %s succeeded as %s", first.ref(), second.ref())
+	case second.isRefused():
+		if control := p.send(WithNewKey(other)); !control.succeeded() {
+			return CannotBeTold, fmt.Sprintf("the other payload was refused, but under a new key it %s", control)
+		}
+		if !promisesRejection {
+			return DoesNotHold, fmt.Sprintf("another payload under a known key was refused with status %d; declare mismatch: rejected", second.response.Status)
+		}
+		return Holds, fmt.Sprintf("another payload was refused with status %d under a known key, and succeeded under a new one", second.response.Status)
+	case !second.succeeded():
+		return CannotBeTold, fmt.Sprintf("another payload under a known key %s", second)
+	case promisesRejection:
+		return DoesNotHold, fmt.Sprintf("another payload under a known key was not refused: it %s. "+
+			"If the service repeats its first response and does nothing, declare mismatch: replayed", second)
+	case first.ref() != second.ref():
+		return CannotBeTold, fmt.Sprintf("another payload under a known key %s", second)
+	}
+	if doubt := p.doubtAboutRefs(); doubt != "" {
+		return CannotBeTold, doubt
+	}
+	return Holds, fmt.Sprintf("another payload under a known key got the first reference, %s", first.ref())
+}

@@ -1,0 +1,94 @@
+package probe
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"net/http"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+)
+
+func (p *prober) stalePrecondition() (Verdict, string) {
+	in, hasCurrent := WithNewKey(p.Input), p.Input.Precondition != nil
+	if hasCurrent {
+		in.Precondition = alterAll(in.Precondition)
+	} else {
+		in.Precondition = p.inventedPrecondition()
+	}
+	if bytes.Equal(in.Precondition, p.Input.Precondition) || p.Contract.CheckPrecondition(in.Precondition) != nil {
+		return CannotBeTold, "no stale precondition could be derived; pass --precondition with a string or a number that the service compares"
+	}
+	stale := p.send(in)
+	switch {
+	case stale.succeeded():
+		return DoesNotHold, fmt.Sprintf("a request with the stale precondition %s %s", in.Precondition, stale)
+	case !stale.isRefused():
+		return CannotBeTold, fmt.Sprintf("a request with a stale precondition %s", stale)
+	case hasCurrent && p.first().succeeded():
+		return Holds, fmt.Sprintf("a stale precondition was refused with status %d, and the current one succeeded", stale.response.Status)
+	case hasCurrent:
+		return CannotBeTold, fmt.Sprintf("a stale precondition was refused, but with --precondition the request %s", p.first())
+	case stale.response.Status == http.StatusPreconditionFailed:
+		// This status states the reason, so it needs no control.
+		return Holds, "a stale precondition was refused with status 412"
+	}
+	return CannotBeTold, fmt.Sprintf("a stale precondition was refused with status %d, which may have another cause; pass the current one with --precondition",
+		stale.response.Status)
+}
+
+// inventedPrecondition returns a precondition that has the form of a digest or an entity tag.
+func (p *prober) inventedPrecondition() events.Raw {
+	filler := strings.Repeat("0123456789", 4)
+	if strings.EqualFold(p.Contract.Precondition.Header, "If-Match") {
+		filler = `"` + filler[:32] + `"`
+	}
+	return p.Contract.SamplePrecondition(filler)
+}
+
+// alterAll alters every string and number in a JSON document.
+func alterAll(raw events.Raw) events.Raw {
+	var walk func(v any) any
+	walk = func(v any) any {
+		switch v := v.(type) {
+		case string:
+			return alter(v)
+		case float64:
+			return math.Abs(v - 1)
+		case []any:
+			for i := range v {
+				v[i] = walk(v[i])
+			}
+		case map[string]any:
+			for name := range v {
+				v[name] = walk(v[name])
+			}
+		}
+		return v
+	}
+	var document any
+	if json.Unmarshal(raw, &document) != nil {
+		return raw
+	}
+	altered, err := json.Marshal(walk(document), json.Deterministic(true))
+	if err != nil {
+		return raw
+	}
+	return altered
+}
+
+// alter changes one character of s and keeps its form. It lowers the last digit that is not zero, if
+// there is one, so that a version or a time becomes an earlier one.
+func alter(s string) string {
+	replace := func(i int, c byte) string { return s[:i] + string(c) + s[i+1:] }
+	if i := strings.LastIndexAny(s, "123456789"); i >= 0 {
+		return replace(i, s[i]-1)
+	}
+	if i := strings.LastIndexFunc(s, func(r rune) bool { return r == '0' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }); i >= 0 {
+		return replace(i, '1')
+	}
+	return s
+}

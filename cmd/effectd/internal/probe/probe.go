@@ -1,0 +1,175 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events/wait"
+)
+
+// A Verdict is the result of testing one promise.
+type Verdict string
+
+// The verdicts.
+const (
+	Holds        Verdict = "holds"
+	DoesNotHold  Verdict = "does not hold"
+	CannotBeTold Verdict = "cannot be told"
+)
+
+// A Result is the verdict on one promise of the file.
+type Result struct {
+	Promise string  `json:"promise"`
+	Verdict Verdict `json:"verdict"`
+	Detail  string  `json:"detail"` // the evidence, or what is missing
+}
+
+// A Report has one result for each promise that the file makes.
+type Report struct {
+	Operation string   `json:"operation"`
+	Promises  []Result `json:"promises"`
+	Sends     int      `json:"sends"` // requests that may have had an effect; queries are not counted
+}
+
+// IsBroken reports whether a promise does not hold.
+func (r Report) IsBroken() bool {
+	for _, p := range r.Promises {
+		if p.Verdict == DoesNotHold {
+			return true
+		}
+	}
+	return false
+}
+
+// MaxSends is the largest number of requests, other than queries, that [Run] sends.
+const MaxSends = 6 + concurrentSends
+
+// Options configure [Run].
+type Options struct {
+	Contract *operation.Contract
+	// Input is the effect to try. Its precondition, if any, must be one that the service accepts now.
+	Input operation.Input
+	// Other is an effect with another payload. If nil, a mismatch is not tested.
+	Other *operation.Input
+	// Wait is how long a query may take to find an effect. It is not extended by the settling window.
+	Wait time.Duration
+	// Do sends one request. It is called concurrently.
+	Do func(context.Context, operation.Call) (operation.Response, error)
+}
+
+// A prober has the state of one run.
+type prober struct {
+	Options
+	ctx   context.Context
+	sends int
+	found bool // whether the query has found the first attempt
+
+	// These send their request when they are first called, and return the same attempt afterwards.
+	first   func() attempt // Input under a new key
+	control func() attempt // Input under another new key, after the first
+}
+
+// A check tests one promise.
+type check struct {
+	promise  string
+	declared bool
+	run      func(*prober) (Verdict, string)
+}
+
+// checks returns the promises in the order in which they must be tested. The stale precondition comes
+// first, because a success changes the target. The queries come before any repeat, so that a service
+// that ignores keys has only one record to find.
+func checks(c *operation.Contract) []check {
+	key := c.Idempotency
+	if key == nil {
+		key = &operation.Idempotency{}
+	}
+	hasQuery := c.Reconcile != nil && c.Reconcile.Query
+	// An idempotency section with only a header or a format promises nothing.
+	promisesKey := key.Scope != "" || key.Retention > 0 || key.Concurrent || key.MismatchHarmless()
+	return []check{
+		{"precondition", c.Precondition != nil, (*prober).stalePrecondition},
+		{"query_finds_effect", hasQuery, (*prober).queryFindsEffect},
+		{"query_ignores_others", hasQuery, (*prober).queryIgnoresOthers},
+		{"same_key", promisesKey, (*prober).sameKey},
+		{"concurrent_key", key.Concurrent, (*prober).concurrentKey},
+		{"key_mismatch", key.MismatchHarmless(), (*prober).keyMismatch},
+		{"key_retention", key.Retention > 0, func(*prober) (Verdict, string) {
+			return CannotBeTold, fmt.Sprintf("a probe does not wait for %s", key.Retention)
+		}},
+	}
+}
+
+// Run tests every promise of the contract. It sends real requests. It returns an error before the
+// first of them if the options are invalid, and later only if ctx is canceled.
+func Run(ctx context.Context, o Options) (Report, error) {
+	if err := o.validate(); err != nil {
+		return Report{}, err
+	}
+	p := &prober{Options: o, ctx: ctx}
+	p.first, p.control = p.sendOnce(), p.sendOnce()
+	report := Report{Operation: string(o.Contract.Name), Promises: []Result{}}
+	for _, c := range checks(o.Contract) {
+		if c.declared {
+			verdict, detail := c.run(p)
+			report.Promises = append(report.Promises, Result{c.promise, verdict, detail})
+		}
+	}
+	report.Sends = p.sends
+	return report, ctx.Err()
+}
+
+func (o Options) validate() error {
+	if o.Input.Precondition != nil {
+		if err := o.Contract.CheckPrecondition(o.Input.Precondition); err != nil {
+			return fmt.Errorf("--precondition: %w", err)
+		}
+	}
+	if o.Other == nil {
+		return nil
+	}
+	// The comparison needs one key, and a precondition even if the caller has given none.
+	bodyAndURL := func(in, like operation.Input) (string, error) {
+		in.EffectID, in.IdempotencyKey = like.EffectID, like.IdempotencyKey
+		in.Precondition = o.Contract.SamplePrecondition("x")
+		r, err := Render(o.Contract, in)
+		return r.URL + "\n" + r.Body, err
+	}
+	like := WithNewKey(o.Input)
+	first, firstErr := bodyAndURL(o.Input, like)
+	other, otherErr := bodyAndURL(*o.Other, like)
+	if firstErr == nil && otherErr == nil && first == other {
+		return errors.New("--other-payload gives the same URL and body as --payload, so it cannot test a mismatch")
+	}
+	return nil
+}
+
+func (p *prober) sendOnce() func() attempt {
+	var sent *attempt
+	return func() attempt {
+		if sent == nil {
+			sent = new(p.send(WithNewKey(p.Input)))
+		}
+		return *sent
+	}
+}
+
+// send sends one request, after the pause that the contract's rate requires.
+func (p *prober) send(in operation.Input) attempt {
+	if err := p.Contract.CheckPrecondition(in.Precondition); errors.Is(err, operation.ErrNoPrecondition) {
+		return attempt{err: errors.New("it needs --precondition")}
+	}
+	p.pace(1)
+	return p.exchange(in)
+}
+
+// pace counts n sends, and waits until the contract's rate allows them.
+func (p *prober) pace(n int) {
+	if p.sends > 0 {
+		wait.For(p.ctx, time.Duration(n)*p.Contract.Rate.Interval())
+	}
+	p.sends += n
+}

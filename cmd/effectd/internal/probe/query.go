@@ -1,0 +1,89 @@
+package probe
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+)
+
+const queryInterval = 2 * time.Second
+
+func isSuccess(v operation.Verdict) bool { return v.Outcome == events.OutcomeSucceeded }
+
+func isAbsent(f operation.Finding) bool {
+	return f.Matched && (f.Verdict.NotFound || f.Verdict.Outcome == events.OutcomeNoEffect)
+}
+
+// query runs the contract's query as the reconciler does after a lost response. A query that needs
+// the provider's reference is given ref.
+func (p *prober) query(in operation.Input, ref string) (f operation.Finding, byRef bool, err error) {
+	if _, err := p.Contract.HTTPQuery(in); errors.Is(err, operation.ErrNameless) {
+		in.ProviderRef, byRef = ref, true
+	}
+	f, err = p.Contract.RunQuery(in, func(call operation.Call) (operation.Response, error) { return p.Do(p.ctx, call) })
+	return f, byRef, err
+}
+
+func inconclusive(f operation.Finding, err error) (Verdict, string) {
+	if err != nil {
+		return CannotBeTold, "the query got no response: " + err.Error()
+	}
+	return CannotBeTold, fmt.Sprintf("the query got status %d: %s", f.Response.Status, f.Verdict.NoMatch())
+}
+
+func (p *prober) queryFindsEffect() (Verdict, string) {
+	first := p.first()
+	if !first.succeeded() {
+		return p.firstFailed()
+	}
+	r, sent := p.Contract.Reconcile, time.Now()
+	for {
+		age := time.Since(sent)
+		f, byRef, err := p.query(first.in, first.ref())
+		v := f.Verdict
+		p.found = err == nil && f.Matched && !isAbsent(f)
+		switch {
+		case err != nil || !f.Matched:
+			return inconclusive(f, err)
+		case v.NotFound && r.NotFoundIsConclusive && age >= r.SettlingWindow:
+			return DoesNotHold, fmt.Sprintf("the request %s, but after the settling window the query does not find it, which would be recorded as no_effect", first)
+		case v.NotFound && age < p.Wait && wait.For(p.ctx, min(queryInterval, p.Wait-age)):
+			continue
+		case v.NotFound:
+			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s; the file allows that, and --wait waits longer", p.Wait)
+		case v.ProviderRef != "" && first.ref() != "" && v.ProviderRef != first.ref():
+			return DoesNotHold, fmt.Sprintf("the request %s, but the query returns %s by %s", first, v.ProviderRef, v.Rule)
+		case !isSuccess(v) && first.verdict.Means == events.MeansAccepted && v.Outcome != events.OutcomeNoEffect:
+			return CannotBeTold, fmt.Sprintf("the request was accepted, and the query concludes %s; try a payload whose job succeeds", v.Outcome)
+		case !isSuccess(v):
+			return DoesNotHold, fmt.Sprintf("the request %s, but the query concludes %s by %s", first, v.Outcome, v.Rule)
+		case byRef:
+			return Holds, fmt.Sprintf("%s found the effect by its provider_ref, which is not known after a lost response", v.Rule)
+		}
+		return Holds, fmt.Sprintf("%s found the effect", v.Rule)
+	}
+}
+
+// queryIgnoresOthers queries for a key that was never sent, while an effect with the same payload
+// exists. A query that does not compare keys takes that effect for this one.
+func (p *prober) queryIgnoresOthers() (Verdict, string) {
+	first := p.first()
+	f, byRef, err := p.query(WithNewKey(p.Input), alter(first.ref()))
+	switch {
+	case err == nil && f.Matched && !isAbsent(f):
+		return DoesNotHold, fmt.Sprintf("for an effect that was never sent, the query concludes %s by %s", f.Verdict.Outcome, f.Verdict.Rule)
+	case !first.succeeded():
+		return p.firstFailed()
+	case !p.found:
+		return CannotBeTold, "the query did not find the effect that was sent either"
+	case err == nil && isAbsent(f):
+		return Holds, fmt.Sprintf("%s reports that an effect that was never sent is not found", f.Verdict.Rule)
+	case err == nil && byRef && f.Response.Status == 404:
+		return Holds, "a reference that was never issued gets status 404, and no rule matches"
+	}
+	return inconclusive(f, err)
+}

@@ -1,0 +1,192 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/probe"
+	"github.com/effectd/effectd/dispatcher"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// secretSource has the flags that locate the secrets of an operation file without a node.
+type secretSource struct {
+	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not in the environment."`
+	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the one whose operations directory contains the file)."`
+}
+
+// dir returns the directory with the secrets of an operation file, or "" if there is none.
+func (s secretSource) dir(file string) string {
+	switch parent, err := filepath.Abs(filepath.Dir(file)); {
+	case s.Secrets != "":
+		return s.Secrets
+	case s.Data != "":
+		return filepath.Join(s.Data, "secrets")
+	case err == nil && filepath.Base(parent) == "operations":
+		return filepath.Join(filepath.Dir(parent), "secrets")
+	}
+	return ""
+}
+
+func (s secretSource) lookup(file string) func(name string) (string, bool) {
+	return func(name string) (string, bool) {
+		value, err := home.Secret(s.dir(file), name)
+		return value, err == nil
+	}
+}
+
+// trialEffect has the arguments that describe an effect without a ledger.
+type trialEffect struct {
+	File         string `arg:"" type:"existingfile" help:"The operation file."`
+	Payload      string `required:"" placeholder:"JSON|@FILE" help:"The payload."`
+	Precondition string `placeholder:"JSON|@FILE" help:"The precondition, for an operation that takes one."`
+	References   string `placeholder:"JSON|@FILE" help:"The values of the effects that the payload names: {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
+}
+
+func (t *trialEffect) load(e *env) (c *operation.Contract, references events.References, err error) {
+	source, err := os.ReadFile(t.File)
+	if err != nil {
+		return nil, nil, err
+	}
+	if c, err = operation.Propose(t.File, source); err != nil || t.References == "" {
+		return c, nil, err
+	}
+	raw, err := e.document("references", t.References)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := json.Unmarshal(raw, &references, json.RejectUnknownMembers(true)); err != nil {
+		return nil, nil, &usage{`--references: want {"MEMBER": {"provider_ref": "…", "result": …}}`, ""}
+	}
+	return c, references, nil
+}
+
+// input parses a payload argument together with the precondition. flag is its name in errors.
+func (t *trialEffect) input(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
+	raw, err := e.document(flag, payload)
+	if err != nil {
+		return in, err
+	}
+	if in, err = probe.NewInput(c, raw, references); err != nil {
+		return in, fmt.Errorf("%s, --%s: %w", t.File, flag, err)
+	}
+	if t.Precondition != "" {
+		in.Precondition, err = e.document("precondition", t.Precondition)
+	}
+	return in, err
+}
+
+// operationRenderCmd prints the request of an effect.
+type operationRenderCmd struct {
+	trialEffect
+	// Accepted so that render and probe take the same arguments. No secret is read.
+	Data string `hidden:""`
+}
+
+// Run implements the command.
+func (c *operationRenderCmd) Run(e *env) error {
+	contract, references, err := c.load(e)
+	if err != nil {
+		return err
+	}
+	if references == nil {
+		references = events.References{}
+		for _, field := range contract.ReferenceFields() {
+			references[field] = events.Reference{ProviderRef: "PROVIDER_REF"}
+		}
+	}
+	in, err := c.input(e, contract, references, "payload", c.Payload)
+	if err != nil {
+		return err
+	}
+	if p := contract.Precondition; in.Precondition == nil && p != nil && p.Required {
+		in.Precondition = contract.SamplePrecondition("PRECONDITION")
+	}
+	request, err := probe.Render(contract, probe.WithNewKey(in))
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.File, err)
+	}
+	if e.json {
+		e.object(request)
+	} else {
+		e.tell("%s", request)
+	}
+	return nil
+}
+
+// operationProbeCmd tests the promises of an operation file against its service.
+type operationProbeCmd struct {
+	trialEffect
+	secretSource
+	OtherPayload string        `placeholder:"JSON|@FILE" help:"Another valid payload, to send under a key that the service knows."`
+	Wait         time.Duration `default:"10s" help:"How long the query may take to find the effect (default: ${default})."`
+	Yes          bool          `help:"Send real requests. Use a sandbox of the service, because they take effect."`
+}
+
+// Run implements the command. A promise that does not hold is exit code 1.
+func (c *operationProbeCmd) Run(e *env) error {
+	if !c.Yes {
+		return &usage{fmt.Sprintf("probe sends up to %d real requests to the service that %s names, and they take effect; nothing was sent", probe.MaxSends, c.File),
+			"point the file at a sandbox of the service, then add --yes"}
+	}
+	o, err := c.options(e)
+	if err != nil {
+		return err
+	}
+	report, err := probe.Run(e.ctx, o)
+	if err != nil {
+		return err
+	}
+	e.show(report, func(p *page) {
+		for _, r := range report.Promises {
+			p.line(fmt.Sprintf("%-20s  %-14s  %s", r.Promise, r.Verdict, r.Detail))
+		}
+		if len(report.Promises) == 0 {
+			p.line("The file has no idempotency promise, precondition or query to test. Nothing was sent.")
+		}
+	})
+	if report.IsBroken() {
+		return exitRefused
+	}
+	return nil
+}
+
+func (c *operationProbeCmd) options(e *env) (o probe.Options, err error) {
+	contract, references, err := c.load(e)
+	if err != nil {
+		return o, err
+	}
+	o = probe.Options{Contract: contract, Wait: c.Wait}
+	if o.Input, err = c.input(e, contract, references, "payload", c.Payload); err != nil {
+		return o, err
+	}
+	if c.OtherPayload != "" {
+		other, err := c.input(e, contract, references, "other-payload", c.OtherPayload)
+		if err != nil {
+			return o, err
+		}
+		o.Other = &other
+	}
+	secrets := operation.Held{}
+	for _, name := range contract.Secrets {
+		if secrets[name], err = home.Secret(c.dir(c.File), name); err != nil {
+			return o, hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set it in the environment, or pass --secrets DIR; nothing was sent")
+		}
+	}
+	if faults := contract.CheckSecrets(secrets.Value); faults != nil {
+		return o, faults
+	}
+	o.Input.Secret = secrets.Value
+	adapter := dispatcher.HTTP{Now: time.Now}
+	o.Do = func(ctx context.Context, call operation.Call) (operation.Response, error) {
+		return adapter.Ask(ctx, call, time.Now().Add(contract.Timeout))
+	}
+	return o, nil
+}

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/probe"
+)
+
+// contractDir returns a directory like a data directory, with one operation file and one secret.
+func contractDir(t *testing.T, text, secret, value string) (dir, file string) {
+	t.Helper()
+	dir = t.TempDir()
+	for _, name := range []string{"operations", "secrets"} {
+		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	writeTo(t, filepath.Join(dir, "secrets"), secret, value)
+	return dir, writeTo(t, filepath.Join(dir, "operations"), "operation.yaml", text)
+}
+
+func TestOperationRender(t *testing.T) {
+	t.Parallel()
+	_, file := contractDir(t, contractText(t, "stripe-refund"), "STRIPE_KEY", "sk_test_real")
+	args := []string{"operation", "render", file, "--payload", `{"payment":"01JZ8M6B7C8D9E0F1G2H3J4K5M","amount":5}`}
+	r := effectd(t, args...).want(t, 0)
+	if !inOrder(r.out, "POST https://api.stripe.com/v1/refunds\n", "Bearer [secret STRIPE_KEY]\n", "\n\namount=5&", "payment_intent=PROVIDER_REF") ||
+		strings.Contains(r.out, "sk_test_real") {
+		t.Error(r.out)
+	}
+	request := object[probe.Request](t, effectd(t, append(args, "--json", "--references", `{"payment":{"provider_ref":"pi_7"}}`)...).want(t, 0))
+	if !strings.HasSuffix(request.Body, "payment_intent=pi_7") || request.Headers["Content-Type"] != "application/x-www-form-urlencoded" {
+		t.Errorf("%+v", request)
+	}
+	effectd(t, "operation", "render", file, "--payload", `{"amount":5}`).want(t, 1).says(t, "--payload", "payment")
+	effectd(t, "operation", "render", "contracts/s3-delete.yaml", "--payload", `{"key":"a"}`).want(t, 0).prints(t, "If-Match: PRECONDITION")
+	effectd(t, "operation", "render", "contracts/s3-delete.yaml", "--payload", `{"key":"a/../b"}`).want(t, 1)
+}
+
+func TestOperationProbe(t *testing.T) {
+	t.Parallel()
+	var sent atomic.Int32
+	ignoresKeys := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"id": "m%d"}`, sent.Add(1)) }))
+	defer ignoresKeys.Close()
+	keepsKeys := httptest.NewServer(&faithful{answers: map[string]answered{}})
+	defer keepsKeys.Close()
+	probeOf := func(url string, flags ...string) ran {
+		_, file := contractDir(t, strings.ReplaceAll(contractText(t, "email"), "https://mail.example", url), "MAIL_KEY", "secret")
+		const payload = `{"to":"erin@example.com","subject":"Hello","text":%q}`
+		return effectd(t, append([]string{"operation", "probe", file, "--payload", fmt.Sprintf(payload, "one"), "--other-payload", fmt.Sprintf(payload, "two")}, flags...)...)
+	}
+
+	probeOf(ignoresKeys.URL).want(t, 2).says(t, "--yes", "nothing was sent")
+	probeOf(ignoresKeys.URL, "--yes", "--secrets", t.TempDir()).want(t, 1).says(t, "MAIL_KEY", "nothing was sent")
+	if sent.Load() != 0 {
+		t.Fatalf("%d requests were sent", sent.Load())
+	}
+	if r := probeOf(ignoresKeys.URL, "--yes").want(t, 1); strings.Count(r.out, "does not hold") != 3 || strings.Count(r.out, "\n") != 4 {
+		t.Error(r.out)
+	}
+	if r := probeOf(keepsKeys.URL, "--yes").want(t, 0); strings.Count(r.out, " holds ") != 3 || !inOrder(r.out, "key_retention", "cannot be told") {
+		t.Error(r.out)
+	}
+}
+
+func TestOperationCheckReadsCertificates(t *testing.T) {
+	t.Parallel()
+	text := contractText(t, "kubernetes-delete")
+	dir, file := contractDir(t, text, "KUBE_CA", "not a certificate")
+	line := strings.Count(text[:strings.Index(text, "\n  tls: ")], "\n") + 2
+	effectd(t, "operation", "check", file).want(t, 1).prints(t, fmt.Sprintf("%s:%d:", file, line), "adapter.tls.ca", "KUBE_CA")
+	effectd(t, "operation", "check", "contracts/kubernetes-delete.yaml", "--data", dir).want(t, 1).prints(t, "adapter.tls.ca")
+}
