@@ -1,0 +1,135 @@
+package servicetest
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/probe"
+	"github.com/effectd/effectd/events"
+)
+
+// One idempotency key, in two forms.
+const (
+	sampleKey   = "ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+	sampleUUID4 = "01234567-89ab-4def-8123-456789abcdef"
+)
+
+var withKeys = strings.NewReplacer("{key}", sampleKey, "{uuid4}", sampleUUID4)
+
+// Payloads for the contracts whose schema has no example. Effect references name sampleEffect.
+var payloads = map[string]string{
+	"stripe-refund": `{"payment":"` + sampleEffect + `","amount":500}`,
+	"card-payment":  `{"customer":"erin","amount":5000}`,
+	"refund":        `{"charge":"` + sampleEffect + `","charge_ref":"ch_other","amount":500}`,
+	"email":         `{"to":"erin@example.com","subject":"Hello","text":"There"}`,
+	"delete-object": `{"name":"report"}`,
+}
+
+const sampleEffect = "01JZ8M6B7C8D9E0F1G2H3J4K5M"
+
+// sample compiles a shipped contract or one in testdata/apis, and returns an effect of it.
+func sample(t *testing.T, name string) (*operation.Contract, operation.Input) {
+	t.Helper()
+	text, err := os.ReadFile("testdata/apis/" + name + ".yaml")
+	if err != nil {
+		text = []byte(shipped(t, name))
+	}
+	c := must(operation.Propose(name, text))(t)
+	payload := []byte(payloads[name])
+	if len(payload) == 0 {
+		var schema struct {
+			Examples []jsontext.Value `json:"examples"`
+		}
+		check(t, json.Unmarshal(c.Input, &schema))
+		payload = schema.Examples[0]
+	}
+	references := events.References{"payment": {ProviderRef: "pi_1"}, "charge": {ProviderRef: "ch_1"}}
+	in := probe.WithNewKey(must(probe.NewInput(c, must(events.Canonicalize(payload))(t), references))(t))
+	in.IdempotencyKey = sampleKey
+	in.Secret = func(string) (string, bool) { return "a-secret-value", true }
+	if c.Precondition != nil {
+		in.Precondition = events.Raw(`{"etag":"\"e1\"","resource_version":"42","sha":"6dcb09b","uid":"u1","version_id":"v1"}`)
+	}
+	return c, in
+}
+
+// Each testdata/apis/NAME.http is the request that the provider's documents describe. The operation
+// file of that name cites them, and marks what they did not confirm.
+func TestRequestsMatchProviderDocuments(t *testing.T) {
+	t.Parallel()
+	files := must(filepath.Glob("testdata/apis/*.http"))(t)
+	if len(files) != 21 { // 19 APIs, of which Stripe and S3 have two operations
+		t.Fatalf("%d requests, want 21", len(files))
+	}
+	for _, file := range files {
+		name := strings.TrimSuffix(filepath.Base(file), ".http")
+		t.Run(name, func(t *testing.T) {
+			c, in := sample(t, name)
+			got := must(probe.Render(c, in))(t)
+			head, body, _ := strings.Cut(withKeys.Replace(string(must(os.ReadFile(file))(t))), "\n\n")
+			lines := strings.Split(head, "\n")
+			headers := map[string]string{}
+			for _, line := range lines[1:] {
+				name, value, _ := strings.Cut(line, ": ")
+				headers[name] = value
+			}
+			contentType := headers["Content-Type"]
+			if got.Method+" "+got.URL != lines[0] || !maps.Equal(got.Headers, headers) ||
+				!reflect.DeepEqual(parseBody(t, contentType, got.Body), parseBody(t, contentType, strings.TrimSuffix(body, "\n"))) {
+				t.Errorf("got\n%s\n\nwant\n%s\n\n%s", got, head, body)
+			}
+			for _, doubt := range operation.Examine(c).Doubts {
+				t.Errorf("operation check: %+v", doubt)
+			}
+		})
+	}
+}
+
+// parseBody returns a value that does not depend on the order of members.
+func parseBody(t *testing.T, contentType, body string) (v any) {
+	switch contentType {
+	case "application/json":
+		check(t, json.Unmarshal([]byte(body), &v))
+		return v
+	case "application/x-www-form-urlencoded":
+		return must(url.ParseQuery(body))(t)
+	}
+	return body
+}
+
+// The refund goes to the charge that approvers see, whatever charge_ref says.
+func TestRefundUsesTheNamedEffect(t *testing.T) {
+	t.Parallel()
+	c, in := sample(t, "refund")
+	request := must(probe.Render(c, in))(t)
+	if shown := fmt.Sprint(request, in.Resource, c.Exposed(in.Payload)); !strings.Contains(request.Body, `"charge":"ch_1"`) || strings.Contains(shown, "ch_other") {
+		t.Error(shown)
+	}
+}
+
+func TestSignedAuthorizationsAreProtected(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"x402-payment", "x402-settle"} {
+		c, in := sample(t, name)
+		if c.Payload != operation.PayloadProtected || len(c.Exposed(in.Payload)) != 2 || c.Idempotency != nil || c.Reconcile != nil {
+			t.Errorf("%s: want a protected payload, two exposed fields, and neither a key nor a query", name)
+		}
+	}
+	// The two names differ only in the member that carries the payment.
+	settle, in := sample(t, "x402-settle")
+	want := must(probe.Render(settle, in))(t)
+	payment, in := sample(t, "x402-payment")
+	if got := must(probe.Render(payment, in))(t); got.String() != want.String() {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}

@@ -1,0 +1,78 @@
+package servicetest
+
+import (
+	"fmt"
+	"net/http"
+	"sync"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+)
+
+const (
+	cardsURL    = "https://payments.example"
+	cardsKey    = "card-service-key"
+	cardPayload = `{"customer":"erin","amount":5000}`
+)
+
+// cards is the payment service behind nginx, tinyproxy and OAuth, in the shape of the card-payment
+// contract. It ignores idempotency keys, so a second request would be a second charge. It also ignores
+// the query's filter, and lists all charges.
+type cards struct {
+	mu      sync.Mutex
+	charges []charge
+}
+
+type charge struct {
+	ID       string            `json:"id"`
+	Status   string            `json:"status"`
+	Amount   int64             `json:"amount"`
+	Metadata map[string]string `json:"metadata"`
+}
+
+func (c *cards) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r.Method == http.MethodGet {
+		json.MarshalWrite(w, map[string]any{"data": c.charges})
+		return
+	}
+	created := charge{ID: fmt.Sprintf("ch_%d", len(c.charges)+1), Status: "succeeded"}
+	if err := json.UnmarshalRead(r.Body, &created); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	c.charges = append(c.charges, created)
+	json.MarshalWrite(w, created)
+}
+
+func (c *cards) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.charges)
+}
+
+func (c *cards) last() charge {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.charges[len(c.charges)-1]
+}
+
+// chargeWithLosses makes three charges: one succeeds, one loses its response and is found by the
+// query, and one never arrives and is not mistaken for another.
+func chargeWithLosses(t *testing.T, n *node, r *relay, service *cards) {
+	t.Helper()
+	n.submit("card-payment", `{"customer":"dana","amount":7}`).want("completed").wantRef("ch_1")
+
+	r.lose(loseResponse)
+	e := n.reconcile(n.submit("card-payment", cardPayload).wantLost()).want("completed").wantRef("ch_2")
+	if e.Cost["usd_cents"] != 5000 {
+		t.Errorf("cost %v, want 5000", e.Cost)
+	}
+
+	r.lose(loseRequest)
+	n.reconcile(n.submit("card-payment", cardPayload).wantLost()).want("unknown")
+	if writes, reads := r.counts(); service.count() != 2 || writes != 3 || reads != 2 {
+		t.Errorf("%d charges, %d writes and %d reads; want 2, 3 and 2", service.count(), writes, reads)
+	}
+}

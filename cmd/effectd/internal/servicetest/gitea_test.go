@@ -1,0 +1,161 @@
+package servicetest
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"syscall"
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+const giteaConfig = `RUN_USER = %s
+[server]
+HTTP_ADDR = 127.0.0.1
+HTTP_PORT = %s
+ROOT_URL = %s/
+LOCAL_ROOT_URL = http://127.0.0.1:%[2]s/
+DISABLE_SSH = true
+OFFLINE_MODE = true
+[database]
+DB_TYPE = sqlite3
+SQLITE_JOURNAL_MODE = WAL
+SQLITE_TIMEOUT = 60000
+[security]
+INSTALL_LOCK = true
+[cron]
+ENABLED = false
+[cron.update_checker]
+ENABLED = false
+[indexer]
+ISSUE_INDEXER_TYPE = db
+[actions]
+ENABLED = false
+[oauth2]
+ENABLED = false
+[log]
+LEVEL = Warn
+`
+
+// startGitea starts Gitea with the repository erin/shop. It returns access to that repository, a relay
+// in front of the server, and a token.
+func startGitea(t *testing.T) (repo api, r *relay, token string) {
+	installedProgram := installed(t, "conda/bin/gitea")
+	address := freeAddress()
+	r = newRelay(t, forwardTo(t, "http://"+address, nil), nil)
+
+	// Gitea does not run as root. Then it runs as nobody, from a copy in a directory of that user.
+	dir := must(os.MkdirTemp("", "effectd-gitea-"))(t)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	account, program := must(user.Current())(t), installedProgram
+	var credential *syscall.Credential
+	if os.Geteuid() == 0 {
+		account, program = must(user.Lookup("nobody"))(t), filepath.Join(dir, "gitea")
+		credential = &syscall.Credential{Uid: uint32(must(strconv.Atoi(account.Uid))(t)), Gid: uint32(must(strconv.Atoi(account.Gid))(t))}
+		// A separate process copies, so that no child of a parallel test inherits the open file.
+		check(t, exec.Command("install", "-m", "755", installedProgram, program).Run())
+	}
+	_, port, _ := net.SplitHostPort(address)
+	config := writeFile(t, dir, "app.ini", fmt.Sprintf(giteaConfig, account.Username, port, r.url))
+	if credential != nil {
+		check(t, os.Chown(dir, int(credential.Uid), int(credential.Gid)))
+		check(t, os.Chown(config, int(credential.Uid), int(credential.Gid)))
+	}
+	gitea := func(args ...string) *exec.Cmd {
+		cmd := serverCommand(dir, program, append([]string{"--work-path", dir, "--config", config}, args...)...)
+		cmd.Env = append(cmd.Env, "USER="+account.Username, "PATH=/usr/local/bin:/usr/bin:/bin")
+		cmd.SysProcAttr.Credential = credential
+		return cmd
+	}
+
+	server := api{base: "http://" + address + "/api/v1"}
+	start(t, gitea("web"), server.isHealthy("/version"))
+	output, err := gitea("admin", "user", "create", "--username", "erin", "--email", "erin@example.com", "--password", "gitea-password",
+		"--must-change-password=false", "--access-token", "--access-token-scopes", "all").CombinedOutput()
+	if token = regexp.MustCompile(`[0-9a-f]{40}`).FindString(string(output)); err != nil || token == "" {
+		t.Fatalf("create a user: %v\n%s", err, output)
+	}
+	server.authorize = func(r *http.Request, _ string) { r.Header.Set("Authorization", "token "+token) }
+	server.call(t, 201, "POST", "/user/repos", `{"name": "shop", "private": true, "auto_init": true, "default_branch": "main"}`)
+	server.base += "/repos/erin/shop"
+	return server, r, token
+}
+
+type pullRequest struct {
+	Number         int
+	Mergeable      bool
+	Merged         bool
+	MergeCommitSHA string
+	Head           struct{ SHA string }
+}
+
+func getPull(t *testing.T, repo api, number int) pullRequest {
+	return decode[pullRequest](t, repo.call(t, 200, "GET", fmt.Sprint("/pulls/", number), ""))
+}
+
+// openPull opens a pull request that adds one file.
+func openPull(t *testing.T, repo api, name string) pullRequest {
+	repo.call(t, 201, "POST", "/contents/"+name, fmt.Sprintf(`{"content": "eA==", "new_branch": %q}`, name))
+	return decode[pullRequest](t, repo.call(t, 201, "POST", "/pulls", fmt.Sprintf(`{"title": %q, "head": %[1]q, "base": "main"}`, name)))
+}
+
+func TestGitea(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	repo, relay, token := startGitea(t)
+	// Gitea's API differs from GitHub's in the method, the member names and the response of a merge.
+	merge := edit(t, manual(shipped(t, "github-merge")), "https://api.github.com", relay.url+"/api/v1",
+		"method: PUT", "method: POST", "timeout: 30s", "timeout: 2m",
+		`"sha":`, `"head_commit_id":`, `"merge_method":`, `"Do":`, `"commit_message":`, `"MergeMessageField":`,
+		" && response.json.merged == true # [merge]\n    outcome: succeeded\n    means: completed\n    provider_ref: response.json.sha", "\n    outcome: succeeded",
+		"response.json.message.contains(idempotency_key)", "response.json.commit.message.contains(idempotency_key)")
+	issue := edit(t, testdata(t, "gitea-issue.yaml"), "https://gitea.example", relay.url)
+	n := startNode(t, map[string]string{"GITHUB_TOKEN": token}, merge, issue,
+		regexp.MustCompile(`(?m)^    next:.*\n`).ReplaceAllString(edit(t, issue, "name: gitea-issue", "name: unpaged"), ""))
+
+	submitMerge := func(p pullRequest, sha string, l loss) effect {
+		t.Helper()
+		eventually(t, "Gitea's check for conflicts", func() bool { return getPull(t, repo, p.Number).Mergeable })
+		relay.lose(l)
+		return n.submit("github-merge", fmt.Sprintf(`{"owner":"erin","repo":"shop","number":%d}`, p.Number),
+			"--precondition", fmt.Sprintf(`{"sha":%q}`, sha))
+	}
+
+	first := openPull(t, repo, "first")
+	submitMerge(first, "0123456789abcdef0123456789abcdef01234567", noLoss).want("no_effect")
+	if getPull(t, repo, first.Number).Merged {
+		t.Fatal("Gitea merged although the head did not match")
+	}
+	submitMerge(first, first.Head.SHA, noLoss).want("completed")
+
+	second := openPull(t, repo, "second")
+	e := n.reconcile(submitMerge(second, second.Head.SHA, loseResponse).wantLost()).want("completed")
+	e.wantRef(getPull(t, repo, second.Number).MergeCommitSHA)
+
+	// Somebody else merges a pull request whose effect never arrived.
+	third := openPull(t, repo, "third")
+	e = submitMerge(third, third.Head.SHA, loseRequest).wantLost()
+	repo.call(t, 200, "POST", fmt.Sprintf("/pulls/%d/merge", third.Number), `{"Do": "merge"}`)
+	n.reconcile(e).want("unknown")
+
+	// Newer issues push two lost ones off the first page.
+	relay.lose(loseResponse)
+	paged := n.submit("gitea-issue", `{"title":"paged"}`).wantLost()
+	relay.lose(loseResponse)
+	unpaged := n.submit("unpaged", `{"title":"unpaged"}`).wantLost()
+	relay.lose(loseRequest)
+	absent := n.submit("gitea-issue", `{"title":"absent"}`).wantLost()
+	for range 4 {
+		repo.call(t, 201, "POST", "/issues", `{"title": "newer"}`)
+	}
+	n.reconcile(paged).want("completed").wantRef("4")
+	n.reconcile(unpaged).want("unknown")
+	n.reconcile(absent).want("no_effect")
+}

@@ -1,0 +1,218 @@
+package servicetest
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// startNginx runs nginx in dir, as one process, with the given contents of its http block.
+func startNginx(t *testing.T, dir, address, block string) (stop func()) {
+	config := writeFile(t, dir, "nginx.conf", `daemon off; master_process off; pid nginx.pid; events {}
+		http {
+			access_log off; client_body_temp_path body; proxy_temp_path proxy;
+			fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;
+			`+block+`
+		}`)
+	return start(t, serverCommand(dir, installed(t, "debian/usr/sbin/nginx"), "-p", dir, "-c", config, "-e", "stderr"), accepts(address))
+}
+
+// A gateway is nginx with mutual TLS, in front of the card service.
+type gateway struct {
+	address string
+	pki     pki
+	cards   *cards
+	relay   *relay
+	stop    func()
+}
+
+func newGateway(t *testing.T) *gateway {
+	g := &gateway{address: freeAddress(), pki: newPKI(t), cards: &cards{}}
+	g.relay = newRelay(t, g.cards, nil)
+	return g
+}
+
+// start starts nginx. If rate is not empty, such as "5r/s", nginx responds with 429 beyond it.
+func (g *gateway) start(t *testing.T, rate string) {
+	dir := t.TempDir()
+	g.pki.writeServerFiles(t, dir)
+	limit := ""
+	if rate != "" {
+		limit = "limit_req_zone $server_port zone=all:64k rate=" + rate + "; limit_req zone=all burst=4 nodelay; limit_req_status 429;"
+	}
+	g.stop = startNginx(t, dir, g.address, fmt.Sprintf(`%s
+		server {
+			listen %s ssl;
+			ssl_protocols TLSv1.2 TLSv1.3;
+			ssl_certificate server.pem; ssl_certificate_key server.key;
+			ssl_client_certificate ca.pem; ssl_verify_client on;
+			error_page 429 @limited;
+			location / { proxy_pass %s; }
+			location @limited { add_header Retry-After 1 always; return 429; }
+		}`, limit, g.address, g.relay.url))
+}
+
+// contract returns card-payment with mutual TLS to address, and the given top-level settings.
+func (g *gateway) contract(t *testing.T, address, settings string) string {
+	return edit(t, shipped(t, "card-payment"), cardsURL, "https://"+address,
+		"  kind: http\n", "  kind: http\n  tls: {ca: CA, cert: CERT, key: KEY}\n",
+		"secrets: [PAYMENTS_KEY]\n", "secrets: [PAYMENTS_KEY, CA, CERT, KEY]\n"+settings)
+}
+
+func (g *gateway) secrets() map[string]string {
+	return map[string]string{"PAYMENTS_KEY": cardsKey, "CA": g.pki.ca.certPEM, "CERT": g.pki.client.certPEM, "KEY": g.pki.client.keyPEM}
+}
+
+// startCable forwards TCP connections to target. cut closes all that are open, which is how a response
+// is lost on a TLS connection that the test cannot read.
+func startCable(t *testing.T, target string) (address string, cut func()) {
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	var mu sync.Mutex
+	var open []net.Conn
+	cut = func() {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, conn := range open {
+			conn.Close()
+		}
+		open = nil
+	}
+	t.Cleanup(func() { listener.Close(); cut() })
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			server, err := net.Dial("tcp", target)
+			if err != nil {
+				client.Close()
+				continue
+			}
+			mu.Lock()
+			open = append(open, client, server)
+			mu.Unlock()
+			go func() { io.Copy(server, client); server.Close() }()
+			go func() { io.Copy(client, server); client.Close() }()
+		}
+	}()
+	return listener.Addr().String(), cut
+}
+
+func TestNginxMutualTLS(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	g := newGateway(t)
+	g.start(t, "")
+	address, cut := startCable(t, g.address)
+	g.relay.mu.Lock()
+	g.relay.onLoss = cut
+	g.relay.mu.Unlock()
+	contract := g.contract(t, address, "")
+	n := startNode(t, g.secrets(), contract,
+		edit(t, contract, "name: card-payment", "name: no-certificate", ", cert: CERT, key: KEY", "", ", CERT, KEY]", "]"))
+	chargeWithLosses(t, n, g.relay, g.cards)
+
+	// nginx completes the handshake without a certificate, and then responds with 400.
+	if e := n.submit("no-certificate", cardPayload).want("no_effect"); e.Evidence.Status != 400 || g.cards.count() != 2 {
+		t.Errorf("%d charges: %s", g.cards.count(), e.text)
+	}
+}
+
+// payAll submits count payments at once, and retries each under its own step name while it is
+// retryable.
+func payAll(t *testing.T, n *node, count int) {
+	steps := make([]string, count)
+	for i := range steps {
+		steps[i] = n.newStep()
+		n.submitStep(steps[i], "card-payment", cardPayload)
+	}
+	for _, step := range steps {
+		e := n.submitStep(step, "card-payment", cardPayload, "--wait", "terminal")
+		for e.Retryable {
+			time.Sleep(time.Duration(e.RetryAfterMS) * time.Millisecond)
+			e = n.submitStep(step, "card-payment", cardPayload, "--wait", "terminal", "--retry")
+		}
+		e.want("completed")
+	}
+}
+
+// With the service's limit declared, 100 payments succeed once each.
+func TestNginxRateLimit(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	g := newGateway(t)
+	g.start(t, "5r/s")
+	payAll(t, startNode(t, g.secrets(), g.contract(t, g.address, "rate: 5/s\n")), 100)
+	if g.cards.count() != 100 {
+		t.Errorf("%d charges, want 100", g.cards.count())
+	}
+}
+
+// Without a declared limit, a payment that gets 429 succeeds on a retry under the same step name.
+func TestNginxRetryAfter(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	g := newGateway(t)
+	g.start(t, "1r/m")
+	n := startNode(t, g.secrets(), g.contract(t, g.address, ""))
+	limited := n.submit("card-payment", cardPayload)
+	for limited.summary() == "completed" {
+		limited = n.submit("card-payment", cardPayload)
+	}
+	if limited.want("no_effect"); !limited.Retryable || limited.RetryAfterMS == 0 {
+		t.Fatalf("want a retryable effect with retry_after_ms: %s", limited.text)
+	}
+	charged := g.cards.count()
+
+	g.stop()
+	g.start(t, "")
+	e := n.submitStep(string(limited.CausalID), "card-payment", cardPayload, "--wait", "terminal", "--retry").want("completed")
+	if key := g.cards.last().Metadata["effect"]; e.RetryNumber != 2 || g.cards.count() != charged+1 || key != string(limited.IdempotencyKey) {
+		t.Errorf("%d charges after %d, the last with key %s: %s", g.cards.count(), charged, key, e.text)
+	}
+}
+
+// Payments that are submitted while nginx is down wait for it, and keep the key that their permit
+// bound although the secret is rotated in the meantime.
+func TestNginxOutageAndRotation(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	g := newGateway(t)
+	var mu sync.Mutex
+	used := map[string]int{}
+	g.relay = newRelay(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		used[strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")]++
+		mu.Unlock()
+		g.cards.ServeHTTP(w, r)
+	}), nil)
+	installed(t, "debian/usr/sbin/nginx")
+	n := startNode(t, g.secrets(), g.contract(t, g.address, "on_unreachable: wait\n"))
+
+	var waiting []effect
+	for i := range 10 {
+		if i == 5 {
+			n.setSecret("PAYMENTS_KEY.previous", cardsKey)
+			n.setSecret("PAYMENTS_KEY", "rotated-service-key")
+		}
+		waiting = append(waiting, n.submitStep(n.newStep(), "card-payment", cardPayload).want("admitted"))
+	}
+	time.Sleep(tiertest.Pick(0, 0, time.Minute))
+	g.start(t, "")
+	for _, e := range waiting {
+		n.await(e, "completed")
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	if g.cards.count() != 10 || used[cardsKey] != 5 || used["rotated-service-key"] != 5 {
+		t.Errorf("%d charges, with the keys %v; want 5 with each key", g.cards.count(), used)
+	}
+}

@@ -1,0 +1,275 @@
+package servicetest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+// buildDir contains the effectd program, once a test has needed it.
+var buildDir string
+
+var buildProgram = sync.OnceValues(func() (program string, err error) {
+	if buildDir, err = os.MkdirTemp("", "effectd-servicetest-"); err != nil {
+		return "", err
+	}
+	program = filepath.Join(buildDir, "effectd")
+	if out, err := exec.Command("go", "build", "-o", program, "../..").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build effectd: %w\n%s", err, out)
+	}
+	return program, nil
+})
+
+func TestMain(m *testing.M) {
+	m.Run()
+	os.RemoveAll(buildDir)
+}
+
+// shipped returns the text of a shipped contract.
+func shipped(t *testing.T, name string) string {
+	t.Helper()
+	return string(must(os.ReadFile("../../contracts/" + name + ".yaml"))(t))
+}
+
+func testdata(t *testing.T, name string) string {
+	t.Helper()
+	return string(must(os.ReadFile(filepath.Join("testdata", name)))(t))
+}
+
+// edit replaces strings in a contract, as its user would. pairs alternates old and new strings, and
+// every old string must occur.
+func edit(t *testing.T, text string, pairs ...string) string {
+	t.Helper()
+	for i := 0; i < len(pairs); i += 2 {
+		if !strings.Contains(text, pairs[i]) {
+			t.Fatalf("the contract does not contain %q", pairs[i])
+		}
+		text = strings.ReplaceAll(text, pairs[i], pairs[i+1])
+	}
+	return text
+}
+
+var autoSetting = regexp.MustCompile(`(?m)^  auto(_for)?:.*\n`)
+
+// manual turns automatic reconciliation off, so that a test decides when the service is queried.
+func manual(text string) string { return autoSetting.ReplaceAllString(text, "") }
+
+// A node is a data directory, and the effectd process that serves it.
+type node struct {
+	t     *testing.T
+	dir   string
+	steps atomic.Int32
+}
+
+// newNode creates a ledger with the given secrets and operation files. When the test ends, it checks
+// that no secret has leaked into the data directory.
+func newNode(t *testing.T, secrets map[string]string, contracts ...string) *node {
+	t.Helper()
+	n := &node{t: t, dir: filepath.Join(t.TempDir(), "data")}
+	n.mustRun("init")
+	check(t, os.MkdirAll(filepath.Join(n.dir, "secrets"), 0o700))
+	for name, value := range secrets {
+		n.setSecret(name, value)
+	}
+	for i, text := range contracts {
+		writeFile(t, filepath.Join(n.dir, "operations"), fmt.Sprintf("%d.yaml", i), text)
+	}
+	t.Cleanup(func() {
+		for _, value := range secrets {
+			n.wantNotStored(value)
+		}
+	})
+	return n
+}
+
+// startNode is newNode, followed by starting the node and opening a task with large budgets.
+func startNode(t *testing.T, secrets map[string]string, contracts ...string) *node {
+	t.Helper()
+	n := newNode(t, secrets, contracts...)
+	ready := filepath.Join(t.TempDir(), "ready")
+	stdout := must(os.Create(ready))(t)
+	defer stdout.Close()
+	cmd := serverCommand(n.dir, must(buildProgram())(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
+	cmd.Stdout = stdout
+	start(t, cmd, func() bool { return bytes.Contains(must(os.ReadFile(ready))(t), []byte("\n")) })
+	t.Cleanup(func() { n.mustRun("verify") })
+	n.mustRun("task", "open", "work", "--holder", "main/producer", "--expires", "1h",
+		"--budget", "usd_cents=1000000", "--budget", "objects=1000")
+	return n
+}
+
+func (n *node) setSecret(name, value string) {
+	n.t.Helper()
+	dir := filepath.Join(n.dir, "secrets")
+	check(n.t, os.Rename(writeFile(n.t, dir, ".new", value), filepath.Join(dir, name)))
+}
+
+// wantNotStored fails the test if a file outside of secrets/ contains value.
+func (n *node) wantNotStored(value string) {
+	filepath.WalkDir(n.dir, func(path string, entry fs.DirEntry, _ error) error {
+		if entry != nil && entry.Name() == "secrets" {
+			return fs.SkipDir
+		}
+		if content, _ := os.ReadFile(path); bytes.Contains(content, []byte(value)) {
+			n.t.Errorf("%s contains a secret", path)
+		}
+		return nil
+	})
+}
+
+type result struct {
+	code           int
+	stdout, stderr string
+}
+
+// run runs an effectd command on the node's data directory.
+func (n *node) run(args ...string) result {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	cmd := exec.CommandContext(ctx, must(buildProgram())(n.t), args...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"EFFECTD_DATA=" + n.dir}, &stdout, &stderr
+	if err := cmd.Run(); ctx.Err() != nil || err != nil && !errors.As(err, new(*exec.ExitError)) {
+		n.t.Fatalf("effectd %v: %v\n%s", args, err, &stderr)
+	}
+	return result{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+}
+
+func (n *node) mustRun(args ...string) string {
+	n.t.Helper()
+	r := n.run(args...)
+	if r.code != 0 {
+		n.t.Fatalf("effectd %v: exit code %d\n%s%s", args, r.code, r.stdout, r.stderr)
+	}
+	return r.stdout
+}
+
+// effect runs a command that prints an effect, whatever its outcome.
+func (n *node) effect(args ...string) effect {
+	n.t.Helper()
+	r := n.run(append(args, "--json")...)
+	e := effect{t: n.t, text: r.stdout}
+	if err := json.Unmarshal([]byte(r.stdout), &e.Effect); err != nil || e.EffectID == "" {
+		n.t.Fatalf("effectd %v: exit code %d\n%s%s", args, r.code, r.stdout, r.stderr)
+	}
+	return e
+}
+
+func (n *node) newStep() string { return fmt.Sprintf("step-%d", n.steps.Add(1)) }
+
+func (n *node) submitStep(step, operation, payload string, flags ...string) effect {
+	n.t.Helper()
+	return n.effect(append([]string{"submit", "--task", "work", "--operation", operation, "--run-id", "run", "--causal-id", step, payload}, flags...)...)
+}
+
+// submit submits a new effect, and waits until it is settled or unknown.
+func (n *node) submit(operation, payload string, flags ...string) effect {
+	n.t.Helper()
+	return n.submitStep(n.newStep(), operation, payload, append(flags, "--wait", "terminal")...)
+}
+
+func (n *node) reconcile(e effect) effect {
+	n.t.Helper()
+	return n.effect("reconcile", string(e.EffectID))
+}
+
+// await polls an effect until it has the given summary.
+func (n *node) await(e effect, summary string) effect {
+	n.t.Helper()
+	eventually(n.t, "the effect to be "+summary, func() bool {
+		e = n.effect("get", string(e.EffectID))
+		return e.summary() == summary
+	})
+	return e
+}
+
+type effect struct {
+	wire.Effect
+	t    *testing.T
+	text string
+}
+
+// summary returns the outcome, or the state if there is none. A success is "completed" or "accepted",
+// and an accepted job's completion follows after a comma.
+func (e effect) summary() string {
+	switch {
+	case e.Completion != nil:
+		return fmt.Sprintf("%s, %s", e.Means, e.Completion.Outcome)
+	case e.Outcome == "succeeded":
+		return string(e.Means)
+	case e.Outcome != "":
+		return string(e.Outcome)
+	}
+	return string(e.State)
+}
+
+func (e effect) want(summary string) effect {
+	e.t.Helper()
+	if e.summary() != summary {
+		e.t.Fatalf("the effect is %s, want %s: %s", e.summary(), summary, e.text)
+	}
+	return e
+}
+
+// wantLost checks that the effect is unknown because the connection was closed.
+func (e effect) wantLost() effect {
+	e.t.Helper()
+	if e.want("unknown"); e.Unknown.Reason != "response_lost" {
+		e.t.Fatalf("the reason is %s, want response_lost: %s", e.Unknown.Reason, e.text)
+	}
+	return e
+}
+
+func (e effect) wantRef(ref string) effect {
+	e.t.Helper()
+	if e.ProviderRef != ref {
+		e.t.Fatalf("provider_ref is %q, want %q", e.ProviderRef, ref)
+	}
+	return e
+}
+
+// wantProbe probes the node's first operation file, and checks the exit code and the verdicts of the
+// given promises.
+func (n *node) wantProbe(code int, verdicts map[string]string, flags ...string) {
+	n.t.Helper()
+	r := n.run(append([]string{"operation", "probe", filepath.Join(n.dir, "operations", "0.yaml"), "--yes", "--json"}, flags...)...)
+	var report struct {
+		Promises []struct {
+			Promise string `json:"promise"`
+			Verdict string `json:"verdict"`
+		} `json:"promises"`
+	}
+	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil || r.code != code {
+		n.t.Fatalf("probe: exit code %d, want %d\n%s%s", r.code, code, r.stdout, r.stderr)
+	}
+	got := map[string]string{}
+	for _, p := range report.Promises {
+		got[p.Promise] = p.Verdict
+	}
+	for promise, want := range verdicts {
+		if got[promise] != want {
+			n.t.Errorf("%s: %q, want %q\n%s", promise, got[promise], want, r.stdout)
+		}
+	}
+}
+
+func decode[T any](t *testing.T, r response) (v T) {
+	t.Helper()
+	check(t, json.Unmarshal(r.body, &v, json.MatchCaseInsensitiveNames(true)))
+	return v
+}

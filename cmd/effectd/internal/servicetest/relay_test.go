@@ -1,0 +1,118 @@
+package servicetest
+
+import (
+	"crypto/tls"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"sync"
+	"testing"
+)
+
+// A loss is a network fault that a relay injects into one write request.
+type loss int
+
+const (
+	noLoss       loss = iota
+	loseRequest       // The connection is closed, and the server never gets the request.
+	loseResponse      // The connection is closed after the server has responded.
+)
+
+// A relay stands directly in front of a server. It counts the write requests for each idempotency
+// key, and loses requests or responses on demand.
+type relay struct {
+	url     string
+	handler http.Handler
+
+	mu     sync.Mutex
+	next   loss
+	onLoss func() // If not nil, it is called before the connection is closed.
+	writes map[string]int
+	reads  int
+}
+
+// newRelay serves handler, with TLS if config is not nil. The test fails if a key arrives twice.
+func newRelay(t *testing.T, handler http.Handler, config *tls.Config) *relay {
+	r := &relay{handler: handler, writes: map[string]int{}}
+	server := httptest.NewUnstartedServer(r)
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	if server.TLS = config; config != nil {
+		server.StartTLS()
+	} else {
+		server.Start()
+	}
+	r.url = server.URL
+	t.Cleanup(func() {
+		server.Close()
+		for key, n := range r.writes {
+			if n > 1 {
+				t.Errorf("the server got %d requests with the key %q", n, key)
+			}
+		}
+	})
+	return r
+}
+
+// forwardTo returns a handler that passes requests to a server unchanged, including Host, which
+// signatures cover. It never reuses a connection, so it never repeats a request.
+func forwardTo(t *testing.T, base string, config *tls.Config) http.Handler {
+	target := must(url.Parse(base))(t)
+	return &httputil.ReverseProxy{
+		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = target.Scheme, target.Host },
+		Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true, TLSClientConfig: config},
+	}
+}
+
+// lose injects a fault into the next write request.
+func (r *relay) lose(l loss) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.next = l
+}
+
+// counts returns the number of write and read requests so far.
+func (r *relay) counts() (writes, reads int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, n := range r.writes {
+		writes += n
+	}
+	return writes, r.reads
+}
+
+// forget drops the count for a key that a test has had repeated on purpose.
+func (r *relay) forget(key string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.writes, key)
+}
+
+func (r *relay) ServeHTTP(w http.ResponseWriter, request *http.Request) {
+	fault := noLoss
+	r.mu.Lock()
+	if request.Method == http.MethodGet || request.Method == http.MethodHead {
+		r.reads++
+	} else {
+		r.writes[request.Header.Get("Idempotency-Key")+request.Header.Get("PayPal-Request-Id")]++
+		fault, r.next = r.next, noLoss
+	}
+	onLoss := r.onLoss
+	r.mu.Unlock()
+
+	switch fault {
+	case noLoss:
+		r.handler.ServeHTTP(w, request)
+		return
+	case loseRequest:
+		io.Copy(io.Discard, request.Body)
+	case loseResponse:
+		r.handler.ServeHTTP(httptest.NewRecorder(), request)
+	}
+	if onLoss != nil {
+		onLoss()
+	}
+	panic(http.ErrAbortHandler)
+}

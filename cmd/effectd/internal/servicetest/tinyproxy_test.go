@@ -1,0 +1,38 @@
+package servicetest
+
+import (
+	"fmt"
+	"net"
+	"net/url"
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+func TestTinyproxy(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	certificates, service := newPKI(t), &cards{}
+	relay := newRelay(t, service, certificates.serverConfig())
+	dir, address := t.TempDir(), freeAddress()
+	_, port, _ := net.SplitHostPort(address)
+	config := writeFile(t, dir, "tinyproxy.conf", fmt.Sprintf(
+		"Listen 127.0.0.1\nPort %s\nAllow 127.0.0.1\nConnectPort %s\nBasicAuth effectd proxypassword\nTimeout 600\n",
+		port, must(url.Parse(relay.url))(t).Port()))
+	stop := start(t, serverCommand(dir, installed(t, "debian/usr/bin/tinyproxy"), "-d", "-c", config), accepts(address))
+
+	contract := edit(t, shipped(t, "card-payment"), cardsURL, relay.url,
+		"  kind: http\n", "  kind: http\n  tls: {ca: CA}\n  proxy: http://"+address+"\n  proxy_auth: PROXY\n",
+		"[PAYMENTS_KEY]", "[PAYMENTS_KEY, CA, PROXY]")
+	n := startNode(t, map[string]string{"PAYMENTS_KEY": cardsKey, "CA": certificates.ca.certPEM, "PROXY": "effectd:proxypassword"}, contract)
+	chargeWithLosses(t, n, relay, service)
+
+	// A failed CONNECT comes before the request, and effectd does not go around the proxy.
+	n.setSecret("PROXY", "effectd:wrong")
+	n.submit("card-payment", cardPayload).want("no_effect")
+	stop()
+	n.submit("card-payment", cardPayload).want("no_effect")
+	if writes, _ := relay.counts(); writes != 3 {
+		t.Errorf("the service got %d requests, want 3", writes)
+	}
+}
