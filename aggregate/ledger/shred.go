@@ -2,33 +2,48 @@ package ledger
 
 import (
 	"context"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shred has the protected payload of an effect that is over overwritten. The log stays
-// as it is, and can be verified as before.
+// shred overwrites the kept responses of an effect, and the protected payload of a terminal one.
+// The log does not change, and can be verified as before.
 func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
 	state := e.ledger.State().Reading()
 	if u, ok := state.User(c.Actor()); !ok || u.Role != events.RoleOperator {
 		return nil, wire.NewError(wire.Forbidden, "an operator shreds payloads")
 	}
 	x := state.Effect(r.EffectID)
+	var attempts []*aggregate.Effect // the attempts of a step share its protected payload
+	if x != nil && x.Prepared.PayloadRef != "" {
+		state.EachSealed(map[string]bool{x.Prepared.PayloadRef: true}, func(a *aggregate.Effect) { attempts = append(attempts, a) })
+	}
 	switch {
 	case state.Unread() != nil:
 		return nil, unread()
 	case x == nil || x.Tenant != c.Tenant:
 		return nil, wire.NoSuchEffect()
 	case x.Prepared.PayloadRef == "":
-		return nil, wire.NewError(wire.IllegalTransition, "its payload is not protected: the log holds it, for good")
+		attempts = append(attempts, x)
 	case !x.State.Terminal():
 		return nil, wire.NewError(wire.IllegalTransition, "the effect is not over, and may still need its payload")
+	case slices.ContainsFunc(attempts, func(a *aggregate.Effect) bool { return !a.State.Terminal() }):
+		return nil, wire.NewError(wire.IllegalTransition, "another attempt of this step has not finished, and may still need the payload")
 	}
-	found, err := e.payloads.Shred(context.WithoutCancel(ctx), x, c.Actor(), r.Reason)
-	if err != nil {
-		return nil, wire.NewError(wire.LedgerUnavailable, "the payload cannot be shredded now")
+	found := false
+	for _, attempt := range attempts {
+		shredded, err := e.payloads.Shred(context.WithoutCancel(ctx), attempt, c.Actor(), r.Reason)
+		if err != nil {
+			return nil, wire.NewError(wire.LedgerUnavailable, "the payload cannot be shredded now")
+		}
+		found = found || shredded
+	}
+	if !found && x.Prepared.PayloadRef == "" {
+		return nil, wire.NewError(wire.IllegalTransition,
+			"nothing to shred: no response is kept for this effect, and its payload is not protected, so it stays in the log")
 	}
 	at, _ := e.ledger.Now()
 	v := state.View(x, at)

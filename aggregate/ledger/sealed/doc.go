@@ -1,4 +1,5 @@
-// Package sealed keeps protected payloads outside of the log (SPEC 14).
+// Package sealed stores protected payloads and the responses of services outside of the log
+// (SPEC 14).
 //
 //	endpoint ─ the rules allow it ─▶ Seal ─▶ EFFECT_PAYLOADS ─ durable ─▶ prepared: salted digest, reference, exposed fields
 //	                                              │
@@ -16,6 +17,11 @@
 //	    what a payload is nor which are equal. A repeated request has the same one, for
 //	    as long as the key exists.
 //	S5  What an effect that is not over may need is never removed.
+//	S6  The result of a protected effect is logged only as ciphertext, and cannot be decrypted
+//	    after the payload has been shredded.
+//	S7  Keeping a response never blocks the caller. A response that cannot be stored is dropped.
+//	S8  After a successful shred, no response that was received earlier can be read, including
+//	    one that another node is still writing.
 //
 // Sealing and digests come from one curve key, which every node has as a file.
 package sealed

@@ -19,18 +19,26 @@ import (
 // request has long been answered, or given up.
 const strayFor = time.Hour
 
-// Shred overwrites the payload of an effect; false if there was none any more. Whether
-// the effect still needs it is for the caller to say (S5).
+// Shred overwrites the kept responses of an effect and its payload, if that is protected. It
+// reports whether there was anything to overwrite. The caller must check that the effect no
+// longer needs its payload (S5).
 func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiWait)
 	defer cancel()
+	found, err := s.responses.shred(ctx, e)
+	if found {
+		s.log.Info("a kept response was shredded", "effect_id", e.ID, "by", by, "reason", reason)
+	}
+	if err != nil || e.Prepared.PayloadRef == "" {
+		return found, err
+	}
 	at, err := s.attach(ctx)
 	if err != nil {
 		return false, err
 	}
 	m, err := at.read(ctx, e.Prepared.PayloadRef)
 	if errors.Is(err, errGone) {
-		return false, nil
+		return found, nil
 	}
 	if err != nil {
 		return false, err

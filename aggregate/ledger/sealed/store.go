@@ -33,7 +33,8 @@ type Store struct {
 	mu sync.Mutex
 	at *attached // nil until stream and key were found fit
 
-	strays strays
+	strays    strays
+	responses *Responses
 }
 
 type attached struct {
@@ -45,8 +46,13 @@ type attached struct {
 // New returns the store of a ledger. Stream and key are looked for when they are
 // needed, until they are there.
 func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.Logger) *Store {
-	return &Store{js: js, config: c, load: load, log: log}
+	s := &Store{js: js, config: c, load: load, log: log}
+	s.responses = &Responses{store: s}
+	return s
 }
+
+// Responses returns the kept responses, which are sealed with the same key as the payloads.
+func (s *Store) Responses() *Responses { return s.responses }
 
 // attach finds stream and key. [ErrAway] proves nothing; any other error says why no
 // protected payload is served.
@@ -111,7 +117,8 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 		next.PayloadSHA256 = at.key.digest(c.Caller, *r.RunID, *r.CausalID, r.Payload)
 		next.RequestSHA256 = r.DigestWith(next.PayloadSHA256)
 		for k := at.key.former; k != nil; k = k.former {
-			next.Former = append(next.Former, r.DigestWith(k.digest(c.Caller, *r.RunID, *r.CausalID, r.Payload)))
+			digest := k.digest(c.Caller, *r.RunID, *r.CausalID, r.Payload)
+			next.Former, next.FormerPayloads = append(next.Former, r.DigestWith(digest)), append(next.FormerPayloads, digest)
 		}
 		return next, nil
 	}
@@ -169,48 +176,77 @@ func full(err error) bool {
 	return false
 }
 
-// Open gives the payload of an effect, wherever it is. [ErrAway] proves nothing; any
-// other error says why it can never be sent.
+// Open returns the payload of an effect, from the log or from the stream. After [ErrAway] the
+// caller may retry. Any other error explains why the effect can never be sent.
 func (s *Store) Open(ctx context.Context, e *aggregate.Effect) (operation.Payload, error) {
-	ref := e.Prepared.PayloadRef
-	if ref == "" {
+	if e.Prepared.PayloadRef == "" {
 		return e.PlainPayload()
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*apiWait+beside.Looks*beside.Interval)
-	defer cancel()
-	at, err := s.attach(ctx)
-	if err != nil {
-		return operation.Payload{}, fmt.Errorf("the protected payload cannot be opened: %w", err)
-	}
-	stored, err := at.find(ctx, ref, at.stream.CachedInfo().Config.Replicas)
+	p, err := s.unseal(ctx, e)
 	if err != nil {
 		return operation.Payload{}, err
 	}
-	raw, err := at.key.open(stored.Data)
-	if err != nil { // sealed elsewhere, with a key that came since
-		s.Renew()
-		if at, err = s.attach(ctx); err != nil {
-			return operation.Payload{}, fmt.Errorf("%w: %w", ErrAway, err)
-		}
-		raw, err = at.key.open(stored.Data)
-	}
-	if err != nil {
-		return operation.Payload{}, errors.New("the protected payload was altered: it does not open")
-	}
-	// What was sealed for another effect opens as well (S3).
-	c := &e.Prepared.Context
-	key := at.key
-	for key != nil && key.digest(aggregate.Caller{Tenant: e.Tenant}, c.RunID, c.CausalID, raw) != e.Prepared.Binding.PayloadSHA256 {
-		key = key.former
-	}
-	if key == nil {
-		return operation.Payload{}, errors.New("the protected payload was altered: it has another digest than the binding")
-	}
-	payload, err := operation.ParsePayload(raw)
+	payload, err := operation.ParsePayload(p.plaintext)
 	if err != nil {
 		return payload, errors.New("the protected payload does not parse")
 	}
 	return payload, nil
+}
+
+// unsealed is a stored payload that matches the binding of its effect.
+type unsealed struct {
+	plaintext  events.Raw
+	ciphertext []byte
+	key        *Key // the key that computed the digest in the binding
+}
+
+// unseal reads and decrypts the protected payload of an effect.
+func (s *Store) unseal(ctx context.Context, e *aggregate.Effect) (unsealed, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*apiWait+beside.Looks*beside.Interval)
+	defer cancel()
+	at, err := s.attach(ctx)
+	if err != nil {
+		return unsealed{}, fmt.Errorf("the protected payload cannot be opened: %w", err)
+	}
+	stored, err := at.find(ctx, e.Prepared.PayloadRef, at.stream.CachedInfo().Config.Replicas)
+	if err != nil {
+		return unsealed{}, err
+	}
+	return s.decrypt(ctx, at, e, stored.Data)
+}
+
+// decrypt opens a stored payload, and verifies it against the binding of e (S3).
+func (s *Store) decrypt(ctx context.Context, at *attached, e *aggregate.Effect, ciphertext []byte) (unsealed, error) {
+	raw, key, err := s.openWithCurrentKeys(ctx, at, ciphertext)
+	if errors.Is(err, ErrAway) {
+		return unsealed{}, err
+	}
+	if err != nil {
+		return unsealed{}, errors.New("the protected payload was altered: it does not open")
+	}
+	c := &e.Prepared.Context
+	for key != nil && key.digest(aggregate.Caller{Tenant: e.Tenant}, c.RunID, e.FirstCausalID(), raw) != e.Prepared.Binding.PayloadSHA256 {
+		key = key.former
+	}
+	if key == nil {
+		return unsealed{}, errors.New("the protected payload was altered: it has another digest than the binding")
+	}
+	return unsealed{plaintext: raw, ciphertext: ciphertext, key: key}, nil
+}
+
+// openWithCurrentKeys decrypts a message and returns the keys that it used. If the loaded keys
+// fail, it reloads them once, because another node may have sealed the message with a newer key.
+func (s *Store) openWithCurrentKeys(ctx context.Context, at *attached, ciphertext []byte) (events.Raw, *Key, error) {
+	if raw, err := at.key.open(ciphertext); err == nil {
+		return raw, at.key, nil
+	}
+	s.Renew()
+	at, err := s.attach(ctx)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrAway, err)
+	}
+	raw, err := at.key.open(ciphertext)
+	return raw, at.key, err
 }
 
 // read gets what is stored under a reference, as the leader of the stream says.

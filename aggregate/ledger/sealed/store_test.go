@@ -43,7 +43,8 @@ type bench struct {
 
 func newBench(t *testing.T, c Config) *bench {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
+	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir(),
+		MaxPayload: 2 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -14,6 +15,13 @@ import (
 type Config struct {
 	Bytes    int64 // of all sealed payloads (1 GiB)
 	Replicas int   // (1)
+
+	// ResponseBytes limits the size of all kept responses (default 256 MiB). If it is
+	// beside.AsItIs, an existing stream keeps its limit.
+	ResponseBytes int64
+	// ResponseKeep is how long a response is kept if its operation does not specify that
+	// (default 7 days).
+	ResponseKeep time.Duration
 }
 
 // sealedBy is the metadata that names the key of the payloads in a stream.

@@ -1,0 +1,92 @@
+package sealed
+
+import (
+	"bytes"
+	"encoding/base64"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	// maxHeaders limits the total size of the headers of a kept response.
+	maxHeaders = 16 << 10
+	// maxEscapedBody leaves space for the rest of a reply in a NATS message of 2 MiB.
+	maxEscapedBody = 1792 << 10
+)
+
+// A response is a service's response after [operation.Scrubber.Response].
+type response struct {
+	Status    int64             `json:"status"`
+	Headers   map[string]string `json:"headers"`
+	Body      []byte            `json:"body"`
+	Truncated bool              `json:"truncated"`
+}
+
+// A keptResponse is the plaintext of one message in the stream of responses.
+type keptResponse struct {
+	Response response `json:"response"`
+	// Returned reports whether the producer of the effect may read the response.
+	Returned bool `json:"returned"`
+	// EffectID keeps a message that was copied to another subject from being served there.
+	EffectID events.EffectID `json:"effect_id"`
+}
+
+// limited returns a copy of r with at most limit bytes of its body and maxHeaders bytes of headers.
+func (r response) limited(limit int) response {
+	out := response{Status: r.Status, Headers: map[string]string{}, Truncated: r.Truncated || len(r.Body) > limit}
+	out.Body = bytes.Clone(r.Body[:min(len(r.Body), limit)])
+	if out.Truncated {
+		out.Body = trimPartialRune(out.Body)
+	}
+	size := 0
+	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
+		value := r.Headers[name]
+		if size+len(name)+len(value) > maxHeaders {
+			out.Truncated = true
+			continue
+		}
+		size += len(name) + len(value)
+		out.Headers[strings.ToValidUTF8(name, "\uFFFD")] = strings.ToValidUTF8(value, "\uFFFD")
+	}
+	return out
+}
+
+// trimPartialRune removes an incomplete character from the end of a text that was cut.
+func trimPartialRune(body []byte) []byte {
+	for cut := range min(utf8.UTFMax, len(body)) {
+		if text := body[:len(body)-cut]; utf8.Valid(text) {
+			return text
+		}
+	}
+	return body
+}
+
+// reply returns the reply to effect.response. The body is base64 if it is not text, or if JSON
+// escaping would make the reply too large for one NATS message.
+func (k keptResponse) reply() *wire.Response {
+	r := k.Response
+	reply := &wire.Response{EffectID: k.EffectID, Status: r.Status, Headers: r.Headers, Body: string(r.Body), Truncated: r.Truncated}
+	if !utf8.Valid(r.Body) || escapedLen(r.Body) > maxEscapedBody {
+		reply.Body, reply.Encoding = base64.StdEncoding.EncodeToString(r.Body), "base64"
+	}
+	return reply
+}
+
+// escapedLen returns the length of text in a JSON string.
+func escapedLen(text []byte) int {
+	n := len(text)
+	for _, c := range text {
+		switch {
+		case c == '"' || c == '\\' || c == '\n' || c == '\r' || c == '\t':
+			n++
+		case c < ' ':
+			n += len(`\u0000`) - 1
+		}
+	}
+	return n
+}

@@ -1,0 +1,277 @@
+package sealed
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// errNoResponse is returned when no response is kept for an effect.
+var errNoResponse = errors.New("no response is kept")
+
+const (
+	defaultResponseBytes = 256 << 20
+
+	// maxPendingBytes limits the memory of the responses that are waiting to be written. Each
+	// counts as maxHeaders more than its body, which also limits their number.
+	maxPendingBytes = 64 << 20
+
+	// A shred leaves an empty message, the tombstone, which outlasts every write in flight (S8).
+	writeTimeout = 2 * apiWait
+	tombstoneTTL = 6 * writeTimeout
+)
+
+// Responses stores the responses of services in the stream EFFECT_RESPONSES, one subject for each
+// effect. It is safe for concurrent use.
+type Responses struct {
+	store *Store
+
+	streamMu sync.Mutex
+	stream   jetstream.Stream // nil until the first write, and after a failed one
+
+	mu           sync.Mutex
+	pending      map[events.EffectID]chan struct{} // closed when the effect's last write has finished
+	pendingBytes int
+	closed       bool
+	writers      sync.WaitGroup
+}
+
+// responseSubject is below the prefix of the payloads, so the permissions that an external server
+// already gives the ledger cover it. It has one token more than the subject of a payload.
+func responseSubject(tenant events.Tenant, id events.EffectID) string {
+	return wire.PayloadPrefix + string(tenant) + ".response." + string(id)
+}
+
+// Keep stores a scrubbed response in the background, if the contract and the outcome call for it (S7). The
+// outcome is empty if it is unknown.
+func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, got operation.Response, truncated bool) {
+	limit := c.ResponseLimit(outcome)
+	if limit == 0 {
+		return
+	}
+	kept := keptResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.limited(limit), Returned: c.ReturnResponse, EffectID: e.ID}
+	keep := c.ResponseKeep
+	if keep == operation.DefaultResponseKeep {
+		keep = cmp.Or(r.store.config.ResponseKeep, keep)
+	}
+	keep = max(keep, time.Second) // the server's shortest TTL
+	size := len(kept.Response.Body) + maxHeaders
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed || r.pendingBytes+size > maxPendingBytes {
+		r.store.log.Warn("cannot keep a response: the node is stopping, or too many are waiting to be stored", "effect_id", e.ID)
+		return
+	}
+	if r.pending == nil {
+		r.pending = map[events.EffectID]chan struct{}{}
+	}
+	earlier, done := r.pending[e.ID], make(chan struct{})
+	r.pending[e.ID] = done
+	r.pendingBytes += size
+	r.writers.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
+		defer cancel()
+		if earlier != nil {
+			<-earlier
+		}
+		if err := r.write(ctx, responseSubject(e.Tenant, e.ID), kept, keep); err != nil {
+			r.store.log.Warn("cannot keep a response", "effect_id", e.ID, "error", err)
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.pendingBytes -= size
+		if r.pending[e.ID] == done {
+			delete(r.pending, e.ID)
+		}
+		close(done)
+	})
+}
+
+// Close waits for the writes in flight, and drops all later responses.
+func (r *Responses) Close() {
+	r.mu.Lock()
+	r.closed = true
+	r.mu.Unlock()
+	r.writers.Wait()
+}
+
+// write appends a response to its subject, unless the subject ends with a tombstone.
+func (r *Responses) write(ctx context.Context, subject string, kept keptResponse, keep time.Duration) error {
+	at, err := r.store.attach(ctx)
+	if err != nil {
+		return err
+	}
+	plaintext, err := json.Marshal(kept)
+	if err != nil {
+		return err
+	}
+	ciphertext, err := at.key.seal(plaintext)
+	if err != nil {
+		return err
+	}
+	for last := uint64(0); ; {
+		err := r.publish(ctx, subject, ciphertext, jetstream.WithMsgTTL(keep), jetstream.WithExpectLastSequencePerSubject(last))
+		if !errors.Is(err, jetstream.ErrKeyExists) { // the code for a wrong last sequence
+			return err
+		}
+		switch m, err := r.last(ctx, subject); {
+		case errors.Is(err, errNoResponse):
+			last = 0
+		case err != nil || len(m.Data) == 0:
+			return err
+		default:
+			last = m.Sequence
+		}
+	}
+}
+
+// publish appends one message. After a failure, the next call looks for the stream again.
+func (r *Responses) publish(ctx context.Context, subject string, data []byte, opts ...jetstream.PublishOpt) error {
+	if _, err := r.ensureStream(ctx); err != nil {
+		return err
+	}
+	_, err := r.store.js.Publish(ctx, subject, data, opts...)
+	if errors.Is(err, jetstream.ErrNoStreamResponse) {
+		r.streamMu.Lock()
+		defer r.streamMu.Unlock()
+		r.stream = nil
+	}
+	return err
+}
+
+// ensureStream creates the stream when it is first needed. Unlike a missing stream of payloads, a
+// missing stream of responses is no sign of damage.
+func (r *Responses) ensureStream(ctx context.Context) (jetstream.Stream, error) {
+	r.streamMu.Lock()
+	defer r.streamMu.Unlock()
+	if r.stream != nil {
+		return r.stream, nil
+	}
+	js, c := r.store.js, r.store.config
+	limit := int64(defaultResponseBytes)
+	if c.ResponseBytes > 0 {
+		limit = c.ResponseBytes
+	}
+	stream, err := js.Stream(ctx, wire.ResponseStream)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		stream, err = js.CreateStream(ctx, jetstream.StreamConfig{
+			Name: wire.ResponseStream, Description: "Sealed responses of services.", Subjects: []string{responseSubject("*", "*")},
+			Storage: jetstream.FileStorage, Replicas: max(1, c.Replicas), Discard: jetstream.DiscardOld, MaxBytes: limit, AllowMsgTTL: true,
+		})
+	} else if err == nil && c.ResponseBytes != beside.AsItIs && stream.CachedInfo().Config.MaxBytes != limit {
+		config := stream.CachedInfo().Config
+		config.MaxBytes = limit
+		stream, err = js.UpdateStream(ctx, config)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open stream %s: %w", wire.ResponseStream, err)
+	}
+	r.stream = stream
+	return stream, nil
+}
+
+// last returns the newest message on a subject.
+func (r *Responses) last(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
+	return r.get(ctx, beside.Request{LastFor: subject})
+}
+
+func (r *Responses) get(ctx context.Context, request beside.Request) (*jetstream.RawStreamMsg, error) {
+	m, err := beside.AtLeader(ctx, r.store.js, wire.ResponseStream, request)
+	if errors.Is(err, jetstream.ErrMsgNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil, errNoResponse
+	}
+	return m, err
+}
+
+// awaitWrites waits until this node has finished writing the responses of an effect.
+func (r *Responses) awaitWrites(ctx context.Context, id events.EffectID) error {
+	r.mu.Lock()
+	done := r.pending[id]
+	r.mu.Unlock()
+	if done == nil {
+		return nil
+	}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// read returns the newest response that is kept for an effect, or [errNoResponse]. Any other
+// error leaves open whether there is one.
+func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.EffectID) (keptResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*apiWait)
+	defer cancel()
+	var kept keptResponse
+	if err := r.awaitWrites(ctx, id); err != nil {
+		return kept, err
+	}
+	m, err := r.last(ctx, responseSubject(tenant, id))
+	if err != nil {
+		return kept, err
+	}
+	if len(m.Data) == 0 {
+		return kept, errNoResponse
+	}
+	at, err := r.store.attach(ctx)
+	if err != nil {
+		return kept, err
+	}
+	plaintext, _, err := r.store.openWithCurrentKeys(ctx, at, m.Data)
+	if err == nil {
+		err = json.Unmarshal(plaintext, &kept)
+	}
+	if err != nil || kept.EffectID != id {
+		return keptResponse{}, errors.New("the kept response cannot be decrypted with the payload key, or was altered")
+	}
+	return kept, nil
+}
+
+// shred overwrites all responses of an effect, and reports whether there were any (S8).
+func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool, err error) {
+	if err := r.awaitWrites(ctx, e.ID); err != nil {
+		return false, err
+	}
+	subject := responseSubject(e.Tenant, e.ID)
+	stream, err := r.ensureStream(ctx)
+	if err == nil {
+		err = r.publish(ctx, subject, nil, jetstream.WithMsgTTL(tombstoneTTL))
+	}
+	if err != nil {
+		// A server that cannot have the stream has no responses, and must still shred payloads.
+		if _, lastErr := r.last(ctx, subject); errors.Is(lastErr, errNoResponse) {
+			return false, nil
+		}
+		if stream == nil {
+			return false, err
+		}
+	}
+	for next := uint64(1); ; {
+		m, err := r.get(ctx, beside.Request{Seq: next, NextFor: subject})
+		if errors.Is(err, errNoResponse) {
+			return found, nil
+		}
+		if err == nil && len(m.Data) > 0 {
+			found, err = true, stream.SecureDeleteMsg(ctx, m.Sequence)
+		}
+		if err != nil {
+			return false, fmt.Errorf("shred response: %w", err)
+		}
+		next = m.Sequence + 1
+	}
+}

@@ -1,0 +1,245 @@
+package sealed
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+const maxBody, maxReturnedBody = 16 << 10, 1 << 20
+
+func plainEffect(id string) *aggregate.Effect {
+	return &aggregate.Effect{ID: events.EffectID(id), Tenant: rehearsal.Producer.Tenant, Prepared: &events.Prepared{}}
+}
+
+func (b *bench) keep(e *aggregate.Effect, returned bool, outcome events.Outcome, body string) {
+	headers := map[string]string{"request-id": "r1", "huge": strings.Repeat("h", maxHeaders)}
+	c := &operation.Contract{ReturnResponse: returned, ResponseKeep: operation.DefaultResponseKeep}
+	if e.Prepared.PayloadRef != "" {
+		c.Payload = operation.PayloadProtected
+	}
+	b.responses.Keep(e, c, outcome, operation.Response{Status: 400, Headers: headers, Body: []byte(body)}, false)
+}
+
+func (b *bench) kept(e *aggregate.Effect) (keptResponse, bool) {
+	b.t.Helper()
+	kept, err := b.responses.read(b.t.Context(), e.Tenant, e.ID)
+	if err != nil && !errors.Is(err, errNoResponse) {
+		b.t.Fatal(err)
+	}
+	return kept, err == nil
+}
+
+func TestWhichResponsesAreKept(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{})
+	if _, found := b.kept(plainEffect("before")); found {
+		t.Error("a response was found before the stream exists")
+	}
+	body := "x" + strings.Repeat("é", maxReturnedBody) // both limits cut a character
+	for i, c := range []struct {
+		protected, returned bool
+		outcome             events.Outcome
+		size                int
+	}{
+		{outcome: events.OutcomeSucceeded},
+		{outcome: events.OutcomeFailed, size: maxBody - 1},
+		{outcome: "", size: maxBody - 1},
+		{protected: true, outcome: events.OutcomeFailed},
+		{returned: true, outcome: events.OutcomeSucceeded, size: maxReturnedBody - 1},
+		{protected: true, returned: true, outcome: events.OutcomeFailed, size: maxReturnedBody - 1},
+	} {
+		e := plainEffect(fmt.Sprint("E", i))
+		if c.protected {
+			e.Prepared.PayloadRef = "ref"
+		}
+		b.keep(e, c.returned, c.outcome, body)
+		kept, found := b.kept(e)
+		if r := kept.Response; found != (c.size > 0) || string(r.Body) != body[:c.size] ||
+			found && (!r.Truncated || len(r.Headers) != 1 || r.Headers["request-id"] != "r1") {
+			t.Errorf("%+v: found %v, %d bytes, headers %v", c, found, len(r.Body), r.Headers)
+		}
+	}
+}
+
+// The stream has only ciphertext, which expires, and which is valid only on its own subject.
+func TestStoredResponse(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{ResponseKeep: time.Hour})
+	e := plainEffect("E")
+	b.keep(e, false, "", "first")
+	b.keep(e, false, "", "second")
+	if kept, _ := b.kept(e); string(kept.Response.Body) != "second" {
+		t.Errorf("kept %q", kept.Response.Body)
+	}
+	m, err := b.responses.last(t.Context(), responseSubject(e.Tenant, e.ID))
+	if err != nil || bytes.Contains(m.Data, []byte("request-id")) || m.Header.Get(jetstream.MsgTTLHeader) != "1h0m0s" {
+		t.Fatalf("%+v, %v", m, err)
+	}
+	if _, err := b.js.Publish(t.Context(), responseSubject(e.Tenant, "other"), m.Data); err != nil {
+		t.Fatal(err)
+	}
+	if kept, err := b.responses.read(t.Context(), e.Tenant, "other"); err == nil {
+		t.Errorf("served for another effect: %+v", kept)
+	}
+}
+
+// S8
+func TestShredResponses(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{})
+	e := plainEffect("E")
+	b.keep(e, false, "", "first")
+	b.keep(e, false, "", "second")
+	for _, want := range []bool{true, false} {
+		if found, err := b.Shred(t.Context(), e, events.SystemActor, ""); err != nil || found != want {
+			t.Fatalf("found %v, want %v: %v", found, want, err)
+		}
+		b.keep(e, false, "", "written late by another node")
+		if kept, found := b.kept(e); found {
+			t.Errorf("%+v", kept)
+		}
+	}
+	for next := uint64(1); ; {
+		m, err := b.responses.get(t.Context(), beside.Request{Seq: next, NextFor: responseSubject(e.Tenant, e.ID)})
+		if errors.Is(err, errNoResponse) {
+			break
+		}
+		if err != nil || len(m.Data) > 0 {
+			t.Fatalf("%+v, %v", m, err)
+		}
+		next = m.Sequence + 1
+	}
+}
+
+// S7: while the store is stuck, Keep returns at once, and the waiting responses are bounded.
+func TestKeepNeverBlocks(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{})
+	b.responses.streamMu.Lock()
+	body := strings.Repeat("x", maxReturnedBody)
+	for range 2 * maxPendingBytes / maxReturnedBody {
+		b.keep(plainEffect("E"), true, "", body)
+	}
+	b.responses.mu.Lock()
+	if n := b.responses.pendingBytes; n == 0 || n > maxPendingBytes {
+		t.Errorf("%d bytes are pending", n)
+	}
+	b.responses.mu.Unlock()
+	b.mu.Lock()
+	b.load = func() (*Key, error) { return nil, errors.New("no key") } // the rest fail quickly
+	b.at = nil
+	b.mu.Unlock()
+	b.responses.streamMu.Unlock()
+	b.responses.Close()
+	if n := b.responses.pendingBytes; n != 0 || len(b.responses.pending) != 0 {
+		t.Errorf("%d bytes are pending after Close", n)
+	}
+}
+
+// Every body fits in one NATS message, and can be restored exactly.
+func TestResponseReply(t *testing.T) {
+	for text, encoding := range map[string]string{"a": "", `a"`: "", `"`: "base64", "\x00": "base64", "\xff": "base64"} {
+		body := bytes.Repeat([]byte(text), maxReturnedBody/len(text))
+		reply := keptResponse{Response: response{Body: body}}.reply()
+		got := []byte(reply.Body)
+		if reply.Encoding == "base64" {
+			got, _ = base64.StdEncoding.DecodeString(reply.Body)
+		}
+		encoded, err := json.Marshal(reply)
+		if err != nil || reply.Encoding != encoding || !bytes.Equal(got, body) || len(encoded) > 2<<20-6*maxHeaders {
+			t.Errorf("%q: encoding %q, %d bytes, %v", text, reply.Encoding, len(encoded), err)
+		}
+	}
+}
+
+func (b *bench) reader() Reader {
+	return Reader{Store: b.Store, State: func() *aggregate.State { return b.State }, Now: func() events.Instant { return 0 }}
+}
+
+func TestWhoReadsResponses(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{})
+	b.keep(plainEffect("private"), false, "", "body")
+	b.keep(plainEffect("returned"), true, "", "body")
+	b.keep(plainEffect("hidden"), true, "", "body")
+	for _, c := range []struct {
+		caller aggregate.Caller
+		id     events.EffectID
+		want   wire.Code
+	}{
+		{rehearsal.Operator, "private", ""},
+		{rehearsal.Operator, "none", wire.NoResponse},
+		{rehearsal.Operator, "hidden", wire.UnknownEffect},
+		{rehearsal.Producer, "private", wire.Forbidden},
+		{rehearsal.Producer, "returned", ""},
+		{rehearsal.Auditor, "returned", wire.Forbidden},
+		{rehearsal.Approver, "returned", wire.Forbidden},
+	} {
+		serve := b.reader().ServeResponse(func(context.Context, endpoint.Request) (any, *wire.Error) {
+			if c.id == "hidden" {
+				return nil, wire.NoSuchEffect()
+			}
+			return &wire.Effect{EffectID: c.id}, nil
+		})
+		reply, refusal := serve(t.Context(), endpoint.Request{Caller: endpoint.Caller(c.caller), Body: []byte(`{"run_id":"r","causal_id":"s"}`)})
+		if c.want == "" && (refusal != nil || reply.(*wire.Response).Body != "body") || c.want != "" && (refusal == nil || refusal.Code != c.want) {
+			t.Errorf("%+v: %+v, %v", c, reply, refusal)
+		}
+	}
+}
+
+// S6
+func TestSealedResult(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{})
+	e, other := b.send("one"), b.send("other")
+	seal, err := b.ResultSealer(t.Context(), e)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const result = `{"tracking":"hush"}`
+	ciphertext := seal(events.Raw(result))
+	resultFor := func(c aggregate.Caller, e *aggregate.Effect) string {
+		reply, _ := b.reader().OpenResults(func(context.Context, endpoint.Request) (any, *wire.Error) {
+			return &wire.Effect{EffectID: e.ID, Evidence: &events.Evidence{ResultSealed: ciphertext}}, nil
+		})(t.Context(), endpoint.Request{Caller: endpoint.Caller(c)})
+		return string(reply.(*wire.Effect).Result)
+	}
+	for caller, want := range map[aggregate.Caller]string{rehearsal.Producer: result, rehearsal.Operator: result, rehearsal.Auditor: "", rehearsal.Approver: ""} {
+		if got := resultFor(caller, e); got != want {
+			t.Errorf("%v reads %q", caller, got)
+		}
+	}
+	if got := resultFor(rehearsal.Producer, other); got != "" {
+		t.Errorf("it opens for another effect: %s", got)
+	}
+	if found, err := b.Shred(t.Context(), e, events.SystemActor, ""); !found || err != nil {
+		t.Fatal(found, err)
+	}
+	if got := resultFor(rehearsal.Producer, e); got != "" {
+		t.Errorf("it opens after the shred: %s", got)
+	}
+	if _, refusal := b.write("one", "hush"); refusal != nil || !b.opens(e) {
+		t.Fatal(refusal)
+	}
+	if got := resultFor(rehearsal.Producer, e); got != "" {
+		t.Errorf("it opens after the same payload was stored again: %s", got)
+	}
+}

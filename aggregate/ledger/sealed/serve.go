@@ -1,0 +1,112 @@
+package sealed
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// A Reader serves sealed results and kept responses to the users who may read them: operators and
+// the producer of the effect. Approvers and auditors may not.
+type Reader struct {
+	Store *Store
+	State func() *aggregate.State
+	Now   func() events.Instant
+}
+
+const (
+	// otherNodeLag is how long after an effect's last event another node may still be storing its
+	// response.
+	otherNodeLag = 2 * time.Second
+	// resultTimeout limits how long opening a result can delay a reply.
+	resultTimeout = 2 * time.Second
+)
+
+// role returns the role of the caller, and whether that role may read sealed data.
+func (r Reader) role(c endpoint.Caller) (events.Role, bool) {
+	user, _ := r.State().User(events.ActorOf(c.Tenant, c.Principal))
+	return user.Role, user.Role == events.RoleOperator || user.Role == events.RoleProducer
+}
+
+// ServeResponse returns the handler of effect.response. The handler of effect.get, get, finds the
+// effect and decides whether the caller may see it.
+func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
+		role, allowed := r.role(request.Caller)
+		if !allowed {
+			return nil, wire.NewError(wire.Forbidden, "only operators and the producer of an effect may read its response")
+		}
+		if _, refusal := wire.Decode[wire.ResponseRequest](request.Body); refusal != nil {
+			return nil, refusal
+		}
+		reply, refusal := get(ctx, request) // a ResponseRequest is a valid GetRequest
+		e, ok := reply.(*wire.Effect)
+		if refusal != nil || !ok {
+			return nil, refusal
+		}
+		kept, err := r.read(ctx, request.Tenant, e)
+		switch {
+		case errors.Is(err, errNoResponse):
+			return nil, wire.NewError(wire.NoResponse, "no response is kept for this effect: none was received or stored, or it "+
+				"has expired or was shredded. Without return_response, successes and effects with protected payloads keep none")
+		case err != nil:
+			return nil, wire.NewError(wire.LedgerUnavailable, "cannot read the kept response: "+err.Error())
+		case role == events.RoleProducer && !kept.Returned:
+			return nil, wire.NewError(wire.Forbidden, "only an operator may read this response, because its operation does not set return_response")
+		}
+		return kept.reply(), nil
+	}
+}
+
+// read returns the kept response of an effect, and allows for a write by another node.
+func (r Reader) read(ctx context.Context, tenant events.Tenant, e *wire.Effect) (keptResponse, error) {
+	for deadline := min(e.UpdatedAt, r.Now()).Add(otherNodeLag); ; {
+		kept, err := r.Store.responses.read(ctx, tenant, e.EffectID)
+		if !errors.Is(err, errNoResponse) || len(r.State().Head().Nodes) < 2 || r.Now() > deadline || !wait.For(ctx, otherNodeLag/20) {
+			return kept, err
+		}
+	}
+}
+
+// OpenResults returns a handler that adds the decrypted result to the effect that next replies
+// with. If the result cannot be decrypted, the reply has none, and its outcome is unchanged.
+func (r Reader) OpenResults(next endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
+		reply, refusal := next(ctx, request)
+		view, _ := reply.(*wire.Effect)
+		if view == nil || sealedResult(view) == "" {
+			return reply, refusal
+		}
+		e := r.State().Reading().Effect(view.EffectID)
+		if _, allowed := r.role(request.Caller); !allowed || e == nil {
+			return reply, refusal
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resultTimeout)
+		defer cancel()
+		result, err := r.Store.OpenResult(ctx, e, sealedResult(view))
+		if errors.Is(err, ErrAway) {
+			r.Store.log.Warn("cannot open a sealed result", "effect_id", e.ID, "error", err)
+		}
+		opened := *view // other callers may be waiting for the same view
+		opened.Result = result
+		return &opened, refusal
+	}
+}
+
+// sealedResult returns the encrypted result in a view. The result of a completion replaces the
+// result of the acceptance.
+func sealedResult(view *wire.Effect) string {
+	if c := view.Completion; c != nil && c.Evidence.ResultSealed != "" {
+		return c.Evidence.ResultSealed
+	}
+	if view.Evidence != nil {
+		return view.Evidence.ResultSealed
+	}
+	return ""
+}
