@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // Message is one message of a stream beside the log, as it was stored there.
@@ -55,17 +55,13 @@ func ReadMessages(name string, use func(Message) error) (end int64, err error) {
 
 // AppendMessages writes messages behind the last whole one of a file, and returns when they are on disk.
 func AppendMessages(name string, end int64, messages []Message) (int64, error) {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o600)
+	text, err := encodeMessages(messages)
 	if err != nil {
 		return end, err
 	}
-	var text []byte
-	for _, m := range messages {
-		line, err := json.Marshal(m)
-		if err != nil {
-			return end, errors.Join(err, f.Close())
-		}
-		text = append(append(text, line...), '\n')
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return end, err
 	}
 	err = f.Truncate(end)
 	if err == nil {
@@ -77,21 +73,24 @@ func AppendMessages(name string, end int64, messages []Message) (int64, error) {
 	return end + int64(len(text)), nil
 }
 
-// ReplaceMessages makes messages all that a file holds.
+// ReplaceMessages atomically replaces the contents of a file with messages.
 func ReplaceMessages(name string, messages []Message) error {
-	next := name + ".new"
-	if err := os.Remove(next); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	if _, err := AppendMessages(next, 0, messages); err != nil {
-		return err
-	}
-	if err := os.Rename(next, name); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(name))
+	text, err := encodeMessages(messages)
 	if err != nil {
 		return err
 	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.Write(name, text, 0o600)
+}
+
+// encodeMessages returns messages as JSON Lines.
+func encodeMessages(messages []Message) ([]byte, error) {
+	var text []byte
+	for _, m := range messages {
+		line, err := json.Marshal(m)
+		if err != nil {
+			return nil, err
+		}
+		text = append(append(text, line...), '\n')
+	}
+	return text, nil
 }

@@ -82,7 +82,7 @@ func (a *appending) settle(ctx context.Context) error {
 
 func (a *appending) run(ctx context.Context) error {
 	for n := 0; ; n++ {
-		if n > 0 && pause(ctx, n) != nil || ctx.Err() != nil {
+		if n > 0 && !backoff(ctx, n) || ctx.Err() != nil {
 			return a.giveUp(ctx.Err())
 		}
 		if a.s.nc.IsClosed() {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -92,9 +93,7 @@ func (c *cluster) leader(t *testing.T) int {
 
 // L1, L2, L3 on three replicas: writers race while the leader is restarted.
 func TestClusterLosesItsLeader(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	tiertest.System(t)
 	const last = 120
 	c := startCluster(t)
 	cfg := Config{LedgerID: ledger, Replicas: 3, AckWait: 500 * time.Millisecond}

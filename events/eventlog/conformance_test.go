@@ -324,6 +324,9 @@ func deliverAll(t *testing.T, r rig) {
 	appendAll(t, r.log, list[200:])
 	for _, want := range list[100:] {
 		got, err := d.Next(testContext(t))
+		for err == nil && got.Times > 1 && got.Seq < want.Seq { // redelivered because the ack was late
+			got, err = d.Next(testContext(t))
+		}
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -101,7 +101,7 @@ func (d *deliveries) Next(ctx context.Context) (Delivery, error) {
 		case d.stopped, d.s.nc.IsClosed():
 			return Delivery{}, ErrClosed
 		}
-		if n > 0 && pause(ctx, n) != nil {
+		if n > 0 && !backoff(ctx, n) {
 			return Delivery{}, ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -67,8 +68,8 @@ func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message
 		if s.at.Replicas <= 1 || n == beside.Looks {
 			return nil, distrust(gap, "missing")
 		}
-		if err := sleep(ctx, beside.Interval); err != nil {
-			return nil, err
+		if !wait.For(ctx, beside.Interval) {
+			return nil, ctx.Err()
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/goleak"
 
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -158,7 +159,7 @@ func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	ctx := testContext(t)
 	for !holds() {
-		if sleep(ctx, 10*time.Millisecond) != nil {
+		if !wait.For(ctx, 10*time.Millisecond) {
 			t.Fatal("no ", what)
 		}
 	}

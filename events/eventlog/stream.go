@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -161,8 +162,8 @@ func find(ctx context.Context, js jetstream.JetStream, cfg Config) (stream jetst
 		if !errors.Is(err, jetstream.ErrStreamNotFound) || cfg.Replicas <= 1 || n == beside.Looks {
 			return stream, err
 		}
-		if err := sleep(ctx, beside.Interval); err != nil {
-			return nil, err
+		if !wait.For(ctx, beside.Interval) {
+			return nil, ctx.Err()
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 )
 
 const (
@@ -43,7 +44,7 @@ func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 		case err == nil, t.next > reached:
 			n = 0
 		// The log did not answer, or the consumer went away. Look again.
-		case pause(ctx, n) != nil:
+		case !backoff(ctx, n):
 			return ctx.Err()
 		}
 	}
@@ -106,7 +107,8 @@ func (t *tailing) deliver(e events.Stored) error {
 func (t *tailing) wait(ctx context.Context) error {
 	switch {
 	case t.s.cfg.Poll > 0:
-		return sleep(ctx, t.s.cfg.Poll)
+		wait.For(ctx, t.s.cfg.Poll)
+		return ctx.Err()
 	case t.heard != nil:
 		return t.hear(ctx)
 	}
