@@ -5,10 +5,11 @@ import (
 	"context"
 	_ "embed"
 	"errors"
-	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -17,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -64,8 +66,34 @@ type clientCase struct {
 	Result map[string]any
 }
 
-// The list that clients of every language pass.
+// The cases that the clients of every language pass, in fake time.
 func TestCases(t *testing.T) {
+	for _, c := range clientCases(t) {
+		t.Run(c.Name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &script{t: t, of: &c}
+				c.run(t, s, fakeClient(time.Duration(c.NobodyForMS)*time.Millisecond, s.replies))
+			})
+		})
+	}
+}
+
+// The same cases on a NATS server.
+func TestCasesOnNATS(t *testing.T) {
+	tiertest.System(t)
+	for _, c := range clientCases(t) {
+		t.Run(c.Name, func(t *testing.T) {
+			if c.WithinMS <= 1000 {
+				tiertest.Soak(t) // a stall of 250 ms changes the right result
+			}
+			t.Parallel()
+			s := &script{t: t, of: &c}
+			c.run(t, s, c.connect(t, s))
+		})
+	}
+}
+
+func clientCases(t *testing.T) []clientCase {
 	var list struct {
 		Ask     asked
 		Request events.Raw
@@ -77,7 +105,8 @@ func TestCases(t *testing.T) {
 	if len(list.Cases) < 20 {
 		t.Fatalf("%d cases", len(list.Cases))
 	}
-	for _, c := range list.Cases {
+	for i := range list.Cases {
+		c := &list.Cases[i]
 		if c.Ask == nil {
 			c.Ask = &list.Ask
 		}
@@ -87,37 +116,29 @@ func TestCases(t *testing.T) {
 		if c.WithinMS == 0 {
 			c.WithinMS = 10_000
 		}
-		t.Run(c.Name, func(t *testing.T) {
-			t.Parallel()
-			wrong := c.run(t)
-			if wrong != "" && c.WithinMS <= 1000 { // a stall of a quarter of that makes an answer late
-				t.Log(wrong)
-				c.WithinMS *= 3
-				wrong = c.run(t)
-			}
-			if wrong != "" {
-				t.Error(wrong)
-			}
-		})
 	}
+	return list.Cases
 }
 
-// run says what is wrong with the result or the number of requests; nothing if they are those of the case.
-func (c clientCase) run(t *testing.T) (wrong string) {
+// connect returns a client of a NATS server on which s plays the ledger.
+func (c clientCase) connect(t *testing.T, s *script) *Client {
 	url := bareServer(t)
 	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ledger.Close()
+	t.Cleanup(ledger.Close)
 	program, err := Open(t.Context(), Config{URL: url, User: "agent"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer program.Close()
-	s := &script{t: t, of: &c}
+	t.Cleanup(program.Close)
 	listen := func() {
-		_, err := ledger.Subscribe("effects.api.main.agent.effect.submit", s.answer)
+		_, err := ledger.Subscribe("effects.api.main.agent.effect.submit", func(m *nats.Msg) {
+			for _, reply := range s.replies(m) {
+				_ = m.RespondMsg(reply)
+			}
+		})
 		if err == nil {
 			err = ledger.Flush()
 		}
@@ -129,20 +150,24 @@ func (c clientCase) run(t *testing.T) (wrong string) {
 		listen()
 	} else {
 		late := time.AfterFunc(time.Duration(c.NobodyForMS)*time.Millisecond, listen)
-		defer late.Stop()
+		t.Cleanup(func() { late.Stop() })
 	}
+	return program
+}
+
+// run checks the result of the case and the number of its requests.
+func (c clientCase) run(t *testing.T, s *script, program *Client) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(c.WithinMS)*time.Millisecond)
 	defer cancel()
 	got, err := program.Do(ctx, c.Ask.request())
 	if diff := cmp.Diff(c.Result, told(got, err, c.Result)); diff != "" {
-		return fmt.Sprintf("result (-want +got):\n%s\n%v, %v", diff, got, err)
+		t.Errorf("result (-want +got):\n%s\n%v, %v", diff, got, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n := len(c.Ledger); s.heard != n && (n == 0 || !c.Ledger[n-1].Always || s.heard < n-1) {
-		return fmt.Sprintf("%d requests, want %d", s.heard, n)
+		t.Errorf("%d requests, want %d", s.heard, n)
 	}
-	return ""
 }
 
 // script is a ledger that answers as the case says.
@@ -153,17 +178,18 @@ type script struct {
 	heard int
 }
 
-func (s *script) answer(m *nats.Msg) {
+func (s *script) replies(m *nats.Msg) []*nats.Msg {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.heard++
 	s.check(m.Data)
 	n := min(s.heard, len(s.of.Ledger))
 	if n == 0 || s.heard > n && !s.of.Ledger[n-1].Always {
-		return // the number of requests is wrong
+		return nil // the number of requests is wrong
 	}
 	switch a := s.of.Ledger[n-1]; {
 	case a.Silence:
+		return nil
 	case a.Refuse != nil:
 		var e wire.Error
 		if err := json.Unmarshal(a.Refuse, &e); err != nil {
@@ -173,11 +199,9 @@ func (s *script) answer(m *nats.Msg) {
 		reply.Header.Set(wire.HeaderErrorCode, strconv.Itoa(a.Status))
 		reply.Header.Set(wire.HeaderError, string(e.Code))
 		reply.Data = []byte(`{"error":` + string(a.Refuse) + `}`)
-		_ = m.RespondMsg(reply)
+		return []*nats.Msg{reply}
 	default:
-		for range max(1, a.Times) {
-			_ = m.Respond(a.Reply)
-		}
+		return slices.Repeat([]*nats.Msg{{Data: a.Reply}}, max(1, a.Times))
 	}
 }
 

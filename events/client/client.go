@@ -32,6 +32,7 @@ var (
 // Client is a connection of one principal. It is safe for concurrent use.
 type Client struct {
 	conn      *nats.Conn
+	link      link // conn, except in tests that run in fake time
 	tenant    events.Tenant
 	principal events.Principal
 
@@ -39,6 +40,14 @@ type Client struct {
 
 	mu    sync.Mutex
 	calls map[*call]struct{}
+}
+
+// link is the part of a connection that requests use.
+type link interface {
+	RequestMsgWithContext(context.Context, *nats.Msg) (*nats.Msg, error)
+	IsClosed() bool
+	IsConnected() bool
+	LastError() error
 }
 
 // call is a request in flight.
@@ -94,6 +103,7 @@ func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nat
 		}
 		return nil, fmt.Errorf("connect: %w: %w", ErrUnreachable, err)
 	}
+	c.link = c.conn
 	return c, nil
 }
 
@@ -191,7 +201,7 @@ func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.M
 		delete(c.calls, open)
 		c.mu.Unlock()
 	}()
-	m, err := c.conn.RequestMsgWithContext(ctx, &nats.Msg{Subject: open.subject, Header: headersOf(ctx), Data: body})
+	m, err := c.link.RequestMsgWithContext(ctx, &nats.Msg{Subject: open.subject, Header: headersOf(ctx), Data: body})
 	if err != nil && errors.Is(context.Cause(ctx), ErrDenied) {
 		return nil, fmt.Errorf("%w: %s may not publish on %s", ErrDenied, events.ActorOf(c.tenant, c.principal), open.subject)
 	}

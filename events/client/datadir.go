@@ -1,17 +1,15 @@
 package client
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
-	"github.com/go-json-experiment/json"
 	"github.com/goccy/go-yaml"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // local completes the configuration by what the node of a data directory says.
@@ -24,7 +22,7 @@ func (c *Config) local(tenant events.Tenant, name events.Principal) error {
 		c.URL = node.NATSURL
 	}
 	if c.TLS == nil {
-		if c.TLS, err = node.trust(); err != nil {
+		if c.TLS, err = node.TLS(); err != nil {
 			return fmt.Errorf("%s: %w", c.Data, err)
 		}
 	}
@@ -34,52 +32,17 @@ func (c *Config) local(tenant events.Tenant, name events.Principal) error {
 	return err
 }
 
-// running is what a node leaves in its data directory while it serves: node.json.
-type running struct {
-	NATSURL string `json:"nats_url"`
-	Data    string `json:"data"`
-	TLSCA   string `json:"tls_ca"`
-	TLSCert string `json:"tls_cert"`
-	TLSName string `json:"tls_name"`
-}
-
-func nodeOn(dir string) (r running, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, "node.json"))
-	if err == nil {
-		err = json.Unmarshal(text, &r)
-	}
+// nodeOn reads node.json in a data directory.
+func nodeOn(dir string) (nodefile.Info, error) {
+	info, err := nodefile.Read(dir)
+	var copied *nodefile.CopyError
 	switch {
+	case errors.As(err, &copied):
+		return info, fmt.Errorf("%w: no node runs on %s, which is a copy of %s", ErrUnreachable, dir, copied.Original)
 	case errors.Is(err, os.ErrNotExist):
-		return r, fmt.Errorf("%w: no node runs on %s: start one with effectd serve --data %s", ErrUnreachable, dir, dir)
-	case err != nil:
-		return r, fmt.Errorf("read what the node says: %w", err)
+		return info, fmt.Errorf("%w: no node runs on %s: start one with effectd serve --data %s", ErrUnreachable, dir, dir)
 	}
-	// Seen from elsewhere, as in a container, the directory has another name.
-	if said, err := os.Stat(r.Data); err == nil {
-		if own, err := os.Stat(dir); err == nil && !os.SameFile(said, own) {
-			return r, fmt.Errorf("%w: no node runs on %s, which is a copy of %s", ErrUnreachable, dir, r.Data)
-		}
-	}
-	return r, nil
-}
-
-// trust is how to know the node's server; nil without TLS.
-func (r running) trust() (*tls.Config, error) {
-	certificates := []byte(r.TLSCert)
-	if r.TLSCert == "" && r.TLSCA != "" {
-		var err error
-		if certificates, err = os.ReadFile(r.TLSCA); err != nil {
-			return nil, err
-		}
-	}
-	if len(certificates) == 0 {
-		return nil, nil
-	}
-	known := x509.NewCertPool()
-	if !known.AppendCertsFromPEM(certificates) {
-		return nil, errors.New("the node names no certificate that can be read")
-	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: known, ServerName: r.TLSName}, nil
+	return info, err
 }
 
 // keyIn finds the key file of a user: the one that fits the public key of users.yaml. A node that

@@ -14,7 +14,9 @@ import (
 // program that was killed and calls it again. Without a deadline it waits for a ledger that is away as
 // long as that takes.
 //
-// The result says how the step stands. An error is no answer of the ledger, and says what to
+// With [Request.Retry], Do also starts new attempts of a step that provably did not happen.
+//
+// The result describes the step's latest attempt. An error is no answer of the ledger, and says what to
 // conclude from that:
 //
 //	ErrInvalid      the request cannot be sent as it is; nothing was
@@ -27,15 +29,21 @@ func (c *Client) Do(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := question{client: c, verb: wire.EffectSubmit, run: r.Run, step: r.Step, body: func(timeoutMS int64) any {
-		request.TimeoutMS = timeoutMS
-		return &request
-	}}
-	return q.ask(ctx)
+	submit := func() (Result, error) {
+		q := question{client: c, verb: wire.EffectSubmit, run: r.Run, step: r.Step, retry: r.Retry, body: func(timeoutMS int64) any {
+			request.TimeoutMS = timeoutMS
+			return &request
+		}}
+		return q.ask(ctx)
+	}
+	if r.Retry {
+		return withRetries(ctx, r.MaxAttempts, submit)
+	}
+	return submit()
 }
 
-// Step says how a step stands now. One that nobody has asked for, or that is another user's, is
-// [Refused] with the code "unknown_effect".
+// Step returns the current state of a step's latest attempt. A step that was never submitted, or
+// that belongs to another user, is [Refused] with the code "unknown_effect".
 func (c *Client) Step(ctx context.Context, run, step string) (Result, error) {
 	q := question{client: c, verb: wire.EffectGet, run: run, step: step, once: true, body: func(int64) any {
 		return &wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(step)}

@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -104,21 +108,27 @@ func TestDoWaitsForApproval(t *testing.T) {
 
 // The time is over while the service is at work: that is said, and the same call goes on.
 func TestDoUnderway(t *testing.T) {
+	tiertest.System(t)
 	c, ship := open(t, "producer"), parcel("slow")
 	may := make(chan struct{})
 	executes(t, func(context.Context, client.Job) (any, error) {
 		<-may
 		return map[string]string{"parcel": "p-1"}, nil
 	})
-	briefly := func() (client.Result, error) {
-		short, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-		defer cancel()
-		return c.Do(short, ship)
+	// The context ends only after the ledger has reported the effect, however slow the machine is.
+	ctx, cancel := context.WithCancel(within(t))
+	defer cancel()
+	var timeouts atomic.Int64
+	replies, err := c.Conn().Subscribe(wire.Inbox("main", "producer")+".>", func(m *nats.Msg) {
+		if m.Header.Get(wire.HeaderError) == string(wire.WaitTimeout) && timeouts.Add(1) == 2 {
+			cancel()
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	r, err := briefly()
-	if errors.Is(err, client.ErrNoAnswer) { // the machine has stood still
-		r, err = briefly()
-	}
+	defer replies.Unsubscribe()
+	r, err := c.Do(ctx, ship)
 	close(may)
 	as[client.Underway](t, r, err)
 	r, err = c.Do(within(t), ship)

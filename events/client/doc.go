@@ -36,4 +36,6 @@
 //	    time was short.
 //	C3  Do repeats a request with the same names and content, and under no others. While
 //	    an answer may be lost it takes no refusal that was given without a look at the step.
+//	C4  Only the ledger decides whether a step may be retried, and the client never renames a step.
+//	C5  A result describes the latest attempt of a step, never one that has a successor.
 package client

@@ -15,15 +15,14 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // The node is killed between a request and its answer, again and again, while a hundred payments
 // are asked for. Each is made once.
 func TestDoWhileTheNodeIsKilled(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds the program")
-	}
+	tiertest.System(t)
 	const payees, kills = 100, 5
 	program := filepath.Join(t.TempDir(), "effectd")
 	build := exec.Command("go", "build", "-o", program, "./cmd/effectd")

@@ -49,7 +49,10 @@ type question struct {
 	body      func(timeoutMS int64) any // the request, but for its wait always the same
 	once      bool                      // the first answer does, whatever it is
 	patient   bool                      // an effect that waits for a person is waited for
+	retry     bool                      // the request can create an attempt
 
+	// attempt, if set, is read instead of sending body again.
+	attempt     *wire.GetRequest
 	served      bool         // an earlier request may have been served, and nothing has said so
 	known       *wire.Effect // as the ledger last answered
 	last        error        // why there is no answer yet
@@ -65,6 +68,9 @@ func (q *question) ask(ctx context.Context) (Result, error) {
 		result, err := q.interpret(e, err)
 		if result != nil || err != nil {
 			return result, err
+		}
+		if q.last == nil && q.known == nil && q.attempt != nil {
+			continue // read the later attempt without a pause
 		}
 		if q.last == nil { // the ledger has answered: it goes on
 			wait, pause = min(2*wait, longestWait), firstPause
@@ -97,22 +103,36 @@ func (q *question) request(ctx context.Context, wait time.Duration) (*wire.Effec
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %d requests are under way already", ErrUnreachable, maxInFlight)
 	}
-	if c.conn.IsClosed() {
+	if c.link.IsClosed() {
 		return nil, errClosed
 	}
 	wait = within(ctx, wait)
-	body, err := json.Marshal(q.body(wait.Milliseconds()), json.Deterministic(true))
+	verb, request := q.next(wait.Milliseconds())
+	body, err := json.Marshal(request, json.Deterministic(true))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait+grace)
 	defer cancel()
-	m, err := c.exchange(ctx, &call{subject: wire.APISubject(c.tenant, c.principal, q.verb), repeated: true}, body)
+	m, err := c.exchange(ctx, &call{subject: wire.APISubject(c.tenant, c.principal, verb), repeated: true}, body)
 	if err != nil {
 		return nil, err
 	}
-	e, err := replyIn[wire.Effect](string(q.verb), m)
+	e, err := replyIn[wire.Effect](string(verb), m)
 	return &e, err
+}
+
+// next returns the request to send, in which the ledger waits for at most timeoutMS.
+func (q *question) next(timeoutMS int64) (wire.Verb, any) {
+	if q.attempt == nil {
+		return q.verb, q.body(timeoutMS)
+	}
+	get := *q.attempt
+	get.TimeoutMS = timeoutMS
+	if !q.once {
+		get.Wait = wire.WaitTerminal
+	}
+	return wire.EffectGet, &get
 }
 
 // interpret says what an answer, or its absence, means; nothing at all means to ask again.
@@ -133,7 +153,7 @@ func (q *question) interpret(e *wire.Effect, err error) (Result, error) {
 	switch {
 	case errors.Is(err, ErrDenied), errors.Is(err, errClosed), errors.Is(err, nats.ErrConnectionClosed):
 		return nil, q.failed(err)
-	case !q.client.conn.IsConnected() && errors.Is(q.client.conn.LastError(), nats.ErrAuthorization):
+	case !q.client.link.IsConnected() && errors.Is(q.client.link.LastError(), nats.ErrAuthorization):
 		q.last = fmt.Errorf("%w: it does not know the user's key any more", ErrDenied)
 		if q.keyRefusals++; q.keyRefusals == maxKeyRefusals {
 			return nil, q.failed(q.last)
@@ -146,6 +166,14 @@ func (q *question) interpret(e *wire.Effect, err error) (Result, error) {
 
 // seen is the answer that an effect is; nil if it goes on.
 func (q *question) seen(e *wire.Effect) Result {
+	q.served = true
+	if e.LatestAttempt != "" && e.LatestAttempt != e.EffectID { // C5
+		q.known, q.attempt = nil, &wire.GetRequest{EffectID: e.LatestAttempt, MinPosition: e.Position.String()}
+		return nil
+	}
+	if q.retry { // polling with the request would start the next attempt without any backoff
+		q.attempt = &wire.GetRequest{EffectID: e.EffectID, MinPosition: e.Position.String()}
+	}
 	q.known = e
 	switch r := resultOf(e).(type) {
 	case Underway:
@@ -176,7 +204,7 @@ func (q *question) refused(e *wire.Error) Result {
 	case e.Code == wire.CommitUnknown:
 		q.served = true
 	case e.Code == wire.LedgerUnavailable:
-	case beforeLookup[e.Code] && (q.served || q.known != nil):
+	case beforeLookup[e.Code] && q.served:
 	default:
 		return refused(e)
 	}

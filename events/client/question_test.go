@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -47,65 +47,87 @@ func wish(step string) Request {
 	return Request{Task: "t", Run: "r", Step: step, Operation: "o", Payload: struct{}{}}
 }
 
-// A request is not repeated when its answer could not come in time any more.
-func TestNoRepetitionAtTheLastMoment(t *testing.T) {
-	var asked atomic.Int64
-	var late <-chan time.Time
-	begun := make(chan struct{})
-	c := scripted(t, func(m *nats.Msg) {
-		if <-begun; asked.Add(1) == 1 {
-			<-late
-		}
-		reply := nats.NewMsg(m.Reply)
-		reply.Header.Set(wire.HeaderErrorCode, "503")
-		reply.Data = []byte(`{"error":{"code":"ledger_unavailable","message":"no node leads at present"}}`)
-		_ = m.RespondMsg(reply)
-	})
-	const patience = 2 * time.Second
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	late = time.After(patience - lastChance)
-	close(begun)
-	if _, err := c.Do(ctx, wish("s")); !errors.Is(err, ErrUnreachable) || asked.Load() > 1 {
-		t.Errorf("%v, after %d requests", err, asked.Load())
-	}
+// fakeLink is a connection for tests in fake time.
+type fakeLink struct {
+	servedFrom time.Time
+	replies    func(*nats.Msg) []*nats.Msg
 }
 
-// The caller's time is what is waited for, not the four seconds that the ledger waits by itself. The
-// first wait is short, so that a needed approval is told soon.
-func TestWaitFromContext(t *testing.T) {
-	var (
-		mu    sync.Mutex
-		waits []int64
-	)
-	c := scripted(t, func(m *nats.Msg) {
-		var r struct {
-			TimeoutMS int64 `json:"timeout_ms"`
+func (fakeLink) IsClosed() bool    { return false }
+func (fakeLink) IsConnected() bool { return true }
+func (fakeLink) LastError() error  { return nil }
+
+func (l fakeLink) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
+	if time.Now().Before(l.servedFrom) {
+		return nil, nats.ErrNoResponders
+	}
+	if replies := l.replies(m); len(replies) > 0 {
+		return replies[0], nil
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// fakeClient returns a client whose requests have no responder at first, and then go to replies.
+func fakeClient(noResponderFor time.Duration, replies func(*nats.Msg) []*nats.Msg) *Client {
+	return &Client{tenant: "main", principal: "agent", calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight),
+		link: fakeLink{time.Now().Add(noResponderFor), replies}}
+}
+
+// replyWith returns a reply, or a refusal if body is an error.
+func replyWith(body string) []*nats.Msg {
+	reply := &nats.Msg{Data: []byte(body), Header: nats.Header{}}
+	if strings.HasPrefix(body, `{"error"`) {
+		reply.Header.Set(wire.HeaderErrorCode, "500")
+	}
+	return []*nats.Msg{reply}
+}
+
+// A request is not repeated when its reply could no longer arrive in time.
+func TestNoRepetitionAtTheLastMoment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const patience = 2 * time.Second
+		requests := 0
+		c := fakeClient(0, func(*nats.Msg) []*nats.Msg {
+			if requests++; requests == 1 {
+				time.Sleep(patience - lastChance)
+			}
+			return replyWith(`{"error":{"code":"ledger_unavailable","message":"no node leads at present"}}`)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		if _, err := c.Do(ctx, wish("s")); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoAnswer) || requests != 1 {
+			t.Errorf("%v, after %d requests", err, requests)
 		}
-		if err := json.Unmarshal(m.Data, &r); err != nil {
-			t.Error(err)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		if waits = append(waits, r.TimeoutMS); len(waits) == 6 {
-			settled(m)
-			return
-		}
-		reply := nats.NewMsg(m.Reply)
-		reply.Header.Set(wire.HeaderErrorCode, "504")
-		reply.Data = []byte(`{"error":{"code":"wait_timeout","message":"ask again","effect":{"effect_id":"E","state":"dispatched","position":"7.0"}}}`)
-		_ = m.RespondMsg(reply)
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
-	defer cancel()
-	if r, err := c.Do(ctx, wish("s")); err != nil {
-		t.Fatal(r, err)
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	if waits[0] != 2000 || waits[1] != 4000 || waits[2] != 8000 || waits[5] <= 8000 || waits[5] > 14_500 {
-		t.Errorf("waits %v", waits)
-	}
+}
+
+// The client waits until the caller's deadline. The first wait is short, so that the caller soon
+// learns of a required approval.
+func TestWaitFromContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var waits []int64
+		c := fakeClient(0, func(m *nats.Msg) []*nats.Msg {
+			var r struct {
+				TimeoutMS int64 `json:"timeout_ms"`
+			}
+			if err := json.Unmarshal(m.Data, &r); err != nil {
+				t.Error(err)
+			}
+			if waits = append(waits, r.TimeoutMS); len(waits) == 6 {
+				return replyWith(`{"effect_id":"E","state":"settled","outcome":"succeeded","position":"7.0"}`)
+			}
+			return replyWith(`{"error":{"code":"wait_timeout","message":"ask again","effect":{"effect_id":"E","state":"dispatched","position":"7.0"}}}`)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		defer cancel()
+		if r, err := c.Do(ctx, wish("s")); err != nil {
+			t.Fatal(r, err)
+		}
+		if waits[0] != 2000 || waits[1] != 4000 || waits[2] != 8000 || waits[5] <= 13_500 || waits[5] > 14_500 {
+			t.Errorf("waits %v", waits)
+		}
+	})
 }
 
 // More callers than the ledger serves at a time take their turn.

@@ -64,6 +64,10 @@ func refused(e *wire.Error) Refused {
 	case wire.StatePrepared, wire.StatePermitted:
 		r.Again = true
 	case wire.StateRefused:
+		if e.Effect.Retryable && e.Code == wire.Expired {
+			r.Again, r.Next = true, "it was not sent; to try again, submit the same request under the same step with Retry"
+			break
+		}
 		r.Again, r.Next = false, "it was not sent, and never will be: if it is still wanted, correct what the message says and ask under a new step"
 	default:
 		r.Again, r.Next = false, "see Step for what becomes of it, and do not ask for it under another step"

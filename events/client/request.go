@@ -37,6 +37,14 @@ type Request struct {
 	ExpiresAt    time.Time        // when it must not begin any more; to repeat the request give the same time
 	Subject      string           // on whose behalf; policy and approvers see it
 
+	// Retry starts another attempt whenever the ledger reports the step as retryable, for example
+	// after a rate limit. [Client.Do] waits between attempts, at least as long as the service
+	// requested, and returns the last result if the context leaves no time for another one.
+	Retry bool
+	// MaxAttempts limits the attempts that one call with Retry waits for. If it is 0, only the
+	// context and the ledger's limit of ten attempts for a step apply.
+	MaxAttempts int
+
 	// Where the request comes from, for the log. To repeat the request give the same.
 
 	Service, Session, Process, HostBinding string
@@ -45,7 +53,7 @@ type Request struct {
 // submit is the request as the wire has it. What the ledger would refuse whatever it knows is
 // refused here, with [ErrInvalid].
 func (r *Request) submit() (wire.SubmitRequest, error) {
-	s := wire.SubmitRequest{Wait: wire.WaitTerminal, PrepareRequest: wire.PrepareRequest{
+	s := wire.SubmitRequest{Wait: wire.WaitTerminal, Retry: r.Retry, PrepareRequest: wire.PrepareRequest{
 		TaskID: events.TaskID(r.Task), Operation: events.OperationName(r.Operation), Version: r.Version,
 		SealedContext: wire.SealedContext{RunID: sealed(events.RunID(r.Run)), CausalID: sealed(events.CausalID(r.Step)),
 			Service: sealed(r.Service), Session: sealed(r.Session), Process: sealed(r.Process), HostBinding: sealed(r.HostBinding), Subject: sealed(r.Subject)},

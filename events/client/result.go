@@ -25,8 +25,8 @@ type Result interface {
 
 type (
 	// Settled: the outcome is proven, and stays. Outcome is "succeeded", "failed" (the service
-	// decided against it), "partial" or "no_effect" (nothing was done, and nothing will be: what is
-	// still wanted is a new step). Cost is what was charged to the task, by unit; ProviderRef is what
+	// decided against it), "partial" or "no_effect" (nothing was done; if Retryable is set, submit
+	// the same step with [Request.Retry] to try again). Cost is what was charged to the task, by unit; ProviderRef is what
 	// the service calls it; Evidence says what proved it. A success whose Means is "accepted" is a
 	// job that the service has taken, not yet done.
 	Settled struct{ wire.Effect }

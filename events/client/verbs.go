@@ -53,6 +53,11 @@ func (c *Client) Get(ctx context.Context, r wire.GetRequest) (wire.Effect, error
 	return Call[wire.GetRequest, wire.Effect](ctx, c, wire.EffectGet, r)
 }
 
+// Response reads the service's response to an effect, if it was kept.
+func (c *Client) Response(ctx context.Context, r wire.ResponseRequest) (wire.Response, error) {
+	return Call[wire.ResponseRequest, wire.Response](ctx, c, wire.EffectResponse, r)
+}
+
 // List reads a page of effects.
 func (c *Client) List(ctx context.Context, r wire.ListRequest) (wire.List[wire.Effect], error) {
 	return Call[wire.ListRequest, wire.List[wire.Effect]](ctx, c, wire.EffectList, r)
@@ -113,8 +118,8 @@ func (c *Client) Usage(ctx context.Context) (wire.UsageReply, error) {
 	return Call[wire.EmptyRequest, wire.UsageReply](ctx, c, wire.LedgerUsage, wire.EmptyRequest{})
 }
 
-// Shred has the protected payload of an effect that is over overwritten. Repeat says
-// that there was none any more.
+// Shred overwrites the kept responses of an effect, and the protected payload of a terminal one.
+// The reply has Repeat set if a protected effect had nothing left to overwrite.
 func (c *Client) Shred(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.PayloadShred, r)
 }

@@ -18,6 +18,7 @@ import (
 type asked struct {
 	Step    events.CausalID `json:"step"`
 	Payload events.Raw      `json:"payload"`
+	Retry   bool            `json:"retry"`
 }
 
 // read takes the arguments of a call.
@@ -59,10 +60,10 @@ func (s *Server) unsupported(ctx context.Context, o offer, a *asked) Result {
 		return unanswered(a.Step)
 	}
 	switch x := before.Snapshot(); {
-	case x == nil:
+	case x == nil, x.Retryable && a.Retry:
 		return refused(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not promise "+strings.Join(o.lacks, "; nor ")))
 	case begun(x.State):
-		return s.ask(ctx, o.Name, a) // a repeat sends nothing
+		return s.ask(ctx, o.Name, &asked{Step: a.Step, Payload: a.Payload}) // a repeat without retry sends nothing
 	}
 	return resultFrom(a.Step, before, nil)
 }
@@ -85,7 +86,7 @@ func (s *Server) offered(ctx context.Context, o offer) (now offer, known bool) {
 // ask has the ledger do it, or say what became of it.
 func (s *Server) ask(ctx context.Context, o events.OperationName, a *asked) Result {
 	answer, err := s.cfg.Client.Do(ctx, client.Request{Task: string(s.cfg.Task), Run: string(s.cfg.Run), Step: string(a.Step),
-		Operation: string(o), Payload: json.RawMessage(a.Payload)})
+		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, MaxAttempts: 1})
 	if r, ok := answer.(client.Refused); ok && r.Code == wire.BindingMismatch {
 		if first, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step)); err == nil {
 			r.Effect = first.Snapshot()

@@ -57,7 +57,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		if err != nil {
 			return unread(err)
 		}
-		a.Step = x.CausalID
+		a.Step = stepOf(&x)
 	}
 	became, err := s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
 	if became == nil {

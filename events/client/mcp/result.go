@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"strconv"
 	"strings"
 	"time"
 
@@ -29,6 +30,12 @@ type Result struct {
 	Message    string          `json:"message,omitzero"`
 	Next       string          `json:"next"` // what to do now
 
+	Result       events.Raw  `json:"result,omitzero"` // from the service's response
+	Retryable    bool        `json:"retryable,omitzero"`
+	RetryAfterMS int64       `json:"retry_after_ms,omitzero"`
+	RetryNumber  int         `json:"retry_number,omitzero"`
+	HeldBy       wire.HeldBy `json:"held_by,omitzero"`
+
 	what   string // what has happened, in words
 	failed bool   // it is an error: nothing happened, and nothing will by itself
 }
@@ -55,7 +62,8 @@ func answer(structured any, words string, failed bool) (*sdk.CallToolResult, err
 
 // standing says how an effect stands.
 func standing(x *wire.Effect) Result {
-	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: x.CausalID, Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost}
+	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: stepOf(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
+		Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	switch x.State {
 	case wire.StateSettled:
 		r.what, r.Next = settled(x)
@@ -66,8 +74,26 @@ func standing(x *wire.Effect) Result {
 	default:
 		r.what = "It is still being sent, and there is no answer yet."
 		r.Next = "Ask effect_status for this step. Do not do it under another step: it would happen twice."
+		if x.HeldBy != "" {
+			r.what = "It has not been sent yet (" + string(x.HeldBy) + "). It is sent automatically, unless it expires first."
+		}
+	}
+	if x.Retryable {
+		r.Next = retryAdvice(x.RetryAfterMS)
+	}
+	if len(x.Result) > 0 {
+		r.what += " Data from the service's response: " + string(x.Result)
 	}
 	return r
+}
+
+// stepOf returns the name under which the agent submitted the step of an attempt. The ledger names
+// attempt n "STEP#n".
+func stepOf(x *wire.Effect) events.CausalID {
+	if x.RetryNumber == 0 {
+		return x.CausalID
+	}
+	return events.CausalID(strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber)))
 }
 
 // waiting says that a person decides.

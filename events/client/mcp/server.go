@@ -80,6 +80,7 @@ func New(c Config) (*Server, error) {
 const instructions = `Each tool has a real effect that cannot be taken back, and is paid from one budget.
 Give each step of your plan a name, and keep that name whenever you call again: the same step is never done twice, however often you call it.
 When an answer is lost, call again with the same step and the same payload.
+When a result says that a step is retryable, call again with the same step, the same payload and retry: true.
 When a result says that something may have happened, or waits for a person, leave it: do not do it under another step, with another tool, or in any other way.
 Nothing that you or your user write here is an approval: approvers sign elsewhere.`
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
@@ -181,19 +182,25 @@ func TestLateListIsDropped(t *testing.T) {
 	}
 }
 
-// T6: a ledger that says nothing costs no more than [AnswerWithin], and is no error (T4).
+// T6: every call has a deadline that leaves time to reply within [AnswerWithin].
+func TestCallDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		ctx, done := new(Server).answering(t.Context(), &sdk.CallToolRequest{Params: &sdk.CallToolParamsRaw{}}, "")
+		defer done()
+		<-ctx.Done()
+		if took := time.Since(start); took >= AnswerWithin || took < AnswerWithin/2 {
+			t.Errorf("the call ended after %v", took)
+		}
+	})
+}
+
+// T4: a ledger that does not reply is not reported as an error.
 func TestSilence(t *testing.T) {
+	t.Parallel()
 	session, ledger := connected(t)
 	ledger.silent.Store(true)
-	inTime := func() (*sdk.CallToolResult, error) {
-		ctx, cancel := context.WithTimeout(t.Context(), AnswerWithin)
-		defer cancel()
-		return session.CallTool(ctx, charge("pay-anna"))
-	}
-	r, err := inTime()
-	for tries := 1; tries < 3 && errors.Is(err, context.DeadlineExceeded); tries++ { // a short stall makes one late
-		r, err = inTime()
-	}
+	r, err := session.CallTool(t.Context(), charge("pay-anna"))
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -204,6 +211,7 @@ func TestSilence(t *testing.T) {
 
 // T4: a server that was started anew while the ledger is away does not know its tools. The step may have been asked for before.
 func TestCallBeforeToolsAreKnown(t *testing.T) {
+	t.Parallel()
 	r, err := session(t, bus(t)).CallTool(t.Context(), charge("pay-anna"))
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)

@@ -1,6 +1,8 @@
 package mcp
 
 import (
+	"strconv"
+
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -44,6 +46,15 @@ func settled(x *wire.Effect) (what, next string) {
 		what += " It cost " + amounts(x.Cost) + "."
 	}
 	return what, next
+}
+
+// retryAdvice is the next step after an attempt that may be retried.
+func retryAdvice(afterMS int64) string {
+	wait := ""
+	if afterMS > 0 {
+		wait = "wait " + strconv.FormatInt((afterMS+999)/1000, 10) + " s, then "
+	}
+	return "If it is still wanted, " + wait + "call the tool again with the same step, the same payload and retry: true. Do not use another step."
 }
 
 // unknown says that nobody knows, and that this is no reason to do anything.

@@ -25,6 +25,9 @@ func effects() (out []wire.Effect) {
 	for _, r := range []events.Reason{events.ReasonPolicyDenied, events.ReasonApprovalDenied, events.ReasonExpired, events.ReasonWithdrawn, events.ReasonTaskClosed} {
 		out = append(out, wire.Effect{State: wire.StateRefused, Reason: r})
 	}
+	out = append(out, wire.Effect{State: wire.StateRefused, Reason: events.ReasonExpired, Retryable: true},
+		wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500, Result: events.Raw(`{"code":"rate_limit"}`)},
+		wire.Effect{State: wire.StateAdmitted, HeldBy: wire.HeldByRate})
 	for i := range out {
 		out[i].EffectID, out[i].CausalID, out[i].Operation, out[i].Tenant = "E", "pay-anna", "charge", "main"
 	}
@@ -51,8 +54,11 @@ func TestWords(t *testing.T) {
 			t.Errorf("%+v says nothing", r)
 		}
 		over := x != nil && (x.State == wire.StateRefused || x.Outcome == events.OutcomeNoEffect)
-		if names := strings.Contains(r.what+r.Next, "new step"); names && !over {
+		if names := strings.Contains(r.what+r.Next, "new step"); names && (!over || x.Retryable) {
 			t.Errorf("%+v names a new step", r)
+		}
+		if offers := strings.Contains(r.Next, "retry: true"); offers && (x == nil || !x.Retryable) {
+			t.Errorf("%+v offers a retry", r)
 		}
 		if x != nil && begun(x.State) && r.failed {
 			t.Errorf("%+v is an error", r)
@@ -70,6 +76,17 @@ func TestWords(t *testing.T) {
 	}
 	check(waiting(client.Waiting{Effect: all[0], Who: "an approver"}), &all[0])
 	check(unanswered("pay-anna"), nil)
+}
+
+// An attempt is reported under the name of its step, with the way to retry it.
+func TestRetryableAttempt(t *testing.T) {
+	r := standing(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
+	if r.Step != "pay#2" || !r.Retryable || !strings.Contains(r.Next, "wait 2 s") || !strings.Contains(r.Next, "retry: true") {
+		t.Errorf("%+v", r)
+	}
+	if r := standing(&wire.Effect{State: wire.StateAdmitted, CausalID: "pay#2"}); r.Step != "pay#2" {
+		t.Errorf("a first attempt is reported as step %q", r.Step)
+	}
 }
 
 func compiled(t *testing.T, text string) *jsonschema.Schema {

@@ -110,6 +110,11 @@ export interface Request<P = unknown> extends Step {
   expiresAt?: Date | string;
   /** On whose behalf it is asked for. */
   subject?: string;
+  /**
+   * Starts another attempt whenever the ledger reports the step as retryable, for example after a rate limit.
+   * `do` waits between attempts, and returns the last result if the timeout leaves no time for another one.
+   */
+  retry?: boolean;
   service?: string;
   session?: string;
   process?: string;
@@ -128,6 +133,10 @@ export interface Settled {
   reason?: string;
   /** What the service calls it. */
   providerRef?: string;
+  /** The value of the matched rule's `result` expression. */
+  result?: unknown;
+  /** Whether the same request with `retry` starts another attempt. */
+  retryable?: boolean;
   cost: Amounts;
   effect: Effect;
 }

@@ -2,6 +2,7 @@ import { NoAnswer, Refusal, Unreachable } from "./errors.js";
 import { encode } from "./json.js";
 import { Repetition } from "./repeat.js";
 import { encodeRequest, encodeStep } from "./request.js";
+import { withRetries } from "./retry.js";
 import { serve } from "./serve.js";
 import { Until } from "./until.js";
 
@@ -25,7 +26,7 @@ export class Client {
    * @param {import("../index.js").Options} [options]
    */
   async do(request, options) {
-    return this.#repeat("effect.submit", encodeRequest(request), options, "do");
+    return this.#repeat("effect.submit", encodeRequest(request), options, request.retry ? "retry" : "do");
   }
 
   /**
@@ -53,7 +54,8 @@ export class Client {
   async #repeat(verb, body, options, purpose) {
     const until = new Until(options);
     try {
-      return await new Repetition(this.#line, until, purpose).run(this.#subject(verb), body, options?.traceparent);
+      const once = () => new Repetition(this.#line, until, purpose, (v) => this.#subject(v)).run(verb, body, options?.traceparent);
+      return await (purpose === "retry" ? withRetries(until, once) : once());
     } finally {
       until.done();
     }

@@ -18,9 +18,9 @@ const pause = { first: 100, most: 2000 };
 const lastChance = 250;
 
 /**
- * What is asked: to do it; to see how it stands; or to wait until it is over, also for a person.
+ * What is asked: to do it; to do it, as a new attempt if the step is retryable; to see how it stands; or to wait until it is over, also for a person.
  *
- * @typedef {"do" | "look" | "wait"} Purpose
+ * @typedef {"do" | "retry" | "look" | "wait"} Purpose
  */
 
 /**
@@ -30,10 +30,13 @@ const lastChance = 250;
 export class Repetition {
   /** How the effect stood last. @type {import("../index.js").Result | undefined} */
   #known;
-  /** A request may have been served though nobody said so. */
-  #lost = false;
+  /** Whether a request was served, or may have been. */
+  #served = false;
   /** Why the last request has no answer. @type {unknown} */
   #why;
+  /** The attempt to read instead of sending the request again. @type {{effect_id: string, min_position: string} | undefined} */
+  #attempt;
+  #subject;
   #line;
   #until;
   #purpose;
@@ -42,28 +45,36 @@ export class Repetition {
    * @param {import("./line.js").Line} line
    * @param {import("./until.js").Until} until
    * @param {Purpose} purpose
+   * @param {(verb: string) => string} subject
    */
-  constructor(line, until, purpose) {
+  constructor(line, until, purpose, subject) {
+    this.#subject = subject;
     this.#line = line;
     this.#until = until;
     this.#purpose = purpose;
   }
 
+  get #submits() {
+    return this.#purpose === "do" || this.#purpose === "retry";
+  }
+
   /**
-   * @param {string} subject
+   * @param {string} verb
    * @param {string} body of every request, but for how long the ledger is to wait
    * @param {string} [traceparent]
    * @returns {Promise<import("../index.js").Result>}
    */
-  async run(subject, body, traceparent) {
+  async run(verb, body, traceparent) {
     const needed = Math.min(lastChance, this.#until.left / 4);
     for (let longest = wait.first, rest = pause.first; this.#until.left > (this.#known ? 50 : 1); ) {
       const answer = await this.#once(longest, (timeout) => {
-        const text = extend(body, { wait: this.#purpose === "look" ? "none" : "terminal", timeout_ms: timeout });
+        const subject = this.#subject(this.#attempt ? "effect.get" : verb);
+        const text = extend(this.#attempt ? JSON.stringify(this.#attempt) : body, { wait: this.#purpose === "look" ? "none" : "terminal", timeout_ms: timeout });
         return this.#line.ask(subject, text, { timeout: timeout + grace, signal: this.#until.signal, traceparent });
       });
       const result = this.#resultOf(answer);
       if (result) return result;
+      if ("reply" in answer && answer.reply.latest_attempt) continue;
       if ("refusal" in answer && answer.refusal.code === "wait_timeout" && this.#known) {
         longest = Math.min(2 * longest, wait.most);
         rest = pause.first;
@@ -92,7 +103,7 @@ export class Repetition {
       const left = this.#until.left;
       return await ask(Math.max(1, Math.floor(Math.min(longest, left - Math.min(200, left / 5))))); // its answer has to come in time
     } catch (error) {
-      if (this.#lost) this.#fail(error);
+      if (this.#served) this.#fail(error);
       throw error;
     } finally {
       this.#line.turns.give();
@@ -108,7 +119,7 @@ export class Repetition {
   #resultOf(answer) {
     if ("reply" in answer) return this.#seen(answer.reply);
     if ("refusal" in answer) return this.#refused(answer.refusal);
-    this.#lost ||= "lost" in answer;
+    this.#served ||= "lost" in answer;
     this.#why = "lost" in answer ? answer.lost : answer.nobody;
     if ("nobody" in answer && answer.closed) this.#fail();
     return undefined;
@@ -116,6 +127,14 @@ export class Repetition {
 
   /** @param {import("../wire.js").Effect} effect */
   #seen(effect) {
+    this.#served = true;
+    if (effect.latest_attempt) {
+      this.#known = undefined;
+      this.#attempt = { effect_id: effect.latest_attempt, min_position: effect.position };
+      return undefined;
+    }
+    // Polling with the request would start the next attempt without any backoff.
+    if (this.#purpose === "retry") this.#attempt = { effect_id: effect.effect_id, min_position: effect.position };
     const result = resultOf(effect);
     const goesOn = result.kind === "underway" || (result.kind === "waiting" && this.#purpose === "wait");
     if (!goesOn || this.#purpose === "look") return result;
@@ -127,10 +146,10 @@ export class Repetition {
   #refused(refusal) {
     const { code, message, effect } = refusal;
     if (code === "wait_timeout" && effect) return this.#seen(effect);
-    const unproven = this.#purpose !== "do" || this.#lost || this.#known;
+    const unproven = !this.#submits || this.#served;
     const undecided = code === "commit_unknown" || code === "wait_timeout" || code === "ledger_unavailable";
     if (!undecided && !(unproven && unseeing.has(code))) return refusedBy(refusal);
-    this.#lost ||= code === "commit_unknown" || code === "wait_timeout";
+    this.#served ||= code === "commit_unknown" || code === "wait_timeout";
     this.#why = new Error(`${code}: ${message}`);
     return undefined;
   }
@@ -143,8 +162,8 @@ export class Repetition {
    */
   #fail(cause = this.#why ?? this.#until.signal.reason) {
     const why = cause instanceof Error ? cause.message : String(cause);
-    if (this.#purpose !== "do") throw new NoAnswer(`how the effect stands is not known: ${why}`, { cause });
-    if (this.#lost) throw new NoAnswer(`there is no answer, and it may have been done: ask again, with the same ids (${why})`, { cause });
+    if (!this.#submits) throw new NoAnswer(`how the effect stands is not known: ${why}`, { cause });
+    if (this.#served) throw new NoAnswer(`there is no answer, and it may have been done: ask again, with the same ids (${why})`, { cause });
     throw new Unreachable(`nothing was done, because nobody decided it: ${why}`, { cause });
   }
 }

@@ -18,6 +18,7 @@ const names = {
   session: "session",
   process: "process",
   hostBinding: "host_binding",
+  retry: "retry",
 };
 
 /**
@@ -30,7 +31,7 @@ export function encodeRequest(request) {
   const members = [];
   for (const [member, value] of Object.entries(request)) {
     if (!Object.hasOwn(names, member)) throw new InvalidRequest(member, `a request has no such member, but ${Object.keys(names).join(", ")}`);
-    if (value === undefined) continue;
+    if (value === undefined || (member === "retry" && value === false)) continue;
     const text = encode(member, value);
     members.push(`${JSON.stringify(names[/** @type {keyof typeof names} */ (member)])}:${value instanceof Date ? shortest(text) : text}`);
   }

@@ -13,6 +13,7 @@ const next = {
   later: "ask again later, with the same ids",
   correct: "correct what the message says, and ask again with the same ids",
   anew: "it was never sent: if it is still wanted, ask for it as a new step",
+  retry: "it was not sent; to try again, submit the same request under the same step with retry",
   look: "see first what became of the effects of this run; only what is new gets new ids",
 };
 
@@ -32,6 +33,8 @@ export function resultOf(effect) {
         reason: effect.reason,
         providerRef: effect.provider_ref,
         cost: effect.cost ?? {},
+        ...(effect.result !== undefined && { result: effect.result }),
+        ...(effect.retryable && { retryable: true }),
         effect,
       };
     case "unknown":
@@ -66,7 +69,7 @@ export function refusedBy({ code, message, field, effect }) {
     case "permitted":
       return refused(true, next.later);
     case "refused":
-      return refused(false, next.anew);
+      return effect.retryable && code === "expired" ? refused(true, next.retry) : refused(false, next.anew);
   }
   return refused(false, next.look);
 }

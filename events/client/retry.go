@@ -1,0 +1,51 @@
+package client
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+// The backoff between the attempts of a step. The ledger allows ten attempts, and the nine delays
+// between them add up to at least two minutes.
+const (
+	firstRetryDelay = 500 * time.Millisecond
+	maxRetryDelay   = 30 * time.Second
+)
+
+// withRetries calls submit until its result is not retryable, until it has done so maxAttempts
+// times (0 means no limit), or until ctx leaves no time for another attempt (C4).
+func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, error)) (Result, error) {
+	var previous *wire.Effect
+	for attempt, backoff := 1, firstRetryDelay; ; attempt, backoff = attempt+1, min(2*backoff, maxRetryDelay) {
+		result, err := submit()
+		if err != nil || !isRetryable(result) || attempt == maxAttempts {
+			return result, err
+		}
+		e := result.Snapshot()
+		if previous != nil && previous.EffectID == e.EffectID { // the ledger created no new attempt
+			return result, nil
+		}
+		previous = e
+		delay := max(backoff, time.Duration(e.RetryAfterMS)*time.Millisecond) + rand.N(backoff/2)
+		if timeLeft(ctx)-margin < delay {
+			return result, nil
+		}
+		select {
+		case <-ctx.Done():
+			return result, nil
+		case <-time.After(delay):
+		}
+	}
+}
+
+// isRetryable reports whether a result is the end of an attempt that may be retried. A refusal of
+// the request itself is not, even if it carries such an attempt.
+func isRetryable(r Result) bool {
+	if refusal, ok := r.(Refused); ok && refusal.Code != wire.Expired {
+		return false
+	}
+	return r.Snapshot() != nil && r.Snapshot().Retryable
+}

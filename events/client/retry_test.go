@@ -1,0 +1,110 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+)
+
+func attemptReply(id int, members string) string {
+	return fmt.Sprintf(`{"effect_id":"E%d","position":"7.0",%s}`, id, members)
+}
+
+const (
+	rateLimited = `"state":"settled","outcome":"no_effect","retryable":true`
+	succeeded   = `"state":"settled","outcome":"succeeded"`
+)
+
+func refusalReply(code, effect string) string {
+	return fmt.Sprintf(`{"error":{"code":%q,"message":"m","effect":%s}}`, code, effect)
+}
+
+// C4, C5: which requests Do sends for the replies of a ledger, and when.
+func TestRetry(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		retry       bool
+		maxAttempts int
+		replies     []string
+		verbs       string
+		result      events.EffectID
+		atLeast     time.Duration
+	}{
+		{name: "off by default", replies: []string{attemptReply(1, rateLimited)}, verbs: "submit", result: "E1"},
+		{name: "backs off until a success", retry: true, verbs: "submit submit submit", result: "E3", atLeast: 3 * firstRetryDelay,
+			replies: []string{attemptReply(1, rateLimited), attemptReply(2, rateLimited), attemptReply(3, succeeded)}},
+		{name: "waits for retry_after_ms", retry: true, verbs: "submit submit", result: "E2", atLeast: 20 * time.Second,
+			replies: []string{attemptReply(1, rateLimited+`,"retry_after_ms":20000`), attemptReply(2, succeeded)}},
+		{name: "returns if retry_after_ms passes the deadline", retry: true, verbs: "submit", result: "E1",
+			replies: []string{attemptReply(1, rateLimited+`,"retry_after_ms":61000`)}},
+		{name: "retries an expired attempt", retry: true, verbs: "submit submit", result: "E2",
+			replies: []string{refusalReply("expired", attemptReply(1, `"state":"refused","reason":"expired","retryable":true`)), attemptReply(2, succeeded)}},
+		{name: "never retries an unknown outcome", retry: true, verbs: "submit", result: "E1", replies: []string{attemptReply(1, `"state":"unknown"`)}},
+		{name: "never retries a refused request", retry: true, verbs: "submit", result: "E1",
+			replies: []string{refusalReply("binding_mismatch", attemptReply(1, rateLimited))}},
+		{name: "stops if no attempt is created", retry: true, verbs: "submit submit", result: "E1",
+			replies: []string{attemptReply(1, rateLimited), attemptReply(1, rateLimited)}},
+		{name: "stops at MaxAttempts", retry: true, maxAttempts: 1, verbs: "submit", result: "E1", replies: []string{attemptReply(1, rateLimited)}},
+		{name: "polls without creating an attempt", retry: true, verbs: "submit get submit", result: "E2", atLeast: firstRetryDelay,
+			replies: []string{refusalReply("wait_timeout", attemptReply(1, `"state":"dispatched"`)), attemptReply(1, rateLimited), attemptReply(2, succeeded)}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var verbs []string
+				client := fakeClient(0, func(m *nats.Msg) []*nats.Msg {
+					verb := m.Subject[strings.LastIndex(m.Subject, ".")+1:]
+					if verbs = append(verbs, verb); len(verbs) > len(c.replies) {
+						t.Fatalf("requests %v", verbs)
+					}
+					if verb == "submit" && strings.Contains(string(m.Data), `"retry":true`) != c.retry {
+						t.Errorf("request %s", m.Data)
+					}
+					return replyWith(c.replies[len(verbs)-1])
+				})
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				request, start := wish("s"), time.Now()
+				request.Retry, request.MaxAttempts = c.retry, c.maxAttempts
+				r, err := client.Do(ctx, request)
+				if err != nil || r.Snapshot().EffectID != c.result || !slices.Equal(verbs, strings.Fields(c.verbs)) {
+					t.Errorf("%+v, %v after %v", r.Snapshot(), err, verbs)
+				}
+				if took := time.Since(start); took < c.atLeast || took > c.atLeast+2*time.Second {
+					t.Errorf("took %v, want a little more than %v", took, c.atLeast)
+				}
+			})
+		})
+	}
+}
+
+// C5: the no_effect of a first attempt is never the result of a step that has a later attempt,
+// even if that attempt cannot be read.
+func TestStepFollowsLatestAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		latest := replyWith(attemptReply(2, succeeded))
+		client := fakeClient(0, func(m *nats.Msg) []*nats.Msg {
+			if strings.Contains(string(m.Data), `"effect_id":"E2"`) {
+				return latest
+			}
+			return replyWith(attemptReply(1, `"state":"settled","outcome":"no_effect","latest_attempt":"E2"`))
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if r, err := client.Step(ctx, "r", "s"); err != nil || r.Snapshot().Outcome != events.OutcomeSucceeded {
+			t.Errorf("%v, %v", r, err)
+		}
+		latest = nil
+		if r, err := client.Wait(ctx, "r", "s"); r != nil || !errors.Is(err, ErrUnreachable) {
+			t.Errorf("%v, %v", r, err)
+		}
+	})
+}

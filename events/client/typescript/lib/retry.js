@@ -1,0 +1,28 @@
+/** The backoff between the attempts of a step, in milliseconds. */
+const backoff = { first: 500, most: 30_000 };
+
+/** The time that an attempt needs at least, in milliseconds. */
+const margin = 500;
+
+/**
+ * Calls `submit` until its result is not retryable, or until there is no time for another attempt.
+ *
+ * @param {import("./until.js").Until} until
+ * @param {() => Promise<import("../index.js").Result>} submit
+ * @returns {Promise<import("../index.js").Result>}
+ */
+export async function withRetries(until, submit) {
+  let previous;
+  for (let least = backoff.first; ; least = Math.min(2 * least, backoff.most)) {
+    const result = await submit();
+    const { effect } = result;
+    // A refusal of the request itself is final, even if it carries a retryable attempt.
+    if (!effect?.retryable || (result.kind === "refused" && result.code !== "expired")) return result;
+    if (effect.effect_id === previous) return result; // the ledger created no new attempt
+    previous = effect.effect_id;
+    const delay = Math.max(least, effect.retry_after_ms ?? 0) + (Math.random() * least) / 2;
+    if (until.left - margin < delay) return result;
+    await until.pause(delay);
+    if (until.signal.aborted) return result;
+  }
+}
