@@ -1,8 +1,8 @@
-// Command print writes the exported API of packages as Go source without bodies: what a program can
-// use, with all that signatures, fields and methods reach. The directory released beside it was
-// written so in a checkout of version 0.1.0 (commit 4532134), from its root:
+// Command print writes the exported API of packages as Go source without function bodies,
+// including every type that their signatures, fields and methods reach. Each directory in
+// ../released was written by running it from the root of a checkout of that version:
 //
-//	go run print/main.go released ./events ./events/{wire,client,checkpoint,archive,schema} ./dispatcher ./embedded
+//	go run print/main.go released/VERSION ./events ./events/{wire,client,checkpoint,archive,schema} ./dispatcher ./embedded
 package main
 
 import (
@@ -19,11 +19,15 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
 
 const module = "github.com/effectd/effectd"
+
+// generatedName matches the names that the compiler gives to unnamed results.
+var generatedName = regexp.MustCompile(`#rv\d+`)
 
 func main() {
 	to, packages := os.Args[1], os.Args[2:]
@@ -139,7 +143,7 @@ func source(pkg *types.Package, objects map[string]types.Object) []byte {
 		imports[alias] = other.Path()
 		return alias
 	}
-	say := func(t types.Type) string { return types.TypeString(t, name) }
+	say := func(t types.Type) string { return generatedName.ReplaceAllString(types.TypeString(t, name), "_") }
 	var body bytes.Buffer
 	for _, key := range slices.Sorted(maps.Keys(objects)) {
 		switch o := objects[key].(type) {

@@ -1,0 +1,101 @@
+// Command report reads the output of go test -json, prints it like plain go test, and fails if a
+// test failed or was skipped without permission.
+//
+//	go test -json ./... | report ALLOWED-SKIPS
+//
+// A test may skip because it belongs to the soak tier, or because a line of the file ALLOWED-SKIPS
+// starts with its package and name.
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"strings"
+)
+
+const module = "github.com/effectd/effectd/"
+
+// soakSkip is the message of tiertest.Soak.
+const soakSkip = "soak tier: run with -tags soak"
+
+// slowSeconds is the duration from which a test is listed although it passed.
+const slowSeconds = 20
+
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64
+}
+
+func main() {
+	log.SetFlags(0)
+	if len(os.Args) != 2 {
+		log.Fatal("usage: go test -json ./... | report ALLOWED-SKIPS")
+	}
+	text, err := os.ReadFile(os.Args[1])
+	if err != nil {
+		log.Fatal(err)
+	}
+	problems, err := report(os.Stdout, os.Stdin, parseAllowed(string(text)))
+	if err != nil {
+		log.Fatal(err)
+	}
+	if len(problems) > 0 {
+		log.Fatal("\n", strings.Join(problems, "\n"))
+	}
+}
+
+// parseAllowed returns the set of "package test" that the lines of text start with.
+func parseAllowed(text string) map[string]bool {
+	allowed := map[string]bool{}
+	for line := range strings.Lines(text) {
+		if fields := strings.Fields(line); len(fields) >= 2 && !strings.HasPrefix(line, "#") {
+			allowed[fields[0]+" "+fields[1]] = true
+		}
+	}
+	return allowed
+}
+
+// report copies the output of packages and of failed tests to w, and returns one line for each
+// failure and for each skip that is not allowed.
+func report(w io.Writer, r io.Reader, allowed map[string]bool) (problems []string, err error) {
+	output := map[string]string{} // of the tests that are running
+	for events := json.NewDecoder(bufio.NewReader(r)); events.More(); {
+		var e event
+		if err := events.Decode(&e); err != nil {
+			return nil, fmt.Errorf("read test events: %w", err)
+		}
+		pkg := strings.TrimPrefix(e.Package, module)
+		name, text := pkg+" "+e.Test, ""
+		switch {
+		case e.Action == "output" && e.Test != "":
+			output[name] += e.Output
+			continue
+		case e.Action == "output" && e.Output != "PASS\n", e.Action == "build-output":
+			text = e.Output
+		case e.Action == "fail":
+			text, problems = output[name], append(problems, "failed: "+name)
+			if e.Test == "" { // after a panic or a timeout, the running tests have no event of their own
+				for running, unfinished := range output {
+					if strings.HasPrefix(running, name) {
+						text += unfinished
+					}
+				}
+			}
+		case e.Action == "skip" && e.Test != "" && !allowed[name] && !strings.Contains(output[name], soakSkip):
+			text, problems = output[name], append(problems, "skipped, and not in the list of allowed skips: "+name)
+		case e.Action == "pass" && e.Test != "" && e.Elapsed >= slowSeconds:
+			text = fmt.Sprintf("slow\t%s\t%.0fs\n", name, e.Elapsed)
+		case e.Action != "pass" && e.Action != "skip":
+			continue
+		}
+		delete(output, name)
+		if _, err := io.WriteString(w, text); err != nil {
+			return nil, err
+		}
+	}
+	return problems, nil
+}
