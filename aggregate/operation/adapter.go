@@ -75,6 +75,9 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 		c.section(n, "kind")
 	case KindExec:
 		out.Exec = c.exec(n)
+		if out.Exec.SecretsInEnv {
+			c.checkEnvNames(s.get("secrets"))
+		}
 	case KindFile:
 		out.file = c.fileWrite(n, l, out.Exposes)
 	default:
@@ -83,6 +86,15 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 	}
 	out.Precondition = c.precondition(out.Kind, s.get("precondition"), l, out.send, &headers)
 	out.Idempotency = c.idempotency(out.Kind, s.get("idempotency"), &headers)
+	if out.send != nil && out.send.transport != nil && out.send.transport.Auth != nil {
+		names := []string{out.KeyHeader()}
+		if out.Precondition != nil {
+			names = append(names, out.Precondition.Header)
+		}
+		if i := slices.IndexFunc(names, out.send.transport.Auth.setsHeader); i >= 0 {
+			c.fault(n.get("auth"), "sets the header %s, which carries the idempotency key or the precondition", names[i])
+		}
+	}
 	for _, key := range []string{"outcomes", "audit", "cleanup"} {
 		if n := s.get(key); out.Kind == KindFile && n != nil {
 			c.fault(n, "kind file proves its outcome itself")
@@ -116,6 +128,18 @@ func (c *compiler) exec(n *node) *Exec {
 		c.fault(sum, "want 64 lower-case hexadecimal characters")
 	}
 	return out
+}
+
+// checkEnvNames refuses secrets that would replace a variable that the dispatcher sets.
+func (c *compiler) checkEnvNames(secrets *node) {
+	if secrets == nil {
+		return
+	}
+	for _, name := range secrets.items {
+		if name.text == "PATH" || name.text == "LANG" || strings.HasPrefix(name.text, "EFFECTD_") {
+			c.fault(name, "PATH, LANG and EFFECTD_… are reserved in a program's environment; rename the secret")
+		}
+	}
 }
 
 var hexDigest = regexp.MustCompile(`^[0-9a-f]{64}$`)

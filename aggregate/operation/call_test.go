@@ -109,7 +109,8 @@ func TestBody(t *testing.T) {
 		{`{1: 2}`, ""},
 		{`9007199254740992`, ""},
 		{`1e300`, ""},
-		{`{"t": timestamp("2020-01-01T00:00:00Z")}`, ""},
+		{`{"t": timestamp("2020-01-01T00:00:00Z")}`, `{"t":"2020-01-01T00:00:00Z"}`},
+		{`{"d": duration("1s")}`, ""},
 	}
 	for _, tc := range cases {
 		c := mustCompile(t, strings.Replace(minimal("secrets: [TOKEN]\n"), "  url:", "  body: "+quoted(tc.body)+"\n  url:", 1))

@@ -148,7 +148,7 @@ func TestFaults(t *testing.T) {
 	}{
 		{"unknown key", "timeout: 2s ", "timeuot: 2s ", 13, "timeuot", "unknown key"},
 		{"unknown key below", "method: POST", "method: POST\n  retries: 3", 19, "adapter.retries", "unknown key"},
-		{"unknown key in a rule", "outcome: no_effect", "outcome: no_effect, retry: true", 28, "outcomes[2].retry", "unknown key"},
+		{"unknown key in a rule", "outcome: no_effect", "outcome: no_effect, again: true", 28, "outcomes[2].again", "unknown key"},
 		{"unknown key in query", "{method: GET, url:", "{method: GET, retries: 1, url:", 30, "reconcile.query.retries", "unknown key"},
 		{"unknown schema keyword", "minimum: 1", "minimun: 1", 8, "input.properties.amount.minimun", "unknown JSON Schema keyword"},
 		{"duplicate key", "payload: plain ", "version: 2 ", 15, "version", "duplicate"},
@@ -230,7 +230,7 @@ func TestFaults(t *testing.T) {
 		{"not exposed by index", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${payload['memo']}" `, 19, "adapter.url", "payload.memo"},
 		{"not exposed in query url", "key=${idempotency_key}", "key=${payload.memo}", 30, "reconcile.query.url", "payload.memo"},
 		{"whole payload in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${string(payload[payload.account])}" `, 19, "adapter.url", "name each field"},
-		{"precondition in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${precondition.etag}" `, 19, "adapter.url", "undeclared"},
+		{"sent_at in the url of the send", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${sent_at}" `, 19, "adapter.url", "undeclared"},
 		{"open template", "resource: account/${payload.account}", "resource: account/${payload.account", 9, "resource", "without its }"},
 		{"empty template", "resource: account/${payload.account}", "resource: account/${ }", 9, "resource", "empty ${}"},
 		{"list in a template", "resource: account/${payload.account}", "resource: account/${[payload.account]}", 9, "resource", "gives list"},

@@ -60,10 +60,11 @@ type Contract struct {
 	Concurrency int           // sends at a time
 	Payload     string        // [PayloadPlain] or [PayloadProtected]
 
-	Rate               Rate          // limits the sends across all nodes
-	WaitsIfUnreachable bool          // on_unreachable: wait
-	ResponseKeep       time.Duration // how long a response is kept; see [Contract.ResponseLimit]
-	ReturnResponse     bool          // every response is kept, and the producer may read it
+	Rate                 Rate          // limits the sends across all nodes
+	WaitsIfUnreachable   bool          // on_unreachable: wait
+	ResponseKeep         time.Duration // how long a response is kept; see [Contract.ResponseLimit]
+	ResponseKeepDeclared bool          // the file sets response_keep; if false, ResponseKeep is the default
+	ReturnResponse       bool          // every response is kept, and the producer may read it
 
 	Kind    string        // of the adapter
 	Exposes []string      // payload fields that policy and approvers see
@@ -235,7 +236,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 	var out *Contract
 	if root := c.parse(source); root != nil {
 		out = c.contract(root)
-		out.Text, out.File, out.Format = string(source), c.file, c.format
+		out.Text, out.File = string(source), c.file
 		if len(c.faults) == 0 { // else the values may not be JSON
 			doc := root.json().(map[string]any)
 			doc["v"] = int64(events.Format)
@@ -254,6 +255,7 @@ func (c *compiler) contract(root *node) *Contract {
 	s := c.section(root, c.since3(keys, "rate", "on_unreachable", "response_keep", "return_response")...)
 	c.integer(s.get("format"), 1, 1, 1) // of the file: there is one
 	out := &Contract{
+		Format:      c.format,
 		Name:        events.OperationName(c.token(s.need("name"))),
 		Version:     c.integer(s.need("version"), 1, events.MaxAmount, 0),
 		Expires:     c.duration(s.get("expires"), time.Second, maxExpires, DefaultExpires),

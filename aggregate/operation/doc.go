@@ -5,7 +5,7 @@
 //	                                 ├─ HTTPPreview, Show                    before it is bound
 //	                                 ├─ HTTPSend, FileWrite                  after the claim
 //	                                 ├─ Classify                             on the answer
-//	                                 └─ HTTPQuery, ClassifyQuery             to reconcile
+//	                                 └─ HTTPQuery, RunQuery                  to reconcile
 //
 // The package is pure: no clock, no randomness, no I/O. What a contract says is
 // a function of its text and of the arguments alone, so every reader of the log
@@ -20,7 +20,7 @@
 //	O3  A value fills a place and never changes structure: scheme and host are
 //	    the literal ones, a value is one path segment, one query component, one
 //	    header line or one segment of the resource.
-//	O4  Secrets stand in headers and bodies alone; what a resource or URL says
+//	O4  Secrets never appear in a URL; what a resource or URL says
 //	    of the payload is exposed to policy and approvers.
 //	O5  A bound is an integer in [0, 2^53−1] for every unit, or an error.
 //	O6  A rule whose evaluation fails is no match. No rule, no outcome.
@@ -34,4 +34,10 @@
 //	    fraction.
 //	O11 A contract is read by the rules of the format that the log was in when it was
 //	    registered: nothing that a later program does changes what it means.
+//	O12 A reference, an audit value and a result are scrubbed before their size is
+//	    checked. A result that fails or is too large never changes the outcome.
+//	O13 A query shows that an effect is absent only if it reached the last page, and
+//	    every page showed that. No page is read from another origin.
+//	O14 Credentials go only to the origin that they were declared for. A fingerprint
+//	    covers every secret that the send uses, and no token derived from one.
 package operation

@@ -2,9 +2,8 @@ package operation
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
-	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -39,12 +38,13 @@ type examiner struct {
 	*Contract
 	root *node
 	out  Examination
+	// precondition has every member that the contract reads. It is nil if none was found.
+	precondition events.Raw
 }
 
 // Examine tries every expression of a proposed contract.
 func Examine(c *Contract) Examination {
 	x := &examiner{Contract: c, root: (&compiler{format: c.Format}).parse([]byte(c.Text))}
-	x.out.Doubts = slices.Clone(c.warnings)
 	samples := c.samples()
 	for i := range samples {
 		samples[i].Payload = c.withSampleReferences(samples[i].Payload)
@@ -52,20 +52,30 @@ func Examine(c *Contract) Examination {
 	x.out.Payloads = len(samples)
 	if len(samples) == 0 {
 		x.doubt("input", "no payload was found that it allows, so nothing was tried", "give one in examples, beside type", true)
+		x.out.Doubts = append(x.out.Doubts, c.warnings...)
 		return x.out
 	}
+	x.precondition = x.choosePrecondition(samples[0])
 	for _, s := range samples {
 		x.target(s)
 		x.sent(s)
 	}
 	x.rules("outcomes", c.outcomes, samples)
-	x.hasty(samples[0])
+	x.checkAmbiguousStatuses(samples[0])
+	x.checkRepeatedMethod(samples[0])
 	if r := c.Reconcile; r != nil {
 		x.rules("reconcile.rules", r.rules, samples)
 		if x.find("reconcile.resubmit_rules") != nil {
 			x.rules("reconcile.resubmit_rules", c.resubmitRules, samples)
 		}
+		if next := x.find("reconcile.query.next"); next != nil {
+			x.term(next.key, r.query.next, x.answersFor(next, samples[0]), samples)
+		}
+		for i := range r.rules {
+			x.checkListRule(&r.rules[i])
+		}
 	}
+	x.out.Doubts = append(x.out.Doubts, c.warnings...)
 	slices.SortStableFunc(x.out.Doubts, func(a, b Doubt) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
 	return x.out
 }
@@ -75,7 +85,18 @@ func (x *examiner) doubt(key, says, next string, warning bool) {
 	if slices.ContainsFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key && (!d.Warning || warning) }) {
 		return
 	}
+	// The result of another effect has no schema, so a failure with the sample proves nothing.
+	if n := x.find(key); n != nil && strings.HasPrefix(says, "not computable") && readsResult.MatchString(n.text) {
+		return
+	}
 	x.out.Doubts = slices.DeleteFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key })
+	x.add(key, says, next, warning)
+}
+
+var readsResult = regexp.MustCompile(`\breferences\b\S*\bresult\b`)
+
+// add records a doubt, also if the key already has one.
+func (x *examiner) add(key, says, next string, warning bool) {
 	d := Doubt{Line: 1, Column: 1, Key: key, Says: says, Next: next, Warning: warning}
 	if at := x.find(key); at != nil {
 		d.Line, d.Column = at.line, at.column
@@ -151,60 +172,69 @@ func (x *examiner) unrendered(key string, err error, s sample) {
 // input is what an effect gives to expressions.
 func (x *examiner) input(s sample) Input {
 	resource, _ := x.Resource(s.Payload)
-	return Input{Payload: s.Payload, Resource: resource, EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M", IdempotencyKey: events.IdempotencyKey("ek_" + events.ZeroDigest),
+	return Input{Payload: s.Payload, Precondition: x.precondition, Resource: resource, EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M", IdempotencyKey: events.IdempotencyKey("ek_" + events.ZeroDigest),
 		ProviderRef: "ref-1", SentAt: time.Unix(1_700_000_000, 0), Secret: func(string) (string, bool) { return "secret", true }}
 }
 
-// preconditions are none, unless one is required, and one that has what the contract reads.
-func (x *examiner) preconditions() (out []events.Raw) {
-	p := x.Precondition
-	if p == nil || !p.Required {
-		out = append(out, nil)
+// choosePrecondition returns a valid precondition that has every member that the contract reads.
+// A precondition has no schema, so it prefers the filler with which the requests can be built.
+func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
+	if x.Precondition == nil {
+		return nil
 	}
-	if p != nil {
-		filler := "x1"
-		if x.Kind == KindFile {
-			filler = string(events.ZeroDigest)
+	for _, filler := range []any{"x1", "1", int64(1), string(events.ZeroDigest)} {
+		in := x.input(s)
+		if in.Precondition = x.samplePrecondition(filler); x.CheckPrecondition(in.Precondition) != nil {
+			continue
 		}
-		if raw := x.SamplePrecondition(filler); x.CheckPrecondition(raw) == nil {
-			out = append(out, raw)
+		if len(x.unsendable(in)) == 0 {
+			return in.Precondition
+		}
+		if chosen == nil {
+			chosen = in.Precondition
+		}
+	}
+	return chosen
+}
+
+// unsendable builds the send, the query and the preview, and returns the errors by key.
+func (x *examiner) unsendable(in Input) map[string]error {
+	_, send := x.HTTPSend(in)
+	_, write := x.FileWrite(in)
+	_, query := x.HTTPQuery(in)
+	_, preview := x.HTTPPreview(in)
+	out := map[string]error{}
+	for _, err := range []error{send, write, query, preview} {
+		if errors.Is(err, ErrUnsendable) && !errors.Is(err, ErrPrecondition) {
+			key, _, _ := strings.Cut(err.Error(), ": ")
+			out[key] = err
 		}
 	}
 	return out
 }
 
-// sent tries what goes out: the send, the query, the preview.
+// sent tries the requests with the sample precondition, and without one if that is allowed.
 func (x *examiner) sent(s sample) {
-	try := func(err error, prefix string) {
-		if err == nil || !errors.Is(err, ErrUnsendable) || errors.Is(err, ErrPrecondition) {
-			return
-		}
-		key, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), prefix), ": ")
-		x.unrendered(prefix+key, err, s)
+	in, p := x.input(s), x.Precondition
+	if p != nil && p.Required && in.Precondition == nil {
+		return // no valid request is known
 	}
-	for _, p := range x.preconditions() {
-		in := x.input(s)
-		in.Precondition = p
-		if x.send != nil {
-			_, err := x.HTTPSend(in)
-			try(err, "adapter.")
-		}
-		if x.file != nil {
-			_, err := x.FileWrite(in)
-			try(err, "adapter.")
-		}
-		if x.Reconcile != nil && x.Reconcile.Query {
-			_, err := x.HTTPQuery(in)
-			try(err, "reconcile.query.")
-			in.ProviderRef = ""
-			if _, err := x.HTTPQuery(in); errors.Is(err, ErrNameless) && x.Reconcile.AutoFor == 0 {
-				x.doubt("reconcile.query", "asks by provider_ref alone, which nobody knows of an effect whose answer was lost: it stays unknown", "ask by idempotency_key", true)
+	failed := x.unsendable(in)
+	for key, err := range failed {
+		x.unrendered(key, err, s)
+	}
+	if p != nil && !p.Required {
+		without := in
+		without.Precondition = nil
+		for key := range x.unsendable(without) {
+			if len(failed) == 0 {
+				x.doubt(key, "not computable for a request without a precondition, which then ends as no_effect", "set precondition.required: true", true)
 			}
 		}
-		if x.Preview != nil {
-			_, err := x.HTTPPreview(in)
-			try(err, "preview.query.")
-		}
+	}
+	in.ProviderRef = ""
+	if _, err := x.HTTPQuery(in); errors.Is(err, ErrNameless) && x.Reconcile.AutoFor == 0 {
+		x.doubt("reconcile.query", "asks by provider_ref alone, which nobody knows of an effect whose answer was lost: it stays unknown", "ask by idempotency_key", true)
 	}
 }
 
@@ -216,18 +246,6 @@ func readsOf(sources ...string) *reads {
 	return r
 }
 
-// fillers are what an answer may have where nothing says what it has: numbers of both
-// kinds first.
-var fillers = []any{json.Number("20"), json.Number("20.5"), "x1", true, noneFound{}}
-
-// noneFound is the empty list that a search answers. Unlike a slice it can be compared.
-type noneFound struct{}
-
-// MarshalJSON implements [json.Marshaler].
-func (noneFound) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
-
-func (noneFound) String() string { return "[]" }
-
 // rules tries rules with answers that have what they read.
 func (x *examiner) rules(key string, rules []rule, samples []sample) {
 	for i := range rules {
@@ -236,7 +254,7 @@ func (x *examiner) rules(key string, rules []rule, samples []sample) {
 		if at == nil {
 			continue
 		}
-		answers := answersFor(at)
+		answers := x.answersFor(at, samples[0])
 		matching := slices.DeleteFunc(slices.Clone(answers), func(a Response) bool {
 			v, err := r.when.eval(x.answered(samples[0], a))
 			return err != nil || v != types.True
@@ -257,26 +275,14 @@ func (x *examiner) rules(key string, rules []rule, samples []sample) {
 	}
 }
 
-// hasty finds rules by which nothing has happened though services answer so while, or after,
-// they do what they were asked for: who asks again then has it done twice.
-func (x *examiner) hasty(s sample) {
-	if x.Kind != KindHTTP {
-		return
-	}
-	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
-		v, ok := x.Classify(Response{Status: status, Body: []byte("{}")}, x.input(s))
-		if ok && v.Outcome == events.OutcomeNoEffect {
-			x.doubt(v.Rule+".when", fmt.Sprintf("matches status %d, with which services also answer while, or after, they do it: no_effect would have it asked for again", status),
-				"leave that status out, and it is unknown until the service is asked, unless the service promises that it has done nothing", true)
-		}
-	}
-}
-
 // terms are the expressions of a rule beside when, by their keys.
 func (r *rule) terms() map[string]*program {
 	out := map[string]*program{}
 	if r.providerRef != nil {
 		out["provider_ref"] = r.providerRef
+	}
+	if r.result != nil {
+		out["result"] = r.result
 	}
 	for _, t := range r.cost {
 		out["cost."+string(t.unit)] = t.program
@@ -330,58 +336,7 @@ func (x *examiner) unmatched(r *rule, answers []Response, s sample) {
 }
 
 func (x *examiner) answered(s sample, a Response) *scope {
-	in := x.input(s)
-	if all := x.preconditions(); len(all) > 0 {
-		in.Precondition = all[len(all)-1]
-	}
-	v := x.scope(in)
-	v.response = &answer{Response: a}
-	return v
-}
-
-// answersFor makes answers of what a rule reads.
-func answersFor(rule *node) (out []Response) {
-	var sources []string
-	var collect func(n *node)
-	collect = func(n *node) {
-		if n.shape == text {
-			sources = append(sources, n.text)
-		}
-		for _, f := range n.fields {
-			if f.name != "outcome" && f.name != "means" {
-				collect(f.value)
-			}
-		}
-	}
-	collect(rule)
-	r := readsOf(sources...)
-	statuses := r.equals[keyOf([]any{"response", "status"})]
-	for _, usual := range []int64{200, 201, 404, 400, 0, 1, 500} {
-		statuses = append(statuses, usual)
-	}
-	for _, filler := range fillers {
-		body, err := json.Marshal(r.made(filler, "response", "json"))
-		if err != nil {
-			continue
-		}
-		if said := r.equals[keyOf([]any{"response", "text"})]; len(said) > 0 {
-			body = fmt.Append(nil, said[0])
-		} else if string(body) == "null" {
-			body = fmt.Append(nil, filler)
-		}
-		headers := map[string]string{"filled-with": fmt.Sprint(filler)}
-		if named, ok := r.made(filler, "response", "headers").(map[string]any); ok {
-			for name, value := range named {
-				headers[name] = fmt.Sprint(value)
-			}
-		}
-		for _, status := range statuses {
-			if code, ok := status.(int64); ok {
-				out = append(out, Response{Status: code, Headers: headers, Body: body})
-			}
-		}
-	}
-	return out
+	return x.responseScope(a, x.input(s))
 }
 
 // withSampleReferences gives each effect that p names a provider reference, and a result that has

@@ -26,10 +26,11 @@ func examined(t *testing.T, text string) (Examination, string) {
 // A contract whose expressions have a value for whatever it allows has no doubts.
 func TestExamineGood(t *testing.T) {
 	for name, text := range map[string]string{
-		"erase":  strings.Replace(erase, "{type: string}", "{type: string, minLength: 1}", 1),
-		"pay":    strings.Replace(pay("int(payload.amount * 100 + 0.999)"), "{type: object,", "{type: object, required: [amount],", 1),
-		"charge": strings.Replace(chargeText(t), "account: {type: string}", "account: {type: string, pattern: '^acct_[0-9]{4}$'}", 1),
-		"file":   "name: x\nversion: 1\ninput: {type: object, required: [page], properties: {page: {type: string, minLength: 1, maxLength: 200}}}\nresource: ${payload.page}\nexposes: [page]\nadapter: {kind: file, root: /srv, path: \"${payload.page}.html\", content: payload.page}\nprecondition: {from: precondition.sha256}\n",
+		"erase": strings.NewReplacer("{type: string}", "{type: string, minLength: 1}", "status == 404", "status == 400").Replace(erase),
+		"pay":   strings.Replace(pay("int(payload.amount * 100 + 0.999)"), "{type: object,", "{type: object, required: [amount],", 1),
+		"charge": strings.NewReplacer("account: {type: string}", "account: {type: string, pattern: '^acct_[0-9]{4}$'}",
+			"response.status == 200 && size(response.json.items) > 0", "'response.json.items[0].key == idempotency_key'").Replace(chargeText(t)),
+		"file": "name: x\nversion: 1\ninput: {type: object, required: [page], properties: {page: {type: string, minLength: 1, maxLength: 200}}}\nresource: ${payload.page}\nexposes: [page]\nadapter: {kind: file, root: /srv, path: \"${payload.page}.html\", content: payload.page}\nprecondition: {from: precondition.sha256}\n",
 	} {
 		x, says := examined(t, text)
 		if says != "" || x.Payloads < 1 || x.Rules == 0 && name != "file" || len(x.Untried) > 0 {

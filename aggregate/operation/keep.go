@@ -18,6 +18,7 @@ const (
 func (c *compiler) keeping(out *Contract, s section) {
 	keep, returned := s.get("response_keep"), s.get("return_response")
 	out.ResponseKeep = c.duration(keep, 0, maxResponseKeep, DefaultResponseKeep)
+	out.ResponseKeepDeclared = keep != nil
 	out.ReturnResponse = c.boolean(returned)
 	switch {
 	case out.ReturnResponse && out.Kind == KindFile:

@@ -35,7 +35,7 @@ func (c *Contract) RunQuery(in Input, ask func(Call) (Response, error)) (Finding
 	for {
 		response, err := ask(call)
 		if err != nil {
-			return f, err
+			return Finding{Response: f.Response, Pages: f.Pages}, err
 		}
 		f.Response = response
 		f.Pages++

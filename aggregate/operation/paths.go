@@ -7,8 +7,6 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
-
-	"github.com/effectd/effectd/events"
 )
 
 // An answer has no schema. What its rules read of it says what it may look like.
@@ -19,14 +17,13 @@ type reads struct {
 	paths   [][]any // each of names and indexes
 	equals  map[string][]any
 	unbound map[string][]any // variables of a comprehension, and what they stand for
+	known   map[string]any   // values of variables, such as idempotency_key
 }
 
 func (r *reads) in(source string) {
-	parsed, issues := environment(seeInRule|seeProviderRef, events.LogFormat).Parse(source)
-	if issues != nil && issues.Err() != nil {
-		return
+	if tree := parseExpression(&node{text: source}); tree != nil {
+		r.walk(tree.Expr())
 	}
-	r.walk(parsed.NativeRep().Expr())
 }
 
 // path is the place that an expression names; nil if it names none.
@@ -47,19 +44,38 @@ func (r *reads) path(e ast.Expr) []any {
 		if call.FunctionName() == "orValue" && call.IsMemberFunction() {
 			return r.path(call.Target())
 		}
+		if args := call.Args(); call.FunctionName() == "children" && len(args) == 2 && args[1].Kind() == ast.LiteralKind {
+			if of := r.path(args[0]); of != nil {
+				return append(slices.Clip(of), args[1].AsLiteral().Value())
+			}
+		}
 		if args := call.Args(); selects && args[1].Kind() == ast.LiteralKind {
 			if of := r.path(args[0]); of != nil {
 				return append(slices.Clip(of), args[1].AsLiteral().Value())
 			}
 		}
+	case ast.ComprehensionKind:
+		if c := e.AsComprehension(); isFilter(c) {
+			return r.path(c.IterRange())
+		}
 	}
 	return nil
+}
+
+// isFilter reports whether c is the expansion of the macro filter, whose step is
+// `condition ? result + [item] : result`.
+func isFilter(c ast.ComprehensionExpr) bool {
+	step := c.LoopStep().AsCall()
+	if step.FunctionName() != operators.Conditional {
+		return false
+	}
+	sum := step.Args()[1].AsCall().Args()
+	return len(sum) == 2 && sum[1].AsList().Size() == 1 && sum[1].AsList().Elements()[0].AsIdent() == c.IterVar()
 }
 
 func (r *reads) walk(e ast.Expr) {
 	if p := r.path(e); p != nil {
 		r.paths = append(r.paths, p)
-		return
 	}
 	switch e.Kind() {
 	case ast.SelectKind:
@@ -110,6 +126,9 @@ func (r *reads) compared(call ast.CallExpr) {
 		switch call.FunctionName() {
 		case operators.Equals:
 			r.equals[key] = append(r.equals[key], literal(other)...)
+			if value, ok := r.known[other.AsIdent()]; ok {
+				r.equals[key] = append(r.equals[key], value)
+			}
 		case operators.In:
 			if i == 0 && other.Kind() == ast.ListKind {
 				for _, item := range other.AsList().Elements() {

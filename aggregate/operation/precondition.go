@@ -117,6 +117,10 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 // has the value filler, unless an expression compares it with a constant. The result is nil if the
 // contract takes no precondition.
 func (c *Contract) SamplePrecondition(filler string) events.Raw {
+	return c.samplePrecondition(filler)
+}
+
+func (c *Contract) samplePrecondition(filler any) events.Raw {
 	if c.Precondition == nil {
 		return nil
 	}

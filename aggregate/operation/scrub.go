@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/effectd/effectd/events"
 )
@@ -94,7 +95,17 @@ func (s *Scrubber) add(value, placeholder string) {
 	}
 }
 
+// maxNeedle limits the work at each position of a text, because a producer chooses the hidden
+// fields of a payload. A longer value is searched in overlapping pieces, whose matches merge.
+const maxNeedle = 128
+
 func (s *Scrubber) addNeedle(text string, n needle) {
+	if len(text) > maxNeedle {
+		for i := 0; i+maxNeedle < len(text); i += maxNeedle * 3 / 4 {
+			s.addNeedle(text[i:i+maxNeedle], n)
+		}
+		text = text[len(text)-maxNeedle:]
+	}
 	if _, known := s.needles[text]; known || len(text) < minSecret {
 		return
 	}
@@ -147,9 +158,10 @@ func (s *Scrubber) findLiteral(text string) (matches []match) {
 			continue
 		}
 		for _, length := range s.lengths[text[i:i+minSecret]] {
-			// Overlapping secrets are found too. Requiring that a match extends the last one by a
-			// part of its length keeps the work linear for a repetitive secret such as "aaaa…".
-			if i+length > len(text) || i < covered && i+length-covered <= length/16 {
+			if i+length <= covered {
+				break
+			}
+			if i+length > len(text) {
 				continue
 			}
 			n, ok := s.needles[text[i:i+length]]
@@ -157,6 +169,7 @@ func (s *Scrubber) findLiteral(text string) (matches []match) {
 				continue
 			}
 			m := match{i, i + length, n.placeholder}
+			overlaps := i < covered
 			covered = m.end
 			if n.before && m.start > 0 && isBase64(text[m.start-1]) {
 				m.start--
@@ -164,7 +177,11 @@ func (s *Scrubber) findLiteral(text string) (matches []match) {
 			if n.after && m.end < len(text) && isBase64(text[m.end]) {
 				m.end++
 			}
-			matches = append(matches, m)
+			if overlaps {
+				matches[len(matches)-1].end = m.end
+			} else {
+				matches = append(matches, m)
+			}
 			break
 		}
 	}
@@ -173,8 +190,8 @@ func (s *Scrubber) findLiteral(text string) (matches []match) {
 
 func isBase64(c byte) bool { return isWord(c) || c == '+' || c == '/' || c == '-' }
 
-// Text returns text with a placeholder for each secret. Scrub before you truncate, because a part
-// of a secret is not recognized.
+// Text returns text with a placeholder for each secret. Scrub before you truncate, because a short
+// part of a secret is not recognized.
 func (s *Scrubber) Text(text string) string {
 	if len(s.needles) == 0 {
 		return text
@@ -187,6 +204,13 @@ func (s *Scrubber) Text(text string) string {
 	var out strings.Builder
 	done := 0
 	for _, m := range matches {
+		// A piece of a long secret may start or end inside a character.
+		for i := 1; i < utf8.UTFMax && m.start > done && !utf8.RuneStart(text[m.start]); i++ {
+			m.start--
+		}
+		for i := 1; i < utf8.UTFMax && m.end < len(text) && !utf8.RuneStart(text[m.end]); i++ {
+			m.end++
+		}
 		if m.start >= done {
 			out.WriteString(text[done:m.start])
 			out.WriteString(m.placeholder)

@@ -1,0 +1,145 @@
+package operation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+
+	"github.com/effectd/effectd/events"
+)
+
+// This file holds the warnings of [Examine] about rules that may record a false outcome.
+
+// checkAmbiguousStatuses warns about no_effect for a status that services also return while or
+// after they act.
+func (x *examiner) checkAmbiguousStatuses(s sample) {
+	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
+		if rule := x.noEffectRule(status, s); rule != "" {
+			x.doubt(rule+".when", fmt.Sprintf("matches status %d, with which services also answer while, or after, they do it: no_effect would have it asked for again", status),
+				"leave that status out, and it is unknown until the service is asked, unless the service promises that it has done nothing", true)
+		}
+	}
+}
+
+// checkRepeatedMethod warns about no_effect on 404 for a method that HTTP lets a proxy repeat. A
+// rule that also needs a particular body is taken to know what the 404 means.
+func (x *examiner) checkRepeatedMethod(s sample) {
+	if x.send == nil || !slices.Contains([]string{"GET", "PUT", "DELETE"}, x.send.method) {
+		return
+	}
+	for _, status := range []int64{404, 410} {
+		if rule := x.noEffectRule(status, s); rule != "" {
+			x.add(rule+".when", fmt.Sprintf("says no_effect for status %d, but proxies may repeat a %s, and the repeat gets %[1]d after the first request took effect", status, x.send.method),
+				"leave that status out, so that the effect is unknown until it is reconciled", true)
+			return
+		}
+	}
+}
+
+// noEffectRule returns the name of the rule that concludes no_effect from a status alone, or "".
+func (x *examiner) noEffectRule(status int64, s sample) string {
+	if x.Kind != KindHTTP {
+		return ""
+	}
+	if v, ok := x.Classify(Response{Status: status, Body: []byte("{}")}, x.input(s)); ok && v.Outcome == events.OutcomeNoEffect {
+		return v.Rule
+	}
+	return ""
+}
+
+// checkListRule warns about a query rule that may conclude from another effect's item of a list.
+// A service that ignores the query's filter returns such items.
+func (x *examiner) checkListRule(r *rule) {
+	if r.notFound {
+		return
+	}
+	const next = "select this effect's item, as in response.json.data.filter(item, item.key == idempotency_key)[0]"
+	providerRef := x.find(r.name + ".provider_ref")
+	when := listUseOf(x.find(r.name+".when"), providerRef)
+	for _, key := range slices.Sorted(maps.Keys(r.terms())) {
+		use := listUseOf(x.find(r.name+"."+key), nil)
+		if key == "result" && !identifiesEffect(r.when) { // a result alone concludes nothing
+			continue
+		}
+		when.any = when.any || use.any && !identifiesEffect(r.terms()[key])
+		if use.indexed && when.searched && !when.indexed && identifiesEffect(r.when) {
+			x.add(r.name+"."+key, "reads a list item by its position, which need not be the item that when found", next, true)
+		}
+	}
+	// A provider_ref that selects the effect's item is a condition too, because the rule does not
+	// match without it (O9).
+	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
+		x.add(r.name+".when", "concludes from a list without comparing idempotency_key, effect_id or provider_ref, "+
+			"so it may match another effect's item if the service ignores the filter", next, true)
+	}
+}
+
+func identifiesEffect(p *program) bool {
+	return p.reads("idempotency_key") || p.reads("effect_id") || p.reads("provider_ref")
+}
+
+// A listUse describes how an expression uses the lists in a response.
+type listUse struct {
+	any      bool
+	searched bool // by a macro such as exists or filter
+	indexed  bool // by position, without filtering first
+}
+
+// listUseOf analyzes the expression in n. If scalar is not nil, it is an expression that is known
+// not to give a list.
+func listUseOf(n, scalar *node) (use listUse) {
+	tree := parseExpression(n)
+	if tree == nil {
+		return use
+	}
+	var scalarPath []any
+	if other := parseExpression(scalar); other != nil {
+		scalarPath = readsOf().path(other.Expr())
+	}
+	inBody := func(e ast.Expr) bool {
+		p := readsOf().path(e)
+		return len(p) >= 2 && p[0] == "response" && (p[1] == "json" || p[1] == "xml") && keyOf(p) != keyOf(scalarPath)
+	}
+	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if e.Kind() == ast.ComprehensionKind && inBody(e.AsComprehension().IterRange()) {
+			use.any, use.searched = true, true
+		}
+		if e.Kind() != ast.CallKind {
+			return
+		}
+		args := e.AsCall().Args()
+		if e.AsCall().IsMemberFunction() {
+			args = append([]ast.Expr{e.AsCall().Target()}, args...)
+		}
+		switch function := e.AsCall().FunctionName(); function {
+		case operators.Index, operators.OptIndex, "first", "last":
+			byName := len(args) == 2 && args[1].Kind() == ast.LiteralKind && args[1].AsLiteral().Type() == types.StringType
+			if !byName && inBody(args[0]) {
+				use.any = true
+				use.indexed = use.indexed || args[0].Kind() != ast.ComprehensionKind
+			}
+		case "size":
+			use.any = use.any || inBody(args[0])
+		case operators.Equals, operators.NotEquals:
+			use.any = use.any || slices.ContainsFunc(args, inBody) &&
+				slices.ContainsFunc(args, func(arg ast.Expr) bool { return arg.Kind() == ast.ListKind })
+		}
+	}))
+	return use
+}
+
+// parseExpression returns the syntax tree of the expression in n, or nil if there is none.
+func parseExpression(n *node) *ast.AST {
+	if n == nil {
+		return nil
+	}
+	parsed, issues := environment(seeInRule, events.LogFormat).Parse(n.text)
+	if issues.Err() != nil {
+		return nil
+	}
+	return parsed.NativeRep()
+}

@@ -1,0 +1,86 @@
+package operation
+
+import (
+	"strings"
+	"testing"
+)
+
+// wantDoubt checks that an examination finds only a warning that starts with want, or nothing.
+func wantDoubt(t *testing.T, text, want string) {
+	t.Helper()
+	x, says := examined(t, text)
+	if want == "" && says != "" || want != "" && (len(x.Doubts) != 1 || !x.Doubts[0].Warning || !strings.HasPrefix(says, want)) {
+		t.Errorf("got  %s\nwant %s…\nfor\n%s", says, want, text)
+	}
+}
+
+func TestWarnAboutLists(t *testing.T) {
+	const (
+		unchecked = "12 reconcile.rules[0].when: concludes from a list"
+		exists    = "response.json.data.exists(x, x.key == idempotency_key)"
+		filtered  = "response.json.data.filter(x, x.key == idempotency_key)[0].id"
+	)
+	for _, tc := range []struct{ when, ref, want string }{
+		{"size(response.json.data) > 0", "response.json.data[0].id", unchecked},
+		{"response.json.size() > 0", "'a'", unchecked},
+		{"response.json.data != []", "'a'", unchecked},
+		{"response.json.data.exists(x, x.paid == true)", "'a'", unchecked},
+		{"response.status == 200", "response.json.data[0].id", unchecked},
+		{"response.json.data.exists(effect_id, effect_id == 'a')", "'a'", unchecked},
+		{"size(xml.children(response.xml.R, 'item')) > 0", "'a'", unchecked},
+		{exists, "response.json.data[0].id", "14 reconcile.rules[0].provider_ref: reads a list item by its position"},
+		{exists, filtered, ""},
+		{"size(response.json.data) > 0", filtered, ""},
+		{"response.json.data[0].effect == effect_id", "response.json.data[0].id", ""},
+		{"response.json['state'] == 'paid' && size(response.json.id) > 0", "response.json.id", ""},
+		{"xml.children(response.xml.R, 'item').exists(i, i.token == idempotency_key)", "response.xml.R.id['@value']", ""},
+	} {
+		text := post("", "reconcile:\n  query: {url: 'https://api.example/?k=${idempotency_key}', next: response.links.next}\n  rules:\n    - when: "+quoted(tc.when)+
+			"\n      outcome: succeeded\n      provider_ref: "+quoted(tc.ref)+"\n    - {when: size(response.json.data) == 0, not_found: true}")
+		wantDoubt(t, text, tc.want)
+		if x, _ := examined(t, text); len(x.Untried) > 0 {
+			t.Errorf("%s: no sample response matches %v", tc.when, x.Untried)
+		}
+	}
+}
+
+func TestWarnAboutRepeatedMethods(t *testing.T) {
+	const warning = "9 outcomes[0].when: says no_effect for status 404, but proxies may repeat"
+	for _, tc := range []struct{ method, rule, want string }{
+		{"DELETE", "when: response.status == 404, outcome: no_effect", warning},
+		{"PUT", "when: 'response.status in [400, 404]', outcome: no_effect", warning},
+		{"POST", "when: response.status == 404, outcome: no_effect", ""},
+		{"DELETE", "when: response.status == 404, outcome: failed", ""},
+		{"DELETE", `when: 'response.status == 404 && response.xml.Error.Code == "NoSuchBucket"', outcome: no_effect`, ""},
+	} {
+		wantDoubt(t, strings.Replace(post("", "outcomes: [{"+tc.rule+"}]"), "POST", tc.method, 1), tc.want)
+	}
+}
+
+func TestWarningsOfLoading(t *testing.T) {
+	const form = "headers: {content-type: application/x-www-form-urlencoded}\n"
+	for text, want := range map[string]string{
+		post(form, ""):                  "9 adapter.headers.content-type: Content-Type is not JSON",
+		post(form+"encoding: json", ""): "",
+		post(form+"body: none", ""):     "",
+		post("headers: {Content-Type: 'application/merge-patch+JSON; charset=utf-8'}", ""): "",
+		execHead + "secrets: [A]":                    "9 secrets: the program does not receive A",
+		execHead + "  secrets_in: env\nsecrets: [A]": "",
+		execHead + "secrets: [A]\n" + strings.Replace(querySection, "{url", "{auth: {kind: basic, user: A}, url", 1): "",
+		post("", "secrets: [A]"): "9 secrets: no request uses A",
+		post("auth: {kind: oauth2, token_url: 'https://id.example/', client_id: CLIENT_ID, client_secret: A}", "secrets: [A]"): "9 adapter.auth.client_id: looks like",
+	} {
+		wantDoubt(t, text, want)
+		if warnings := mustPropose(t, text).Warnings(); (len(warnings) == 1) != (want != "") || want != "" && !strings.HasPrefix(warnings[0].String(), "x.yaml:9:") {
+			t.Errorf("Warnings: got %v, want %s", warnings, want)
+		}
+	}
+}
+
+func TestExamineReadsTheWholePrecondition(t *testing.T) {
+	const body = `body: '{"uid": precondition.uid, "rv": precondition.rv}'`
+	wantDoubt(t, post(body, "precondition: {from: precondition.rv, required: true}"), "")
+	wantDoubt(t, post(body, "precondition: {header: If-Match, from: precondition.rv, required: true}"), "")
+	wantDoubt(t, post("body: precondition.n + 1", "precondition: {from: string(precondition.n), required: true}"), "")
+	wantDoubt(t, post(body, "precondition: {from: precondition.rv}"), "9 adapter.body: not computable for a request without a precondition")
+}

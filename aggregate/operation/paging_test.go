@@ -1,0 +1,151 @@
+package operation
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func paged(next string) string {
+	if next != "" {
+		next = "    next: " + quoted(next) + "\n"
+	}
+	return post("auth: {kind: basic, user: U}", `secrets: [U]
+reconcile:
+  query:
+    url: https://api.example/list?key=${idempotency_key}
+`+next+`  rules:
+    - when: response.json.data.exists(x, x.key == idempotency_key && x.done)
+      outcome: succeeded
+      provider_ref: response.json.data.filter(x, x.key == idempotency_key)[0].id
+    - {when: response.json.canceled, outcome: no_effect, provider_ref: response.json.id}
+    - {when: response.json.nothing, outcome: no_effect}
+    - {when: "response.status == 404 || !response.json.data.exists(x, x.key == idempotency_key)", not_found: true}
+`)
+}
+
+// page returns a list response whose member next has the given JSON value.
+func page(items, next string) Response {
+	return Response{Status: 200, Body: []byte(`{"data":[` + items + `],"next":` + next + `}`)}
+}
+
+func withLink(r Response, link string) Response {
+	r.Headers = map[string]string{"link": link}
+	return r
+}
+
+// O13
+func TestRunQuery(t *testing.T) {
+	const (
+		member  = "response.json.next"
+		other   = `{"key":"ek_2","done":true,"id":"theirs"}`
+		ours    = `{"key":"ek_1","done":true,"id":"ours"}`
+		pending = `{"key":"ek_1","done":false}`
+		link    = `<https://api.example/p?a=1,2>; rel="next"`
+	)
+	more, last := page(other, `"/p"`), page(other, "null")
+	body := func(text string) Response { return Response{Status: 200, Body: []byte(text)} }
+	for _, tc := range []struct {
+		name, next string
+		pages      []Response
+		want       string
+	}{
+		{"found on the first page", member, []Response{page(ours, `"/p"`)}, "succeeded ours"},
+		{"found on the last page allowed", member, append(slices.Repeat([]Response{more}, MaxPages-1), page(other+","+ours, `"/p"`)), "succeeded ours"},
+		{"absent from all pages", member, []Response{more, more, last}, "not found"},
+		{"too many pages", member, slices.Repeat([]Response{more}, MaxPages), "more remain"},
+		{"pending on an earlier page", member, []Response{page(pending, `"/p"`), last}, "page 1 (status 200) does not show"},
+		{"without an id on an earlier page", member, []Response{page(`{"key":"ek_1","done":true}`, `"/p"`), last}, "provider_ref is no reference"},
+		{"found after an unmatched page", member, []Response{page(pending, `"/p"`), page(ours, "null")}, "succeeded ours"},
+		{"expired cursor", member, []Response{more, {Status: 404}}, "page 2 (status 404)"},
+		{"404 at once", member, []Response{{Status: 404}}, "not found"},
+		{"rate limit on a later page", member, []Response{more, {Status: 429}}, "page 2 (status 429)"},
+		{"next is missing", member, []Response{body(`{"data":[]}`)}, "cannot be computed"},
+		{"next is empty", member, []Response{page("", `""`)}, "neither a URL nor null"},
+		{"next is a number", member, []Response{page("", `2`)}, "neither a URL nor null"},
+		{"next has a space", member, []Response{page("", `"/p?a b"`)}, "neither a URL nor null"},
+		{"another host", member, []Response{page("", `"//other.example/p"`)}, "outside of the query's origin"},
+		{"another port", member, []Response{page("", `"https://api.example:444/p"`)}, "outside of the query's origin"},
+		{"another scheme", member, []Response{page("", `"http://api.example/p"`)}, "outside of the query's origin"},
+		{"credentials", member, []Response{page("", `"https://u@api.example/p"`)}, "outside of the query's origin"},
+		{"the default port", member, []Response{page("", `"https://API.example:443/p#f"`), last}, "not found"},
+		{"cursor", `response.json.next != null ? "/p?after=" + url.encode(response.json.next) : null`, []Response{page("", `"a b"`), last}, "not found"},
+		{"Link", "response.links.?next", []Response{withLink(last, link), last}, "not found"},
+		{"Link without next", "", []Response{withLink(last, link)}, "set reconcile.query.next"},
+		{"Link to earlier pages", "", []Response{withLink(last, `</p?rel=next>; rel="prev"`)}, "not found"},
+		{"found in spite of Link", "", []Response{withLink(page(ours, "null"), link)}, "succeeded ours"},
+		{"no_effect by absence", "", []Response{withLink(body(`{"nothing":true}`), link)}, "more pages remain"},
+		{"no_effect by a record", "", []Response{withLink(body(`{"canceled":true,"id":"c"}`), link)}, "no_effect c"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c, in, asked := mustPropose(t, paged(tc.next)), inputWith(t, `{}`), 0
+			f, err := c.RunQuery(in, func(call Call) (Response, error) {
+				if !strings.HasPrefix(call.URL, "https://api.example/") || strings.Contains(call.URL, "#") || call.Secrets["U"] == "" || asked == len(tc.pages) {
+					t.Fatalf("unexpected request %d: %+v", asked+1, call)
+				}
+				asked++
+				return tc.pages[asked-1], nil
+			})
+			got := fmt.Sprint(f.Verdict.Outcome, " ", f.Verdict.ProviderRef)
+			if !f.Matched {
+				got = f.Verdict.NoMatch()
+			}
+			if f.Verdict.NotFound {
+				got = "not found"
+			}
+			if err != nil || !strings.Contains(got, tc.want) || asked != len(tc.pages) || f.Pages != asked {
+				t.Errorf("got %q after %d pages (%v), want %q", got, asked, err, tc.want)
+			}
+			// A caller that reads one page must not conclude more than one that reads them all.
+			if v, ok := c.ClassifyQuery(tc.pages[0], in); ok != (f.Matched && asked == 1) || !ok && v.NotFound {
+				t.Errorf("ClassifyQuery: got %+v, %t", v, ok)
+			}
+		})
+	}
+}
+
+func TestRunQueryStopsAtAnError(t *testing.T) {
+	lost := errors.New("connection lost")
+	f, err := mustPropose(t, paged("response.json.next")).RunQuery(inputWith(t, `{}`), func(call Call) (Response, error) {
+		if strings.HasSuffix(call.URL, "/p") {
+			return Response{}, lost
+		}
+		return page("", `"/p"`), nil
+	})
+	if !errors.Is(err, lost) || f.Matched || f.Verdict.NotFound {
+		t.Errorf("got %+v, %v", f, err)
+	}
+}
+
+func TestParseLinks(t *testing.T) {
+	got := parseLinks(`</a,b;c>; title="x, \"y\"; rel=up"; REL = "Next last", </d>;rel=prev, </e>; rel=next, junk`)
+	if want := (map[string]string{"next": "/a,b;c", "last": "/a,b;c", "prev": "/d"}); !maps.Equal(got, want) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestSentAt(t *testing.T) {
+	c := mustPropose(t, post("", `reconcile:
+  query:
+    method: POST
+    url: https://api.example/q?a=${sent_at}&b=${int(sent_at) - 60}&c=${string(sent_at - duration("1h"))}
+    body: '{"from": [sent_at]}'
+  rules: [{when: timestamp(response.json.at) >= sent_at, outcome: succeeded}]`))
+	in := inputWith(t, `{}`)
+	if _, err := c.HTTPQuery(in); !errors.Is(err, ErrUnsendable) {
+		t.Errorf("without a time: %v", err)
+	}
+	in.SentAt = time.Unix(1_700_000_000, 0).In(time.FixedZone("", 3600))
+	call, err := c.HTTPQuery(in)
+	if err != nil || call.URL != "https://api.example/q?a=2023-11-14T22%3A13%3A20Z&b=1699999940&c=2023-11-14T21%3A13%3A20Z" ||
+		string(call.Body) != `{"from":["2023-11-14T22:13:20Z"]}` {
+		t.Errorf("got %s %s, %v", call.URL, call.Body, err)
+	}
+	if _, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(`{"at":"2024-01-01T00:00:00Z"}`)}, in); !ok {
+		t.Error("a rule cannot read sent_at")
+	}
+}

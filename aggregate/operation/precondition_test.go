@@ -1,0 +1,56 @@
+package operation
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+)
+
+func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
+	contract := func(settings string) *Contract {
+		return mustPropose(t, post("", "precondition: {from: precondition.v, "+settings+"}"))
+	}
+	of := func(v string) events.Raw { return events.CanonicalOf(map[string]any{"v": v}) }
+	required, optional := contract("header: If-Match, required: true"), contract("header: If-Match")
+	for _, v := range []string{" ", "\t", "\u00a0\u200b", ",", `""`, "*", " * ", `"*"`, "W/*", `"a", *`} {
+		if err := required.CheckPrecondition(of(v)); !errors.Is(err, ErrNoPrecondition) {
+			t.Errorf("%q: got %v", v, err)
+		}
+		if err := required.CheckPreconditionIn(2, of(v)); err != nil {
+			t.Errorf("%q in a log of format 2: %v", v, err)
+		}
+		if err := optional.CheckPrecondition(of(v)); (err == nil) != strings.Contains(v, "*") {
+			t.Errorf("%q where none is required: %v", v, err)
+		}
+	}
+	for _, v := range []string{`"7"`, `W/"a*"`, "0", `"a", "b"`, "/"} {
+		if err := required.CheckPrecondition(of(v)); err != nil {
+			t.Errorf("%q: %v", v, err)
+		}
+	}
+	if err := contract("header: If-None-Match, required: true").CheckPrecondition(of("*")); err != nil {
+		t.Errorf("If-None-Match: *: %v", err)
+	}
+}
+
+func TestPreconditionWithoutHeader(t *testing.T) {
+	const section = "precondition: {from: precondition.rv, required: true}"
+	for text, want := range map[string]string{
+		post(`body: '{"uid": precondition.uid, "rv": precondition.rv}'`, section):                   `/ping {"rv":"7/8","uid":"u"}`,
+		strings.Replace(post("body: none", section), "/ping\n", "/ping?rv=${precondition.rv}\n", 1): "/ping?rv=7%2F8 ",
+	} {
+		c, in := mustPropose(t, text), inputWith(t, `{}`)
+		in.Precondition = events.Raw(`{"rv":"7/8","uid":"u"}`)
+		call, err := c.HTTPSend(in)
+		if got := call.URL + " " + string(call.Body); err != nil || got != "https://api.example"+want {
+			t.Errorf("got %s, %v", got, err)
+		}
+		for _, h := range call.Header {
+			if h[1] == "7/8" {
+				t.Errorf("sent as a header: %q", h)
+			}
+		}
+	}
+}

@@ -1,0 +1,57 @@
+package operation
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+)
+
+const refund = `name: refund
+version: 1
+input:
+  type: object
+  required: [charge]
+  properties: {charge: {type: string, format: effect-ref}, note: {type: string, format: effect-ref}}
+exposes: [charge, note]
+resource: charge/${references.charge.provider_ref}
+cost: {cents: references.charge.result.amount}
+adapter:
+  kind: http
+  method: POST
+  url: https://api.example/${references.charge.provider_ref}/refunds
+  body: '{"currency": "c:" + references.charge.result.?currency.orValue("usd"), ?"note": references.?note.?provider_ref}'
+`
+
+func TestReferencedValues(t *testing.T) {
+	c := mustPropose(t, refund)
+	if ref, result := c.ReadsReference("note"); !ref || result {
+		t.Errorf("note: got %t, %t", ref, result)
+	}
+	in := inputWith(t, `{"charge":"C","note":"N"}`)
+	if _, err := c.HTTPSend(in); !errors.Is(err, ErrUnsendable) {
+		t.Errorf("without references: %v", err)
+	}
+	payload := in.Payload
+	in.Payload = payload.WithReferences(events.References{"charge": {ProviderRef: "ch/1", Result: events.Raw(`{"amount":70}`)}, "note": {}})
+	call, sendErr := c.HTTPSend(in)
+	resource, resourceErr := c.Resource(in.Payload)
+	bound, boundErr := c.Bound(in.Payload)
+	if err := errors.Join(sendErr, resourceErr, boundErr, c.CheckReferences(in.Payload)); err != nil {
+		t.Fatal(err)
+	}
+	if call.URL != "https://api.example/ch%2F1/refunds" || string(call.Body) != `{"currency":"c:usd"}` || resource != "charge/ch%2F1" || bound["cents"] != 70 {
+		t.Errorf("got %s %s, %s, %v", call.URL, call.Body, resource, bound)
+	}
+	for lacks, values := range map[string]events.Reference{"provider_ref": {Result: events.Raw(`{}`)}, "result": {ProviderRef: "ch_1"}} {
+		err := c.CheckReferences(payload.WithReferences(events.References{"charge": values}))
+		if err == nil || !strings.Contains(err.Error(), "payload.charge names effect C, which has no "+lacks) {
+			t.Errorf("without %s: %v", lacks, err)
+		}
+	}
+	wantFault(t, strings.Replace(refund, "result.amount", "cost.amount", 1), "9 cost.cents: write references.MEMBER")
+	if _, says := examined(t, strings.Replace(refund, `.?currency.orValue("usd")`, ".currency", 1)); says != "" {
+		t.Errorf("operation check: %s", says)
+	}
+}

@@ -1,0 +1,108 @@
+package operation
+
+import (
+	"encoding/json"
+	"fmt"
+	"html"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// fillers are what an answer may have where nothing says what it has: numbers of both
+// kinds first.
+var fillers = []any{json.Number("20"), json.Number("20.5"), "x1", true, noneFound{}}
+
+// noneFound is the empty list that a search answers. Unlike a slice it can be compared.
+type noneFound struct{}
+
+// MarshalJSON implements [json.Marshaler].
+func (noneFound) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
+
+func (noneFound) String() string { return "[]" }
+
+// answersFor makes answers of what a rule reads.
+func (x *examiner) answersFor(rule *node, s sample) (out []Response) {
+	var sources []string
+	var collect func(n *node)
+	collect = func(n *node) {
+		if n.shape == text {
+			sources = append(sources, n.text)
+		}
+		for _, f := range n.fields {
+			if f.name != "outcome" && f.name != "means" {
+				collect(f.value)
+			}
+		}
+	}
+	collect(rule)
+	in, r := x.input(s), readsOf()
+	r.known = map[string]any{"idempotency_key": string(x.KeySent(in.IdempotencyKey)), "effect_id": string(in.EffectID), "provider_ref": in.ProviderRef}
+	for _, source := range sources {
+		r.in(source)
+	}
+	statuses := r.equals[keyOf([]any{"response", "status"})]
+	for _, usual := range []int64{200, 201, 404, 400, 0, 1, 500} {
+		statuses = append(statuses, usual)
+	}
+	for _, filler := range fillers {
+		body, err := json.Marshal(r.made(filler, "response", "json"))
+		if err != nil {
+			continue
+		}
+		if said := r.equals[keyOf([]any{"response", "text"})]; len(said) > 0 {
+			body = fmt.Append(nil, said[0])
+		} else if document, ok := r.made(filler, "response", "xml").(map[string]any); ok {
+			body = appendXML(nil, document)
+		} else if string(body) == "null" {
+			body = fmt.Append(nil, filler)
+		}
+		headers := map[string]string{"filled-with": fmt.Sprint(filler)}
+		if named, ok := r.made(filler, "response", "headers").(map[string]any); ok {
+			for name, value := range named {
+				headers[name] = fmt.Sprint(value)
+			}
+		}
+		links, _ := r.made(filler, "response", "links").(map[string]any)
+		for _, rel := range slices.Sorted(maps.Keys(links)) {
+			headers["link"] += fmt.Sprintf("</sample>; rel=%q, ", rel)
+		}
+		for _, status := range statuses {
+			if code, ok := status.(int64); ok {
+				out = append(out, Response{Status: code, Headers: headers, Body: body})
+			}
+		}
+	}
+	return out
+}
+
+// appendXML appends the elements that [parseXML] would convert to the given members.
+func appendXML(out []byte, members map[string]any) []byte {
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if strings.HasPrefix(name, "@") || name == "#text" {
+			continue
+		}
+		items, repeated := members[name].([]any)
+		if !repeated {
+			items = []any{members[name]}
+		}
+		for _, item := range items {
+			children, isMap := item.(map[string]any)
+			out = append(out, "<"+name...)
+			for key, value := range children {
+				if attribute, ok := strings.CutPrefix(key, "@"); ok {
+					out = fmt.Appendf(out, ` %s="%s"`, attribute, html.EscapeString(fmt.Sprint(value)))
+				}
+			}
+			out = appendXML(append(out, '>'), children)
+			if isMap {
+				item = children["#text"]
+			}
+			if item != nil {
+				out = append(out, html.EscapeString(fmt.Sprint(item))...)
+			}
+			out = append(out, "</"+name+">"...)
+		}
+	}
+	return out
+}

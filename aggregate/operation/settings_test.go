@@ -1,0 +1,204 @@
+package operation
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+const (
+	querySection = "reconcile:\n  query: {url: 'https://api.example/q?k=${idempotency_key}'}\n  rules: [{when: 'true', not_found: true}]\n"
+	execHead     = "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n  kind: exec\n  argv: [/bin/job]\n" +
+		"  sha256: '" + string(events.ZeroDigest) + "'\n"
+)
+
+// O2: each invalid setting is one fault, at its line.
+func TestInvalidSettings(t *testing.T) {
+	const secrets = "secrets: [A, B]\n"
+	oauth := func(more string) string {
+		return "auth: {kind: oauth2, token_url: 'https://id.example/t', client_id: c, client_secret: A, " + more + "}"
+	}
+	for _, tc := range []struct{ adapter, more, want string }{
+		{"encoding: xml", "", "9 adapter.encoding: want one of json, form, raw"},
+		{"encoding: raw", "", "9 adapter.encoding: raw needs a body"},
+		{"encoding: raw\nbody: '[1]'", "", "10 adapter.body: CEL: gives list"},
+		{"form_lists: repeat", "", "9 adapter.form_lists: needs encoding: form"},
+		{"encoding: form\nform_lists: comma", "", "10 adapter.form_lists: want one of"},
+		{"auth: {kind: digest, user: A}", secrets, "9 adapter.auth.kind: want one of basic, oauth2, aws_sigv4"},
+		{"auth: basic", "", "9 adapter.auth: want a mapping"},
+		{"auth: {user: A}", secrets, "9 adapter.auth.kind: missing"},
+		{"auth:\n  kind: basic\n  user: A\n  password: hunter2", secrets, "12 adapter.auth.password: want the name of a secret"},
+		{"auth: {kind: basic, user: UNLISTED, password: B}", secrets, "9 adapter.auth.user: want the name of a secret"},
+		{"auth: {kind: basic, user: sk_live_1}", secrets, "9 adapter.auth.user: want the name of a secret"},
+		{"auth: {kind: basic, user: 'a:b', password: B}", secrets, "9 adapter.auth.user: a user name cannot"},
+		{"auth: {kind: basic, user: A, region: x}", secrets, "9 adapter.auth.region: unknown key"},
+		{"auth: {kind: basic, user: A}\nheaders: {authorization: x}", secrets, "10 adapter.headers.authorization: auth sets this header"},
+		{"auth: {kind: oauth2, client_id: c, client_secret: A}", secrets, "9 adapter.auth.token_url: missing"},
+		{"auth: {kind: oauth2, token_url: 'https://u:p@id.example/', client_id: c, client_secret: A}", secrets, "9 adapter.auth.token_url: credentials"},
+		{"auth: {kind: oauth2, token_url: 'https://id.example/${payload.a}', client_id: c, client_secret: A}", secrets, "9 adapter.auth.token_url: this value is literal"},
+		{oauth("grant: password"), secrets, "9 adapter.auth.grant: want one of"},
+		{oauth("scopes: ['a b']"), secrets, "9 adapter.auth.scopes[0]: want one scope"},
+		{oauth("params: {scope: a}"), secrets, "9 adapter.auth.params.scope: effectd sets"},
+		{oauth("header: Host"), secrets, "9 adapter.auth.header: header Host belongs"},
+		{oauth("header: Idempotency-Key"), secrets, "9 adapter.auth: sets the header Idempotency-Key"},
+		{oauth(""), secrets + "precondition: {header: Authorization, from: precondition.a}", "9 adapter.auth: sets the header Authorization"},
+		{"auth: {kind: oauth2, grant: jwt_bearer, token_url: 'https://id.example/', issuer: a}", "", "9 adapter.auth.key: missing"},
+		{"auth: {kind: aws_sigv4, service: s3, access_key_id: A, secret_access_key: B}", secrets, "9 adapter.auth.region: missing"},
+		{"auth: {kind: aws_sigv4, service: s3/x, region: r, access_key_id: A, secret_access_key: B}", secrets, "9 adapter.auth.service: want a literal"},
+		{"tls: {cert: A}", secrets, "9 adapter.tls.key: missing"},
+		{"tls: {key: A}", secrets, "9 adapter.tls.cert: missing"},
+		{"tls: {ca: /etc/ca.pem}", "", "9 adapter.tls.ca: want the name of a secret"},
+		{"tls: {}", "", "9 adapter.tls: want ca"},
+		{"proxy: socks5://p:1080", "", "9 adapter.proxy: want a literal"},
+		{"proxy: http://p:3128/path", "", "9 adapter.proxy: want a literal"},
+		{"proxy: http://u:hunter2@p", "", "9 adapter.proxy: credentials"},
+		{"proxy_auth: A", secrets, "9 adapter.proxy_auth: needs proxy"},
+		{"keep_alive: true", "", "9 adapter.keep_alive: want a duration"},
+		{"keep_alive: 1h", "", "9 adapter.keep_alive: want 0s to"},
+		{"secrets_in: env", "", "9 adapter.secrets_in: unknown key"},
+		{"", "rate: 25", "9 rate: want a whole number"},
+		{"", "rate: 0/s", "9 rate: want a whole number"},
+		{"", "rate: 0.5/s", "9 rate: want a whole number"},
+		{"", "rate: 5/d", "9 rate: want a whole number"},
+		{"", "on_unreachable: retry", "9 on_unreachable: want one of fail, wait"},
+		{"", "response_keep: -1s", "9 response_keep: want 0s to"},
+		{"", "response_keep: 0\nreturn_response: true", "10 return_response: needs a response_keep"},
+		{"", "outcomes: [{when: 'true', outcome: failed, retry: true}]", "9 outcomes[0].retry: needs outcome no_effect"},
+		{"", "outcomes: [{when: 'true', outcome: failed, result: secret.A}]\n" + secrets, "9 outcomes[0].result: it uses a secret"},
+		{"", strings.Replace(querySection, "not_found: true", "not_found: true, result: '1'", 1), "11 reconcile.rules[0].result: not_found"},
+		{"", strings.Replace(querySection, "{url", "{next: '1', url", 1), "10 reconcile.query.next: CEL: gives int"},
+		{"", strings.Replace(querySection, "{url", "{keep_alive: 1s, url", 1), "10 reconcile.query.keep_alive: unknown key"},
+		{"", strings.Replace(querySection, "{url: 'https", "{tls: {ca: A}, url: 'http", 1) + secrets, "10 reconcile.query.tls: has no effect"},
+		{"", "reconcile: {auto_for: 1h}", "9 reconcile.auto_for: it needs a query"},
+		{"", "idempotency: {mismatch: ignored}", "9 idempotency.mismatch: want one of"},
+		{"", "idempotency: {mismatch: replayed, mismatch_rejected: true}", "9 idempotency.mismatch_rejected: contradicts"},
+		{"", "precondition: {from: precondition.rv}", "9 precondition.header: missing"},
+		{"body: '[1].map(precondition, precondition)'", "precondition: {from: precondition.rv}", "10 precondition.header: missing"},
+		{"body: references.charge.provider_ref", "", "9 adapter.body: references.charge: input has no such member"},
+		{"body: references", "", "9 adapter.body: write references.MEMBER"},
+		{"body: secret.?A", secrets, "9 adapter.body: write secret.NAME"},
+	} {
+		t.Run(tc.want, func(t *testing.T) {
+			text := post(tc.adapter, tc.more)
+			wantFault(t, text, tc.want)
+			if message := onlyFault(t, text).Message; strings.Contains(message, "hunter2") || strings.Contains(message, "sk_live") {
+				t.Errorf("the message repeats a credential: %s", message)
+			}
+		})
+	}
+	wantFault(t, execHead+"  secrets_in: argv\n", "9 adapter.secrets_in: want one of env")
+	wantFault(t, execHead+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and EFFECTD_")
+	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: wait needs kind http")
+	// O4 also holds for optional syntax.
+	wantFault(t, strings.Replace(post("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here and must be in exposes")
+}
+
+// O11: a log before format 3 cannot register any of the new settings, and MinFormat says so.
+func TestNewSettingsNeedFormat3(t *testing.T) {
+	for _, text := range []string{
+		post("encoding: json", ""),
+		post("auth: {kind: basic, user: A}", "secrets: [A]"),
+		post("tls: {ca: A}", "secrets: [A]"),
+		post("proxy: http://p", ""),
+		post("keep_alive: 1s", ""),
+		post("body: payload.?a", ""),
+		post("body: base64.encode(b'a')", ""),
+		post(`body: 'true ? "a" : null'`, ""),
+		post("body: precondition.a", "precondition: {from: precondition.a}"),
+		strings.Replace(post("", ""), "/ping\n", "/${precondition.a}\n", 1),
+		post("", "rate: 1/s"),
+		post("", "on_unreachable: fail"),
+		post("", "response_keep: 1h"),
+		post("", "return_response: false"),
+		post("", "expires: 1d"),
+		post("", "idempotency: {format: '${uuid4}'}"),
+		post("", "idempotency: {mismatch: rejected}"),
+		post("", "outcomes: [{when: 'true', outcome: no_effect, retry: true}]"),
+		post("", "outcomes: [{when: 'true', outcome: failed, result: '1'}]"),
+		post("", "outcomes: [{when: response.xml != null, outcome: failed}]"),
+		post("", querySection+"  auto_for: 1h"),
+		post("", strings.Replace(querySection, "{url", "{next: 'null', url", 1)),
+		post("", strings.Replace(querySection, "idempotency_key", "int(sent_at)", 1)),
+		execHead + "  secrets_in: env\n",
+	} {
+		if got := mustPropose(t, text).MinFormat(); got != 3 {
+			t.Errorf("MinFormat is %d for\n%s", got, text)
+		}
+	}
+	for text, want := range map[string]int{chargeText(t): 1, post("body: none", ""): 2, post("body: '[1].map(references, references)'", ""): 1} {
+		c := mustPropose(t, text)
+		old, err := CompileIn(want, "x.yaml", []byte(text))
+		if c.MinFormat() != want || err != nil || old.Digest != c.Digest {
+			t.Errorf("MinFormat is %d, want %d (%v) for\n%s", c.MinFormat(), want, err, text)
+		}
+	}
+}
+
+func TestSettings(t *testing.T) {
+	c := mustPropose(t, post("", ""))
+	if c.Rate.Interval() != 0 || c.HonorsRetryAfter() || c.ResponseKeep != 168*time.Hour || c.ResponseKeepDeclared || c.HasResult() || c.ReadsReferences() {
+		t.Errorf("defaults: %+v", c)
+	}
+	c = mustPropose(t, post("", "rate: 7/m\nresponse_keep: 2d\n"+querySection+"  auto_for: 168h\n"))
+	if c.Rate.String() != "7/m" || c.Rate.Interval() != 8571428572 || !c.HonorsRetryAfter() || c.WaitsIfUnreachable ||
+		c.ResponseKeep != 48*time.Hour || !c.ResponseKeepDeclared || c.Reconcile.AutoFor != 168*time.Hour || c.Reconcile.Auto {
+		t.Errorf("got %+v", c)
+	}
+	if c = mustPropose(t, post("", "on_unreachable: wait")); !c.WaitsIfUnreachable || !c.HonorsRetryAfter() {
+		t.Errorf("got %+v", c)
+	}
+	for mismatch, rejected := range map[string]bool{"mismatch: rejected": true, "mismatch_rejected: true": true, "mismatch: replayed": false} {
+		c := mustPropose(t, post("", "idempotency: {scope: a, retention: 1h, concurrent: true, "+mismatch+"}\nreconcile: {resubmit_same_key: true}"))
+		if i := c.Idempotency; !c.Supports()["key_enforced"] || i.MismatchRejected != rejected || i.MismatchReplayed == rejected {
+			t.Errorf("%s: %+v", mismatch, i)
+		}
+	}
+}
+
+func TestResponseLimit(t *testing.T) {
+	for more, want := range map[string][2]int{ // after a success, after anything else
+		"":                      {0, 16 << 10},
+		"response_keep: 0s":     {0, 0},
+		"payload: protected":    {0, 0},
+		"return_response: true": {1 << 20, 1 << 20},
+		"return_response: true\npayload: protected": {1 << 20, 1 << 20},
+	} {
+		c := mustPropose(t, post("", more))
+		if got := [2]int{c.ResponseLimit(events.OutcomeSucceeded), c.ResponseLimit("")}; got != want {
+			t.Errorf("%q: got %v, want %v", more, got, want)
+		}
+	}
+}
+
+func TestRetryAfter(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	for value, want := range map[string]time.Duration{
+		"30": 30 * time.Second, " 2.5 ": 2500 * time.Millisecond, "601": MaxRetryAfter, strings.Repeat("9", 400): MaxRetryAfter,
+		"": 0, "-1": 0, "NaN": 0, "1e3": 0, "soon": 0,
+		"Fri, 02 Jan 2026 03:05:05 GMT": time.Minute, "Friday, 02-Jan-26 03:05:05 GMT": time.Minute, "Fri Jan  2 03:05:05 2026": time.Minute,
+		"Fri, 02 Jan 2026 03:00:00 GMT": 0, "Fri, 31 Dec 9999 00:00:00 GMT": MaxRetryAfter,
+	} {
+		for status, want := range map[int64]time.Duration{429: want, 503: want, 301: 0} {
+			if got := (Response{Status: status, Headers: map[string]string{"retry-after": value}}).RetryAfter(now); got != want {
+				t.Errorf("%d %.40q: got %s, want %s", status, value, got, want)
+			}
+		}
+	}
+	skewed := map[string]string{"retry-after": "Fri, 02 Jan 2026 01:00:10 GMT", "date": "Fri, 02 Jan 2026 01:00:00 GMT"}
+	if got := (Response{Status: 429, Headers: skewed}).RetryAfter(now); got != 10*time.Second {
+		t.Errorf("with a slow clock at the service: got %s", got)
+	}
+}
+
+func TestUUID4(t *testing.T) {
+	key := events.IdempotencyKey("ek_" + strings.Repeat("0123456789abcdef", 4))
+	sent := string(mustPropose(t, post("", "idempotency: {format: '${uuid4}'}")).KeySent(key))
+	if sent != "01234567-89ab-4def-8123-456789abcdef" {
+		t.Errorf("got %s", sent)
+	}
+	if heads := KeyHeads(sent); !KeyIn(sent, key) || len(heads) != 1 || !strings.HasPrefix(string(key), string(heads[0])) {
+		t.Errorf("the key cannot be looked up by its sent form: %v", heads)
+	}
+}
