@@ -7,8 +7,13 @@ import (
 	"slices"
 )
 
-// errCertificate is how a handshake ends for which this side has nothing to show.
-var errCertificate = errors.New("TLS handshake: the server wants a certificate of its client, and there is none")
+// certificateError describes a handshake that the server aborted because of the client certificate.
+func certificateError(c *Client) error {
+	if c.Certificate == nil {
+		return errors.New("TLS handshake: the server requires a client certificate; set tls.cert and tls.key")
+	}
+	return errors.New("TLS handshake: the server rejected the client certificate in tls.cert")
+}
 
 // certificateAlerts are the alerts of RFC 8446, 6.2, that are about the certificate of
 // the peer alone.

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // strict is a service that wants a certificate of its clients.
@@ -34,7 +36,7 @@ func TestServerWantsCertificate(t *testing.T) {
 			large := post(s.URL)
 			large.Body = make([]byte, 16<<20) // more than the kernel takes: the write fails as well
 			for _, call := range []Call{post(s.URL), large} {
-				for range 20 {
+				for range tiertest.Pick(3, 20, 20) {
 					want(t, do(t, call, trusting), NotSent, "not_sent")
 				}
 			}

@@ -116,7 +116,7 @@ func TestEveryPrefixIsLost(t *testing.T) {
 	} {
 		for n := range len(text) + 1 {
 			for _, in := range []io.Reader{strings.NewReader(text[:n]), iotest.OneByteReader(strings.NewReader(text[:n])), iotest.DataErrReader(strings.NewReader(text[:n]))} {
-				got, err := receive(in, "POST", Options{}.withDefaults())
+				got, _, err := receive(in, "POST", Options{}.withDefaults())
 				if complete := n == len(text); (got.Sent == Answered) != complete || (err == nil) != complete {
 					t.Fatalf("%d of %d bytes of %q: %v, %v", n, len(text), text, got.Sent, err)
 				}
@@ -218,7 +218,7 @@ func FuzzReceive(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n"))
 	f.Add([]byte("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.0 200 OK\r\n\r\nok"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		got, err := receive(bytes.NewReader(text), "POST", Options{MaxHead: 256, MaxBody: 64})
+		got, _, err := receive(bytes.NewReader(text), "POST", Options{MaxHead: 256, MaxBody: 64})
 		if (got.Sent == Answered) != (err == nil) || len(got.Body) > 64 {
 			t.Fatalf("%+v, %v", got, err)
 		}

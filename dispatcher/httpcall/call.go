@@ -38,6 +38,14 @@ type Answer struct {
 	Body    []byte            // as the service encoded it; Answered only
 	Reason  events.Reason     // not_sent, or why it is lost; empty when answered
 	Detail  string            // the fault in words
+	// Partial is the beginning of a lost response whose head arrived. It proves nothing.
+	Partial *Partial
+}
+
+// Partial is a response as far as it was read.
+type Partial struct {
+	Headers map[string]string
+	Body    []byte
 }
 
 // Options bound a call.
@@ -47,8 +55,10 @@ type Options struct {
 	Deadline time.Time
 	// Now is the clock that is read before the first byte.
 	Now func() time.Time
-	// RootCAs verify the service; nil means the roots of the system. See [Roots].
+	// RootCAs verify the service unless the client has its own. If nil, the system's roots apply.
 	RootCAs *x509.CertPool
+	// Client opens the connection. If nil, the call connects directly and shares nothing.
+	Client *Client
 	// Shutdown is the cause of cancellation (context.Cause) that makes a lost call
 	// unknown(shutdown).
 	Shutdown error
@@ -82,5 +92,8 @@ func (o Options) Validate() error {
 func (o Options) withDefaults() Options {
 	o.MaxHead = cmp.Or(o.MaxHead, DefaultMaxHead)
 	o.MaxBody = cmp.Or(o.MaxBody, DefaultMaxBody)
+	if o.Client == nil {
+		o.Client = new(Client)
+	}
 	return o
 }

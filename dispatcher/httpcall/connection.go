@@ -2,10 +2,9 @@ package httpcall
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 )
@@ -15,10 +14,12 @@ var errDeadline = errors.New("the deadline was over before the first byte")
 // past is a deadline that fails I/O at once.
 var past = time.Unix(1, 0)
 
-// counted counts the bytes that the kernel took.
+// counted counts the bytes that the kernel accepted.
 type counted struct {
 	net.Conn
 	taken atomic.Int64
+	// polling makes Read fail with a timeout instead of waiting for bytes.
+	polling bool
 }
 
 func (c *counted) Write(b []byte) (int, error) {
@@ -27,50 +28,45 @@ func (c *counted) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// connection is the one connection of a call.
+func (c *counted) Read(b []byte) (int, error) {
+	if c.polling {
+		return readPending(c.Conn, b)
+	}
+	return c.Conn.Read(b)
+}
+
+// A connection carries one request at a time.
 type connection struct {
 	tcp    *counted
 	stream net.Conn // tcp, or TLS over it
-	before int64    // bytes that the kernel took before the request
-	asked  bool     // the server wanted a certificate of this side, which has none
+	origin *originState
+	before int64 // bytes that the kernel accepted before the request
+	// certificateRequested is set if the server requested a client certificate and has not
+	// responded to a request since.
+	certificateRequested bool
+
+	idleUntil time.Time   // when reuse ends; zero until the first exchange is complete
+	expiry    *time.Timer // closes the connection while it is idle
 }
 
-// dial connects and, for https, shakes hands; all of it before the request.
-func dial(ctx context.Context, r *request, opts Options) (*connection, error) {
-	dialer := net.Dialer{KeepAlive: -1}
-	raw, err := dialer.DialContext(ctx, "tcp", r.address)
-	if err != nil {
-		return nil, fmt.Errorf("connect: %w", err)
+// isUsable reports whether a connection that has been waiting can carry a request: it is within
+// its keep-alive time, the peer has not closed it, and no byte is pending. It sets the deadline.
+func (c *connection) isUsable(opts Options) bool {
+	if !c.idleUntil.IsZero() && !opts.Now().Before(c.idleUntil) {
+		return false
 	}
-	tcp := &counted{Conn: raw}
-	c := &connection{tcp: tcp, stream: tcp}
-	if err := raw.SetDeadline(opts.Deadline); err != nil {
-		c.close(false)
-		return nil, fmt.Errorf("set the deadline: %w", err)
+	if c.stream.SetDeadline(opts.Deadline) != nil {
+		return false
 	}
-	if !r.https {
-		return c, nil
-	}
-	secure := tls.Client(tcp, &tls.Config{
-		ServerName: r.host,
-		RootCAs:    opts.RootCAs,
-		MinVersion: tls.VersionTLS12,
-		NextProtos: []string{"http/1.1"},
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			c.asked = true
-			return &tls.Certificate{}, nil
-		},
-	})
-	if err := secure.HandshakeContext(ctx); err != nil {
-		c.close(false)
-		return nil, fmt.Errorf("TLS handshake: %w", err)
-	}
-	c.stream = secure
-	return c, nil
+	// Read through TLS, which consumes session tickets and may have buffered a record.
+	c.tcp.polling = true
+	n, err := c.stream.Read(make([]byte, 1))
+	c.tcp.polling = false
+	return n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && c.stream.SetDeadline(opts.Deadline) == nil
 }
 
-// send writes the request, once. The check of the deadline is the last thing
-// before the first byte (H2).
+// send writes the request, once. The check of the deadline is the last step before the first
+// byte (H2).
 func (c *connection) send(ctx context.Context, wire []byte, opts Options) error {
 	c.before = c.tcp.taken.Load()
 	if ctx.Err() != nil {
@@ -83,16 +79,15 @@ func (c *connection) send(ctx context.Context, wire []byte, opts Options) error 
 	return err
 }
 
-// began reports whether the kernel took any byte since send started. Call it
-// after send returned.
+// began reports whether the kernel accepted any byte since send started. Call it after send has
+// returned.
 func (c *connection) began() bool { return c.tcp.taken.Load() > c.before }
 
-func (c *connection) interrupt()      { _ = c.stream.SetDeadline(past) }
-func (c *connection) interruptWrite() { _ = c.stream.SetWriteDeadline(past) }
+func (c *connection) interrupt()      { _ = c.tcp.SetDeadline(past) }
+func (c *connection) interruptWrite() { _ = c.tcp.SetWriteDeadline(past) }
 
-// close resets the connection unless the exchange was complete: a plain close
-// would go on to deliver what the kernel still holds (H5). It skips the TLS
-// farewell, which could block.
+// close resets the connection unless the exchange was complete, because a plain close would still
+// deliver the bytes that the kernel has buffered (H5). It skips TLS close_notify, which could block.
 func (c *connection) close(complete bool) {
 	if tcp, ok := c.tcp.Conn.(*net.TCPConn); ok && !complete {
 		_ = tcp.SetLinger(0)

@@ -9,14 +9,18 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Do sends the call once and says what is proven (H1 to H8). It returns by the
-// deadline, or soon after ctx is cancelled.
-func Do(ctx context.Context, call Call, opts Options) Answer {
+// Do sends the call once and reports what is proven (H1 to H10). It returns by the deadline, or
+// soon after ctx is canceled.
+func Do(ctx context.Context, call Call, opts Options) Answer { return send(ctx, nil, call, opts) }
+
+// send uses the connection that was opened ahead, if there is one and it is still usable.
+func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	if err := opts.Validate(); err != nil {
 		return notSent(err)
 	}
 	opts = opts.withDefaults()
-	request, err := encode(call)
+	keepAlive := opts.Client.KeepAlive
+	request, err := encode(call, keepAlive > 0)
 	if err != nil {
 		return notSent(err)
 	}
@@ -25,20 +29,34 @@ func Do(ctx context.Context, call Call, opts Options) Answer {
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
-	conn, err := dial(ctx, request, opts)
-	if err != nil {
-		return notSent(err)
+	conn := ahead.take(request.origin, opts)
+	if conn == nil {
+		if conn, err = connect(ctx, request.origin, opts); err != nil {
+			return notSent(err)
+		}
 	}
-	answer, complete := exchange(ctx, conn, request, opts)
-	conn.close(complete)
+	stop := context.AfterFunc(ctx, conn.interrupt)
+	answer, end := exchange(ctx, conn, request, opts)
+	if stop() && end == reusable && keepAlive > 0 {
+		conn.origin.putIdle(conn, opts.Now(), keepAlive)
+	} else {
+		conn.close(end != broken)
+	}
 	return answer
 }
 
-// exchange writes the request and reads the answer at the same time, because a
-// service may answer before it has read everything. complete reports that both
-// came to their end.
-func exchange(ctx context.Context, conn *connection, r *request, opts Options) (answer Answer, complete bool) {
-	defer context.AfterFunc(ctx, conn.interrupt)()
+// An ending is the state in which an exchange leaves its connection.
+type ending int
+
+const (
+	broken   ending = iota // the request or the response is incomplete
+	finished               // both are complete, and the service closes the connection
+	reusable               // both are complete, and the service keeps the connection open
+)
+
+// exchange writes the request and reads the response concurrently, because a service may respond
+// before it has read the whole request.
+func exchange(ctx context.Context, conn *connection, r *request, opts Options) (Answer, ending) {
 	written := make(chan error, 1)
 	go func() {
 		err := conn.send(ctx, r.wire, opts)
@@ -47,22 +65,32 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 		}
 		written <- err
 	}()
-	answer, err := receive(conn.stream, r.method, opts)
+	answer, closes, err := receive(conn.stream, r.method, opts)
 	conn.interruptWrite()
 	unwritten := <-written
 	switch {
+	case conn.certificateRequested && refusesCertificate(err):
+		conn.origin.certificateAccepted.Store(false)
+		return notSent(certificateError(opts.Client)), broken
 	case !conn.began():
 		if errors.Is(unwritten, os.ErrDeadlineExceeded) && ctx.Err() == nil {
 			unwritten = errEarly // by interruptWrite
 		}
-		return notSent(unwritten), false
-	case conn.asked && refusesCertificate(err):
-		return notSent(errCertificate), false
+		return notSent(unwritten), broken
 	case err != nil:
-		return lost(ctx, answer.Status, err, unwritten, opts), false
-	default:
-		return answer, unwritten == nil
+		failed := lost(ctx, answer.Status, err, unwritten, opts)
+		failed.Partial = answer.Partial
+		return failed, broken
 	}
+	conn.certificateRequested = false
+	conn.origin.certificateAccepted.Store(true)
+	switch {
+	case unwritten != nil:
+		return answer, broken
+	case closes:
+		return answer, finished
+	}
+	return answer, reusable
 }
 
 func notSent(err error) Answer {

@@ -1,21 +1,17 @@
-// Package httpcall sends one HTTP request, once, and says what is proven about it.
+// Package httpcall sends one HTTP request, once, and reports what is proven about it.
 //
-//	Do ── encode ── dial (TCP, TLS) ──┬── deadline? ── one Write ──▶ service
-//	                                  └── read 1xx…, head, body ◀── service
+//	Do ── encode ── connect (TCP, CONNECT, TLS) ──┬── deadline? ── one Write ──▶ service
+//	                                              └── read 1xx…, head, body ◀── service
 //
-// It speaks HTTP/1.1 on a connection of its own and uses from net/http only the
-// encoder and the parser. An http.Transport has a pool, a retry, a proxy and a
-// redirect to be switched off one by one, and resends a request that carries an
-// Idempotency-Key when a reused connection closes; here no code exists that
-// could send a second time. HTTP/2 is left out for the same reason: its streams
-// may be refused and replayed, its flow control keeps bytes back in the client,
-// and one request needs none of it.
+// It speaks HTTP/1.1 and uses only the encoder and the parser of net/http. An http.Transport
+// resends a request that carries an Idempotency-Key when a reused connection closes. This package
+// has no code that could send a second time. HTTP/2 is left out for the same reason: its streams
+// may be refused and replayed, and its flow control buffers bytes in the client.
 //
 // Invariants:
 //
-//	H1  One call opens at most one connection that carries bytes of the request,
-//	    and writes the request to it at most once. (Several addresses may be
-//	    dialled; the connections that lose the race carry nothing.)
+//	H1  One call writes the request at most once, to one connection. Connections that are
+//	    discarded before that carry no byte of the request.
 //	H2  The deadline is read from the monotonic clock immediately before the first
 //	    byte. Only then is the request handed to the kernel.
 //	H3  NotSent only if the kernel took not one byte of the request, or if the server
@@ -25,10 +21,16 @@
 //	    bounds. Everything else after the first byte is Lost.
 //	H5  After a call that did not end in a complete exchange the connection is
 //	    reset, so that nothing waits in a buffer to be delivered after the deadline.
-//	H6  No redirect, proxy, retry, Expect: 100-continue, cookie, connection reuse or
-//	    decompression, whatever the environment or the service says.
+//	H6  No redirect, retry, Expect: 100-continue, cookie or decompression. A proxy is used
+//	    and a connection is reused only if the [Client] specifies it, whatever the environment
+//	    or the service requests.
 //	H7  Do returns by the deadline and leaves no goroutine behind.
 //	H8  Details name the fault, never a value of the request or of the answer.
+//	H9  A connection is reused only if its last exchange was complete, no byte is pending, and
+//	    it has been idle for less than [Client.KeepAlive]. A failure on a reused connection
+//	    proves no more than on a new one.
+//	H10 TLS sessions and idle connections belong to one Client and one origin. A resumed
+//	    session never carries early data.
 //
 // What each end proves:
 //
@@ -36,7 +38,8 @@
 //	request not buildable                          NotSent                  nothing was dialled
 //	name not resolved, refused, unreachable        NotSent                  no connection, no byte
 //	TLS handshake or certificate failed            NotSent                  only handshake bytes left
-//	the server wants a client certificate          NotSent                  its alert ends the handshake, behind which no request is read
+//	the proxy is unreachable or refuses CONNECT    NotSent                  the request waits for the tunnel
+//	TLS alert about the client certificate         NotSent                  the server reads no request before the handshake ends
 //	deadline or cancellation before the first byte NotSent                  checked before the one Write (H2)
 //	the Write failed and the kernel took 0 bytes   NotSent                  reset by the peer before the request
 //	part of the request was taken, then failure    Lost response_lost       the service may act on a part

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -69,10 +70,19 @@ func TestProofs(t *testing.T) {
 			}
 			return other
 		},
-		"the server wants a certificate of its client": func(t *testing.T) string {
+		"the server aborts the handshake because of the client certificate": func(t *testing.T) string {
 			s, trusting, _ := strict(t, tls.VersionTLS13, tls.RequireAnyClientCert)
 			return proven(do(t, post(s.URL), trusting))
 		},
+		"the server completes the handshake, and rejects the client certificate with a status": func(t *testing.T) string {
+			s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) }))
+			s.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
+			s.StartTLS()
+			defer s.Close()
+			return proven(do(t, post(s.URL), withClient(&Client{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs})))
+		},
+		"the proxy refuses CONNECT":                    refusedByProxy,
+		"a reused connection closes without an answer": lostOnReuse,
 		"the handshake does not end by the deadline": func(t *testing.T) string {
 			s := serve(t, (*service).drainTCP)
 			return proven(do(t, post(strings.Replace(s.url(), "http", "https", 1)), within(50*time.Millisecond)))

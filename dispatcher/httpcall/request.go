@@ -2,6 +2,7 @@ package httpcall
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -12,26 +13,40 @@ import (
 
 // request is a call in the form in which it goes over the wire.
 type request struct {
-	method  string
+	origin
+	method string
+	wire   []byte
+}
+
+// An origin is the scheme, host and port of a URL.
+type origin struct {
 	https   bool
 	host    string // without port
 	address string // host:port
-	wire    []byte
+}
+
+func originOf(u *url.URL) origin {
+	o, port := origin{https: u.Scheme == "https", host: u.Hostname()}, "80"
+	if o.https {
+		port = "443"
+	}
+	o.address = net.JoinHostPort(o.host, cmp.Or(u.Port(), port))
+	return o
 }
 
 // Validate reports why the call cannot be sent at all, without any value of it.
 func (c Call) Validate() error {
-	_, err := encode(c)
+	_, err := encode(c, false)
 	return err
 }
 
 // encode builds the whole request before anything is dialled, so that whatever
 // cannot be built was not sent.
-func encode(c Call) (*request, error) {
+func encode(c Call, keepAlive bool) (*request, error) {
 	if !validToken(c.Method) || c.Method == http.MethodConnect {
 		return nil, errors.New("method: not usable")
 	}
-	u, r, err := target(c.URL)
+	u, to, err := target(c.URL)
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
@@ -39,7 +54,7 @@ func encode(c Call) (*request, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := &http.Request{Method: c.Method, URL: u, Host: u.Host, Header: header, Close: true, Body: http.NoBody}
+	req := &http.Request{Method: c.Method, URL: u, Host: u.Host, Header: header, Close: !keepAlive, Body: http.NoBody}
 	if len(c.Body) > 0 {
 		req.Body = readOnce{bytes.NewReader(c.Body)}
 		req.ContentLength = int64(len(c.Body))
@@ -48,33 +63,26 @@ func encode(c Call) (*request, error) {
 	if err := req.Write(wire); err != nil {
 		return nil, errors.New("request: not encodable")
 	}
-	r.method, r.wire = c.Method, wire.Bytes()
-	return r, nil
+	return &request{origin: to, method: c.Method, wire: wire.Bytes()}, nil
 }
 
-func target(raw string) (*url.URL, *request, error) {
+func target(raw string) (*url.URL, origin, error) {
 	u, err := url.Parse(raw)
-	if err != nil {
-		return nil, nil, errors.New("malformed") // url.Error repeats the input
-	}
-	r := &request{https: u.Scheme == "https", host: u.Hostname()}
-	port := u.Port()
 	switch {
+	case err != nil:
+		err = errors.New("malformed") // url.Error repeats the input
 	case u.Scheme != "http" && u.Scheme != "https":
-		return nil, nil, errors.New("scheme is not http or https")
+		err = errors.New("scheme is not http or https")
 	case u.User != nil:
-		return nil, nil, errors.New("user information is not allowed")
-	case r.host == "" || !visible(r.host):
-		return nil, nil, errors.New("host is missing or not ASCII")
+		err = errors.New("user information is not allowed")
+	case u.Hostname() == "" || !visible(u.Hostname()):
+		err = errors.New("host is missing or not ASCII")
 	case !visible(u.RequestURI()):
-		return nil, nil, errors.New("path or query is not escaped")
-	case port == "" && r.https:
-		port = "443"
-	case port == "":
-		port = "80"
+		err = errors.New("path or query is not escaped")
+	default:
+		return u, originOf(u), nil
 	}
-	r.address = net.JoinHostPort(r.host, port)
-	return u, r, nil
+	return nil, origin{}, err
 }
 
 // reserved header fields frame or route the message: a contract may not set them.

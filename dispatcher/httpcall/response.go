@@ -58,9 +58,9 @@ func (b *bounded) Read(p []byte) (int, error) {
 // readers are used again: the buffer of one is larger than most answers.
 var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
-// receive reads one complete final response. The status is returned as soon as
-// the head is known, also beside an error.
-func receive(conn io.Reader, method string, opts Options) (Answer, error) {
+// receive reads one complete final response, and reports whether the service closes the connection
+// after it. If it fails after the head, the answer has the status and the partial response.
+func receive(conn io.Reader, method string, opts Options) (answer Answer, closes bool, err error) {
 	in := &bounded{r: conn, left: opts.MaxHead}
 	buffer := readers.Get().(*bufio.Reader)
 	buffer.Reset(in)
@@ -68,21 +68,25 @@ func receive(conn io.Reader, method string, opts Options) (Answer, error) {
 	defer buffer.Reset(nil)
 	response, err := head(buffer, method)
 	if err != nil {
-		return Answer{}, explain(in, err)
+		return Answer{}, true, explain(in, err)
 	}
-	answer := Answer{Status: response.StatusCode}
+	answer.Status = response.StatusCode
 	in.left = math.MaxInt64
 	body, err := io.ReadAll(io.LimitReader(response.Body, opts.MaxBody+1))
 	switch {
 	case int64(len(body)) > opts.MaxBody:
-		return answer, errBodySize
+		err = errBodySize
 	case err != nil:
-		return answer, explain(in, err)
+		err = explain(in, err)
 	case buffer.Buffered() > 0:
-		return answer, errGarbage
+		err = errGarbage
+	}
+	if err != nil {
+		answer.Partial = &Partial{Headers: headers(response.Header), Body: body}
+		return answer, true, err
 	}
 	answer.Sent, answer.Headers, answer.Body = Answered, headers(response.Header), body
-	return answer, nil
+	return answer, response.Close, nil
 }
 
 // head reads past informational responses to the head of the final one.

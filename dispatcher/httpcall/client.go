@@ -1,0 +1,101 @@
+package httpcall
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net/url"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A Client specifies how connections are opened, and stores the TLS sessions and idle connections
+// that later calls may use. Use one Client for each combination of credentials and CAs (H10). The
+// zero Client connects directly and resumes sessions. It is safe for concurrent use, and its fields
+// must not change after the first call.
+type Client struct {
+	// RootCAs verify the service. If nil, [Options.RootCAs] apply.
+	RootCAs *x509.CertPool
+	// Certificate is presented if the service requests a client certificate.
+	Certificate *tls.Certificate
+	// Proxy is the http URL of a proxy that tunnels every connection with CONNECT.
+	Proxy *url.URL
+	// ProxyAuth is "user:password" for the proxy. If empty, no credentials are sent.
+	ProxyAuth string
+	// KeepAlive is how long an idle connection may be reused (H9). If zero, each call opens its own.
+	KeepAlive time.Duration
+
+	mu      sync.Mutex
+	origins map[origin]*originState
+}
+
+// maxIdle bounds the idle connections to one origin. It equals the largest concurrency of an
+// operation.
+const maxIdle = 1024
+
+// originState is the part of a Client that belongs to one origin.
+type originState struct {
+	sessions tls.ClientSessionCache
+	// certificateAccepted is set while the service is known to accept the client's certificate.
+	certificateAccepted atomic.Bool
+
+	mu   sync.Mutex
+	idle []*connection // the most recently used is last
+}
+
+func (c *Client) stateOf(o origin) *originState {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	state := c.origins[o]
+	if state == nil {
+		if c.origins == nil {
+			c.origins = map[origin]*originState{}
+		}
+		state = &originState{sessions: tls.NewLRUClientSessionCache(1)}
+		c.origins[o] = state
+	}
+	return state
+}
+
+// takeIdle returns an idle connection that can carry a request, or nil.
+func (s *originState) takeIdle(opts Options) *connection {
+	for {
+		s.mu.Lock()
+		last := len(s.idle) - 1
+		if last < 0 {
+			s.mu.Unlock()
+			return nil
+		}
+		conn := s.idle[last]
+		s.idle = slices.Delete(s.idle, last, last+1)
+		s.mu.Unlock()
+		conn.expiry.Stop()
+		if conn.isUsable(opts) {
+			return conn
+		}
+		conn.close(true)
+	}
+}
+
+// putIdle stores a connection whose exchange ended cleanly, and closes it after keepAlive.
+func (s *originState) putIdle(conn *connection, now time.Time, keepAlive time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.idle) >= maxIdle {
+		conn.close(true)
+		return
+	}
+	conn.idleUntil = now.Add(keepAlive)
+	conn.expiry = time.AfterFunc(keepAlive, func() { s.evict(conn) })
+	s.idle = append(s.idle, conn)
+}
+
+func (s *originState) evict(conn *connection) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.Index(s.idle, conn); i >= 0 {
+		s.idle = slices.Delete(s.idle, i, i+1)
+		conn.close(true)
+	}
+}

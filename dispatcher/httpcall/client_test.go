@@ -1,0 +1,264 @@
+package httpcall
+
+import (
+	"bufio"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func withClient(c *Client) Options {
+	opts := ample()
+	opts.Client = c
+	return opts
+}
+
+// keepingAlive returns a client that reuses connections, and closes them when the test ends.
+func keepingAlive(t *testing.T) *Client {
+	c := &Client{KeepAlive: time.Hour}
+	t.Cleanup(func() {
+		for _, state := range c.origins {
+			for _, conn := range slices.Clone(state.idle) {
+				state.evict(conn)
+			}
+		}
+	})
+	return c
+}
+
+// tlsState starts a service that responds with the state of its TLS connection. It returns a client
+// that trusts the service.
+func tlsState(t *testing.T, config *tls.Config) (*httptest.Server, *Client) {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		state := map[bool]string{false: "full", true: "resumed"}[r.TLS.DidResume]
+		if len(r.TLS.PeerCertificates) > 0 {
+			state += " with certificate"
+		}
+		_, _ = io.WriteString(w, state+r.Header.Get("Proxy-Authorization"))
+	}))
+	s.TLS, s.Config.ErrorLog = config, discard
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	return s, &Client{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
+}
+
+func wantBody(t *testing.T, got Answer, body string) {
+	t.Helper()
+	want(t, got, Answered, "")
+	if string(got.Body) != body {
+		t.Fatalf("got %q, want %q", got.Body, body)
+	}
+}
+
+// H10: a session is resumed by the client that established it, and by no other.
+func TestSessionsBelongToOneClient(t *testing.T) {
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		s, client := tlsState(t, &tls.Config{ClientAuth: tls.RequestClientCert, MaxVersion: version})
+		client.Certificate = &s.TLS.Certificates[0]
+		wantBody(t, do(t, post(s.URL), withClient(client)), "full with certificate")
+		wantBody(t, do(t, post(s.URL), withClient(client)), "resumed with certificate")
+		wantBody(t, do(t, post(s.URL), withClient(&Client{RootCAs: client.RootCAs})), "full")
+		want(t, do(t, post(s.URL), withClient(&Client{RootCAs: x509.NewCertPool()})), NotSent, "not_sent")
+	}
+}
+
+func TestRejectedCertificate(t *testing.T) {
+	s, client := tlsState(t, &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool()})
+	client.Certificate = &s.TLS.Certificates[0]
+	got := do(t, post(s.URL), withClient(client))
+	if want(t, got, NotSent, "not_sent"); !strings.Contains(got.Detail, "rejected the client certificate") {
+		t.Error(got.Detail)
+	}
+	opts := withClient(client).withDefaults()
+	_, to, _ := target(s.URL)
+	conn, err := dial(t.Context(), to, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := conn.awaitCertificateAlert(t.Context(), time.Minute, opts); err == nil || err.Error() != got.Detail {
+		t.Errorf("ahead of the call: %v", err)
+	}
+}
+
+// A connection that was opened ahead carries the request, although session tickets are pending.
+func TestConnectAhead(t *testing.T) {
+	s, client := tlsState(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert})
+	client.Certificate = &s.TLS.Certificates[0]
+	conn, err := Connect(t.Context(), s.URL, withClient(client))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Listener.Close()
+	wantBody(t, conn.Do(t.Context(), post(s.URL), ample()), "full with certificate")
+}
+
+// awaitReadable waits until the kernel has a byte, or the end of the stream, for the connection.
+func awaitReadable(t *testing.T, c *connection) {
+	t.Helper()
+	raw, err := c.tcp.Conn.(*net.TCPConn).SyscallConn()
+	if err == nil {
+		err = c.tcp.SetDeadline(time.Now().Add(time.Minute))
+	}
+	if err == nil {
+		err = raw.Read(isReadable)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestConnectionClosedAheadIsReplaced(t *testing.T) {
+	var accepted atomic.Int64
+	s := serve(t, func(s *service, c *net.TCPConn) {
+		if accepted.Add(1) > 1 {
+			closing(ok)(s, c)
+		}
+	})
+	conn, err := Connect(t.Context(), s.url(), ample())
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitReadable(t, conn.conn)
+	want(t, conn.Do(t.Context(), post(s.url()), ample()), Answered, "")
+	if n := s.requests.Load(); n != 1 {
+		t.Errorf("%d requests", n)
+	}
+}
+
+// H9: the conditions under which a connection carries a second request.
+func TestKeepAlive(t *testing.T) {
+	for name, tc := range map[string]struct {
+		response    string
+		idle        time.Duration
+		whileIdle   func(*net.TCPConn)
+		connections int
+	}{
+		"clean exchange":    {response: ok, idle: time.Hour - 1, connections: 1},
+		"idle too long":     {response: ok, idle: time.Hour, connections: 2},
+		"Connection: close": {response: "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n", connections: 2},
+		"HTTP/1.0":          {response: "HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n", connections: 2},
+		"trailing bytes":    {response: ok + "x", connections: 2},
+		"closed while idle": {response: ok, whileIdle: func(c *net.TCPConn) { _ = c.CloseWrite() }, connections: 2},
+		"pending response":  {response: ok, whileIdle: func(c *net.TCPConn) { _, _ = io.WriteString(c, ok) }, connections: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			accepted := make(chan *net.TCPConn, 3)
+			s := serve(t, func(s *service, c *net.TCPConn) {
+				accepted <- c
+				for s.request(c) != nil {
+					_, _ = io.WriteString(c, tc.response)
+				}
+			})
+			client, now := keepingAlive(t), time.Now()
+			opts := Options{Client: client, Now: func() time.Time { return now }, Deadline: now.Add(2 * time.Hour)}
+			first := do(t, post(s.url()), opts)
+			if tc.whileIdle != nil {
+				tc.whileIdle(<-accepted)
+				_, to, _ := target(s.url())
+				awaitReadable(t, client.stateOf(to).idle[0])
+			}
+			now = now.Add(tc.idle)
+			want(t, do(t, post(s.url()), opts), first.Sent, string(first.Reason))
+			if connections, requests := s.connections(), s.requests.Load(); connections != tc.connections || requests != 2 {
+				t.Errorf("%d requests on %d connections", requests, connections)
+			}
+		})
+	}
+}
+
+// lostOnReuse sends a request on a reused connection that the service then closes. An
+// http.Transport would send it again (H1).
+func lostOnReuse(t *testing.T) string {
+	s := serve(t, func(s *service, c *net.TCPConn) {
+		if s.request(c) != nil {
+			_, _ = io.WriteString(c, ok)
+			s.request(c)
+		}
+	})
+	opts := withClient(keepingAlive(t))
+	want(t, do(t, post(s.url()), opts), Answered, "")
+	got := do(t, post(s.url()), opts)
+	if connections, requests := s.connections(), s.requests.Load(); connections != 1 || requests != 2 {
+		t.Errorf("%d requests on %d connections", requests, connections)
+	}
+	return proven(got)
+}
+
+// proxy starts a CONNECT proxy for the user "me" with the password "open".
+func proxy(t *testing.T) (*service, *url.URL) {
+	s := serve(t, func(s *service, c *net.TCPConn) {
+		r, err := http.ReadRequest(bufio.NewReader(c))
+		if err != nil {
+			return
+		}
+		s.requests.Add(1)
+		if r.Method != http.MethodConnect || r.Header.Get("Proxy-Authorization") != "Basic bWU6b3Blbg==" {
+			_, _ = io.WriteString(c, "HTTP/1.1 407 Who\r\nContent-Length: 0\r\n\r\n")
+			return
+		}
+		upstream, err := net.Dial("tcp", r.Host)
+		if err != nil {
+			return
+		}
+		defer upstream.Close()
+		_, _ = io.WriteString(c, "HTTP/1.0 200 Connection established\r\n\r\n")
+		s.open.Go(func() { _, _ = io.Copy(upstream, c); upstream.Close() })
+		_, _ = io.Copy(c, upstream)
+	})
+	return s, &url.URL{Scheme: "http", Host: s.listener.Addr().String()}
+}
+
+func TestProxy(t *testing.T) {
+	p, address := proxy(t)
+	secure, client := tlsState(t, nil)
+	client.Proxy, client.ProxyAuth = address, "me:open"
+	wantBody(t, do(t, post(secure.URL), withClient(client)), "full")
+	want(t, do(t, post(serve(t, closing(ok)).url()), withClient(client)), Answered, "")
+	want(t, do(t, post(serve(t, closing("")).url()), withClient(client)), Lost, "response_lost")
+	if n := p.requests.Load(); n != 3 {
+		t.Errorf("%d tunnels", n)
+	}
+}
+
+func refusedByProxy(t *testing.T) string {
+	_, address := proxy(t)
+	s := serve(t, closing(ok))
+	got := do(t, post(s.url()), withClient(&Client{Proxy: address, ProxyAuth: "me:wrong"}))
+	if n := s.connections(); n != 0 || !strings.Contains(got.Detail, "407") {
+		t.Errorf("%d connections: %s", n, got.Detail)
+	}
+	return proven(got)
+}
+
+func TestPartialResponse(t *testing.T) {
+	opts := ample()
+	opts.MaxBody = 4
+	got := do(t, post(serve(t, answering("HTTP/1.1 200 OK\r\nX-Id: 7\r\nContent-Length: 9\r\n\r\n123456789")).url()), opts)
+	if want(t, got, Lost, "adapter_error"); string(got.Partial.Body) != "12345" || got.Partial.Headers["x-id"] != "7" {
+		t.Errorf("got %+v", got.Partial)
+	}
+}
+
+func TestHeadOfLargeObject(t *testing.T) {
+	s := serve(t, answering("HTTP/1.1 200 OK\r\nContent-Length: 5000000000\r\n\r\n"))
+	got := do(t, Call{Method: "HEAD", URL: s.url()}, ample())
+	if wantBody(t, got, ""); got.Headers["content-length"] != "5000000000" {
+		t.Errorf("got %v", got.Headers)
+	}
+}
+
+func isReadable(fd uintptr) bool {
+	_, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK)
+	return !errors.Is(err, syscall.EAGAIN)
+}

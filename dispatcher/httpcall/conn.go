@@ -1,0 +1,104 @@
+package httpcall
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+)
+
+// A Conn is a connection that was opened ahead of its call. It is not safe for concurrent use.
+type Conn struct {
+	to     origin
+	client *Client
+	conn   *connection // nil after Do or Close
+}
+
+// Connect opens a connection to the origin of url, or takes an idle one from the client. It sends
+// no byte of a request. Call [Conn.Do] or [Conn.Close] afterwards.
+func Connect(ctx context.Context, url string, opts Options) (*Conn, error) {
+	if err := opts.Validate(); err != nil {
+		return nil, err
+	}
+	opts = opts.withDefaults()
+	_, to, err := target(url)
+	if err != nil {
+		return nil, fmt.Errorf("url: %w", err)
+	}
+	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
+	defer cancel()
+	began := opts.Now()
+	conn, err := connect(ctx, to, opts)
+	if err == nil {
+		err = conn.awaitCertificateAlert(ctx, 2*opts.Now().Sub(began), opts)
+	}
+	if err != nil {
+		return nil, errors.New(detail(err.Error()))
+	}
+	return &Conn{to: to, client: opts.Client, conn: conn}, nil
+}
+
+// Do is like [Do], but uses the open connection. If the peer has closed it in the meantime, Do opens
+// another one, which is safe because no byte of the request has been written. A nil Conn has no
+// open connection.
+func (c *Conn) Do(ctx context.Context, call Call, opts Options) Answer {
+	if c != nil {
+		defer c.Close()
+		opts.Client = c.client
+	}
+	return send(ctx, c, call, opts)
+}
+
+// Close closes the connection unless Do has used it. It does nothing if c is nil.
+func (c *Conn) Close() {
+	if c != nil && c.conn != nil {
+		c.conn.close(true)
+		c.conn = nil
+	}
+}
+
+// take returns the open connection if it can still carry a request to the origin, or nil.
+func (c *Conn) take(to origin, opts Options) *connection {
+	if c == nil || c.conn == nil || c.to != to || !c.conn.isUsable(opts) {
+		return nil
+	}
+	conn := c.conn
+	c.conn = nil
+	return conn
+}
+
+// connect returns an idle connection of the client, or a new one.
+func connect(ctx context.Context, to origin, opts Options) (*connection, error) {
+	if conn := opts.Client.stateOf(to).takeIdle(opts); conn != nil {
+		return conn, nil
+	}
+	return dial(ctx, to, opts)
+}
+
+// minAlertWait is the shortest time that a server gets to reject a client certificate.
+const minAlertWait = 250 * time.Millisecond
+
+// awaitCertificateAlert gives the server time to reject the client's certificate, which in TLS 1.3
+// happens after the client's side of the handshake. It does not wait once the server has accepted
+// the certificate. It closes the connection if it fails.
+func (c *connection) awaitCertificateAlert(ctx context.Context, wait time.Duration, opts Options) error {
+	if !c.certificateRequested || c.origin.certificateAccepted.Load() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(wait, minAlertWait))
+	defer cancel()
+	interrupted := make(chan struct{})
+	context.AfterFunc(ctx, func() { c.interrupt(); close(interrupted) })
+	_, err := c.stream.Read(make([]byte, 1))
+	cancel()
+	<-interrupted
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil
+	}
+	c.close(false)
+	if refusesCertificate(silent{err}) {
+		return certificateError(opts.Client)
+	}
+	return errEarly
+}

@@ -1,0 +1,92 @@
+package httpcall
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+)
+
+// dial opens a connection to the origin: TCP, then the proxy's tunnel, then TLS. None of that is
+// part of the request.
+func dial(ctx context.Context, to origin, opts Options) (*connection, error) {
+	client := opts.Client
+	first, step := to, "connect"
+	if client.Proxy != nil {
+		first, step = originOf(client.Proxy), "connect to the proxy"
+	}
+	dialer := net.Dialer{KeepAlive: -1}
+	raw, err := dialer.DialContext(ctx, "tcp", first.address)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", step, err)
+	}
+	tcp := &counted{Conn: raw}
+	c := &connection{tcp: tcp, stream: tcp, origin: client.stateOf(to)}
+	if err = raw.SetDeadline(opts.Deadline); err != nil {
+		err = fmt.Errorf("set the deadline: %w", err)
+	}
+	if err == nil && client.Proxy != nil {
+		err = c.tunnel(ctx, to, opts)
+	}
+	if err == nil && to.https {
+		err = c.handshake(ctx, to, opts)
+	}
+	if err != nil {
+		c.close(false)
+		return nil, err
+	}
+	return c, nil
+}
+
+// tunnel requests a tunnel to the origin from the proxy at the other end of the connection.
+func (c *connection) tunnel(ctx context.Context, to origin, opts Options) error {
+	defer context.AfterFunc(ctx, c.interrupt)()
+	request := "CONNECT " + to.address + " HTTP/1.1\r\nHost: " + to.address + "\r\nUser-Agent: effectd\r\n"
+	if auth := opts.Client.ProxyAuth; auth != "" {
+		request += "Proxy-Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(auth)) + "\r\n"
+	}
+	if _, err := c.stream.Write([]byte(request + "\r\n")); err != nil {
+		return fmt.Errorf("CONNECT through the proxy: %w", err)
+	}
+	in := &bounded{r: c.stream, left: opts.MaxHead}
+	buffer := bufio.NewReader(in)
+	response, err := head(buffer, http.MethodConnect)
+	switch {
+	case err != nil:
+		return fmt.Errorf("CONNECT through the proxy: %w", explain(in, err))
+	case response.StatusCode == http.StatusProxyAuthRequired:
+		return errors.New("the proxy refused CONNECT with status 407; check proxy_auth")
+	case response.StatusCode > 299:
+		return fmt.Errorf("the proxy refused CONNECT with status %d", response.StatusCode)
+	case buffer.Buffered() > 0:
+		return fmt.Errorf("CONNECT through the proxy: %w", errGarbage)
+	}
+	return nil
+}
+
+// handshake starts TLS with the origin, and resumes a session if the client has one. crypto/tls
+// never sends early data over TCP, so a resumed handshake carries no byte of the request either.
+func (c *connection) handshake(ctx context.Context, to origin, opts Options) error {
+	client := opts.Client
+	secure := tls.Client(c.stream, &tls.Config{
+		ServerName:         to.host,
+		RootCAs:            cmp.Or(client.RootCAs, opts.RootCAs),
+		MinVersion:         tls.VersionTLS12,
+		NextProtos:         []string{"http/1.1"},
+		ClientSessionCache: c.origin.sessions,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			c.certificateRequested = true
+			return cmp.Or(client.Certificate, &tls.Certificate{}), nil
+		},
+	})
+	if err := secure.HandshakeContext(ctx); err != nil {
+		return fmt.Errorf("TLS handshake: %w", err)
+	}
+	c.stream = secure
+	return nil
+}
