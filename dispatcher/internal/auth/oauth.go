@@ -1,0 +1,119 @@
+package auth
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+	"golang.org/x/oauth2/jwt"
+
+	"github.com/effectd/effectd/dispatcher/httpcall"
+)
+
+// OAuth specifies how to obtain an access token: with the JWT bearer grant (RFC 7523) if PrivateKey
+// is set, and otherwise with the client credentials grant (RFC 6749, section 4.4).
+type OAuth struct {
+	TokenURL string
+	Scopes   []string
+
+	ClientID, ClientSecret string
+	InBody                 bool        // send the client's credentials in the form instead of the Authorization header
+	Params                 [][2]string // additional form parameters
+
+	Issuer, Subject, Audience string
+	PrivateKey                string // RSA, in PEM
+	KeyID                     string
+}
+
+// defaultLifetime applies to a token whose lifetime the endpoint does not report.
+const defaultLifetime = 5 * time.Minute
+
+// fetch requests a token and returns it with its lifetime.
+func (o OAuth) fetch(ctx context.Context, opts httpcall.Options) (string, time.Duration, error) {
+	endpoint := &tokenEndpoint{ctx: ctx, opts: opts}
+	client := &http.Client{Transport: endpoint, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	token, err := o.request(context.WithValue(ctx, oauth2.HTTPClient, client))
+	if err != nil || token.AccessToken == "" || !httpguts.ValidHeaderFieldValue(token.AccessToken) {
+		return "", 0, endpoint.failure()
+	}
+	seconds, err := strconv.ParseFloat(fmt.Sprint(token.Extra("expires_in")), 64)
+	if err != nil || !(seconds > 0) {
+		return token.AccessToken, defaultLifetime, nil
+	}
+	return token.AccessToken, time.Duration(min(seconds, 24*time.Hour.Seconds()) * float64(time.Second)), nil
+}
+
+func (o OAuth) request(ctx context.Context) (*oauth2.Token, error) {
+	if o.PrivateKey != "" {
+		grant := jwt.Config{TokenURL: o.TokenURL, Scopes: o.Scopes, Email: o.Issuer, Subject: o.Subject, Audience: o.Audience,
+			PrivateKey: []byte(o.PrivateKey), PrivateKeyID: o.KeyID}
+		return grant.TokenSource(ctx).Token()
+	}
+	grant := clientcredentials.Config{TokenURL: o.TokenURL, Scopes: o.Scopes, ClientID: o.ClientID, ClientSecret: o.ClientSecret,
+		AuthStyle: oauth2.AuthStyleInHeader, EndpointParams: url.Values{}}
+	if o.InBody {
+		grant.AuthStyle = oauth2.AuthStyleInParams
+	}
+	for _, param := range o.Params {
+		grant.EndpointParams.Add(param[0], param[1])
+	}
+	return grant.Token(ctx)
+}
+
+// A tokenEndpoint carries the requests of package oauth2 over httpcall, so that they use the
+// operation's proxy and certificates and nothing from the environment (A1).
+type tokenEndpoint struct {
+	ctx    context.Context // package jwt does not pass its context on
+	opts   httpcall.Options
+	called bool
+	last   httpcall.Answer
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (e *tokenEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, err := io.ReadAll(r.Body)
+	if err = errors.Join(err, r.Body.Close()); err != nil {
+		return nil, err
+	}
+	call := httpcall.Call{Method: r.Method, URL: r.URL.String(), Body: body, Header: [][2]string{{"Accept", "application/json"}}}
+	for name := range r.Header {
+		call.Header = append(call.Header, [2]string{name, r.Header.Get(name)})
+	}
+	if e.called, e.last = true, httpcall.Do(e.ctx, call, e.opts); e.last.Sent != httpcall.Answered {
+		return nil, errors.New(e.last.Detail)
+	}
+	header := http.Header{"Content-Type": {e.last.Headers["content-type"]}}
+	if bytes.HasPrefix(bytes.TrimSpace(e.last.Body), []byte("{")) {
+		header.Set("Content-Type", "application/json") // oauth2 parses text/plain as a form
+	}
+	return &http.Response{StatusCode: e.last.Status, Header: header, Body: io.NopCloser(bytes.NewReader(e.last.Body)), Request: r}, nil
+}
+
+// errorCodes are the error codes of RFC 6749, section 5.2.
+var errorCodes = []string{"invalid_request", "invalid_client", "invalid_grant", "unauthorized_client", "unsupported_grant_type", "invalid_scope"}
+
+// failure describes why no token was obtained. The errors of package oauth2 quote the response,
+// which may echo a secret, so they are not used (A4).
+func (e *tokenEndpoint) failure() error {
+	switch {
+	case !e.called:
+		return errors.New("fetch the OAuth token: the request cannot be built; check auth.token_url and auth.key")
+	case e.last.Sent != httpcall.Answered:
+		return errors.New("fetch the OAuth token: " + e.last.Detail)
+	}
+	status := fmt.Sprintf("fetch the OAuth token: the token endpoint responded with status %d", e.last.Status)
+	if i := slices.IndexFunc(errorCodes, func(code string) bool { return bytes.Contains(e.last.Body, []byte(code)) }); i >= 0 {
+		return fmt.Errorf("%s (%s); check the operation's auth settings and secrets", status, errorCodes[i])
+	}
+	return errors.New(status + " and no usable access token")
+}

@@ -1,0 +1,91 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/effectd/effectd/dispatcher/httpcall"
+)
+
+const (
+	// renewalMargin is how long before its expiry a token is renewed. For a short-lived token the
+	// margin is half of its lifetime.
+	renewalMargin = time.Minute
+	// maxRecent is how many tokens are remembered for scrubbing.
+	maxRecent = 8
+)
+
+// A TokenSource fetches and caches the access tokens of one credential (A3). It is safe for
+// concurrent use.
+type TokenSource struct {
+	grant    OAuth
+	client   *httpcall.Client
+	fetching chan struct{} // a lock that can be awaited with a context
+
+	mu      sync.Mutex
+	recent  []string  // the cached token is last
+	renewAt time.Time // zero if no token is cached
+}
+
+// NewTokenSource returns a source that reaches the token endpoint through client.
+func NewTokenSource(grant OAuth, client *httpcall.Client) *TokenSource {
+	return &TokenSource{grant: grant, client: client, fetching: make(chan struct{}, 1)}
+}
+
+// Token returns the cached token, or fetches one by opts.Deadline. Concurrent callers share the
+// token that the first of them fetches.
+func (s *TokenSource) Token(ctx context.Context, opts httpcall.Options) (string, error) {
+	if token, ok := s.cached(opts.Now()); ok {
+		return token, nil
+	}
+	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
+	defer cancel()
+	select {
+	case s.fetching <- struct{}{}:
+		defer func() { <-s.fetching }()
+	case <-ctx.Done():
+		return "", errors.New("fetch the OAuth token: an earlier request to the token endpoint is still in flight")
+	}
+	began := opts.Now()
+	if token, ok := s.cached(began); ok {
+		return token, nil
+	}
+	opts.Client = s.client
+	token, lifetime, err := s.grant.fetch(ctx, opts)
+	if err != nil {
+		return "", err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.recent = append(s.recent[max(0, len(s.recent)+1-maxRecent):], token)
+	s.renewAt = began.Add(lifetime - min(renewalMargin, lifetime/2))
+	return token, nil
+}
+
+func (s *TokenSource) cached(now time.Time) (string, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !now.Before(s.renewAt) {
+		return "", false
+	}
+	return s.recent[len(s.recent)-1], true
+}
+
+// Drop removes a token that the service rejected from the cache. A newer token stays.
+func (s *TokenSource) Drop(token string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := len(s.recent); n > 0 && s.recent[n-1] == token {
+		s.renewAt = time.Time{}
+	}
+}
+
+// Recent returns the latest tokens, including dropped ones, because a response may echo any of them.
+func (s *TokenSource) Recent() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.recent)
+}
