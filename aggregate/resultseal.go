@@ -1,0 +1,19 @@
+package aggregate
+
+import (
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// Sealed moves the rule's result into Evidence.ResultSealed if the contract protects its payload.
+// If seal is nil, such a result is dropped.
+func (r Result) Sealed(c *operation.Contract, seal func(events.Raw) string) Result {
+	if c.Payload != operation.PayloadProtected || len(r.Evidence.Result) == 0 {
+		return r
+	}
+	if seal != nil {
+		r.Evidence.ResultSealed = seal(r.Evidence.Result)
+	}
+	r.Evidence.Result = nil
+	return r
+}
