@@ -44,8 +44,16 @@ type Adapter interface {
 // ErrShutdown is the cause of the context when a stop ends a running send.
 var ErrShutdown = errors.New("dispatcher: shutdown")
 
-// input is what the contract's expressions see of a send.
+// firstID returns the id of the step's first attempt, which the service sees in every attempt.
+func (s Send) firstID() events.EffectID {
+	if r := s.Binding.Retry; r != nil {
+		return r.FirstEffectID
+	}
+	return s.EffectID
+}
+
+// input returns the values that the contract's expressions can read.
 func (s Send) input() operation.Input {
 	return operation.Input{Payload: s.Payload, Precondition: s.Binding.Precondition, Resource: s.Binding.Resource,
-		EffectID: s.EffectID, IdempotencyKey: s.IdempotencyKey, Secret: s.Secret}
+		EffectID: s.firstID(), IdempotencyKey: s.IdempotencyKey, Secret: s.Secret}
 }

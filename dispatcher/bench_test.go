@@ -22,7 +22,7 @@ import (
 )
 
 // patience is what any wait may take before it is a failure.
-const patience = 3 * time.Minute
+const patience = time.Minute
 
 // bench is a dispatcher with its writer, on a log in memory. The test is anchor and
 // adapter, and has the clock.
@@ -42,6 +42,7 @@ type bench struct {
 
 	mu    sync.Mutex
 	now   time.Time
+	epoch time.Time // if set, the clock also advances with the time since then
 	trace []string
 }
 
@@ -139,6 +140,9 @@ func (s shot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
 func (b *bench) time() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if !b.epoch.IsZero() {
+		return b.now.Add(time.Since(b.epoch))
+	}
 	return b.now
 }
 

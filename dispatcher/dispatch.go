@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,23 +21,27 @@ import (
 type next int
 
 const (
-	over next = iota
-	again
+	over     next = iota // nothing more
+	again                // retry after [Config.Retry]
+	deferred             // requeue until its operation's pacing allows it
 )
 
 // dispatch takes one admitted effect through verification, claim, send and
 // report.
-func (d *Dispatcher) dispatch(ctx context.Context, id events.EffectID) next {
+func (d *Dispatcher) dispatch(ctx context.Context, t task) next {
 	state := d.ledger.State()
-	e := state.Effect(id)
+	e := state.Effect(t.id)
 	if e == nil || e.Admission == nil || e.State.Terminal() {
 		return over
 	}
 	if e.Claim != nil {
 		return d.ownOpenClaim(e)
 	}
-	if e.State != wire.StateAdmitted || !d.active.Load() {
+	if e.State != wire.StateAdmitted || d.intake.Err() != nil {
 		return over // D7: the next life finds it admitted
+	}
+	if t.paced && !d.cfg.Last() {
+		return over // D8
 	}
 	if d.cfg.Held() != "" {
 		return again
@@ -57,10 +62,16 @@ func (d *Dispatcher) dispatch(ctx context.Context, id events.EffectID) next {
 	}
 	if err != nil {
 		if !d.cfg.Last() {
-			d.cfg.Logger.Warn("this process cannot send an effect, and leaves it to the one that writes", "effect_id", e.ID, "error", err)
+			d.cfg.Logger.Warn("cannot send effect from this node; leaving it to the leader", "effect_id", e.ID, "error", err)
 			return over
 		}
 		return d.abandon(ctx, e, err)
+	}
+	if shot, ok := ready.Shot.(exchangeShot); ok && shot.close != nil {
+		defer shot.close()
+	}
+	if !d.prepare(t, ready) {
+		return deferred
 	}
 	room, err := d.spool.Reserve()
 	if err != nil {
@@ -68,7 +79,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, id events.EffectID) next {
 		return again
 	}
 	defer room.Release()
-	return d.claimAndFire(ctx, e, ready, room)
+	return d.claimAndFire(ctx, t, e, ready, room)
 }
 
 // loaded is a send that is ready to be claimed.
@@ -76,9 +87,10 @@ type loaded struct {
 	Shot
 	contract   *operation.Contract
 	payload    operation.Payload
-	secrets    operation.Held // as they are sent
-	credential events.Digest  // of them
-	nonce      string         // of the claim
+	credential events.Digest           // of the secrets that are sent
+	nonce      string                  // of the claim
+	secrets    operation.Held          // as they are sent
+	seal       func(events.Raw) string // seals a protected result; may be nil
 }
 
 // render finds out before the claim whether the effect can be sent at all (D4).
@@ -97,22 +109,29 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	}
 	ready.contract = o.Contract
 	if ready.payload, err = d.cfg.Payload(ctx, e); err == nil {
+		ready.payload = ready.payload.WithReferences(b.References)
 		err = verifyPayload(e.Prepared, o.Contract, ready.payload)
 	}
 	if err != nil {
 		return ready, err
 	}
-	ready.secrets = o.Contract.Hold(d.cfg.Secret)
+	if o.Contract.Payload == operation.PayloadProtected && s.Format() >= 3 && d.cfg.ResultSealer != nil {
+		if ready.seal, err = d.cfg.ResultSealer(ctx, e); err != nil {
+			return ready, err
+		}
+	}
+	secrets, _ := o.Contract.HoldBound(d.cfg.CredentialKey, e.Permit.CredentialSHA256, d.cfg.Secret, s.DeclaresSecret)
+	ready.secrets = secrets
 	for _, name := range o.Contract.Secrets {
-		if _, ok := ready.secrets[name]; !ok {
+		if _, ok := secrets[name]; !ok {
 			return ready, fmt.Errorf("secret %s is not available", name)
 		}
 	}
-	ready.credential = d.credential(s, o.Contract, ready.secrets)
+	ready.credential = d.credential(s, o.Contract, secrets)
 	if permitted := e.Permit.CredentialSHA256; permitted != "" && permitted != ready.credential && !d.cfg.Last() {
 		return ready, errors.New("this node has another secret than the permit was issued for")
 	}
-	send := sendOf(e, ready.payload, o.Contract, ready.secrets.Value)
+	send := sendOf(e, ready.payload, o.Contract, secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
 	ready.Shot, err = adapter.Render(send)
 	return ready, err
@@ -137,7 +156,7 @@ func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, why error
 }
 
 // claimAndFire asks for the one right to send, and sends if it is won.
-func (d *Dispatcher) claimAndFire(ctx context.Context, e *aggregate.Effect, ready loaded, room place) next {
+func (d *Dispatcher) claimAndFire(ctx context.Context, t task, e *aggregate.Effect, ready loaded, room place) next {
 	c, nonce := ready.contract, ready.nonce
 	began := d.cfg.Now()
 	deadline := began.Add(c.Timeout) // D3: from before the claim
@@ -159,7 +178,11 @@ func (d *Dispatcher) claimAndFire(ctx context.Context, e *aggregate.Effect, read
 		return over
 	}
 	span.End() // one that was not won is no part of the trace
-	d.report(e, nonce, d.fire(ctx, e, ready, deadline), room)
+	d.awaitSendTurn(ctx, t, deadline)
+	x := d.fire(ctx, e, ready, deadline)
+	d.slowDown(t, ready, x)
+	d.keepResponse(e, ready, x)
+	d.report(e, nonce, ready.recorded(x.Result), room)
 	return over
 }
 
@@ -174,19 +197,44 @@ func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce strin
 	return o, err
 }
 
-// fire sends once. A panic of an adapter proves nothing. Whoever is asked learns of the span of the
-// send, from the context.
-func (d *Dispatcher) fire(ctx context.Context, e *aggregate.Effect, ready loaded, deadline time.Time) (r aggregate.Result) {
+// fire sends once, within a span that the adapter can pass on. If the adapter panics, the exchange
+// proves nothing.
+func (d *Dispatcher) fire(ctx context.Context, e *aggregate.Effect, ready loaded, deadline time.Time) (x Exchange) {
 	ctx, span := ledger.StartSpan(ctx, d.cfg.Tracer, "send", e, d.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))
 	defer func() {
 		if p := recover(); p != nil {
-			r = aggregate.Result{Reason: events.ReasonAdapterError, Evidence: events.Evidence{Source: "adapter", Detail: "the adapter panicked"}}
+			x = inDoubt(events.ReasonAdapterError, events.Evidence{Source: "adapter", Detail: "the adapter panicked"})
 			d.cfg.Logger.Error("adapter panicked", "operation", ready.contract.Name)
 		}
-		ledger.Concludes(span, r.Outcome, r.Reason)
+		ledger.Concludes(span, x.Result.Outcome, x.Result.Reason)
 		span.End()
 	}()
-	return ready.Fire(ctx, deadline).Kept(ready.contract, ready.payload, append(ready.secrets.Values(), ready.nonce))
+	if shot, ok := ready.Shot.(exchangeShot); ok {
+		return shot.exchange(ctx, deadline)
+	}
+	return Exchange{Result: ready.Fire(ctx, deadline)}
+}
+
+// scrubbed returns the values that a response or an error must not reveal.
+func (l loaded) scrubbed() operation.Input {
+	return operation.Input{Payload: l.payload, Secret: l.secrets.Value}
+}
+
+// recorded returns the result as the spool and the log may store it: scrubbed and, for a protected
+// payload, sealed (D9).
+func (l loaded) recorded(r aggregate.Result) aggregate.Result {
+	return r.Kept(l.contract, l.payload, append(l.secrets.Values(), l.nonce)).Sealed(l.contract, l.seal)
+}
+
+func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready loaded, x Exchange) {
+	response, truncated := cmp.Or(x.Answer, x.Partial), x.Answer == nil
+	if response == nil || d.cfg.KeepResponse == nil {
+		return
+	}
+	response.Tokens = append(response.Tokens, ready.nonce) // an executor receives it
+	if kept, ok := aggregate.KeptResponse(ready.contract, *response, truncated, x.Result.Outcome, ready.scrubbed()); ok {
+		d.cfg.KeepResponse(e, ready.contract, x.Result.Outcome, kept, truncated)
+	}
 }
 
 // ownOpenClaim resolves a claim whose append was not answered. If it is in the

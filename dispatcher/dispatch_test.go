@@ -226,7 +226,7 @@ func TestCredentialChanged(t *testing.T) {
 		token.Store("of another")
 		b.dispatches()
 		if !last {
-			for !strings.Contains(take(t, "a warning", warned), "leaves it to the one that writes") {
+			for !strings.Contains(take(t, "a warning", warned), "leaving it to the leader") {
 				continue
 			}
 			if b.effect(id).State != wire.StateAdmitted {

@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/workers"
 )
@@ -30,15 +31,24 @@ type Config struct {
 	Now      func() time.Time
 	Entropy  io.Reader // makes nonces: cryptographically random
 	Adapters map[string]Adapter
-	Secret   func(name string) (string, bool)
+	// Secret returns the value of a secret. For a rotation it is also called with NAME.previous and
+	// NAME_PREVIOUS.
+	Secret func(name string) (string, bool)
 	// CredentialKey makes the fingerprints of secrets that claims hold. Every node of the
 	// ledger has the same.
 	CredentialKey []byte
 	// Payload gives what an effect sends, wherever it is kept. [sealed.ErrAway] proves
 	// nothing. Nil: what the log holds.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
-	// Last reports whether an effect that this process cannot send is to be settled as
-	// no_effect. Otherwise the process leaves it to the leader. Nil: it always is.
+	// ResultSealer returns the function that seals the result of a protected effect. Its errors
+	// are those of Payload. If nil, such results are dropped.
+	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
+	// KeepResponse is called with each response that [aggregate.KeptResponse] selects and
+	// scrubs, before the result is reported. The outcome is empty if it is unknown. KeepResponse
+	// must not block. If nil, no response is kept.
+	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, r operation.Response, truncated bool)
+	// Last reports whether this process is the leader. Only the leader sends paced effects, and
+	// settles an effect that it cannot send as no_effect. If nil, the process always leads.
 	Last func() bool
 	// Held says why nothing can be claimed at present, such as a full disk; empty if nothing
 	// is in the way. Admitted effects wait meanwhile. Nil: nothing is ever in the way.
@@ -98,13 +108,14 @@ type Dispatcher struct {
 	sends   sync.WaitGroup
 	workers workers.Workers
 	active  atomic.Bool
+	intake  context.Context // canceled when no more effects may be claimed
 	life    context.Context // of the sends: outlives the intake by the shutdown budget
 }
 
 // New returns a dispatcher; Run starts it.
 func New(cfg Config, l decider, anchor marker, sp *spool.Spool) *Dispatcher {
 	d := &Dispatcher{cfg: cfg.withDefaults(), ledger: l, anchor: anchor, spool: sp}
-	d.work = newWork(d.begin)
+	d.work = newWork(d.cfg.Now, d.begin)
 	return d
 }
 
@@ -116,11 +127,14 @@ func (d *Dispatcher) Active() bool { return d.active.Load() }
 func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) error {
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
-	d.life = life
+	intake, stopIntake := context.WithCancel(ctx)
+	d.life, d.intake = life, intake
 	d.active.Store(true)
 	d.addAdmitted()
+	d.sends.Go(func() { d.adoptPaced(intake) })
 	err := d.follow(ctx, deliveries)
 	d.active.Store(false)
+	stopIntake()
 	d.work.hold()
 	d.drain(end)
 	d.workers.Close()
@@ -143,7 +157,7 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 	state := d.ledger.State()
 	state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
 		if e.UpdatedAt < before {
-			d.work.add(d.task(state, e.ID, e.Operation(), e.Prepared.Binding.OperationVersion))
+			d.work.add(taskOf(state, e))
 		}
 		return true
 	})
@@ -167,7 +181,7 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 		for i := range entry.Events {
 			if ev := &entry.Events[i]; ev.Type == events.TypeAdmitted {
 				if e := state.Effect(ev.EffectID); e != nil && e.State == wire.StateAdmitted {
-					d.work.add(d.task(state, e.ID, e.Operation(), e.Prepared.Binding.OperationVersion))
+					d.work.add(taskOf(state, e))
 				}
 			}
 		}
@@ -191,8 +205,8 @@ func (d *Dispatcher) await(ctx context.Context, seq uint64) error {
 		}
 		// Any command makes the writer confirm the end of the log.
 		if _, err := d.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{}); err != nil {
-			if err := d.pause(ctx, d.cfg.Retry/20); err != nil {
-				return err
+			if !wait.For(ctx, d.cfg.Retry/20) {
+				return context.Cause(ctx)
 			}
 		}
 	}
@@ -219,12 +233,19 @@ func (d *Dispatcher) comes(ctx context.Context, adopted <-chan struct{}) bool {
 	return false
 }
 
-func (d *Dispatcher) task(s *aggregate.State, id events.EffectID, name events.OperationName, version int64) task {
-	slots := 1
-	if o := s.Operation(name, version); o != nil {
-		slots = max(1, o.Contract.Concurrency)
+// taskOf returns the task for an admitted effect.
+func taskOf(s *aggregate.State, e *aggregate.Effect) task {
+	b, who := &e.Prepared.Binding, &e.Prepared.Context
+	t := task{id: e.ID, operation: b.Operation, tenant: who.Tenant, principal: who.Principal, slots: 1}
+	t.route.version = b.OperationVersion
+	if e.Permit != nil {
+		t.route.credential = e.Permit.CredentialSHA256
 	}
-	return task{id: id, operation: name, slots: slots}
+	if o := s.Operation(b.Operation, b.OperationVersion); o != nil {
+		t.slots, t.interval = max(1, o.Contract.Concurrency), o.Contract.Rate.Interval()
+		t.paced = o.Contract.HonorsRetryAfter()
+	}
+	return t
 }
 
 // begin dispatches one effect in its slot.
@@ -232,13 +253,19 @@ func (d *Dispatcher) begin(t task) {
 	d.sends.Add(1)
 	d.workers.Go(func() {
 		defer d.sends.Done()
-		defer d.work.done(t)
-		for d.dispatch(d.life, t.id) == again {
-			if !d.active.Load() || d.pause(d.life, d.cfg.Retry) != nil {
-				return
-			}
+		result := d.dispatch(d.life, t)
+		for result == again && !t.paced && wait.For(d.intake, d.cfg.Retry) {
+			result = d.dispatch(d.life, t)
 		}
-		d.nonces.forget(t.id)
+		switch result {
+		case over:
+			d.nonces.forget(t.id)
+			d.work.done(t)
+		case again:
+			d.work.requeue(t, d.cfg.Retry)
+		case deferred:
+			d.work.requeue(t, 0)
+		}
 	})
 }
 
@@ -253,16 +280,5 @@ func (d *Dispatcher) drain(end context.CancelCauseFunc) {
 	case <-timer.C:
 		end(ErrShutdown)
 		<-over
-	}
-}
-
-func (d *Dispatcher) pause(ctx context.Context, t time.Duration) error {
-	timer := time.NewTimer(t)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-timer.C:
-		return nil
 	}
 }

@@ -29,10 +29,14 @@ func (x Exec) Render(s Send) (Shot, error) {
 	if program == nil {
 		return nil, operation.ErrUnsupported
 	}
+	secrets, err := s.Contract.ExecEnv(s.Secret)
+	if err != nil {
+		return nil, err
+	}
 	call := execcall.Call{Argv: program.Argv, SHA256: program.SHA256, Stdin: s.Payload.Raw()}
-	return spoken{s, func(ctx context.Context, deadline time.Time) Exchange {
+	return exchangeShot{send: s, ask: func(ctx context.Context, deadline time.Time) Exchange {
 		call := call
-		call.Env = environment(s, deadline)
+		call.Env = append(environment(s, deadline), secrets...)
 		return x.run(ctx, call, deadline)
 	}}, call.Validate()
 }
@@ -49,7 +53,11 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	case execcall.Answered:
 		return answered(evidence, int64(a.Code), map[string]string{"stderr": string(a.Stderr)}, a.Stdout)
 	}
-	return inDoubt(a.Reason, evidence)
+	lost := inDoubt(a.Reason, evidence)
+	if a.Partial != nil {
+		lost.Partial = &operation.Response{Body: a.Partial}
+	}
+	return lost
 }
 
 // environment is all that the program has: who asks for what, and until when.
@@ -57,7 +65,7 @@ func environment(s Send, deadline time.Time) []string {
 	return []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin",
 		"LANG=C.UTF-8",
-		"EFFECTD_EFFECT_ID=" + string(s.EffectID),
+		"EFFECTD_EFFECT_ID=" + string(s.firstID()),
 		"EFFECTD_IDEMPOTENCY_KEY=" + string(s.IdempotencyKey),
 		"EFFECTD_OPERATION=" + string(s.Binding.Operation),
 		"EFFECTD_TENANT=" + string(s.Context.Tenant),

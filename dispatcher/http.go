@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"context"
 	"crypto/x509"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -13,41 +14,133 @@ import (
 	"github.com/effectd/effectd/events/tracecontext"
 )
 
-// HTTP sends one HTTP request, really one (see package httpcall), and reads the
-// answer by the contract's outcomes.
+// HTTP is the adapter that sends exactly one HTTP request (see package httpcall), with the
+// contract's authentication, certificates and proxy.
+//
+// Create it with [NewHTTP]. An HTTP that is written as a literal works too, but caches nothing: each
+// request fetches its own OAuth token and opens its own connection with a full handshake.
 type HTTP struct {
-	Now     func() time.Time
-	RootCAs *x509.CertPool // nil: the system's
+	Now func() time.Time
+	// RootCAs verify a service whose contract has no tls.ca. If nil, the system's roots apply.
+	RootCAs *x509.CertPool
+
+	endpoints *endpointCache
 }
 
-// Render builds the request.
+// NewHTTP returns an adapter whose copies share OAuth tokens, TLS sessions and idle connections.
+func NewHTTP(now func() time.Time) HTTP { return HTTP{Now: now, endpoints: &endpointCache{}} }
+
+// Render implements [Adapter].
 func (h HTTP) Render(s Send) (Shot, error) {
 	call, err := s.Contract.HTTPSend(s.input())
 	if err != nil {
 		return nil, err
 	}
-	request := httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}
-	return spoken{s, func(ctx context.Context, deadline time.Time) Exchange { return h.ask(ctx, request, deadline) }}, request.Validate()
+	r, err := h.request(call)
+	if err != nil {
+		return nil, err
+	}
+	r.connectsAhead = s.Contract.WaitsIfUnreachable
+	return exchangeShot{send: s, ask: r.send, prepare: r.prepare, close: r.close}, nil
 }
 
-// ask makes the call as a part of the trace of its context, unless the contract has that header.
-func (h HTTP) ask(ctx context.Context, call httpcall.Call, deadline time.Time) Exchange {
-	declared := func(h [2]string) bool { return strings.EqualFold(h[0], tracecontext.Header) }
-	if parent := tracecontext.Of(ctx); parent != "" && !slices.ContainsFunc(call.Header, declared) {
-		call.Header = append(slices.Clip(call.Header), [2]string{tracecontext.Header, parent})
+// Ask sends one request outside of any claim, such as a query or a preview. If no complete response
+// arrives it returns an error, which is an [aggregate.NotSent] if provably nothing was sent.
+func (h HTTP) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
+	r, err := h.request(call)
+	if err != nil {
+		return h.notSent(err).answer()
 	}
-	a := httpcall.Do(ctx, call, httpcall.Options{Deadline: deadline, Now: h.Now, RootCAs: h.RootCAs, Shutdown: ErrShutdown})
-	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(h.Now()), Status: int64(a.Status), Detail: a.Detail}
+	return r.send(ctx, deadline).answer()
+}
+
+func (h HTTP) request(call operation.Call) (*httpRequest, error) {
+	r := &httpRequest{adapter: h, call: httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}}
+	err := r.call.Validate()
+	if err == nil {
+		r.endpoint, err = h.endpoints.get(call, h.RootCAs)
+	}
+	return r, err
+}
+
+func (h HTTP) notSent(err error) Exchange {
+	return Exchange{Result: notSent(h.Now(), err.Error())}
+}
+
+// An httpRequest is one rendered request. It is sent at most once.
+type httpRequest struct {
+	adapter       HTTP
+	endpoint      *endpoint
+	call          httpcall.Call
+	connectsAhead bool
+
+	conn     *httpcall.Conn // opened by prepare; may be nil
+	prepared bool
+	token    string
+	failure  error // of prepare
+}
+
+func (r *httpRequest) options(deadline time.Time) httpcall.Options {
+	return httpcall.Options{Deadline: deadline, Now: r.adapter.Now, RootCAs: r.adapter.RootCAs, Client: r.endpoint.client, Shutdown: ErrShutdown}
+}
+
+// prepare fetches the OAuth token and, if the contract waits for its service, opens the connection.
+func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
+	r.prepared = true
+	if tokens := r.endpoint.tokens; tokens != nil {
+		r.token, r.failure = tokens.Token(ctx, r.options(deadline))
+	}
+	if r.failure == nil && r.connectsAhead {
+		r.conn, r.failure = httpcall.Connect(ctx, r.call.URL, r.options(deadline))
+	}
+	return r.failure
+}
+
+func (r *httpRequest) close() { r.conn.Close() }
+
+// send authorizes the request and sends it. A 401 drops the token, and is a response like any other.
+func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
+	defer r.close()
+	if !r.prepared {
+		_ = r.prepare(ctx, deadline) // sets r.failure
+	}
+	if r.failure != nil {
+		return r.adapter.notSent(r.failure)
+	}
+	call, derived, err := r.endpoint.authorize(ctx, r.call, r.token, r.adapter.Now())
+	if err != nil {
+		return r.adapter.notSent(err)
+	}
+	a := r.conn.Do(ctx, withTraceParent(ctx, call), r.options(deadline))
+	if a.Status == http.StatusUnauthorized && r.token != "" {
+		r.endpoint.tokens.Drop(r.token)
+	}
+	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(r.adapter.Now()), Status: int64(a.Status), Detail: a.Detail}
 	switch a.Sent {
 	case httpcall.NotSent:
 		return nothing(evidence)
 	case httpcall.Answered:
-		return answered(evidence, int64(a.Status), a.Headers, a.Body)
+		x := answered(evidence, int64(a.Status), a.Headers, a.Body)
+		x.Answer.Tokens = r.endpoint.sensitive(derived)
+		return x
 	}
-	return inDoubt(a.Reason, evidence)
+	x := inDoubt(a.Reason, evidence)
+	if p := a.Partial; p != nil {
+		x.Partial = &operation.Response{Status: int64(a.Status), Headers: p.Headers, Body: p.Body, Tokens: r.endpoint.sensitive(derived)}
+	}
+	return x
 }
 
-// Ask sends one read of a reconciliation; it changes nothing at the service.
-func (h HTTP) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
-	return h.ask(ctx, httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}, deadline).answer()
+// withTraceParent adds the context's trace to the call, unless the contract sets that header.
+func withTraceParent(ctx context.Context, call httpcall.Call) httpcall.Call {
+	declared := func(h [2]string) bool { return strings.EqualFold(h[0], tracecontext.Header) }
+	if parent := tracecontext.Of(ctx); parent != "" && !slices.ContainsFunc(call.Header, declared) {
+		return withHeader(call, tracecontext.Header, parent)
+	}
+	return call
+}
+
+func withHeader(call httpcall.Call, name, value string) httpcall.Call {
+	call.Header = append(slices.Clip(call.Header), [2]string{name, value})
+	return call
 }

@@ -24,7 +24,7 @@ type NATS struct {
 func (n NATS) Render(s Send) (Shot, error) {
 	request := wire.ExecRequest{V: events.Format, EffectID: s.EffectID, IdempotencyKey: s.IdempotencyKey, Payload: s.Payload.Raw(),
 		Context: s.Context, Binding: s.Binding, Claim: s.Claim}
-	return spoken{s, func(ctx context.Context, deadline time.Time) Exchange { return n.ask(ctx, request, deadline) }}, nil
+	return exchangeShot{send: s, ask: func(ctx context.Context, deadline time.Time) Exchange { return n.ask(ctx, request, deadline) }}, nil
 }
 
 func (n NATS) ask(ctx context.Context, r wire.ExecRequest, deadline time.Time) Exchange {

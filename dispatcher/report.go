@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -36,10 +37,15 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 		if err == nil {
 			break
 		}
+		if errors.Is(err, spool.ErrTooLarge) && (r.Evidence.Result != nil || r.Evidence.ResultSealed != "") {
+			r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // the outcome matters more
+			record.Result = events.CanonicalOf(r)
+			continue
+		}
 		// Neither log nor spool: it is in memory, and lost only with the process.
 		d.cfg.Logger.Error("a result is in neither log nor spool: it is tried again", "effect_id", e.ID, "error", err)
 		never := refused && (errors.Is(err, spool.ErrExists) || errors.Is(err, spool.ErrTooLarge))
-		if never || d.pause(d.life, d.cfg.Retry) != nil {
+		if never || !wait.For(d.life, d.cfg.Retry) {
 			return // the claim stays without a report and becomes unknown
 		}
 		if !refused && d.record(context.Background(), report) == nil {
@@ -53,7 +59,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 	go func() {
 		defer d.sends.Done()
 		for d.active.Load() {
-			if d.pause(d.life, d.cfg.Retry) != nil {
+			if !wait.For(d.life, d.cfg.Retry) {
 				return
 			}
 			if err := d.replay(d.life, record); err == nil || errors.Is(err, errRefused) {

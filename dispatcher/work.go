@@ -1,80 +1,262 @@
 package dispatcher
 
 import (
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/effectd/effectd/events"
 )
 
-// work is the set of admitted effects that this process has still to claim or
-// to see claimed, in one line per operation.
+// The backoff between attempts to reach a service doubles from minBackoff to maxBackoff.
+const (
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 5 * time.Second
+)
+
+// work schedules the admitted effects that this process has yet to claim. An effect waits in the
+// line of its operation, where it occupies neither a slot nor a goroutine.
 type work struct {
-	mu    sync.Mutex
-	known map[events.EffectID]bool // in a line, or running
-	lines map[events.OperationName]*line
+	now func() time.Time
 	// start is called for an effect that got a slot. It is called under the lock, so that nothing
 	// starts after [work.hold], and must not block.
 	start func(task)
-	held  bool // no slots are given any more
+
+	mu       sync.Mutex
+	known    map[events.EffectID]*entry // waiting or running
+	lines    map[events.OperationName]*line
+	arrivals uint64
+	held     bool // no more slots are given
 }
 
-// task is one effect to dispatch.
+// A task is one effect to dispatch, with the settings of its operation version.
 type task struct {
 	id        events.EffectID
 	operation events.OperationName
+	tenant    events.Tenant
+	principal events.Principal
+	route     route
 	slots     int
+	paced     bool          // the version sets rate or "on_unreachable: wait"
+	interval  time.Duration // between sends; zero without a rate
 }
 
-// line is the waiting effects of one operation and its running sends.
+// A route identifies the effects that reach the service in the same way, and so fail together.
+type route struct {
+	version    int64
+	credential events.Digest
+}
+
+// An entry is a task and its progress.
+type entry struct {
+	task
+	line    *line
+	lane    *lane
+	arrival uint64
+	running bool
+	stage   stage // the first stage of the rate that it has not passed
+}
+
+// A line contains the slots and the pacing of one operation, across its versions.
 type line struct {
-	waiting []task
+	lanes      []*lane // in the order of their next turns
+	running    int
+	rate       rateLimiter
+	retryAfter time.Time   // paced effects wait until then
+	timer      *time.Timer // fills the line when a wait ends
+}
+
+// A lane contains the effects of one route. While the route is unreachable, one effect at a time
+// tests it, and the other lanes are not affected.
+type lane struct {
+	route   route
+	waiting fairQueue
 	running int
+	until   time.Time     // no effect starts before then
+	backoff time.Duration // zero unless the route is unreachable
+	cause   string        // why it is unreachable
 }
 
-func newWork(start func(task)) *work {
-	return &work{known: map[events.EffectID]bool{}, lines: map[events.OperationName]*line{}, start: start}
+func newWork(now func() time.Time, start func(task)) *work {
+	return &work{now: now, start: start, known: map[events.EffectID]*entry{}, lines: map[events.OperationName]*line{}}
 }
 
-// add puts an effect in its line, once.
+// add queues an effect unless it is already waiting or running.
 func (w *work) add(t task) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.known[t.id] {
+	if w.known[t.id] != nil {
 		return
 	}
-	w.known[t.id] = true
 	l := w.lines[t.operation]
 	if l == nil {
 		l = &line{}
 		w.lines[t.operation] = l
 	}
-	l.waiting = append(l.waiting, t)
+	i := slices.IndexFunc(l.lanes, func(n *lane) bool { return n.route == t.route })
+	if i < 0 {
+		i, l.lanes = len(l.lanes), append(l.lanes, &lane{route: t.route})
+	}
+	w.arrivals++
+	e := &entry{task: t, line: l, lane: l.lanes[i], arrival: w.arrivals}
+	w.known[t.id] = e
+	e.lane.waiting.push(e)
 	w.fill(l)
 }
 
-// done frees the slot of an effect that is settled, unknown, or another's.
+// done frees the slot of an effect that needs no more work from this process.
 func (w *work) done(t task) {
+	w.update(t, func(e *entry) {
+		e.release()
+		delete(w.known, t.id)
+		if e.lane.running == 0 && e.lane.waiting.isEmpty() {
+			e.line.lanes = slices.DeleteFunc(e.line.lanes, func(n *lane) bool { return n == e.lane })
+		}
+	})
+}
+
+// requeue frees the slot of an effect that was not sent, and blocks its lane for at least delay.
+func (w *work) requeue(t task, delay time.Duration) {
+	w.update(t, func(e *entry) {
+		e.release()
+		e.lane.until = later(e.lane.until, w.now().Add(delay))
+		e.lane.waiting.push(e)
+	})
+}
+
+func (e *entry) release() {
+	if e.stage < stages {
+		e.line.rate.refund(e.stage, e.interval)
+	}
+	e.running, e.stage = false, stageStart
+	e.line.running--
+	e.lane.running--
+}
+
+// markUnreachable starts or extends the backoff of a running effect's lane. It reports whether the
+// lane was reachable until now.
+func (w *work) markUnreachable(t task, cause string) (first bool) {
+	w.update(t, func(e *entry) {
+		n, now := e.lane, w.now()
+		n.cause, first = cause, n.backoff == 0
+		if first || !now.Before(n.until) { // concurrent failures count once
+			n.backoff = min(max(2*n.backoff, minBackoff), maxBackoff)
+			n.until = now.Add(n.backoff)
+		}
+	})
+	return first
+}
+
+// markReachable ends the backoff of a running effect's lane.
+func (w *work) markReachable(t task) {
+	w.update(t, func(e *entry) {
+		if n := e.lane; n.backoff > 0 {
+			n.until, n.backoff, n.cause = time.Time{}, 0, ""
+		}
+	})
+}
+
+// delaySends blocks the paced effects of a running effect's operation for at least delay.
+func (w *work) delaySends(t task, delay time.Duration) {
+	w.update(t, func(e *entry) { e.line.retryAfter = later(e.line.retryAfter, w.now().Add(delay)) })
+}
+
+// isDelayed reports whether [work.delaySends] blocks a running effect.
+func (w *work) isDelayed(t task) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.known, t.id)
-	l := w.lines[t.operation]
-	l.running--
-	w.fill(l)
+	return w.now().Before(w.known[t.id].line.retryAfter)
+}
+
+// reserve takes a running effect's turn at a stage of the rate, and returns how long to wait for it.
+func (w *work) reserve(t task, s stage) (wait time.Duration) {
+	if t.interval > 0 {
+		w.update(t, func(e *entry) { wait, e.stage = e.line.rate.reserve(s, w.now(), t.interval), s+1 })
+	}
+	return wait
+}
+
+// update changes the entry of a running effect, and then fills its line.
+func (w *work) update(t task, change func(*entry)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	e := w.known[t.id]
+	change(e)
+	w.fill(e.line)
 }
 
 // fill gives free slots to waiting effects. The caller holds the lock.
 func (w *work) fill(l *line) {
-	for !w.held && len(l.waiting) > 0 && l.running < l.waiting[0].slots {
-		t := l.waiting[0]
-		l.waiting = l.waiting[1:]
+	for !w.held {
+		e := w.next(l)
+		if e == nil || l.running >= e.slots {
+			return
+		}
+		e.lane.waiting.pop()
+		l.lanes = append(slices.DeleteFunc(l.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
+		if e.interval > 0 {
+			l.rate.reserve(stageStart, w.now(), e.interval)
+			e.stage = stageClaim
+		}
+		e.running = true
 		l.running++
-		w.start(t)
+		e.lane.running++
+		w.start(e.task)
 	}
 }
 
-// hold gives no slots any more.
+// next returns the effect whose turn it is, and skips lanes that must wait. If all must, it returns
+// nil and sets the timer for the end of the first wait.
+func (w *work) next(l *line) *entry {
+	var now, wake time.Time
+	for _, n := range l.lanes {
+		if n.waiting.isEmpty() || n.backoff > 0 && n.running > 0 {
+			continue
+		}
+		e := n.waiting.peek()
+		if !e.paced {
+			return e
+		}
+		if now.IsZero() {
+			now = w.now()
+		}
+		at := later(n.until, l.retryAfter)
+		if e.interval > 0 {
+			at = later(at, l.rate.next[stageStart])
+		}
+		if !at.After(now) {
+			return e
+		}
+		if wake.IsZero() || at.Before(wake) {
+			wake = at
+		}
+	}
+	if !wake.IsZero() {
+		w.wakeAfter(l, wake.Sub(now))
+	}
+	return nil
+}
+
+func (w *work) wakeAfter(l *line, d time.Duration) {
+	if l.timer != nil {
+		l.timer.Reset(d)
+		return
+	}
+	l.timer = time.AfterFunc(d, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.fill(l)
+	})
+}
+
+// hold permanently stops giving slots.
 func (w *work) hold() {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.held = true
-	w.mu.Unlock()
+	for _, l := range w.lines {
+		if l.timer != nil {
+			l.timer.Stop()
+		}
+	}
 }

@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/events"
 )
@@ -10,7 +11,7 @@ import (
 // lineUp is a work set that keeps what it starts running.
 func lineUp() (w *work, started *[]events.EffectID) {
 	started = new([]events.EffectID)
-	return newWork(func(t task) { *started = append(*started, t.id) }), started
+	return newWork(time.Now, func(t task) { *started = append(*started, t.id) }), started
 }
 
 // Each operation has its own slots: one that is slow holds up no other, a free slot
@@ -52,5 +53,25 @@ func TestHeldWork(t *testing.T) {
 	w.add(task{id: "3", operation: "other", slots: 1})
 	if len(*started) != 1 {
 		t.Fatalf("started %v after the hold", *started)
+	}
+}
+
+// Tenants get equal turns, however many principals each has (D6).
+func TestTenantsTakeTurns(t *testing.T) {
+	w, started := lineUp()
+	add := func(id events.EffectID) {
+		w.add(task{id: id, operation: "o", slots: 1, tenant: events.Tenant(id[:1]), principal: events.Principal(id[1:2])})
+	}
+	for _, id := range []events.EffectID{"Ax0", "Ax1", "Ax2", "Ay1", "Az1", "Bx1", "Bx2"} {
+		add(id)
+	}
+	for i := range 7 {
+		w.done(task{id: (*started)[i]})
+	}
+	if want := []events.EffectID{"Ax0", "Ax1", "Bx1", "Ay1", "Bx2", "Az1", "Ax2"}; !slices.Equal(*started, want) {
+		t.Errorf("started %v, want %v", *started, want)
+	}
+	if len(w.known) > 0 || len(w.lines["o"].lanes) > 0 {
+		t.Error("finished effects are still queued")
 	}
 }

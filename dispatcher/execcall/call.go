@@ -43,6 +43,8 @@ type Answer struct {
 	Stderr []byte        // its end; Answered only
 	Reason events.Reason // not_sent, or why it is lost; empty when answered
 	Detail string        // the fault in words
+	// Partial is the beginning of an output that exceeded its limit. It proves nothing.
+	Partial []byte
 
 	// Of a program that was started: what held its processes, such as [HeldByCgroup];
 	// whether all have provably ended; and how many it had left, which were killed then.

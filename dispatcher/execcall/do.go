@@ -71,7 +71,9 @@ func answer(ctx context.Context, e end, io pipes, opts Options) (a Answer) {
 	case errors.Is(e.output, exec.ErrWaitDelay):
 		return unreadable(errOpen)
 	case io.stdout.over:
-		return unreadable(errOutput)
+		a = unreadable(errOutput)
+		a.Partial = io.stdout.kept
+		return a
 	}
 	return Answer{Sent: Answered, Code: e.status.ExitStatus(), Stdout: io.stdout.kept, Stderr: io.stderr.kept, Killed: e.killed}
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/effectd/effectd/events/tiertest"
+
 	"github.com/effectd/effectd/events"
 )
 
@@ -122,7 +124,7 @@ func every(t *testing.T, run func(k int, mem *vfs.MemFS, at func(act func() erro
 // was not synced.
 func TestCrashAtEveryOperation(t *testing.T) {
 	for _, percent := range []int{0, 50, 100} {
-		for seed := range uint64(5) {
+		for seed := range tiertest.Pick[uint64](1, 5, 5) {
 			every(t, func(k int, mem *vfs.MemFS, at func(func() error) vfs.FS) {
 				var crashed *vfs.MemFS
 				var known, y story

@@ -1,0 +1,78 @@
+package dispatcher
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// An Exchange is one request to a service, executor or program, and its outcome.
+type Exchange struct {
+	// Answer is the complete response. It is nil if none arrived.
+	Answer *operation.Response
+	// Partial is the beginning of a response that was not read to its end. It proves nothing.
+	Partial *operation.Response
+	// Result contains the evidence. Without an Answer it also reports what is proven.
+	Result aggregate.Result
+}
+
+// nothing returns an exchange of which provably nothing was sent.
+func nothing(evidence events.Evidence) Exchange {
+	return Exchange{Result: aggregate.Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: evidence}}
+}
+
+// inDoubt returns an exchange that may have been sent, and proves nothing.
+func inDoubt(why events.Reason, evidence events.Evidence) Exchange {
+	return Exchange{Result: aggregate.Result{Reason: why, Evidence: evidence}}
+}
+
+func answered(evidence events.Evidence, status int64, headers map[string]string, body []byte) Exchange {
+	evidence.SHA256 = events.DigestBytes(body)
+	return Exchange{Answer: &operation.Response{Status: status, Headers: headers, Body: body}, Result: aggregate.Result{Evidence: evidence}}
+}
+
+// exchangeShot is a [Shot] that receives a response, which the contract's rules classify.
+type exchangeShot struct {
+	send Send
+	ask  func(ctx context.Context, deadline time.Time) Exchange
+	// prepare does the I/O that may precede the claim. If it fails, ask sends nothing. close
+	// releases what prepare acquired. Both may be nil.
+	prepare func(ctx context.Context, deadline time.Time) error
+	close   func()
+}
+
+// Fire implements [Shot].
+func (s exchangeShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
+	return s.exchange(ctx, deadline).Result
+}
+
+// exchange sends the request once, and classifies the response.
+func (s exchangeShot) exchange(ctx context.Context, deadline time.Time) Exchange {
+	x := s.ask(ctx, deadline)
+	if x.Answer == nil {
+		return x
+	}
+	verdict, matched := s.send.Contract.Classify(*x.Answer, s.send.input())
+	x.Result = Judge(verdict, matched, x.Result.Evidence, events.ReasonClassified)
+	if x.Result.Retry {
+		x.Result.RetryAfterMS = x.Answer.RetryAfter(x.Result.Evidence.At.Time()).Milliseconds()
+	}
+	return x
+}
+
+// Judge converts the verdict of the contract's rules into a result. If no rule matched, the result
+// proves nothing.
+func Judge(v operation.Verdict, matched bool, evidence events.Evidence, reason events.Reason) aggregate.Result {
+	if !matched || v.Outcome == events.OutcomeUnknown {
+		evidence.Detail = v.NoMatch()
+		return aggregate.Result{Reason: events.ReasonUnclassified, Evidence: evidence}
+	}
+	evidence.Rule, evidence.Named, evidence.Result = v.Rule, v.Named, v.Result
+	evidence.Detail = cmp.Or(evidence.Detail, v.ResultError)
+	return aggregate.Result{Outcome: v.Outcome, Means: v.Means, Reason: reason, Evidence: evidence,
+		Cost: v.Cost, CostInvalid: v.CostInvalid, ProviderRef: v.ProviderRef, Retry: v.Retry}
+}

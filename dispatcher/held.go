@@ -1,0 +1,83 @@
+package dispatcher
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// HeldBy reports why an effect waits in this process, and when it is tried next if that is known.
+// It returns false unless the effect is admitted and waiting. Only the leader queues the effects
+// of paced operations.
+func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
+	held, ok := d.work.heldBy(id)
+	return held, ok && d.isAdmitted(id)
+}
+
+// Backlog counts the admitted effects that wait in this process, by operation and reason.
+func (d *Dispatcher) Backlog() []wire.Held {
+	var groups []wire.Held
+	for _, id := range d.work.ids() {
+		held, ok := d.HeldBy(id)
+		if !ok {
+			continue
+		}
+		i, found := slices.BinarySearchFunc(groups, held, func(a, b wire.Held) int {
+			return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.HeldBy, b.HeldBy))
+		})
+		if found {
+			groups[i].Effects++
+		} else {
+			groups = slices.Insert(groups, i, held)
+		}
+	}
+	return groups
+}
+
+// isAdmitted filters out effects that expired or were revoked, which stay queued until their turn.
+func (d *Dispatcher) isAdmitted(id events.EffectID) bool {
+	e := d.ledger.State().Effect(id)
+	return e != nil && e.State == wire.StateAdmitted
+}
+
+func (w *work) ids() []events.EffectID {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ids := make([]events.EffectID, 0, len(w.known))
+	for id := range w.known {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+func (w *work) heldBy(id events.EffectID) (wire.Held, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	e := w.known[id]
+	if e == nil {
+		return wire.Held{}, false
+	}
+	held, now := wire.Held{Operation: e.operation, Effects: 1}, w.now()
+	var until time.Time
+	switch {
+	case e.paced && now.Before(e.line.retryAfter):
+		held.HeldBy, until = wire.HeldByRetryAfter, e.line.retryAfter
+	case e.lane.backoff > 0:
+		held.HeldBy, held.Detail, until = wire.HeldByUnreachable, e.lane.cause, e.lane.until
+	case e.running:
+		return wire.Held{}, false
+	case e.line.running >= e.slots:
+		held.HeldBy = wire.HeldByConcurrency
+	case e.interval > 0:
+		held.HeldBy, until = wire.HeldByRate, e.line.rate.next[stageStart]
+	default:
+		return wire.Held{}, false
+	}
+	if until.After(now) {
+		held.Until = events.InstantOf(until)
+	}
+	return held, true
+}

@@ -1,0 +1,354 @@
+package dispatcher
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+// httpNote returns a version of the operation "note" whose rules record the response as the result.
+func httpNote(url, secrets, adapter, settings string) string {
+	return fmt.Sprintf(`name: note
+version: 2
+input: {type: object, properties: {account: {type: string}}}
+resource: notes
+exposes: [account]
+timeout: 2m
+secrets: [%s]
+adapter: {kind: http, method: POST, url: "%s/notes", %s}
+outcomes:
+  - {when: response.status == 200, outcome: succeeded, result: response.text}
+  - {when: "response.status in [401, 429]", outcome: no_effect, retry: true, result: response.text}
+%s
+`, secrets, url, adapter, settings)
+}
+
+// An httpBench is a bench with the real HTTP adapter.
+type httpBench struct {
+	*bench
+	secrets sync.Map
+	kept    chan keptResponse
+}
+
+type keptResponse struct {
+	operation.Response
+	outcome   events.Outcome
+	truncated bool
+}
+
+func newHTTPBench(t *testing.T, contract string, secrets map[string]string) *httpBench {
+	h := &httpBench{bench: newBench(t, contract), kept: make(chan keptResponse, 16)}
+	for name, value := range secrets {
+		h.secrets.Store(name, value)
+	}
+	h.cfg.Now, h.cfg.Adapters = time.Now, map[string]Adapter{"http": NewHTTP(time.Now)}
+	h.cfg.Secret = func(name string) (string, bool) {
+		value, ok := h.secrets.Load(name)
+		text, _ := value.(string)
+		return text, ok
+	}
+	h.cfg.KeepResponse = func(e *aggregate.Effect, _ *operation.Contract, outcome events.Outcome, r operation.Response, truncated bool) {
+		if h.effect(e.ID).Settled != nil {
+			t.Error("the response is kept after the outcome is reported")
+		}
+		h.kept <- keptResponse{r, outcome, truncated}
+	}
+	return h
+}
+
+func (h *httpBench) wantOutcome(causal events.CausalID, outcome events.Outcome) *events.Settled {
+	h.Helper()
+	got := h.settles(h.submits("note", causal))
+	if got.Outcome != outcome {
+		h.Fatalf("step %s: %+v", causal, got)
+	}
+	return got
+}
+
+func (h *httpBench) wantLogWithout(values ...string) {
+	h.Helper()
+	entries, err := h.log.Read(h.Context(), 1, 1000)
+	if err != nil || len(entries) == 0 {
+		h.Fatal(err)
+	}
+	for _, entry := range entries {
+		for _, value := range values {
+			if text := string(events.CanonicalOf(entry.Entry)); strings.Contains(text, value) {
+				h.Errorf("entry %d contains %q", entry.Seq, value)
+			}
+		}
+	}
+}
+
+func serveHTTP(t *testing.T, handle http.HandlerFunc) *httptest.Server {
+	s := httptest.NewServer(handle)
+	t.Cleanup(s.Close)
+	return s
+}
+
+// D9: a token is fetched before the claim, cached, dropped by a 401 without a second send, and
+// scrubbed wherever the service echoes it.
+func TestOAuth(t *testing.T) {
+	t.Parallel()
+	var h *httpBench
+	var issued, requests atomic.Int64
+	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/token" {
+			h.says("token")
+			_, _ = fmt.Fprintf(w, `{"access_token":"minted-%d","expires_in":3600}`, issued.Add(1))
+			return
+		}
+		bearer := r.Header.Get("Authorization")
+		if h.says(bearer); requests.Add(1) == 2 {
+			w.Header().Set("X-Echo", bearer)
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+		_, _ = io.WriteString(w, bearer+" "+base64.StdEncoding.EncodeToString([]byte("minted-1")))
+	})
+	h = newHTTPBench(t, httpNote(s.URL, "CLIENT_SECRET", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: CLIENT_SECRET}`, ""),
+		map[string]string{"CLIENT_SECRET": "hush-hush"})
+	h.log.After = func(e events.Stored) error {
+		if e.Events[0].Type == events.TypeDispatched {
+			h.says("claim")
+		}
+		return nil
+	}
+	h.dispatches()
+	h.wantOutcome("1", events.OutcomeSucceeded)
+	h.wantOutcome("2", events.OutcomeNoEffect)
+	h.wantOutcome("3", events.OutcomeSucceeded)
+	h.said("token", "claim", "Bearer minted-1", "claim", "Bearer minted-1", "token", "claim", "Bearer minted-2")
+	kept := take(t, "the kept response", h.kept)
+	if kept.Status != 401 || kept.Headers["x-echo"] != "Bearer [secret]" || !strings.HasPrefix(string(kept.Body), "Bearer [secret] [secret]") || len(h.kept) > 0 {
+		t.Errorf("kept %+v, body %s", kept, kept.Body)
+	}
+	h.wantLogWithout("minted-", "bWludGVkLT", "hush-hush")
+}
+
+func TestTokenFailureIsNotSent(t *testing.T) {
+	t.Parallel()
+	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/token" {
+			t.Error("the service received the request")
+		}
+		http.Error(w, r.Header.Get("Authorization"), http.StatusInternalServerError)
+	})
+	text := httpNote(s.URL, "KEY", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: KEY}`, "")
+	h := newHTTPBench(t, text, map[string]string{"KEY": "hush-hush"})
+	h.dispatches()
+	if got := h.wantOutcome("1", events.OutcomeNoEffect); got.Reason != events.ReasonNotSent || !strings.Contains(got.Evidence.Detail, "token endpoint responded with status 500") {
+		t.Errorf("%+v", got)
+	}
+	e := h.effect(h.submits("note", "1"))
+	payload, _ := e.PlainPayload()
+	_, err := Again(t.Context(), NewHTTP(time.Now), e, payload, rehearsal.Contract(text), h.cfg.Secret, time.Now().Add(time.Minute))
+	if !errors.As(err, new(aggregate.NotSent)) {
+		t.Errorf("resubmission: %v", err)
+	}
+}
+
+// D9: during a rotation each effect is sent with the value that its permit bound.
+func TestRotation(t *testing.T) {
+	t.Parallel()
+	var h *httpBench
+	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+		user, password, _ := r.BasicAuth()
+		h.says(user + " " + password)
+		_, _ = io.WriteString(w, r.Header.Get("Authorization"))
+	})
+	h = newHTTPBench(t, httpNote(s.URL, "KEY", "auth: {kind: basic, user: me, password: KEY}", "concurrency: 1"), map[string]string{"KEY": "oldest"})
+	lost := h.submits("note", "1")
+	h.secrets.Store("KEY", "previous")
+	h.submits("note", "2")
+	h.secrets.Store("KEY.previous", "previous")
+	h.secrets.Store("KEY", "current")
+	h.dispatches()
+	h.wantOutcome("2", events.OutcomeSucceeded)
+	if got := h.wantOutcome("3", events.OutcomeSucceeded); string(got.Evidence.Result) != `"Basic [secret]"` {
+		t.Errorf("result %s", got.Evidence.Result)
+	}
+	if got := h.settles(lost); got.Reason != events.ReasonCredentialChanged {
+		t.Errorf("%+v", got)
+	}
+	h.said("me previous", "me current")
+}
+
+// Mutual TLS with a private CA. Sessions and connections are shared only between equal secrets.
+func TestMutualTLS(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		adapter, settings    string
+		connections, resumed int64
+	}{
+		{"", "", 3, 1},
+		{"", "on_unreachable: wait", 3, 1},
+		{", keep_alive: 10m", "", 2, 0},
+	} {
+		var connections, resumed atomic.Int64
+		s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			if r.TLS.DidResume {
+				resumed.Add(1)
+			}
+		}))
+		s.TLS, s.Config.ErrorLog = &tls.Config{ClientAuth: tls.RequireAnyClientCert}, log.New(io.Discard, "", 0)
+		s.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { connections.Add(1); return ctx }
+		s.StartTLS()
+		defer s.Close()
+		key, err := x509.MarshalPKCS8PrivateKey(s.TLS.Certificates[0].PrivateKey)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cert := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
+		h := newHTTPBench(t, httpNote(s.URL, "CA, CERT, KEY", "tls: {ca: CA, cert: CERT, key: KEY}"+tc.adapter, tc.settings),
+			map[string]string{"CA": cert, "CERT": cert, "KEY": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))})
+		h.dispatches()
+		h.wantOutcome("1", events.OutcomeSucceeded)
+		h.wantOutcome("2", events.OutcomeSucceeded)
+		h.secrets.Store("CERT", cert+"\n")
+		h.wantOutcome("3", events.OutcomeSucceeded)
+		if got := [2]int64{connections.Load(), resumed.Load()}; got != [2]int64{tc.connections, tc.resumed} {
+			t.Errorf("%+v: got %v", tc, got)
+		}
+		h.secrets.Store("KEY", "not-a-key")
+		if got := h.wantOutcome("4", events.OutcomeNoEffect); got.Reason != events.ReasonUnsendable {
+			t.Errorf("%+v", got)
+		}
+		h.wantLogWithout("not-a-key")
+	}
+}
+
+func TestOversizedResponseIsKeptTruncated(t *testing.T) {
+	t.Parallel()
+	s := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 2<<20)) })
+	h := newHTTPBench(t, httpNote(s.URL, "", "", "return_response: true"), nil)
+	h.dispatches()
+	h.submits("note", "1")
+	if kept := take(t, "the kept response", h.kept); !kept.truncated || kept.outcome != "" || kept.Status != 200 || len(kept.Body) < 1<<20 {
+		t.Errorf("kept %d bytes of status %d, outcome %q", len(kept.Body), kept.Status, kept.outcome)
+	}
+}
+
+// refusingReports is a ledger that is unavailable for reports.
+type refusingReports struct{ *ledger.Ledger }
+
+func (l refusingReports) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+	if _, ok := c.(aggregate.Report); ok {
+		return ledger.Outcome{}, errors.New("unavailable")
+	}
+	return l.Ledger.Do(ctx, who, c)
+}
+
+// A reportSpy stores the result that was reported last.
+type reportSpy struct {
+	*ledger.Ledger
+	result *aggregate.Result
+}
+
+func (l reportSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+	if r, ok := c.(aggregate.Report); ok {
+		*l.result = r.Result
+	}
+	return l.Ledger.Do(ctx, who, c)
+}
+
+// D5: retry, Retry-After and the result survive the spool and a restart.
+func TestResultThroughSpool(t *testing.T) {
+	t.Parallel()
+	text := strings.Repeat("x", events.MaxResult-2)
+	s := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "7")
+		w.WriteHeader(http.StatusTooManyRequests)
+		_, _ = io.WriteString(w, text)
+	})
+	h := newHTTPBench(t, httpNote(s.URL, "", "", ""), nil)
+	h.decider = refusingReports{h.ledger}
+	_, stop := h.dispatches()
+	id := h.submits("note", "1")
+	h.eventually("the result is spooled", func() bool { return h.spool.Len() == 1 })
+	var got aggregate.Result
+	replayed := reportSpy{h.ledger, &got}
+	if err := errors.Join(stop(), New(h.cfg, replayed, h, h.spool).Replay(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if h.effect(id).Settled == nil || !got.Retry || got.RetryAfterMS != 7000 || string(got.Evidence.Result) != `"`+text+`"` {
+		t.Errorf("retry %t after %d ms, result of %d bytes", got.Retry, got.RetryAfterMS, len(got.Evidence.Result))
+	}
+}
+
+// D5: a result that does not fit into the spool is dropped, and the outcome is not.
+func TestOversizedResultCostsNoOutcome(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.decider = refusingReports{b.ledger}
+	b.fire = func(context.Context, Send, time.Time) aggregate.Result {
+		r := proven()
+		r.Evidence.Result = events.CanonicalOf(strings.Repeat("x", 64<<10))
+		return r
+	}
+	_, stop := b.dispatches()
+	id := b.submits("charge", "1")
+	b.eventually("the result is spooled", func() bool { return b.spool.Len() == 1 })
+	if err := errors.Join(stop(), New(b.cfg, b.ledger, b, b.spool).Replay(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.effect(id).Settled; got.Outcome != events.OutcomeSucceeded {
+		t.Errorf("%+v", got)
+	}
+}
+
+// Every attempt of a step sends the same request.
+func TestRetrySendsFirstEffectID(t *testing.T) {
+	var h *httpBench
+	s := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) { h.says(r.Header.Get("X-Effect")) })
+	c := rehearsal.Contract(httpNote(s.URL, "", `headers: {X-Effect: "${effect_id}"}`, ""))
+	h = &httpBench{bench: &bench{TB: t}}
+	payload, _ := operation.ParsePayload([]byte(`{}`))
+	send := Send{EffectID: "SECOND", Contract: c, Payload: payload, Binding: events.Binding{Retry: &events.Retry{FirstEffectID: "FIRST"}}}
+	shot, err := NewHTTP(time.Now).Render(send)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shot.Fire(t.Context(), time.Now().Add(time.Minute))
+	if h.said("FIRST"); !slices.Contains(environment(send, time.Now()), "EFFECTD_EFFECT_ID=FIRST") {
+		t.Error(environment(send, time.Now()))
+	}
+}
+
+func TestMaskedCall(t *testing.T) {
+	for auth, want := range map[string]string{
+		"{kind: basic, user: me, password: KEY}":                                              "Basic base64(me:[secret KEY])",
+		`{kind: oauth2, token_url: "http://127.0.0.1:1/", client_id: me, client_secret: KEY}`: "Bearer [OAuth token]",
+		"{kind: aws_sigv4, service: s3, region: r, access_key_id: KEY, secret_access_key: KEY}": "AWS4-HMAC-SHA256 Credential=[secret KEY]/19700101/r/s3/aws4_request, " +
+			"SignedHeaders=content-length;content-type;host;idempotency-key;x-amz-content-sha256;x-amz-date, Signature=[signature]",
+	} {
+		payload, _ := operation.ParsePayload([]byte(`{}`))
+		call, err := rehearsal.Contract(httpNote("http://127.0.0.1:1", "KEY", "auth: "+auth, "")).HTTPSend(operation.Input{Payload: payload, Secret: MaskedSecret})
+		if err == nil {
+			call, err = MaskedCall(call, time.Unix(0, 0))
+		}
+		if err != nil || !slices.Contains(call.Header, [2]string{"Authorization", want}) {
+			t.Errorf("%s: %v, %v", auth, call.Header, err)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package dispatcher
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher/httpcall"
+)
+
+// MaskedSecret returns a placeholder for every secret. Use it as [operation.Input.Secret] to render
+// a request for display.
+func MaskedSecret(name string) (string, bool) { return "[secret " + name + "]", true }
+
+// MaskedCall returns the call as it would be sent at the given time, with placeholders for the
+// credentials that authentication adds. Render the call with [MaskedSecret]. MaskedCall does no I/O,
+// and fails if the call could not be sent.
+func MaskedCall(call operation.Call, now time.Time) (operation.Call, error) {
+	request := httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}
+	if err := request.Validate(); err != nil || call.Transport == nil || call.Transport.Auth == nil {
+		return call, err
+	}
+	e := &endpoint{auth: call.Transport.Auth, secrets: operation.Held{}}
+	for _, name := range call.Transport.Secrets() {
+		e.secrets[name], _ = MaskedSecret(name)
+	}
+	request, derived, err := e.authorize(context.Background(), request, "[OAuth token]", now)
+	for i, field := range request.Header {
+		switch {
+		case field[0] != "Authorization":
+		case e.auth.Kind == operation.AuthBasic:
+			request.Header[i][1] = "Basic base64(" + e.identity(e.auth.User) + ":" + e.secrets[e.auth.Password] + ")"
+		case e.auth.Kind == operation.AuthSigV4:
+			request.Header[i][1] = strings.Replace(field[1], derived, "[signature]", 1)
+		}
+	}
+	call.URL, call.Header, call.Secrets = request.URL, request.Header, e.secrets
+	return call, err
+}

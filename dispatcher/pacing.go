@@ -1,0 +1,85 @@
+package dispatcher
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	// The leader scans for paced effects every adoptInterval, plus adoptCost for each admitted
+	// effect, so that a backlog cannot make the scans expensive.
+	adoptInterval = 50 * time.Millisecond
+	adoptCost     = 20 * time.Microsecond
+)
+
+// adoptPaced queues the paced effects whose entries the log delivered to a standby, which does not
+// send them (D8). It returns when ctx is canceled.
+func (d *Dispatcher) adoptPaced(ctx context.Context) {
+	var scanned uint64
+	for delay := adoptInterval; wait.For(ctx, delay); {
+		state := d.ledger.State()
+		if state.Seq() == scanned || !d.cfg.Last() {
+			continue
+		}
+		scanned, delay = state.Seq(), adoptInterval
+		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
+			if t := taskOf(state, e); t.paced {
+				d.work.add(t)
+			}
+			delay += adoptCost
+			return true
+		})
+	}
+}
+
+// prepare does the I/O that precedes the claim, and waits for the effect's turn. It reports whether
+// the effect may be claimed now. Unless the contract waits for an unreachable service, a failure
+// does not prevent the claim, because the shot then reports that it was not sent.
+func (d *Dispatcher) prepare(t task, ready loaded) bool {
+	if shot, ok := ready.Shot.(exchangeShot); ok && shot.prepare != nil {
+		err := shot.prepare(d.intake, d.cfg.Now().Add(ready.contract.Timeout))
+		if err != nil && ready.contract.WaitsIfUnreachable {
+			d.markUnreachable(t, ready, err.Error())
+			return false
+		}
+	}
+	if !t.paced {
+		return d.intake.Err() == nil
+	}
+	d.work.markReachable(t)
+	if delay := d.work.reserve(t, stageClaim); delay > 0 {
+		wait.For(d.intake, delay)
+	}
+	return d.intake.Err() == nil && !d.work.isDelayed(t) && d.cfg.Last()
+}
+
+func (d *Dispatcher) markUnreachable(t task, ready loaded, cause string) {
+	cause = ready.contract.Scrubber(ready.scrubbed()).Text(cause)
+	if d.work.markUnreachable(t, cause) && d.intake.Err() == nil {
+		d.cfg.Logger.Warn("service is unreachable; its effects stay admitted", "operation", t.operation, "error", cause)
+	}
+}
+
+// awaitSendTurn spaces out effects whose claims were acknowledged together. It uses at most half of
+// the time that is left for the send.
+func (d *Dispatcher) awaitSendTurn(ctx context.Context, t task, deadline time.Time) {
+	if delay := d.work.reserve(t, stageSend); delay > 0 {
+		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))
+	}
+}
+
+// slowDown delays the later sends of a paced operation according to how a send ended.
+func (d *Dispatcher) slowDown(t task, ready loaded, x Exchange) {
+	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
+		d.work.delaySends(t, response.RetryAfter(d.cfg.Now()))
+	}
+	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
+		d.markUnreachable(t, ready, x.Result.Evidence.Detail)
+	}
+}

@@ -1,0 +1,317 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// pacedNote returns a version of the operation "note" with additional settings.
+func pacedNote(version int, settings string) string {
+	return fmt.Sprintf(`name: note
+version: %d
+input: {type: object, properties: {account: {type: string}}}
+resource: notes
+exposes: [account]
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/notes"}
+outcomes:
+  - {when: response.status == 200, outcome: succeeded}
+  - {when: response.status == 429, outcome: no_effect, retry: true}
+%s
+`, version, settings)
+}
+
+// A pacedBench is a bench in a synctest bubble, with a simulated service that records its requests.
+type pacedBench struct {
+	*bench
+	connect func(Send) error
+	respond func(n int) operation.Response // n counts from 0
+
+	lock     sync.Mutex
+	requests []time.Duration // since the start of the test
+	connects int
+}
+
+func runPaced(t *testing.T, settings string, test func(*testing.T, *pacedBench)) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &pacedBench{bench: newBench(t, pacedNote(2, settings)),
+			connect: func(Send) error { return nil },
+			respond: func(int) operation.Response { return operation.Response{Status: 200} }}
+		p.mu.Lock()
+		p.epoch = time.Now()
+		p.mu.Unlock()
+		p.cfg.Adapters = map[string]Adapter{"http": p}
+		test(t, p)
+	})
+}
+
+func (p *pacedBench) Render(s Send) (Shot, error) {
+	var failure error
+	return exchangeShot{send: s,
+		prepare: func(context.Context, time.Time) error {
+			p.lock.Lock()
+			p.connects++
+			p.lock.Unlock()
+			failure = p.connect(s)
+			return failure
+		},
+		ask: func(context.Context, time.Time) Exchange {
+			if failure != nil {
+				return Exchange{Result: notSent(p.time(), failure.Error())}
+			}
+			p.lock.Lock()
+			n := len(p.requests)
+			p.requests = append(p.requests, time.Since(p.epoch))
+			p.lock.Unlock()
+			r := p.respond(n)
+			return answered(events.Evidence{Source: "adapter", At: events.InstantOf(p.time())}, r.Status, r.Headers, nil)
+		}}, nil
+}
+
+// dispatches returns once the dispatcher follows the log, so that effects are queued in log order.
+func (p *pacedBench) dispatches() (*Dispatcher, func() error) {
+	defer synctest.Wait()
+	return p.bench.dispatches()
+}
+
+func (p *pacedBench) submitNotes(prefix string, n int) (ids []events.EffectID) {
+	for i := range n {
+		ids = append(ids, p.submits("note", events.CausalID(fmt.Sprint(prefix, i))))
+	}
+	return ids
+}
+
+func (p *pacedBench) after(d time.Duration) (requests []time.Duration, connects int) {
+	time.Sleep(d)
+	synctest.Wait()
+	p.lock.Lock()
+	defer p.lock.Unlock()
+	return slices.Clone(p.requests), p.connects
+}
+
+func (p *pacedBench) wantSucceeded(ids []events.EffectID) {
+	p.Helper()
+	for _, id := range ids {
+		if s := p.effect(id).Settled; s == nil || s.Outcome != events.OutcomeSucceeded {
+			p.Fatalf("effect %s is %s: %+v", id, p.effect(id).State, s)
+		}
+	}
+}
+
+func wantSpacing(t *testing.T, requests []time.Duration, n int, interval time.Duration) {
+	t.Helper()
+	if len(requests) != n {
+		t.Fatalf("%d requests, want %d", len(requests), n)
+	}
+	for i := 1; i < n; i++ {
+		if gap := requests[i] - requests[i-1]; gap < interval {
+			t.Fatalf("request %d follows after %s", i, gap)
+		}
+	}
+}
+
+func wantHeld(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wire.Held {
+	t.Helper()
+	backlog := d.Backlog()
+	if len(backlog) != 1 || backlog[0].Operation != "note" || backlog[0].HeldBy != reason || backlog[0].Effects != effects {
+		t.Fatalf("backlog %+v, want %d held by %s", backlog, effects, reason)
+	}
+	return backlog[0]
+}
+
+// D8: the rate is reached and never exceeded, and waiting effects delay no other operation.
+func TestRate(t *testing.T) {
+	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
+		d, _ := p.dispatches()
+		ids := p.submitNotes("n", 100)
+		p.after(time.Second + time.Millisecond)
+		wantHeld(t, d, wire.HeldByRate, 94)
+		if held, ok := d.HeldBy(ids[99]); !ok || held.Until == 0 || p.effect(ids[99]).State != wire.StateAdmitted {
+			t.Errorf("the last effect is %s, held %+v", p.effect(ids[99]).State, held)
+		}
+		requests, _ := p.after(99*time.Second/5 - time.Second)
+		wantSpacing(t, requests, 100, time.Second/5)
+		p.wantSucceeded(ids)
+		other := p.submits("charge", "other")
+		p.after(0)
+		p.wantSucceeded([]events.EffectID{other})
+	})
+}
+
+// Effects that a stalled connection or claim releases together are still sent at the rate.
+func TestRateAfterStall(t *testing.T) {
+	for _, stalled := range []string{"connection", "anchor"} {
+		runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
+			stall := func() { time.Sleep(time.Until(p.epoch.Add(2 * time.Second))) }
+			if stalled == "connection" {
+				stall = func() { time.Sleep(time.Until(p.epoch.Add(9 * time.Second))) }
+				p.connect = func(Send) error { stall(); return nil }
+			} else {
+				p.anchor = func(context.Context, uint64, events.Digest) error { stall(); return nil }
+			}
+			p.dispatches()
+			p.submitNotes("n", 30)
+			requests, _ := p.after(16 * time.Second)
+			wantSpacing(t, requests, 30, time.Second/5)
+		})
+	}
+}
+
+// An effect that ends while it waits does not use up a turn.
+func TestExpiredEffectsUseNoTurn(t *testing.T) {
+	runPaced(t, "rate: 1/m\nexpires: 45s", func(t *testing.T, p *pacedBench) {
+		p.dispatches()
+		p.submitNotes("old", 10)
+		p.after(50 * time.Second)
+		late := p.submitNotes("new", 1)
+		if requests, _ := p.after(11 * time.Second); !slices.Equal(requests, []time.Duration{0, time.Minute}) {
+			t.Errorf("requests at %v", requests)
+		}
+		p.wantSucceeded(late)
+	})
+}
+
+func TestRetryAfter(t *testing.T) {
+	for _, tc := range []struct {
+		settings, header string
+		delay            time.Duration
+	}{
+		{"on_unreachable: wait", "30", 30 * time.Second},
+		{"rate: 1000/s", "30", 30 * time.Second},
+		{"", "30", 0},
+	} {
+		runPaced(t, tc.settings+"\nconcurrency: 1", func(t *testing.T, p *pacedBench) {
+			p.respond = func(n int) operation.Response {
+				if n > 0 {
+					return operation.Response{Status: 200}
+				}
+				return operation.Response{Status: 429, Headers: map[string]string{"retry-after": tc.header}}
+			}
+			d, _ := p.dispatches()
+			ids := p.submitNotes("n", 3)
+			if p.after(time.Second); tc.delay > 0 {
+				wantHeld(t, d, wire.HeldByRetryAfter, 2)
+			}
+			if requests, _ := p.after(time.Minute); len(requests) != 3 || requests[1] != tc.delay {
+				t.Errorf("%q: requests at %v", tc.settings, requests)
+			}
+			p.wantSucceeded(ids[1:])
+		})
+	}
+}
+
+// During an outage effects stay admitted, and one at a time tests the service, with backoff.
+func TestWaitForUnreachableService(t *testing.T) {
+	runPaced(t, "on_unreachable: wait", func(t *testing.T, p *pacedBench) {
+		p.connect = func(Send) error {
+			if time.Since(p.epoch) < time.Minute {
+				return errors.New("connect: refused")
+			}
+			return nil
+		}
+		d, _ := p.dispatches()
+		ids := p.submitNotes("n", 40)
+		_, connects := p.after(59 * time.Second)
+		if held := wantHeld(t, d, wire.HeldByUnreachable, 40); held.Detail != "connect: refused" || connects > 16+16 {
+			t.Errorf("%+v after %d connections", held, connects)
+		}
+		if claimed := slices.IndexFunc(ids, func(id events.EffectID) bool { return p.effect(id).Claim != nil }); claimed >= 0 {
+			t.Fatalf("effect %d is claimed", claimed)
+		}
+		requests, _ := p.after(time.Second + maxBackoff)
+		wantSpacing(t, requests, 40, 0)
+		p.wantSucceeded(ids)
+		if backlog := d.Backlog(); backlog != nil {
+			t.Errorf("backlog %+v", backlog)
+		}
+	})
+}
+
+func TestFailForUnreachableService(t *testing.T) {
+	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
+		p.connect = func(Send) error { return errors.New("fetch the OAuth token: refused") }
+		p.dispatches()
+		if got := p.settles(p.submitNotes("n", 1)[0]); got.Outcome != events.OutcomeNoEffect || got.Reason != events.ReasonNotSent {
+			t.Errorf("%+v", got)
+		}
+	})
+}
+
+// A version whose address is wrong does not delay the version that corrects it, nor a stop.
+func TestUnreachableVersionBlocksNoOther(t *testing.T) {
+	runPaced(t, "on_unreachable: wait\nconcurrency: 1", func(t *testing.T, p *pacedBench) {
+		p.connect = func(s Send) error {
+			if s.Contract.Version == 2 {
+				return errors.New("no such host")
+			}
+			return nil
+		}
+		_, stop := p.dispatches()
+		stuck := p.submitNotes("old", 5)
+		p.after(10 * time.Second)
+		p.does(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "on_unreachable: wait\nconcurrency: 1"))})
+		ids := p.submitNotes("new", 5)
+		p.after(0)
+		p.wantSucceeded(ids)
+		began := time.Now()
+		if err := stop(); err != nil || time.Since(began) > 0 || p.effect(stuck[0]).State != wire.StateAdmitted {
+			t.Errorf("stopped after %s: %v", time.Since(began), err)
+		}
+	})
+}
+
+// noDeliveries is the consumer of a node whose entries are all delivered to another node.
+type noDeliveries struct{ eventlog.Deliveries }
+
+func (noDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
+	<-ctx.Done()
+	return eventlog.Delivery{}, ctx.Err()
+}
+
+// D8: a standby sends no paced effect, and the leader finds those that were delivered to it.
+func TestOnlyLeaderSendsPacedEffects(t *testing.T) {
+	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
+		var leads atomic.Bool
+		cfg := p.cfg
+		cfg.Last, p.cfg.Last = leads.Load, func() bool { return false }
+		p.dispatches()
+		leader := New(cfg, p.decider, p, p.spool)
+		go func() { _ = leader.Run(t.Context(), noDeliveries{}) }()
+		synctest.Wait()
+		ids := p.submitNotes("n", 10)
+		if requests, _ := p.after(time.Second); len(requests) > 0 {
+			t.Fatalf("a standby sent at %v", requests)
+		}
+		leads.Store(true)
+		requests, _ := p.after(2 * time.Second)
+		wantSpacing(t, requests, 10, time.Second/5)
+		p.wantSucceeded(ids)
+	})
+}
+
+// D6: the effect of a second principal does not wait for the backlog of the first.
+func TestSlotsAreFair(t *testing.T) {
+	runPaced(t, "concurrency: 2", func(t *testing.T, p *pacedBench) {
+		p.respond = func(int) operation.Response { time.Sleep(time.Second); return operation.Response{Status: 200} }
+		d, _ := p.dispatches()
+		p.submitNotes("n", 60)
+		last := p.does(rehearsal.Other.Actor(), rehearsal.Submit(rehearsal.Other, "note", `{"account":"a"}`, "other", "1")).EffectID
+		p.after(0)
+		wantHeld(t, d, wire.HeldByConcurrency, 59)
+		p.after(2 * time.Second)
+		p.wantSucceeded([]events.EffectID{last})
+	})
+}

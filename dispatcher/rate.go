@@ -1,0 +1,54 @@
+package dispatcher
+
+import "time"
+
+// A stage is a point on an effect's way at which the rate is enforced. Pacing only the start would
+// let effects bunch up behind a slow connection or a slow claim.
+type stage int
+
+const (
+	stageStart stage = iota // before it gets a slot
+	stageClaim              // before its claim
+	stageSend               // before its first byte
+	stages
+)
+
+// rateSlack is how far the stages before the send may run ahead of the rate. It keeps timer and
+// claim latency from lowering the rate.
+const rateSlack = 50 * time.Millisecond
+
+// A rateLimiter stores the earliest time at which the next effect may pass each stage. It allows
+// no burst.
+type rateLimiter struct{ next [stages]time.Time }
+
+// reserve takes the next turn at a stage and returns how long to wait for it. A backlog at the
+// stage delays the earlier stages.
+func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) time.Duration {
+	earliest := now
+	if s != stageSend {
+		earliest = now.Add(-rateSlack)
+	}
+	turn := later(r.next[s], earliest)
+	r.next[s] = turn.Add(interval)
+	if !turn.After(now) {
+		return 0
+	}
+	for earlier := range s {
+		r.next[earlier] = later(r.next[earlier], r.next[s].Add(-rateSlack))
+	}
+	return turn.Sub(now)
+}
+
+// refund returns the turns of an effect that passed the stages before s and was not sent.
+func (r *rateLimiter) refund(s stage, interval time.Duration) {
+	for passed := range s {
+		r.next[passed] = r.next[passed].Add(-interval)
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
