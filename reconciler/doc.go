@@ -26,4 +26,6 @@
 //	    may: that is asked right before.
 //	R8  An attempt whose question the service did not answer does not count. One that
 //	    may have sent again always does.
+//	R9  A query reads at most 20 pages, all from its own origin, and never concludes "not found"
+//	    while pages remain.
 package reconciler

@@ -47,5 +47,5 @@ func (r *Reconciler) preview(ctx context.Context, c *operation.Contract, in oper
 		return nil, "", err
 	}
 	shown, err = c.Show(answer, in)
-	return shown, events.DigestBytes(answer.Body), err
+	return c.Scrubber(in, answer.Tokens...).JSON(shown), events.DigestBytes(answer.Body), err
 }

@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -18,19 +17,29 @@ import (
 
 // Config of a reconciler.
 type Config struct {
-	Self   events.Dispatcher // this node and this life of its process
-	Now    func() time.Time
+	Self events.Dispatcher // this node and this life of its process
+	Now  func() time.Time
+	// Secret returns the value of a secret. For a rotation it is also called with NAME.previous and
+	// NAME_PREVIOUS.
 	Secret func(name string) (string, bool)
 	// CredentialKey makes the fingerprints of secrets. Every node of the ledger has the same.
 	CredentialKey []byte
 	Asker         asker
 	// Payload gives what an effect has sent, wherever it is kept. Nil: what the log holds.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
+	// ResultSealer returns the function that seals the result of a protected effect. If nil, such
+	// results are dropped.
+	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
+	// KeepResponse is called with the response to a resubmission if
+	// [aggregate.KeptResponse] selects it, before the attempt ends. The outcome is empty if
+	// it is unknown. KeepResponse must not block. If nil, no response is kept.
+	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, r operation.Response, truncated bool)
 	// Tracer makes the spans of attempts. Nil: none.
 	Tracer trace.Tracer
 }
 
-// asker reaches a service. An error means that no complete answer came.
+// asker reaches a service. An error means that no complete response arrived. The response is then
+// the part that was read, if any.
 type asker interface {
 	// Ask sends a read.
 	Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error)
@@ -81,10 +90,23 @@ func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
 func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	if e := r.ledger.State().Effect(id); e != nil && e.Claim != nil {
 		if c := r.contract(e); c != nil {
-			return r.credential(e, c, r.cfg.Secret)
+			return r.credential(e, c, r.secrets(e, c).Value)
 		}
 	}
 	return ""
+}
+
+// secrets returns the values that the effect was sent with or, without a claim, permitted with. They
+// are the previous values during a rotation. If they are gone, it returns the current values.
+func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operation.Held {
+	var bound events.Digest
+	if e.Claim != nil {
+		bound = e.Claim.CredentialSHA256
+	} else if e.Permit != nil {
+		bound = e.Permit.CredentialSHA256
+	}
+	held, _ := c.HoldBound(r.cfg.CredentialKey, bound, r.cfg.Secret, r.ledger.State().DeclaresSecret)
+	return held
 }
 
 // credential is the fingerprint in the form that the claim has it in: those of the first
@@ -156,118 +178,4 @@ func told(v *wire.Effect, end *aggregate.EndAttempt) {
 			a.Evidence = &end.Result.Evidence
 		}
 	}
-}
-
-// attempt asks once, and reads the answer by the contract's rules. Without one it is
-// inconclusive; and unanswered, if the service did not answer the question (R8).
-func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt) (result aggregate.Result, notFound, unanswered bool) {
-	evidence, asks := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
-	c := r.contract(e)
-	if c == nil {
-		evidence.Detail = "the contract of the binding is not in the log"
-		return r.inconclusive(evidence), false, true
-	}
-	held := c.Hold(r.cfg.Secret)
-	now, _ := r.ledger.Now()
-	answer, in, err := r.ask(ctx, e, c, a.Method, held, r.cfg.Now().Add(a.Deadline.Sub(now)))
-	defer func() { result = result.Kept(c, in.Payload, held.Values()) }()
-	if err != nil {
-		evidence.Detail = err.Error()
-		return r.inconclusive(evidence), false, asks || errors.As(err, new(aggregate.NotSent))
-	}
-	evidence.Status, evidence.SHA256 = answer.Status, events.DigestBytes(answer.Body)
-	classify := c.ClassifyQuery
-	if !asks {
-		classify = c.ClassifyResubmit
-	}
-	verdict, matched := classify(answer, in)
-	switch {
-	case !matched && asks && unanswers(answer.Status, verdict):
-		evidence.Detail = noAnswer(answer.Status)
-		return r.inconclusive(evidence), false, true
-	case !matched:
-		evidence.Detail = verdict.NoMatch()
-		return r.inconclusive(evidence), false, false
-	case asks && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.sameAccount(e, c, held):
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service does not know the effect, but was asked with other secrets than it was sent with, which may be another account's: "+
-			"put those back and ask again, or state what happened"
-		return r.inconclusive(evidence), false, true
-	case verdict.NotFound:
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service does not know the effect"
-		return r.inconclusive(evidence), true, false
-	}
-	evidence.At = events.InstantOf(r.cfg.Now())
-	evidence.Rule, evidence.Named = verdict.Rule, verdict.Named
-	return aggregate.Result{Outcome: verdict.Outcome, Means: verdict.Means, Reason: events.ReasonReconciled, Evidence: evidence,
-		Cost: verdict.Cost, CostInvalid: verdict.CostInvalid, ProviderRef: verdict.ProviderRef}, false, false
-}
-
-func (r *Reconciler) inconclusive(evidence events.Evidence) aggregate.Result {
-	evidence.At = events.InstantOf(r.cfg.Now())
-	return aggregate.Result{Evidence: evidence}
-}
-
-// ask reaches the service once, by the method that was authorized. The input is what
-// the rules see beside the answer.
-func (r *Reconciler) ask(ctx context.Context, e *aggregate.Effect, c *operation.Contract, m events.Method, held operation.Held, deadline time.Time) (operation.Response, operation.Input, error) {
-	b := &e.Prepared.Binding
-	in := operation.Input{Precondition: b.Precondition, Resource: b.Resource, EffectID: e.ID, IdempotencyKey: b.IdempotencyKey, Secret: held.Value}
-	if e.Settled != nil { // what became of an accepted job
-		in.ProviderRef = e.Settled.ProviderRef
-	}
-	var err error
-	if in.Payload, err = r.cfg.Payload(ctx, e); err != nil {
-		return operation.Response{}, in, err
-	}
-	var answer operation.Response
-	if m == events.MethodResubmitSameKey {
-		answer, err = r.again(ctx, e, in.Payload, c, held, deadline)
-	} else {
-		answer, err = r.query(ctx, e, c, in, deadline)
-	}
-	return answer, in, err
-}
-
-func (r *Reconciler) query(ctx context.Context, e *aggregate.Effect, c *operation.Contract, in operation.Input, deadline time.Time) (operation.Response, error) {
-	call, err := c.HTTPQuery(in)
-	if err != nil {
-		return operation.Response{}, errors.New("the query cannot be rendered: " + err.Error())
-	}
-	if err := r.stands(e); err != nil {
-		return operation.Response{}, err
-	}
-	return r.cfg.Asker.Ask(ctx, call, deadline)
-}
-
-// again sends the same request under the same key (R4).
-func (r *Reconciler) again(ctx context.Context, e *aggregate.Effect, p operation.Payload, c *operation.Contract, held operation.Held, deadline time.Time) (operation.Response, error) {
-	if r.credential(e, c, held.Value) != e.Claim.CredentialSHA256 {
-		return operation.Response{}, aggregate.NotSent("the credential is not the claim's any more, so nothing was sent")
-	}
-	head := r.ledger.State().Head()
-	if err := r.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
-		return operation.Response{}, aggregate.NotSent("the anchor could not be written, so nothing was sent")
-	}
-	if err := r.stands(e); err != nil {
-		return operation.Response{}, err
-	}
-	return r.cfg.Asker.Again(ctx, e, p, c, held.Value, deadline)
-}
-
-// stands checks, right before a service is reached, that an attempt still has the
-// authority that it was started with (R7).
-func (r *Reconciler) stands(e *aggregate.Effect) error {
-	state := r.ledger.State().Reading()
-	at, _ := r.ledger.Now()
-	now := state.Effect(e.ID)
-	if now == nil || now.Running() == nil || now.Running().AttemptID != e.Running().AttemptID {
-		return aggregate.NotSent("the attempt has ended, so nothing was sent")
-	}
-	if why := state.Revoked(now, at); why != "" {
-		return aggregate.NotSent("nothing was sent: " + why)
-	}
-	if state.Unread() != nil { // a cancelled run would pass for one that goes on
-		return aggregate.NotSent("a record that may have ended the authority of the attempt cannot be read, so nothing was sent")
-	}
-	return nil
 }

@@ -1,0 +1,160 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// An inquiry is one running attempt with the values that it needs.
+type inquiry struct {
+	effect   *aggregate.Effect
+	contract *operation.Contract
+	secrets  operation.Held
+	input    operation.Input
+	seal     func(events.Raw) string // may be nil
+	deadline time.Time
+}
+
+// attempt queries the service or resubmits, and classifies the response. The result is inconclusive
+// unless a rule proves an outcome. unanswered reports that the attempt does not count (R8).
+func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt) (result aggregate.Result, notFound, unanswered bool) {
+	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
+	c := r.contract(e)
+	if c == nil {
+		evidence.Detail = "the contract of the binding is not in the log"
+		return r.inconclusive(evidence), false, true
+	}
+	now, _ := r.ledger.Now()
+	q := &inquiry{effect: e, contract: c, secrets: r.secrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now))}
+	var found operation.Finding
+	err := r.load(ctx, q)
+	if err == nil && isQuery {
+		found, err = r.query(ctx, q)
+	} else if err == nil {
+		found, err = r.again(ctx, q)
+	}
+	if err != nil {
+		evidence.Detail = err.Error()
+		result, unanswered = r.inconclusive(evidence), isQuery || errors.As(err, new(aggregate.NotSent))
+	} else {
+		result, notFound, unanswered = r.conclude(q, found, evidence, isQuery)
+	}
+	if !isQuery {
+		r.keepResponse(q, found.Response, err != nil, result.Outcome)
+	}
+	return result.Kept(c, q.input.Payload, q.secrets.Values()).Sealed(c, q.seal), notFound, unanswered
+}
+
+// load opens the payload, and collects the other values that expressions can read.
+func (r *Reconciler) load(ctx context.Context, q *inquiry) error {
+	e, b := q.effect, &q.effect.Prepared.Binding
+	payload, err := r.cfg.Payload(ctx, e)
+	if err != nil {
+		return aggregate.NotSent(err.Error())
+	}
+	q.input = operation.Input{Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
+		EffectID: e.FirstID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: e.SentAt().Time(), Secret: q.secrets.Value}
+	if q.contract.Payload == operation.PayloadProtected && r.cfg.ResultSealer != nil {
+		if q.seal, err = r.cfg.ResultSealer(ctx, e); err != nil {
+			return aggregate.NotSent(err.Error())
+		}
+	}
+	return nil
+}
+
+// query reads the pages of the contract's query, and checks the authority before each (R7).
+func (r *Reconciler) query(ctx context.Context, q *inquiry) (operation.Finding, error) {
+	rendered := false
+	found, err := q.contract.RunQuery(q.input, func(call operation.Call) (operation.Response, error) {
+		rendered = true
+		if err := r.stands(q.effect); err != nil {
+			return operation.Response{}, err
+		}
+		return r.cfg.Asker.Ask(ctx, call, q.deadline)
+	})
+	if err != nil && !rendered {
+		err = errors.New("the query cannot be rendered: " + err.Error())
+	}
+	return found, err
+}
+
+// again sends the same request under the same key (R4).
+func (r *Reconciler) again(ctx context.Context, q *inquiry) (found operation.Finding, err error) {
+	e, c := q.effect, q.contract
+	if r.credential(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
+		return found, aggregate.NotSent("the credential is not the claim's any more, so nothing was sent")
+	}
+	head := r.ledger.State().Head()
+	if err := r.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
+		return found, aggregate.NotSent("the anchor could not be written, so nothing was sent")
+	}
+	if err := r.stands(e); err != nil {
+		return found, err
+	}
+	if found.Response, err = r.cfg.Asker.Again(ctx, e, q.input.Payload, c, q.secrets.Value, q.deadline); err == nil {
+		found.Verdict, found.Matched = c.ClassifyResubmit(found.Response, q.input)
+	}
+	return found, err
+}
+
+// conclude converts the verdict on a complete response into the values that attempt returns.
+func (r *Reconciler) conclude(q *inquiry, found operation.Finding, evidence events.Evidence, isQuery bool) (result aggregate.Result, notFound, unanswered bool) {
+	response, verdict := found.Response, found.Verdict
+	evidence.Status, evidence.SHA256 = response.Status, events.DigestBytes(response.Body)
+	switch {
+	case !found.Matched && isQuery && unanswers(response.Status, verdict):
+		evidence.Detail = noAnswer(response.Status)
+		return r.inconclusive(evidence), false, true
+	case !found.Matched:
+		evidence.Detail = verdict.NoMatch()
+		return r.inconclusive(evidence), false, false
+	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.sameAccount(q.effect, q.contract, q.secrets):
+		evidence.Rule, evidence.Detail = verdict.Rule, "the service does not know the effect, but was asked with other secrets than it was sent with, which may be another account's: "+
+			"put those back and ask again, or state what happened"
+		return r.inconclusive(evidence), false, true
+	case verdict.NotFound:
+		evidence.Rule, evidence.Detail = verdict.Rule, "the service does not know the effect"
+		return r.inconclusive(evidence), true, false
+	}
+	evidence.At = events.InstantOf(r.cfg.Now())
+	evidence.Rule, evidence.Named, evidence.Result, evidence.Detail = verdict.Rule, verdict.Named, verdict.Result, verdict.ResultError
+	return aggregate.Result{Outcome: verdict.Outcome, Means: verdict.Means, Reason: events.ReasonReconciled, Evidence: evidence,
+		Cost: verdict.Cost, CostInvalid: verdict.CostInvalid, ProviderRef: verdict.ProviderRef, Retry: verdict.Retry}, false, false
+}
+
+func (r *Reconciler) inconclusive(evidence events.Evidence) aggregate.Result {
+	evidence.At = events.InstantOf(r.cfg.Now())
+	return aggregate.Result{Evidence: evidence}
+}
+
+func (r *Reconciler) keepResponse(q *inquiry, response operation.Response, truncated bool, outcome events.Outcome) {
+	if r.cfg.KeepResponse == nil || truncated && response.Status == 0 && response.Body == nil {
+		return
+	}
+	if kept, ok := aggregate.KeptResponse(q.contract, response, truncated, outcome, q.input); ok {
+		r.cfg.KeepResponse(q.effect, q.contract, outcome, kept, truncated)
+	}
+}
+
+// stands checks, right before a service is reached, that an attempt still has the authority that it
+// was started with (R7).
+func (r *Reconciler) stands(e *aggregate.Effect) error {
+	state := r.ledger.State().Reading()
+	at, _ := r.ledger.Now()
+	now := state.Effect(e.ID)
+	if now == nil || now.Running() == nil || now.Running().AttemptID != e.Running().AttemptID {
+		return aggregate.NotSent("the attempt has ended, so nothing was sent")
+	}
+	if why := state.Revoked(now, at); why != "" {
+		return aggregate.NotSent("nothing was sent: " + why)
+	}
+	if state.Unread() != nil { // a canceled run would look like an open one
+		return aggregate.NotSent("a record that may have ended the authority of the attempt cannot be read, so nothing was sent")
+	}
+	return nil
+}
