@@ -20,12 +20,21 @@ type benchCmd struct {
 	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long each row is measured on each side (default: ${default})."`
 	Effects     int           `placeholder:"N" help:"Instead, have one ledger settle so many effects, and say for each tenth what it needed. The node is a process of its own, with a service over HTTP."`
 	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: how the log is stored (default: ${default})."`
+	Service     string        `placeholder:"http|https" help:"Instead, send to a web server on loopback, and compare with plain HTTP on a new connection for each effect."`
+	KeepAlive   bool          `name:"keep-alive" help:"With --service: set keep_alive in the operation."`
 	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Make the scratch directories here, on the disk that is to be measured (default: the directory for temporary files)."`
 }
 
 // Run implements the command.
 func (c *benchCmd) Run(e *env) error {
-	if c.Effects != 0 {
+	switch {
+	case c.Service != "" && c.Service != "http" && c.Service != "https":
+		return &usage{"--service: want http or https", "effectd bench --service https"}
+	case c.KeepAlive && c.Service == "":
+		return &usage{"--keep-alive: needs --service", "effectd bench --service https --keep-alive"}
+	case c.Service != "" && c.Effects != 0:
+		return &usage{"--service and --effects are separate measurements", "run one after the other"}
+	case c.Effects != 0:
 		return c.grow(e)
 	}
 	if c.Compression != "none" {
@@ -36,6 +45,9 @@ func (c *benchCmd) Run(e *env) error {
 		return &usage{err.Error(), "effectd bench --help"}
 	}
 	mayTake(2 << 30) // producers, servers and nodes are one process here
+	if c.Service != "" {
+		return c.transport(e, o)
+	}
 	steps := newSteps(e.err)
 	o.Progress = steps.step
 	result, err := bench.Run(e.ctx, o)
@@ -44,6 +56,28 @@ func (c *benchCmd) Run(e *env) error {
 		return err
 	}
 	e.show(result, func(p *page) { benchPage(p, &result) })
+	return nil
+}
+
+// transport measures the real HTTP adapter.
+func (c *benchCmd) transport(e *env, o bench.Options) error {
+	steps := newSteps(e.err)
+	o.Progress = steps.step
+	result, err := bench.RunTransport(e.ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
+	steps.end()
+	if err != nil {
+		return err
+	}
+	e.show(result, func(p *page) {
+		p.row("IN FLIGHT", "EFFECTS/S", "PLAIN HTTP/S", "RATIO", "SETTLED P50", "P99", "CONNECTIONS/EFFECT", "FULL HANDSHAKES/EFFECT")
+		for _, row := range result.Rows {
+			p.row(strconv.Itoa(row.InFlight), perSecond(row.EffectsPerS), perSecond(row.PlainHTTPPerS), fmt.Sprintf("%.2f", row.Ratio),
+				milliseconds(row.SettledMS.P50), milliseconds(row.SettledMS.P99),
+				fmt.Sprintf("%.3f", row.ConnectionsPerEffect), fmt.Sprintf("%.3f", row.FullHandshakesPerEffect))
+		}
+		p.line("")
+		p.line("Plain HTTP opens a new connection for each effect. The web server runs in this process.")
+	})
 	return nil
 }
 

@@ -103,23 +103,27 @@ type tally struct {
 	used     used
 }
 
-// row measures one number of requests in flight: real and bare rounds in the
-// order A B B A, so that a steady drift of the machine cancels out.
+// alternate runs the rounds of two sides in the order A B B A, so that a steady drift of the
+// machine cancels out.
+func alternate(a, b func() error) error {
+	for range rounds {
+		if err := a(); err != nil {
+			return err
+		}
+		if err := b(); err != nil {
+			return err
+		}
+		a, b = b, a
+	}
+	return nil
+}
+
+// row measures one number of requests in flight, on the real and on the bare pipeline.
 func (b *bench) row(ctx context.Context, n int) (Row, error) {
 	var real, bare tally
-	for round := range rounds {
-		turns := []func() error{
-			func() error { return b.realRound(ctx, n, &real) },
-			func() error { return b.bareRound(ctx, n, &bare) },
-		}
-		if round%2 == 1 {
-			turns[0], turns[1] = turns[1], turns[0]
-		}
-		for _, turn := range turns {
-			if err := turn(); err != nil {
-				return Row{}, err
-			}
-		}
+	err := alternate(func() error { return b.realRound(ctx, n, &real) }, func() error { return b.bareRound(ctx, n, &bare) })
+	if err != nil {
+		return Row{}, err
 	}
 	row := Row{
 		InFlight:             n,

@@ -10,6 +10,8 @@
 // requests, events, entries and replies, by the same code. The bare one decides
 // nothing, digests nothing but the chain, keeps no state and projects nothing.
 //
+// [RunTransport] instead compares two nodes that send to a web server on loopback.
+//
 // Invariants:
 //
 //	B1  Only one side exists at a time, and each round begins with an empty one;

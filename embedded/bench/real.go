@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"time"
@@ -32,6 +33,8 @@ const (
 	producer events.Principal = "producer"
 	operator events.Principal = "operator"
 
+	contractFile = "operations/charge.yaml"
+
 	stopBound = 30 * time.Second
 	pollEvery = 10 * time.Millisecond
 )
@@ -40,6 +43,7 @@ const (
 type real struct {
 	node      *embedded.Node
 	service   *service
+	web       *webService // if set, the node's own adapter sends to it
 	operator  *client.Client
 	producers []*client.Client
 	without   embedded.Options // what it has not: a feed, or metrics
@@ -61,14 +65,20 @@ func (r *real) open(ctx context.Context, data string) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: data}); err != nil {
 		return err
 	}
-	for name, text := range map[string]string{"effectd.yaml": settings, "operations/charge.yaml": contract} {
+	files := map[string]string{"effectd.yaml": settings, contractFile: contract}
+	adapters := map[string]dispatcher.Adapter{operation.KindHTTP: r.service}
+	if r.web != nil {
+		maps.Copy(files, r.web.files)
+		adapters = nil
+	}
+	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
 			return err
 		}
 	}
 	var err error
 	r.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", ShutdownBudget: stopBound, NoFeed: r.without.NoFeed, NoMetrics: r.without.NoMetrics,
-		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: r.service}})
+		Adapters: adapters})
 	if err != nil {
 		return err
 	}

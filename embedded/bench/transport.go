@@ -1,0 +1,93 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// A Transport is the way in which effects reach the service.
+type Transport struct {
+	Service   string `json:"service"`    // "http" or "https"
+	KeepAlive bool   `json:"keep_alive"` // the operation sets keep_alive
+}
+
+// plainHTTP is the baseline of [RunTransport]: no TLS, and a new connection for each effect.
+var plainHTTP = Transport{Service: "http"}
+
+// TransportResult is the result of [RunTransport].
+type TransportResult struct {
+	Transport
+	Rows []TransportRow `json:"rows"`
+}
+
+// A TransportRow contains the figures for one number of requests in flight.
+type TransportRow struct {
+	InFlight      int       `json:"in_flight"`
+	EffectsPerS   float64   `json:"effects_per_s"`
+	PlainHTTPPerS float64   `json:"plain_http_per_s"` // with a new connection for each effect
+	Ratio         float64   `json:"ratio"`            // effects_per_s divided by plain_http_per_s
+	SettledMS     Quantiles `json:"settled_ms"`
+	// ConnectionsPerEffect and FullHandshakesPerEffect are counted by the service.
+	ConnectionsPerEffect    float64 `json:"connections_per_effect"`
+	FullHandshakesPerEffect float64 `json:"full_handshakes_per_effect"`
+}
+
+// RunTransport measures a node that sends to a web server on loopback through the transport, and
+// compares it with plain HTTP in alternating rounds (B1).
+func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult, error) {
+	if err := o.Validate(); err != nil {
+		return TransportResult{}, err
+	}
+	if t.Service != "http" && t.Service != "https" {
+		return TransportResult{}, errors.New("service: want http or https")
+	}
+	b := &bench{Options: o.withDefaults()}
+	b.all = len(b.InFlight) * 2 * rounds
+	result := TransportResult{Transport: t}
+	for _, n := range b.InFlight {
+		var measured, plain transportTally
+		err := alternate(func() error { return b.transportRound(ctx, t, n, &measured) },
+			func() error { return b.transportRound(ctx, plainHTTP, n, &plain) })
+		if err != nil {
+			return TransportResult{}, fmt.Errorf("bench: %w", err)
+		}
+		effects := float64(measured.settled.all)
+		row := TransportRow{
+			InFlight:                n,
+			EffectsPerS:             rate(measured.settled.within, measured.settled.elapsed),
+			PlainHTTPPerS:           rate(plain.settled.within, plain.settled.elapsed),
+			SettledMS:               quantilesOf(measured.settled.latencies),
+			ConnectionsPerEffect:    quotient(float64(measured.connections), effects, 3),
+			FullHandshakesPerEffect: quotient(float64(measured.fullHandshakes), effects, 3),
+		}
+		row.Ratio = quotient(row.EffectsPerS, row.PlainHTTPPerS, 3)
+		result.Rows = append(result.Rows, row)
+	}
+	return result, nil
+}
+
+// A transportTally adds the web server's counts to a tally.
+type transportTally struct {
+	tally
+	connections, fullHandshakes int64
+}
+
+func (b *bench) transportRound(ctx context.Context, t Transport, n int, sum *transportTally) error {
+	b.step("%d in flight: %s, keep-alive %t", n, t.Service, t.KeepAlive)
+	return b.scratched(func(dir string) error {
+		web, err := startWebService(t)
+		if err != nil {
+			return err
+		}
+		defer web.close()
+		r, err := openRealAs(ctx, dir, &real{service: &web.service, web: web})
+		if err != nil {
+			return err
+		}
+		_, err = b.settle(ctx, r, n, &sum.tally)
+		sum.connections += web.connections.Load()
+		sum.fullHandshakes += web.fullHandshakes.Load()
+		return errors.Join(err, r.close(ctx))
+	})
+}

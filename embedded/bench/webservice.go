@@ -1,0 +1,88 @@
+package bench
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// A webService is a web server on loopback that responds to every request at once.
+type webService struct {
+	service                     // counts the requests
+	connections, fullHandshakes atomic.Int64
+
+	server *http.Server
+	// files are the operation and the secrets that a node needs to call the server, by their paths
+	// in its data directory.
+	files map[string]string
+}
+
+func startWebService(t Transport) (*webService, error) {
+	w := &webService{files: map[string]string{}}
+	w.server = &http.Server{Handler: w, ReadHeaderTimeout: longestReply, ConnState: func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			w.connections.Add(1)
+		}
+	}}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("web service: %w", err)
+	}
+	adapter, secrets := "url: "+t.Service+"://"+listener.Addr().String()+"/charges\n", ""
+	if t.KeepAlive {
+		adapter += "  keep_alive: 2s\n"
+	}
+	if t.Service == "https" {
+		certificate, err := selfSigned()
+		if err != nil {
+			_ = listener.Close()
+			return nil, fmt.Errorf("web service: %w", err)
+		}
+		listener = tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{certificate}, VerifyConnection: w.countHandshake})
+		w.files["secrets/BENCH_CA"] = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Certificate[0]}))
+		adapter, secrets = adapter+"  tls: {ca: BENCH_CA}\n", "secrets: [BENCH_CA]\n"
+	}
+	w.files[contractFile] = strings.Replace(contract, "url: http://127.0.0.1:8099/charges\n", adapter, 1) + secrets
+	go func() { _ = w.server.Serve(listener) }() // returns when the server is closed
+	return w, nil
+}
+
+// ServeHTTP implements [http.Handler].
+func (w *webService) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+	_, _ = io.Copy(io.Discard, r.Body)
+	w.sends.Add(1)
+	out.Header().Set("Content-Type", "application/json")
+	out.WriteHeader(int(answered.Status))
+	_, _ = out.Write(answered.Body)
+}
+
+func (w *webService) countHandshake(state tls.ConnectionState) error {
+	if !state.DidResume {
+		w.fullHandshakes.Add(1)
+	}
+	return nil
+}
+
+func (w *webService) close() { _ = w.server.Close() }
+
+// selfSigned creates a P-256 certificate for 127.0.0.1.
+func selfSigned() (tls.Certificate, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	now := time.Now()
+	template := &x509.Certificate{NotBefore: now.Add(-time.Hour), NotAfter: now.Add(24 * time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
+}
