@@ -1,0 +1,5 @@
+//go:build !linux
+
+package tiertest
+
+func memoryDir() string { return "" }
