@@ -14,11 +14,14 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 func TestMain(m *testing.M) {
+	cleanup := tiertest.Tune()
 	code := m.Run()
+	cleanup()
 	if err := goleak.Find(); code == 0 && err != nil {
 		println(err.Error())
 		code = 1

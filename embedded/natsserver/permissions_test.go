@@ -23,7 +23,7 @@ var roleMatrix = map[wire.Verb]string{
 	wire.EffectGet: "POAU", wire.EffectList: "POAU", wire.EffectHistory: "POAU", wire.LedgerConfirm: "O", wire.LedgerUpgrade: "O",
 	wire.PermitPending: "A", wire.PermitApprove: "A", wire.PermitDeny: "A", wire.PermitRevoke: "O",
 	wire.EffectReconcile: "O", wire.EffectSettle: "O", wire.EffectAcknowledge: "O", wire.PayloadShred: "O", wire.LedgerUsage: "OU",
-	wire.RunCancel: "P", wire.RunFinish: "P", wire.RunGet: "POU",
+	wire.EffectResponse: "PO", wire.RunCancel: "P", wire.RunFinish: "P", wire.RunGet: "POU",
 	wire.ProofInclusion: "POAU", wire.ProofConsistency: "OU",
 	wire.DenialsRead: "OU", wire.OperationList: "POAUE", wire.LedgerStatus: "POAUE",
 }
@@ -103,6 +103,7 @@ func TestNobodyTouchesTheStreams(t *testing.T) {
 		"$JS.API.STREAM.CREATE.MINE", "$JS.API.STREAM.TEMPLATE.CREATE.MINE", "$JS.API.STREAM.PEER.REMOVE.EFFECTS",
 		"$JS.API.STREAM.INFO.EFFECT_REQUESTS", "$JS.API.STREAM.MSG.GET.EFFECT_REQUESTS", "$JS.API.DIRECT.GET.EFFECT_REQUESTS",
 		"$JS.API.STREAM.INFO.EFFECT_PAYLOADS", "$JS.API.DIRECT.GET.EFFECT_PAYLOADS",
+		"$JS.API.STREAM.INFO.EFFECT_RESPONSES", "$JS.API.DIRECT.GET.EFFECT_RESPONSES", "$JS.API.STREAM.MSG.GET.EFFECT_RESPONSES",
 		"$JS.API.STREAM.CREATE.KV_mine", "$JS.API.STREAM.CREATE.OBJ_mine", "$KV.mine.key", "$O.mine.C.chunk", "$O.mine.M.name", "$JS.FC.EFFECTS.x.y",
 		"$JS.EVENT.ADVISORY.STREAM.DELETED.EFFECTS", "$SYS.REQ.SERVER.PING", "$SYS.REQ.ACCOUNT.EFFECTD.JSZ", "effects.api.main", "effects.api.other.producer.effect.get",
 		"$JS.API.ACCOUNT.PURGE.EFFECTD", "$JS.API.META.LEADER.STEPDOWN", "$JS.API.SERVER.REMOVE",
@@ -110,7 +111,7 @@ func TestNobodyTouchesTheStreams(t *testing.T) {
 	for _, verb := range wire.NodeVerbs() {
 		nobody = append(nobody, wire.NodeSubject("01LEDGER", verb))
 	}
-	for _, stream := range []string{"EFFECTS", "EFFECT_FEED", "EFFECT_DENIALS", "EFFECT_REQUESTS", "EFFECT_PAYLOADS", "EFFECT_HEADS"} {
+	for _, stream := range []string{"EFFECTS", "EFFECT_FEED", "EFFECT_DENIALS", "EFFECT_REQUESTS", "EFFECT_PAYLOADS", "EFFECT_RESPONSES", "EFFECT_HEADS"} {
 		for _, verb := range []string{"CREATE", "UPDATE", "DELETE", "PURGE", "MSG.DELETE", "SNAPSHOT", "RESTORE", "LEADER.STEPDOWN"} {
 			nobody = append(nobody, "$JS.API.STREAM."+verb+"."+stream)
 		}

@@ -16,13 +16,13 @@ var verbs = map[events.Role][]wire.Verb{
 	events.RoleProducer: {
 		wire.TaskOpen, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
 		wire.EffectPrepare, wire.EffectAdmit, wire.EffectSubmit, wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.EffectWithdraw,
-		wire.ProofInclusion,
+		wire.EffectResponse, wire.ProofInclusion,
 		wire.RunCancel, wire.RunFinish, wire.RunGet,
 	},
 	events.RoleOperator: {
 		wire.TaskOpen, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
 		wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.PermitRevoke, wire.LedgerConfirm,
-		wire.EffectReconcile, wire.EffectSettle, wire.EffectAcknowledge, wire.DenialsRead, wire.PayloadShred,
+		wire.EffectResponse, wire.EffectReconcile, wire.EffectSettle, wire.EffectAcknowledge, wire.DenialsRead, wire.PayloadShred,
 		wire.ProofInclusion, wire.ProofConsistency, wire.LedgerUsage, wire.LedgerUpgrade,
 	},
 	events.RoleApprover: {wire.PermitPending, wire.PermitApprove, wire.PermitDeny, wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.ProofInclusion},
