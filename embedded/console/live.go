@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 )
 
 // followers are the pages that are open and follow the ledger. All of them together take a small part of the
@@ -84,7 +85,7 @@ func (v *visit) live() {
 	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
 	missed := err == nil && after < has.seq // while the page was loaded, or had no connection (C9)
 	for last := time.Now(); missed || v.changes(ctx, id, has); last, missed = time.Now(), false {
-		if !pause(ctx, v.followers.pace()-time.Since(last)) || v.visit(v.w, v.r) == nil { // the session may be over
+		if !wait.For(ctx, v.followers.pace()-time.Since(last)) || v.visit(v.w, v.r) == nil { // the session may be over
 			return
 		}
 		has = markOf(v.node.State(), id) // before the page is told: what it reads then is no older
@@ -111,7 +112,7 @@ func markOf(s *aggregate.State, id events.EffectID) mark {
 func (v *visit) changes(ctx context.Context, id events.EffectID, has mark) bool {
 	ctx, cancel := context.WithTimeout(ctx, latest)
 	defer cancel()
-	for now := has; ; pause(ctx, look) {
+	for now := has; ; wait.For(ctx, look) {
 		err := v.node.Await(ctx, now.seq+1)
 		now = markOf(v.node.State(), id)
 		switch {
@@ -122,20 +123,5 @@ func (v *visit) changes(ctx context.Context, id events.EffectID, has mark) bool 
 		case id == "" || now.written != has.written:
 			return true
 		}
-	}
-}
-
-// pause waits, and reports false when ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
 	}
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/wait"
 )
 
 const (
@@ -37,13 +39,10 @@ func readTold(file string) (told, error) {
 
 func (t told) write(file string) error {
 	text, err := json.Marshal(t, json.Deterministic(true))
-	if err == nil {
-		err = os.WriteFile(file+".new", text, 0o600)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Rename(file+".new", file)
-	}
-	return err
+	return atomicfile.Write(file, text, 0o600)
 }
 
 // Conditions tells of what lasts until somebody changes it, until ctx ends: that the ledger is
@@ -54,7 +53,7 @@ func (n *Notifier) Conditions(ctx context.Context) {
 		n.Logger.Warn("what was told before is told again", "error", err)
 		was = told{}
 	}
-	for ; ctx.Err() == nil; pause(ctx, look) {
+	for ; ctx.Err() == nil; wait.For(ctx, look) {
 		changed := false
 		for key, notice := range n.lasting() {
 			if time.Since(was[key]) < toldAgain {

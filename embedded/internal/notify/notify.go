@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -71,7 +72,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := n.follow(ctx, subjects); err != nil && ctx.Err() == nil {
 			n.Logger.Debug("the feed cannot be followed for messages at present", "error", err)
-			pause(ctx, firstTry) // a new ledger has none yet
+			wait.For(ctx, firstTry) // a new ledger has none yet
 		}
 	}
 }
@@ -92,7 +93,7 @@ func (n *Notifier) follow(ctx context.Context, subjects []string) error {
 		late := time.Now().Add(answerWait / 2) // so that what is told in time is not told twice
 		for m := range batch.Messages() {
 			if fault != nil || ctx.Err() != nil || time.Now().After(late) { // whoever goes on need not wait for it
-				_ = m.Nak()
+				_ = m.NakWithDelay(firstTry) // without a delay, this same fetch receives it again
 				continue
 			}
 			fault = n.effect(ctx, m)
@@ -164,11 +165,4 @@ func (n *Notifier) about(ev *events.Event) (*Notice, time.Duration) {
 		notice.Text = fmt.Sprintf("%s%s was refused (%s): %s", e.Operation(), who, e.Refused.Reason, e.ID)
 	}
 	return notice, 0
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
