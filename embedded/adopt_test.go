@@ -51,7 +51,7 @@ func TestAdoptOnAnEmptyServer(t *testing.T) {
 	entries := r.stored()
 	x := newExternal(t, r.home(), filepath.Join(t.TempDir(), "fresh"))
 	r.write("effectd.yaml", "replicas: 1\n")
-	r.opts.NATSURL, r.opts.NKeyFile = x.server.ClientURL(), x.keyFile
+	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
 	restores(t, x.connect(), r.home().LedgerID(), entries)
 	done, err := embedded.Adopt(t.Context(), r.opts)
 	if want := []string{wire.DenialStream, wire.PayloadStream, wire.RequestStream}; err != nil || !slices.Equal(done.Fresh, want) {

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded/alerttest"
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -76,6 +77,7 @@ func draws(p *alerttest.Prometheus, node *rig) {
 
 // Each failure makes its own alert fire, and no other; once it is mended none does.
 func TestAlerts(t *testing.T) {
+	tiertest.Soak(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s, "concurrency: 32", "concurrency: 1")
@@ -175,6 +177,7 @@ func TestAlerts(t *testing.T) {
 
 // A server of the owner's that is away, and a certificate that ends, have alerts of their own.
 func TestAlertsOfServers(t *testing.T) {
+	tiertest.Soak(t)
 	t.Parallel()
 	s := newService(t)
 	r := running(t, s)
@@ -233,8 +236,9 @@ func TestAlertsOfServers(t *testing.T) {
 
 // While a leader that was killed has no successor, nobody leads, and that is said.
 func TestAlertOfLeader(t *testing.T) {
+	tiertest.Soak(t)
 	t.Parallel()
-	x, writer, standby := pair(t, newService(t))
+	x, writer, standby := pairWithFailover(t, newService(t), 0)
 	writer.stop()
 	standby.stop()
 	leader := writer.serve("--nats", x.server.ClientURL(), "--nkey", x.keyFile, "--console", "127.0.0.1:0")

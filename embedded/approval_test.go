@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -122,9 +123,7 @@ func (r *rig) recorded(id events.EffectID, permits int) {
 	if n := count(entries, events.TypePermitted, id); n != permits {
 		r.Fatalf("%d permits in the log, want %d", n, permits)
 	}
-	if out, code := r.effectd("verify", "--data", r.dir); code != 0 {
-		r.Fatalf("verify: exit code %d\n%s", code, out)
-	}
+	r.verify(entries)
 }
 
 // Below the limit nobody is asked. Above it a submit waits for a person and is
@@ -264,6 +263,7 @@ func TestSubmitOfHeldWaitsForApproval(t *testing.T) {
 // What waits for a person outlives the node, however it ends; a statement that
 // was read before is still the one to sign.
 func TestPendingSurvivesRestart(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := approving(t, s, 100_000)

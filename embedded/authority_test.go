@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -103,6 +104,7 @@ func TestExpiry(t *testing.T) {
 // An attempt ends by its deadline, and one whose process is killed ends as
 // inconclusive at the next start; both leave the effect as it was (SPEC 9).
 func TestAttemptsEnd(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	asked := s.deaf()

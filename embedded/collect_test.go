@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -47,6 +48,7 @@ func (r *rig) shrinks(to int64) (s wire.Status) {
 // takes new effects again; what was collected is known by its name, as long as the
 // log, and is never done again (SPEC 6, 14).
 func TestCollectedByItself(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	inTime(t, 3*time.Second, func(within time.Duration) bool { return collectsByItself(t, within) })
 }

@@ -13,6 +13,7 @@ import (
 // A node that has lost its anchor is confirmed while another one leads. When it leads itself,
 // much later, nothing that is open then is taken for lost, and the heads have the same key.
 func TestConfirmedBesideALeader(t *testing.T) {
+	t.Parallel()
 	x, first, second := pair(t, newService(t))
 	second.stop()
 	if err := os.RemoveAll(filepath.Join(second.dir, "anchor")); err != nil {
@@ -37,14 +38,12 @@ func TestConfirmedBesideALeader(t *testing.T) {
 		t.Error("the standby has another key for the heads than the leader")
 	}
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-	held, err := insists(func() (wire.Effect, error) { return producer.Prepare(t.Context(), charge("r", "held", 1)) })
+	held, err := producer.Prepare(t.Context(), charge("r", "held", 1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := second.node.TakeOver(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	e := persist(t, patience, func(ctx context.Context) (wire.Effect, error) {
+	x.promote(second)
+	e := once(t, func(ctx context.Context) (wire.Effect, error) {
 		return producer.Get(ctx, wire.GetRequest{EffectID: held.EffectID})
 	})
 	if e.State != wire.StatePermitted {

@@ -10,12 +10,14 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // A server that takes too short messages is named when a ledger is made, joined or served
 // there, not when the first long entry comes.
 func TestServerWithShortMessages(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := running(t, newService(t))
 	r.stop()

@@ -102,7 +102,8 @@ func says(t testing.TB, page string, words ...string) {
 
 // At the console of a standby people see the ledger, register, sign in and decide: the leader does what they ask.
 func TestConsoleOfAStandby(t *testing.T) {
-	_, writer, standby := pair(t, newService(t))
+	t.Parallel()
+	x, writer, standby := pair(t, newService(t))
 	writer.write("policy.cedar", largePolicy)
 	writer.reload()
 	paid := writer.submit("r", "paid")
@@ -141,9 +142,9 @@ func TestConsoleOfAStandby(t *testing.T) {
 	page = approver.sends("/approvals/sign?do=approve&effect="+string(waits.EffectID), nil)
 	form = fields(t, page, "token", "do", "statement", "effect", "stated")
 	says(t, approver.sends("/approvals/sign", signed(form, phone.Sign(form.Get("statement")))), "Done: ", "by a signed approval")
-	x, err := writer.as("producer").Get(t.Context(), wire.GetRequest{EffectID: waits.EffectID, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
-	if err != nil || x.Permit.Approver != "main/approver" || x.Outcome != events.OutcomeSucceeded {
-		t.Errorf("%v %s", err, show(x))
+	e, err := writer.as("producer").Get(t.Context(), wire.GetRequest{EffectID: waits.EffectID, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	if err != nil || e.Permit.Approver != "main/approver" || e.Outcome != events.OutcomeSucceeded {
+		t.Errorf("%v %s", err, show(e))
 	}
 
 	again, challenge := surf(standby), ""
@@ -152,8 +153,7 @@ func TestConsoleOfAStandby(t *testing.T) {
 	}
 	says(t, again.sends("/sign-in/passkeys", signed(url.Values{"statement": {challenge}}, phone.Sign(challenge))), "Needs you", "approver")
 
-	writer.stop() // whoever leads now decides
-	eventually(t, "the standby takes over", standby.node.Writes)
+	x.succeeds(t, writer, standby) // the session outlives the change of leader
 	says(t, operator.sends("/act", revoke), "too_late")
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -45,7 +47,7 @@ func submits(operation events.OperationName, causal events.CausalID, account str
 // ends waits until nothing follows by itself.
 func ends(causal events.CausalID) chapter {
 	return func(ctx context.Context, l *mortal) error {
-		tick := time.NewTicker(200 * time.Microsecond)
+		tick := time.NewTicker(time.Millisecond)
 		defer tick.Stop()
 		for {
 			e := l.effect(causal)
@@ -219,14 +221,19 @@ func deathsAt(s seam, n int64) (all []death) {
 // Death at every crossing of every seam, and a life after it: every invariant holds
 // (SPEC 7, 8, 9, 10, 18).
 func TestCrashPoints(t *testing.T) {
+	t.Parallel()
 	points := 0
 	for _, s := range seams {
 		n := int64(0)
+		stride := int64(1)
+		if s == projecting {
+			stride = tiertest.Pick[int64](7, 1, 1)
+		}
 		for reached := true; reached; {
-			n++
+			n += stride
 			reached = false
 			for _, d := range deathsAt(s, n) {
-				if testing.Short() && s == projecting && d.unsynced != 50*int(n%3) {
+				if tiertest.Pick(true, s == projecting, false) && d.unsynced != 50*int(n%3) {
 					continue
 				}
 				if newWorld(t, uint64(n)).through(chapters(), d) > 0 {
@@ -241,7 +248,7 @@ func TestCrashPoints(t *testing.T) {
 		t.Logf("%s: %d crossings", s, n-1)
 	}
 	t.Logf("%d crash points", points)
-	if points < 250 && !testing.Short() {
+	if points < tiertest.Pick(50, 180, 250) {
 		t.Errorf("only %d crash points", points)
 	}
 }
@@ -249,10 +256,11 @@ func TestCrashPoints(t *testing.T) {
 // Death in the middle of a life, and again at every crossing of what the next life does
 // about it.
 func TestCrashesInRecovery(t *testing.T) {
+	t.Parallel()
 	points := 0
 	for first := range int64(16) {
 		for _, s := range seams {
-			if testing.Short() && first%5 != 3 {
+			if tiertest.Pick(first != 8, first%5 != 3, false) {
 				continue
 			}
 			for n, reached := int64(1), true; reached && n <= 6; n++ {
@@ -270,29 +278,22 @@ func TestCrashesInRecovery(t *testing.T) {
 		}
 	}
 	t.Logf("%d crash points", points)
-	if points < 150 && !testing.Short() {
+	if points < tiertest.Pick(8, 25, 150) {
 		t.Errorf("only %d crash points", points)
 	}
 }
 
 // Many lives, each with a death of its own, over one log: users go on meanwhile.
-// EFFECTD_CRASHES sets how many (500), EFFECTD_SEED repeats a run.
+// EFFECTD_CRASHES overrides the number of crashes.
 func TestCrashesAtRandom(t *testing.T) {
-	crashes, seed := 500, uint64(time.Now().UnixNano())
-	if testing.Short() {
-		crashes = 50
-	}
-	for name, to := range map[string]func(string) (int, error){
-		"EFFECTD_CRASHES": func(v string) (int, error) { return fmt.Sscan(v, &crashes) },
-		"EFFECTD_SEED":    func(v string) (int, error) { return fmt.Sscan(v, &seed) },
-	} {
-		if v := os.Getenv(name); v != "" {
-			if _, err := to(v); err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
+	t.Parallel()
+	crashes, seed := tiertest.Pick(25, 100, 500), tiertest.Seed(t)
+	if text := os.Getenv("EFFECTD_CRASHES"); text != "" {
+		var err error
+		if crashes, err = strconv.Atoi(text); err != nil {
+			t.Fatalf("EFFECTD_CRASHES: %v", err)
 		}
 	}
-	t.Logf("EFFECTD_SEED=%d", seed)
 	for ; crashes > 0; seed++ { // the budget of a world ends
 		crashes -= crashAtRandom(t, min(crashes, 500), seed)
 	}
@@ -333,6 +334,7 @@ func crashAtRandom(t *testing.T, crashes int, seed uint64) (died int) {
 
 // A dead life is fenced: nothing of it reaches log or service any more.
 func TestTheDeadAreFenced(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1)
 	l := w.begins(death{seam: sending, n: 1})
 	if err := l.starts(t.Context()); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -21,6 +22,8 @@ import (
 // node that cannot trust its store serves reads, says why and where, and leaves
 // everything as it is (SPEC 16, 18).
 func TestDamage(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	sc := newScene(t)
 	at := func(seq uint64) string { return fmt.Sprintf("entry %d", seq) }
 	last, all, middle := sc.entries[sc.seq()-1], len(sc.effects), sc.middle()
@@ -169,7 +172,7 @@ func (sc *scene) forked(t *testing.T) {
 	r.replace("nats", filepath.Join(dir, "nats"))
 	r.replace("projection", filepath.Join(dir, "projection"))
 	r.start()
-	if ready, want := r.node.Ready(), fmt.Sprintf("entry %d", sc.seq()); ready.Trusted || ready.Reason == "" {
+	if ready, want := r.node.Ready(), fmt.Sprintf("entry %d", sc.seq()); ready.Trusted || !strings.Contains(ready.Reason, want) {
 		t.Fatalf("%+v, want %s", ready, want)
 	} else {
 		t.Log(ready.Reason)
@@ -196,6 +199,7 @@ func (sc *scene) farBehind(t *testing.T) {
 
 // A short log is read whole before it is served.
 func TestDamageInAShortLog(t *testing.T) {
+	t.Parallel()
 	r := running(t, newService(t))
 	for i := range 4 {
 		r.submit("r", fmt.Sprint(i))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -76,6 +77,7 @@ func fill(t testing.TB, dir string) (giveBack func()) {
 // fails, nothing acknowledged is lost and nothing is sent twice. With room again the same
 // process goes on, or the next one (SPEC 18).
 func TestFullDisk(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	disk := smallDisk(t, 192)
 	l := underLoad(t, filepath.Join(disk, "data"), 1, "disk_reserve: 1MiB\n")
@@ -97,7 +99,7 @@ func TestFullDisk(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			s, err := operator.Status(ctx)
-			return err != nil || len(s.Troubles) > 0
+			return err == nil && len(s.Troubles) > 0
 		})
 		if !kill {
 			giveBack()
@@ -118,6 +120,7 @@ func TestFullDisk(t *testing.T) {
 // answers most of them then: every answer is settled once there is room. The process goes
 // on, and so does what is on its way still (SPEC 18).
 func TestAnswersOutlastAFullDisk(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	const sends, late = 100, 10
 	disk, s := smallDisk(t, 400), newService(t)

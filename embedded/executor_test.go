@@ -70,6 +70,7 @@ func (r *rig) executes(c *client.Client, do func(context.Context, wire.ExecReque
 
 // What an executor is asked, and what becomes of each of its answers.
 func TestExecutorAnswers(t *testing.T) {
+	t.Parallel()
 	r := ships(t)
 	none := r.ship("nobody")
 	settledAs(t, none, events.OutcomeNoEffect)
@@ -130,6 +131,7 @@ func TestExecutorIsLate(t *testing.T) {
 
 // An executor whose connection is gone for good is told so.
 func TestExecutorWithoutConnection(t *testing.T) {
+	t.Parallel()
 	r := ships(t)
 	c := r.another("executor")
 	ended := make(chan error, 1)
@@ -150,6 +152,7 @@ func TestExecutorWithoutConnection(t *testing.T) {
 // An executor at work learns whether its authority still stands, by the secret of its claim;
 // nobody learns anything by the id of an effect.
 func TestExecutorAsksForAuthority(t *testing.T) {
+	t.Parallel()
 	r := ships(t)
 	executor, asked, release := r.as("executor"), make(chan wire.ExecRequest, 1), make(chan struct{})
 	stop := r.executes(executor, func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
@@ -281,6 +284,7 @@ func TestServerWithoutAuthority(t *testing.T) {
 
 // An executor of other operations is told that this is none of its.
 func TestExecutorOfAnother(t *testing.T) {
+	t.Parallel()
 	r := ships(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

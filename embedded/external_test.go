@@ -41,7 +41,7 @@ func (r *rig) external(edits ...func(string) string) *external {
 	r.Helper()
 	x := newExternal(r, r.home(), r.home().NATSDir(), edits...)
 	r.write("effectd.yaml", "replicas: 1\n")
-	r.opts.NATSURL, r.opts.NKeyFile = x.server.ClientURL(), x.keyFile
+	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
 	return x
 }
 

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -16,10 +17,7 @@ import (
 // up the others (SPEC 5).
 func TestFanOutEnds(t *testing.T) {
 	t.Parallel()
-	held, admitted := 4500, 500
-	if testing.Short() {
-		held, admitted = 900, 100
-	}
+	held, admitted := tiertest.Pick(180, 900, 4500), tiertest.Pick(20, 100, 500)
 	for name, c := range map[string]struct {
 		end     func(*rig) error
 		typ     events.Type
@@ -53,12 +51,10 @@ func TestFanOutEnds(t *testing.T) {
 				request := charge("r", fmt.Sprint(i), 5)
 				request.TaskID = "shelf"
 				if i < held {
-					_, err := unhurried(func() (wire.Effect, error) { return r.as("producer").Prepare(t.Context(), request) })
+					_, err := r.as("producer").Prepare(t.Context(), request)
 					return err
 				}
-				_, err := unhurried(func() (wire.Effect, error) {
-					return r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request})
-				})
+				_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request})
 				return err
 			})
 			if err := c.end(r); err != nil {

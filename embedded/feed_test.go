@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/feed"
 )
@@ -188,6 +189,7 @@ func TestFeed(t *testing.T) {
 // An auditor with a stock client hears the events as they come, and reads those that
 // came before through the consumer that he has (SPEC 12).
 func TestStockClientFollowsTheFeed(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	command := natsCommand(t)
 	r := running(t, newService(t))

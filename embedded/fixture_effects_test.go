@@ -18,7 +18,7 @@ func (r *rig) openTask(id events.TaskID, cents int64) {
 
 func opens(t testing.TB, operator *client.Client, task wire.TaskOpenRequest) {
 	t.Helper()
-	if _, err := insists(func() (wire.Task, error) { return operator.TaskOpen(t.Context(), task) }); err != nil {
+	if _, err := operator.TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -39,29 +39,10 @@ func charge(run, causal string, amount int) wire.PrepareRequest {
 		SealedContext: sealed(run, causal)}
 }
 
-// unhurried repeats a call that the writer had no time for. On a busy machine it says so
-// after ten seconds; at once it has no such excuse.
-func unhurried(call func() (wire.Effect, error)) (e wire.Effect, err error) {
-	for {
-		began := time.Now()
-		e, err = call()
-		if code := codeOf(err); code != wire.LedgerUnavailable && code != wire.CommitUnknown || time.Since(began) < 5*time.Second {
-			return e, err
-		}
-	}
-}
-
-// submits asks for an effect as the producer. Among several nodes a leader that has stood still for a
-// second says at once to ask again.
+// submits submits a request as the producer. It does not retry.
 func (r *rig) submits(request wire.PrepareRequest, wait string) (wire.Effect, error) {
 	r.Helper()
-	call := func() (wire.Effect, error) {
-		return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: patience.Milliseconds()})
-	}
-	if r.opts.NATSURL != "" {
-		return insists(call)
-	}
-	return unhurried(call)
+	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: patience.Milliseconds()})
 }
 
 // submit charges 5 and waits for the end.

@@ -21,6 +21,11 @@ import (
 // patience is what any wait may take before it is a failure.
 const patience = 3 * time.Minute
 
+// noFailover is the failover timeout of nodes on an external server. It is long enough that a stall
+// of the machine is never mistaken for a failure of the leader. Tests of failover set it to zero,
+// which selects the default.
+const noFailover = 40 * time.Second
+
 const chargeContract = `
 name: charge
 version: 1

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -60,7 +61,7 @@ func TestSeveralNodesStayInFormat1(t *testing.T) {
 		}
 	}
 	operator := dial(t, x.server.ClientURL(), first.dir, "operator")
-	if r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](t.Context(), operator, wire.LedgerUpgrade, wire.EmptyRequest{}); err != nil || r.Format != 2 {
+	if r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](t.Context(), operator, wire.LedgerUpgrade, wire.EmptyRequest{}); err != nil || r.Format != events.LogFormat {
 		t.Fatalf("%+v %v", r, err)
 	}
 	first.reload()

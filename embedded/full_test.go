@@ -16,12 +16,14 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // A log at its maximum refuses what is new, however fast it came; what was
 // admitted can be settled, and the node can be started again (SPEC 14).
 func TestFullLog(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
@@ -102,6 +104,7 @@ func TestFullLog(t *testing.T) {
 // An approval that would admit needs the room of an admission: without it nothing
 // is recorded and the effect waits on; what was admitted can be settled.
 func TestFullLogOfPending(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
@@ -157,9 +160,7 @@ func TestFullLogOfPending(t *testing.T) {
 // Compression takes effect on the disk with the first start that has it configured, and in a log
 // that is recovered.
 func TestCompression(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fills a block of the log")
-	}
+	tiertest.System(t)
 	t.Parallel()
 	r := newRig(t, newService(t))
 	r.write("effectd.yaml", "compression: s2\n")

@@ -3,7 +3,6 @@ package embedded_test
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -11,15 +10,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// handsOver asks a node to take over, as a leader does, and waits for its answer. It asks again only
-// when the node has given up on the request before.
+// handsOver sends a handover request to a node, as a leader does, and waits for the reply.
 func handsOver(t *testing.T, conn *nats.Conn, id events.LedgerID, to events.Incarnation) {
 	t.Helper()
 	request := events.CanonicalOf(wire.HandOver{From: "01OTHER", To: to})
-	eventually(t, "the node answers the hand-over", func() bool {
-		_, err := conn.Request(wire.NodeSubject(id, wire.NodeHandOver), request, 5*time.Second)
-		return err == nil
-	})
+	if _, err := conn.Request(wire.NodeSubject(id, wire.NodeHandOver), request, patience); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // leader is the life that has opened the ledger last.
@@ -28,19 +25,28 @@ func (x *external) leader(t *testing.T, id events.LedgerID) events.Incarnation {
 	return folded(t, readAll(t, x.log(id))).Head().Writer().Incarnation
 }
 
-// unlessStalled tells a story about who leads, and once more if it ends otherwise than it should: a
-// leader that the machine has kept from answering for seconds is rightly succeeded.
-func unlessStalled(t *testing.T, otherwise string, story func(x *external, first, second *rig) (well bool)) {
-	t.Helper()
-	for range 2 {
-		if story(pair(t, newService(t))) {
-			return
-		}
+// promote makes a running node the leader. It first waits for a heartbeat of the node, because the
+// other nodes route requests only to a leader that they have heard from.
+func (x *external) promote(r *rig) {
+	r.Helper()
+	beats, err := x.connect().Conn().SubscribeSync(wire.NodeSubject(r.home().LedgerID(), wire.NodeBeatVerb))
+	if err != nil {
+		r.Fatal(err)
 	}
-	t.Error(otherwise)
+	for beat := (wire.NodeBeat{}); beat.Node != r.node.Name(); {
+		m, err := beats.NextMsg(patience)
+		if err != nil {
+			r.Fatal(err)
+		}
+		beat, _ = wire.Decode[wire.NodeBeat](m.Data)
+	}
+	if err := beats.Unsubscribe(); err != nil {
+		r.Fatal(err)
+	}
+	r.takeOver()
 }
 
-func (r *rig) takesOver() {
+func (r *rig) takeOver() {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(r.Context(), patience)
 	defer cancel()
@@ -53,16 +59,17 @@ func (r *rig) takesOver() {
 // after it has given way to another.
 func TestLateHandOverIsForgotten(t *testing.T) {
 	t.Parallel()
-	unlessStalled(t, "the first node takes the ledger back", func(x *external, first, second *rig) bool {
-		id := first.home().LedgerID()
-		former := x.leader(t, id)
-		handsOver(t, x.connect().Conn(), id, former)
-		second.takesOver()
-		eventually(t, "the first steps down", func() bool { return !first.node.Writes() || x.leader(t, id) == former })
-		producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-		persist(t, patience, submitting(producer, "after"))
-		return x.leader(t, id) != former
-	})
+	x, first, second := pair(t, newService(t))
+	id := first.home().LedgerID()
+	former := x.leader(t, id)
+	handsOver(t, x.connect().Conn(), id, former)
+	x.promote(second)
+	eventually(t, "the first steps down", func() bool { return !first.node.Writes() || x.leader(t, id) == former })
+	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
+	once(t, submitting(producer, "after"))
+	if x.leader(t, id) == former {
+		t.Error("the first node took the ledger back")
+	}
 }
 
 // A node that is to lead again before it has stepped down says so only when it does.
@@ -71,17 +78,18 @@ func TestLeadsAgainBeforeSteppingDown(t *testing.T) {
 	for name, handed := range map[string]bool{"handed back": true, "taken back": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			unlessStalled(t, "the first node says that it leads, and the second does", func(x *external, first, second *rig) bool {
-				id := first.home().LedgerID()
-				former, conn := x.leader(t, id), x.connect().Conn()
-				second.takesOver()
-				if handed {
-					handsOver(t, conn, id, former)
-				} else {
-					first.takesOver()
-				}
-				return x.leader(t, id) == former
-			})
+			x, first, second := pair(t, newService(t))
+			id := first.home().LedgerID()
+			former, conn := x.leader(t, id), x.connect().Conn()
+			x.promote(second)
+			if handed {
+				handsOver(t, conn, id, former)
+			} else {
+				first.takeOver() // at once, before it has stepped down
+			}
+			if x.leader(t, id) != former {
+				t.Error("the first node reported that it leads, but the second one does")
+			}
 		})
 	}
 }

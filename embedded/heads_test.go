@@ -203,10 +203,6 @@ func TestHeadsOfSeveralNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	operator := dial(t, x.server.ClientURL(), first.dir, "operator")
-	writes := func(r *rig) {
-		t.Helper()
-		eventually(t, "the other node writes", r.node.Writes)
-	}
 	grown := func() {
 		t.Helper()
 		var next checkpoint.Head
@@ -227,9 +223,8 @@ func TestHeadsOfSeveralNodes(t *testing.T) {
 	}
 
 	eventually(t, "the head is published", func() bool { return first.newest(v).Size >= h.Size })
-	first.stop()
-	writes(second)
-	if s := persist(t, patience, operator.Status); s.Heads.Signing || !strings.Contains(s.Heads.Reason, "copy "+second.home().HeadKeyFile()) || s.Heads.Size < h.Size {
+	x.succeeds(t, first, second)
+	if s := once(t, operator.Status); s.Heads.Signing || !strings.Contains(s.Heads.Reason, "copy "+second.home().HeadKeyFile()) || s.Heads.Size < h.Size {
 		t.Errorf("%+v", s.Heads)
 	}
 	second.stop()
@@ -239,10 +234,9 @@ func TestHeadsOfSeveralNodes(t *testing.T) {
 	}
 	second.write("keys/heads.key", string(key))
 	second.start()
-	writes(second)
+	heard(t, x.connect().Conn(), second.home().LedgerID())
 	grown()
 	first.start()
-	second.stop()
-	writes(first)
+	x.succeeds(t, second, first)
 	grown()
 }

@@ -31,7 +31,7 @@ func begunOn(t *testing.T) (*rig, *external) {
 		t.Fatal(err)
 	}
 	x := newExternal(t, h, t.TempDir())
-	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, Logger: logger()}}
+	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, FailoverTimeout: noFailover, Logger: logger()}}
 	t.Cleanup(r.stop)
 	return r, x
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -81,6 +82,7 @@ func TestIntakeIsOnesOwn(t *testing.T) {
 // A ledger that has no queue, made by an earlier program, is served without, and
 // says so.
 func TestLedgerWithoutIntake(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)

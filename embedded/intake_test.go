@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -92,10 +93,11 @@ func numbers(n int) (ids []string) {
 // Requests of the intake are decided once each and in order, though every one is
 // published twice and the node is killed again and again (I1, I2; SPEC 6).
 func TestIntakeKilled(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	const requests, kills = 200, 5
 	s := newService(t)
-	r := newRig(t, s, "reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n")
+	r := newRig(t, s, "concurrency: 32", fmt.Sprint("concurrency: ", concurrency), "reconcile:\n", conclusive)
 	r.start()
 	r.openTask("shop", 1<<40)
 	r.stop()
@@ -117,7 +119,7 @@ func TestIntakeKilled(t *testing.T) {
 			}
 		}
 	}()
-	random := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0))
+	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	for range kills {
 		p := r.serve()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -139,7 +141,7 @@ func TestIntakeKilled(t *testing.T) {
 		st, err := o.Status(t.Context())
 		return err == nil && drained(st)
 	})
-	for _, id := range afterwards(t, o, s, &acknowledged{}, kills*32) {
+	for _, id := range afterwards(t, o, s, &acknowledged{}, kills) {
 		if e, err := o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id}); err != nil || e.State != wire.StateSettled {
 			t.Errorf("reconcile: %v %s", err, show(e))
 		}
@@ -173,6 +175,7 @@ func TestIntakeKilled(t *testing.T) {
 // A line that waits for room keeps its order, loses nothing, and holds up nobody
 // else; a producer that floods fills its own part of the queue alone (I3, I4).
 func TestIntakeWaits(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -116,19 +116,9 @@ func produce(t testing.TB, l *lives, known *acknowledged, run string, random *ra
 // nothing that it acknowledged, leaks no budget, and knows what it does not know
 // (SPEC 18).
 func TestKilled(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
-	kills := 50
-	if testing.Short() {
-		kills = 10
-	}
-	seed := uint64(time.Now().UnixNano())
-	if text := os.Getenv("EFFECTD_TEST_SEED"); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Logf("EFFECTD_TEST_SEED=%d", seed)
+	kills, seed := tiertest.Pick(0, 10, 50), tiertest.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 
 	load := underLoad(t, filepath.Join(t.TempDir(), "data"), seed, "")

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -23,6 +24,7 @@ import (
 // gives the claim up, and an operator settles the effect. When the standby hears again it finds
 // its claim, and sends nothing.
 func TestClaimThatWasGivenUp(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := running(t, s, "timeout: 60s", "timeout: 1s")

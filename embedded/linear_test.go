@@ -28,6 +28,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -96,6 +97,8 @@ var books = porcupine.NondeterministicModel{
 
 // history records what users asked, and what they were told.
 type history struct {
+	unexpected atomic.Pointer[wire.Error] // a refusal that no fault explains
+
 	began time.Time
 	seen  atomic.Pointer[events.Position] // the latest that anybody was told of
 	done  atomic.Int64                    // calls that were answered,
@@ -140,6 +143,9 @@ func (h *history) record(who int, in asked, named bool, call func(at string) (go
 		out = got{} // a read of one that was never prepared
 	case err != nil:
 		out, end = got{open: true}, math.MaxInt64
+		if code := codeOf(err); code != "" && code != wire.CommitUnknown && code != wire.WaitTimeout {
+			h.unexpected.Store(refusal)
+		}
 	}
 	if out.open || out.none {
 		h.lost.Add(1)
@@ -190,9 +196,7 @@ func (h *history) user(ctx context.Context, who int, producer, operator *client.
 // reads that name a position, are explained by one order in which things happened, no
 // effect is sent twice, no budget leaks (SPEC 2, 7, 8, 10, 19).
 func TestClusterIsLinearizable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes a minute")
-	}
+	tiertest.System(t)
 	s := newService(t)
 	r, c := ledgerOn(t, s)
 	serving := []string{"--nats", c.url(0), "--nkey", c.keyFile}
@@ -261,6 +265,9 @@ func TestClusterIsLinearizable(t *testing.T) {
 			c.start((i + 2) % 3)
 		}},
 	}
+	if tiertest.Pick(true, true, false) { // one failover of the log and one of the ledger
+		faults = append(faults[:2], faults[6])
+	}
 	ctx, stop := context.WithCancel(t.Context())
 	var group sync.WaitGroup
 	var turn atomic.Int64 // each task has its time, so that no search is long
@@ -289,6 +296,9 @@ func TestClusterIsLinearizable(t *testing.T) {
 	}
 	stop()
 	group.Wait()
+	if refusal := h.unexpected.Load(); refusal != nil {
+		t.Errorf("a valid request was refused: %v", refusal)
+	}
 	if turn.Load() >= tasks {
 		t.Logf("%d turns over %d tasks", turn.Load(), tasks)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -106,6 +107,7 @@ func TestHealthTellsTheTruth(t *testing.T) {
 // A node whose disk is below its reserve takes no new effect, and says so wherever somebody looks: a
 // load balancer sends requests to another one.
 func TestNotReadyBelowTheReserve(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := newRig(t, newService(t))
 	r.write("effectd.yaml", "disk_reserve: 1048576GiB\n")
@@ -115,8 +117,8 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 	if status, text := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(text, says) || r.metric("effectd_ready") != "0" {
 		t.Errorf("%d: %s", status, text)
 	}
-	if r.metric(`effectd_limit_ratio{limit="disk_reserve"}`) < "1" {
-		t.Error("the disk has room")
+	if ratio, err := strconv.ParseFloat(r.metric(`effectd_limit_ratio{limit="disk_reserve"}`), 64); err != nil || ratio < 1 {
+		t.Errorf("the ratio of disk_reserve is %v, %v; want at least 1", ratio, err)
 	}
 	r.says(says, "trouble")
 	if out, _ := r.effectd("doctor", "--data", r.dir); strings.Count(out, "no new effect is taken") != 1 {
@@ -132,6 +134,7 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 
 // What is refused at a bound of effectd.yaml is said before that, and when it is reached.
 func TestLimitsOfStreams(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := newRig(t, newService(t), protect...)
 	r.write("effectd.yaml", "request_bytes: 1MiB\npayload_bytes: 1MiB\nlimits: {prepared_per_principal: 5}\n")
@@ -180,6 +183,7 @@ func TestLimitsOfStreams(t *testing.T) {
 
 // A server that is left alone answers, but the log takes nothing: the node is not ready.
 func TestNotReadyWithoutQuorum(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r, c := ledgerOn(t, newService(t))
 	r.opts.Console = "127.0.0.1:0"

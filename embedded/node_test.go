@@ -9,6 +9,7 @@ import (
 
 // The way of one effect, and that a repeat after a restart does nothing again.
 func TestChargeSettles(t *testing.T) {
+	t.Parallel()
 	s := newService(t)
 	r := running(t, s)
 	e := r.submit("r", "c")

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -330,6 +331,7 @@ func (l lateShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result
 // A result that comes after unknown, with the claim's nonce, settles it, marked
 // late (SPEC 8).
 func TestLateResult(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s, "timeout: 60s", "timeout: 100ms")

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -21,6 +22,7 @@ import (
 // send, sends nothing again when it goes on: the effect is unknown, or settled by
 // the answer that waited for it (SPEC 8, 22).
 func TestPausedProcess(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	const timeout = 2 * time.Second // which claim and anchor are a part of
 	for name, answered := range map[string]bool{"answered meanwhile": true, "never answered": false} {
@@ -86,7 +88,7 @@ func underWay(t testing.TB, producer *client.Client, arrived <-chan string) (e w
 	over := true
 	eventually(t, "a send arrives", func() bool {
 		if over {
-			e = persist(t, patience, submitting(producer, string(newIncarnation())))
+			e = acrossFailover(t, submitting(producer, string(newIncarnation())))
 		}
 		select {
 		case <-arrived:
@@ -235,16 +237,18 @@ const conclusive = "reconcile:\n  not_found_is_conclusive: true\n"
 // claim lost, and the service says that it knows nothing: that proves nothing while the
 // process may go on. When it does it sends nothing, and proves that (SPEC 8, 9, 22).
 func TestPausedBeforeTheSend(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := running(t, s, "timeout: 60s", "timeout: 2s", "reconcile:\n", conclusive)
 	r.stop()
 	x := r.external()
+	r.opts.FailoverTimeout = 0
 	way := newStall(t, x.server.Addr().String(), `"type":"dispatched"`, true)
 	p := r.serve("--nats", way.url(), "--nkey", x.keyFile)
 	t.Cleanup(p.kill) // before who waits for its connections
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
-	e := persist(t, patience, submitting(producer, "c"))
+	e := acrossFailover(t, submitting(producer, "c"))
 	log := x.log(r.home().LedgerID())
 	take(t, "it is claimed", way.reached)
 	eventually(t, "the claim is in the log", func() bool { return count(readAll(t, log), events.TypeDispatched, e.EffectID) == 1 })
@@ -267,6 +271,7 @@ func TestPausedBeforeTheSend(t *testing.T) {
 // operator is told meanwhile, its result settles when it comes, marked late, and ends
 // the attempt that runs; nothing is sent again (SPEC 5, 8, 9).
 func TestPausedWithTheAnswer(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	inTime(t, 2*time.Second, func(within time.Duration) bool { return pausesWithTheAnswer(t, within) })
 }
@@ -278,11 +283,12 @@ func pausesWithTheAnswer(t *testing.T, within time.Duration) (slow bool) {
 	r := running(t, s, "timeout: 60s", "timeout: "+within.String(), "reconcile:\n", conclusive)
 	r.stop()
 	x := r.external()
+	r.opts.FailoverTimeout = 0
 	way := newStall(t, x.server.Addr().String(), `"type":"settled"`, false)
 	p := r.serve("--nats", way.url(), "--nkey", x.keyFile)
 	t.Cleanup(p.kill)
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
-	e := persist(t, patience, submitting(producer, "c"))
+	e := acrossFailover(t, submitting(producer, "c"))
 	log := x.log(r.home().LedgerID())
 	late := false
 	eventually(t, "its result is reported", func() bool {

@@ -280,7 +280,7 @@ func TestProtectedPayloadFromTheQueue(t *testing.T) {
 func TestPayloadsOfAnotherNode(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	_, writer, standby := pair(t, s, append([]string{"reconcile:\n", again}, protect...)...)
+	x, writer, standby := pair(t, s, append([]string{"reconcile:\n", again}, protect...)...)
 	key, err := os.ReadFile(writer.home().PayloadKeyFile())
 	if err != nil {
 		t.Fatal(err)
@@ -293,9 +293,9 @@ func TestPayloadsOfAnotherNode(t *testing.T) {
 	}
 	unknownFor(t, e, events.ReasonResponseLost)
 	producer, operator := writer.another("producer"), writer.another("operator")
-	writer.stop()
+	x.succeeds(t, writer, standby)
 	s.answers(nil)
-	repeated := persist(t, patience, func(ctx context.Context) (wire.Effect, error) {
+	repeated := once(t, func(ctx context.Context) (wire.Effect, error) {
 		return producer.Submit(ctx, wire.SubmitRequest{PrepareRequest: secretly("run", "1"), Wait: wire.WaitNone})
 	})
 	if !repeated.Repeat || repeated.EffectID != e.EffectID {

@@ -2,7 +2,6 @@ package embedded_test
 
 import (
 	"bytes"
-	"fmt"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -147,9 +146,11 @@ func (f *fragile) dial(x *external) *nats.Conn {
 func TestCutBeforeTheAnswer(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	o := d.x.outpost(d.id, 2*time.Second)
+	o := d.x.outpost(d.id)
 	f := newFragile(t, d.x.server.Addr().String(), wire.NodeSubject(d.id, wire.NodeClaim))
-	o.line.Conn = f.dial(d.x)
+	// Only the lost requests time out. The outpost keeps watching the log for its claim and retries
+	// the result, so a stall delays the test but cannot change the outcome.
+	o.line.Conn, o.line.timeout = f.dial(d.x), 500*time.Millisecond
 	e := d.admitted("cut").ID
 	o.dispatches(t)
 	eventually(t, "the claim is in the log", func() bool { return d.State().Effect(e).Claim != nil })
@@ -160,13 +161,11 @@ func TestCutBeforeTheAnswer(t *testing.T) {
 		t.Fatalf("%+v %+v", got.Settled, got.Claim)
 	}
 	d.service.served(t, 1)
-	for n, sent := 0, false; !sent; n++ { // on a slow machine an answer may be late again
-		after := d.admitted(fmt.Sprint("after-", n)).ID
-		eventually(t, "the next one settles", func() bool { return d.State().Effect(after).Settled != nil })
-		got := d.State().Effect(after).Settled
-		if sent = got.Outcome == events.OutcomeSucceeded; !sent && got.Reason != events.ReasonNotSent || n > 8 {
-			t.Fatalf("%+v", got)
-		}
+	eventually(t, "the connection is restored", func() bool { return o.line.Stats().Reconnects > 0 && o.line.IsConnected() })
+	after := d.admitted("after").ID
+	eventually(t, "the next one settles", func() bool { return d.State().Effect(after).Settled != nil })
+	if got := d.State().Effect(after).Settled; got.Outcome != events.OutcomeSucceeded {
+		t.Fatalf("%+v", got)
 	}
 	d.service.served(t, 2)
 	entries := readAll(t, d.log)
@@ -202,7 +201,7 @@ func TestPeersAskNothingLate(t *testing.T) {
 func TestClaimAskedAgain(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	o := d.x.outpost(d.id, 0)
+	o := d.x.outpost(d.id)
 	e := d.admitted("c")
 	eventually(t, "the outpost sees it", func() bool { return o.State().Effect(e.ID) != nil })
 	c := claimOf(e, "n")

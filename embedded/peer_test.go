@@ -1,6 +1,7 @@
 package embedded_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -28,11 +29,14 @@ import (
 // line is a connection to the writer on which a test meddles with the answers.
 type line struct {
 	*nats.Conn
-	mu     sync.Mutex
-	meddle func(subject string, reply *nats.Msg) (*nats.Msg, error) // nil: not at all
+	timeout time.Duration // of one request; if zero, patience
+	mu      sync.Mutex
+	meddle  func(subject string, reply *nats.Msg) (*nats.Msg, error) // nil: not at all
 }
 
 func (l *line) RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(l.timeout, patience))
+	defer cancel()
 	m, err := l.Conn.RequestWithContext(ctx, subject, body)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,9 +62,8 @@ func (o *outpost) Mark(ctx context.Context, seq uint64, sha events.Digest) error
 	return o.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
 }
 
-// outpost connects, and folds the log until the test ends. A zero timeout is the
-// default.
-func (x *external) outpost(id events.LedgerID, timeout time.Duration) *outpost {
+// outpost connects to the server and folds the log until the test ends.
+func (x *external) outpost(id events.LedgerID) *outpost {
 	x.Helper()
 	js := x.connect()
 	o := &outpost{line: &line{Conn: js.Conn()}, self: events.Dispatcher{Node: "outpost", Incarnation: newIncarnation()}}
@@ -80,7 +83,7 @@ func (x *external) outpost(id events.LedgerID, timeout time.Duration) *outpost {
 	if o.spool, err = spool.Open(vfs.Default, filepath.Join(x.TempDir(), "spool"), 1<<20); err != nil {
 		x.Fatal(err)
 	}
-	o.Remote = peer.NewRemote(peer.Config{Timeout: timeout, Logger: logger()}, o.line, o.log, state)
+	o.Remote = peer.NewRemote(peer.Config{Timeout: patience, Logger: logger()}, o.line, o.log, state)
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan error, 1)
 	go func() { over <- o.Run(ctx) }()
@@ -120,9 +123,10 @@ func beside(t *testing.T, s *service) (*rig, *external, *outpost) {
 	r := running(t, s, "concurrency: 32", "concurrency: 8")
 	r.stop()
 	x := r.external()
+	r.opts.ShutdownBudget = patience
 	r.start()
 	t.Cleanup(r.stop) // while the server is there
-	o := x.outpost(r.home().LedgerID(), 0)
+	o := x.outpost(r.home().LedgerID())
 	eventually(t, "the node answers peers", func() bool {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return err == nil
@@ -285,7 +289,10 @@ func TestWriterComesBack(t *testing.T) {
 	go func() { defer close(stopped); r.stop() }()
 	log := x.log(r.home().LedgerID())
 	eventually(t, "the node answers no peer", func() bool {
-		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
+		// A probe that arrives while the node unsubscribes gets no reply. Do not wait for it.
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		_, err := o.Do(ctx, events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return codeOf(err) == wire.LedgerUnavailable
 	})
 	close(let)

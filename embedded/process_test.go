@@ -3,6 +3,7 @@ package embedded_test
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,15 +17,19 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // built is the directory of the program under test; empty until a test needs it.
 var built string
 
 func TestMain(m *testing.M) {
+	cleanup := tiertest.Tune()
 	code := m.Run()
 	os.RemoveAll(built)
+	cleanup()
 	if code == 0 {
 		if err := leaks(
 			// What Pebble leaves behind when it could not open a store.
@@ -51,8 +56,11 @@ func leaks(ignored ...goleak.Option) (err error) {
 	}
 }
 
-// program builds the program, once.
+// program builds effectd once and returns its path.
 var program = sync.OnceValues(func() (string, error) {
+	if tiertest.Pick(true, false, false) {
+		return "", errors.New("a test that runs the program must call tiertest.System first")
+	}
 	var err error
 	if built, err = os.MkdirTemp("", "embedded-test-"); err != nil {
 		return "", err
@@ -158,4 +166,17 @@ func (r *rig) effectd(args ...string) (out string, code int) {
 	cmd := exec.CommandContext(r.Context(), file, args...)
 	b, _ := cmd.CombinedOutput()
 	return string(b), cmd.ProcessState.ExitCode()
+}
+
+// verify audits the entries. After the default tier, it also runs "effectd verify" on the data
+// directory.
+func (r *rig) verify(entries []events.Stored) {
+	r.Helper()
+	auditOf(r, entries)
+	if tiertest.Pick(true, false, false) {
+		return
+	}
+	if out, code := r.effectd("verify", "--data", r.dir); code != 0 {
+		r.Fatalf("verify: exit code %d\n%s", code, out)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -112,9 +113,7 @@ func TestProgramsAnswerIsAccepted(t *testing.T) {
 		t.Fatal(c)
 	}
 	r.stop()
-	if out, code := r.effectd("verify", "--data", r.dir); code != 0 {
-		t.Fatalf("verify: exit code %d\n%s", code, out)
-	}
+	r.verify(r.stored())
 }
 
 // A node that stops ends the programs that it runs.
@@ -135,6 +134,7 @@ func TestStopEndsPrograms(t *testing.T) {
 // What a program has started in another session ends with a killed node, or when that
 // starts again.
 func TestNothingIsLeftOfKilledNode(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r, _, running := grants(t)
 	r.stop()
@@ -155,6 +155,7 @@ func TestNothingIsLeftOfKilledNode(t *testing.T) {
 
 // A node that is killed takes the program with it, and nothing runs it again.
 func TestKilledNodeEndsPrograms(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r, _, running := grants(t)
 	r.stop()

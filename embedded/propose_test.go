@@ -27,11 +27,11 @@ func owners(t *testing.T, s *service) (x *external, first, second *rig) {
 	return x, first, second
 }
 
-// succeeds stops one node and waits until the other leads.
+// succeeds makes next the leader and stops the previous leader.
 func (x *external) succeeds(t *testing.T, gone, next *rig) {
 	t.Helper()
+	x.promote(next)
 	gone.stop()
-	eventually(t, "the other takes over", func() bool { return next.node.Writes() })
 	heard(t, x.connect().Conn(), next.home().LedgerID()) // a node that starts before that takes the lead
 }
 
@@ -62,9 +62,7 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 			t.Fatalf("%s: %v changes of policy and users, want %v", when, got, want)
 		}
 		producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-		_, err := insists(func() (wire.Effect, error) {
-			return producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", when, 5)})
-		})
+		_, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", when, 5)})
 		refusedWith(t, err, wire.PolicyDenied)
 	}
 	x.succeeds(t, first, second)
@@ -181,7 +179,7 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 	s := newService(t)
 	x, first, second := owners(t, s)
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-	held, err := insists(func() (wire.Effect, error) { return producer.Prepare(t.Context(), charge("r", "held", 5)) })
+	held, err := producer.Prepare(t.Context(), charge("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,9 +205,7 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 	x.succeeds(t, second, first)
 	is("the first leads again, with older files")
 	// Its server still lets the former key in.
-	e, err := insists(func() (wire.Effect, error) {
-		return producer.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")})
-	})
+	e, err := producer.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")})
 	if err != nil || e.EffectID != held.EffectID {
 		t.Fatalf("%+v %v", e, err)
 	}

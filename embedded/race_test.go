@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -15,10 +16,7 @@ import (
 // which it was, and the service agrees (SPEC 11).
 func TestRevocationRacesClaim(t *testing.T) {
 	t.Parallel()
-	rounds := 1000
-	if testing.Short() {
-		rounds = 200
-	}
+	rounds := tiertest.Pick(96, 1000, 1000)
 	s := newService(t)
 	r := running(t, s)
 	var mu sync.Mutex

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -127,6 +128,7 @@ func TestResubmitHeldBack(t *testing.T) {
 // A process that is killed in a resubmission leaves an attempt that ends as
 // inconclusive, and no restart sends again.
 func TestKilledInResubmission(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	s.answers(lose)
@@ -202,7 +204,5 @@ func TestAutoReconciles(t *testing.T) {
 		t.Fatalf("attempts by %v", by)
 	}
 	r.stop()
-	if out, code := r.effectd("verify", "--data", r.dir); code != 0 {
-		t.Fatalf("verify: exit code %d\n%s", code, out)
-	}
+	r.verify(r.stored())
 }

@@ -31,6 +31,7 @@ func (r *rig) questions(waits, held, lost wire.Effect) map[wire.Verb]any {
 		wire.EffectPrepare: charge("r", "held", 5), wire.EffectSubmit: wire.SubmitRequest{PrepareRequest: charge("r", "lost", 6)},
 		wire.EffectAdmit:    wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")},
 		wire.EffectGet:      wire.GetRequest{EffectID: held.EffectID},
+		wire.EffectResponse: wire.ResponseRequest{EffectID: lost.EffectID},
 		wire.EffectList:     wire.ListRequest{},
 		wire.EffectHistory:  wire.HistoryRequest{EffectID: held.EffectID},
 		wire.EffectWithdraw: named, wire.PermitRevoke: named,
@@ -162,7 +163,8 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 				continue
 			}
 			_, err := client.Call[any, map[string]any](t.Context(), r.as(string(role)), verb, questions[verb])
-			if code := codeOf(err); err != nil && code != wire.IllegalTransition && code != wire.TooLate && code != wire.Revoked {
+			if code := codeOf(err); err != nil && code != wire.IllegalTransition && code != wire.TooLate && code != wire.Revoked &&
+				(verb != wire.EffectResponse || code != wire.NoResponse && code != wire.Forbidden) {
 				t.Errorf("%s asks %s: %v", role, verb, err)
 			}
 		}

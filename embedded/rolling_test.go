@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -42,7 +43,17 @@ type fleet struct {
 	refused    map[wire.Code]int
 	slowest    time.Duration
 	outages    [][2]time.Time // of the log
+	downtimes  []downtime
 }
+
+// A downtime is a period in which a node was killed or frozen.
+type downtime struct {
+	node     string
+	from, to time.Time
+}
+
+// sendTimeout is the timeout of the operation that the fleet sends.
+const sendTimeout = 5 * time.Second
 
 func newFleet(t testing.TB, s *service, edits ...string) *fleet {
 	r, c := ledgerOn(t, s, edits...)
@@ -191,11 +202,9 @@ func (f *fleet) sends(i int, since uint64) {
 // killed and frozen. Every request is answered, everything that is accepted is sent once,
 // and nothing but what was under way ends in doubt or unsent (SPEC 8, 18, 19).
 func TestRollingRestarts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes a minute")
-	}
+	tiertest.System(t)
 	s := newService(t)
-	f := newFleet(t, s, "timeout: 60s", "timeout: 5s")
+	f := newFleet(t, s, "timeout: 60s", "timeout: "+sendTimeout.String())
 	producer, operator := dial(t, f.url(2), f.rigs[0].dir, "producer"), dial(t, f.url(2), f.rigs[0].dir, "operator")
 	opens(t, operator, taskRequest("shop", 10_000_000))
 	settled := len(f.entries())
@@ -232,9 +241,9 @@ func TestRollingRestarts(t *testing.T) {
 }
 
 // round restarts every server and every node, kills and freezes the one that leads, and
-// takes the log away.
+// takes the log away. The system tier restarts only one server and stops after the kill.
 func (f *fleet) round(pause, frozen time.Duration) {
-	for i := range f.members {
+	for i := range tiertest.Pick(0, 1, len(f.members)) {
 		f.says("server %d is restarted", i)
 		f.outage(func() { f.kill(i); time.Sleep(pause); f.start(i) })
 	}
@@ -250,17 +259,22 @@ func (f *fleet) round(pause, frozen time.Duration) {
 	}
 	i := f.leading()
 	f.says("the leader, node %d, is killed", i)
-	f.nodes[i].kill()
+	f.interrupt(i, f.nodes[i].kill)
 	time.Sleep(pause)
 	since := len(f.entries())
 	f.serve(i)
 	f.sends(i, uint64(since))
+	if tiertest.Pick(true, true, false) {
+		return
+	}
 	i = f.leading()
 	f.says("the leader, node %d, is frozen", i)
 	f.outage(func() {
-		f.nodes[i].signal(f, syscall.SIGSTOP)
-		time.Sleep(frozen)
-		f.nodes[i].signal(f, syscall.SIGCONT)
+		f.interrupt(i, func() {
+			f.nodes[i].signal(f, syscall.SIGSTOP)
+			time.Sleep(frozen)
+			f.nodes[i].signal(f, syscall.SIGCONT)
+		})
 	})
 	time.Sleep(pause)
 	f.says("two servers are killed")
@@ -274,17 +288,37 @@ func (f *fleet) round(pause, frozen time.Duration) {
 	})
 }
 
+// interrupt calls do, which kills or freezes node i, and records the downtime.
+func (f *fleet) interrupt(i int, do func()) {
+	d := downtime{node: f.name(i), from: time.Now()}
+	do()
+	d.to = time.Now()
+	f.downtimes = append(f.downtimes, d)
+}
+
+// wasInterrupted reports whether the node that claimed e was killed or frozen during the claim.
+// Nothing else may leave an effect unknown: the service always responds, and a result that the log
+// cannot accept waits in the spool.
+func (f *fleet) wasInterrupted(e *aggregate.Effect) bool {
+	return e.Claim != nil && slices.ContainsFunc(f.downtimes, func(d downtime) bool {
+		at := e.Claim.At.Time()
+		return e.Claim.Dispatcher.Node == d.node && at.After(d.from.Add(-sendTimeout)) && at.Before(d.to.Add(time.Second))
+	})
+}
+
 // judge compares log, service and users.
 func (f *fleet) judge(s *service, settled, asked int) {
 	f.Helper()
 	var entries []events.Stored
 	var state *aggregate.State
-	eventually(f, "everything comes to its end", func() bool {
+	eventually(f, "every effect is settled, except those of a killed or frozen node", func() bool {
 		entries = f.entries()
 		state = folded(f, entries)
 		open := 0
 		state.EachEffect(func(e *aggregate.Effect) bool {
-			if !e.State.Terminal() && e.State != wire.StateUnknown {
+			// The result for a lost claim may still be in the spool of a node that kept running.
+			lost := e.State == wire.StateUnknown && e.Unknown.Reason == events.ReasonDispatcherLost
+			if !e.State.Terminal() && e.State != wire.StateUnknown || lost && !f.wasInterrupted(e) {
 				open++
 			}
 			return true
@@ -318,12 +352,20 @@ func (f *fleet) judge(s *service, settled, asked int) {
 		switch {
 		case n > 1:
 			f.Errorf("effect %s was sent %d times", id, n)
-		case e.State == wire.StateUnknown: // its node was killed or frozen while it sent
+		case e.State == wire.StateUnknown:
+			if !f.wasInterrupted(e) {
+				f.Errorf("effect %s is unknown although its node kept running: %+v, claimed %+v", id, e.Unknown, e.Claim)
+			}
+		case e.Settled != nil && e.Settled.Outcome == events.OutcomeSucceeded && n == 0:
+			f.Errorf("effect %s succeeded, but the service never received it", id)
 		case e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded && (n > 0 || !f.underWay(e)):
 			f.Errorf("effect %s, sent %d times: %s, %+v, claimed %+v", id, n, e.State, e.Settled, e.Claim)
 		}
 	}
 	f.Logf("%d asked, %d accepted: %v; refused meanwhile: %v; the slowest answer took %s", asked, len(f.accepted), ends, f.refused, f.slowest)
+	if succeeded := ends["settled succeeded"]; succeeded < asked/2 {
+		f.Errorf("only %d of %d payments succeeded", succeeded, asked)
+	}
 	if len(f.accepted) != asked {
 		f.Errorf("%d of %d are accepted", len(f.accepted), asked)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -172,6 +173,7 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 // A table of users that the log cannot hold is refused by its file, and is no reason not to
 // serve those whom the log has.
 func TestTooManyUsers(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := running(t, newService(t))
 	users, err := r.home().Users()

@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -167,6 +168,10 @@ func TestTenThousandHeld(t *testing.T) {
 	s := newService(t)
 	r := newRig(t, s)
 	r.addUser("second", events.RoleProducer)
+	quota := tiertest.Pick(100, 1000, 1000)
+	if quota != 1000 { // the default
+		r.write("effectd.yaml", fmt.Sprintf("limits: {prepared_per_principal: %d}\n", quota))
+	}
 	r.start()
 	r.openTask("shop", 1_000_000)
 	task := taskRequest("flood", 1_000_000)
@@ -175,15 +180,15 @@ func TestTenThousandHeld(t *testing.T) {
 		t.Fatal(err)
 	}
 	var held, refused, during atomic.Int64
-	r.many(10_000, func(i int) error {
-		if i%1000 == 999 { // the other one works on
+	r.many(10*quota, func(i int) error {
+		if i%quota == quota-1 { // the other one works on
 			during.Add(1)
 			settledAs(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
 			return nil
 		}
 		request := charge("flood", fmt.Sprint(i), 5)
 		request.TaskID = "flood"
-		_, err := unhurried(func() (wire.Effect, error) { return r.as("second").Prepare(t.Context(), request) })
+		_, err := r.as("second").Prepare(t.Context(), request)
 		switch {
 		case err == nil:
 			held.Add(1)
@@ -194,7 +199,7 @@ func TestTenThousandHeld(t *testing.T) {
 		}
 		return nil
 	})
-	if held.Load() != 1000 || held.Load()+refused.Load()+during.Load() != 10_000 {
+	if held.Load() != int64(quota) || held.Load()+refused.Load()+during.Load() != int64(10*quota) {
 		t.Fatalf("%d held, %d refused", held.Load(), refused.Load())
 	}
 	if _, err := r.as("producer").Prepare(t.Context(), charge("r", "one more", 5)); err != nil {
@@ -202,7 +207,7 @@ func TestTenThousandHeld(t *testing.T) {
 	}
 	r.account(0, 5*during.Load(), 0)
 	s.served(t, int(during.Load()))
-	if n := count(readAll(t, r.log()), events.TypePrepared, ""); n != 1000+int(during.Load())+1 {
+	if n := count(readAll(t, r.log()), events.TypePrepared, ""); n != quota+int(during.Load())+1 {
 		t.Errorf("%d effects in the log", n)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -49,58 +50,58 @@ func (x *external) join(r *rig) *rig {
 		x.Fatalf("joined %+v", joined)
 	}
 	j := &rig{TB: x, dir: dir, opts: embedded.Options{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, Logger: logger(), ShutdownBudget: 10 * time.Second}}
+	j.opts.FailoverTimeout = r.opts.FailoverTimeout
 	j.start()
 	x.Cleanup(j.stop)
 	return j
 }
 
-// pair is a ledger on a server of its own, with the node that writes and one that
-// is a standby.
+// pair starts a leader and a standby on an external server. The leader changes only on request.
 func pair(t *testing.T, s *service, edits ...string) (x *external, writer, standby *rig) {
+	t.Helper()
+	return pairWithFailover(t, s, noFailover, edits...)
+}
+
+// pairWithFailover is like pair, with the given failover timeout. Zero selects the default.
+func pairWithFailover(t *testing.T, s *service, timeout time.Duration, edits ...string) (x *external, writer, standby *rig) {
 	t.Helper()
 	writer = running(t, s, edits...)
 	writer.stop()
 	x = writer.external()
+	writer.opts.FailoverTimeout = timeout
 	writer.start()
 	t.Cleanup(writer.stop) // while the server is there
 	return x, writer, x.join(writer)
 }
 
-// persist repeats a call until it is answered, as users do.
-func persist[T any](t testing.TB, within time.Duration, call func(context.Context) (T, error)) T {
+// acrossFailover retries a call until it succeeds, as a client does while the leader changes. It
+// hides ledger_unavailable and commit_unknown, so use it only in a test that causes a failover.
+func acrossFailover[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	t.Helper()
-	over := time.Now().Add(within)
-	for {
+	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		got, err := call(ctx)
 		cancel()
 		if err == nil {
 			return got
 		}
-		var refusal *wire.Error
-		if errors.As(err, &refusal) && refusal.Code != wire.LedgerUnavailable && refusal.Code != wire.CommitUnknown {
+		if code := codeOf(err); code != "" && code != wire.LedgerUnavailable && code != wire.CommitUnknown {
 			t.Fatal(err)
 		}
-		if time.Now().After(over) {
-			t.Fatalf("no answer within %s: %v", within, err)
+		if time.Now().After(deadline) {
+			t.Fatalf("no reply within %s: %v", patience, err)
 		}
-		time.Sleep(20 * time.Millisecond)
 	}
 }
 
-// insists repeats a call for as long as the ledger says to ask again: under load another
-// node may have taken over.
-func insists[T any](call func() (T, error)) (e T, err error) {
-	for over := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		e, err = call()
-		switch codeOf(err) {
-		case wire.LedgerUnavailable, wire.CommitUnknown, wire.WaitTimeout:
-			if time.Now().Before(over) {
-				continue
-			}
-		}
-		return e, err
+// once makes a call that must succeed at the first try.
+func once[T any](t testing.TB, call func(context.Context) (T, error)) T {
+	t.Helper()
+	got, err := call(t.Context())
+	if err != nil {
+		t.Fatal(err)
 	}
+	return got
 }
 
 // writerOf is the node of the last opening.
@@ -129,14 +130,12 @@ func TestSeveralNodes(t *testing.T) {
 	for _, r := range nodes {
 		eventually(t, "it dispatches", func() bool { return r.node.Standing().Dispatching })
 	}
-	effects := 300
+	effects := tiertest.Pick(60, 300, 300)
 	var group sync.WaitGroup
 	producer, operator := writer.as("producer"), writer.as("operator")
 	for i := range effects {
 		group.Go(func() {
-			e, err := insists(func() (wire.Effect, error) {
-				return producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 1), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
-			})
+			e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 1), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
 			if err != nil {
 				t.Error(err)
 				return
@@ -146,9 +145,7 @@ func TestSeveralNodes(t *testing.T) {
 			}
 			// Whichever node answers, with the position or without, it is not older.
 			for _, at := range []string{e.Position.String(), ""} {
-				got, err := insists(func() (wire.Effect, error) {
-					return operator.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID, MinPosition: at})
-				})
+				got, err := operator.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID, MinPosition: at})
 				if err != nil || got.State != wire.StateSettled {
 					t.Errorf("effect %d read at %q: %s %v", i, at, got.State, err)
 				}
@@ -177,19 +174,20 @@ func TestSeveralNodes(t *testing.T) {
 // budgets and effects; who comes back is a standby, also when it has the owner's files
 // loaded.
 func TestTakeOverByStandby(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	x, first, second := pair(t, s)
+	x, first, second := pairWithFailover(t, s, 0)
 	url := x.server.ClientURL()
 	producer, operator := dial(t, url, first.dir, "producer"), dial(t, url, first.dir, "operator")
-	before := persist(t, patience, submitting(producer, "before"))
+	before := acrossFailover(t, submitting(producer, "before"))
 	name, log := second.node.Name(), x.log(first.home().LedgerID())
 
 	first.stop()
 	began := time.Now()
-	after := persist(t, patience, submitting(producer, "after"))
+	after := acrossFailover(t, submitting(producer, "after"))
 	t.Logf("served again after %s", time.Since(began))
-	if repeat := persist(t, patience, submitting(producer, "before")); repeat.EffectID != before.EffectID || !repeat.Repeat {
+	if repeat := acrossFailover(t, submitting(producer, "before")); repeat.EffectID != before.EffectID || !repeat.Repeat {
 		t.Errorf("the repeat is another effect: %s", show(repeat))
 	}
 	if got := writerOf(readAll(t, log)); got != name {
@@ -201,7 +199,7 @@ func TestTakeOverByStandby(t *testing.T) {
 
 	heard(t, x.connect().Conn(), first.home().LedgerID())
 	first.start()
-	both := persist(t, patience, submitting(producer, "with both"))
+	both := acrossFailover(t, submitting(producer, "with both"))
 	settledAs(t, endOf(t, operator, both.EffectID), events.OutcomeSucceeded)
 	if got := writerOf(readAll(t, log)); got != name {
 		t.Fatalf("%s took over from a node that writes", got)
@@ -253,14 +251,12 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 	var sent []wire.Effect
 	log := x.log(first.home().LedgerID())
 	eventually(t, "some are sent by the first", func() bool {
-		sent = append(sent, persist(t, patience, submitting(producer, fmt.Sprint(len(sent)))))
+		sent = append(sent, once(t, submitting(producer, fmt.Sprint(len(sent)))))
 		take(t, "a send arrives", arrived)
 		return len(sent) >= 8 && claimsOf(readAll(t, log))[first.node.Name()] > 0
 	})
 	// The standby is made to write while the other lives: it is to be the standby.
-	if err := second.node.TakeOver(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	x.promote(second)
 	eventually(t, "the first is a standby", func() bool { return !first.node.Writes() })
 	close(let)
 	for _, e := range sent {
@@ -352,8 +348,7 @@ func TestJoinedNodeKeepsTheBounds(t *testing.T) {
 	if now := bounds(); !slices.Equal(now, before) {
 		t.Errorf("standing by it made %v of %v", now, before)
 	}
-	r.stop()
-	eventually(t, "the other writes", j.node.Writes)
+	x.succeeds(t, r, j)
 	auditor := dial(t, x.server.ClientURL(), r.dir, "auditor")
 	followed(t, auditor, readAll(t, log)) // with what the other has opened, by its own feed
 	if u, err := auditor.Usage(t.Context()); err != nil || u.Payloads.Max != 2<<30 {

@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -135,14 +136,14 @@ func (b *bench) submit(causal string) events.EffectID {
 	return b.do(producer.Actor(), prepare(b, producer, charge("r", causal, 5), true)).EffectID
 }
 
-// do decides a command, which must be accepted; on a slow machine the writer may
-// not take it up within its short time at once.
+// do submits a command that must be accepted. It retries only if the bench is hurried, because the
+// commit timeout is then short enough to expire on a slow machine.
 func (b *bench) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 	b.Helper()
 	eventually(b, "the writer answers", func() bool {
 		var err error
 		o, err = b.Do(b.Context(), who, c)
-		if code := codeOf(err); err != nil && code != wire.LedgerUnavailable && code != wire.CommitUnknown {
+		if code := codeOf(err); err != nil && (!b.hurried || code != wire.LedgerUnavailable && code != wire.CommitUnknown) {
 			b.Fatal(err)
 		}
 		return err == nil
@@ -349,14 +350,13 @@ func (r *rig) spooled() int {
 
 // A whole node whose log goes away between claim and result.
 func TestLogAwayDuringSend(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits until the writer gives up")
-	}
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := running(t, s)
 	r.stop()
 	x := r.external()
+	r.opts.FailoverTimeout = 0 // the writer gives up sooner
 	r.opts.ShutdownBudget = 50 * time.Millisecond
 	r.start()
 	arrived, let := s.holds()

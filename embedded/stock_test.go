@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -63,6 +64,7 @@ func (r *rig) stock(command, who string, args ...string) (string, error) {
 
 // A client that knows nothing of effectd submits, reads, and looks around.
 func TestStockClient(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	command := natsCommand(t)
 	s := newService(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -21,6 +22,7 @@ import (
 // the start. Until the files are loaded the new user gets nothing of the former one, while others
 // are served; nor does it if the files cannot be loaded.
 func TestSuccessorBeforeTheFiles(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for name, loads := range map[string]bool{"the files are loaded": true, "the files have a fault": false} {
 		t.Run(name, func(t *testing.T) {
@@ -46,6 +48,7 @@ func TestSuccessorBeforeTheFiles(t *testing.T) {
 			}
 			for over := time.Now().Add(patience); !r.node.Writes() && time.Now().Before(over); {
 				r.inheritsNothing(asked, held)
+				time.Sleep(5 * time.Millisecond)
 			}
 			if !r.node.Writes() {
 				t.Fatal("the node does not take over")

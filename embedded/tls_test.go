@@ -131,7 +131,7 @@ func TestExternalTLS(t *testing.T) {
 	config := "replicas: 1\ntls: {cert: " + filepath.Join(dir, "server.pem") + ", key: " + filepath.Join(dir, "server.key")
 	r.write("effectd.yaml", config+"}\n")
 	x := newExternal(r, r.home(), r.home().NATSDir())
-	r.opts.NATSURL, r.opts.NKeyFile = x.server.ClientURL(), x.keyFile
+	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
 	if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "unknown authority") {
 		t.Fatalf("without the authority: %v", err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -128,9 +129,7 @@ func TestDirectoryRemoved(t *testing.T) {
 // A configuration that was made weaker under a running node is found at the next
 // look, or start.
 func TestWeakenedWhileRunning(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for the next look")
-	}
+	tiertest.System(t)
 	t.Parallel()
 	r := running(t, newService(t))
 	r.stop()

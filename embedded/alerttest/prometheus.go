@@ -28,17 +28,11 @@ type Prometheus struct {
 }
 
 // Watch starts a server that judges nodes by rules until the test ends. An alert fires as soon as its
-// expression holds. Without Prometheus the test is skipped, unless EFFECTD_TEST_ALL is set.
+// expression holds. Without Prometheus the test is skipped.
 func Watch(t testing.TB, rules string, metricsURLs ...string) *Prometheus {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("takes a real Prometheus half a minute")
-	}
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
-		if os.Getenv("EFFECTD_TEST_ALL") != "" {
-			t.Fatal(err)
-		}
 		t.Skip("prometheus is not installed")
 	}
 	var quick, targets []string

@@ -27,6 +27,7 @@ func want(t testing.TB, what string, status, wanted int, text string, words ...s
 // A link signs in once, by its button; whoever opens it uses nothing up (C3). A session ends with its
 // user (C4).
 func TestSignIn(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	b := &browser{world: w}
 	status, text := b.get("/")
@@ -66,6 +67,7 @@ func TestSignIn(t *testing.T) {
 
 // Who does not have the key of a user gets no link, and a page of another site neither.
 func TestLinkNeedsKey(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	_, err := console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", w.signer("producer"))
 	if err == nil || !strings.Contains(err.Error(), "does not know this key") {
@@ -86,6 +88,7 @@ func TestLinkNeedsKey(t *testing.T) {
 
 // What does not come from a page of the console changes nothing (C2).
 func TestForeignRequests(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	b := w.signedIn("operator")
 	good := url.Values{"token": {b.token()}}
@@ -119,6 +122,7 @@ func TestForeignRequests(t *testing.T) {
 
 // Another policy is tried on what has happened, and nothing is loaded.
 func TestWhatIf(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.pay("shop", "r", "small", "alice", 100)
 	w.pay("shop", "r", "large", "bob", 9000)
@@ -146,6 +150,7 @@ func TestWhatIf(t *testing.T) {
 
 // A browser may have several users, and is one of them at a time.
 func TestSwitch(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("operator")
@@ -172,6 +177,7 @@ func TestSwitch(t *testing.T) {
 
 // A ledger that is not trusted is shown, says so, and changes nothing.
 func TestDistrusted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("operator")
@@ -190,6 +196,7 @@ func TestDistrusted(t *testing.T) {
 
 // A filter takes times as people write them, and goes along into the past.
 func TestTimes(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.pay("shop", "r", "1", "alice", 100)
 	b := w.signedIn("auditor")

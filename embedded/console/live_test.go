@@ -18,6 +18,7 @@ import (
 
 // An open page is told that the ledger has gone on.
 func TestFollowed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	b := w.signedIn("operator")
 	var reads atomic.Int64
@@ -56,6 +57,7 @@ func (b *browser) told(ctx context.Context, stream string, read func() bool) err
 
 // A page hears of what has happened between its making and its connection (C9).
 func TestMissedWhileNotConnected(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	x := w.lose("r", "lost", "dora", 900)
 	b := w.signedIn("operator")

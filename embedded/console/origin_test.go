@@ -24,6 +24,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // publicName is a host that only this machine knows, and only the tests here.
@@ -97,6 +98,7 @@ func (w *world) local() *url.URL {
 // Behind a proxy that ends TLS people are at the public name: their session and their passkeys are of that, and
 // a passkey is told from where it does not sign.
 func TestBehindProxy(t *testing.T) {
+	t.Parallel()
 	w, p := behindProxy(t)
 	b := w.signedIn("operator")
 	if c := b.cookies[0]; c.Name != "__Host-effectd-"+p.Listener.Addr().String()[len("127.0.0.1:"):] || !c.Secure || !c.HttpOnly || c.SameSite != http.SameSiteStrictMode {
@@ -123,6 +125,7 @@ func TestBehindProxy(t *testing.T) {
 
 // A proxy that asks by another name than the browser is told what to pass on, before anybody is signed in.
 func TestProxyRenames(t *testing.T) {
+	t.Parallel()
 	w, p := behindProxy(t)
 	link := strings.TrimPrefix(w.link("operator"), w.url)
 	p.renames = true
@@ -135,6 +138,7 @@ func TestProxyRenames(t *testing.T) {
 
 // Other machines reach the console by TLS, with the certificate of the node; a passkey signs there as anywhere.
 func TestConsoleOverTLS(t *testing.T) {
+	tiertest.System(t)
 	resolves(t, publicName, [4]byte{127, 0, 0, 2})
 	ca := certtest.New(t)
 	w := newWorld(t, func(w *world) {
@@ -158,6 +162,7 @@ func TestConsoleOverTLS(t *testing.T) {
 
 // A browser registers a passkey at the public name of a proxy, and signs there.
 func TestPasskeyBehindProxy(t *testing.T) {
+	tiertest.System(t)
 	w, _ := behindProxy(t)
 	approves(t, w, "127.0.0.1")
 }

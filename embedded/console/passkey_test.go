@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -75,6 +76,7 @@ func nonced(t *testing.T, text string) string {
 
 // Against a real node: a signature is good for the one effect, on the one page, of the one passkey.
 func TestPasskeyApproves(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	phone, other := rehearsal.NewDevice("phone", w.url), rehearsal.NewDevice("other", w.url)
 	b := &browser{world: w}
@@ -169,6 +171,7 @@ func refusedWith(t *testing.T, name string, approve func(events.EffectID, *event
 
 // In a browser: register by the invitation, approve one, deny one, approve several, sign in again.
 func TestPasskeyInBrowser(t *testing.T) {
+	tiertest.System(t)
 	w := newWorld(t)
 	c := chromium(w)
 	c.device()

@@ -51,6 +51,7 @@ func (l lost) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
 
 // A page of the past is never shown without what could not be read.
 func TestPastIsWhole(t *testing.T) {
+	t.Parallel()
 	w := rehearsal.New()
 	id := w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"a"}`, "run", "1")).EffectID
 	w.Do(w.Claim(id))
@@ -95,6 +96,7 @@ func (n *behind) Fresh(context.Context)   { n.state = n.World.State }
 
 // A page has what was acknowledged before it was asked for (C8).
 func TestPageIsFresh(t *testing.T) {
+	t.Parallel()
 	w := rehearsal.New()
 	n := &behind{pastNode{World: w}, w.State.Branch()}
 	s, err := New(Config{Node: n, Logger: slog.New(slog.DiscardHandler)})
@@ -117,6 +119,7 @@ func TestPageIsFresh(t *testing.T) {
 
 // What the log did not have yet when somebody asked for it is shown once it is there.
 func TestPastThatWasAhead(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := rehearsal.New()
 		h := &history{node: pastNode{World: w}, now: time.Now, ctx: t.Context()}
@@ -144,6 +147,7 @@ func TestPastThatWasAhead(t *testing.T) {
 
 // What a page does one after the other ends when its user does, also if another one gets the name.
 func TestAnotherUserOfTheName(t *testing.T) {
+	t.Parallel()
 	w := rehearsal.New()
 	user, _ := w.State.User(rehearsal.Operator.Actor())
 	v := &visit{Console: &Console{node: pastNode{World: w}}, who: endpoint.Caller{Tenant: "main", Principal: "operator"}, user: user}

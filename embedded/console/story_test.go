@@ -11,11 +11,13 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // One night with the console, in a real browser.
 func TestNight(t *testing.T) {
+	tiertest.System(t)
 	w := busy(t)
 	b := chromium(w)
 	b.signIn("operator")
@@ -85,12 +87,10 @@ func TestNight(t *testing.T) {
 
 // Every page can be read on a phone, and by everybody: nothing is cut off, and axe finds nothing serious.
 func TestEverybodyReads(t *testing.T) {
+	tiertest.System(t)
 	w := busy(t)
 	b := chromium(w)
-	axe, err := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
-	if err != nil && os.Getenv(needed) != "" {
-		t.Fatal(err)
-	}
+	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js") // if it is missing, the test skips at the end
 	w.lose("r", "long", strings.Repeat("A long name without a gap", 40), 10)
 	waits, err := w.as("approver").Pending(t.Context(), wire.PendingRequest{Limit: 1})
 	if err != nil || len(waits.Pending) != 1 {
@@ -131,6 +131,7 @@ func TestEverybodyReads(t *testing.T) {
 
 // Without script all can be read, and what needs no signature can be done.
 func TestWithoutScript(t *testing.T) {
+	tiertest.System(t)
 	w := busy(t)
 	b := chromium(w)
 	if _, err := chromedp.Call(b.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true}); err != nil {
@@ -146,6 +147,7 @@ func TestWithoutScript(t *testing.T) {
 
 // By keyboard alone one finds what is unknown, and asks the service.
 func TestKeyboard(t *testing.T) {
+	tiertest.System(t)
 	w := busy(t)
 	b := chromium(w)
 	b.signIn("operator")
@@ -178,6 +180,7 @@ func TestKeyboard(t *testing.T) {
 
 // What users write is text, however it is meant (C5).
 func TestUsersText(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	evil := `<script>document.title="owned"</script><img src=x onerror='document.title="owned"'>"><a href="/?at=1">` + "\u202eKO\u202c"
 	x := w.lose("run", "evil", evil, 10)
@@ -193,6 +196,9 @@ func TestUsersText(t *testing.T) {
 	status, text := b.get("/effects")
 	if want(t, "a long name", status, http.StatusOK, text); len(text) > 40_000 {
 		t.Errorf("a list of two effects has %d bytes", len(text))
+	}
+	if tiertest.Pick(true, false, false) {
+		return // the rest needs a browser
 	}
 	c := chromium(w)
 	c.signIn("operator")

@@ -23,8 +23,14 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
+
+func TestMain(m *testing.M) {
+	defer tiertest.Tune()()
+	m.Run()
+}
 
 // patience is what any wait may take before it is a failure.
 const patience = 3 * time.Minute

@@ -16,17 +16,16 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // O3: what is found wrong on a view makes its own alert fire on the metrics of that view, and no other
 // one. Just before that nothing is wrong, and none fires.
 func TestFindingsAreAlerts(t *testing.T) {
+	tiertest.System(t)
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
-		if os.Getenv("EFFECTD_TEST_ALL") != "" {
-			t.Fatal(err)
-		}
 		t.Skip("promtool is not installed")
 	}
 	rules, err := os.ReadFile("../../../cmd/effectd/monitoring/alerts.yaml")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -161,6 +162,7 @@ forbid (principal, action == Action::"commit", resource == Operation::"asked");
 // Whatever becomes of an effect, and whoever asks: secrets and protected payloads are
 // nowhere that the node writes or answers (SPEC 12, 13, 14).
 func TestSecretsNeverShow(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	h := newHush(t, s)

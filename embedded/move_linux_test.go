@@ -1,0 +1,100 @@
+package embedded_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/effectd/effectd/embedded"
+)
+
+// withFilePermissions calls f on a thread that obeys file permissions even if the process runs as
+// root. Goroutines that f starts keep the capabilities of the process.
+func withFilePermissions(t *testing.T, f func()) {
+	t.Helper()
+	runtime.LockOSThread()
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var before [2]unix.CapUserData
+	if err := unix.Capget(&header, &before[0]); err != nil {
+		t.Fatal(err)
+	}
+	limited := before
+	limited[0].Effective &^= 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_DAC_READ_SEARCH
+	if err := unix.Capset(&header, &limited[0]); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := unix.Capset(&header, &before[0]); err != nil {
+			t.Fatal(err) // the thread stays locked, so it exits with the test
+		}
+		runtime.UnlockOSThread()
+	}()
+	f()
+}
+
+// Whatever fails while a ledger is moved, only one of the two directories goes on: here the
+// parent of the new one cannot be synced.
+func TestMoveThatFails(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"", "place: prod\n"} {
+		s := newService(t)
+		r := running(t, s)
+		if name != "" {
+			r.write("effectd.yaml", name)
+			r.restart()
+		}
+		r.stop()
+		parent := filepath.Join(t.TempDir(), "disk")
+		if err := os.Mkdir(parent, 0o300); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = os.Chmod(parent, 0o700) })
+		dir := filepath.Join(parent, "next")
+		withFilePermissions(t, func() {
+			if _, err := embedded.Move(t.Context(), r.opts, dir, dir); !errors.Is(err, os.ErrPermission) {
+				t.Fatalf("%v, want a permission error", err)
+			}
+		})
+		r.start()
+		r.ended(r.submitAndGo("r", "c").EffectID)
+		r.stop()
+		if err := os.Chmod(parent, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		left, err := os.ReadDir(parent)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range left {
+			opts := r.opts
+			opts.Data = filepath.Join(parent, d.Name())
+			n, err := embedded.Start(t.Context(), opts)
+			if err != nil {
+				continue
+			}
+			if n.Ready().Trusted {
+				t.Errorf("%s goes on beside the original", d.Name())
+			}
+			_ = n.Stop(t.Context())
+		}
+		if _, err := embedded.Move(t.Context(), r.opts, dir, dir); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), dir) {
+			t.Errorf("the directory that was left starts: %v", err)
+		}
+		r.dir, r.opts.Data = dir, dir
+		r.start()
+		if !r.node.Ready().Trusted {
+			t.Errorf("the moved ledger does not go on: %+v", r.node.Ready())
+		}
+		r.ended(r.submitAndGo("r", "c").EffectID)
+		r.stop()
+		s.served(t, 1)
+	}
+}
