@@ -70,7 +70,7 @@ func TestExternal(t *testing.T) {
 
 	server, url := startNATS(t, config)
 	do("init", "--nats", url).want(t, 1).says(t, "so many copies", "replicas: 1 in "+dir)
-	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte("replicas: 1\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	key := filepath.Join(dir, "keys", "ledger.nk")
@@ -133,3 +133,9 @@ func awaitLeader(t *testing.T, flags ...string) {
 		return r.code == 0 && !status.Standby && status.Dispatching
 	})
 }
+
+// singleReplica configures nodes on an external server. Their tests stop leaders gracefully, so
+// the long failover timeout only keeps a stall of the machine from changing the leader.
+const singleReplica = "replicas: 1\n" + noFailover
+
+const noFailover = "failover_timeout: 5m\n"

@@ -22,7 +22,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	first := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	first("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
 	server, url := startNATS(t, first("nats-config", "--store", t.TempDir()).want(t, 0).out)
-	writeTo(t, dir, "effectd.yaml", "replicas: 1\n")
+	writeTo(t, dir, "effectd.yaml", singleReplica)
 	first("init", "--nats", url).want(t, 0)
 	withCharge(t, dir)
 	key := filepath.Join(dir, "keys", "ledger.nk")
@@ -37,6 +37,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
+	writeTo(t, other, "effectd.yaml", singleReplica)
 	standby := serve(t, other, "--nats", url, "--nkey", key)
 	writeTo(t, other, "policy.cedar", "@id(\"none\")\nforbid (principal, action, resource);\n")
 	if a := object[appliedPolicy](t, second("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || !a.Changed {

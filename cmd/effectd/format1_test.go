@@ -90,8 +90,14 @@ func TestFirstFormatAfterLoss(t *testing.T) {
 
 func firstLedger(t *testing.T) string {
 	t.Helper()
+	return unpacked(t, "format1.tgz")
+}
+
+// unpacked extracts an archive in testdata into a new directory.
+func unpacked(t *testing.T, name string) string {
+	t.Helper()
 	dir := t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join("testdata", "format1.tgz"), "-C", dir).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join("testdata", name), "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return dir

@@ -150,7 +150,7 @@ func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
 	needNATSServer(t)
 	dir, streams := ledgerDir(t), filepath.Join(t.TempDir(), "streams")
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	if err := errors.Join(os.Rename(filepath.Join(dir, "nats"), streams), os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte("replicas: 1\n"), 0o600)); err != nil {
+	if err := errors.Join(os.Rename(filepath.Join(dir, "nats"), streams), os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	config := func() string { return do("nats-config", "--store", streams).want(t, 0).out }

@@ -23,14 +23,28 @@ func TestInvite(t *testing.T) {
 		User  events.Actor   `json:"user"`
 		Until events.Instant `json:"until"`
 	}](t, effectd(t, "user", "invite", "approver", "--json", "--data", dir).want(t, 0))
-	at, secret, ok := strings.Cut(made.URL, "/invitations/")
+	at, _, ok := strings.Cut(made.URL, "/invitations/")
 	if !ok || made.User != "main/approver" {
 		t.Fatalf("%+v", made)
 	}
+	phone := registerPhone(t, made.URL)
+	if r := effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0); !strings.Contains(r.out, phone.ID) || !strings.Contains(r.out, at) {
+		t.Errorf("the list of passkeys: %s", r.out)
+	}
+	effectd(t, "user", "remove-passkey", "approver", "another", "--data", dir).want(t, 1).says(t, "0 passkeys")
+	effectd(t, "user", "remove-passkey", "approver", phone.ID[:8], "--data", dir).want(t, 0)
+	effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0).says(t, "no passkey")
+	effectd(t, "verify", "--data", dir).want(t, 0)
+}
+
+// registerPhone opens an invitation and registers a passkey, as a browser does.
+func registerPhone(t *testing.T, invitation string) *rehearsal.Device {
+	t.Helper()
+	at, secret, _ := strings.Cut(invitation, "/invitations/")
 	phone := rehearsal.NewDevice("phone", at)
 	w, key := phone.Register(secret)
 	form := url.Values{"authenticator_data": {w.AuthenticatorData}, "client_data_json": {w.ClientDataJSON}, "credential_id": {w.CredentialID}, "public_key": {key}}
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, made.URL, strings.NewReader(form.Encode()))
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, invitation, strings.NewReader(form.Encode()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,11 +58,5 @@ func TestInvite(t *testing.T) {
 	if answer.StatusCode != http.StatusSeeOther {
 		t.Fatalf("not registered: %s", answer.Status)
 	}
-	if r := effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0); !strings.Contains(r.out, phone.ID) || !strings.Contains(r.out, at) {
-		t.Errorf("the list of passkeys: %s", r.out)
-	}
-	effectd(t, "user", "remove-passkey", "approver", "another", "--data", dir).want(t, 1).says(t, "0 passkeys")
-	effectd(t, "user", "remove-passkey", "approver", phone.ID[:8], "--data", dir).want(t, 0)
-	effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0).says(t, "no passkey")
-	effectd(t, "verify", "--data", dir).want(t, 0)
+	return phone
 }

@@ -286,7 +286,7 @@ func onOwnServer(t *testing.T) (dir, url, own string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
 	effectd(t, "init", "--data", dir, "--nats", "nats://127.0.0.1:1").want(t, 1) // makes what the server is configured from
-	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte("replicas: 1\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	url, _ = ownServer(t, dir, t.TempDir())

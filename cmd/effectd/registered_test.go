@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -14,11 +13,7 @@ import (
 // ledger of the program of commit 4532134, with a preview that asks with POST.
 func TestRegisteredGoesOn(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join("testdata", "preview1.tgz"), "-C", dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	ledger := filepath.Join(dir, "ledger")
+	ledger := filepath.Join(unpacked(t, "preview1.tgz"), "ledger")
 	look := func(t *testing.T) {
 		effectd(t, "policy", "check", "--data", ledger).want(t, 0).prints(t, "warning: ", "transfer.yaml:14:19: preview.query.method", "new version", "good for 1 contract")
 		effectd(t, "doctor", "--data", ledger).want(t, 0).prints(t, "warning", "preview.query.method", "new version")

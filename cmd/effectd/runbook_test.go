@@ -28,6 +28,7 @@ func TestToACluster(t *testing.T) {
 	data := filepath.Join(dir, "effectd-data")
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", data)...) }
 	do("init").want(t, 0)
+	edit(t, filepath.Join(data, "effectd.yaml"), func(text string) string { return text + noFailover })
 	service := withCharge(t, data)
 	node := serve(t, data)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -23,23 +24,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// firstVersion is the commit of version 0.1.0.
-const firstVersion = "4532134"
+// A release is a published version of effectd.
+type release struct{ version, commit string }
 
-// released builds version 0.1.0 beside the program under test.
-func released(t *testing.T) string {
+var (
+	release1 = release{"0.1.0", "4532134"}
+	release2 = release{"0.2.0", "8d4fe57"}
+)
+
+// build builds the release from the repository's history, and returns the path of its binary.
+func (r release) build(t *testing.T) string {
 	t.Helper()
-	dir := filepath.Join(filepath.Dir(binary(t)), "released")
-	file := filepath.Join(dir, "effectd-"+firstVersion)
-	out, err := exec.Command("sh", "-ec", `mkdir -p "$0"; git -C ../.. archive "$1" > "$0/source.tar"; tar -x -f "$0/source.tar" -C "$0"`, dir, firstVersion).CombinedOutput()
-	if err != nil { // a copy of the repository without its history
-		t.Skipf("version 0.1.0 is not in this repository: %s", out)
+	dir := t.TempDir()
+	out, err := exec.Command("sh", "-ec", `git -C ../.. archive "$1" > "$0/source.tar"; tar -x -f "$0/source.tar" -C "$0"`, dir, r.commit).CombinedOutput()
+	if err != nil {
+		t.Skipf("the repository's history lacks version %s: %s", r.version, out)
 	}
-	// Its modules are other versions, which no other build has compiled. Without inlining that takes a third less time.
-	build := exec.Command("go", "build", "-gcflags=github.com/...=-l -dwarf=false", "-o", file, "./cmd/effectd")
+	file := filepath.Join(dir, "effectd-"+r.version)
+	args := []string{"build", "-o", file}
+	if r == release1 {
+		// No other build has compiled its dependencies. Without inlining that takes a third less time.
+		args = append(args, "-gcflags=github.com/...=-l -dwarf=false")
+	}
+	build := exec.Command("go", append(args, "./cmd/effectd")...)
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build version 0.1.0: %v\n%s", err, out)
+		t.Fatalf("build version %s: %v\n%s", r.version, err, out)
 	}
 	return file
 }
@@ -66,6 +76,8 @@ type customer struct {
 	mu       sync.Mutex
 	accepted []events.EffectID
 	more     chan struct{}
+	// phase is odd while a node is being replaced. Only then may a request fail.
+	phase atomic.Int64
 }
 
 func (c *customer) buys(ctx context.Context, l *client.Client) {
@@ -75,13 +87,16 @@ func (c *customer) buys(ctx context.Context, l *client.Client) {
 		<-often.C
 		run, causal := events.RunID("r"), events.CausalID(fmt.Sprint(n))
 		for ctx.Err() == nil {
-			within, cancel := context.WithTimeout(ctx, 5*time.Second)
+			phase := c.phase.Load()
+			within, cancel := context.WithTimeout(ctx, longest)
 			e, err := l.Submit(within, wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge", Payload: events.Raw(`{"account":"a","amount":1}`),
-				SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}, Wait: wire.WaitAdmitted})
+				SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}, Wait: wire.WaitAdmitted, TimeoutMS: 15_000})
 			cancel()
 			var refusal *wire.Error
-			if errors.As(err, &refusal) && refusal.Code.Status() < 500 {
-				c.Errorf("%d: %v", n, err)
+			isRefused := errors.As(err, &refusal) && refusal.Code.Status() < 500
+			if isRefused || err != nil && ctx.Err() == nil && phase%2 == 0 && phase == c.phase.Load() {
+				c.Errorf("request %d: %v", n, err)
+				close(c.more)
 				return
 			}
 			if err == nil {
@@ -104,20 +119,35 @@ func (c *customer) goesOn(when string) {
 	late := time.After(longest)
 	for range 20 {
 		select {
-		case <-c.more:
+		case _, isBuying := <-c.more:
+			if !isBuying {
+				c.FailNow()
+			}
 		case <-late:
 			c.Fatalf("%s nothing is accepted any more", when)
 		}
 	}
 }
 
-// Two nodes on a server of the owner's go from version 0.1.0 to this one, back, and forth again, one after
-// the other and under load; then the log goes over to its new format. Nothing is lost, and nothing done twice.
+// Two nodes on an external server go from each release to this version, back and forward again,
+// one at a time and under load. Then the log is upgraded. No effect is lost or sent twice.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
+	for _, r := range []release{release1, release2} {
+		t.Run(r.version, func(t *testing.T) { rollNodes(t, r.build(t)) }) // serially: releases fail over after a short stall
+	}
+}
+
+// The same procedure with this version on both sides needs no release to be built.
+func TestRollingReplacement(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
+	rollNodes(t, binary(t))
+}
+
+// rollNodes replaces nodes that run the program before.
+func rollNodes(t *testing.T, before string) {
 	needNATSServer(t)
-	before := released(t)
 	var mu sync.Mutex
 	sent := map[string]int{}
 	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -132,9 +162,7 @@ func TestRollingUpgrade(t *testing.T) {
 	dirs := [2]string{filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")}
 	old := func(args ...string) {
 		t.Helper()
-		if out, err := exec.Command(before, args...).CombinedOutput(); err != nil {
-			t.Fatalf("version 0.1.0 %s: %v\n%s", strings.Join(args, " "), err, out)
-		}
+		spawnProgram(t, before, args...).want(t, 0)
 	}
 	deaf, err := net.Listen("tcp", "127.0.0.1:0") // no server yet: the first init makes the keys
 	if err != nil {
@@ -169,7 +197,12 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 		}
 		args := []string{"serve", "--data", dirs[i], "--nats", url, "--nkey", key, "--json"}
-		if program == binary(t) {
+		config := fmt.Sprintf("node: node-%d\nreplicas: 1\n", i)
+		if program == binary(t) { // releases do not know this setting
+			config += noFailover
+		}
+		writeTo(t, dirs[i], "effectd.yaml", config)
+		if !strings.HasSuffix(program, release1.version) { // it has no console
 			args = append(args, "--console", "off")
 		}
 		nodes[i] = start(t, exec.Command(program, args...))
@@ -179,9 +212,6 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	run(0, before)
 	old("join", "--data", dirs[1], "--nats", url, "--nkey", key)
-	if err := os.WriteFile(filepath.Join(dirs[1], "effectd.yaml"), []byte("node: second\nreplicas: 1\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	run(1, before)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dirs[0])...) }
 	old("task", "open", "shop", "-b", "usd_cents=1000000", "-b", "effects=1000000", "--holder", "main/producer", "--data", dirs[0])
@@ -196,17 +226,25 @@ func TestRollingUpgrade(t *testing.T) {
 	over := make(chan struct{})
 	go func() { defer close(over); c.buys(ctx, l) }()
 	defer func() { enough(); <-over }()
-	c.goesOn("with version 0.1.0")
+	c.goesOn("with the old version")
 	for _, step := range []struct {
 		node    int
 		program string
 		when    string
 	}{{1, binary(t), "with one new node"}, {0, binary(t), "with new nodes"}, {0, before, "with one node that went back"}, {1, before, "with nodes that went back"},
 		{0, binary(t), "with one new node again"}, {1, binary(t), "with new nodes again"}} {
+		c.phase.Add(1)
 		run(step.node, step.program)
 		c.goesOn(step.when)
+		c.phase.Add(1)
+		c.goesOn(step.when)
 	}
-	do("ledger", "upgrade").want(t, 0)
+	if before != binary(t) {
+		do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"a","amount":1}`).want(t, 1).says(t, "unsupported", "effectd ledger upgrade")
+	}
+	if reply := object[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.LogFormat {
+		t.Errorf("upgraded to log format %d", reply.Format)
+	}
 	c.goesOn("in the new format")
 	enough()
 	<-over

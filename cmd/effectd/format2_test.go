@@ -1,0 +1,106 @@
+package main
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// testdata/format2.tgz was written by the binary of version 0.2.0 (commit 8d4fe57). It contains:
+//
+//	ledger/        a data directory in log format 2, with its projection, configuration and keys
+//	backup/        the continuous backup of that ledger: log, sealed payloads and queue
+//	log.jsonl.zst  an export
+//	passport.json  the passport of an effect that was approved with a passkey
+//	witness        the state of a witness, signed with the key before a rotation
+//	*.json         the replies of 0.2.0 about effects, tasks, operations, keys and the audit
+//
+// The ledger has effects in each terminal state, an unknown one and a protected one.
+
+// A ledger of version 0.2.0 opens, and reports everything that it reported before.
+func TestSecondFormat(t *testing.T) {
+	t.Parallel()
+	t.Run("with its projection", func(t *testing.T) { checkSecondLedger(t, unpacked(t, "format2.tgz")) })
+	t.Run("rebuilt", func(t *testing.T) {
+		dir := unpacked(t, "format2.tgz")
+		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
+		checkSecondLedger(t, dir)
+	})
+}
+
+func checkSecondLedger(t *testing.T, dir string) {
+	do := func(args ...string) ran {
+		t.Helper()
+		return invocation{dir: dir}.run(t, append(args, "--data", "ledger")...)
+	}
+	var report audit.Report
+	readJSON(t, filepath.Join(dir, "verify.json"), &report)
+	var keys publicKeys
+	readJSON(t, filepath.Join(dir, "keys.json"), &keys)
+	for _, source := range [][]string{nil, {"--export", "log.jsonl.zst"}, {"--export", "backup/log.jsonl"}, {"--head", "witness"}} {
+		do(append([]string{"verify"}, source...)...).want(t, 0).prints(t, string(report.Digest), "Every rule holds.")
+	}
+	do("verify", "--passport", "passport.json", "--key", keys.Former[0]).want(t, 0)
+
+	node := serve(t, filepath.Join(dir, "ledger"))
+	if s := object[wire.Status](t, do("ledger", "status", "--json").want(t, 0)); s.Format != events.LogFormat {
+		t.Errorf("a single embedded node upgrades its log at the start, but the format is %d", s.Format)
+	}
+	var listed struct {
+		Items []map[string]any `json:"items"`
+	}
+	readJSON(t, filepath.Join(dir, "list.json"), &listed)
+	if len(listed.Items) != 6 {
+		t.Fatalf("the fixture has %d effects", len(listed.Items))
+	}
+	for _, was := range listed.Items {
+		id := was["effect_id"].(string)
+		keeps(t, "effect "+id, was, decoded(t, do("get", "--json", id)))
+	}
+	for file, command := range map[string][]string{"office.json": {"task", "get", "office"}, "keys.json": {"keys"}} {
+		var was map[string]any
+		readJSON(t, filepath.Join(dir, file), &was)
+		keeps(t, file, was, decoded(t, do(append(command, "--json")...)))
+	}
+	var operations wire.List[wire.Operation]
+	readJSON(t, filepath.Join(dir, "operations.json"), &operations)
+	for _, o := range operations.Items {
+		do("operation", "list", "--json").prints(t, string(o.Digest))
+	}
+	do("user", "remove-passkey", "approver").want(t, 0).prints(t, rehearsal.NewDevice("phone", "").ID)
+	do("witness", "--once", "--state", "witness", "--key", keys.Former[0]).want(t, 0)
+
+	// A repeated request finds its effect, even if the payload is sealed with a former key. Nothing
+	// serves the operations' address, so a second send could not succeed.
+	step := func(operation, id string, more ...string) ran {
+		return do(append([]string{"submit", "-t", "office", "-o", operation, "--run-id", "monday", "--causal-id", id, "--wait", "terminal", `{"account":"acct-1","amount":700}`}, more...)...)
+	}
+	step("charge", "paid").want(t, 0).prints(t, "succeeded", "repeat")
+	step("sealed", "sealed").want(t, 0).prints(t, "succeeded", "repeat")
+	// An effect that was prepared in format 2 is never retryable.
+	if x := object[wire.Effect](t, step("charge", "unsent", "--retry", "--json").want(t, 1)); x.Outcome != events.OutcomeNoEffect || !x.Repeat || x.Retryable {
+		t.Errorf("%+v", x)
+	}
+	end(t, node)
+	do("verify").want(t, 0)
+}
+
+// The backup of version 0.2.0 restores the log and the sealed payloads after a total loss.
+func TestSecondFormatBackup(t *testing.T) {
+	t.Parallel()
+	dir := unpacked(t, "format2.tgz")
+	fresh := restored(t, filepath.Join(dir, "ledger"))
+	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", fresh)...).want(t, 0) }
+	do("recover", "--export", filepath.Join(dir, "backup", "log.jsonl"), "--accept-loss")
+	do("ledger", "confirm-place")
+	serve(t, fresh)
+	do("get", "--run-id", "monday", "--causal-id", "paid").prints(t, "succeeded")
+	if usage := object[wire.UsageReply](t, do("ledger", "usage", "--json")); usage.Payloads.Count != 1 {
+		t.Errorf("%+v", usage.Payloads)
+	}
+	do("verify")
+}
