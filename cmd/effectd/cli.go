@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -26,6 +28,7 @@ type cli struct {
 	Get      getCmd      `cmd:"" group:"effects" help:"Show one effect."`
 	List     listCmd     `cmd:"" group:"effects" help:"List effects, newest first."`
 	History  historyCmd  `cmd:"" group:"effects" help:"Show what happened to an effect, and when."`
+	Response responseCmd `cmd:"" group:"effects" help:"Show the service's response to an effect, if it was kept."`
 	Receipt  receiptCmd  `cmd:"" group:"effects" help:"Prove that an effect was admitted, to anybody who has the ledger's public key."`
 	Run      runCmd      `cmd:"" group:"effects" help:"Show, cancel and finish runs."`
 	Denials  denialsCmd  `cmd:"" group:"effects" help:"List requests that were denied and left nothing in the log, newest first."`
@@ -111,4 +114,25 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 		}
 	}
 	return parser, nil
+}
+
+// onlyCommand limits a parser to the top-level command with the given name, if there is one.
+// Building the model of all commands takes longer than most commands take to run.
+func onlyCommand(name string) []kong.Option {
+	var others []string
+	found := false
+	for field := range reflect.TypeFor[cli]().Fields() {
+		if _, isCommand := field.Tag.Lookup("cmd"); !isCommand {
+			continue
+		}
+		if name == cmp.Or(field.Tag.Get("name"), strings.ToLower(field.Name)) {
+			found = true
+		} else {
+			others = append(others, field.Name)
+		}
+	}
+	if !found {
+		return nil
+	}
+	return []kong.Option{kong.IgnoreFields(`^cli\.(` + strings.Join(others, "|") + `)$`)}
 }

@@ -155,6 +155,9 @@ func (c *doctorCmd) operations(e *env, h *home.Home) ([]*operation.Contract, []d
 		d = warning("operations", "none in "+h.OperationsDir(), "nothing can be asked for until there is one")
 	}
 	all := []diagnosis{d}
+	for _, w := range loadWarnings(contracts) {
+		all = append(all, warning("operations", w, ""))
+	}
 	for _, says := range outlived(contracts) {
 		all = append(all, warning("operations", says, renew))
 	}
@@ -183,6 +186,12 @@ func secretsOf(e *env, h *home.Home, contracts []*operation.Contract) []diagnosi
 	for _, c := range contracts {
 		for _, name := range c.Secrets {
 			out = append(out, secret(e, h, c.Name, name))
+		}
+		for _, f := range c.CheckSecrets(func(name string) (string, bool) {
+			value, err := home.Secret(h.SecretsDir(), name)
+			return value, err == nil
+		}) {
+			out = append(out, fault("secret", f.String(), "correct the secret; until then the operation sends nothing"))
 		}
 		if c.Payload == operation.PayloadProtected {
 			out = append(out, payloadKey(h, c.Name))

@@ -18,6 +18,7 @@ import (
 func effectPage(p *page, x *wire.Effect, now time.Time) {
 	p.field("effect", string(x.EffectID))
 	p.field("state", stateWords(x))
+	p.field("held by", heldWords(x.HeldBy, x.HeldUntil, x.HeldDetail, now))
 	if x.Operation != "" {
 		p.field("operation", string(x.Operation)+" v"+strconv.FormatInt(x.Version, 10))
 	}
@@ -25,6 +26,7 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 	p.field("task", string(x.TaskID))
 	p.field("run", string(x.RunID))
 	p.field("causal id", string(x.CausalID))
+	attemptFields(p, x)
 	if x.Principal != "" {
 		p.field("asked by", string(events.ActorOf(x.Tenant, x.Principal)))
 	}
@@ -46,6 +48,32 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 	if x.Repeat {
 		p.field("repeat", "yes: this request created nothing new")
 	}
+}
+
+// attemptFields shows the effect's place among the attempts of its step.
+func attemptFields(p *page, x *wire.Effect) {
+	if x.RetryNumber > 0 {
+		p.field("retry number", strconv.Itoa(x.RetryNumber))
+	}
+	p.field("latest attempt", string(x.LatestAttempt))
+	switch {
+	case x.Retryable && x.RetryAfterMS > 0:
+		p.field("retryable", "yes, after "+duration(time.Duration(x.RetryAfterMS)*time.Millisecond))
+	case x.Retryable:
+		p.field("retryable", "yes")
+	}
+}
+
+// heldWords describes why an admitted effect is waiting. It returns "" if by is empty.
+func heldWords(by wire.HeldBy, until events.Instant, detail string, now time.Time) string {
+	text := string(by)
+	if detail != "" {
+		text += " (" + detail + ")"
+	}
+	if by != "" && !until.IsZero() {
+		text += ", next try in " + duration(max(0, until.Time().Sub(now)))
+	}
+	return text
 }
 
 func permitWords(permit *wire.Permit) string {
@@ -101,6 +129,7 @@ func proofFields(p *page, x *wire.Effect, now time.Time) {
 		p.field("receipt", string(r.ReceiptID)+" at "+r.DurablePosition.String())
 	}
 	p.field("reference", x.ProviderRef)
+	p.field("result", string(x.Result))
 	if x.Evidence != nil && x.State != wire.StateUnknown {
 		p.field("evidence", evidenceWords(x.Evidence))
 		recordedFields(p, x.Evidence)

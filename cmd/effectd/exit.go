@@ -192,6 +192,7 @@ var advice = map[wire.Code]string{
 	wire.LedgerUntrusted:         "nothing is written or sent until that is mended: effectd doctor says how",
 	wire.ClockUntrusted:          "check the clock, then: effectd ledger confirm-clock",
 	wire.NotDispatching:          "see why: effectd ledger status",
+	wire.NoResponse:              "a response is kept for response_keep if the outcome is not succeeded or the operation has return_response; see the recorded evidence: effectd get EFFECT",
 	wire.WaitTimeout:             "it goes on: effectd get EFFECT --wait terminal",
 
 	wire.IdempotencyWindowExpired:  "look at the service, and state what is proven: effectd settle EFFECT",
@@ -207,23 +208,6 @@ const nameDirectory = "name the directory of the ledger: --data DIR, or EFFECTD_
 // ended are the codes that say that what an effect was allowed by has ended.
 var ended = map[wire.Code]bool{
 	wire.Expired: true, wire.TaskClosed: true, wire.Revoked: true, wire.RunCancelled: true, wire.RunFinished: true, wire.OperationRetired: true,
-}
-
-// afterUnknown is what to do about an effect of which nothing is proven: to ask for it anew could do it twice.
-const afterUnknown = "it may have happened, so do not ask for it anew; an operator has the service asked: effectd reconcile EFFECT; or states what is proven: effectd settle EFFECT"
-
-// afterEnd is what to do about an effect whose authority has ended. To ask anew is advised
-// only where it is proven that it has not happened: else it would happen twice.
-func afterEnd(x *wire.Effect) string {
-	switch {
-	case x.State == wire.StateUnknown:
-		return afterUnknown
-	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
-		return "it was never sent; if it is still wanted, ask anew, under another --causal-id, with a task, run and operation that stand"
-	case x.State == wire.StateSettled:
-		return "see what became of it: effectd get EFFECT"
-	}
-	return "see what becomes of it: effectd get EFFECT --wait terminal"
 }
 
 // adviceOn is advice about the effect at hand, if there is one.

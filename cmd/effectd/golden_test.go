@@ -97,6 +97,9 @@ func TestTables(t *testing.T) {
 		Effects: map[wire.State]int64{wire.StateSettled: 11, wire.StateUnknown: 1}, Intake: wire.Intake{Serving: true, Waiting: 3, DenialsDropped: 2},
 		Feed:  wire.Feed{Epoch: "01E", First: 1, Last: 40, Behind: 2},
 		Heads: wire.Heads{Signing: true, Size: 41, Position: events.Position{Seq: 15}}, Time: goldenAt(0)}
+	status.Held = []wire.Held{{Operation: "charge", HeldBy: wire.HeldByUnreachable, Effects: 3, Until: goldenAt(2 * time.Second), Detail: "connection refused"}}
+	held := &wire.Effect{EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1E", State: wire.StateAdmitted, CausalID: "order-1#2", RetryNumber: 2, HeldBy: wire.HeldByRate, HeldUntil: goldenAt(time.Second)}
+	response := &wire.Response{EffectID: held.EffectID, Status: 400, Headers: map[string]string{"retry-after": "2", "content-type": "text/plain"}, Body: "no such\r\n\x1b[2Jcustomer", Truncated: true}
 	denials := []wire.Denial{
 		{Time: goldenAt(0), Principal: "producer", Verb: wire.EffectSubmit, Code: wire.UnknownOperation, Field: "operation", Message: "no such operation", RequestSeq: 9, RunID: "run-7", CausalID: "order-2"},
 		{Time: goldenAt(-time.Second), Principal: "second", Verb: wire.EffectAdmit, Code: wire.UnknownEffect, Message: "no such effect"},
@@ -121,6 +124,8 @@ func TestTables(t *testing.T) {
 		"effect_settled":  func(p *page) { effectPage(p, goldenEffect(), goldenNow) },
 		"effect_unknown":  func(p *page) { effectPage(p, unknownEffect(), goldenNow) },
 		"effect_prepared": func(p *page) { effectPage(p, waitingEffect(), goldenNow) },
+		"effect_held":     func(p *page) { effectPage(p, held, goldenNow) },
+		"response":        func(p *page) { responsePage(p, response) },
 		"effects": func(p *page) {
 			effectRows(p, []wire.Effect{*goldenEffect(), *unknownEffect(), *waitingEffect()}, goldenNow)
 		},

@@ -51,7 +51,13 @@ func (e *env) history(pages []wire.History) error {
 	}
 	e.page(func(p *page) { timeline(p, steps) })
 	if id := unknownAfter(steps); id != "" {
-		e.adviseUnknown(&wire.Effect{EffectID: id})
+		x := wire.Effect{EffectID: id}
+		if e.ledger != nil { // the hint depends on the effect's contract
+			if current, err := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: id}); err == nil {
+				x = current
+			}
+		}
+		e.adviseUnknown(&x)
 	}
 	return nil
 }

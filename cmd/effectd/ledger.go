@@ -96,6 +96,9 @@ func statusPage(p *page, s *wire.Status) {
 	for _, w := range s.Warnings {
 		p.field("warning", p.next(w))
 	}
+	for _, h := range s.Held {
+		p.field("held", count(h.Effects, "effect", "effects")+" of "+string(h.Operation)+" by "+heldWords(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
+	}
 	p.field("intake", intakeWords(&s.Intake))
 	p.field("signed", headsWords(&s.Heads))
 	p.field("feed", feedWords(&s.Feed))

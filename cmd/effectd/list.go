@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"slices"
 
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/events"
@@ -39,18 +38,22 @@ func (c *listCmd) Run(e *env) error {
 		return c.past(e, r)
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		unknown := false
+		var unknown []wire.Effect
 		err := c.each(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.List(ctx, r)
 			if err == nil {
 				e.show(list, func(p *page) { effectRows(p, list.Items, e.now()) })
 			}
-			unknown = unknown || slices.ContainsFunc(list.Items, func(x wire.Effect) bool { return x.State == wire.StateUnknown && x.Acknowledged == nil })
+			for _, x := range list.Items {
+				if x.State == wire.StateUnknown && x.Acknowledged == nil {
+					unknown = append(unknown, x)
+				}
+			}
 			return list.Cursor, err
 		})
-		if unknown {
-			e.adviseUnknowns()
+		if len(unknown) > 0 {
+			e.adviseUnknowns(unknown...)
 		}
 		return err
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 )
 
 func main() {
@@ -36,9 +37,10 @@ type env struct {
 	json bool
 	now  func() time.Time
 
-	command  *kong.Node   // that runs; nil before it was understood
-	given    []*kong.Flag // by which it was told which ledger is meant, and who asks
-	producer events.Actor // who asks for effects; empty if nobody does
+	command  *kong.Node     // that runs; nil before it was understood
+	given    []*kong.Flag   // by which it was told which ledger is meant, and who asks
+	ledger   *client.Client // the open connection, which hints may query; nil if there is none
+	producer events.Actor   // who asks for effects; empty if nobody does
 
 	after []func() error // called when the command has said what it has to say
 }
@@ -53,7 +55,8 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	}
 	args = asAsked(args)
 	e.json = slices.Contains(args, "--json") // a wrong command is said in that form, too
-	parser, err := newParser(&cli, append(e.parserOptions(),
+	options := append(e.parserOptions(), onlyCommand(args[0])...)
+	parser, err := newParser(&cli, append(options,
 		kong.Writers(help, e.err),
 		kong.Exit(func(n int) { exited = n; panic(exit(n)) }), // --help
 	)...)

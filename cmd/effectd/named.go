@@ -116,20 +116,6 @@ func (e *env) refuse(err error, refusal *wire.Error) {
 	e.explain(said, n.in(adviceFor(err, refusal)))
 }
 
-// adviseUnknown says what to do about an effect that was shown as unknown.
-func (e *env) adviseUnknown(x *wire.Effect) {
-	if !e.json {
-		e.note("  → %s", e.named(x).in(afterUnknown))
-	}
-}
-
-// adviseUnknowns is adviseUnknown for a list that has some.
-func (e *env) adviseUnknowns() {
-	if !e.json {
-		e.note("  → what is unknown may have happened, so do not ask for it anew; an operator has the services asked: effectd reconcile --all")
-	}
-}
-
 // asks remembers for hints who is about to ask.
 func (e *env) asks(role events.Role, who identity) {
 	if role == events.RoleProducer {

@@ -52,7 +52,7 @@ func (e *env) typed(text string) string {
 	done := 0
 	for _, at := range commandInText.FindAllStringIndex(text, -1) {
 		line := strings.TrimSpace(text[strings.LastIndexByte(text[:at[0]], '\n')+1 : at[0]])
-		command, length := e.commandNamed(text[at[0]:at[1]])
+		command, length := commandNamed(text[at[0]:at[1]])
 		if command == nil || strings.HasPrefix(line, "+") || strings.HasPrefix(line, "-") {
 			continue
 		}
@@ -64,12 +64,13 @@ func (e *env) typed(text string) string {
 }
 
 // commandNamed is the command that a text begins with, and how long its name is; nil if there is none.
-func (e *env) commandNamed(text string) (*kong.Node, int) {
-	node := e.command
-	for node.Parent != nil {
-		node = node.Parent
-	}
+func commandNamed(text string) (*kong.Node, int) {
 	words := strings.Split(text, " ")
+	parser, err := newParser(&cli{}, onlyCommand(words[1])...)
+	if err != nil {
+		return nil, 0
+	}
+	node := parser.Model.Node
 	length := len(words[0])
 	for _, word := range words[1:] {
 		i := slices.IndexFunc(node.Children, func(n *kong.Node) bool { return n.Name == word })

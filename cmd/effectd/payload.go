@@ -10,7 +10,7 @@ import (
 
 // payloadCmd are the commands about protected payloads.
 type payloadCmd struct {
-	Shred payloadShredCmd `cmd:"" help:"Overwrite the protected payload of an effect that is over; the log stays as it is."`
+	Shred payloadShredCmd `cmd:"" help:"Overwrite the kept responses of an effect, and its protected payload once it is terminal; the log stays as it is."`
 }
 
 // payloadShredCmd removes a protected payload for good.
@@ -36,7 +36,8 @@ func (c *payloadShredCmd) Run(e *env) error {
 				p.line("The payload of " + string(x.EffectID) + " is gone already.")
 				return
 			}
-			p.line("The payload of " + string(x.EffectID) + " is shredded. The log can be verified as before.")
+			p.line("The data that was kept for " + string(x.EffectID) + " outside the log is shredded: responses and any protected payload.")
+			p.line("A plain payload stays in the log, which can be verified as before.")
 		})
 		return nil
 	})

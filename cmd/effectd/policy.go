@@ -150,7 +150,7 @@ func (c *policyCheckCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	warnings := []string{}
+	warnings := append([]string{}, loadWarnings(contracts)...)
 	for _, says := range outlived(contracts) {
 		warnings = append(warnings, says+": "+renew)
 	}
@@ -221,6 +221,10 @@ func (c *policyApplyCmd) Run(e *env) error {
 		if err := c.outdated(e, h, node); err != nil {
 			return err
 		}
+	}
+	contracts, _ := c.contracts(e, h) // errors in the files were reported above
+	for _, w := range loadWarnings(contracts) {
+		e.note("warning: %s", plain(w))
 	}
 	e.show(struct {
 		PolicySHA256 events.Digest `json:"policy_sha256"`

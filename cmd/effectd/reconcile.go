@@ -49,6 +49,10 @@ func (c *reconcileCmd) Run(e *env) error {
 			return err
 		}
 		x, err := l.Reconcile(ctx, c.request(id))
+		var refusal *wire.Error
+		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
+			return hint(err, "%s; or accepts the risk: effectd acknowledge EFFECT", e.recoveryOf(*refusal.Effect).hint())
+		}
 		return e.effect(&x, changed(err), true)
 	})
 }
@@ -64,7 +68,7 @@ type asked struct {
 	Outcome  events.Outcome  `json:"outcome,omitzero"`
 	Attempt  *wire.Attempt   `json:"attempt,omitzero"` // that proved nothing
 	Error    *wire.Error     `json:"error,omitzero"`   // the ledger made no attempt
-	resource string          // for people
+	effect   wire.Effect     // as it was listed
 	result   string          // for people
 	tried    bool
 }
@@ -107,12 +111,28 @@ func (c *reconcileCmd) each(ctx context.Context, e *env, l *client.Client) error
 	case err != nil:
 		return changed(err)
 	case all.Unknown+all.Refused > 0:
-		if !e.json {
-			e.note("  → what is still unknown may have happened: look at the service, and state what is proven: effectd settle EFFECT")
-		}
+		c.adviseRemaining(e, items)
 		return exitUnknown
 	}
 	return nil
+}
+
+// adviseRemaining prints the hint for the effects that are still unknown.
+func (c *reconcileCmd) adviseRemaining(e *env, items []asked) {
+	if e.json {
+		return
+	}
+	var remaining []wire.Effect
+	for _, a := range items {
+		if a.State == wire.StateUnknown {
+			remaining = append(remaining, a.effect)
+		}
+	}
+	text := "what is still unknown may have happened: look at the service, and state what is proven: effectd settle EFFECT"
+	if events.Method(c.Method) == events.MethodQuery && e.recoveryOf(remaining...).resubmit {
+		text += "; or resend under the same key, where the contract allows it: effectd reconcile EFFECT --method resubmit_same_key"
+	}
+	e.note("  → %s", text)
 }
 
 // unknown lists what is unknown now.
@@ -124,7 +144,7 @@ func (c *reconcileCmd) unknown(ctx context.Context, l *client.Client) (items []a
 			return nil, err
 		}
 		for _, x := range list.Items {
-			items = append(items, asked{EffectID: x.EffectID, State: x.State, resource: x.Resource})
+			items = append(items, asked{EffectID: x.EffectID, State: x.State, effect: x})
 		}
 		if r.Cursor = list.Cursor; r.Cursor == "" {
 			return items, nil
@@ -176,7 +196,7 @@ func askedPage(p *page, all askedAll) {
 		p.row("EFFECT", "RESOURCE", "RESULT")
 	}
 	for _, a := range all.Items {
-		p.row(string(a.EffectID), a.resource, a.result)
+		p.row(string(a.EffectID), a.effect.Resource, a.result)
 	}
 	p.line(fmt.Sprintf("%d asked about: %d settled, %d still unknown, %d not asked", len(all.Items), all.Settled, all.Unknown, all.Refused))
 }

@@ -40,6 +40,16 @@ func (d data) registered(e *env) map[embedded.OperationVersion]events.Digest {
 	return found
 }
 
+// loadWarnings returns the warnings of operation files, each with its file and line.
+func loadWarnings(contracts []*operation.Contract) (warnings []string) {
+	for _, c := range contracts {
+		for _, w := range c.Warnings() {
+			warnings = append(warnings, w.String())
+		}
+	}
+	return warnings
+}
+
 // renew is what to do about contracts that are [outlived].
 const renew = "this version goes on as it is registered: give the operation a new version with that corrected"
 

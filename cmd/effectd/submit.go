@@ -106,6 +106,18 @@ type submitCmd struct {
 	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"Answer at once (none), when it is admitted, or when its end is known (terminal)."`
 	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, for the end 20s)."`
 	Queue   bool          `help:"Put it into the durable queue instead, and do not wait for a decision."`
+	Retry   bool          `help:"Create the step's next attempt if its latest attempt is retryable; otherwise only repeat the request. Needs --run-id and --causal-id."`
+}
+
+// Validate checks the flags that --retry needs or excludes. kong calls it.
+func (c *submitCmd) Validate() error {
+	switch {
+	case c.Retry && c.Queue:
+		return &usage{"--retry cannot be used with --queue, which may deliver a request twice", ""}
+	case c.Retry && (c.RunID == "" || c.CausalID == ""):
+		return &usage{"--retry needs the --run-id and --causal-id of the step; without them the request is a new step", ""}
+	}
+	return nil
 }
 
 // endWithin is how long a command waits for the end of an effect that names no time:
@@ -131,7 +143,7 @@ func (c *submitCmd) Run(e *env) error {
 			return c.queue(ctx, e, l, r)
 		}
 		x, err := c.ask(ctx, e, l, r)
-		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect {
+		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect && attemptHint(&x) == "" && !isContradicted(&x) {
 			defer e.note("it did not happen; if it is still wanted, ask for it under another --causal-id")
 		}
 		return e.effect(&x, changed(err), true)
@@ -141,7 +153,7 @@ func (c *submitCmd) Run(e *env) error {
 // ask submits the effect, and says at once if a person has to decide before there is anything to
 // wait for.
 func (c *submitCmd) ask(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) (wire.Effect, error) {
-	x, err := l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: wire.WaitNone})
+	x, err := l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: wire.WaitNone, Retry: c.Retry})
 	if err != nil || wire.Awaited(c.Wait)(&x) {
 		return x, err
 	}
@@ -149,6 +161,7 @@ func (c *submitCmd) ask(ctx context.Context, e *env, l *client.Client, r wire.Pr
 		e.note("it waits for approval: effectd pending, effectd approve %s", x.EffectID)
 	}
 	repeat := x.Repeat
+	// The second request only waits. With Retry it could create a further attempt.
 	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitMS(c.Wait, c.Timeout)})
 	x.Repeat = repeat // of the command, not of this question
 	return x, err
@@ -195,9 +208,7 @@ func (e *env) effect(x *wire.Effect, err error, awaited bool) error {
 		return err
 	}
 	e.show(x, func(p *page) { effectPage(p, x, e.now()) })
-	if x.State == wire.StateUnknown && x.Acknowledged == nil {
-		e.adviseUnknown(x)
-	}
+	e.adviseEffect(x)
 	if awaited {
 		return proven(x)
 	}

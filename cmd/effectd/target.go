@@ -96,6 +96,8 @@ func (t *target) callAs(e *env, role events.Role, f func(identity, *client.Clien
 		return err
 	}
 	defer c.Close()
+	e.ledger = c
+	defer func() { e.ledger = nil }()
 	return t.allowed(role, f(who, c))
 }
 

@@ -79,7 +79,7 @@ func TestWithoutLedger(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "none")
 	arguments := map[string]string{
-		"submit": "-t x -o x {}", "prepare": "-t x -o x {}", "admit": "x", "withdraw": "x", "get": "x", "history": "x", "receipt": "x",
+		"submit": "-t x -o x {}", "prepare": "-t x -o x {}", "admit": "x", "withdraw": "x", "get": "x", "history": "x", "receipt": "x", "response": "x",
 		"approve": "x", "deny": "x", "revoke": "x --reason x", "reconcile": "x", "settle": "x --outcome failed --source x --reference x", "acknowledge": "x --reason x",
 		"run get": "x", "run cancel": "x", "run finish": "x succeeded", "mcp": "--task x", "diff": "1", "payload shred": "x",
 		"task open": "x", "task get": "x", "task close": "x", "operation retire": "x 1", "policy test": "usage_test.go",
@@ -160,4 +160,19 @@ func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 	here.env = map[string]string{"EFFECTD_DATA": "other"}
 	here.run(t, "user", "list").want(t, 1).says(t, filepath.Join(here.dir, "other"))
 	here.run(t, "user", "list", "--data", defaultData).want(t, 0)
+}
+
+// A parser that is limited to one command has exactly that command.
+func TestOnlyCommand(t *testing.T) {
+	t.Parallel()
+	all, err := newParser(&cli{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range all.Model.Children {
+		one, err := newParser(&cli{}, onlyCommand(command.Name)...)
+		if err != nil || len(one.Model.Children) != 1 || one.Model.Children[0].Name != command.Name {
+			t.Errorf("%s: %v", command.Name, err)
+		}
+	}
 }

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Hints about the next step for an effect. None of them may lead to a second execution.
+
+const (
+	unknownWarning = "it may have happened, so do not ask for it anew; "
+	settleHint     = "an operator states what is proven: effectd settle EFFECT"
+	queryHint      = "an operator queries the service: effectd reconcile EFFECT"
+	resubmitHint   = "an operator resends it under the same key: effectd reconcile EFFECT --method resubmit_same_key"
+)
+
+// A recovery lists the reconciliation methods that are available for unknown effects.
+type recovery struct{ query, resubmit bool }
+
+// hint returns the hint for one unknown effect.
+func (r recovery) hint() string {
+	var ways []string
+	if r.query {
+		ways = append(ways, queryHint)
+	}
+	if r.resubmit {
+		ways = append(ways, resubmitHint)
+	}
+	return unknownWarning + strings.Join(append(ways, settleHint), "; or ")
+}
+
+// recoveryOf returns the methods that the contract of at least one of the effects declares. If a
+// contract cannot be read, it assumes a query, which is always safe to try.
+func (e *env) recoveryOf(effects ...wire.Effect) (r recovery) {
+	if e.ledger == nil || len(effects) == 0 {
+		return recovery{query: true}
+	}
+	registered, _ := e.ledger.Operations(e.ctx) // a hint is not worth a failure
+	for _, x := range effects {
+		i := slices.IndexFunc(registered.Items, func(o wire.Operation) bool { return o.Name == x.Operation && o.Version == x.Version })
+		if i < 0 {
+			r.query = true
+			continue
+		}
+		o := registered.Items[i]
+		keyIsValid := x.IdempotencyUntil.IsZero() || e.now().Before(x.IdempotencyUntil.Time())
+		r.query = r.query || o.Supports[string(events.GuaranteeQuery)]
+		r.resubmit = r.resubmit || o.Supports[string(events.GuaranteeResubmitSameKey)] && keyIsValid && !o.Retired
+	}
+	return r
+}
+
+// adviseUnknown prints the hint for an unknown effect.
+func (e *env) adviseUnknown(x *wire.Effect) {
+	if !e.json {
+		e.note("  → %s", e.named(x).in(e.recoveryOf(*x).hint()))
+	}
+}
+
+// adviseUnknowns prints the hint for a list that contains unknown effects. The caller passes those
+// that it has.
+func (e *env) adviseUnknowns(effects ...wire.Effect) {
+	if e.json {
+		return
+	}
+	text := "what is unknown may have happened, so do not ask for it anew; an operator queries the services: effectd reconcile --all"
+	if e.recoveryOf(effects...).resubmit {
+		text += "; or resends under the same key, where the contract allows it: effectd reconcile --all --method resubmit_same_key"
+	}
+	e.note("  → %s", text)
+}
+
+// attemptHint returns the hint for an effect that has a later attempt or can have one. It returns
+// "" for any other effect.
+func attemptHint(x *wire.Effect) string {
+	switch {
+	case x.LatestAttempt != "":
+		return "this step has a later attempt: effectd get " + shellWord(string(x.LatestAttempt))
+	case !x.Retryable:
+		return ""
+	}
+	delay := ""
+	if x.RetryAfterMS > 0 {
+		delay = "wait " + duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requests, then "
+	}
+	return "it did not happen; to try again, " + delay + "submit the same request with --retry --run-id " +
+		shellWord(string(x.RunID)) + " --causal-id " + shellWord(stepOf(x))
+}
+
+// stepOf returns the causal id under which the effect's step was submitted. Attempt n > 1 has that
+// id followed by "#n".
+func stepOf(x *wire.Effect) string {
+	if x.RetryNumber == 0 {
+		return string(x.CausalID)
+	}
+	return strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber))
+}
+
+// isContradicted reports whether later evidence disputes the outcome of the effect or of an
+// earlier attempt of its step.
+func isContradicted(x *wire.Effect) bool {
+	return len(x.Contradicted) > 0 || x.Reason == events.ReasonContradicted
+}
+
+// afterEnd returns the hint for an effect whose authority has ended. It suggests a new step only
+// if the effect provably did not happen and cannot be retried.
+func afterEnd(x *wire.Effect) string {
+	switch {
+	case x.State == wire.StateUnknown:
+		return recovery{query: true}.hint() // a resubmission needs valid authority
+	case attemptHint(x) != "":
+		return attemptHint(x)
+	case isContradicted(x):
+		return "this step may have taken effect after all, so do not submit it again; see the evidence: effectd get --run-id RUN --causal-id ID"
+	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
+		return "it was never sent; if it is still wanted, ask anew, under another --causal-id, with a valid task, run and operation"
+	case x.State == wire.StateSettled:
+		return "see its outcome: effectd get EFFECT"
+	}
+	return "wait for its outcome: effectd get EFFECT --wait terminal"
+}
+
+// adviseEffect prints the hints for an effect that a command has shown.
+func (e *env) adviseEffect(x *wire.Effect) {
+	if x.State == wire.StateUnknown && x.Acknowledged == nil {
+		e.adviseUnknown(x)
+	}
+	if next := attemptHint(x); next != "" {
+		e.note("  → %s", next)
+	}
+	if !e.json && x.State == wire.StateSettled && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
+		e.note("  → an operator can read the service's response, if it was kept: effectd response %s", x.EffectID)
+	}
+}

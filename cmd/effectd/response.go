@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// responseCmd shows the response that the service gave to an effect.
+type responseCmd struct {
+	target
+	which
+}
+
+// Run implements the command.
+func (c *responseCmd) Run(e *env) error {
+	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		ref := c.named()
+		r, err := l.Response(ctx, wire.ResponseRequest{
+			EffectID: ref.EffectID, RunID: ref.RunID, CausalID: ref.CausalID,
+			IntentSHA256: ref.IntentSHA256, IdempotencyKey: ref.IdempotencyKey,
+		})
+		if err == nil {
+			e.show(r, func(p *page) { responsePage(p, &r) })
+		}
+		return err
+	})
+	if errors.Is(err, client.ErrDenied) {
+		return hint(err, "act as an operator; an external NATS server that an earlier version configured must load the new permissions: effectd nats-config")
+	}
+	return err
+}
+
+// responsePage prints the status, the headers and the body. The page escapes control characters,
+// so only --json gives the exact body.
+func responsePage(p *page, r *wire.Response) {
+	p.field("effect", string(r.EffectID))
+	p.field("status", number(r.Status))
+	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
+		p.field("header", name+": "+r.Headers[name])
+	}
+	p.field("encoding", r.Encoding)
+	if r.Truncated {
+		p.field("truncated", "yes: only the beginning of the body was kept")
+	}
+	if r.Body != "" {
+		p.line("")
+	}
+	for line := range strings.Lines(r.Body) {
+		p.line(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+	}
+}
