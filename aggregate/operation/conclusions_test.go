@@ -84,3 +84,22 @@ func TestExamineReadsTheWholePrecondition(t *testing.T) {
 	wantDoubt(t, post("body: precondition.n + 1", "precondition: {from: string(precondition.n), required: true}"), "")
 	wantDoubt(t, post(body, "precondition: {from: precondition.rv}"), "9 adapter.body: not computable for a request without a precondition")
 }
+
+// A sample response has members of the types that the expressions need, so a working file gets no
+// warning.
+func TestExamineBuildsMatchingResponses(t *testing.T) {
+	for _, tc := range []struct{ when, next string }{
+		{"response.json.ok && !response.json.failed && response.json.n > 1", `response.json.more ? "/p?after=" + response.json.data[size(response.json.data) - 1].id : null`},
+		{"response.json.text.contains(idempotency_key) && !has(response.json.a.error)", `response.json.more ? "/p?" + url.encode(response.json.cursor) : null`},
+		{"response.json.uid == precondition.uid && response.json.a.?b.orValue('') == 'c'", "response.links.?next"},
+	} {
+		text := post("", "precondition: {header: If-Match, from: precondition.uid}\nreconcile:\n  query: {url: 'https://api.example/', next: "+quoted(tc.next)+
+			"}\n  rules: [{when: "+quoted(tc.when)+", outcome: succeeded}]")
+		if x, says := examined(t, text); says != "" || x.Rules != 1 {
+			t.Errorf("%s: %+v", tc.when, x)
+		}
+	}
+	wantDoubt(t, post("", strings.Replace(querySection, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: not computable")
+	// An expression that only parses must not stop the examination.
+	readsOf("contains()", "a.encode()", "children(a)", "a.orValue()").made("x", "a")
+}

@@ -239,7 +239,7 @@ func (x *examiner) sent(s sample) {
 }
 
 func readsOf(sources ...string) *reads {
-	r := &reads{equals: map[string][]any{}, unbound: map[string][]any{}}
+	r := &reads{equals: map[string][]any{}, unbound: map[string][]any{}, hints: map[string]any{}, absent: map[string]bool{}}
 	for _, source := range sources {
 		r.in(source)
 	}

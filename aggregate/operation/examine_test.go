@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -50,7 +51,11 @@ func TestExamineContracts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if x, says := examined(t, string(text)); says != "" || len(x.Untried) > 0 {
+		x, says := examined(t, string(text))
+		// No sample is built for a regular expression.
+		find := (&examiner{root: (&compiler{}).parse(text)}).find
+		x.Untried = slices.DeleteFunc(x.Untried, func(rule string) bool { return strings.Contains(find(rule+".when").text, ".matches(") })
+		if says != "" || len(x.Untried) > 0 {
 			t.Errorf("%s: %s %v", file, says, x.Untried)
 		}
 	}

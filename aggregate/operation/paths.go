@@ -18,6 +18,8 @@ type reads struct {
 	equals  map[string][]any
 	unbound map[string][]any // variables of a comprehension, and what they stand for
 	known   map[string]any   // values of variables, such as idempotency_key
+	hints   map[string]any   // by path: a value of the type that an operator needs
+	absent  map[string]bool  // paths that occur in !has(…)
 }
 
 func (r *reads) in(source string) {
@@ -49,9 +51,15 @@ func (r *reads) path(e ast.Expr) []any {
 				return append(slices.Clip(of), args[1].AsLiteral().Value())
 			}
 		}
-		if args := call.Args(); selects && args[1].Kind() == ast.LiteralKind {
+		if args := call.Args(); selects {
+			var step any = int64(0) // a computed index, such as size(list) - 1
+			if args[1].Kind() == ast.LiteralKind {
+				step = args[1].AsLiteral().Value()
+			} else if args[1].AsCall().FunctionName() != operators.Subtract {
+				return nil
+			}
 			if of := r.path(args[0]); of != nil {
-				return append(slices.Clip(of), args[1].AsLiteral().Value())
+				return append(slices.Clip(of), step)
 			}
 		}
 	case ast.ComprehensionKind:
@@ -89,6 +97,7 @@ func (r *reads) walk(e ast.Expr) {
 			r.walk(arg)
 		}
 		r.compared(call)
+		r.hint(call)
 	case ast.ListKind:
 		for _, item := range e.AsList().Elements() {
 			r.walk(item)
@@ -125,10 +134,7 @@ func (r *reads) compared(call ast.CallExpr) {
 		key := keyOf(p)
 		switch call.FunctionName() {
 		case operators.Equals:
-			r.equals[key] = append(r.equals[key], literal(other)...)
-			if value, ok := r.known[other.AsIdent()]; ok {
-				r.equals[key] = append(r.equals[key], value)
-			}
+			r.equals[key] = append(r.equals[key], r.constant(other)...)
 		case operators.In:
 			if i == 0 && other.Kind() == ast.ListKind {
 				for _, item := range other.AsList().Elements() {
@@ -136,6 +142,68 @@ func (r *reads) compared(call ast.CallExpr) {
 				}
 			}
 		}
+	}
+}
+
+// hint notes the values that the operands of a call need so that it can be evaluated and is true.
+func (r *reads) hint(call ast.CallExpr) {
+	note := func(e ast.Expr, value any) {
+		if p := r.path(e); p != nil && !isPresenceTest(e) {
+			r.hints[keyOf(p)] = value
+		}
+	}
+	args := call.Args()
+	if len(args) == 0 {
+		return
+	}
+	switch call.FunctionName() {
+	case operators.Conditional:
+		note(args[0], true)
+	case operators.LogicalAnd, operators.LogicalOr:
+		note(args[0], true)
+		note(args[1], true)
+	case operators.LogicalNot:
+		note(args[0], false)
+		if isPresenceTest(args[0]) {
+			r.absent[keyOf(r.path(args[0]))] = true
+		}
+	case operators.Add:
+		if slices.ContainsFunc(args, isConcatenation) {
+			note(args[0], "x1")
+			note(args[1], "x1")
+		}
+	case "contains", "startsWith", "endsWith":
+		for _, value := range r.constant(args[0]) {
+			note(call.Target(), value)
+		}
+	case "encode", "decode": // base64 and url
+		note(args[0], "eDE=")
+	}
+}
+
+func isPresenceTest(e ast.Expr) bool { return e.Kind() == ast.SelectKind && e.AsSelect().IsTestOnly() }
+
+// isConcatenation reports whether e is a string literal, or a sum that contains one.
+func isConcatenation(e ast.Expr) bool {
+	if e.Kind() == ast.LiteralKind {
+		return e.AsLiteral().Type() == types.StringType
+	}
+	return e.AsCall().FunctionName() == operators.Add && slices.ContainsFunc(e.AsCall().Args(), isConcatenation)
+}
+
+// constant returns the value of a literal or of a scalar in a known variable, or nothing.
+func (r *reads) constant(e ast.Expr) []any {
+	var value any = r.known
+	for _, step := range r.path(e) {
+		members, _ := value.(map[string]any)
+		name, _ := step.(string)
+		value = members[name]
+	}
+	switch value.(type) {
+	case string, int64, float64, bool:
+		return []any{value}
+	default:
+		return literal(e)
 	}
 }
 
@@ -163,6 +231,11 @@ func (r *reads) made(filler any, below ...any) any {
 			continue
 		}
 		value := filler
+		if hint, ok := r.hints[keyOf(p)]; ok {
+			value = hint
+		} else if r.absent[keyOf(p)] && len(p) > len(below) && len(r.equals[keyOf(p)]) == 0 {
+			p, value = p[:len(p)-1], map[string]any{}
+		}
 		if wanted := r.equals[keyOf(p)]; len(wanted) > 0 {
 			value = wanted[0]
 		}

@@ -37,7 +37,9 @@ func (x *examiner) answersFor(rule *node, s sample) (out []Response) {
 	}
 	collect(rule)
 	in, r := x.input(s), readsOf()
-	r.known = map[string]any{"idempotency_key": string(x.KeySent(in.IdempotencyKey)), "effect_id": string(in.EffectID), "provider_ref": in.ProviderRef}
+	v := x.scope(in)
+	r.known = map[string]any{"payload": v.payload, "precondition": v.precondition,
+		"idempotency_key": string(x.KeySent(in.IdempotencyKey)), "effect_id": string(in.EffectID), "provider_ref": in.ProviderRef}
 	for _, source := range sources {
 		r.in(source)
 	}
