@@ -141,7 +141,7 @@ func TestOpenRefuses(t *testing.T) {
 	for name, bad := range map[string]string{
 		"unknown type":            strings.Replace(good, `"task-closed"`, `"task-reopened"`, 1),
 		"unknown event version":   strings.Replace(good, `"type":"task-closed","v":1`, `"type":"task-closed","v":2`, 1),
-		"unknown entry version":   strings.Replace(good, `"v":1,"writer"`, `"v":3,"writer"`, 1),
+		"unknown entry version":   strings.Replace(good, `"v":1,"writer"`, `"v":`+strconv.Itoa(LogFormat+1)+`,"writer"`, 1),
 		"unknown entry member":    strings.Replace(good, `,"writer"`, `,"w":1,"writer"`, 1),
 		"unknown event member":    strings.Replace(good, `,"tenant"`, `,"t":1,"tenant"`, 1),
 		"unknown data member":     strings.Replace(good, `{"reason":"x"}`, `{"reason":"x","who":1}`, 1),
@@ -221,6 +221,15 @@ func fill(t *rapid.T, v reflect.Value) {
 		}
 		v.Set(reflect.ValueOf(Amounts(rapid.MapOfN(rapid.Map(rapid.StringMatching(`[a-z0-9_-]{1,4}`), func(s string) Unit { return Unit(s) }),
 			rapid.Int64Range(0, MaxAmount), 0, 4).Draw(t, "amounts"))))
+		return
+	case reflect.TypeFor[References]():
+		references := References{}
+		for _, member := range rapid.SliceOfN(rapid.String(), 0, 3).Draw(t, "members") {
+			var r Reference
+			fill(t, reflect.ValueOf(&r).Elem())
+			references[member] = r
+		}
+		v.Set(reflect.ValueOf(references))
 		return
 	case dataType:
 		return

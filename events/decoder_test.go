@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // agree compares the two decoders: what the own one takes, the library reads as the same.
@@ -81,7 +83,7 @@ func TestDecoderOfDamagedEntries(t *testing.T) {
 		whole = append(whole, string(sealRaw(string(CanonicalOf(&e)))))
 	}
 	whole = append(whole, string(Seal(usualEntry()).Body))
-	for range 100_000 {
+	for range tiertest.Pick(5_000, 100_000, 100_000) {
 		body := whole[random.IntN(len(whole))]
 		from := random.IntN(len(body))
 		to := min(len(body), from+random.IntN(4))

@@ -218,10 +218,30 @@ var grownData = map[string]Data{
 		Context: Context{V: Format, Tenant: "main", Principal: "producer", Auth: Auth{Source: "nkey", Strength: "signature", UserID: sampleFirstKey},
 			RunID: sampleContext.RunID, CausalID: sampleContext.CausalID},
 	},
+	"prepared.retry": Prepared{
+		Binding: retryBinding(), BindingDigest: DigestOf(retryBinding()), RequestSHA256: digest("request"), Context: sampleContext,
+		Payload: samplePayload, OnPermit: OnPermitAdmit,
+	},
+	"settled.retry": Settled{Outcome: OutcomeNoEffect, Reason: ReasonClassified, Cost: Amounts{}, Retry: true, RetryAfterMS: 2000,
+		Evidence: Evidence{Source: "adapter", Status: 429, Rule: "outcomes[1]", Result: Raw(`{"code":"rate_limit"}`)}},
+	"settled.sealed-result": Settled{Outcome: OutcomeSucceeded, Reason: ReasonClassified, Cost: Amounts{},
+		Evidence: Evidence{Source: "adapter", Status: 201, Rule: "outcomes[0]", ResultSealed: "c2VhbGVk"}},
 	"prepared.protected": Prepared{
 		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
 		PayloadRef: "effects.payload.main." + string(sampleBinding.PayloadSHA256), Exposed: Raw(`{"account":"a-1"}`), OnPermit: OnPermitAdmit,
 	},
+}
+
+// retryBinding returns a binding with the members of format 3.
+func retryBinding() Binding {
+	b := sampleBinding
+	b.References = References{
+		"charge":   {EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K50", ProviderRef: "ch_88123", Result: Raw(`{"amount":1999}`)},
+		"customer": {EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K51"},
+	}
+	b.Retry = &Retry{FirstCausalID: "invoice-9931", FirstClaimAt: at("2026-03-14T09:20:00Z"),
+		FirstEffectID: "01JZ8M6B7C8D9E0F1G2H3J4K52", Number: 3, Previous: "01JZ8M6B7C8D9E0F1G2H3J4K53"}
+	return b
 }
 
 // sampleEvent wraps data in a full envelope.

@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // windows are what is gathered before it is stored: nothing, as when a log is followed, or
@@ -180,7 +182,7 @@ func crashed(d *disk, unsynced int, seed uint64) *vfs.MemFS {
 
 // step thins out the crossings: a prime, so that repeated patterns are met at
 // different places.
-const step = 5
+var step = tiertest.Pick[int64](23, 5, 5)
 
 // P6: a file operation that fails, once or from then on, is reported; the
 // projection goes on, and what is stored is the fold of a prefix.

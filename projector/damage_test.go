@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // rebuilds says that the directory is refused, removes it and rebuilds it.
@@ -138,7 +139,7 @@ func TestDamagedFiles(t *testing.T) {
 // places are the bytes to flip, and -1 for the loss of the file.
 func places(size int64) []int64 {
 	out := []int64{-1}
-	for at := int64(0); at < size; at += 1 + size/12 {
+	for at := int64(0); at < size; at += 1 + size/tiertest.Pick[int64](2, 12, 12) {
 		out = append(out, at)
 	}
 	return out

@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // P2, P10: a projection that takes over the states of a writer, which is evicted to its views, is the
@@ -17,7 +18,7 @@ import (
 func TestFoldedIsTheFold(t *testing.T) {
 	w, files := newWorld(t), vfs.NewMem()
 	w.folded = map[events.Digest]*aggregate.State{}
-	taken := 0
+	taken, entries := 0, tiertest.Pick(120, 300, 300)
 	begin := func() *Projection {
 		p, err := Open("p", Options{FS: files, Resident: 1, Folded: func(sum events.Digest) *aggregate.State {
 			s := w.folded[sum]
@@ -48,7 +49,7 @@ func TestFoldedIsTheFold(t *testing.T) {
 	}
 	look()
 	rapid.Custom(func(random *rapid.T) int {
-		for n := 1; len(w.entries) < 300; n++ {
+		for n := 1; len(w.entries) < entries; n++ {
 			w.grow(random, 1)
 			if n%37 == 0 {
 				p.fault.set(errors.New("the disk is gone"))
@@ -73,7 +74,7 @@ func TestFoldedIsTheFold(t *testing.T) {
 		}
 		return 0
 	}).Example(6)
-	if taken < 150 || !p.State().Evicted() {
+	if taken < entries/2 || !p.State().Evicted() {
 		t.Errorf("%d states were taken", taken)
 	}
 	if p.State().Digest() != plain.Digest() || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // nightly is an audit that ends now and then, and goes on from its files.
@@ -53,7 +54,7 @@ func (n *nightly) again() {
 // An audit that ends again and again folds the same state of a good log, and finds nothing in it:
 // also behind gaps in its history.
 func TestAuditFromItsFiles(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range tiertest.Pick[uint64](2, 12, 50) {
 		pick := rand.New(rand.NewPCG(seed, 77)).IntN
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%4 > 0}
 		w.Pick = pick

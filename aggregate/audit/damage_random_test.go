@@ -8,12 +8,13 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // An audit finds as much in a damaged log, gaps in its history among it, wherever it has what is
 // over (U5).
 func TestRandomDamage(t *testing.T) {
-	for seed := range uint64(140) {
+	for seed := range tiertest.Pick[uint64](30, 140, 1000) {
 		pick := rand.New(rand.NewPCG(seed, 5)).IntN
 		d := damagedOf(&story{World: gappy(pick)})
 		some := func() (entry int, ev *events.Event) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -155,7 +156,7 @@ func TestDamageIsFoundAmongMany(t *testing.T) {
 		t.Errorf("%d kinds", len(kinds))
 	}
 	for i, c := range kinds {
-		if testing.Short() && i%8 != 0 {
+		if i%tiertest.Pick(8, 1, 1) != 0 {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {
@@ -217,7 +218,7 @@ func TestForeignBytesAreFound(t *testing.T) {
 		{"no JSON", audit.CorruptEntry, []byte("{")},
 		{"not canonical", audit.CorruptEntry, append([]byte(" "), entries[3].Body...)},
 		{"truncated", audit.CorruptEntry, entries[3].Body[:len(entries[3].Body)/2]},
-		{"another version", audit.UnknownVersion, events.Seal(events.Entry{V: 3, Seq: 4, Events: entries[3].Events, Time: entries[3].Time}).Body},
+		{"another version", audit.UnknownVersion, events.Seal(events.Entry{V: events.LogFormat + 1, Seq: 4, Events: entries[3].Events, Time: entries[3].Time}).Body},
 	} {
 		a := audit.New()
 		for i := range entries[:3] {

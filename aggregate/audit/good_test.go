@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/effectd/effectd/aggregate"
@@ -79,38 +80,90 @@ func TestDecidedLogsPass(t *testing.T) {
 	})
 }
 
-// TestNoLogBreaksTheAudit: entries torn out, repeated and swapped give findings,
-// never a panic (U2).
+// TestNoLogBreaksTheAudit swaps, duplicates and redirects events of a valid log. The audit must
+// read the whole log without a panic (U2). It must accept the unchanged log, and report a finding
+// no later than the first event that is obviously out of order.
 func TestNoLogBreaksTheAudit(t *testing.T) {
+	disordered := 0
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 		w.Pick = picks(t)
 		for range 80 {
 			w.Step()
 		}
-		var all []events.Event
-		for i := range w.Entries {
-			all = append(all, w.Entries[i].Events...)
+		d := damagedOf(&story{World: w.World})
+		if r := audited(d.chained()); r.First != nil {
+			t.Fatalf("finding in the unchanged log: %+v", *r.First)
 		}
-		for range 1 + w.Pick(10) {
-			i, j := w.Pick(len(all)), w.Pick(len(all))
-			switch w.Pick(3) {
-			case 0:
-				all[i], all[j] = all[j], all[i]
-			case 1:
-				all[i] = all[j]
-			case 2:
-				all[i].EffectID = all[j].EffectID
+		var all []*events.Event
+		for i := range d.log {
+			for j := range d.log[i].Events {
+				all = append(all, &d.log[i].Events[j])
 			}
 		}
-		a, prev := audit.New(), events.ZeroDigest
-		for i := range all {
-			e := events.Seal(events.Entry{V: 1, LedgerID: rehearsal.LedgerID, Seq: uint64(i + 1), Prev: prev, Time: all[i].Time, Writer: "W", Events: all[i : i+1]})
-			prev = e.SHA256
+		for range 1 + w.Pick(10) {
+			x, y := all[w.Pick(len(all))], all[w.Pick(len(all))]
+			before := *x
+			switch w.Pick(3) {
+			case 0:
+				moveEvent(x, *y)
+				moveEvent(y, before)
+			case 1:
+				moveEvent(x, *y)
+			case 2:
+				x.EffectID = y.EffectID
+			}
+		}
+		a := audit.New()
+		for _, e := range d.chained() {
 			a.Entry(e)
 		}
-		a.Report()
+		r := a.Report()
+		if r.Entries != int64(len(d.log)) || r.Events != int64(len(all)) {
+			t.Fatalf("read %d of %d entries, %d of %d events", r.Entries, len(d.log), r.Events, len(all))
+		}
+		violated := slices.ContainsFunc(r.Rules, func(r audit.Rule) bool { return r.Violations > 0 })
+		if violated != (r.First != nil) {
+			t.Fatalf("the first finding is %+v, but the rules report %+v", r.First, r.Rules)
+		}
+		if at, found := firstDisorder(d.log); found {
+			disordered++
+			if r.First == nil || at.Less(r.First.Position) {
+				t.Fatalf("event %s is out of order, but the first finding is %+v", at, r.First)
+			}
+		}
 	})
+	if disordered == 0 {
+		t.Error("no damaged log had an event out of order")
+	}
+}
+
+// moveEvent overwrites an event but keeps its id and time, which alone would reveal the change.
+func moveEvent(to *events.Event, from events.Event) {
+	from.ID, from.Time = to.ID, to.Time
+	*to = from
+}
+
+// firstDisorder finds the first permit, admission, claim or settlement that occurs twice, or
+// before its effect is prepared.
+func firstDisorder(log []events.Entry) (events.Position, bool) {
+	type fact struct {
+		effect events.EffectID
+		what   events.Type
+	}
+	seen := map[fact]bool{}
+	for i := range log {
+		for j, ev := range log[i].Events {
+			switch ev.Type {
+			case events.TypePermitted, events.TypeAdmitted, events.TypeDispatched, events.TypeSettled:
+				if seen[fact{ev.EffectID, ev.Type}] || !seen[fact{ev.EffectID, events.TypePrepared}] {
+					return position(i, j), true
+				}
+			}
+			seen[fact{ev.EffectID, ev.Type}] = true
+		}
+	}
+	return events.Position{}, false
 }
 
 // TestApprovalUnderANewerPolicy: an approval counts when policy has come to allow

@@ -6,6 +6,8 @@ import (
 	"net"
 	"syscall"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // Nobody is given the port, who names it has it, again and again, and without him
@@ -28,7 +30,7 @@ func TestFree(t *testing.T) {
 		c.Close()
 		l.Close()
 	}
-	for range 20_000 { // as many as there are to give, and more
+	for range tiertest.Pick(500, 20_000, 20_000) { // 20,000 exceeds the ephemeral ports
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -17,11 +18,9 @@ const official = "../../bin/node_modules/@asyncapi/specs/schemas/3.0.0.json"
 
 // The document is one of AsyncAPI 3.0.
 func TestAsyncAPIIsValid(t *testing.T) {
+	tiertest.System(t)
 	text, err := os.ReadFile(filepath.FromSlash(official))
-	switch {
-	case err != nil && os.Getenv("EFFECTD_TEST_ALL") != "":
-		t.Fatal(err)
-	case err != nil:
+	if err != nil {
 		t.Skipf("the schema of AsyncAPI is not installed: %v", err)
 	}
 	of, err := jsonschema.UnmarshalJSON(strings.NewReader(string(text)))

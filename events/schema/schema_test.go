@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/effectd/effectd/events"
@@ -14,7 +15,7 @@ import (
 
 func compile(t *testing.T, name string) *jsonschema.Schema {
 	t.Helper()
-	text, ok := All()[name]
+	text, ok := schemas()[name]
 	if !ok {
 		t.Fatalf("no schema %s", name)
 	}
@@ -33,6 +34,9 @@ func compile(t *testing.T, name string) *jsonschema.Schema {
 	}
 	return s
 }
+
+// schemas generates all schemas once.
+var schemas = sync.OnceValue(All)
 
 func validate(t *testing.T, s *jsonschema.Schema, body string) error {
 	t.Helper()

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -39,7 +41,7 @@ func TestGo(t *testing.T) {
 
 // Who comes while it is closed is served once, and waited for by the next Close.
 func TestGoBesideClose(t *testing.T) {
-	for range 200_000 {
+	for range tiertest.Pick(10_000, 200_000, 200_000) {
 		var w Workers
 		var done atomic.Int64
 		var asking sync.WaitGroup

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -114,6 +115,7 @@ func TestHarm(t *testing.T) {
 
 // F3: a stream that is deleted while nothing happens is made anew before something does.
 func TestDeletedInSilence(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := tellQuietly(t)
 	s.adds(1, 3)

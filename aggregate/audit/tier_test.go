@@ -1,0 +1,5 @@
+package audit_test
+
+import "github.com/effectd/effectd/events/tiertest"
+
+func init() { tiertest.Rapid(tiertest.Pick(25, 100, 500)) }

@@ -1,0 +1,5 @@
+package aggregate_test
+
+import "github.com/effectd/effectd/events/tiertest"
+
+func init() { tiertest.Rapid(tiertest.Pick(10, 100, 500)) }
