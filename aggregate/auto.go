@@ -42,7 +42,12 @@ func (s *State) NextAuto() (events.EffectID, events.Instant) {
 
 // autoAt is when the ledger may ask about an effect by itself; zero for never.
 func (s *State) autoAt(e *Effect) events.Instant {
-	if e == nil || e.State != wire.StateUnknown || e.Running() != nil || e.tried() >= MaxAttempts {
+	switch {
+	case e == nil || e.Running() != nil:
+		return 0
+	case e.Polling != nil:
+		return e.Polling.Next
+	case e.State != wire.StateUnknown || e.tried() >= MaxAttempts:
 		return 0
 	}
 	o := s.contract(&e.Prepared.Binding)

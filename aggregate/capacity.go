@@ -27,7 +27,7 @@ func (e *Effect) later() int64 {
 	}
 	c := &e.Prepared.Context
 	ids := 2 * int64(len(c.RunID)+len(c.CausalID)+len(e.TaskID())) // quotes are escaped
-	settled := settledBytes + ids + costBytes*int64(len(e.Prepared.Binding.MaxCost))
+	settled := settledBytes + ids + costBytes*int64(len(e.Prepared.Binding.MaxCost)) + e.resultSpace()
 	running := int64(0)
 	if e.Running() != nil {
 		running = doubtBytes + ids
@@ -47,6 +47,18 @@ func (e *Effect) later() int64 {
 		}
 	}
 	return 0
+}
+
+// resultSpace returns the number of bytes that a result can add to the effect's outcome.
+func (e *Effect) resultSpace() int64 {
+	const memberBytes = 32
+	switch {
+	case !e.ExpectsResult:
+		return 0
+	case e.Prepared.PayloadRef != "":
+		return events.MaxSealedResult + memberBytes
+	}
+	return events.MaxResult + memberBytes
 }
 
 // Held is what counts against the limit of live bytes: the records, and the room that is
@@ -85,7 +97,7 @@ func (s *State) mayFill() bool {
 		record = math.MaxInt64 / 8
 	}
 	most := s.mostHeld(Prepare{})
-	return most != math.MaxInt64 && s.Held() > most-4*record-settledProof*4
+	return most != math.MaxInt64 && s.Held() > most-4*record-4*(settledProof+events.MaxSealedResult)
 }
 
 // decideWithinCapacity decides a command, and refuses it if it would leave more than there is room
@@ -109,7 +121,8 @@ func (s *State) admissionRoom(e *Effect) int64 {
 	if s.Format() < 2 {
 		return 0
 	}
-	return (&Effect{State: wire.StateAdmitted, Prepared: e.Prepared}).later()
+	expectsResult := s.contract(&e.Prepared.Binding).Contract.HasResult()
+	return (&Effect{State: wire.StateAdmitted, Prepared: e.Prepared, ExpectsResult: expectsResult}).later()
 }
 
 // fork returns the state as it is, and goes on on a branch.
@@ -120,13 +133,21 @@ func (s *State) fork() State {
 	return before
 }
 
-// bounded is the result with no more evidence than there is room for.
-func (s *State) bounded(r Result) Result {
-	r = r.bounded()
-	if s.Format() < 2 {
-		return r
+// bounded returns a result about e without the parts that the log must not or cannot store.
+func (s *State) bounded(e *Effect, r Result) Result {
+	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
+	r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // they have their own limits
+	if r = r.bounded(); s.Format() >= 2 {
+		r = r.within(settledProof)
 	}
-	return r.within(settledProof)
+	switch {
+	case !e.ExpectsResult:
+	case e.Prepared.PayloadRef == "" && len(result) <= events.MaxResult:
+		r.Evidence.Result = result
+	case e.Prepared.PayloadRef != "" && sizeOf(&sealed) <= events.MaxSealedResult+len(`""`):
+		r.Evidence.ResultSealed = sealed
+	}
+	return r
 }
 
 // passing is a result as it is kept of what settles nothing by itself.
@@ -149,6 +170,7 @@ func sizeOf(v any) (size int) {
 func (r Result) within(most int) Result {
 	e := &r.Evidence
 	for _, shorten := range []func(){
+		func() { e.Result, e.ResultSealed = nil, "" },
 		func() { e.Named = events.CanonicalOf("too large to keep") },
 		func() { e.Detail = "" },
 		func() { e.Reference, e.Rule = "", "" },

@@ -36,7 +36,11 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,
 		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256}
 	if i := t.s.contract(&e.Prepared.Binding).Contract.Idempotency; i != nil && i.Retention > 0 {
-		claim.IdempotencyUntil = t.in.At.Add(i.Retention)
+		firstClaim := t.in.At
+		if r := e.Prepared.Binding.Retry; r != nil && r.FirstClaimAt != 0 {
+			firstClaim = r.FirstClaimAt
+		}
+		claim.IdempotencyUntil = firstClaim.Add(i.Retention)
 	}
 	t.about(e, events.SystemActor, claim)
 	t.d.Claimed = true
@@ -73,7 +77,7 @@ func (c Report) decide(t *draft) *wire.Error {
 	if t.s.Format() < 2 {
 		c.Result.Evidence.Cleanup = nil
 	}
-	c.Result = t.founded(e, t.s.bounded(c.Result))
+	c.Result = t.founded(e, t.s.bounded(e, c.Result))
 	passing := t.s.passing(c.Result).Evidence
 	known := e.knows(c.Result.Evidence) || e.knows(passing)
 	switch {
@@ -129,6 +133,9 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleAs) {
 	cost, overrun, invalid := charge(e, r)
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
 		CostInvalid: invalid, Overrun: overrun, ProviderRef: r.ProviderRef, Late: as.late, AuditIncomplete: as.auditIncomplete, AttemptID: as.attempt}
+	if t.s.allowsRetry(e, r) {
+		settled.Retry, settled.RetryAfterMS = true, min(max(r.RetryAfterMS, 0), wire.MaxMS)
+	}
 	if as.signed != nil {
 		settled.Statement, settled.Signature, settled.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		settled.WebAuthn = as.signed.WebAuthn
@@ -161,6 +168,7 @@ func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
 	}
 	t.about(e, actor, events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Cost: extra})
 	t.d.Repeat = false
+	t.endUnclaimedAttempt(e)
 }
 
 // spent is what a settled effect has cost its tasks so far.

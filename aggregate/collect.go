@@ -40,7 +40,7 @@ func (c Collect) decide(t *draft) *wire.Error {
 // that is not terminal. It changes with the record alone: no task changes its
 // expiry.
 func (s *State) horizon(e *Effect) events.Instant {
-	if e == nil || !e.State.Terminal() || e.Running() != nil {
+	if e == nil || !e.over() {
 		return 0
 	}
 	at := max(e.Prepared.Binding.ExpiresAt, e.UpdatedAt)

@@ -137,6 +137,12 @@ type (
 		Credential    Credential // that a permit binds
 		Admit         bool
 		Traceparent   string // names the span of the request; empty: none
+		// Retry creates the next attempt of the step if its latest attempt is retryable.
+		Retry bool
+		// Decided reports that this request was decided before, so it creates no further attempt.
+		Decided bool
+
+		previous *Effect // the attempt that is retried; set while the command is decided
 	}
 	// Admit consumes the permit of a prepared effect.
 	Admit struct {

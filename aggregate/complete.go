@@ -78,15 +78,15 @@ func further(e *Effect, r Result) events.Amounts {
 // answered, to learn its outcome or, once it is accepted, its end.
 func (e *Effect) tried() (n int) {
 	for i := range e.Attempts {
-		if a := &e.Attempts[i]; !a.Unanswered && a.Completing == (e.State == wire.StateSettled) {
+		if a := &e.Attempts[i]; !a.Unanswered && !a.isPoll() && a.Completing == (e.State == wire.StateSettled) {
 			n++
 		}
 	}
 	return n
 }
 
-// maxUnanswered is how many unanswered questions of people a record keeps: their number
-// has no bound. The log has them all.
+// maxUnanswered is how many polls and unanswered queries of operators a record keeps, because
+// their number is unbounded. The log contains all of them.
 const maxUnanswered = 8
 
 // endAttempt folds the end of an attempt.
@@ -101,7 +101,7 @@ func (s *State) endAttempt(e *Effect, d events.ReconcileEnded) {
 	if s.Format() >= 2 && d.Result == events.AttemptInconclusive {
 		a.Evidence = d.Evidence
 	}
-	idle := func(a Attempt) bool { return a.Unanswered && a.AuthorizedBy != events.SystemActor }
+	idle := func(a Attempt) bool { return a.isPoll() || a.Unanswered && a.AuthorizedBy != events.SystemActor }
 	kept := 0
 	for _, a := range e.Attempts {
 		if idle(a) {

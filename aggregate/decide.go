@@ -44,6 +44,11 @@ type Decision struct {
 	// Seal: the payload is protected, and [Prepare.Sealing] lacks what the rules want
 	// next. Nothing was decided.
 	Seal bool
+	// SealAs is the digest under which the payload must be stored. It is set for a retry, which
+	// shares the sealed payload of the first attempt.
+	SealAs events.Digest
+	// References are the values that the expressions of Preview read.
+	References events.References
 	// Preview: the service is to be asked by this contract first, for
 	// [Prepare.Reading]. Nothing was decided.
 	Preview *operation.Contract

@@ -31,4 +31,7 @@
 //	A9  The records of live effects, with the longest events that must still come
 //	    for those that are not over, never have more bytes than the limit. So
 //	    what is admitted can always be settled. (Since log format 2.)
+//	A10 Of the attempts of one step, all but the latest provably had no effect when the
+//	    next one was prepared, and all send the same request under the same key. After a
+//	    contradiction, no attempt of the step is claimed. (Since log format 3.)
 package aggregate

@@ -32,6 +32,12 @@ type Effect struct {
 	Acknowledged *wire.Acknowledged    `json:"acknowledged,omitzero"`
 	Contradicted []events.Contradicted `json:"contradicted,omitempty"`
 
+	// PreparedIn is the position of the prepared event. It is zero before log format 3.
+	PreparedIn events.Position `json:"prepared_in,omitzero"`
+	// ExpectsResult reports that the contract records results, for which space is reserved.
+	ExpectsResult bool     `json:"expects_result,omitzero"`
+	Polling       *Polling `json:"polling,omitzero"`
+
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`
 	Position  events.Position `json:"position"` // of its last event
@@ -231,13 +237,19 @@ type Causal struct {
 	// Accepted and AuditIncomplete are kept since format 2.
 	Accepted        bool `json:"accepted,omitzero"`
 	AuditIncomplete bool `json:"audit_incomplete,omitzero"`
-	changed         uint64
+	// Retry is the link in the binding. Claimed and Contradicted are set only when the effect is
+	// collected. All three since format 3.
+	Retry        *events.Retry `json:"retry,omitzero"`
+	Claimed      bool          `json:"claimed,omitzero"`
+	Contradicted bool          `json:"contradicted,omitzero"`
+	changed      uint64
 }
 
 // causal is what the run and causal id of an effect name as long as it has a record.
 func (e *Effect) causal() *Causal {
 	c := &e.Prepared.Context
-	return &Causal{Tenant: e.Tenant, RunID: c.RunID, CausalID: c.CausalID, EffectID: e.ID, Principal: e.Principal, RequestSHA256: e.Prepared.RequestSHA256}
+	return &Causal{Tenant: e.Tenant, RunID: c.RunID, CausalID: c.CausalID, EffectID: e.ID, Principal: e.Principal, RequestSHA256: e.Prepared.RequestSHA256,
+		Retry: e.Prepared.Binding.Retry}
 }
 
 func (e *Effect) causalKey() string {
@@ -245,7 +257,7 @@ func (e *Effect) causalKey() string {
 }
 
 // over reports whether nothing is done about an effect any more unless somebody asks for it.
-func (e *Effect) over() bool { return e.State.Terminal() && e.Running() == nil }
+func (e *Effect) over() bool { return e.State.Terminal() && e.Running() == nil && e.Polling == nil }
 
 // Run is the record of one invocation.
 type Run struct {

@@ -123,6 +123,10 @@ func (s *State) changeRun(ev *events.Event, pos events.Position, p events.Princi
 func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared, size int) {
 	e := &Effect{ID: ev.EffectID, Tenant: ev.Tenant, Principal: d.Context.Principal, State: wire.StatePrepared, Prepared: &d,
 		CreatedAt: ev.Time, UpdatedAt: ev.Time, Position: pos}
+	if s.Format() >= 3 {
+		op := s.contract(&d.Binding)
+		e.PreparedIn, e.ExpectsResult = pos, op != nil && op.Contract.HasResult()
+	}
 	s.causal.Set(e.causalKey(), e.causal())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
 		s.changeRun(ev, pos, e.Principal, func(r *Run) { r.recent.use(d.Context.CausalID, pos.Seq) })
@@ -158,6 +162,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		e.State, e.Claim = wire.StateDispatched, &Claim{Dispatched: d, Position: pos, At: ev.Time}
 	case events.Settled:
 		s.settle(old, &e, d)
+		e.Polling = s.startPolling(&e, ev.Time)
 		s.head.answered(old, ev, d.Reason, &d.Evidence)
 	case events.Unknown:
 		e.State, e.Unknown = wire.StateUnknown, &Unknown{Unknown: d, Since: ev.Time}
@@ -169,6 +174,9 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	case events.ReconcileStarted:
 		a := Attempt{ReconcileStarted: d, StartedAt: ev.Time, Started: s.told(pos), Completing: e.State == wire.StateSettled}
 		e.Attempts = append(slices.Clone(e.Attempts), a)
+		if a.isPoll() {
+			e.Polling = e.Polling.after(ev.Time)
+		}
 	case events.ReconcileEnded:
 		s.endAttempt(&e, d)
 	case events.Acknowledged:
@@ -181,7 +189,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	case events.Spooled:
 		e.Spooled = true
 	case events.Completed:
-		e.Completion = &Completion{Completed: d, At: ev.Time}
+		e.Completion, e.Polling = &Completion{Completed: d, At: ev.Time}, nil
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
 	default: // not about one effect: folded by evolve
 		return
@@ -248,9 +256,11 @@ func (s *State) reindex(was, is *Effect) {
 	s.kept += is.later() - was.later()
 	if was.holds() {
 		s.holding--
+		s.resultSpace -= was.resultSpace()
 	}
 	if is.holds() {
 		s.holding++
+		s.resultSpace += is.resultSpace()
 	}
 	if from, to := was.beforeAdmission(), is.beforeAdmission(); from && !to {
 		s.countPrepared(was, -1)
@@ -299,6 +309,9 @@ func (s *State) collect(ids []events.EffectID) {
 		c := e.causal()
 		c.State, c.Outcome, c.Completion, c.Accepted, c.AuditIncomplete = left.State, left.Outcome, left.Completion, left.Accepted, left.AuditIncomplete
 		c.Collected, c.changed = true, s.head.Last.Seq
+		if e.PreparedIn != (events.Position{}) {
+			c.Claimed, c.Contradicted = e.Claim != nil, len(e.Contradicted) > 0
+		}
 		s.causal.Set(e.causalKey(), c)
 		s.touch(KindCausal, e.causalKey())
 	}

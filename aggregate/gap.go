@@ -145,7 +145,7 @@ func (g *Gap) recognized(c *operation.Contract, asked events.Instant) events.Ins
 	until := Never
 	for ; g != nil && (asked < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From
-		if i := c.Idempotency; !g.OtherKeys && i != nil && i.Concurrent && i.MismatchRejected {
+		if i := c.Idempotency; !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
 			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0)) // a send takes time, and clocks differ
 		}
 		until = min(until, known)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
@@ -78,7 +80,7 @@ func TestGap(t *testing.T) {
 }
 
 // audited checks that the audit finds nothing wrong with the log of a world.
-func audited(t *testing.T, w *rehearsal.World) {
+func audited(t rapid.TB, w *rehearsal.World) {
 	t.Helper()
 	a := audit.New()
 	for _, s := range w.Entries {

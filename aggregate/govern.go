@@ -97,7 +97,8 @@ func (c RegisterOperation) decide(t *draft) *wire.Error {
 		return nil
 	}
 	if _, err := operation.CompileIn(t.s.Format(), c.Contract.File, []byte(c.Contract.Text)); err != nil {
-		return wire.FieldError(wire.Unsupported, "operation", "the log is in an earlier format, whose readers do not know this: effectd ledger upgrade, or leave it out: "+err.Error())
+		return wire.FieldError(wire.Unsupported, "operation", fmt.Sprintf("%s needs log format %d, but the log is in format %d; run effectd ledger upgrade, or remove the setting: %v",
+			name, c.Contract.MinFormat(), t.s.Format(), err))
 	}
 	about := system
 	about.operation = name

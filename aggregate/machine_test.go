@@ -13,7 +13,7 @@ import (
 )
 
 // TestRulesHoldUnderRandomCommands does random commands and holds every state and
-// every decision against A1 to A8, also when the state keeps nothing in memory that is over.
+// every decision against A1 to A8 and A10, also when the state keeps nothing in memory that is over.
 func TestRulesHoldUnderRandomCommands(t *testing.T) {
 	t.Run("in memory", func(t *testing.T) { rapid.Check(t, func(t *rapid.T) { holds(t, false) }) })
 	t.Run("evicted", func(t *testing.T) { rapid.Check(t, func(t *rapid.T) { holds(t, true) }) })
@@ -25,6 +25,7 @@ func holds(t *rapid.T, evicts bool) {
 	w.Calm = w.Pick(4) > 0
 	once, stored := newOnce(), map[aggregate.Key]string{}
 	store(w.State, keysOf(w.State), stored)
+	attempts := newSends()
 	var behind *records // what is stored lags behind the state
 	whole := w.Pick(100)
 	for step := range 20 + w.Pick(250) {
@@ -43,6 +44,7 @@ func holds(t *rapid.T, evicts bool) {
 				t.Fatal(fault)
 			}
 		}
+		attempts.entries(t, w.Entries[known:])
 		for _, e := range w.Entries[known:] {
 			once.entry(t, &e)
 			store(w.State, w.Touched, stored)
@@ -251,6 +253,10 @@ func sameRecords(t *rapid.T, s *aggregate.State) {
 	back := restored(t, s)
 	if back.Digest() != s.Digest() {
 		t.Fatal("the restored state differs")
+	}
+	backAuto, _ := back.NextAuto()
+	if auto, _ := s.NextAuto(); auto != backAuto || back.ResultSpace() != s.ResultSpace() {
+		t.Fatal("the restored state polls another effect, or reserves other space")
 	}
 	if back.NextDue() != s.NextDue() || back.NextCollectable() != s.NextCollectable() || !reflect.DeepEqual(back.Orphans(), s.Orphans()) {
 		t.Fatal("the restored state has other work to do")

@@ -73,8 +73,10 @@ func (c RefuseForRoom) decide(t *draft) *wire.Error {
 		}
 	case Prepare:
 		known := t.s.Causal(of.Tenant, *of.Request.RunID, *of.Request.CausalID)
-		if known != nil && known.Principal == of.Principal && (known.RequestSHA256 == of.RequestSHA256 || known.RequestSHA256 == of.Sealing.RequestSHA256) {
-			e = t.s.Effect(known.EffectID)
+		if known != nil && known.Principal == of.Principal && known.Retry == nil {
+			if attempts := t.s.step(known); of.matches(t.s, attempts) {
+				e = t.s.Effect(attempts.latest().EffectID)
+			}
 		}
 	default: // it admits nothing
 	}

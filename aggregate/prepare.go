@@ -21,14 +21,37 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	if c.Queued != 0 && !t.s.asked(c.Actor(), c.Queued) {
 		return wire.NewError(wire.Forbidden, "a former user of this name has asked for it")
 	}
-	r := &c.Request
-	if known := t.s.Causal(c.Tenant, *r.RunID, *r.CausalID); known != nil {
-		return c.repeat(t, known)
+	if c.Retry && t.s.Format() < 3 {
+		return wire.FieldError(wire.Unsupported, "retry", "retries need log format 3; run effectd ledger upgrade")
 	}
-	if refusal := t.runTakes(c.Caller, *r.RunID); refusal != nil {
+	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
+	switch {
+	case known == nil:
+		return c.create(t, user)
+	case known.Principal != c.Principal:
+		return wire.NoSuchRun()
+	case known.Retry != nil:
+		return wire.FieldError(wire.BindingMismatch, "causal_id", "this is the name of a retry; submit under the step's original causal_id")
+	}
+	attempts := t.s.step(known)
+	if !c.matches(t.s, attempts) {
+		if t.d.Seal = c.Sealing.PayloadSHA256 == "" && t.s.Protects(c.Request.Operation); t.d.Seal {
+			return nil
+		}
+		return wire.FieldError(wire.BindingMismatch, "causal_id", "run_id and causal_id name another request")
+	}
+	if previous := t.s.retried(c, attempts, t.in.At); previous != nil {
+		return c.retry(t, user, previous, len(attempts))
+	}
+	return c.repeat(t, attempts.latest())
+}
+
+// create prepares a new effect, which is a step's first attempt or a retry.
+func (c Prepare) create(t *draft, user events.User) *wire.Error {
+	if refusal := t.runTakes(c.Caller, *c.Request.RunID); refusal != nil {
 		return refusal
 	}
-	chain, refusal := t.heldTask(c.Caller, r.TaskID)
+	chain, refusal := t.heldTask(c.Caller, c.Request.TaskID)
 	if refusal != nil {
 		return refusal
 	}
@@ -39,26 +62,18 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	return c.record(t, user, chain, prepared)
 }
 
-// repeat answers a request whose run and causal id are known.
-func (c Prepare) repeat(t *draft, known *Causal) *wire.Error {
-	if known.Principal != c.Principal {
-		return wire.NoSuchRun()
-	}
-	if known.RequestSHA256 != c.RequestSHA256 && known.RequestSHA256 != c.Sealing.RequestSHA256 && !slices.Contains(c.Sealing.Former, known.RequestSHA256) {
-		if t.d.Seal = c.Sealing.PayloadSHA256 == "" && t.s.Protects(c.Request.Operation); t.d.Seal {
-			return nil
-		}
-		return wire.FieldError(wire.BindingMismatch, "causal_id", "run_id and causal_id name another request")
-	}
-	t.d.EffectID, t.d.Repeat = known.EffectID, true
-	if known.Collected {
-		t.d.Collected = known
+// repeat replies to a repeated request with the latest attempt of its step.
+func (c Prepare) repeat(t *draft, latest *Causal) *wire.Error {
+	t.d.EffectID, t.d.Repeat = latest.EffectID, true
+	if latest.Collected {
+		t.d.Collected = latest
 		return nil
 	}
-	e := t.s.Effect(known.EffectID)
+	e := t.s.Effect(latest.EffectID)
 	if e == nil || !c.Admit {
 		return nil
 	}
+	c.Request.CausalID = &latest.CausalID
 	if t.d.Frozen = !t.s.Owned(e) || !sealedEqual(&e.Prepared.Context, c.Request.SealedContext); t.d.Frozen {
 		return nil
 	}
@@ -168,8 +183,15 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	} else if err != nil {
 		return nil, wire.FieldError(wire.PreconditionUnsupported, "precondition", err.Error())
 	}
-	if refusal := t.refers(c, contract); refusal != nil {
+	references, refusal := t.references(c, contract)
+	if refusal != nil {
 		return nil, refusal
+	}
+	if len(references) > 0 {
+		c.Payload = c.Payload.WithReferences(references)
+	}
+	if err := contract.CheckReferences(c.Payload); err != nil {
+		return nil, wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())
 	}
 	resource, err := contract.Resource(c.Payload)
 	if err != nil {
@@ -197,9 +219,12 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	prepared.Binding = events.Binding{
 		V: events.Format, EffectID: id,
 		Operation: contract.Name, OperationVersion: contract.Version, OperationDigest: contract.Digest, Adapter: contract.Adapter(),
-		PayloadSHA256: payloadSHA256, Resource: resource, Precondition: r.Precondition,
+		PayloadSHA256: payloadSHA256, Resource: resource, Precondition: r.Precondition, References: references,
 		ContextSHA256: events.DigestOf(&ctx), TaskID: r.TaskID, MaxCost: bound, ExpiresAt: expires,
 		PolicyRevision: t.s.rules.revision, IdempotencyKey: t.s.idempotencyKey(id, payloadSHA256, &ctx),
+	}
+	if p := c.previous; p != nil {
+		prepared.Binding.Retry, prepared.Binding.IdempotencyKey = p.nextRetry(), p.Prepared.Binding.IdempotencyKey
 	}
 	prepared.BindingDigest, prepared.Context, prepared.OnPermit = events.DigestOf(&prepared.Binding), ctx, events.OnPermitHold
 	if c.Admit {
@@ -243,7 +268,11 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 	if refusal := t.roomFor(about, int64(len(prepared.encoded)), int64(len(permitted.encoded)), asks); refusal != nil {
 		return refusal
 	}
-	if t.d.Preview = unread; unread != nil || permit != nil && t.lacks(c.Credential, t.s.contract(&p.Binding).Contract) {
+	if unread != nil {
+		t.d.Preview, t.d.References = unread, p.Binding.References
+		return nil
+	}
+	if permit != nil && t.lacks(c.Credential, t.s.contract(&p.Binding).Contract) {
 		return nil
 	}
 	if p.PayloadRef != "" {
@@ -252,7 +281,7 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 			return nil
 		}
 	}
-	t.d.Events, t.d.Encoded = make([]events.Event, 0, 3), make([][]byte, 0, 3) // usually it is permitted and admitted, too
+	t.d.Events, t.d.Encoded = slices.Grow(t.d.Events, 3), slices.Grow(t.d.Encoded, 3) // usually it is permitted and admitted, too
 	t.push(prepared)
 	e := t.s.Effect(about.ID)
 	t.d.EffectID = e.ID

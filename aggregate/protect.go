@@ -44,7 +44,15 @@ func (e *Effect) PlainPayload() (operation.Payload, error) {
 	if err != nil {
 		return payload, errors.New("the payload does not parse")
 	}
-	return payload, nil
+	return e.WithReferences(payload), nil
+}
+
+// WithReferences returns the effect's payload together with the reference values of its binding.
+func (e *Effect) WithReferences(payload operation.Payload) operation.Payload {
+	if references := e.Prepared.Binding.References; len(references) > 0 {
+		return payload.WithReferences(references)
+	}
+	return payload
 }
 
 // Protects reports whether any version of an operation has protected payloads; without

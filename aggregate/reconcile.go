@@ -2,7 +2,6 @@ package aggregate
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -119,7 +118,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 		return wire.NoSuchEffect()
 	}
 	t.d.EffectID, t.d.AttemptID, t.d.Repeat = e.ID, c.AttemptID, true
-	c.Result = t.founded(e, t.s.bounded(c.Result))
+	c.Result = t.founded(e, t.s.bounded(e, c.Result))
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {
 		t.afterAttempt(e, c)
@@ -130,6 +129,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 		result.Outcome, result.Reason = events.OutcomeNoEffect, events.ReasonReconciled
 	}
 	evidence := t.s.passing(result).Evidence
+	evidence.Result, evidence.ResultSealed = nil, "" // a result belongs to the outcome
 	if result.Outcome == events.OutcomeUnknown || settled && !result.completes() {
 		t.about(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered && t.s.Format() >= 2})
@@ -154,6 +154,7 @@ func (t *draft) afterAttempt(e *Effect, c EndAttempt) {
 			actor, completing = a.AuthorizedBy, a.Completing
 		}
 	}
+	e = t.s.evidenceOwner(e, c.Result)
 	switch {
 	case c.Result.Outcome == events.OutcomeUnknown:
 	case completing && t.s.completable(e) && c.Result.completes():
@@ -162,6 +163,8 @@ func (t *draft) afterAttempt(e *Effect, c EndAttempt) {
 		t.contradict(e, actor, c.Result)
 	case e.State == wire.StateUnknown:
 		t.prove(e, actor, c.Result, settleAs{late: true})
+	case e.State == wire.StateDispatched && e.ID != c.EffectID:
+		t.prove(e, actor, c.Result, settleAs{})
 	}
 }
 
@@ -217,5 +220,5 @@ func (s *State) elsewhereOver(e *Effect) (over events.Instant, known bool) {
 // outlive who started it, so only the report of its end says so.
 func programOver(e *Effect) bool {
 	return e.Unknown.SendEnded && e.Unknown.Reason != events.ReasonDispatcherLost &&
-		!slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })
+		!e.wasResubmitted()
 }

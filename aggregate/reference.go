@@ -6,15 +6,36 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// refers checks that the caller knows every effect that a payload names: another's does not
-// exist for it, and neither does one that has left the live state.
-func (t *draft) refers(c Prepare, contract *operation.Contract) *wire.Error {
-	for _, r := range contract.References(contract.Exposed(c.Payload)) {
-		if !t.s.MaySee(c.Caller, t.s.Effect(r.Effect)) {
-			return wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "it names no effect of yours that the ledger still holds")
-		}
+// references returns the values that the contract reads from the effects that the payload names.
+// It refuses an effect that the caller may not see or that was collected. A retry keeps the values
+// of the previous attempt.
+func (t *draft) references(c Prepare, contract *operation.Contract) (events.References, *wire.Error) {
+	if c.previous != nil {
+		return c.previous.Prepared.Binding.References, nil
 	}
-	return nil
+	var all events.References
+	for _, r := range contract.References(contract.Exposed(c.Payload)) {
+		named := t.s.Effect(r.Effect)
+		if !t.s.MaySee(c.Caller, named) {
+			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "it names no effect of yours that the ledger still holds")
+		}
+		if !contract.ReadsReferences() {
+			continue
+		}
+		value := events.Reference{EffectID: named.ID}
+		readsProviderRef, readsResult := contract.ReadsReference(r.Field)
+		if readsProviderRef {
+			value.ProviderRef = named.ProviderRef()
+		}
+		if readsResult && named.Settled != nil {
+			value.Result = named.resultEvidence().Result // absent if the result is sealed
+		}
+		if all == nil {
+			all = events.References{}
+		}
+		all[r.Field] = value
+	}
+	return all, nil
 }
 
 // referenced shows the effects that the payload of another one names.
@@ -24,6 +45,9 @@ func (s *State) referenced(e *Effect, contract *operation.Contract, at events.In
 		if named := s.Effect(r.Effect); named != nil {
 			x := s.View(named, at)
 			shown.State, shown.Operation, shown.Resource, shown.Outcome, shown.Cost, shown.ProviderRef = x.State, x.Operation, x.Resource, x.Outcome, x.Cost, x.ProviderRef
+		}
+		if bound := e.Prepared.Binding.References[r.Field].ProviderRef; bound != "" {
+			shown.ProviderRef = bound // the value that will be sent
 		}
 		out = append(out, shown)
 	}

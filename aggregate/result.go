@@ -59,6 +59,11 @@ func (r Result) Kept(c *operation.Contract, p operation.Payload, secrets []strin
 
 // Scrubbed replaces secret values wherever a service may have echoed them.
 func (r Result) Scrubbed(secrets []string) Result {
+	if r.Evidence.Detail != "" { // an error message may quote an encoded secret
+		var encoded operation.Scrubber
+		encoded.Add(secrets...)
+		r.Evidence.Detail = encoded.Text(r.Evidence.Detail)
+	}
 	for _, secret := range secrets {
 		if secret == "" {
 			continue

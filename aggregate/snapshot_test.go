@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -153,13 +154,14 @@ func TestCollectedBeforeEvicting(t *testing.T) {
 // A4: every step of a run is known again, whether the run has stayed in memory, was read again, or
 // has more steps than its filter tells apart. A new step of a young run reads nothing.
 func TestStepsOfARun(t *testing.T) {
+	steps := tiertest.Pick(40, 150, 150)
 	for _, forgetAt := range []int{-1, 0, 20} {
 		w := rehearsal.New()
 		stored := map[aggregate.Key]string{}
 		store(w.State, keysOf(w.State), stored)
 		var ids []events.EffectID
 		step := func(n int) events.CausalID { return events.CausalID(strconv.Itoa(n)) }
-		for n := range 150 {
+		for n := range steps {
 			id := done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", step(n)))).EffectID
 			store(w.State, w.Touched, stored)
 			done(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
@@ -187,7 +189,7 @@ func TestStepsOfARun(t *testing.T) {
 				}
 			}
 		}
-		if got := w.State.RunView(w.State.Run("main", "run"), w.At).Effects[wire.StateSettled]; got != 150 {
+		if got := w.State.RunView(w.State.Run("main", "run"), w.At).Effects[wire.StateSettled]; got != int64(steps) {
 			t.Errorf("forgotten at %d: the run counts %d effects", forgetAt, got)
 		}
 	}

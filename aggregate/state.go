@@ -13,24 +13,25 @@ import (
 // that the state says depends on that. While nobody changes it, any number of goroutines may read
 // and branch it; [State.Branch] gives one that may be changed.
 type State struct {
-	head     Head
-	rules    *rules // immutable; replaced when the log changes it
-	tasks    *btree.Map[string, *Task]
-	effects  *btree.Map[string, *Effect]
-	causal   *btree.Map[string, *Causal]
-	runs     *btree.Map[string, *Run]
-	due      *btree.Map[string, events.EffectID] // (instant, effect): when the ledger itself must act
-	over     *btree.Map[string, events.EffectID] // (horizon, effect) of terminal effects in memory: what can be collected, and when
-	auto     *btree.Map[string, events.EffectID] // (instant, effect): when the ledger asks by itself about an unknown effect
-	open     *btree.Map[string, events.EffectID] // effects before their claim or with a running attempt: what a change of the rules can end
-	prepared *btree.Map[string, int64]           // live prepared effects per principal
-	since    *btree.Map[string, events.EffectID] // (state, instant, effect) of those that are not over: which have been there longest
-	totals   *btree.Map[string, *Total]
-	tallies  *btree.Map[string, *Tally]
-	records  int64            // effects that have a record
-	holding  int              // effects that hold a reservation
-	kept     int64            // bytes for what must still be recorded of effects
-	touched  map[Key]struct{} // records changed since Branch
+	head        Head
+	rules       *rules // immutable; replaced when the log changes it
+	tasks       *btree.Map[string, *Task]
+	effects     *btree.Map[string, *Effect]
+	causal      *btree.Map[string, *Causal]
+	runs        *btree.Map[string, *Run]
+	due         *btree.Map[string, events.EffectID] // (instant, effect): when the ledger itself must act
+	over        *btree.Map[string, events.EffectID] // (horizon, effect) of terminal effects in memory: what can be collected, and when
+	auto        *btree.Map[string, events.EffectID] // (instant, effect): when the ledger asks by itself about an unknown effect
+	open        *btree.Map[string, events.EffectID] // effects before their claim or with a running attempt: what a change of the rules can end
+	prepared    *btree.Map[string, int64]           // live prepared effects per principal
+	since       *btree.Map[string, events.EffectID] // (state, instant, effect) of those that are not over: which have been there longest
+	totals      *btree.Map[string, *Total]
+	tallies     *btree.Map[string, *Tally]
+	records     int64            // effects that have a record
+	holding     int              // effects that hold a reservation
+	kept        int64            // bytes for what must still be recorded of effects
+	resultSpace int64            // bytes for the results of the effects that hold a reservation
+	touched     map[Key]struct{} // records changed since Branch
 
 	// branching is held while the trees are copied: a copy writes to its origin too. All states
 	// that come from one have the same lock, since [State.Reading] shares the trees.
@@ -270,6 +271,9 @@ func (s *State) TasksAfter(tenant events.Tenant, id events.TaskID, f func(*Task)
 // Holding is the number of effects that hold a reservation: admitted, dispatched
 // and unknown ones.
 func (s *State) Holding() int { return s.holding }
+
+// ResultSpace returns the number of bytes that the results of unsettled effects can add to the log.
+func (s *State) ResultSpace() int64 { return s.resultSpace }
 
 // Open is the number of effects that a change of the rules can still end, or an attempt on them.
 func (s *State) Open() int { return s.open.Len() }

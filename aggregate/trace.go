@@ -138,6 +138,9 @@ func (b sketch) effect(e *Effect) sketch {
 	if c := e.Completion; c != nil {
 		b = b.text("completion").text(string(c.Outcome)).amounts(c.Cost).numbers(int64(c.At))
 	}
+	if p := e.Polling; p != nil {
+		b = b.text("polling").numbers(int64(p.Next), int64(p.Until), int64(p.Polls))
+	}
 	if e.Spooled {
 		b = b.text("spooled")
 	}

@@ -42,15 +42,18 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	if d := e.Settled; d != nil {
 		evidence := d.Evidence
+		evidence.ResultSealed = "" // the node opens it into Result
 		v.Outcome, v.Means, v.Reason, v.Evidence, v.ProviderRef = d.Outcome, d.Means, d.Reason, &evidence, d.ProviderRef
 		v.Cost, v.Overrun, v.CostInvalid, v.Late = d.Cost, d.Overrun, d.CostInvalid, d.Late
 	}
 	if c := e.Completion; c != nil {
 		v.Completion = &wire.Completion{Outcome: c.Outcome, Reason: c.Reason, Evidence: c.Evidence, Cost: c.Cost, CostInvalid: c.CostInvalid,
 			ProviderRef: c.ProviderRef, At: c.At}
+		v.Completion.Evidence.ResultSealed = ""
 	}
 	v.Result, v.AuditIncomplete = e.resultEvidence().Result, e.AuditIncomplete()
 	s.showLapse(e, v, at)
+	s.showStep(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
 	v.Permit = permitView(e, v)
 	if v.Permit.State == wire.PermitPendingState {
@@ -93,8 +96,15 @@ func permitView(e *Effect, v *wire.Effect) *wire.Permit {
 
 // CollectedView is what remains of an effect that left the live state.
 func (s *State) CollectedView(c *Causal) *wire.Effect {
-	return &wire.Effect{EffectID: c.EffectID, State: c.State, Outcome: c.Outcome, RunID: c.RunID, CausalID: c.CausalID,
+	v := &wire.Effect{EffectID: c.EffectID, State: c.State, Outcome: c.Outcome, RunID: c.RunID, CausalID: c.CausalID,
 		Tenant: c.Tenant, Principal: c.Principal, Position: s.head.Last}
+	if c.Retry != nil {
+		v.RetryNumber = c.Retry.Number
+	}
+	if latest := s.step(c).latest(); latest.EffectID != c.EffectID {
+		v.LatestAttempt = latest.EffectID
+	}
+	return v
 }
 
 // TaskView is the reply about a task.

@@ -52,12 +52,29 @@ func (q *Queries) named(tenant events.Tenant, r wire.GetRequest) (events.EffectI
 	case r.IntentSHA256 != "":
 		return q.projection.EffectOfIntent(r.IntentSHA256)
 	case r.IdempotencyKey != "":
-		return q.projection.EffectOfIdempotencyKey(events.IdempotencyKey(r.IdempotencyKey))
+		return q.keyOwner(events.IdempotencyKey(r.IdempotencyKey))
 	}
 	if named := q.projection.State().Causal(tenant, r.RunID, r.CausalID); named != nil {
 		return named.EffectID, nil
 	}
 	return "", nil
+}
+
+// keyOwner returns the attempt that an idempotency key identifies, or "" if there is none.
+func (q *Queries) keyOwner(key events.IdempotencyKey) (events.EffectID, error) {
+	first, err := q.projection.EffectOfIdempotencyKey(key)
+	if err != nil || first == "" {
+		return "", err
+	}
+	name, err := q.projection.NameOf(first)
+	if err != nil {
+		return "", err
+	}
+	state := q.projection.State().Reading()
+	if c := state.Causal(name.Tenant, name.RunID, name.CausalID); c != nil {
+		first = state.KeyOwner(c)
+	}
+	return first, state.Unread()
 }
 
 // visible is the view of an effect that the caller may see; any other does not

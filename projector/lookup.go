@@ -18,8 +18,8 @@ func (p *Projection) EffectOfIntent(d events.Digest) (events.EffectID, error) {
 	return p.effect(intentKey(d))
 }
 
-// EffectOfIdempotencyKey is the effect that a key was derived from; empty if none. The key
-// may have the form in which the service got it.
+// EffectOfIdempotencyKey returns the first attempt of the step that a key was derived from, or ""
+// if there is none. The key may have the form in which the service received it.
 func (p *Projection) EffectOfIdempotencyKey(k events.IdempotencyKey) (found events.EffectID, err error) {
 	if found, err = p.effect(idempotencyKey(k)); found != "" || err != nil {
 		return found, err

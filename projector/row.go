@@ -93,6 +93,9 @@ func writeEvent(b *pebble.Batch, ev *events.Event) error {
 		if err := b.Set(namedKey(ev.EffectID), name.value(), nil); err != nil {
 			return err
 		}
+		if d.Binding.Retry != nil { // the key keeps leading to the first attempt
+			return nil
+		}
 		return b.Set(idempotencyKey(d.Binding.IdempotencyKey), id, nil)
 	case events.Admitted:
 		return b.Set(intentKey(ev.IntentSHA256), id, nil)

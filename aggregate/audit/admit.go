@@ -50,6 +50,9 @@ func (a *Audit) authorized(e *life) {
 	reason := a.lapsed(e)
 	a.check(ruleAuthority, reason == "", Unauthorized, "the effect was over: "+string(reason))
 	a.check(ruleAuthority, !a.denied(e), Unauthorized, "the logged policy does not allow it")
+	if e.Prepared.Binding.Retry != nil {
+		a.check(ruleTransitions, !a.isStepContradicted(e), RetryUnfounded, "an earlier attempt of the step was contradicted")
+	}
 }
 
 // receipt makes the receipt of an admission anew.
@@ -77,7 +80,11 @@ func (a *Audit) dispatched(ev *events.Event, e *life, d events.Dispatched) {
 		"the claim has no deadline, or is of a process that had ended")
 	var until events.Instant
 	if c := a.rules.bound(&e.Prepared.Binding); c != nil && c.Idempotency != nil && c.Idempotency.Retention > 0 {
-		until = a.now.Add(c.Idempotency.Retention)
+		firstClaim := a.now
+		if r := e.Prepared.Binding.Retry; r != nil && r.FirstClaimAt != 0 {
+			firstClaim = r.FirstClaimAt
+		}
+		until = firstClaim.Add(c.Idempotency.Retention)
 	}
 	a.check(ruleContracts, d.IdempotencyUntil == until, ClaimMismatch, "idempotency_until is not the contract's retention")
 	if e.Claim == nil {

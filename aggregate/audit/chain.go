@@ -16,7 +16,8 @@ type head struct {
 	Ledger events.LedgerID               `json:"ledger"`
 	Store  events.Digest                 `json:"store"` // the fingerprint that is pinned
 	Time   events.Instant                `json:"time"`
-	IDs    map[events.EventID]bool       `json:"ids"` // of the current millisecond
+	IDs    map[events.EventID]bool       `json:"ids"`           // of the current millisecond
+	Gaps   int                           `json:"gaps,omitzero"` // number of times that history was missing
 	IDsOf  uint64                        `json:"ids_of"`
 	Nodes  map[string]events.Incarnation `json:"nodes"` // that has the ledger, by node
 }

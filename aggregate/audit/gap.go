@@ -5,6 +5,7 @@ import "github.com/effectd/effectd/events"
 // strand marks what was open where the history has a gap: it can only become unknown. What is
 // over stays as it is, in memory or not.
 func (a *Audit) strand() {
+	a.head.Gaps++
 	for _, e := range a.lives.held {
 		e.Astray = e.Astray || e.Stage < unknown
 	}

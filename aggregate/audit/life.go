@@ -55,6 +55,17 @@ type life struct {
 	Lost       bool              `json:"lost,omitzero"`       // and is unknown since
 	Incomplete bool              `json:"incomplete,omitzero"` // a result has waited outside of the log
 
+	Format      int           `json:"format"`        // of the log when it was prepared
+	Gaps        int           `json:"gaps,omitzero"` // in the history when it was prepared
+	Refused     events.Reason `json:"refused,omitzero"`
+	Resubmitted bool          `json:"resubmitted,omitzero"`
+	Retried     bool          `json:"retried,omitzero"` // it has a later attempt
+
+	PollUntil events.Instant `json:"poll_until,omitzero"` // zero if no poll is left
+	LastPoll  events.Instant `json:"last_poll,omitzero"`  // or the acceptance
+	Polls     int            `json:"polls,omitzero"`
+	Polling   bool           `json:"polling,omitzero"` // the running attempt is a poll
+
 	Seen  seen `json:"seen,omitzero"`  // by its run
 	Light bool `json:"light,omitzero"` // in the store: see [Audit.lighten]
 
@@ -132,12 +143,14 @@ func (a *Audit) effect(ev *events.Event, s *sums) {
 	}
 	a.commonFields(ev, e)
 	a.transition(ev, e)
+	a.result(e, evidenceOf(ev.Data))
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		a.permitted(ev, e, d)
 		e.permitSums = s.permitSums
 	case events.Refused:
 		a.refused(ev, e, d)
+		e.Refused = d.Reason
 	case events.Admitted:
 		a.admitted(ev, e, d, s)
 	case events.Dispatched:
@@ -234,6 +247,9 @@ func (a *Audit) collected(d events.Collected) {
 			horizon = max(horizon, e.Claim.IdempotencyUntil, e.Claimed.Add(time.Duration(e.Claim.DeadlineMS)*time.Millisecond))
 		}
 		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "binding, task or service window have not passed")
+		if e.PollUntil != 0 {
+			a.check(ruleCollected, !e.accepted(), CollectedEarly, "an accepted job is forgotten while it is polled")
+		}
 		if r := a.runOf(e); r != nil && e.Incomplete && a.head.Format < 2 {
 			r.Marked-- // the first format keeps no more of it than its outcome
 		}

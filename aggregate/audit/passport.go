@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
@@ -151,9 +150,8 @@ func (a *Audit) lived(ev *events.Event, e *life) *life {
 			"only a job that was accepted is completed, and once")
 		e.Completed, e.Conclusive = &d, ""
 	case events.ReconcileStarted:
-		a.check(ruleTransitions, e.Running == "" && e.Attempts < aggregate.MaxAttempts, IllegalTransition, "an attempt is running, or there were too many")
+		a.countAttempt(ev, e, d)
 		a.check(ruleTransitions, e.Stage != settled || e.accepted(), IllegalTransition, "only of a job that was accepted is it asked what became of it")
-		e.Running, e.Attempts = d.AttemptID, e.Attempts+1
 	case events.ReconcileEnded:
 		a.attemptEnded(e, d)
 	default: // checked by its transition alone

@@ -134,6 +134,8 @@ func (a *Audit) founded(ev *events.Event, e *life, reason events.Reason) {
 		ok = ev.Actor == events.SystemActor && a.denied(e)
 	case events.ReasonCredentialChanged:
 		ok = ev.Actor == events.SystemActor && e.Admitted && e.Permit != nil && e.Permit.CredentialSHA256 != ""
+	case events.ReasonContradicted:
+		ok = ev.Actor == events.SystemActor && a.isStepContradicted(e)
 	case events.ReasonUnsendable:
 		ok = ev.Actor == events.SystemActor && e.Admitted
 	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled:

@@ -13,12 +13,14 @@ import (
 
 // prepared checks a binding against its own digests, its contract and who asked.
 func (a *Audit) prepared(ev *events.Event, d events.Prepared, s *sums) {
-	e := &life{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.place(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time}
+	e := &life{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.place(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time,
+		Format: a.head.Format, Gaps: a.head.Gaps}
 	a.freshID(string(ev.EffectID), "effect_id")
 	a.check(ruleUnique, a.lives.get(string(ev.EffectID)) == nil, DuplicateEffect, "the effect id is prepared already")
 	a.check(ruleUnique, !a.before.names(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "run_id and causal_id name another effect")
 	a.bindingDigests(ev, &d, s)
 	a.asked(ev, e)
+	a.retried(e)
 	a.contracted(e)
 	a.lives.set(string(ev.EffectID), e)
 	r := a.runOf(e)
@@ -53,13 +55,17 @@ func (a *Audit) idempotencyKey(b *events.Binding, c *events.Context) events.Idem
 	if a.head.Format < 2 {
 		return a.keyOfEffect(b)
 	}
+	step := c.CausalID
+	if b.Retry != nil {
+		step = b.Retry.FirstCausalID
+	}
 	return events.IdempotencyKey("ek_" + events.DigestOf(&struct {
 		V        int             `json:"v"`
 		LedgerID events.LedgerID `json:"ledger_id"`
 		Tenant   events.Tenant   `json:"tenant"`
 		RunID    events.RunID    `json:"run_id"`
 		CausalID events.CausalID `json:"causal_id"`
-	}{2, a.head.Ledger, c.Tenant, c.RunID, c.CausalID}))
+	}{2, a.head.Ledger, c.Tenant, c.RunID, step}))
 }
 
 func (a *Audit) keyOfEffect(b *events.Binding) events.IdempotencyKey {
@@ -97,7 +103,7 @@ func (a *Audit) contracted(e *life) {
 	a.check(ruleContracts, b.ExpiresAt <= a.before.state.Recognized(c.Contract), ContractMismatch, "the service may do again what is missing in the history, and nobody has allowed that")
 	a.check(ruleContracts, b.Adapter.Kind == c.Kind, ContractMismatch, "the adapter is not the contract's")
 	a.check(ruleContracts, b.ExpiresAt <= a.now.Add(c.Lifetime(b.Precondition != nil)), ContractMismatch, "the binding outlives what the contract allows")
-	a.check(ruleContracts, c.CheckPrecondition(b.Precondition) == nil, ContractMismatch, "the contract does not support the precondition")
+	a.check(ruleContracts, c.CheckPreconditionIn(a.head.Format, b.Precondition) == nil, ContractMismatch, "the contract does not support the precondition")
 	a.guaranteed(e, c)
 	a.previewed(e, c)
 	protected, kept, other := c.Payload == operation.PayloadProtected, e.Prepared.Payload, e.Prepared.Exposed
@@ -108,16 +114,16 @@ func (a *Audit) contracted(e *life) {
 	if err == nil && protected == (e.Prepared.PayloadRef != "") {
 		e.fields = c.Exposed(payload)
 	}
-	for _, r := range c.References(e.exposed(c)) {
-		named := a.lives.get(string(r.Effect))
-		a.check(ruleContracts, named != nil && named.actor() == e.actor(), ContractMismatch, "payload."+r.Field+" names no effect of the producer")
-	}
+	a.references(e, c)
 	if !a.check(ruleContracts, protected == (e.Prepared.PayloadRef != "") && other == nil,
 		ContractMismatch, "the payload is not kept where the contract wants it") {
 		return
 	}
 	if !a.check(ruleContracts, err == nil && (protected || c.Validate(payload) == nil), ContractMismatch, "the payload does not fit the schema") {
 		return
+	}
+	if len(b.References) > 0 {
+		payload = payload.WithReferences(b.References)
 	}
 	resource, err := c.Resource(payload) // of exposed fields alone
 	a.check(ruleContracts, err == nil && resource == b.Resource, ContractMismatch, "the resource is not what the contract makes of the payload")

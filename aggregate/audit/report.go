@@ -36,6 +36,7 @@ const (
 	DuplicateSettle    Code = "duplicate_settle"    //
 	DuplicateTask      Code = "duplicate_task"      //
 	DuplicateOperation Code = "duplicate_operation" //
+	RetryUnfounded     Code = "retry_unfounded"     // the earlier attempts do not allow this retry
 	ReceiptMismatch    Code = "receipt_mismatch"    // not the receipt of the admission
 	ClaimMismatch      Code = "claim_mismatch"      // a claim that the contract or the rules do not give
 	ResultNoIntent     Code = "result_without_intent"

@@ -11,6 +11,8 @@ type run struct {
 	Open      map[events.EffectID]bool `json:"open,omitempty"`  // its effects that are not over
 	Ends      map[events.Outcome]int   `json:"ends,omitempty"`  // of those that are
 	Marked    int                      `json:"marked,omitzero"` // effects whose result has waited outside of the log
+	// Contradicted contains the first attempt of each step that has a contradicted attempt.
+	Contradicted map[events.EffectID]bool `json:"contradicted,omitempty"`
 }
 
 func (r *run) resting() bool { return len(r.Open) == 0 }

@@ -14,7 +14,7 @@ import (
 )
 
 // savedFormat changes with what an audit checks and saves: then a log is checked anew.
-const savedFormat = 2
+const savedFormat = 3
 
 // saved is what an audit knows beside what its store has.
 type saved struct {

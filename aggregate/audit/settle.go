@@ -12,6 +12,7 @@ func (a *Audit) settled(ev *events.Event, e *life, d events.Settled) {
 		return // named as a duplicate; it settles nothing
 	}
 	a.outcome(e, d)
+	a.retryRule(e, d)
 	switch {
 	case e.Stage == admitted:
 		a.founded(ev, e, d.Reason)
@@ -26,6 +27,9 @@ func (a *Audit) settled(ev *events.Event, e *life, d events.Settled) {
 	a.charge(e, e.Charged, d.Overrun)
 	e.Settled, e.Conclusive, e.Attempts = &d, "", 0
 	e.Incomplete = e.Incomplete || d.AuditIncomplete
+	if c := a.rules.bound(&e.Prepared.Binding); e.accepted() && c != nil && c.Reconcile != nil && c.Reconcile.AutoFor > 0 {
+		e.LastPoll, e.PollUntil = a.now, a.now.Add(c.Reconcile.AutoFor)
+	}
 }
 
 // outcome checks what the events of the effect alone say about its end.
@@ -121,6 +125,12 @@ func (a *Audit) contradicted(e *life, d events.Contradicted) {
 		ok = ok && e.Charged[u] <= events.MaxAmount && (u != aggregate.UnitEffects || e.Charged[u] == 1)
 	}
 	a.check(ruleBudget, ok, CostMismatch, "the extra cost is no amount")
+	if r := a.runOf(e); r != nil && e.Format >= 3 {
+		if r.Contradicted == nil {
+			r.Contradicted = map[events.EffectID]bool{}
+		}
+		r.Contradicted[e.firstID()] = true
+	}
 	a.charge(e, d.Cost, d.Cost)
 }
 
@@ -129,11 +139,14 @@ func (a *Audit) attemptStarted(ev *events.Event, e *life, d events.ReconcileStar
 	a.freshID(string(d.AttemptID), "attempt_id")
 	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.accepted() && d.Method == events.MethodQuery, IllegalTransition,
 		"only of a job that was accepted is it asked what became of it")
-	a.check(ruleTransitions, e.Running == "" && e.Attempts < aggregate.MaxAttempts, IllegalTransition, "an attempt is running, or there were too many")
+	a.countAttempt(ev, e, d)
 	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "authorized by another than who started it")
-	if ev.Actor == events.SystemActor {
+	switch {
+	case e.Polling:
+		a.poll(e)
+	case ev.Actor == events.SystemActor:
 		a.auto(e, d)
-	} else {
+	default:
 		a.overseen(ev, e, "reconcile")
 	}
 	a.check(ruleTransitions, d.Deadline > a.now && d.Deadline <= a.now.Add(aggregate.MaxAttemptDeadline), IllegalTransition, "the attempt has no bounded deadline")
@@ -144,7 +157,27 @@ func (a *Audit) attemptStarted(ev *events.Event, e *life, d events.ReconcileStar
 			a.resubmitted(ev, e, d)
 		}
 	}
-	e.Running, e.Attempts = d.AttemptID, e.Attempts+1
+}
+
+// countAttempt checks that no other attempt is running and, except for a poll, that the effect has
+// attempts left.
+func (a *Audit) countAttempt(ev *events.Event, e *life, d events.ReconcileStarted) {
+	e.Polling = e.Stage == settled && ev.Actor == events.SystemActor
+	a.check(ruleTransitions, e.Running == "" && (e.Polling || e.Attempts < aggregate.MaxAttempts), IllegalTransition, "an attempt is running, or there were too many")
+	e.Running, e.Resubmitted = d.AttemptID, e.Resubmitted || d.Method == events.MethodResubmitSameKey
+	if !e.Polling {
+		e.Attempts++
+	}
+}
+
+// poll checks a query of an accepted job against the schedule of reconcile.auto_for.
+func (a *Audit) poll(e *life) {
+	due := min(e.LastPoll.Add(aggregate.PollDelay(e.Polls)), e.PollUntil)
+	a.check(ruleAuthority, e.PollUntil != 0 && a.now >= due, Unauthorized, "the contract does not let the ledger poll the job at this time")
+	e.LastPoll, e.Polls = a.now, e.Polls+1
+	if a.now >= e.PollUntil {
+		e.PollUntil = 0
+	}
 }
 
 // resubmitted checks that what may be a first send had the authority of one. The first
@@ -177,6 +210,8 @@ func (a *Audit) attemptEnded(e *life, d events.ReconcileEnded) {
 	if d.Unanswered {
 		a.since2("an attempt that does not count")
 		a.check(ruleTransitions, d.Result == events.AttemptInconclusive, IllegalTransition, "an attempt that was not answered proves something")
-		e.Attempts--
+		if !e.Polling {
+			e.Attempts--
+		}
 	}
 }

@@ -12,7 +12,10 @@ import (
 // the decision is durable. A refusal holds the effect, if there is one. Since is when the
 // request began to wait.
 func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
-	cmd, refusal := e.prepareCommand(ctx, c, r.PrepareRequest, true)
+	if r.Retry { // a redelivered request could create a second attempt
+		return wire.FieldError(wire.InvalidRequest, "retry", "a queued request cannot retry; use effect.submit")
+	}
+	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	cmd.Queued = since
 	if r.ExpiresInMS > 0 { // it began when it was asked for
 		cmd.ExpiresAt, _ = expiry("", r.ExpiresInMS, since)

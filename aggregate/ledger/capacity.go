@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -31,7 +32,7 @@ func (l *Ledger) noCapacity(t *batch, c aggregate.Command) *wire.Error {
 	if left >= most(c) { // what it would begin need not be looked up
 		return nil
 	}
-	if bytes, effects := begins(t.branch, c); bytes > 0 && left < bytes+effects*laterBytes {
+	if bytes, effects := begins(t.branch, c, t.at); bytes > 0 && left < bytes+effects*laterBytes {
 		return wire.NewError(wire.CapacityExhausted, "the log is at its maximum size")
 	}
 	return nil
@@ -54,18 +55,18 @@ func most(c aggregate.Command) int64 {
 
 // Kept is what the log keeps free for all that a state must still record.
 func Kept(s *aggregate.State) int64 {
-	return int64(s.Open())*endBytes + int64(s.Holding())*laterBytes + spareBytes
+	return int64(s.Open())*endBytes + int64(s.Holding())*laterBytes + s.ResultSpace() + spareBytes
 }
 
 // begins is the most that a command which begins new work writes at once, and the
 // effects that it admits; zero for any other command. Collection counts as one: it
 // only makes room in the state, and in a full log there is no use for that.
-func begins(s *aggregate.State, c aggregate.Command) (bytes, effects int64) {
+func begins(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
 	const small = 8 << 10
 	switch c := c.(type) {
 	case aggregate.Prepare:
-		known := s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
-		if known == nil {
+		known, retries := s.Repeated(c, at)
+		if known == nil || retries {
 			return small + 2*int64(len(c.Request.Payload)), 1
 		}
 		if e := s.Effect(known.EffectID); c.Admit && e != nil && e.State == wire.StatePermitted {
@@ -82,6 +83,10 @@ func begins(s *aggregate.State, c aggregate.Command) (bytes, effects int64) {
 	case aggregate.StartAttempt: // beyond those for which there is room in any case
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && (e.Accepted() || len(e.Attempts) >= aggregate.MaxAttempts) {
 			return small, 0
+		}
+	case aggregate.AutoAttempt:
+		if e := s.Effect(c.EffectID); e.Accepted() {
+			return small + laterBytes, 0 // a poll, and the completion with its result
 		}
 	case aggregate.SettleByOperator:
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && e.Accepted() {

@@ -184,7 +184,7 @@ func (e *Endpoints) task(ctx context.Context, c aggregate.Caller, cmd aggregate.
 }
 
 func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.PrepareRequest) (any, *wire.Error) {
-	cmd, refusal := e.prepareCommand(ctx, c, r, false)
+	cmd, refusal := e.prepareCommand(ctx, c, wire.SubmitRequest{PrepareRequest: r}, false)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -197,9 +197,10 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 
 // prepareCommand does outside the writer what needs no state: digests and the
 // parsed payload. Without room, only what is known already is answered.
-func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wire.PrepareRequest, admit bool) (aggregate.Prepare, *wire.Error) {
-	cmd := aggregate.Prepare{Caller: c, Request: r, RequestSHA256: r.Digest(), Admit: admit, Traceparent: tracecontext.Of(ctx)}
-	if refusal := e.full(c, r); refusal != nil {
+func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
+	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry,
+		Traceparent: tracecontext.Of(ctx)}
+	if refusal := e.full(cmd); refusal != nil {
 		return cmd, refusal
 	}
 	payload, err := operation.ParsePayload(r.Payload)
@@ -226,17 +227,18 @@ func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wi
 
 // full refuses a request that is new while there is no room. One that may be known is not said
 // to have been refused.
-func (e *Endpoints) full(c aggregate.Caller, r wire.PrepareRequest) *wire.Error {
+func (e *Endpoints) full(cmd aggregate.Prepare) *wire.Error {
 	why := e.ledger.Full()
 	if why == "" {
 		return nil
 	}
 	state := e.ledger.State().Reading()
-	known := state.Causal(c.Tenant, *r.RunID, *r.CausalID) != nil
+	now, _ := e.ledger.Now()
+	known, retries := state.Repeated(cmd, now)
 	switch {
 	case state.Unread() != nil:
 		return unread()
-	case !known:
+	case known == nil || retries:
 		return wire.NewError(wire.CapacityExhausted, why)
 	}
 	return nil
@@ -254,6 +256,7 @@ func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, 
 	for {
 		o, refusal := e.do(ctx, cmd.Caller, *cmd)
 		if o.Preview != nil && refusal == nil {
+			cmd.Payload = cmd.Payload.WithReferences(o.References)
 			cmd.Reading = e.attempts.Preview(context.WithoutCancel(ctx), o.Preview, *cmd)
 			continue
 		}
@@ -263,6 +266,9 @@ func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, 
 		}
 		if refusal != nil || !o.Seal {
 			return o, refusal
+		}
+		if o.SealAs != "" {
+			cmd.Sealing.PayloadSHA256 = o.SealAs
 		}
 		if cmd.Sealing, refusal = e.payloads.Seal(context.WithoutCancel(ctx), *cmd); refusal != nil {
 			return o, refusal

@@ -17,7 +17,7 @@ type watcher interface {
 // waits for it to be. An approval admits what was submitted by itself; what was
 // prepared to hold, and is submitted meanwhile, is admitted here.
 func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest) (any, *wire.Error) {
-	cmd, refusal := e.prepareCommand(ctx, c, r.PrepareRequest, true)
+	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -27,6 +27,7 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	if refusal != nil {
 		return nil, refusal
 	}
+	cmd.Decided = true
 	v, refusal := o.shown()
 	if refusal != nil || o.Frozen {
 		return reply(v, refusal)

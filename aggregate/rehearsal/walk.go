@@ -25,6 +25,7 @@ func (w *Walker) Random() aggregate.Command {
 	makers := []func() aggregate.Command{
 		w.ask, w.ask, w.ask, w.ask, w.ask, w.ask, w.ask, w.admit, w.decideApproval, w.decideApproval, w.claim, w.claim, w.claim, w.claim,
 		w.report, w.report, w.report, w.sweep, w.attempt, w.attempt, w.conclude, w.conclude, w.byOperator, w.takeBack, w.run, w.task, w.ledger,
+		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 	}
 	return makers[w.Pick(len(makers))]()
 }

@@ -51,14 +51,19 @@ func NewLimited(l events.Limits) *World {
 }
 
 // NewInFormat1 is [New] with a log that the first version of the program began.
-func NewInFormat1() *World {
+func NewInFormat1() *World { return NewInFormat(1) }
+
+// NewInFormat is like [New], with a log in the given format.
+func NewInFormat(format int) *World {
 	w := Empty()
 	w.At += events.Instant(time.Millisecond)
 	opened := w.State.Branch().Decide(w.open(Limits), w.input(0)).Events[0]
 	data := opened.Data.(events.LedgerOpened)
-	data.Format = 0
+	if data.Format = format; format == 1 {
+		data.Format = 0 // the first format has no such member
+	}
 	opened.Data = data
-	first := events.Seal(events.Entry{V: 1, LedgerID: LedgerID, Seq: 1, Prev: events.ZeroDigest, Time: w.At, Writer: w.Life, Events: []events.Event{opened}})
+	first := events.Seal(events.Entry{V: format, LedgerID: LedgerID, Seq: 1, Prev: events.ZeroDigest, Time: w.At, Writer: w.Life, Events: []events.Event{opened}})
 	first.Sizes = []int{len(events.CanonicalOf(&opened))}
 	w.State.Apply(&first)
 	w.State.ClearTouched()

@@ -142,6 +142,9 @@ func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wi
 		}
 		return id == ""
 	})
+	if id != "" && r.IdempotencyKey != "" {
+		id = m.State.KeyOwner(m.State.CausalOf(id))
+	}
 	return m.Effect(id)
 }
 

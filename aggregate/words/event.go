@@ -14,7 +14,7 @@ import (
 func Event(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.Prepared:
-		return string(ev.Operation) + " → " + d.Binding.Resource + upTo(d.Binding.MaxCost) + required(d.Require)
+		return string(ev.Operation) + " → " + d.Binding.Resource + upTo(d.Binding.MaxCost) + required(d.Require) + retry(d.Binding.Retry)
 	case events.Permitted:
 		return permitted(d.Permit.Authorization)
 	case events.Refused:
@@ -94,6 +94,13 @@ func rules(ev *events.Event) string {
 	default:
 		return ""
 	}
+}
+
+func retry(r *events.Retry) string {
+	if r == nil {
+		return ""
+	}
+	return ", attempt " + strconv.Itoa(r.Number) + " after " + string(r.Previous)
 }
 
 func required(all []events.Guarantee) string {

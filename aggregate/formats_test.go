@@ -2,6 +2,7 @@ package aggregate_test
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -12,12 +13,13 @@ import (
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
-// firstSchemas are those of events that version 0.1.0 prints: all that it reads.
-func firstSchemas(t *testing.T) map[events.Type]*jsonschema.Schema {
+// releasedSchemas returns the event schemas that the release which introduced a format prints.
+func releasedSchemas(t *testing.T, format int) map[events.Type]*jsonschema.Schema {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("testdata", "format1.schemas.json"))
+	text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("format%d.schemas.json", format)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,24 +42,35 @@ func firstSchemas(t *testing.T) map[events.Type]*jsonschema.Schema {
 // TestFormat1StaysReadable: nodes of version 0.1.0 go on beside later ones until the log is
 // upgraded. So whatever is decided before that has no event and no member that they do not
 // know.
-func TestFormat1StaysReadable(t *testing.T) {
-	known, seen := firstSchemas(t), map[events.Type]bool{}
+func TestFormat1StaysReadable(t *testing.T) { staysReadable(t, 1, events.TypeLedgerRecovered) }
+
+// TestFormat2StaysReadable checks the same for nodes of version 0.2.0.
+func TestFormat2StaysReadable(t *testing.T) {
+	staysReadable(t, 2, events.TypeLedgerRecovered, events.TypeKeyChanged)
+}
+
+// staysReadable validates random logs of a format. They must cover the event types, except for
+// the listed ones, which no random command produces.
+func staysReadable(t *testing.T, format int, absent ...events.Type) {
+	known, seen := releasedSchemas(t, format), map[events.Type]bool{}
+	all := len(known) - len(absent)
+	want := tiertest.Pick(all-6, all, all) // the rarest types take hundreds of runs
 	walk := func(t interface{ Fatalf(string, ...any) }, pick func(int) int) {
-		w := rehearsal.Walker{World: rehearsal.NewInFormat1()}
+		w := rehearsal.Walker{World: rehearsal.NewInFormat(format)}
 		w.Pick = pick
 		w.Calm = w.Pick(4) > 0
 		for range 20 + w.Pick(250) {
 			w.Step()
 		}
 		for _, entry := range w.Entries {
-			if entry.V != 1 {
+			if entry.V != format {
 				t.Fatalf("entry %d is of format %d", entry.Seq, entry.V)
 			}
 			for i := range entry.Events {
 				ev := &entry.Events[i]
 				seen[ev.Type] = true
 				if known[ev.Type] == nil {
-					t.Fatalf("%s is unknown to version 0.1.0", ev.Type)
+					t.Fatalf("format %d has no event %s", format, ev.Type)
 				}
 				body, err := jsonschema.UnmarshalJSON(bytes.NewReader(events.CanonicalOf(ev)))
 				if err == nil {
@@ -70,11 +83,11 @@ func TestFormat1StaysReadable(t *testing.T) {
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) { walk(t, picks(t)) })
-	for seed := uint64(1); len(seen) < len(known)-1 && seed < 1000; seed++ { // a few walks may miss what is rare
+	for seed := uint64(1); len(seen) < want && seed < 1000; seed++ { // a few walks may miss what is rare
 		random := rand.New(rand.NewPCG(seed, seed))
 		walk(t, random.IntN)
 	}
-	if len(seen) < len(known)-1 { // nothing is recovered here
+	if len(seen) < want {
 		t.Errorf("only %d types of %d came to be", len(seen), len(known))
 	}
 }

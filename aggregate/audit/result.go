@@ -1,0 +1,107 @@
+package audit
+
+import (
+	"bytes"
+	"maps"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// evidenceOf returns the evidence that an event contains, or nil.
+func evidenceOf(data events.Data) *events.Evidence {
+	switch d := data.(type) {
+	case events.Settled:
+		return &d.Evidence
+	case events.Completed:
+		return &d.Evidence
+	case events.Contradicted:
+		return &d.Evidence
+	case events.Spooled:
+		return &d.Evidence
+	case events.Unknown:
+		return d.Evidence
+	case events.ReconcileEnded:
+		return d.Evidence
+	default:
+		return nil
+	}
+}
+
+// result checks that the contract declares a recorded result, and that the result is sealed
+// exactly if the payload is protected.
+func (a *Audit) result(e *life, evidence *events.Evidence) {
+	if evidence == nil || len(evidence.Result) == 0 && evidence.ResultSealed == "" {
+		return
+	}
+	a.since3("a result")
+	c := a.rules.bound(&e.Prepared.Binding)
+	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "no rule of the contract has a result")
+	fits := evidence.ResultSealed == "" && len(evidence.Result) <= events.MaxResult
+	if e.Prepared.PayloadRef != "" {
+		fits = len(evidence.Result) == 0 && len(evidence.ResultSealed) <= events.MaxSealedResult
+	}
+	a.check(ruleContracts, fits, ContractMismatch, "the result is too large, or is not sealed exactly if the payload is protected")
+}
+
+// retryRule checks that a settlement allows a retry only by a rule of the contract that does.
+func (a *Audit) retryRule(e *life, d events.Settled) {
+	if !d.Retry && d.RetryAfterMS == 0 {
+		return
+	}
+	a.since3("a settlement that allows a retry")
+	c := a.rules.bound(&e.Prepared.Binding)
+	byRule := e.Claim != nil && c != nil && c.RuleRetries(d.Evidence.Rule) &&
+		(d.Reason == events.ReasonClassified || d.Reason == events.ReasonReconciled)
+	a.check(ruleContracts, d.Outcome == events.OutcomeNoEffect && d.RetryAfterMS >= 0 && (!d.Retry || byRule), RetryUnfounded,
+		"no rule of the contract allows a retry after this outcome")
+}
+
+// references checks that the payload names only effects of its producer, and that the binding
+// contains exactly the values that the contract reads from them. A retry has the references of the
+// previous attempt instead, which [Audit.retried] checks.
+func (a *Audit) references(e *life, c *contract) {
+	b := &e.Prepared.Binding
+	if b.Retry != nil {
+		return
+	}
+	want := events.References{}
+	for _, r := range c.References(e.exposed(c)) {
+		named := a.lives.get(string(r.Effect))
+		if a.check(ruleContracts, named != nil && named.actor() == e.actor(), ContractMismatch, "payload."+r.Field+" names no effect of the producer") &&
+			c.ReadsReferences() {
+			want[r.Field] = named.reference(c.Contract, r.Field)
+		}
+	}
+	if len(want)+len(b.References) == 0 {
+		return
+	}
+	a.check(ruleContracts, maps.EqualFunc(want, b.References, func(x, y events.Reference) bool {
+		return x.EffectID == y.EffectID && x.ProviderRef == y.ProviderRef && bytes.Equal(x.Result, y.Result)
+	}), ContractMismatch, "the references are not the values of the effects that the payload names")
+}
+
+// reference returns the values of the effect that a contract reads through a payload field.
+func (e *life) reference(c *operation.Contract, field string) events.Reference {
+	r := events.Reference{EffectID: e.ID}
+	if e.Settled == nil {
+		return r
+	}
+	providerRef, result := e.Settled.ProviderRef, e.Settled.Evidence.Result
+	if d := e.Completed; d != nil {
+		if providerRef == "" {
+			providerRef = d.ProviderRef
+		}
+		if len(d.Evidence.Result) > 0 {
+			result = d.Evidence.Result
+		}
+	}
+	readsProviderRef, readsResult := c.ReadsReference(field)
+	if readsProviderRef {
+		r.ProviderRef = providerRef
+	}
+	if readsResult {
+		r.Result = result
+	}
+	return r
+}

@@ -1,0 +1,189 @@
+package audit_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+// retryLog is a valid log with a step of three attempts, whose last is an accepted job that was
+// polled once, and with a refund that refers to it.
+type retryLog struct {
+	*damaged
+	first, second, third, refund events.EffectID
+}
+
+const refundContract = `name: refund
+version: 1
+input: {type: object, required: [charge], properties: {charge: {type: string, format: effect-ref}}}
+resource: refunds
+exposes: [charge]
+cost: {}
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:9/refunds", body: references.charge.provider_ref}
+outcomes: [{when: response.status == 201, outcome: succeeded}]
+`
+
+func newRetryLog(t *testing.T) retryLog {
+	w := rehearsal.New()
+	must := func(c aggregate.Command) events.EffectID {
+		t.Helper()
+		d := w.Do(c)
+		if d.Refusal != nil {
+			t.Fatal(d.Refusal)
+		}
+		return d.EffectID
+	}
+	must(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
+	must(aggregate.RegisterOperation{Contract: rehearsal.Contract(refundContract)})
+	must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+	submit := rehearsal.Submit(rehearsal.Producer, "charge", pay, "run", "pay")
+	submit.Retry = true
+	var l retryLog
+	l.first = must(w.RateLimited(must(w.Claim(must(submit)))))
+	l.second = must(w.RateLimited(must(w.Claim(must(submit)))))
+	report := w.Report(must(w.Claim(must(submit))), events.OutcomeSucceeded, nil)
+	report.Result.Means, report.Result.ProviderRef, report.Result.Evidence.Result = events.MeansAccepted, "ch_1", events.Raw(`{"id":1}`)
+	l.third = must(report)
+	w.Tick(time.Second)
+	must(aggregate.AutoAttempt{EffectID: l.third, Dispatcher: w.Dispatcher()})
+	must(w.End(l.third, "", false))
+	l.refund = must(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(l.third)+`"}`, "run", "refund"))
+	l.damaged = damagedOf(&story{World: w})
+	return l
+}
+
+// editBinding changes the binding of an effect, and recomputes its digest.
+func (l retryLog) editBinding(id events.EffectID, change func(*events.Binding)) events.Position {
+	return edit(l.damaged, id, func(_ *event, p *events.Prepared) {
+		if r := p.Binding.Retry; r != nil {
+			link := *r
+			p.Binding.Retry = &link
+		}
+		change(&p.Binding)
+		p.BindingDigest = events.DigestOf(&p.Binding)
+	})
+}
+
+// positionOf returns the position of the first event of type T about an effect.
+func positionOf[T events.Data](l retryLog, id events.EffectID) events.Position {
+	return position(at[T](l.damaged, id, 0))
+}
+
+// contradict adds a contradiction of the first attempt at the end of an entry.
+func (l retryLog) contradict(entry int) {
+	i, j := at[events.Settled](l.damaged, l.first, 0)
+	ev := l.log[i].Events[j]
+	ev.Data = events.Contradicted{Outcome: events.OutcomeSucceeded, Evidence: events.Evidence{Source: "query"}}
+	l.insert(entry, ev)
+}
+
+func TestForgedRetriesAreFound(t *testing.T) {
+	if f := audited(newRetryLog(t).chained()).First; f != nil {
+		t.Fatalf("finding in the valid log: %+v", *f)
+	}
+	editSettled := func(l retryLog, id events.EffectID, change func(*events.Settled)) events.Position {
+		return edit(l.damaged, id, func(_ *event, s *events.Settled) { change(s) })
+	}
+	for _, c := range []struct {
+		name  string
+		code  audit.Code
+		forge func(retryLog) events.Position
+	}{
+		{"after an outcome without retry", audit.RetryUnfounded, func(l retryLog) events.Position {
+			editSettled(l, l.first, func(s *events.Settled) { s.Retry = false })
+			return positionOf[events.Prepared](l, l.second)
+		}},
+		{"retry by a rule that has none", audit.RetryUnfounded, func(l retryLog) events.Position {
+			return editSettled(l, l.first, func(s *events.Settled) { s.Evidence.Rule = "outcomes[0]" })
+		}},
+		{"retry after a success", audit.RetryUnfounded, func(l retryLog) events.Position {
+			return editSettled(l, l.third, func(s *events.Settled) { s.Retry, s.Evidence.Rule = true, rehearsal.RetryRule })
+		}},
+		{"while the previous attempt is unknown", audit.RetryUnfounded, func(l retryLog) events.Position {
+			i, j := at[events.Settled](l.damaged, l.first, 0)
+			l.log[i].Events[j].Type, l.log[i].Events[j].Data = events.TypeUnknown, events.Unknown{Reason: events.ReasonTimeout}
+			return positionOf[events.Prepared](l, l.second)
+		}},
+		{"two retries of one attempt", audit.RetryUnfounded, func(l retryLog) events.Position {
+			return l.editBinding(l.third, func(b *events.Binding) { b.Retry.Previous = l.first })
+		}},
+		{"of an effect that does not exist", audit.RetryUnfounded, func(l retryLog) events.Position {
+			return l.editBinding(l.second, func(b *events.Binding) { b.Retry.Previous = "01K000000000000000000NEVER" })
+		}},
+		{"with another first attempt", audit.RetryUnfounded, func(l retryLog) events.Position {
+			return l.editBinding(l.third, func(b *events.Binding) { b.Retry.FirstEffectID = l.second })
+		}},
+		{"with a later first claim", audit.RetryUnfounded, func(l retryLog) events.Position {
+			return l.editBinding(l.third, func(b *events.Binding) { b.Retry.FirstClaimAt++ })
+		}},
+		{"with another precondition", audit.RetryUnfounded, func(l retryLog) events.Position {
+			return l.editBinding(l.second, func(b *events.Binding) { b.Precondition = events.Raw(`{"etag":"e"}`) })
+		}},
+		{"with another payload", audit.RetryUnfounded, func(l retryLog) events.Position {
+			payload := events.Raw(`{"account":"other","amount":1}`)
+			edit(l.damaged, l.second, func(_ *event, p *events.Prepared) { p.Payload = payload })
+			return l.editBinding(l.second, func(b *events.Binding) { b.PayloadSHA256 = events.DigestBytes(payload) })
+		}},
+		{"the step's key without a link", audit.DigestMismatch, func(l retryLog) events.Position {
+			return l.editBinding(l.second, func(b *events.Binding) { b.Retry = nil })
+		}},
+		{"retention from its own claim", audit.ClaimMismatch, func(l retryLog) events.Position {
+			return edit(l.damaged, l.second, func(ev *event, d *events.Dispatched) { d.IdempotencyUntil = ev.Time.Add(24 * time.Hour) })
+		}},
+		{"prepared after a contradiction", audit.RetryUnfounded, func(l retryLog) events.Position {
+			entry, _ := at[events.Settled](l.damaged, l.second, 0)
+			l.contradict(entry)
+			return positionOf[events.Prepared](l, l.third)
+		}},
+		{"claimed after a contradiction", audit.RetryUnfounded, func(l retryLog) events.Position {
+			entry, _ := at[events.Admitted](l.damaged, l.third, 0)
+			l.contradict(entry)
+			return positionOf[events.Dispatched](l, l.third)
+		}},
+		{"across missing history", audit.RetryUnfounded, func(l retryLog) events.Position {
+			entry, _ := at[events.Settled](l.damaged, l.first, 0)
+			l.insert(entry, events.Event{Tenant: events.SystemTenant, Actor: events.SystemActor, Data: events.LedgerRecovered{
+				Confirmed: &events.PlaceConfirmed{}, HistoryMissing: true, Since: l.log[entry].Time,
+				OldFingerprint: rehearsal.Fingerprint, NewFingerprint: rehearsal.Fingerprint}})
+			return positionOf[events.Prepared](l, l.second)
+		}},
+		{"a changed reference", audit.ContractMismatch, func(l retryLog) events.Position {
+			return l.editBinding(l.refund, func(b *events.Binding) {
+				b.References = events.References{"charge": {EffectID: l.third, ProviderRef: "ch_2"}}
+			})
+		}},
+		{"a result that is too large", audit.ContractMismatch, func(l retryLog) events.Position {
+			return editSettled(l, l.third, func(s *events.Settled) {
+				s.Evidence.Result = events.CanonicalOf(strings.Repeat("r", events.MaxResult))
+			})
+		}},
+		{"a poll before its time", audit.Unauthorized, func(l retryLog) events.Position {
+			i, j := at[events.ReconcileStarted](l.damaged, l.third, 0)
+			ended, _ := at[events.ReconcileEnded](l.damaged, l.third, 0)
+			ev := l.log[i].Events[j]
+			started := ev.Data.(events.ReconcileStarted)
+			started.AttemptID = events.AttemptID(l.id(l.log[ended].Time))
+			ev.Data = started
+			return l.insert(ended, ev)
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newRetryLog(t)
+			want := c.forge(l)
+			found(t, audited(l.chained()).First, c.code, want)
+		})
+	}
+}
+
+func TestPassportOfARetry(t *testing.T) {
+	l := newRetryLog(t)
+	x := newIssuer(t, l.Entries)
+	if r := audit.Passport(x.passport(l.third, false), x.key.Verifier); r.First != nil {
+		t.Errorf("%+v", *r.First)
+	}
+}

@@ -1,0 +1,148 @@
+package aggregate_test
+
+import (
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+// stepName identifies a step in every copy of a ledger.
+type stepName struct {
+	tenant events.Tenant
+	run    events.RunID
+	first  events.CausalID
+}
+
+// sends checks A10 from the events only, as the service would observe it.
+type sends struct {
+	prepared map[events.EffectID]events.Prepared
+	// possible contains the attempts of each step that may have taken effect. It is kept across a
+	// restore, because the service does not forget.
+	possible map[stepName]map[events.EffectID]bool
+	// known contains the effects in the current log.
+	known map[events.EffectID]bool
+
+	retries, resent int // claims of retries, and of steps that a restore had lost
+}
+
+func newSends() *sends {
+	return &sends{prepared: map[events.EffectID]events.Prepared{}, possible: map[stepName]map[events.EffectID]bool{}, known: map[events.EffectID]bool{}}
+}
+
+func (s *sends) nameOf(id events.EffectID) stepName {
+	p := s.prepared[id]
+	name := stepName{p.Context.Tenant, p.Context.RunID, p.Context.CausalID}
+	if r := p.Binding.Retry; r != nil {
+		name.first = r.FirstCausalID
+	}
+	return name
+}
+
+func (s *sends) entries(t *rapid.T, entries []events.Stored) {
+	for _, entry := range entries {
+		for _, ev := range entry.Events {
+			switch d := ev.Data.(type) {
+			case events.Prepared:
+				s.prepared[ev.EffectID], s.known[ev.EffectID] = d, true
+			case events.Dispatched:
+				s.claimed(t, ev.EffectID)
+			case events.Settled:
+				if d.Outcome == events.OutcomeNoEffect {
+					delete(s.possible[s.nameOf(ev.EffectID)], ev.EffectID)
+				}
+			case events.Contradicted:
+				s.mayHaveHappened(ev.EffectID)
+			default:
+			}
+		}
+	}
+}
+
+func (s *sends) mayHaveHappened(id events.EffectID) {
+	name := s.nameOf(id)
+	if s.possible[name] == nil {
+		s.possible[name] = map[events.EffectID]bool{}
+	}
+	s.possible[name][id] = true
+}
+
+// claimed checks that no other attempt of the step may have happened. The only exception is a step
+// that a restore lost completely, which the service recognizes by its key.
+func (s *sends) claimed(t *rapid.T, id events.EffectID) {
+	b := s.prepared[id].Binding
+	for other := range s.possible[s.nameOf(id)] {
+		lost := s.prepared[other].Binding
+		first := other
+		if lost.Retry != nil {
+			first = lost.Retry.FirstEffectID
+		}
+		if s.known[first] {
+			t.Fatalf("%s is claimed although attempt %s of its step may have happened", id, other)
+		}
+		if b.IdempotencyKey != lost.IdempotencyKey || b.Operation != "charge" {
+			t.Fatalf("%s is claimed, and the service cannot recognize it as the lost attempt %s", id, other)
+		}
+		s.resent++
+	}
+	if b.Retry != nil {
+		s.retries++
+		first := s.prepared[b.Retry.FirstEffectID].Binding
+		if b.IdempotencyKey != first.IdempotencyKey || b.PayloadSHA256 != first.PayloadSHA256 || b.OperationDigest != first.OperationDigest {
+			t.Fatalf("%s sends another request than the first attempt", id)
+		}
+	}
+	s.mayHaveHappened(id)
+}
+
+// restored forgets the effects that are no longer in the log.
+func (s *sends) restored(log []events.Stored) {
+	clear(s.known)
+	for _, entry := range log {
+		for _, ev := range entry.Events {
+			s.known[ev.EffectID] = true
+		}
+	}
+}
+
+// TestAtMostOneAttemptHappens runs random commands, mostly about retries, and occasionally restores
+// the ledger from an earlier point of its log.
+func TestAtMostOneAttemptHappens(t *testing.T) {
+	retries, resent := 0, 0
+	rapid.Check(t, func(t *rapid.T) {
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: picks(t)}
+		seen, oldest := newSends(), len(w.Entries)
+		for range 400 {
+			known := len(w.Entries)
+			switch n := w.Pick(100); {
+			case n == 0:
+				before := w.State
+				w.Restore(max(oldest, known-w.Pick(30)))
+				seen.restored(w.Entries)
+				known, oldest = len(w.Entries), len(w.Entries)
+				before.EachEffect(func(e *aggregate.Effect) bool { // producers repeat their requests
+					if e.Claim != nil {
+						w.Do(w.Claim(w.Do(rehearsal.Retry(e, e.TaskID())).EffectID))
+					}
+					return true
+				})
+			case n < 50:
+				w.Do(w.Retrying())
+			default:
+				w.Step()
+			}
+			seen.entries(t, w.Entries[known:])
+		}
+		retries, resent = retries+seen.retries, resent+seen.resent
+		for _, fault := range w.State.Check() {
+			t.Fatal(fault)
+		}
+		audited(t, w.World)
+	})
+	if retries == 0 || resent == 0 {
+		t.Errorf("the runs claimed %d retries and %d lost steps; want some of both", retries, resent)
+	}
+}

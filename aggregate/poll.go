@@ -1,0 +1,48 @@
+package aggregate
+
+import (
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+// Polling is the schedule by which the ledger queries an accepted job, if the contract has
+// reconcile.auto_for. An effect stays in memory and is not collected while it has a schedule.
+type Polling struct {
+	Next  events.Instant `json:"next"`
+	Until events.Instant `json:"until"`
+	Polls int            `json:"polls,omitzero"` // started so far
+}
+
+// maxPollDelay is the longest time between two polls.
+const maxPollDelay = time.Hour
+
+// PollDelay returns the time between poll n and the next one. For 0 it returns the time between
+// the acceptance and the first poll.
+func PollDelay(n int) time.Duration { return min(time.Second<<min(n, 12), maxPollDelay) }
+
+// startPolling returns the schedule for an effect that was settled at the given time, or nil if
+// the effect is not polled.
+func (s *State) startPolling(e *Effect, at events.Instant) *Polling {
+	if !e.Accepted() {
+		return nil
+	}
+	op := s.contract(&e.Prepared.Binding)
+	if op == nil || op.Contract.Reconcile == nil || op.Contract.Reconcile.AutoFor <= 0 {
+		return nil
+	}
+	until := at.Add(op.Contract.Reconcile.AutoFor)
+	return &Polling{Next: min(at.Add(PollDelay(0)), until), Until: until}
+}
+
+// after returns the schedule that remains after a poll started at the given time. The last poll is
+// the first that starts at or after Until, so a node that was down then still makes it.
+func (p *Polling) after(at events.Instant) *Polling {
+	if p == nil || at >= p.Until {
+		return nil
+	}
+	return &Polling{Next: min(at.Add(PollDelay(p.Polls+1)), p.Until), Until: p.Until, Polls: p.Polls + 1}
+}
+
+// isPoll reports whether the ledger itself started the attempt, to query an accepted job.
+func (a Attempt) isPoll() bool { return a.Completing && a.AuthorizedBy == events.SystemActor }

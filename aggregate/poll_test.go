@@ -1,0 +1,84 @@
+package aggregate_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+// accepted submits the step and has the service accept it as a job.
+func (w retryWorld) accepted() events.EffectID {
+	report := w.Report(w.claimed(), events.OutcomeSucceeded, nil)
+	report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, "job_7"
+	report.Result.Evidence.Result = events.Raw(`{"status":"queued"}`)
+	return w.must(report)
+}
+
+func TestAcceptedJobIsPolledWithBackoff(t *testing.T) {
+	w := newRetryWorld(t)
+	id := w.accepted()
+	var seconds []int
+	for since := w.At; w.State.Effect(id).Polling != nil; {
+		autoAttempt(t, w.World, id)
+		seconds = append(seconds, int(w.At.Sub(since)/time.Second))
+		end := w.End(id, events.OutcomeSucceeded, false)
+		end.Result.Means = events.MeansAccepted
+		w.must(end)
+	}
+	if want := []int{1, 3, 7, 15, 31, 63, 127, 255, 511, 600}; !slices.Equal(seconds, want) {
+		t.Errorf("polled after %v seconds, want %v", seconds, want)
+	}
+	if next, _ := w.State.NextAuto(); next != "" {
+		t.Error("the job is polled after auto_for")
+	}
+	if n := len(w.State.Effect(id).Attempts); n > 8 {
+		t.Errorf("the record keeps %d polls", n)
+	}
+	if d := done(t, w.Do(w.Start(rehearsal.Operator, id, ""))); d.AttemptID == "" {
+		t.Error("the polls used up the operator's attempts")
+	}
+}
+
+func TestPollingSurvivesEvictionAndEndsAtCompletion(t *testing.T) {
+	w := newRetryWorld(t)
+	id := w.accepted()
+	w.Tick(48 * time.Hour) // the node was down
+	w.must(aggregate.Collect{Limit: 10})
+	stored := map[aggregate.Key]string{}
+	store(w.State, keysOf(w.State), stored)
+	snapshot := snapshotOf(w.State, stored)
+	restarted, err := aggregate.Restore(snapshot, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	evicted := w.State.Branch()
+	evicted.Evict(snapshot, 0)
+	for _, s := range []*aggregate.State{restarted, evicted} {
+		if next, _ := s.NextAuto(); next != id || !s.InMemory(id) {
+			t.Fatalf("the next poll is of %q", next)
+		}
+	}
+	w.must(aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()})
+	end := w.End(id, events.OutcomeFailed, false)
+	end.Result.Evidence.Result = events.Raw(`{"status":"bounced"}`)
+	w.must(end)
+	if v := w.view(id); v.Completion == nil || string(v.Result) != `{"status":"bounced"}` {
+		t.Errorf("%+v", v)
+	}
+	w.Tick(time.Second)
+	if w.must(aggregate.Collect{Limit: 10}); w.State.Effect(id) != nil {
+		t.Error("the completed job is not collected")
+	}
+}
+
+func TestCompletionStopsPolling(t *testing.T) {
+	w := newRetryWorld(t)
+	id := w.must(w.Settle(rehearsal.Operator, w.accepted(), events.OutcomeSucceeded))
+	if next, _ := w.State.NextAuto(); next != "" || string(w.view(id).Result) != `{"status":"queued"}` {
+		t.Errorf("next poll %q, result %s", next, w.view(id).Result)
+	}
+}

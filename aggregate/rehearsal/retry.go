@@ -1,0 +1,111 @@
+package rehearsal
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// RetryRule is the rule of [RetryingCharge] that allows a retry.
+const RetryRule = "outcomes[1]"
+
+// RetryingCharge returns version 3 of the operation charge, which needs log format 3. It allows a
+// retry after a 429, records results, and polls accepted jobs for 10 minutes.
+func RetryingCharge() *operation.Contract {
+	text := strings.Replace(fmt.Sprintf(charge, 3), "reconcile:\n", `  - {when: response.status == 429, outcome: no_effect, retry: true, result: response.json}
+  - {when: response.status == 202, outcome: succeeded, means: accepted, result: response.json}
+reconcile:
+  auto_for: 10m
+`, 1)
+	return Contract(text)
+}
+
+// RateLimited reports that the service rejected the claimed send by [RetryRule].
+func (w *World) RateLimited(id events.EffectID) aggregate.Report {
+	cmd := w.Report(id, events.OutcomeNoEffect, nil)
+	cmd.Result.Evidence.Status, cmd.Result.Evidence.Rule = 429, RetryRule
+	cmd.Result.Retry, cmd.Result.RetryAfterMS = true, 2000
+	return cmd
+}
+
+// Retry returns a request that retries the step of an effect under the given task.
+func Retry(e *aggregate.Effect, task events.TaskID) aggregate.Prepare {
+	b := &e.Prepared.Binding
+	cmd := PrepareAs(aggregate.Caller{Tenant: e.Tenant, Principal: e.Principal}, wire.PrepareRequest{
+		TaskID: task, Operation: b.Operation, Payload: e.Prepared.Payload, Precondition: b.Precondition,
+		SealedContext: Sealed(e.Prepared.Context.RunID, e.FirstCausalID())})
+	cmd.Admit, cmd.Retry = true, true
+	return cmd
+}
+
+// Restore discards all but the first n entries, as restoring a backup does. It then confirms that
+// history is missing, and makes the effects unknown that were open.
+func (w *World) Restore(n int) {
+	w.State, w.Entries = aggregate.New(), slices.Clip(w.Entries[:n])
+	for i := range w.Entries {
+		w.State.Apply(&w.Entries[i])
+	}
+	since := w.State.Head().Time
+	w.must(w.Takeover())
+	w.must(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: Node, Place: "restored"}, HistoryMissing: true, Since: since})
+	for len(w.State.Astray(1)) > 0 {
+		w.must(aggregate.LoseTrack{Limit: 8})
+	}
+}
+
+// Retrying returns a command that advances a step with retries or a polled job: a retry, a claim,
+// a result that allows a retry, or late evidence.
+func (w *Walker) Retrying() aggregate.Command {
+	if w.State.Operation("charge", 3) == nil && w.Pick(2) == 0 {
+		return aggregate.RegisterOperation{Contract: RetryingCharge()}
+	}
+	switch w.Pick(12) {
+	case 0, 1, 2:
+		return w.Claim(w.some(wire.StateAdmitted))
+	case 3, 4:
+		return w.RateLimited(w.some(wire.StateDispatched))
+	case 5:
+		cmd := w.Report(w.some(wire.StateDispatched), events.OutcomeNoEffect, nil)
+		cmd.Result.Reason = events.ReasonNotSent
+		return cmd
+	case 6:
+		cmd := w.Report(w.some(wire.StateDispatched), events.OutcomeSucceeded, nil)
+		cmd.Result.Means, cmd.Result.Evidence.Result = events.MeansAccepted, events.Raw(`{"job":7}`)
+		return cmd
+	case 7:
+		if id, due := w.State.NextAuto(); id != "" && due < w.At.Add(time.Minute) {
+			w.At = max(w.At, due)
+			return aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()}
+		}
+		return w.End(w.some(wire.StateSettled), w.outcome(), false)
+	}
+	e := w.State.Effect(w.someRetryable())
+	if e == nil {
+		return w.ask()
+	}
+	if w.Pick(4) == 0 {
+		return Retry(e, w.taskID())
+	}
+	return Retry(e, e.TaskID())
+}
+
+// someRetryable usually returns an effect that is retryable, if there is one.
+func (w *Walker) someRetryable() events.EffectID {
+	var all []events.EffectID
+	w.State.EachEffect(func(e *aggregate.Effect) bool {
+		if e.State.Terminal() && w.State.View(e, w.At).Retryable {
+			all = append(all, e.ID)
+		}
+		return true
+	})
+	if len(all) == 0 || w.Pick(3) == 0 {
+		return w.some()
+	}
+	return all[w.Pick(len(all))]
+}

@@ -1,0 +1,108 @@
+package aggregate_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// resultOfSize returns a JSON string of n bytes.
+func resultOfSize(n int) events.Raw { return events.CanonicalOf(strings.Repeat("r", n-2)) }
+
+// The largest result fits beside the largest evidence, within the space that admission reserved.
+func TestResultIsRecordedForEveryOutcome(t *testing.T) {
+	for _, outcome := range []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect} {
+		w := newRetryWorld(t)
+		report := w.Report(w.claimed(), outcome, nil)
+		report.Result.Evidence.Result, report.Result.Evidence.Named = resultOfSize(events.MaxResult), resultOfSize(aggregate.MaxEvidence)
+		held := w.State.Held()
+		if w.State.ResultSpace() < events.MaxResult {
+			t.Errorf("the log reserves %d bytes for the result", w.State.ResultSpace())
+		}
+		v := w.view(w.must(report))
+		if len(v.Result) != events.MaxResult || len(v.Evidence.Named) != aggregate.MaxEvidence {
+			t.Errorf("%s: result of %d bytes, evidence of %d", outcome, len(v.Result), len(v.Evidence.Named))
+		}
+		if w.State.Held() > held || w.State.ResultSpace() != 0 {
+			t.Errorf("%s: %d bytes were reserved, %d are used, %d are still reserved", outcome, held, w.State.Held(), w.State.ResultSpace())
+		}
+	}
+}
+
+func TestUnfitResultNeverChangesTheOutcome(t *testing.T) {
+	for name, c := range map[string]struct {
+		operation events.OperationName
+		evidence  events.Evidence
+	}{
+		"too large":                  {"charge", events.Evidence{Result: resultOfSize(events.MaxResult + 1)}},
+		"sealed for a plain payload": {"charge", events.Evidence{ResultSealed: "c2VhbGVk"}},
+		"not declared":               {"note", events.Evidence{Result: resultOfSize(10)}},
+	} {
+		w := newRetryWorld(t)
+		id := w.must(w.Claim(w.must(rehearsal.Submit(rehearsal.Producer, c.operation, plain, "run", "step"))))
+		report := w.Report(id, events.OutcomeSucceeded, nil)
+		report.Result.Evidence.Result, report.Result.Evidence.ResultSealed = c.evidence.Result, c.evidence.ResultSealed
+		if v := w.view(w.must(report)); v.Outcome != events.OutcomeSucceeded || v.Result != nil || w.State.Effect(id).SealedResult() != "" {
+			t.Errorf("%s: %+v", name, v)
+		}
+	}
+}
+
+func TestReferencesAreFixedAtPrepare(t *testing.T) {
+	w := newRetryWorld(t)
+	text := strings.NewReplacer("resource: refund/${payload.charge}", "resource: refund/${references.charge.provider_ref}",
+		`refunds"}`, `refunds", body: references.charge.result}`).Replace(refund)
+	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+	w.must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+	request := func(charge events.EffectID) aggregate.Prepare {
+		return retrying(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "refund"))
+	}
+	refused(t, w.Do(request(w.submit())), wire.InputSchemaViolation) // it has no values yet
+
+	charged := w.accepted()
+	first := w.must(w.Abandon(w.must(request(charged))))
+	autoAttempt(t, w.World, charged)
+	end := w.End(charged, events.OutcomeSucceeded, false)
+	end.Result.Evidence.Result = events.Raw(`{"status":"paid"}`)
+	w.must(end)
+	second := w.must(request(charged))
+	for _, id := range []events.EffectID{first, second} {
+		p := w.State.Effect(id).Prepared
+		got := p.Binding.References["charge"]
+		if got.EffectID != charged || got.ProviderRef != "job_7" || string(got.Result) != `{"status":"queued"}` || p.Binding.Resource != "refund/job_7" {
+			t.Errorf("%s: %+v, resource %s", p.Context.CausalID, got, p.Binding.Resource)
+		}
+		unbound := p.Binding
+		if unbound.References = nil; events.DigestOf(&unbound) == p.BindingDigest {
+			t.Error("the binding digest does not cover the references")
+		}
+	}
+}
+
+func TestSealedResultIsNotReferenced(t *testing.T) {
+	w := newRetryWorld(t)
+	protected := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: 4\npayload: protected", 1)
+	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(protected)})
+	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(refund, `refunds"}`, `refunds", body: references.charge.result}`, 1))})
+	pay, digest := charge("pay"), events.DigestBytes([]byte("keyed"))
+	pay.Sealing = aggregate.Sealing{PayloadSHA256: digest, RequestSHA256: pay.Request.DigestWith(digest), Stored: true}
+	report := w.Report(w.must(w.Claim(w.must(pay))), events.OutcomeSucceeded, nil)
+	report.Result.Evidence.Result, report.Result.Evidence.ResultSealed = events.Raw(`{"card":"4242"}`), "c2VhbGVk"
+	refused(t, w.Do(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(w.must(report))+`"}`, "run", "refund")), wire.InputSchemaViolation)
+}
+
+func TestBlankPreconditionIsRefused(t *testing.T) {
+	w := newRetryWorld(t)
+	required := strings.NewReplacer("version: 3", "version: 4", "precondition.etag}", "precondition.etag, required: true}").Replace(rehearsal.RetryingCharge().Text)
+	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(required)})
+	for _, etag := range []string{" ", "\t", "*"} {
+		d := w.Do(changed(func(r *wire.PrepareRequest) { r.Precondition = events.CanonicalOf(map[string]string{"etag": etag}) }))
+		if d.Refusal == nil || d.Refusal.Field != "precondition" {
+			t.Errorf("%q: %v", etag, d.Refusal)
+		}
+	}
+}

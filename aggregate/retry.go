@@ -1,0 +1,236 @@
+package aggregate
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A step is the list of attempts under one causal id, starting with the first (A10).
+//
+// No record lists the attempts. Each retry links to the first attempt in its binding, and its
+// [Causal] keeps that link after collection. The name of an attempt only locates the candidate.
+type step []*Causal
+
+// AttemptName returns the causal id of attempt n of a step, for n of at least 2.
+func AttemptName(first events.CausalID, n int) events.CausalID {
+	return first + "#" + events.CausalID(strconv.Itoa(n))
+}
+
+// step returns all attempts of the step that c belongs to.
+func (s *State) step(c *Causal) step {
+	first := c
+	if c.Retry != nil {
+		if first = s.Causal(c.Tenant, c.RunID, c.Retry.FirstCausalID); first == nil {
+			return step{c} // the read failed, which Unread reports
+		}
+	}
+	all := step{first}
+	for s.Format() >= 3 && len(all) < events.MaxStepAttempts {
+		next := s.Causal(c.Tenant, c.RunID, AttemptName(first.CausalID, len(all)+1))
+		if next == nil || next.Retry == nil || next.Retry.FirstEffectID != first.EffectID {
+			break
+		}
+		all = append(all, next)
+	}
+	return all
+}
+
+func (p step) latest() *Causal { return p[len(p)-1] }
+
+// latestClaimed returns the latest attempt that was claimed, or nil if none was.
+func (s *State) latestClaimed(p step) *Causal {
+	for _, c := range slices.Backward(p) {
+		if e := s.Effect(c.EffectID); c.Claimed || e != nil && e.Claim != nil {
+			return c
+		}
+	}
+	return nil
+}
+
+// KeyOwner returns the attempt that the idempotency key of c's step identifies: the latest claimed
+// attempt or, if none was claimed, the latest attempt.
+func (s *State) KeyOwner(c *Causal) events.EffectID {
+	p := s.step(c)
+	if claimed := s.latestClaimed(p); claimed != nil {
+		return claimed.EffectID
+	}
+	return p.latest().EffectID
+}
+
+// endedRetryably reports whether the way in which e ended allows another attempt. An effect that
+// has expired counts even if the log has not recorded that yet.
+func (s *State) endedRetryably(e *Effect, at events.Instant) bool {
+	switch {
+	case e.PreparedIn == (events.Position{}):
+		return false
+	case e.Refused != nil:
+		return e.Refused.Reason == events.ReasonExpired && e.Permit != nil
+	case e.State == wire.StatePermitted:
+		return s.lapsed(e, at) == events.ReasonExpired
+	case e.Settled == nil || e.Settled.Outcome != events.OutcomeNoEffect:
+		return false
+	case e.Settled.AttemptID == "" && e.wasResubmitted():
+		return false // a late result of the send proves nothing about the resubmission
+	}
+	switch e.Settled.Reason {
+	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged:
+		return true
+	}
+	return e.Settled.Retry
+}
+
+func (e *Effect) wasResubmitted() bool {
+	return slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })
+}
+
+// isRetryable reports whether a retry may follow e, which is an attempt of p.
+func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
+	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.endedRetryably(e, at) {
+		return false
+	}
+	// No retry is created across a gap, so the step began before the gap if e did.
+	if gap := s.head.Gap; gap != nil && e.PreparedIn.Less(gap.Position) {
+		return false
+	}
+	return !slices.ContainsFunc(p, func(c *Causal) bool {
+		attempt := s.Effect(c.EffectID)
+		return c.Contradicted || attempt != nil && len(attempt.Contradicted) > 0
+	})
+}
+
+// showStep adds the members about retries to the reply about e.
+func (s *State) showStep(e *Effect, v *wire.Effect, at events.Instant) {
+	if r := e.Prepared.Binding.Retry; r != nil {
+		v.RetryNumber = r.Number
+	}
+	if !s.endedRetryably(e, at) { // then it has no later attempt either
+		return
+	}
+	p := s.step(e.causal())
+	if latest := p.latest(); latest.EffectID != e.ID {
+		v.LatestAttempt = latest.EffectID
+	}
+	if v.Retryable = s.isRetryable(p, e, at); v.Retryable && e.Settled != nil {
+		v.RetryAfterMS = e.Settled.RetryAfterMS
+	}
+}
+
+// Repeated returns the latest attempt of the step that a request names, and whether the request
+// would create the next attempt at the given time. The attempt is nil if the step is new.
+func (s *State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries bool) {
+	known := s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
+	if known == nil {
+		return nil, false
+	}
+	p := s.step(known)
+	return p.latest(), s.retried(c, p, at) != nil
+}
+
+// retried returns the attempt that c retries, or nil if c is only a repeat.
+func (s *State) retried(c Prepare, p step, at events.Instant) *Effect {
+	if !c.Retry || c.Decided {
+		return nil
+	}
+	if e := s.Effect(p.latest().EffectID); e != nil && s.Owned(e) && s.isRetryable(p, e, at) {
+		return e
+	}
+	return nil
+}
+
+// matches reports whether c requests the step p. A retry only has to describe the same action,
+// because it may name another task and another expiry than the earlier attempts.
+func (c Prepare) matches(s *State, p step) bool {
+	if slices.ContainsFunc(p, c.hasDigestOf) {
+		return true
+	}
+	e := s.Effect(p.latest().EffectID)
+	if !c.Retry || e == nil {
+		return false
+	}
+	r, b := &c.Request, &e.Prepared.Binding
+	payloads := []events.Digest{events.DigestBytes(r.Payload)}
+	if e.Prepared.PayloadRef != "" {
+		payloads = append([]events.Digest{c.Sealing.PayloadSHA256}, c.Sealing.FormerPayloads...)
+	}
+	return r.Operation == b.Operation && (r.Version == 0 || r.Version == b.OperationVersion) &&
+		slices.Contains(payloads, b.PayloadSHA256) && bytes.Equal(r.Precondition, b.Precondition)
+}
+
+func (c Prepare) hasDigestOf(known *Causal) bool {
+	d := known.RequestSHA256
+	return d == c.RequestSHA256 || d == c.Sealing.RequestSHA256 || slices.Contains(c.Sealing.Former, d)
+}
+
+// retry prepares the attempt that follows previous, which is attempt n of its step.
+func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wire.Error {
+	name := AttemptName(previous.FirstCausalID(), n+1)
+	if len(name) > events.MaxID {
+		return wire.FieldError(wire.InvalidRequest, "causal_id",
+			fmt.Sprintf("cannot retry the step: with the attempt's number, its name would exceed %d bytes", events.MaxID))
+	}
+	if t.s.Causal(c.Tenant, *c.Request.RunID, name) != nil {
+		return wire.FieldError(wire.BindingMismatch, "causal_id",
+			fmt.Sprintf("cannot retry the step: another step of the run uses the name of attempt %d", n+1))
+	}
+	c.previous = t.lapse(previous)
+	b := &previous.Prepared.Binding
+	c.Request.CausalID, c.Request.Version = &name, b.OperationVersion
+	if previous.Prepared.PayloadRef != "" { // the key may have been rotated since
+		c.Sealing.PayloadSHA256, t.d.SealAs = b.PayloadSHA256, b.PayloadSHA256
+	}
+	return c.create(t, user)
+}
+
+// nextRetry returns the link of the attempt that follows e.
+func (e *Effect) nextRetry() *events.Retry {
+	next := &events.Retry{FirstEffectID: e.FirstID(), FirstCausalID: e.FirstCausalID(), Previous: e.ID, Number: 2}
+	if r := e.Prepared.Binding.Retry; r != nil {
+		next.Number, next.FirstClaimAt = r.Number+1, r.FirstClaimAt
+	}
+	if next.FirstClaimAt == 0 && e.Claim != nil {
+		next.FirstClaimAt = e.Claim.At
+	}
+	return next
+}
+
+// endUnclaimedAttempt ends the latest attempt of e's step if it has not been claimed, after e was
+// contradicted. All other attempts have ended already.
+func (t *draft) endUnclaimedAttempt(e *Effect) {
+	latest := t.s.Effect(t.s.step(e.causal()).latest().EffectID)
+	if latest.beforeClaim() {
+		latest = t.lapse(latest)
+	}
+	if latest.beforeClaim() {
+		t.end(latest, events.SystemActor, events.ReasonContradicted)
+	}
+}
+
+// evidenceOwner returns the effect to which a late reconciliation result about e belongs. All
+// attempts of a step send the same key, so a result that found something under that key belongs to
+// the latest claimed attempt.
+func (s *State) evidenceOwner(e *Effect, r Result) *Effect {
+	if r.Outcome == events.OutcomeNoEffect {
+		return e
+	}
+	if c := s.latestClaimed(s.step(e.causal())); c != nil {
+		if owner := s.Effect(c.EffectID); owner != nil && e.PreparedIn.Less(owner.PreparedIn) {
+			return owner
+		}
+	}
+	return e
+}
+
+// allowsRetry reports whether r proves no_effect for a send of e, by a rule that allows a retry.
+func (s *State) allowsRetry(e *Effect, r Result) bool {
+	if !r.Retry || r.Outcome != events.OutcomeNoEffect || e.Claim == nil ||
+		r.Reason != events.ReasonClassified && r.Reason != events.ReasonReconciled {
+		return false
+	}
+	op := s.contract(&e.Prepared.Binding)
+	return op != nil && op.Contract.RuleRetries(r.Evidence.Rule)
+}
