@@ -2,6 +2,7 @@ package operation
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -63,16 +64,35 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	if state == "" || format < 3 {
 		return nil
 	}
-	tags := entityTags(state)
-	// If-None-Match: * is not a wildcard in this sense: it forbids changing anything that exists.
-	wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
-	switch {
-	case p.Required && (len(tags) == 0 || wildcard):
-		return ErrNoPrecondition
-	case len(tags) == 0:
-		return fmt.Errorf("%w: precondition.from gives blank text", ErrPrecondition)
+	for _, value := range c.passedOn(state, raw) {
+		tags := entityTags(value)
+		// If-None-Match: * is not a wildcard in this sense: it forbids changing anything that exists.
+		wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
+		switch {
+		case p.Required && (len(tags) == 0 || wildcard):
+			return ErrNoPrecondition
+		case len(tags) == 0:
+			return fmt.Errorf("%w: its value is blank", ErrPrecondition)
+		}
 	}
 	return nil
+}
+
+// passedOn returns the strings of a precondition that the service may compare. Without a header,
+// these include the members that the request reads, which need not be the ones that from reads.
+func (c *Contract) passedOn(state string, raw events.Raw) []string {
+	out := []string{state}
+	if c.send == nil || c.Precondition.Header != "" {
+		return out
+	}
+	value, _ := decode(raw)
+	members, _ := value.(map[string]any)
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
+			out = append(out, text)
+		}
+	}
+	return out
 }
 
 // entityTags returns the non-blank items of a comma-separated list. It strips what lenient servers

@@ -30,6 +30,12 @@ func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
 			t.Errorf("%q: %v", v, err)
 		}
 	}
+	inBody := mustPropose(t, post("body: '[precondition.uid]'", "precondition: {from: precondition.rv, required: true}"))
+	for raw, want := range map[string]error{`{"rv":"1","uid":""}`: ErrNoPrecondition, `{"rv":"1","uid":"*"}`: ErrNoPrecondition, `{"note":"","rv":"1","uid":"u"}`: nil} {
+		if err := inBody.CheckPrecondition(events.Raw(raw)); !errors.Is(err, want) {
+			t.Errorf("%s in the body: got %v", raw, err)
+		}
+	}
 	if err := contract("header: If-None-Match, required: true").CheckPrecondition(of("*")); err != nil {
 		t.Errorf("If-None-Match: *: %v", err)
 	}

@@ -136,6 +136,17 @@ func TestNewSettingsNeedFormat3(t *testing.T) {
 	}
 }
 
+// O11: a version that was registered in format 2 does not gain the conversions of format 3.
+func TestFormat2HasNoTimestampsInJSON(t *testing.T) {
+	c, err := CompileIn(2, "x.yaml", []byte(post(`body: '[timestamp(0)]'`, "")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if call, err := c.HTTPSend(inputWith(t, `{}`)); err == nil {
+		t.Errorf("got %s", call.Body)
+	}
+}
+
 func TestSettings(t *testing.T) {
 	c := mustPropose(t, post("", ""))
 	if c.Rate.Interval() != 0 || c.HonorsRetryAfter() || c.ResponseKeep != 168*time.Hour || c.ResponseKeepDeclared || c.HasResult() || c.ReadsReferences() {

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // named is the contract of the tests under another name, with a secret of its own.
@@ -19,7 +21,8 @@ func named(t testing.TB, i int) []byte {
 
 // What a contract takes is its own: what all contracts need is there once.
 func TestManyContracts(t *testing.T) {
-	const contracts, most = 200, 100 << 10
+	const most = 100 << 10
+	contracts := tiertest.Pick(40, 200, 200)
 	kept := make([]*Contract, contracts)
 	mustCompile(t, string(named(t, contracts))) // what all need
 	heap := func() int64 {
@@ -32,7 +35,7 @@ func TestManyContracts(t *testing.T) {
 	for i := range kept {
 		kept[i] = mustCompile(t, string(named(t, i)))
 	}
-	if each := (heap() - before) / contracts; each > most {
+	if each := (heap() - before) / int64(contracts); each > most {
 		t.Fatalf("a contract takes %d bytes, want at most %d", each, most)
 	}
 	runtime.KeepAlive(kept)

@@ -30,15 +30,15 @@ type decodedText struct {
 }
 
 // A shift records corresponding offsets just after an escape sequence.
-type shift struct{ decoded, source int }
+type shift struct{ decoded, source int32 }
 
 // source returns the offset in the source text that corresponds to an offset in d.text.
 func (d decodedText) source(offset int) int {
-	i := sort.Search(len(d.shifts), func(i int) bool { return d.shifts[i].decoded > offset })
+	i := sort.Search(len(d.shifts), func(i int) bool { return int(d.shifts[i].decoded) > offset })
 	if i == 0 {
 		return offset
 	}
-	return d.shifts[i-1].source + offset - d.shifts[i-1].decoded
+	return offset + int(d.shifts[i-1].source-d.shifts[i-1].decoded)
 }
 
 func (e escaping) decode(text string) (d decodedText, changed bool) {
@@ -55,11 +55,14 @@ func (e escaping) decode(text string) (d decodedText, changed bool) {
 			i++
 			continue
 		}
+		if copied == 0 {
+			out.Grow(len(text))
+		}
 		out.WriteString(text[copied:i])
 		out.WriteString(value)
 		i += size
 		copied = i
-		d.shifts = append(d.shifts, shift{out.Len(), i})
+		d.shifts = append(d.shifts, shift{int32(out.Len()), int32(i)})
 	}
 	if copied == 0 {
 		return d, false

@@ -92,13 +92,13 @@ func (p *program) reads(path ...string) bool {
 	return false
 }
 
-// reads reports whether any expression in the template uses the variable.
-func (t *template) reads(variable string) bool {
-	return t != nil && slices.ContainsFunc(t.parts, func(p part) bool { return p.program.reads(variable) })
+// reads reports whether any expression in the template uses the variable or member.
+func (t *template) reads(path ...string) bool {
+	return t != nil && slices.ContainsFunc(t.parts, func(p part) bool { return p.program.reads(path...) })
 }
 
-// reads reports whether the URL, a header or the body uses the variable.
-func (r *request) reads(variable string) bool {
-	return r.url.reads(variable) || r.body.reads(variable) ||
-		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.reads(variable) })
+// reads reports whether the URL, a header or the body uses the variable or member.
+func (r *request) reads(path ...string) bool {
+	return r.url.reads(path...) || r.body.reads(path...) ||
+		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.reads(path...) })
 }
