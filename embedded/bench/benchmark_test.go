@@ -36,6 +36,23 @@ func BenchmarkSettled(b *testing.B) {
 	}
 }
 
+func BenchmarkTransport(b *testing.B) {
+	for name, transport := range map[string]Transport{"http": plainHTTP, "https": {Service: "https"}, "kept": {Service: "https", KeepAlive: true}} {
+		b.Run(name, func(b *testing.B) {
+			web, err := startWebService(transport)
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer web.close()
+			r, err := openRealAs(b.Context(), b.TempDir(), &real{service: &web.service, web: web})
+			if err != nil {
+				b.Fatal(err)
+			}
+			measure(b, r, 64)
+		})
+	}
+}
+
 func BenchmarkBare(b *testing.B) {
 	r, err := openReal(b.Context(), b.TempDir(), func(events.EffectID) {})
 	if err != nil {

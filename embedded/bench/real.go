@@ -72,7 +72,8 @@ func (r *real) open(ctx context.Context, data string) error {
 		adapters = nil
 	}
 	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
+		path := filepath.Join(data, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 			return err
 		}
 	}
