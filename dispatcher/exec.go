@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -37,7 +38,11 @@ func (x Exec) Render(s Send) (Shot, error) {
 	return exchangeShot{send: s, ask: func(ctx context.Context, deadline time.Time) Exchange {
 		call := call
 		call.Env = append(environment(s, deadline), secrets...)
-		return x.run(ctx, call, deadline)
+		exchange := x.run(ctx, call, deadline)
+		if r := exchange.Answer; r != nil && len(secrets) > 0 && len(r.Headers["stderr"]) == execcall.MaxStderr {
+			r.Headers["stderr"] = trimSecretSuffix(r.Headers["stderr"], s.Contract.Hold(s.Secret))
+		}
+		return exchange
 	}}, call.Validate()
 }
 
@@ -60,7 +65,21 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	return lost
 }
 
-// environment is all that the program has: who asks for what, and until when.
+// trimSecretSuffix removes the end of a secret from the beginning of a text whose front was cut
+// off, because scrubbing recognizes only whole secrets.
+func trimSecretSuffix(text string, secrets operation.Held) string {
+	longest := 0
+	for _, secret := range secrets {
+		for i := range len(secret) {
+			if strings.HasPrefix(text, secret[i:]) {
+				longest = max(longest, len(secret)-i)
+			}
+		}
+	}
+	return text[longest:]
+}
+
+// environment returns the variables that every program receives.
 func environment(s Send, deadline time.Time) []string {
 	return []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin",

@@ -352,3 +352,17 @@ func TestMaskedCall(t *testing.T) {
 		}
 	}
 }
+
+// D9: the result of a protected effect is sealed before it is reported, or else dropped.
+func TestProtectedResultIsSealed(t *testing.T) {
+	r := proven()
+	r.Evidence.Result = events.Raw(`"private"`)
+	ready := loaded{contract: rehearsal.Letter(), nonce: "nonce"}
+	if got := ready.recorded(r).Evidence; got.Result != nil || got.ResultSealed != "" {
+		t.Errorf("without a sealer: %+v", got)
+	}
+	ready.seal = func(result events.Raw) string { return "sealed " + string(result) }
+	if got := ready.recorded(r).Evidence; got.Result != nil || got.ResultSealed != `sealed "private"` {
+		t.Errorf("%+v", got)
+	}
+}

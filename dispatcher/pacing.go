@@ -23,10 +23,10 @@ const (
 func (d *Dispatcher) adoptPaced(ctx context.Context) {
 	var scanned uint64
 	for delay := adoptInterval; wait.For(ctx, delay); {
-		state := d.ledger.State()
-		if state.Seq() == scanned || !d.cfg.Last() {
+		if !d.cfg.Last() || d.ledger.State().Seq() == scanned {
 			continue
 		}
+		state := d.ledger.State()
 		scanned, delay = state.Seq(), adoptInterval
 		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
 			if t := taskOf(state, e); t.paced {
