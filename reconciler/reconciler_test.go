@@ -43,6 +43,7 @@ reconcile:
 // The test is the service.
 type bench struct {
 	*Reconciler
+	world   *rehearsal.World
 	log     *eventlog.Memory
 	ledger  *ledger.Ledger
 	effect  events.EffectID
@@ -85,7 +86,10 @@ func (b *bench) Mark(_ context.Context, seq uint64, _ events.Digest) error {
 }
 
 // newBench has an attempt by a method that runs; none if it is empty.
-func newBench(t *testing.T, method events.Method) *bench {
+func newBench(t *testing.T, method events.Method) *bench { return newBenchOf(t, asked, method) }
+
+// newBenchOf is like newBench, with another text for the operation "asked".
+func newBenchOf(t *testing.T, contract string, method events.Method) *bench {
 	t.Helper()
 	w := rehearsal.New()
 	do := func(c aggregate.Command) aggregate.Decision {
@@ -96,11 +100,11 @@ func newBench(t *testing.T, method events.Method) *bench {
 		}
 		return d
 	}
-	do(aggregate.RegisterOperation{Contract: rehearsal.Contract(asked)})
+	do(aggregate.RegisterOperation{Contract: rehearsal.Contract(contract)})
 	do(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
-	b := &bench{secret: "very-secret", effect: do(rehearsal.Submit(rehearsal.Producer, "asked", `{}`, "run", "1")).EffectID}
+	b := &bench{world: w, secret: "very-secret", effect: do(rehearsal.Submit(rehearsal.Producer, "asked", `{}`, "run", "1")).EffectID}
 	claim := w.Claim(b.effect)
-	claim.CredentialSHA256 = rehearsal.Contract(asked).Credential(b.value)
+	claim.CredentialSHA256 = rehearsal.Contract(contract).Credential(b.value)
 	do(claim)
 	do(w.Report(b.effect, events.OutcomeUnknown, nil))
 	if method != "" {

@@ -1,0 +1,127 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const listed = `name: asked
+version: 1
+input: {type: object}
+resource: things
+secrets: [TOKEN]
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/things"}
+outcomes:
+  - {when: response.status == 200, outcome: succeeded}
+reconcile:
+  query: {url: "http://127.0.0.1:8099/things?key=${idempotency_key}&since=${int(sent_at)}", next: response.json.next, auth: {kind: basic, user: TOKEN}}
+  rules:
+    - {when: response.json.found, outcome: succeeded, result: response.json.echo}
+    - {when: response.status == 200, not_found: true}
+  not_found_is_conclusive: true
+  settling_window: 1ms
+`
+
+// R9: the pages of a query, and what their end proves.
+func TestPages(t *testing.T) {
+	for name, tc := range map[string]struct {
+		lastPage, asks int
+		lastBody       string
+		outcome        events.Outcome
+	}{
+		"found on a later page": {3, 3, `{"found":true,"next":"/more","echo":"minted"}`, events.OutcomeSucceeded},
+		"absent from all pages": {20, 20, `{"found":false,"next":null}`, events.OutcomeNoEffect},
+		"too many pages":        {21, 20, `{"found":false,"next":null}`, ""},
+		"another origin":        {2, 2, `{"found":false,"next":"http://127.0.0.1:8098/things"}`, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBenchOf(t, listed, "")
+			b.passed.Add(int64(time.Hour))
+			b.starts(t, events.MethodQuery)
+			since := fmt.Sprint("since=", b.ledger.State().Effect(b.effect).Claim.At.Time().Unix())
+			b.answer = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
+				if b.asks == 1 && !strings.HasSuffix(call.URL, since) || call.Secrets["TOKEN"] != "very-secret" {
+					t.Errorf("page %d: %+v", b.asks, call)
+				}
+				body := fmt.Sprintf(`{"found":false,"next":"/things?page=%d"}`, b.asks+1)
+				if b.asks == tc.lastPage {
+					body = tc.lastBody
+				}
+				return operation.Response{Status: 200, Body: []byte(body), Tokens: []string{"minted"}}, nil
+			}
+			v := b.ends(t)
+			if v.Outcome != tc.outcome || b.asks != tc.asks {
+				t.Fatalf("%s %q after %d pages: %+v", v.State, v.Outcome, b.asks, v.Attempts[0].Evidence)
+			}
+			if tc.outcome == events.OutcomeSucceeded {
+				if got := b.ledger.State().Effect(b.effect).Settled.Evidence.Result; string(got) != `"[secret]"` {
+					t.Errorf("result %s", got)
+				}
+			}
+		})
+	}
+}
+
+func (b *bench) starts(t *testing.T, method events.Method) {
+	t.Helper()
+	start := b.world.Start(rehearsal.Operator, b.effect, method)
+	start.CredentialSHA256 = b.Credential(b.effect)
+	o, err := b.ledger.Do(t.Context(), rehearsal.Operator.Actor(), start)
+	if err != nil || o.Refusal != nil {
+		t.Fatal(err, o.Refusal)
+	}
+	b.attempt = o.AttemptID
+}
+
+// R4: during a rotation, queries and resubmissions use the value that the effect was sent with.
+func TestRotation(t *testing.T) {
+	rotated := operation.Held{"TOKEN": "newer-secret", "TOKEN.previous": "very-secret"}
+	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
+		b := newBench(t, "")
+		b.cfg.Secret = rotated.Value
+		b.starts(t, method)
+		b.answer = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
+			if method == events.MethodQuery && !slices.Contains(call.Header, [2]string{"Authorization", "Bearer very-secret"}) {
+				t.Errorf("header %v", call.Header)
+			}
+			return operation.Response{Status: 200, Body: []byte(`{"id":"very-secret"}`)}, nil
+		}
+		if v := b.ends(t); v.Outcome != events.OutcomeSucceeded {
+			t.Errorf("%s: %s %+v", method, v.State, v.Attempts[0].Evidence)
+		}
+	}
+}
+
+// The response to a resubmission is kept, even in part. One that cannot connect settles nothing.
+func TestResubmissionKeepsResponse(t *testing.T) {
+	for want, err := range map[string]error{
+		`500 "[secret TOKEN]" false`: nil,
+		`500 "[secret TOKEN]" true`:  errors.New("the connection ended"),
+		"":                           aggregate.NotSent("connect: refused"),
+	} {
+		b, got := newBench(t, events.MethodResubmitSameKey), ""
+		b.cfg.KeepResponse = func(_ *aggregate.Effect, _ *operation.Contract, _ events.Outcome, r operation.Response, truncated bool) {
+			got = fmt.Sprintf("%d %s %t", r.Status, r.Body, truncated)
+		}
+		b.answer = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+			if want == "" {
+				return operation.Response{}, err
+			}
+			return operation.Response{Status: 500, Body: []byte(`"very-secret"`)}, err
+		}
+		if v := b.ends(t); v.State != wire.StateUnknown || got != want {
+			t.Errorf("%s; kept %q, want %q", v.State, got, want)
+		}
+	}
+}
