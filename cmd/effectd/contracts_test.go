@@ -125,7 +125,7 @@ func TestContractsSurvive(t *testing.T) {
 			defer server.Close()
 			text := regexp.MustCompile(`https://[a-z]+\.example`).ReplaceAllString(contractText(t, name), server.URL)
 			// A scratch ledger has no charge that a refund could name.
-			text = strings.NewReplacer("required: [charge,", "required: [", "${payload.charge}", "ch_1", "references.charge.provider_ref", `"ch_1"`).Replace(text)
+			text = strings.NewReplacer("required: [charge,", "required: [", "references.charge.provider_ref", `"ch_1"`).Replace(text)
 			dir := t.TempDir()
 			for _, secret := range []string{"PAYMENTS_KEY", "MAIL_KEY", "FACILITATOR_KEY", "STORAGE_KEY"} {
 				writeTo(t, dir, secret, "secret")

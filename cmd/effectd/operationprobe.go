@@ -184,7 +184,7 @@ func (c *operationProbeCmd) options(e *env) (o probe.Options, err error) {
 		return o, faults
 	}
 	o.Input.Secret = secrets.Value
-	adapter := dispatcher.HTTP{Now: time.Now}
+	adapter := dispatcher.NewHTTP(time.Now)
 	o.Do = func(ctx context.Context, call operation.Call) (operation.Response, error) {
 		return adapter.Ask(ctx, call, time.Now().Add(contract.Timeout))
 	}

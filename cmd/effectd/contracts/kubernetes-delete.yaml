@@ -2,9 +2,9 @@
 # optionally "resource_version". Replace the server in both URLs. For another kind of object, replace
 # "api/v1" and "pods" too.
 #
-# KUBE_CA is the cluster's certificate authority, so responses come from the API server itself and not
-# from a proxy that repeats requests. For a client certificate, remove both Authorization headers and
-# write tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}.
+# Call the API server itself, with the cluster's certificate authority in KUBE_CA: a proxy that repeats
+# requests can get Conflict after its first try succeeded. For a client certificate, remove both
+# Authorization headers and write tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}.
 #
 # Sources:
 # [types]  https://github.com/kubernetes/apimachinery, pkg/apis/meta/v1/types.go
@@ -48,7 +48,8 @@ outcomes:
     means: accepted
     provider_ref: precondition.uid
   - {when: response.status == 429, outcome: no_effect, retry: true} # It may always be retried. [types]
-  # Conflict means that a precondition is not fulfilled. [types]
+  # Conflict means that a precondition is not fulfilled. [types] NotFound is not listed, because every
+  # repeated request would get it. Add it if you are sure that no proxy is in between.
   - when: >-
       response.json.kind == "Status" && response.json.status == "Failure"
       && response.json.reason in ["Conflict", "Unauthorized", "Forbidden", "BadRequest", "Invalid"]

@@ -1,8 +1,9 @@
 # Pays one recipient through PayPal Payouts. The three URLs name PayPal's sandbox; the live host is
 # api-m.paypal.com. The cost does not include PayPal's fee.
 #
-# Source:
-# [api] https://github.com/paypal/paypal-rest-api-specifications, openapi/payments_payouts_batch_v1.json
+# Sources:
+# [api]    https://github.com/paypal/paypal-rest-api-specifications, openapi/payments_payouts_batch_v1.json
+# [limits] https://developer.paypal.com/api/rate-limiting
 name: paypal-payout
 version: 1
 description: Send money to a PayPal account.
@@ -54,10 +55,11 @@ outcomes:
     outcome: succeeded
     means: accepted
     provider_ref: response.text.split("/v1/payments/payouts/")[1].split('"')[0]
+  - {when: response.status == 429, outcome: no_effect, retry: true} # PayPal denies the request. [limits]
   # Invalid or unauthorized. [api] An error that may be about a duplicate proves nothing.
   - when: >-
       response.status in [400, 401, 403, 422] && has(response.json.name)
-      && !response.text.lowerAscii().matches("batch|duplicate|payouts/")
+      && !response.text.lowerAscii().matches("sender_batch_id|duplicate|already|/v1/payments/payouts/")
     outcome: no_effect
 reconcile:
   # A payout can be read only by PayPal's id. [api] After a lost response, use resubmit_same_key.

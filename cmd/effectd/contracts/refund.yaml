@@ -11,7 +11,7 @@ input:
     charge: {type: string, format: effect-ref, description: The effect id of the charge.}
     charge_ref: {type: string, maxLength: 100, description: Ignored. The charge is the one that the effect made.}
     amount: {type: integer, minimum: 1, description: In cents.}
-resource: charge/${payload.charge}
+resource: charge/${references.charge.provider_ref}
 exposes: [charge, amount]
 cost: {usd_cents: payload.amount}
 timeout: 30s

@@ -5,6 +5,7 @@
 # [api]         https://github.com/resend/resend-openapi, resend.json
 # [idempotency] https://resend.com/docs/dashboard/emails/idempotency-keys
 # [errors]      https://github.com/resend/resend-skills, skills/resend/references/sending/best-practices.md
+# [guide]       The same repository, skills/resend/SKILL.md
 name: resend-email
 version: 1
 description: Send an email through Resend.
@@ -22,7 +23,7 @@ resource: mailbox/${payload.to}
 exposes: [to, subject]
 cost: {emails: "1"}
 timeout: 30s
-rate: 2/s # Resend's default limit; raise it to your account's.
+rate: 2/s # Resend's default limit; raise it to your account's. [guide]
 on_unreachable: wait
 adapter:
   kind: http

@@ -16,7 +16,7 @@ input:
   properties:
     payment: {type: string, format: effect-ref, description: The effect id of the payment.}
     amount: {type: integer, minimum: 1, maximum: 99999999, description: In cents.}
-resource: payment/${payload.payment}
+resource: payment/${references.payment.provider_ref}
 exposes: [payment, amount]
 cost: {usd_cents: payload.amount}
 timeout: 80s

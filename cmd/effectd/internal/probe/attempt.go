@@ -30,7 +30,7 @@ func (p *prober) exchange(in operation.Input) attempt {
 		return a
 	}
 	a.verdict, _ = p.Contract.Classify(a.response, in)
-	text := strings.Join(strings.Fields(p.Contract.Scrubber(in).Text(string(a.response.Body))), " ")
+	text := strings.Join(strings.Fields(p.Contract.Scrubber(in, a.response.Tokens...).Text(string(a.response.Body))), " ")
 	a.excerpt = fmt.Sprintf("%.*s", maxExcerpt, text)
 	return a
 }

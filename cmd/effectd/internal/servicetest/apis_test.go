@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -55,7 +56,7 @@ func sample(t *testing.T, name string) (*operation.Contract, operation.Input) {
 	}
 	references := events.References{"payment": {ProviderRef: "pi_1"}, "charge": {ProviderRef: "ch_1"}}
 	in := probe.WithNewKey(must(probe.NewInput(c, must(events.Canonicalize(payload))(t), references))(t))
-	in.IdempotencyKey = sampleKey
+	in.IdempotencyKey, in.SentAt = sampleKey, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	in.Secret = func(string) (string, bool) { return "a-secret-value", true }
 	if c.Precondition != nil {
 		in.Precondition = events.Raw(`{"etag":"\"e1\"","resource_version":"42","sha":"6dcb09b","uid":"u1","version_id":"v1"}`)
@@ -64,7 +65,8 @@ func sample(t *testing.T, name string) (*operation.Contract, operation.Input) {
 }
 
 // Each testdata/apis/NAME.http is the request that the provider's documents describe. The operation
-// file of that name cites them, and marks what they did not confirm.
+// file of that name cites them, and marks what they did not confirm. A header that ends in "…"
+// gives only the start of its value.
 func TestRequestsMatchProviderDocuments(t *testing.T) {
 	t.Parallel()
 	files := must(filepath.Glob("testdata/apis/*.http"))(t)
@@ -81,6 +83,9 @@ func TestRequestsMatchProviderDocuments(t *testing.T) {
 			headers := map[string]string{}
 			for _, line := range lines[1:] {
 				name, value, _ := strings.Cut(line, ": ")
+				if prefix, ok := strings.CutSuffix(value, "…"); ok && strings.HasPrefix(got.Headers[name], prefix) {
+					value = got.Headers[name]
+				}
 				headers[name] = value
 			}
 			contentType := headers["Content-Type"]

@@ -174,7 +174,8 @@ func (n *node) newStep() string { return fmt.Sprintf("step-%d", n.steps.Add(1)) 
 
 func (n *node) submitStep(step, operation, payload string, flags ...string) effect {
 	n.t.Helper()
-	return n.effect(append([]string{"submit", "--task", "work", "--operation", operation, "--run-id", "run", "--causal-id", step, payload}, flags...)...)
+	return n.effect(append([]string{"submit", "--task", "work", "--operation", operation, "--run-id", "run", "--causal-id", step,
+		"--timeout", "1m", payload}, flags...)...)
 }
 
 // submit submits a new effect, and waits until it is settled or unknown.
