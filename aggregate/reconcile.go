@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -220,5 +221,5 @@ func (s *State) elsewhereOver(e *Effect) (over events.Instant, known bool) {
 // outlive who started it, so only the report of its end says so.
 func programOver(e *Effect) bool {
 	return e.Unknown.SendEnded && e.Unknown.Reason != events.ReasonDispatcherLost &&
-		!e.wasResubmitted()
+		!slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })
 }

@@ -84,8 +84,11 @@ func (s *State) endedRetryably(e *Effect, at events.Instant) bool {
 	return e.Settled.Retry
 }
 
+// wasResubmitted reports whether a resubmission may have reached the service.
 func (e *Effect) wasResubmitted() bool {
-	return slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })
+	return slices.ContainsFunc(e.Attempts, func(a Attempt) bool {
+		return a.Method == events.MethodResubmitSameKey && !a.Unanswered
+	})
 }
 
 // isRetryable reports whether a retry may follow e, which is an attempt of p.

@@ -155,6 +155,13 @@ func TestWhichEndsAreRetryable(t *testing.T) {
 			defer w.Tick(11 * time.Minute)
 			return w.must(held)
 		}},
+		{"late result after a resubmission that could not connect", true, func(w retryWorld) events.EffectID {
+			id := lost(t, w.World, "pay")
+			w.must(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+			end := w.End(id, "", false)
+			end.Unanswered = true
+			return w.must(w.RateLimited(w.must(end)))
+		}},
 		{"rule without retry", false, report(func(r *aggregate.Result) { r.Retry = false })},
 		{"retry claimed for another rule", false, report(func(r *aggregate.Result) { r.Evidence.Rule = "outcomes[0]" })},
 		{"failed", false, report(func(r *aggregate.Result) { r.Outcome = events.OutcomeFailed })},

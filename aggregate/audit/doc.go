@@ -47,6 +47,7 @@
 //     at, with every digest from payload_sha256 to intent_sha256 made anew;
 //   - schema and bound of a protected payload, which is not in the log: its
 //     dispatcher compares them before the claim;
+//   - a result, and which rule a response matched, so also whether it allows a retry;
 //   - request_sha256: how absent members were sent is not in the log;
 //   - times moved within their order and every expiry, and names of writers,
 //     programs and claim nonces;

@@ -58,8 +58,9 @@ type life struct {
 	Format      int           `json:"format"`        // of the log when it was prepared
 	Gaps        int           `json:"gaps,omitzero"` // in the history when it was prepared
 	Refused     events.Reason `json:"refused,omitzero"`
-	Resubmitted bool          `json:"resubmitted,omitzero"`
-	Retried     bool          `json:"retried,omitzero"` // it has a later attempt
+	Resubmitted bool          `json:"resubmitted,omitzero"` // a resubmission may have reached the service
+	Method      events.Method `json:"method,omitzero"`      // of the latest reconciliation attempt
+	Retried     bool          `json:"retried,omitzero"`     // it has a later attempt
 
 	PollUntil events.Instant `json:"poll_until,omitzero"` // zero if no poll is left
 	LastPoll  events.Instant `json:"last_poll,omitzero"`  // or the acceptance

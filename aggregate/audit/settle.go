@@ -164,7 +164,7 @@ func (a *Audit) attemptStarted(ev *events.Event, e *life, d events.ReconcileStar
 func (a *Audit) countAttempt(ev *events.Event, e *life, d events.ReconcileStarted) {
 	e.Polling = e.Stage == settled && ev.Actor == events.SystemActor
 	a.check(ruleTransitions, e.Running == "" && (e.Polling || e.Attempts < aggregate.MaxAttempts), IllegalTransition, "an attempt is running, or there were too many")
-	e.Running, e.Resubmitted = d.AttemptID, e.Resubmitted || d.Method == events.MethodResubmitSameKey
+	e.Running, e.Method = d.AttemptID, d.Method
 	if !e.Polling {
 		e.Attempts++
 	}
@@ -204,6 +204,7 @@ func (a *Audit) auto(e *life, d events.ReconcileStarted) {
 func (a *Audit) attemptEnded(e *life, d events.ReconcileEnded) {
 	a.check(ruleTransitions, e.Running != "" && d.AttemptID == e.Running, IllegalTransition, "the attempt is not running")
 	e.Running, e.Conclusive = "", ""
+	e.Resubmitted = e.Resubmitted || e.Method == events.MethodResubmitSameKey && !d.Unanswered
 	if d.Result == events.AttemptConclusive {
 		e.Conclusive = d.AttemptID
 	}

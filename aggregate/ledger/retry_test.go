@@ -1,0 +1,80 @@
+package ledger
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// retryableStep returns a world whose step "pay" is retryable, and the request that retries it.
+func retryableStep() (*rehearsal.World, wire.SubmitRequest) {
+	w := rehearsal.New()
+	ask := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")
+	w.Do(w.Abandon(w.Do(ask).EffectID))
+	return w, wire.SubmitRequest{PrepareRequest: ask.Request, Retry: true}
+}
+
+// watcherFunc adapts a function to the watcher interface.
+type watcherFunc func(seen *wire.Effect) *wire.Effect
+
+func (f watcherFunc) Await(_ context.Context, seen *wire.Effect, _ func(*wire.Effect) bool) (*wire.Effect, error) {
+	return f(seen), nil
+}
+
+// A submit that sees its effect permitted is decided a second time, to admit it. If the attempt has
+// ended retryably by then, that decision must not create another one.
+func TestOneRequestCreatesOneAttempt(t *testing.T) {
+	w, request := retryableStep()
+	request.Wait = wire.WaitTerminal
+	l := run(t, writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State))
+	ends := watcherFunc(func(seen *wire.Effect) *wire.Effect {
+		abandon := aggregate.Abandon{EffectID: seen.EffectID, IntentSHA256: seen.IntentSHA256}
+		if _, err := l.Do(t.Context(), events.SystemActor, abandon); err != nil {
+			t.Error(err)
+		}
+		return &wire.Effect{EffectID: seen.EffectID, State: wire.StatePermitted}
+	})
+	reply, refusal := NewEndpoints(l, ends, nil, nil, events.Dispatcher{}).submit(t.Context(), rehearsal.Producer, request)
+	if refusal != nil {
+		t.Fatal(refusal)
+	}
+	if v := reply.(*wire.Effect); v.RetryNumber != 2 || !v.Retryable || l.State().EffectCount() != 2 {
+		t.Errorf("%d effects exist, and the reply is %+v", l.State().EffectCount(), v)
+	}
+}
+
+func TestQueueRefusesRetry(t *testing.T) {
+	w, request := retryableStep()
+	l := run(t, writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State))
+	refusal := NewEndpoints(l, nil, nil, nil, events.Dispatcher{}).Accept(t.Context(), rehearsal.Producer, request, w.At)
+	if refusal == nil || refusal.Code != wire.InvalidRequest || refusal.Field != "retry" || l.State().EffectCount() != 1 {
+		t.Errorf("%v, with %d effects", refusal, l.State().EffectCount())
+	}
+}
+
+// A retry is new work, so it needs space. A repeat does not.
+func TestRetryNeedsCapacity(t *testing.T) {
+	for name, fill := range map[string]func(*Config){
+		"disk": func(c *Config) { c.Full = func() string { return "the disk is full" } },
+		"log":  func(c *Config) { c.Capacity = func() Capacity { return Capacity{Free: spareBytes} } },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, request := retryableStep()
+			l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State)
+			fill(&l.cfg)
+			e := NewEndpoints(run(t, l), nil, nil, nil, events.Dispatcher{})
+			if _, refusal := e.submit(t.Context(), rehearsal.Producer, request); refusal == nil || refusal.Code != wire.CapacityExhausted {
+				t.Errorf("the retry returned %v", refusal)
+			}
+			request.Retry = false
+			if _, refusal := e.submit(t.Context(), rehearsal.Producer, request); refusal != nil {
+				t.Errorf("the repeat returned %v", refusal)
+			}
+		})
+	}
+}

@@ -1,0 +1,70 @@
+package projector
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Each name identifies one attempt, and the key identifies the latest claimed one. That stays true
+// after the attempts have left memory, and after they were collected.
+func TestGetAttempts(t *testing.T) {
+	w := newWorld(t)
+	submit := w.prepare(producer, "charge", "root", "r1", true).(aggregate.Prepare)
+	submit.Retry = true
+	var ids []events.EffectID
+	for n := range 3 {
+		id := w.must(submit)[0].EffectID
+		ids = append(ids, id)
+		if n == 2 {
+			w.must(aggregate.Abandon{EffectID: id, IntentSHA256: w.state.Effect(id).IntentSHA256()})
+			break
+		}
+		w.must(w.claim(id))
+		report := w.report(id, events.OutcomeNoEffect).(aggregate.Report)
+		report.Result.Reason = events.ReasonNotSent
+		w.must(report)
+	}
+	step, key := *submit.Request.CausalID, w.state.Effect(ids[0]).Prepared.Binding.IdempotencyKey
+	p, q := shown(t, w)
+	check := func(retryable bool) {
+		t.Helper()
+		for i, name := range []events.CausalID{step, step + "#2", step + "#3"} {
+			v := ask[*wire.Effect](t, q, producer, wire.EffectGet, fmt.Sprintf(`{"run_id":"r1","causal_id":%q}`, name))
+			latest := []events.EffectID{ids[2], ids[2], ""}[i]
+			if v.EffectID != ids[i] || v.LatestAttempt != latest || v.RetryNumber != []int{0, 2, 3}[i] || v.Retryable != (retryable && i == 2) {
+				t.Errorf("%s: %+v", name, v)
+			}
+		}
+		if v := ask[*wire.Effect](t, q, producer, wire.EffectGet, fmt.Sprintf(`{"idempotency_key":%q}`, key)); v.EffectID != ids[1] {
+			t.Errorf("the key identifies %s", v.CausalID)
+		}
+	}
+	check(true)
+
+	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+		t.Fatal(err)
+	}
+	evicted := p.State().Branch()
+	if evicted.Evict(p.Snapshot(), 0); evicted.InMemory(ids[0]) {
+		t.Fatal("the attempts are still in memory")
+	}
+	p.state.Store(evicted)
+	check(true)
+	d := evicted.Branch().Decide(submit, aggregate.Input{At: w.at, ID: w.id(), Seq: evicted.Seq() + 1})
+	if d.Refusal != nil || len(d.Events) == 0 || d.Events[0].CausalID != step+"#4" {
+		t.Errorf("the retry of an evicted step: %+v", d)
+	}
+
+	w.at = w.at.Add(200 * time.Hour)
+	w.must(aggregate.Collect{Limit: 10})
+	apply(t, p, w.entries[len(w.entries)-1])
+	check(false)
+}
