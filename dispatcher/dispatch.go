@@ -120,18 +120,21 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 			return ready, err
 		}
 	}
-	secrets, _ := o.Contract.HoldBound(d.cfg.CredentialKey, e.Permit.CredentialSHA256, d.cfg.Secret, s.DeclaresSecret)
-	ready.secrets = secrets
+	ready.credential = e.Permit.CredentialSHA256
+	var isBound bool
+	ready.secrets, isBound = o.Contract.HoldBound(d.cfg.CredentialKey, ready.credential, d.cfg.Secret, s.DeclaresSecret)
 	for _, name := range o.Contract.Secrets {
-		if _, ok := secrets[name]; !ok {
+		if _, ok := ready.secrets[name]; !ok {
 			return ready, fmt.Errorf("secret %s is not available", name)
 		}
 	}
-	ready.credential = d.credential(s, o.Contract, secrets)
-	if permitted := e.Permit.CredentialSHA256; permitted != "" && permitted != ready.credential && !d.cfg.Last() {
+	if !isBound && !d.cfg.Last() {
 		return ready, errors.New("this node has another secret than the permit was issued for")
 	}
-	send := sendOf(e, ready.payload, o.Contract, secrets.Value)
+	if !isBound || ready.credential == "" { // with another fingerprint, the claim ends the effect
+		ready.credential = d.credential(s, o.Contract, ready.secrets)
+	}
+	send := sendOf(e, ready.payload, o.Contract, ready.secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
 	ready.Shot, err = adapter.Render(send)
 	return ready, err
