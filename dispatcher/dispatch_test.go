@@ -7,9 +7,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -295,4 +297,53 @@ func TestAnotherWins(t *testing.T) {
 		t.Fatal("something was reported for another's claim")
 	}
 	b.said()
+}
+
+// D1: a claim that is in the log allows no send until it is acknowledged.
+func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		acknowledged, acknowledge := b.gate()
+		var appended atomic.Bool
+		b.log.After = func(e events.Stored) error {
+			if e.Events[0].Type == events.TypeDispatched {
+				appended.Store(true)
+				<-acknowledged
+			}
+			return nil
+		}
+		b.dispatches()
+		id := b.submits("charge", "1")
+		b.eventually("the claim is appended", appended.Load)
+		synctest.Wait()
+		b.said()
+		acknowledge()
+		b.settles(id)
+		b.said("fired charge")
+	})
+}
+
+// lostClaimReply is a ledger that commits claims, and reports that their outcome is unknown.
+type lostClaimReply struct{ *ledger.Ledger }
+
+func (l lostClaimReply) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+	o, err := l.Ledger.Do(ctx, who, c)
+	if _, ok := c.(aggregate.ClaimEffect); ok {
+		return ledger.Outcome{}, errors.New("commit unknown")
+	}
+	return o, err
+}
+
+// D1: a claim whose acknowledgment is lost is never sent, whether or not its operation is paced.
+func TestLostAcknowledgmentSendsNothing(t *testing.T) {
+	for _, settings := range []string{"", "rate: 5/s"} {
+		runPaced(t, settings, func(t *testing.T, p *pacedBench) {
+			p.decider = lostClaimReply{p.ledger}
+			p.dispatches()
+			got := p.settles(p.submitNotes("n", 1)[0])
+			if requests, _ := p.after(time.Minute); len(requests) > 0 || got.Reason != events.ReasonNotSent {
+				t.Errorf("%d requests, settled %+v", len(requests), got)
+			}
+		})
+	}
 }

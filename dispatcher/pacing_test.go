@@ -191,6 +191,7 @@ func TestRetryAfter(t *testing.T) {
 	}{
 		{"on_unreachable: wait", "30", 30 * time.Second},
 		{"rate: 1000/s", "30", 30 * time.Second},
+		{"on_unreachable: wait", "86400", 10 * time.Minute},
 		{"", "30", 0},
 	} {
 		runPaced(t, tc.settings+"\nconcurrency: 1", func(t *testing.T, p *pacedBench) {
@@ -203,7 +204,12 @@ func TestRetryAfter(t *testing.T) {
 			d, _ := p.dispatches()
 			ids := p.submitNotes("n", 3)
 			if p.after(time.Second); tc.delay > 0 {
-				wantHeld(t, d, wire.HeldByRetryAfter, 2)
+				if held := wantHeld(t, d, wire.HeldByRetryAfter, 2); held.Until != events.InstantOf(p.time().Add(tc.delay-time.Second)) {
+					t.Errorf("%q: held until %s", tc.header, held.Until)
+				}
+			}
+			if tc.delay > time.Minute {
+				return // the permits expire first
 			}
 			if requests, _ := p.after(time.Minute); len(requests) != 3 || requests[1] != tc.delay {
 				t.Errorf("%q: requests at %v", tc.settings, requests)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -124,4 +125,42 @@ func TestResubmissionKeepsResponse(t *testing.T) {
 			t.Errorf("%s; kept %q, want %q", v.State, got, want)
 		}
 	}
+}
+
+// R5: with auto_for, an accepted job is polled by its provider_ref until it completes.
+func TestAcceptedJobIsPolled(t *testing.T) {
+	const job = `name: asked
+version: 1
+input: {type: object}
+resource: things
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/jobs"}
+outcomes:
+  - {when: response.status == 202, outcome: succeeded, means: accepted, provider_ref: response.json.id}
+reconcile:
+  query: {url: "http://127.0.0.1:8099/jobs?key=${idempotency_key}&job=${provider_ref}"}
+  rules:
+    - {when: response.status == 202, outcome: succeeded, means: accepted, provider_ref: response.json.id}
+    - {when: response.status == 200, outcome: succeeded, means: completed}
+  auto: true
+  auto_for: 168h
+`
+	synctest.Test(t, func(t *testing.T) {
+		b := newBenchOf(t, job, "")
+		var urls []string
+		b.answer = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
+			if urls = append(urls, call.URL); len(urls) < 4 {
+				return operation.Response{Status: 202, Body: []byte(`{"id":"j7"}`)}, nil
+			}
+			return operation.Response{Status: 200}, nil
+		}
+		go b.Run(t.Context(), time.Second)
+		for range 100 {
+			b.passed.Add(int64(time.Minute))
+			time.Sleep(time.Second)
+			synctest.Wait()
+		}
+		if e := b.ledger.State().Effect(b.effect); e.Completion == nil || len(urls) != 4 || !strings.HasSuffix(urls[3], "job=j7") {
+			t.Errorf("%s after %q", e.State, urls)
+		}
+	})
 }

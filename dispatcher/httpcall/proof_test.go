@@ -40,7 +40,7 @@ func TestProofs(t *testing.T) {
 			return proven(do(t, Call{Method: "POST", URL: "http://127.0.0.1:1/a b"}, ample()))
 		},
 		"the name is not resolved": func(t *testing.T) string {
-			return proven(do(t, post("http://nowhere.invalid/"), within(3*time.Second)))
+			return proven(do(t, post("http://nowhere..invalid/"), ample())) // fails without a DNS query
 		},
 		"connection refused": func(t *testing.T) string {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
