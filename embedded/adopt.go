@@ -34,7 +34,7 @@ func adopt(ctx context.Context, opts Options, acceptLoss bool) (r Recovered, err
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, n.release(ctx)) }()
+	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
 	f, _, err := n.refill("restored stream", acceptLoss)
 	if err != nil {
 		return r, err
@@ -46,8 +46,8 @@ func adopt(ctx context.Context, opts Options, acceptLoss bool) (r Recovered, err
 	if err != nil {
 		return r, err
 	}
-	replicas := n.connections.replicas(n.config)
-	if f.log, err = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.home.LedgerID(), Replicas: replicas}); err != nil {
+	replicas := n.connections.replicas(n.dir.config)
+	if f.log, err = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: replicas}); err != nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	if !acceptLoss {
@@ -60,7 +60,7 @@ func adopt(ctx context.Context, opts Options, acceptLoss bool) (r Recovered, err
 	last, err := f.log.Last(ctx)
 	for err == nil && f.last < last {
 		err = f.more(ctx)
-		n.opts.Progress("recover", f.last, last)
+		n.dir.opts.Progress("recover", f.last, last)
 	}
 	if err == nil {
 		err = f.judge()
@@ -84,7 +84,7 @@ func adopt(ctx context.Context, opts Options, acceptLoss bool) (r Recovered, err
 	if err := n.anchorAt(ctx, end); err != nil {
 		return r, err
 	}
-	return f.result(end), n.home.LeaveStore(home.Moved{LedgerID: n.home.LedgerID(), To: opts.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
+	return f.result(end), n.dir.home.LeaveStore(home.Moved{LedgerID: n.dir.home.LedgerID(), To: opts.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
 }
 
 // published is what the streams beside the log tell of it, where they are there: this

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,8 +33,12 @@ const (
 // They are written in an order that loses nothing: what has left the queue meanwhile is in the log, and
 // the payloads are there that the log refers to.
 type backup struct {
-	*store
+	dir      string
+	interval time.Duration
+	logger   *slog.Logger
+	log      logReader
 	js       jetstream.JetStream
+
 	requests uint64 // sequence and number of those that were written last
 	waiting  uint64
 	payloads int64  // where the next payload is written; 0: not looked yet
@@ -57,13 +62,13 @@ func (b *backup) run(ctx context.Context) {
 			b.fault.Store(nil)
 		case ctx.Err() != nil: // it is stopped
 		case before == nil:
-			b.opts.Logger.Error("the backup is not up to date", "directory", b.config.Backup, "error", err)
+			b.logger.Error("the backup is not up to date", "directory", b.dir, "error", err)
 			b.fault.Store(&backupFault{err, time.Now()})
 		default:
 			b.fault.Store(&backupFault{err, before.since})
 		}
 	}
-	for wait.For(ctx, time.Duration(b.config.BackupEvery)) {
+	for wait.For(ctx, b.interval) {
 		write(ctx)
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastHeadWithin)
@@ -72,7 +77,7 @@ func (b *backup) run(ctx context.Context) {
 }
 
 func (b *backup) write(ctx context.Context) error {
-	if err := os.MkdirAll(b.config.Backup, 0o700); err != nil {
+	if err := os.MkdirAll(b.dir, 0o700); err != nil {
 		return err
 	}
 	if err := b.keepRequests(ctx); err != nil {
@@ -86,7 +91,7 @@ func (b *backup) write(ctx context.Context) error {
 
 // keepLog appends what the export lacks.
 func (b *backup) keepLog(ctx context.Context) error {
-	file, err := archive.Append(filepath.Join(b.config.Backup, backupLog))
+	file, err := archive.Append(filepath.Join(b.dir, backupLog))
 	if err != nil {
 		return err
 	}
@@ -98,7 +103,7 @@ func (b *backup) keepLog(ctx context.Context) error {
 		}
 		for _, s := range entries {
 			if before.Seq > 0 && s.Seq == before.Seq+1 && s.Prev != before.SHA256 {
-				return errors.Join(fmt.Errorf("%s is of another log: name an empty directory", b.config.Backup), file.Close())
+				return errors.Join(fmt.Errorf("%s is of another log: name an empty directory", b.dir), file.Close())
 			}
 			if _, err = file.Write(s.Body); err != nil {
 				break
@@ -112,7 +117,7 @@ func (b *backup) keepLog(ctx context.Context) error {
 // keepPayloads appends the payloads that came since. They are sealed; one that is shredded later stays
 // in the backup.
 func (b *backup) keepPayloads(ctx context.Context) error {
-	file := filepath.Join(b.config.Backup, backupPayloads)
+	file := filepath.Join(b.dir, backupPayloads)
 	if !b.read {
 		end, err := archive.ReadMessages(file, func(m archive.Message) error { b.sealed = m.Seq; return nil })
 		if err != nil {
@@ -145,7 +150,7 @@ func (b *backup) keepRequests(ctx context.Context) error {
 	}
 	waiting, err := b.messages(ctx, wire.RequestStream, 1)
 	if err == nil {
-		err = archive.ReplaceMessages(filepath.Join(b.config.Backup, backupRequests), waiting)
+		err = archive.ReplaceMessages(filepath.Join(b.dir, backupRequests), waiting)
 	}
 	if err == nil {
 		b.requests, b.waiting = now.LastSeq, now.Msgs
@@ -215,7 +220,7 @@ func (f *refill) restoreRequests() (int, error) {
 	if err != nil || len(waiting) == 0 {
 		return 0, err
 	}
-	return len(waiting), archive.ReplaceMessages(restoredRequests(f.n.home.Dir()), waiting)
+	return len(waiting), archive.ReplaceMessages(restoredRequests(f.n.dir.home.Dir()), waiting)
 }
 
 // alreadyThere is the code of a server whose stream has a message of the subject.
@@ -227,16 +232,16 @@ func restoredRequests(dir string) string { return filepath.Join(dir, "requests.r
 // takeRestored decides the requests of a backup, before those that wait in the queue now. Each is as old
 // as it was: the ledger may have taken it since, and then its service has to recognize it.
 func (n *queue) takeRestored(ctx context.Context) {
-	file := restoredRequests(n.home.Dir())
+	file := restoredRequests(n.dir)
 	if _, err := archive.ReadMessages(file, func(m archive.Message) error {
 		return n.intake.Restore(ctx, m.Subject, m.Header, m.Data, m.Time, m.Seq)
 	}); err != nil {
 		if ctx.Err() == nil {
-			n.opts.Logger.Error("requests of the backup are not decided", "file", file, "error", err)
+			n.logger.Error("requests of the backup are not decided", "file", file, "error", err)
 		}
 		return
 	}
 	if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
-		n.opts.Logger.Error("requests of the backup are decided again at the next start, which changes nothing", "file", file, "error", err)
+		n.logger.Error("requests of the backup are decided again at the next start, which changes nothing", "file", file, "error", err)
 	}
 }

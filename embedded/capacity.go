@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"slices"
@@ -19,21 +20,34 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
+	"github.com/effectd/effectd/projector"
 )
 
-// capacity is what disk and log still take (SPEC 14).
+// capacity tracks the free space on the disk and in the log (SPEC 14).
 type capacity struct {
-	*store
-	payloads *sealed.Store
-	spool    *spool.Spool
-	room     atomic.Int64 // free on the disk, in bytes; 0: not measured yet
-	left     atomic.Pointer[ledger.Capacity]
-	logSize  atomic.Pointer[logSize]
-	beside   atomic.Pointer[besideLog]
+	home       *home.Home
+	config     home.Config
+	noFeed     bool
+	logger     *slog.Logger
+	server     *natsserver.Server // nil if the server is external
+	ledger     *leadership.Authority
+	log        *eventlog.Stream
+	projection *projector.Projection
+	health     *storeHealth
+	payloads   *sealed.Store
+	spool      *spool.Spool
+
+	room    atomic.Int64 // free on the disk, in bytes; 0: not measured yet
+	left    atomic.Pointer[ledger.Capacity]
+	logSize atomic.Pointer[logSize]
+	beside  atomic.Pointer[besideLog]
 }
 
 // logSize is how large the log is, and may be, in bytes.
@@ -66,14 +80,14 @@ func (c *capacity) measure(ctx context.Context, places []place) {
 // reopenStore starts the embedded server again once there is room: it does not notice that by
 // itself. Running sends go on meanwhile, and their results wait.
 func (c *capacity) reopenStore(ctx context.Context) {
-	if c.connections.server == nil || !c.connections.server.Stuck() || c.free() < min(reopenRoom, int64(c.config.DiskReserve)) || !c.writable() {
+	if c.server == nil || !c.server.Stuck() || c.free() < min(reopenRoom, int64(c.config.DiskReserve)) || !c.writable() {
 		return
 	}
-	if err := c.connections.server.Reopen(ctx); err != nil {
-		c.opts.Logger.Error("the store cannot be opened anew yet", "error", err)
+	if err := c.server.Reopen(ctx); err != nil {
+		c.logger.Error("the store cannot be opened anew yet", "error", err)
 		return
 	}
-	c.opts.Logger.Warn("the store was opened anew: the disk was full or had failed, and takes entries again")
+	c.logger.Warn("the store was opened anew: the disk was full or had failed, and takes entries again")
 }
 
 func (c *capacity) measureOnce(ctx context.Context) {
@@ -85,7 +99,7 @@ func (c *capacity) measureOnce(ctx context.Context) {
 		return
 	}
 	if status.Quorum {
-		c.heard()
+		c.health.noteResponse()
 	}
 	most := status.MaxBytes
 	if limit := c.ledger.State().Head().Limits.LogBytes; limit > 0 {
@@ -101,17 +115,17 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 		return
 	}
 	if err := c.log.Grow(ctx, bytes); err != nil {
-		c.opts.Logger.Warn("the log keeps its size", "err", err)
+		c.logger.Warn("the log keeps its size", "err", err)
 	}
 	how := compression(c.config.Compression)
 	changed, err := c.log.Compress(ctx, how)
-	if own := c.connections.server; changed && own != nil {
+	if own := c.server; changed && own != nil {
 		err = own.Compress(wire.LogStream, how == jetstream.S2Compression)
 	} else if changed {
-		c.opts.Logger.Warn("the compression of the log has changed: restart each NATS server for it to take effect", "compression", c.config.Compression)
+		c.logger.Warn("the compression of the log has changed: restart each NATS server for it to take effect", "compression", c.config.Compression)
 	}
 	if err != nil {
-		c.opts.Logger.Warn("the log is stored as before", "err", err)
+		c.logger.Warn("the log is stored as before", "err", err)
 	}
 }
 
@@ -163,11 +177,11 @@ func (c *capacity) inLog() ledger.Capacity {
 
 // held says why nothing is claimed at present; empty if nothing is in the way.
 func (c *capacity) held() string {
-	if c.connections.server != nil && c.connections.server.Stuck() {
+	if c.server != nil && c.server.Stuck() {
 		return fmt.Sprintf("the disk was full or failed: the log takes no entries, and nothing is sent, until %d MiB are free in %s",
 			min(reopenRoom, int64(c.config.DiskReserve))>>20, c.home.Dir())
 	}
-	if why := c.unanchored.Load(); why != nil && *why != "" {
+	if why := c.health.anchorError.Load(); why != nil && *why != "" {
 		return "nothing is sent, because the anchor cannot be written: " + *why
 	}
 	return ""
@@ -205,7 +219,7 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 	u.LogFree = max(0, min(c.inLog().Free, u.Limits.LogBytes-u.Usage.LogBytes)-u.LogKept)
 	var by []events.Instant
 	for _, h := range horizons {
-		by = append(by, c.ledger.instant().Add(h))
+		by = append(by, c.ledger.Instant().Add(h))
 	}
 	for i, n := range state.CollectableAt(by...) {
 		u.Collectable = append(u.Collectable, wire.Collectable{By: by[i], Records: n})
@@ -265,10 +279,10 @@ func (c *capacity) tidyPayloads(ctx context.Context) {
 		}
 		gone, err := c.payloads.Tidy(ctx, time.Duration(c.config.PayloadKeep), c.endOfLog)
 		if gone > 0 {
-			c.opts.Logger.Info("protected payloads that nothing needs any more are gone", "count", gone)
+			c.logger.Info("protected payloads that nothing needs any more are gone", "count", gone)
 		}
 		if err != nil && ctx.Err() == nil {
-			c.opts.Logger.Warn("protected payloads cannot be looked through", "error", err)
+			c.logger.Warn("protected payloads cannot be looked through", "error", err)
 		}
 	}
 }

@@ -136,6 +136,9 @@ func LetsIn(ctx context.Context, o Options) error {
 	return l.close(ctx)
 }
 
+// isShared reports whether the server is external, so that other nodes may share the log.
+func (l *connections) isShared() bool { return l.server == nil }
+
 // replicas is the least number of copies of the log.
 func (l *connections) replicas(c home.Config) int {
 	if l.server != nil {

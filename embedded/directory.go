@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -69,11 +70,6 @@ func lockDirectory(o Options, h *home.Home) (*directory, error) {
 // Name is what the log calls the node of this directory.
 func (d *directory) Name() string { return d.home.Node(d.config) }
 
-// scaled returns a default timeout between nodes, scaled in proportion to failover_timeout.
-func (d *directory) scaled(timeout time.Duration) time.Duration {
-	return time.Duration(float64(timeout) * float64(d.config.FailoverTimeout) / float64(home.DefaultFailoverTimeout))
-}
-
 // openAnchor reads what is known of the log outside of it. The anchor is nil if it cannot be
 // read.
 func (d *directory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
@@ -100,12 +96,22 @@ func (d *directory) release(ctx context.Context) error {
 	return errors.Join(append(faults, d.unannounce(), d.lock.Release())...)
 }
 
-// unannounce is final: a reload that ends late announces nothing any more.
+// announce writes node.json, unless the directory has been released.
+func (d *directory) announce(info nodefile.Info) error {
+	d.announcing.Lock()
+	defer d.announcing.Unlock()
+	if d.gone {
+		return nil
+	}
+	return nodefile.Write(d.home.Dir(), info)
+}
+
+// unannounce removes node.json. A reload that finishes later does not write it again.
 func (d *directory) unannounce() error {
 	d.announcing.Lock()
 	defer d.announcing.Unlock()
 	d.gone = true
-	if err := os.Remove(d.announcementFile()); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(filepath.Join(d.home.Dir(), nodefile.Name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // A directory closes what was opened in it, the last first, and is another's only after that. Whatever
@@ -21,7 +23,7 @@ func TestDirectoryRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(d.announcementFile(), []byte("{}"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(data, nodefile.Name), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	broken := errors.New("it does not close")
@@ -41,7 +43,7 @@ func TestDirectoryRelease(t *testing.T) {
 	if !slices.Equal(closed, []int{2, 1, 0}) {
 		t.Errorf("closed in the order %v", closed)
 	}
-	if _, err := os.Stat(d.announcementFile()); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(data, nodefile.Name)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("node.json: %v", err)
 	}
 	again, err := openDirectory(opts)

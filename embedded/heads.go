@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"sync"
@@ -13,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
@@ -41,34 +44,41 @@ const (
 // checkpoints keeps the tree of the log, and signs heads of it while the node writes
 // (SPEC 17).
 type checkpoints struct {
-	*self
+	home        *home.Home
+	config      home.Config
+	logger      *slog.Logger
+	incarnation events.Incarnation
+	ledger      *leadership.Authority
+	log         *eventlog.Stream
+	projection  *projector.Projection
+	mark        func(ctx context.Context, seq uint64, sha events.Digest) error // writes the anchor
+	js          jetstream.JetStream
+
 	tree   *tree.Tree
-	signer *heads.Signer // nil: off says why
+	signer *heads.Signer // if nil, off has the reason
 	stream *heads.Stream
-	js     jetstream.JetStream
-	wanted chan struct{} // somebody waits for a head
+	wanted chan struct{} // a caller is waiting for a head
 
 	mu     sync.Mutex
 	off    string              // why no heads are signed
-	keys   []events.KeyChanged // that the log has to know of
+	keys   []events.KeyChanged // changes that the log has not recorded yet
 	signed chan struct{}       // closed at the next head
-	at     time.Time           // of the last one of this life
+	at     time.Time           // when this incarnation last signed a head
 }
 
-// openCheckpoints opens tree and key. What is wrong with either stops nothing else.
-func openCheckpoints(js jetstream.JetStream, s *self) *checkpoints {
-	c := &checkpoints{self: s, wanted: make(chan struct{}, 1), signed: make(chan struct{}), js: js, stream: heads.NewStream(js, s.connections.replicas(s.config))}
+// open opens the tree and the signing key. A failure disables only the signing of heads.
+func (c *checkpoints) open(d *directory, replicas int) {
+	c.wanted, c.signed, c.stream = make(chan struct{}, 1), make(chan struct{}), heads.NewStream(c.js, replicas)
 	var err error
-	if c.tree, err = tree.Open(s.home.TreeDir(), projector.Options{Logger: s.opts.Logger}); err == nil {
-		s.onRelease(func(context.Context) error { return c.tree.Close() })
-		c.signer, err = openSigner(s.directory)
+	if c.tree, err = tree.Open(c.home.TreeDir(), projector.Options{Logger: c.logger}); err == nil {
+		d.onRelease(func(context.Context) error { return c.tree.Close() })
+		c.signer, err = openSigner(d)
 	}
 	if err != nil {
 		c.trouble(err)
-		s.opts.Logger.Warn("no heads of the log are signed here", "reason", err)
+		c.logger.Warn("no heads of the log are signed here", "reason", err)
 	}
 	c.renewKeys()
-	return c
 }
 
 // openSigner has the ledger's key, which the node that init made makes at its first start.
@@ -136,7 +146,7 @@ func (c *checkpoints) tendHeads(ctx context.Context, wanted bool) bool {
 	err := c.growTree(ctx)
 	// Only the node that opened the ledger last signs, so that no head of a former leader is beyond
 	// those of the next one.
-	if err == nil && c.leads() && c.projection.State().Head().Writer().Incarnation == c.incarnation {
+	if err == nil && c.ledger.IsLeader() && c.projection.State().Head().Writer().Incarnation == c.incarnation {
 		if err = c.tellKeys(ctx); err == nil && c.signer != nil {
 			err = c.signHead(ctx, wanted)
 		}
@@ -148,7 +158,7 @@ func (c *checkpoints) tendHeads(ctx context.Context, wanted bool) bool {
 		c.ledger.Distrust(err.Error())
 	}
 	if c.trouble(err) {
-		c.opts.Logger.Warn("the heads of the log are late", "error", err)
+		c.logger.Warn("the heads of the log are late", "error", err)
 	}
 	return err == nil
 }
@@ -195,7 +205,7 @@ func (c *checkpoints) sign(ctx context.Context) error {
 		if err := c.tellKeys(ctx); err != nil { // the key that is about to sign may have come a moment ago
 			return err
 		}
-		return c.Mark(ctx, h.Position.Seq, h.Entry)
+		return c.mark(ctx, h.Position.Seq, h.Entry)
 	}
 	err := c.signer.Sign(c.tree, seen)
 	if errors.Is(err, heads.ErrContradicted) {
@@ -219,9 +229,6 @@ func (c *checkpoints) sign(ctx context.Context) error {
 
 // lastHead signs what a stopping node has written, if that is soon done.
 func (c *checkpoints) lastHead(ctx context.Context) {
-	if !c.connections.ledger.IsConnected() {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastHeadWithin)
 	defer cancel()
 	c.tendHeads(ctx, true)
@@ -373,6 +380,6 @@ func (c *checkpoints) unproven(err error) *wire.Error {
 	if err == nil {
 		return nil
 	}
-	c.opts.Logger.Warn("a proof cannot be made", "error", err)
+	c.logger.Warn("a proof cannot be made", "error", err)
 	return wire.NewError(wire.LedgerUnavailable, "the tree of the log is being made again; ask again")
 }

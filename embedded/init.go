@@ -152,10 +152,7 @@ func found(ctx context.Context, conns *connections, h *home.Home, cfg home.Confi
 	fingerprint := status.Fingerprint(h.LedgerID())
 	writer := events.Incarnation(newID())
 	l := ledger.New(ledger.Config{Writer: writer, Read: now, Entropy: rand.Reader}, log, aggregate.New())
-	running, stop := context.WithCancel(ctx)
-	over := make(chan struct{})
-	go func() { defer close(over); _ = l.Run(running) }()
-	defer func() { stop(); <-over }()
+	defer runWriter(ctx, l)()
 	for _, c := range []aggregate.Command{
 		aggregate.OpenLedger{LedgerID: h.LedgerID(), Writer: writer, Node: h.Node(cfg), Program: Program, Limits: cfg.LedgerLimits(), Fingerprint: fingerprint,
 			Store: conns.store(status)},
@@ -171,4 +168,12 @@ func found(ctx context.Context, conns *connections, h *home.Home, cfg home.Confi
 	head := l.State().Head()
 	return anchor.Create(vfs.Default, h.AnchorDir(), anchor.Mark{LedgerID: h.LedgerID(), Fingerprint: fingerprint, Seq: head.Seq, SHA256: head.SHA256,
 		Time: events.InstantOf(time.Now())})
+}
+
+// runWriter runs a writer for a stopped node. stop cancels it and waits for it to return.
+func runWriter(ctx context.Context, l *ledger.Ledger) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() { defer close(done); _ = l.Run(ctx) }() // Run returns nil
+	return func() { cancel(); <-done }
 }

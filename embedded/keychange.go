@@ -14,7 +14,7 @@ func (c *checkpoints) renewKeys() {
 	key, unread := c.home.HeadKey() // read before the changes: a rotation notes its change, then writes the key
 	changes, err := c.home.KeyChanges()
 	if err != nil {
-		c.opts.Logger.Error("the log is not told which keys of the ledger were changed", "error", err)
+		c.logger.Error("the log is not told which keys of the ledger were changed", "error", err)
 	}
 	c.mu.Lock()
 	c.keys = slices.DeleteFunc(changes, func(k events.KeyChanged) bool { return k.Key == events.KeyOfHeads && k.Statement == "" }) // said where it was confirmed
@@ -23,7 +23,7 @@ func (c *checkpoints) renewKeys() {
 		return
 	}
 	if unread != nil {
-		c.opts.Logger.Error("heads are signed with the former key", "error", unread)
+		c.logger.Error("heads are signed with the former key", "error", unread)
 		return
 	}
 	c.signer.Renew(key)
@@ -38,7 +38,7 @@ func (c *checkpoints) tellKeys(ctx context.Context) error {
 		return nil
 	}
 	for _, k := range untold {
-		if err := c.do(ctx, aggregate.ChangeKey{KeyChanged: k}); err != nil {
+		if err := c.ledger.DoSystem(ctx, aggregate.ChangeKey{KeyChanged: k}); err != nil {
 			return err
 		}
 	}

@@ -96,7 +96,7 @@ func (c *capacity) lookBeside(ctx context.Context, js jetstream.JetStream, unfed
 	if s, err := js.Stream(ctx, wire.RequestStream); err == nil {
 		b.limits = append(b.limits, queueLimit(ctx, s))
 	}
-	if c.opts.NoFeed {
+	if c.noFeed {
 		return b
 	}
 	last, end := uint64(0), c.projection.State().Head().Events

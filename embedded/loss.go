@@ -50,7 +50,7 @@ func (f *refill) beyond() []string {
 // has done so already: then they are made from what is left.
 func (f *refill) forgetBeyond(ctx context.Context, js jetstream.JetStream) error {
 	status, err := f.log.Status(ctx)
-	if err != nil || f.known(status.Fingerprint(f.n.home.LedgerID())) {
+	if err != nil || f.known(status.Fingerprint(f.n.dir.home.LedgerID())) {
 		return err
 	}
 	for _, name := range f.beyond() {
@@ -71,12 +71,12 @@ func (f *refill) known(store events.Digest) bool {
 // noteLoss makes sure that nothing is written in the directory before its owner has confirmed the loss,
 // and drops what was made from the lost part of the log.
 func (f *refill) noteLoss() error {
-	h := f.n.home
+	h := f.n.dir.home
 	if !f.doubt {
 		return nil
 	}
 	if !f.told { // else whoever confirms it does so for all nodes
-		if err := h.Lose(f.n.config, f.time); err != nil {
+		if err := h.Lose(f.n.dir.config, f.time); err != nil {
 			return err
 		}
 	}
@@ -84,15 +84,15 @@ func (f *refill) noteLoss() error {
 		return nil
 	}
 	return errors.Join(projector.Reset(h.ProjectionDir(), projector.Options{}), os.RemoveAll(h.TreeDir()),
-		anchor.ForgetHead(vfs.Default, f.n.opts.anchorDir(h)))
+		anchor.ForgetHead(vfs.Default, f.n.dir.opts.anchorDir(h)))
 }
 
 // anchorAt has the anchor know the new store; one that was lost is made anew.
 func (n *stopped) anchorAt(ctx context.Context, m anchor.Mark) error {
 	if n.anchor != nil {
-		return errors.Join(n.anchor.Replace(ctx, m), n.home.Reach(m.Seq))
+		return errors.Join(n.anchor.Replace(ctx, m), n.dir.home.Reach(m.Seq))
 	}
-	dir := n.opts.anchorDir(n.home)
+	dir := n.dir.opts.anchorDir(n.dir.home)
 	if err := os.RemoveAll(dir); err != nil { // what is there could not be read
 		return err
 	}
@@ -102,5 +102,5 @@ func (n *stopped) anchorAt(ctx context.Context, m anchor.Mark) error {
 	if err := anchor.Create(vfs.Default, dir, m); err != nil {
 		return err
 	}
-	return errors.Join(n.home.Anchored(n.config), n.home.Reach(m.Seq))
+	return errors.Join(n.dir.home.Anchored(n.dir.config), n.dir.home.Reach(m.Seq))
 }

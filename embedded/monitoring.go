@@ -13,45 +13,45 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// watched is the log, with what passes through it measured.
-type watched struct {
+// writerLog is the log with the writer's appends measured.
+type writerLog struct {
 	*eventlog.Stream
-	of *store
+	store *store
 }
 
 // Append implements [eventlog.Log].
-func (w watched) Append(ctx context.Context, s events.Stored) error {
+func (w writerLog) Append(ctx context.Context, s events.Stored) error {
 	began := time.Now()
 	err := w.Stream.Append(ctx, s)
 	if err == nil {
-		w.of.heard()
-		if !w.of.opts.NoMetrics {
-			w.of.monitor.Appended(time.Since(began))
+		w.store.health.noteResponse()
+		if w.store.monitor != nil {
+			w.store.monitor.Appended(time.Since(began))
 		}
 	}
 	return err
 }
 
+// projectedLog is the log with the entries that the projection reads counted.
+type projectedLog struct {
+	*eventlog.Stream
+	monitor *monitor.Monitor // nil if metrics are off
+}
+
 // Tail implements [eventlog.Log].
-func (w watched) Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error {
-	return w.Stream.Tail(ctx, from, prev, func(e events.Stored) error {
+func (p projectedLog) Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error {
+	return p.Stream.Tail(ctx, from, prev, func(e events.Stored) error {
 		err := fn(e)
-		if err == nil && !w.of.opts.NoMetrics {
-			w.of.monitor.Entry(&e)
+		if err == nil && p.monitor != nil {
+			p.monitor.Entry(&e)
 		}
 		return err
 	})
 }
 
-// heard notes that the log has answered.
-func (n *store) heard() { n.answered.Store(int64(time.Since(started))) }
-
-// silent is for how long the log has not answered.
-func (n *store) silent() time.Duration { return time.Since(started) - time.Duration(n.answered.Load()) }
-
 // serveWeb listens for whoever asks how the node is.
 func (n *Node) serveWeb() error {
-	d, listener := n.self.directory, n.self.connections.listener
+	d, listener := n.dir, n.connections.listener
 	for _, address := range []string{d.opts.Console, d.opts.Metrics} {
 		if address == "" {
 			continue
@@ -71,8 +71,8 @@ func (n *Node) serveWeb() error {
 		d.onRelease(s.Stop)
 		n.web = append(n.web, s)
 		s.Health(n.lacks)
-		s.Handle("GET /metrics", s.Only(n.self.monitor.Handler()))
-		if address == d.opts.Console && n.self.consoleURL == "" {
+		s.Handle("GET /metrics", s.Only(n.monitor.Handler()))
+		if address == d.opts.Console && n.announcer.consoleURL == "" {
 			if err := n.serveConsole(s, exposed && c.TLS == nil); err != nil {
 				return err
 			}
@@ -94,10 +94,10 @@ func (n *Node) metricsURL() string {
 // do its part now is another question, which /readyz answers.
 func (n *Node) Live(within time.Duration) error {
 	n.lacks()
-	if n.self.connections.server == nil {
+	if n.connections.server == nil {
 		return nil // another start brings no other server
 	}
-	if err := n.self.connections.answer.FlushTimeout(within); err != nil {
+	if err := n.connections.answer.FlushTimeout(within); err != nil {
 		return fmt.Errorf("the embedded server does not answer: %w", err)
 	}
 	return nil
@@ -116,12 +116,11 @@ func (n *Node) lacks() (all []string) {
 
 // view is how the node stands. It takes no question to a server.
 func (n *Node) view() monitor.View {
-	s := n.self
-	at, clock := s.ledger.Now()
-	v := monitor.View{State: s.projection.State(), Now: at, Distrusted: s.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: s.leaderless(),
-		Held: n.capacity.held(), Unread: s.projection.Fault(), Limits: n.capacity.limits()}
+	at, clock := n.ledger.Now()
+	v := monitor.View{State: n.store.projection.State(), Now: at, Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
+		Held: n.capacity.held(), Unread: n.store.projection.Fault(), Limits: n.capacity.limits()}
 	if v.Distrusted == "" { // else nobody asks the log
-		v.LogSilent = s.silent()
+		v.LogSilent = n.store.health.silence()
 		v.Dispatching = clock && v.Held == "" && n.sending.effects.Active()
 	}
 	if size := n.capacity.logSize.Load(); size != nil {
@@ -135,8 +134,8 @@ func (n *Node) view() monitor.View {
 			v.Backup, v.BackupLate = f.err, time.Since(f.since)
 		}
 	}
-	if s.connections.listener != nil {
-		v.Certificate = s.connections.listener.now.Load().NotAfter
+	if n.connections.listener != nil {
+		v.Certificate = n.connections.listener.now.Load().NotAfter
 	}
 	return v
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // MoveResult is what was moved.
@@ -44,8 +45,8 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 	if err != nil {
 		return r, fmt.Errorf("move: %w", err)
 	}
-	n := &stopped{directory: d}
-	defer func() { err = errors.Join(err, n.release(ctx)) }()
+	n := &stopped{dir: d}
+	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
 	m, err := n.lastWord(ctx)
 	if err == nil {
 		err = n.atHome()
@@ -54,14 +55,14 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 		return r, fmt.Errorf("move: %w", err)
 	}
 	m.To, m.At = to, now().Wall
-	r = MoveResult{LedgerID: string(m.LedgerID), From: n.home.Dir(), To: to, Seq: m.Seq, Copied: dir != ""}
+	r = MoveResult{LedgerID: string(m.LedgerID), From: n.dir.home.Dir(), To: to, Seq: m.Seq, Copied: dir != ""}
 	if dir != "" && there(dir) {
 		return r, fmt.Errorf("move: %s exists already: name a directory that does not", dir)
 	}
-	if dir != "" && inside(n.home.Dir(), dir) {
+	if dir != "" && inside(n.dir.home.Dir(), dir) {
 		return r, fmt.Errorf("move: %s is in the directory that is to be moved: name one outside of it", dir)
 	}
-	if err := n.home.Leave(m); err != nil {
+	if err := n.dir.home.Leave(m); err != nil {
 		return r, fmt.Errorf("move: %w", err)
 	}
 	if dir == "" {
@@ -73,7 +74,7 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 		err = os.Rename(next, dir)
 	}
 	if err != nil { // no node starts on what is left of the copy: it has the tombstone, and another name
-		return r, errors.Join(fmt.Errorf("move: %w", err), os.RemoveAll(next), n.home.Arrived())
+		return r, errors.Join(fmt.Errorf("move: %w", err), os.RemoveAll(next), n.dir.home.Arrived())
 	}
 	return r, arrived(dir) // also after an error here the ledger is in the new directory, and only there
 }
@@ -94,15 +95,15 @@ func inside(dir, path string) bool {
 
 // lastWord names the end of the log.
 func (n *stopped) lastWord(ctx context.Context) (m home.Moved, err error) {
-	m.LedgerID = n.home.LedgerID()
-	if n.home.Elsewhere() { // the log stays where it is
+	m.LedgerID = n.dir.home.LedgerID()
+	if n.dir.home.Elsewhere() { // the log stays where it is
 		return m, nil
 	}
 	log, err := n.openLog(ctx)
 	if err != nil {
 		return m, err
 	}
-	if err := CheckAnchor(ctx, n.opts, log); err != nil {
+	if err := CheckAnchor(ctx, n.dir.opts, log); err != nil {
 		return m, err
 	}
 	if m.Seq, err = log.Last(ctx); err != nil {
@@ -121,16 +122,16 @@ func (n *stopped) lastWord(ctx context.Context) (m home.Moved, err error) {
 // atHome refuses to move a ledger whose place is not confirmed. A directory that has not noted its
 // place yet does so now, so that a copy of it can be recognized.
 func (n *stopped) atHome() error {
-	was, is, apart, err := n.home.Place(n.config)
+	was, is, apart, err := n.dir.home.Place(n.dir.config)
 	switch {
 	case err != nil:
 		return err
 	case apart != "":
-		return fmt.Errorf("%s: %s: first confirm that it goes on there: effectd ledger confirm-place --data %s", n.home.Dir(), apart, n.home.Dir())
+		return fmt.Errorf("%s: %s: first confirm that it goes on there: effectd ledger confirm-place --data %s", n.dir.home.Dir(), apart, n.dir.home.Dir())
 	case was.Same(is):
 		return nil
 	}
-	return n.home.Settle(n.config, is.Confirmed)
+	return n.dir.home.Settle(n.dir.config, is.Confirmed)
 }
 
 // copyTo copies the whole directory of the ledger. The copy is noted as being at its final place, which it
@@ -139,7 +140,7 @@ func (n *stopped) copyTo(next, dir string) error {
 	if err := os.RemoveAll(next); err != nil {
 		return err
 	}
-	if err := copyTree(next, n.home.Dir(), "lock", "node.json", "place.json"); err != nil {
+	if err := copyTree(next, n.dir.home.Dir(), "lock", nodefile.Name, "place.json"); err != nil {
 		return err
 	}
 	h, err := home.Open(next, "")

@@ -5,62 +5,72 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/oklog/ulid/v2"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/effectd/effectd/aggregate/ledger"
-	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/aggregate/ledger/peer"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
-	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/notify"
+	"github.com/effectd/effectd/embedded/internal/rulesync"
 	"github.com/effectd/effectd/embedded/internal/web"
-	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// Version of the program: a semantic version.
+// Version is the semantic version of the program.
 const Version = "0.3.0"
 
-// Program names the program in the log.
+// Program identifies the program in the log.
 const Program = "effectd/" + Version
 
-// Node is one running node. It connects its parts, and starts and stops them in order; each of them
+// A Node is one running node. It connects its parts, and starts and stops them in order. Each part
 // owns its state.
 type Node struct {
-	self        *self       // this node on the log, and who decides there
-	capacity    *capacity   // what disk and log still take
-	files       *ownerFiles // users, policy, operations and limits, and their way into the log
-	leadership  *leadership // follow, take over, lead, step down
-	sending     *sending    // what was admitted
-	requests    *requests   // what users ask
-	queue       *queue      // what they have left in a stream
+	self        events.Dispatcher // the node's name and incarnation
+	logger      *slog.Logger
+	dir         *directory
+	connections *connections
+	js          jetstream.JetStream
+	monitor     *monitor.Monitor
+	ledger      *leadership.Authority // routes commands to the local writer or to the leader
+	member      *leadership.Member    // switches between leader and standby
+	incarnation *incarnation
+	store       *store
+	payloads    *sealed.Store
+	capacity    *capacity
+	rules       *rulesync.Syncer
+	announcer   *announcer
+	sending     *sending
+	requests    *requests
+	queue       *queue
 	checkpoints *checkpoints
 	feed        *feed.Feed
-	backup      *backup // nil: none is kept
+	backup      *backup // nil if no backup is configured
 	queries     *projector.Queries
 	answers     answers
-	notifier    *notify.Notifier // nil: nobody is to be told anything
+	notifier    *notify.Notifier // nil if no notifications are configured
 	web         []*web.Server
 
-	resign   context.CancelFunc // ends what only a leader does
-	resigned chan struct{}      // closed when that has ended
-	stopping context.CancelFunc // ends the dispatcher and what follows the log
+	resign   context.CancelFunc // stops the leader's tasks
+	resigned chan struct{}      // closed when they have stopped
+	stopping context.CancelFunc // stops the dispatcher and everything that follows the log
 	group    errgroup.Group
 	done     chan struct{}
-	err      error // why the node ended by itself; valid after done
+	err      error // why the node stopped without a call of Stop; valid once done is closed
 }
 
-// Start runs a node until [Node.Stop]. A log that cannot be trusted is an error
-// only if nothing at all can be read; else the node serves reads and says why.
+// Start starts a node, which runs until [Node.Stop]. An untrusted log is an error only if nothing
+// can be read from it. Otherwise the node serves reads, and [Node.Ready] reports the reason.
 func Start(ctx context.Context, opts Options) (*Node, error) {
 	d, err := openDirectory(opts.withDefaults())
 	if errors.Is(err, home.ErrNotLedger) {
@@ -69,7 +79,7 @@ func Start(ctx context.Context, opts Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := connectParts(ctx, d)
+	n, err := assemble(ctx, d)
 	if err == nil {
 		err = n.run(ctx)
 	}
@@ -81,147 +91,32 @@ func Start(ctx context.Context, opts Options) (*Node, error) {
 
 func newID() string { return ulid.MustNew(ulid.Now(), rand.Reader).String() }
 
-// connectParts opens everything that a node has, and lets nothing run yet. Releasing the directory
-// closes it all.
-func connectParts(ctx context.Context, d *directory) (*Node, error) {
-	n := &Node{done: make(chan struct{}), resigned: make(chan struct{})}
-	s, err := reach(ctx, d, monitor.New(n.view))
-	if err != nil {
-		return nil, err
-	}
-	n.self = s
-	results, err := spool.Open(vfs.Default, d.home.SpoolDir(), int64(d.config.SpoolBytes))
-	if err != nil {
-		return nil, err
-	}
-	d.onRelease(func(context.Context) error { return results.Close() })
-	s.programs().EndLeft()
-
-	js, err := jetstream.New(s.connections.ledger)
-	if err != nil {
-		return nil, err
-	}
-	replicas := s.connections.replicas(d.config)
-	n.checkpoints = openCheckpoints(js, s)
-	denials := intake.NewDenials(ctx, js, intakeConfig(d.bounds(), replicas), s.ledger.instant, d.opts.Logger)
-	payloads := sealed.New(js, sealedConfig(d.bounds(), replicas), func() (*sealed.Key, error) { return payloadKey(d.home) }, d.opts.Logger)
-	distrust, err := s.open(ctx, js, replicas)
-	if err != nil {
-		return nil, err
-	}
-	n.capacity = &capacity{store: s.store, payloads: payloads, spool: results}
-	if distrust == nil {
-		n.capacity.growLog(ctx, int64(d.config.Limits.LogBytes))
-		if err = s.setBack(); err != nil {
-			return nil, err
-		}
-		if s.shared() {
-			if err = d.home.NoteElsewhere(); err != nil {
-				return nil, err
-			}
-		}
-		distrust = s.unconfirmed()
-		d.waits = distrust != nil
-	}
-
-	n.files = &ownerFiles{self: s, capacity: n.capacity, denials: denials}
-	if n.sending, err = newSending(s, n.capacity, results); err != nil {
-		return nil, err
-	}
-	n.leadership = newLeadership(ctx, n.files, n.sending, distrust)
-	if err = n.files.letInKnown(); err != nil {
-		return nil, err
-	}
-	traces := &feed.Traces{Asked: s.askedFrom}
-	if n.feed, err = newFeed(s.store, traces, n.files.feedOpened); err != nil {
-		return nil, err
-	}
-	commands := ledger.NewEndpoints(s.ledger, s.projection, n.sending.reconciler, payloads, s.dispatcher())
-	n.queue = &queue{store: s.store, denials: denials, intake: intake.New(ctx, js, intakeConfig(d.bounds(), replicas), commands, denials, d.opts.Logger)}
-	n.files.intake = n.queue.intake
-	n.notifier = n.newNotifier(js)
-	if off := n.queue.intake.Off(); off != "" {
-		d.opts.Logger.Warn("no requests are taken from a queue", "reason", off)
-	}
-
-	n.requests = &requests{ledger: s.ledger, taken: s.taken.Load, traces: traces, tracer: d.opts.tracer(), denials: denials.Noting, refused: s.monitor.Refused, log: d.opts.Logger}
-	n.queries = projector.NewQueries(s.projection, s.reader(), n)
-	n.answers = answers{reads: n.queries.Serve(), commands: commands.Serve(), upgrade: s.upgrade,
-		proofs: map[wire.Verb]endpoint.Serve{wire.ProofInclusion: n.checkpoints.proveInclusion(n.queries), wire.ProofConsistency: n.checkpoints.proveConsistency}}
-	n.answers.reads[wire.DenialsRead], n.answers.reads[wire.LedgerUsage] = n.fresh(n.queue.denialList), n.fresh(n.capacity.usage)
-	return n, nil
-}
-
-// fresh has a read wait for what was acknowledged, as those of the projection do.
-func (n *Node) fresh(read endpoint.Serve) endpoint.Serve {
-	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if refusal := n.queries.Fresh(ctx); refusal != nil {
-			return nil, refusal
-		}
-		return read(ctx, r)
-	}
-}
-
-// reach connects a directory that is in its place with its NATS server. It refuses to begin beside
-// another process that runs as the same node.
-func reach(ctx context.Context, d *directory, m *monitor.Monitor) (*self, error) {
-	if err := d.arrive(); err != nil {
-		return nil, err
-	}
-	conns, err := connect(ctx, d.opts, d.home, d.config)
-	if err != nil {
-		return nil, err
-	}
-	d.onRelease(conns.close)
-	if err = conns.takes(leastPayload); err != nil {
-		return nil, err
-	}
-	if err = conns.takes(natsserver.MaxPayload); err != nil {
-		d.opts.Logger.Warn("a table of many users cannot be loaded", "error", err)
-	}
-	a := &authority{spans: decisionsFor(d.opts)}
-	if !d.opts.NoMetrics {
-		a.took = m.Admitted
-	}
-	s := newSelf(&store{directory: d, connections: conns, ledger: a, monitor: m})
-	if s.shared() && s.findsLeader(ctx) {
-		if s.twin.Load() {
-			return nil, ErrTwin
-		}
-		if err := d.leaderKnows(); err != nil {
-			return nil, err
-		}
-	}
-	return s, nil
-}
-
-// run starts everything that lives until Stop.
+// run starts everything that runs until Stop.
 func (n *Node) run(ctx context.Context) error {
 	ctx, n.stopping = context.WithCancel(context.WithoutCancel(ctx))
 	leading, resign := context.WithCancel(ctx)
 	n.resign = resign
 	dispatching := make(chan struct{})
-	n.leadership.decide()
 	go func() {
 		<-ctx.Done()
 		<-n.resigned
 		<-dispatching // M6
-		n.leadership.deciding.stop()
+		n.member.Stop()
 		n.err = n.group.Wait()
-		n.self.markEnd(ctx) // M7
-		n.checkpoints.lastHead(ctx)
+		n.store.markEnd(ctx) // M7
+		if n.connections.ledger.IsConnected() {
+			n.checkpoints.lastHead(ctx)
+		}
 		close(n.done)
 	}()
 	err := n.begin(ctx)
-	if err == nil && n.self.ledger.Distrusted() == "" {
+	if err == nil {
 		go func() { defer close(dispatching); n.sending.dispatch(ctx) }()
-		go func() { defer close(n.resigned); n.leadership.takePart(leading, n.duties()) }()
+		go func() { defer close(n.resigned); n.member.Run(leading, n.leaderTasks()) }()
+		err = n.rules.Announce()
 	} else {
 		close(dispatching)
 		close(n.resigned)
-	}
-	if err == nil {
-		err = n.files.announceAtStart()
 	}
 	if err != nil {
 		n.stopping()
@@ -230,93 +125,101 @@ func (n *Node) run(ctx context.Context) error {
 	return err
 }
 
-// begin takes the ledger over, if it can be trusted, and serves.
+// begin takes over or follows the leader, if the log is trusted, and starts to serve requests.
 func (n *Node) begin(ctx context.Context) error {
-	ledger := n.self.ledger
-	if ledger.Distrusted() == "" && ledger.writes() {
-		if err := n.leadership.takeOver(ctx); err != nil {
-			return err
-		}
+	if err := n.member.Start(ctx); err != nil {
+		return err
 	}
-	if ledger.Distrusted() == "" {
+	if n.ledger.Distrusted() == "" {
 		n.follow(ctx)
 	}
 	if err := n.serve(ctx); err != nil {
 		return err
 	}
-	if ledger.Distrusted() == "" && !ledger.writes() {
-		proposed := make(chan struct{})
-		n.group.Go(func() error { defer close(proposed); n.files.proposeFromStandby(ctx); return nil })
+	if n.ledger.Distrusted() == "" && !n.ledger.HasWriter() {
+		loaded := make(chan struct{})
+		n.group.Go(func() error { defer close(loaded); n.rules.LoadOnStandby(ctx); return nil })
 		select {
-		case <-proposed:
-		case <-time.After(5 * time.Second): // then it goes on while this node serves
+		case <-loaded:
+		case <-time.After(5 * time.Second): // loading continues while the node serves
 		}
 	}
 	return nil
 }
 
-// follow keeps up with the log all that is made from it.
-func (n *Node) follow(ctx context.Context) {
-	n.capacity.measureOnce(ctx)
-	places := n.capacity.places()
-	for _, work := range []func(context.Context){n.self.foldLog, n.self.keepAnchor, n.self.watch, n.self.scrub, n.checkpoints.keepHeads,
-		func(ctx context.Context) { n.capacity.measure(ctx, places) },
-		func(ctx context.Context) { n.capacity.measureBeside(ctx, n.checkpoints.js) }} {
-		n.group.Go(func() error { work(ctx); return nil })
-	}
-	if n.self.config.Backup != "" {
-		n.backup = &backup{store: n.self.store, js: n.checkpoints.js}
-		n.group.Go(func() error { n.backup.run(ctx); return nil })
+// spawn runs each task in the node's group.
+func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
+	for _, task := range tasks {
+		n.group.Go(func() error { task(ctx); return nil })
 	}
 }
 
-// serve answers requests.
+// follow starts the parts that follow the log.
+func (n *Node) follow(ctx context.Context) {
+	n.capacity.measureOnce(ctx)
+	places := n.dir.places(!n.connections.isShared())
+	n.spawn(ctx, n.store.foldLog, n.store.keepAnchor, n.store.watch, n.store.scrub, n.checkpoints.keepHeads,
+		func(ctx context.Context) { n.capacity.measure(ctx, places) },
+		func(ctx context.Context) { n.capacity.measureBeside(ctx, n.js) })
+	if c := n.dir.config; c.Backup != "" {
+		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js}
+		n.spawn(ctx, n.backup.run)
+	}
+}
+
+// serve starts to serve requests.
 func (n *Node) serve(ctx context.Context) error {
-	n.group.Go(func() error { n.queue.denials.Run(ctx); return nil })
-	var several endpoint.Shared
-	if n.self.shared() {
-		if err := n.leadership.hearOthers(ctx); err != nil {
+	n.spawn(ctx, n.queue.denials.Run)
+	var router endpoint.Shared
+	if n.connections.isShared() {
+		if err := n.member.Listen(ctx); err != nil {
 			return err
 		}
-		n.group.Go(func() error { n.leadership.lookAround(ctx); return nil })
-		several = shares{n.leadership, n.answers.reads}
+		n.spawn(ctx, n.member.Heartbeats)
+		router = n.member.Router(func(verb wire.Verb) bool { return n.answers.reads[verb] != nil })
 	}
-	if err := n.requests.serve(ctx, n.self.connections.answer, n.answers, several); err != nil {
+	if err := n.requests.serve(ctx, n.connections.answer, n.answers, router); err != nil {
 		return err
 	}
-	n.self.roster.Join()
+	n.member.Join()
 	if err := n.serveWeb(); err != nil {
 		return err
 	}
 	if n.notifier != nil {
-		n.group.Go(func() error { n.notifier.Conditions(ctx); return nil })
+		n.spawn(ctx, n.notifier.Conditions)
 	}
 	return nil
 }
 
-// duties are what the other parts do while this node leads, each until its context ends.
-func (n *Node) duties() []func(context.Context) {
-	all := []func(context.Context){n.sending.reconcile, n.queue.take, n.capacity.tidyPayloads}
-	if !n.self.opts.NoFeed {
-		all = append(all, n.feed.Run)
+// leaderTasks returns the functions that run while this node leads.
+func (n *Node) leaderTasks() []func(context.Context) {
+	tasks := []func(context.Context){n.sending.reconcile, n.queue.take, n.capacity.tidyPayloads, n.servePeers}
+	if !n.dir.opts.NoFeed {
+		tasks = append(tasks, n.feed.Run)
 	}
 	if n.notifier != nil {
-		all = append(all, n.notifier.Effects)
+		tasks = append(tasks, n.notifier.Effects)
 	}
-	if n.self.shared() {
-		all = append(all, n.serveStandbys)
+	if n.connections.isShared() {
+		tasks = append(tasks, n.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers)
 	}
-	return all
+	return tasks
 }
 
-// Stop ends the node: the intake, then what is being dispatched, then the writer
-// (M6). If it leads another node takes over first. It returns when everything is on disk,
-// or when ctx ends.
+// servePeers decides the commands of other nodes. If it fails, only this node can dispatch.
+func (n *Node) servePeers(ctx context.Context) {
+	if err := peer.Serve(ctx, n.connections.ledger, n.ledger.Writer(), n.logger); err != nil {
+		n.logger.Error("cannot serve the requests of other nodes", "error", err)
+	}
+}
+
+// Stop stops the intake, then the dispatcher, then the writer (M6). A leader first hands over to
+// another node. Stop returns when everything is on disk, or when ctx is canceled.
 func (n *Node) Stop(ctx context.Context) error {
-	n.leadership.handOverToAny(ctx)
+	n.member.HandOver(ctx)
 	n.resign()
 	<-n.resigned
-	n.leadership.leave()
+	n.member.Leave()
 	err := n.requests.stop()
 	n.stopping()
 	select {
@@ -325,34 +228,39 @@ func (n *Node) Stop(ctx context.Context) error {
 	case <-ctx.Done():
 		err = errors.Join(err, context.Cause(ctx))
 	}
-	return errors.Join(err, n.self.release(ctx))
+	return errors.Join(err, n.dir.release(ctx))
 }
 
-// Done is closed when the node has ended.
+// Done returns a channel that is closed when the node has stopped.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Err is why the node ended by itself; nil after a stop. Valid once Done is closed.
+// Err returns why the node stopped without a call of Stop, or nil. It is valid once Done is closed.
 func (n *Node) Err() error { return n.err }
 
-// Reload proposes changed users, operations and policy to the log, loads the certificate,
-// and leaves word of it in node.json. Whoever leads decides: a standby stays one.
-// An error is about all of them: nothing was loaded, or what the ledger could not take is
-// loaded by the next reload.
+// Reload loads changed users, operations and policy into the log, reloads the certificate, and
+// records the result in node.json. A standby sends the changes to the leader, and stays a standby.
+// If a file is invalid, nothing is loaded. If the ledger accepts only some changes, the next reload
+// loads the rest.
 func (n *Node) Reload(ctx context.Context) error {
-	if !n.self.waits {
-		n.checkpoints.renewKeys()
-		n.capacity.payloads.Renew()
-		return n.files.loadAgain(ctx)
+	if n.dir.waits {
+		if err := n.dir.unsettled(); err != nil {
+			return err
+		}
+		n.group.Go(func() error { return ErrConfirmed }) // the caller of Start restarts the node
+		n.resign()
+		n.stopping()
+		return nil
 	}
-	if err := n.self.unsettled(); err != nil {
-		return err
+	n.checkpoints.renewKeys()
+	n.payloads.Renew()
+	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() { // the owner may have allowed more operations
+		if err := n.incarnation.settlePlace(ctx, l); err != nil {
+			return err
+		}
 	}
-	n.group.Go(func() error { return ErrConfirmed }) // whoever started this node starts it anew
-	n.resign()
-	n.stopping()
-	return nil
+	return n.rules.Reload(ctx)
 }
 
-// TakeOver makes this node the leader. Who leads hands over; who does not answer is
-// succeeded all the same.
-func (n *Node) TakeOver(ctx context.Context) error { return n.leadership.TakeOver(ctx) }
+// TakeOver makes this node the leader. It asks the leader to hand over, and takes over anyway if
+// the leader does not respond.
+func (n *Node) TakeOver(ctx context.Context) error { return n.member.TakeOver(ctx) }

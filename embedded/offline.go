@@ -21,7 +21,7 @@ import (
 
 // stopped is a node that does not run: its directory is held while somebody works on its log.
 type stopped struct {
-	*directory
+	dir         *directory
 	connections *connections   // nil until the log is opened
 	anchor      *anchor.Anchor // nil until it is asked for, or if it cannot be read
 }
@@ -35,7 +35,7 @@ func openStopped(opts Options) (*stopped, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &stopped{directory: d}, nil
+	return &stopped{dir: d}, nil
 }
 
 // OpenLog reads the log of a stopped node: that of an external server, or of the
@@ -53,9 +53,9 @@ func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(
 		log, err = n.openDamaged(ctx, damage)
 	}
 	if err != nil {
-		return nil, nil, errors.Join(err, n.release(ctx))
+		return nil, nil, errors.Join(err, n.dir.release(ctx))
 	}
-	return log, func() { _ = n.release(ctx) }, nil
+	return log, func() { _ = n.dir.release(ctx) }, nil
 }
 
 func (n *stopped) openDamaged(ctx context.Context, why *eventlog.Distrust) (eventlog.Log, error) {
@@ -63,7 +63,7 @@ func (n *stopped) openDamaged(ctx context.Context, why *eventlog.Distrust) (even
 	if err != nil {
 		return nil, err
 	}
-	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: n.home.LedgerID()})
+	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID()})
 	if err != nil {
 		return nil, why
 	}
@@ -86,10 +86,10 @@ func (d damaged) Read(ctx context.Context, from uint64, most int) ([]events.Stor
 }
 
 func (n *stopped) openLog(ctx context.Context) (_ eventlog.Log, err error) {
-	if n.opts.NATSURL != "" {
+	if n.dir.opts.NATSURL != "" {
 		err = n.dial(ctx)
 	} else {
-		n.connections, err = n.connectToCopy(ctx, n.home.NATSDir())
+		n.connections, err = n.connectToCopy(ctx, n.dir.home.NATSDir())
 	}
 	if err != nil {
 		return nil, err
@@ -98,13 +98,13 @@ func (n *stopped) openLog(ctx context.Context) (_ eventlog.Log, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.home.LedgerID(), Replicas: n.connections.replicas(n.config)})
+	return eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: n.connections.replicas(n.dir.config)})
 }
 
 // dial reaches the external server that has the log.
 func (n *stopped) dial(ctx context.Context) (err error) {
-	if n.connections, err = dialExternal(ctx, n.opts, n.config.TLS); err == nil {
-		n.onRelease(n.connections.close)
+	if n.connections, err = dialExternal(ctx, n.dir.opts, n.dir.config.TLS); err == nil {
+		n.dir.onRelease(n.connections.close)
 	}
 	return err
 }
@@ -119,15 +119,15 @@ func (n *stopped) connectToCopy(ctx context.Context, store string) (*connections
 	if err != nil {
 		return nil, err
 	}
-	n.onRelease(func(context.Context) error { return copied.Remove() })
+	n.dir.onRelease(func(context.Context) error { return copied.Remove() })
 	if err := os.CopyFS(copied.Dir(), withoutFeed{os.DirFS(store)}); err != nil {
 		return nil, fmt.Errorf("copy the store: %w", err)
 	}
-	private := n.config
+	private := n.dir.config
 	private.TLS = home.TLSConfig{} // nobody else connects
-	conns, err := connectTo(ctx, n.opts, copied.Dir(), private)
+	conns, err := connectTo(ctx, n.dir.opts, copied.Dir(), private)
 	if err == nil {
-		n.onRelease(conns.close)
+		n.dir.onRelease(conns.close)
 	}
 	return conns, err
 }
@@ -156,22 +156,22 @@ func Rebuild(ctx context.Context, opts Options) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, n.release(ctx)) }()
+	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
 	log, err := n.openLog(ctx)
 	if err != nil {
 		return err
 	}
-	if err := CheckAnchor(ctx, n.opts, log); err != nil {
+	if err := CheckAnchor(ctx, n.dir.opts, log); err != nil {
 		return err
 	}
-	if err := projector.Reset(n.home.ProjectionDir(), projector.Options{}); err != nil {
+	if err := projector.Reset(n.dir.home.ProjectionDir(), projector.Options{}); err != nil {
 		return fmt.Errorf("rebuild: %w", err)
 	}
-	p, err := openProjection(n.home.ProjectionDir(), n.home.LedgerID(), projector.Options{Now: func() events.Instant { return now().Wall }, Logger: n.opts.Logger})
+	p, err := openProjection(n.dir.home.ProjectionDir(), n.dir.home.LedgerID(), projector.Options{Now: func() events.Instant { return now().Wall }, Logger: n.dir.opts.Logger})
 	if err != nil {
 		return fmt.Errorf("rebuild: %w", err)
 	}
-	err = p.CatchUp(ctx, log, func(done, total uint64) { n.opts.Progress("projection", done, total) })
+	err = p.CatchUp(ctx, log, func(done, total uint64) { n.dir.opts.Progress("projection", done, total) })
 	return errors.Join(err, p.Close())
 }
 

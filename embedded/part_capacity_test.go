@@ -17,19 +17,20 @@ import (
 // Below the reserve of the disk no new effect is taken, and the limit says so, until there is room
 // again (SPEC 14).
 func TestReserveOfTheDisk(t *testing.T) {
+	t.Parallel()
 	s, _ := leads(t, newLedger(t))
-	c := &capacity{store: s.store}
-	configured := s.config.DiskReserve
+	c := s.capacity
+	configured := c.config.DiskReserve
 	for _, reserve := range []home.Size{configured, math.MaxInt64, configured} {
-		s.config.DiskReserve = reserve
+		c.config.DiskReserve = reserve
 		c.measureOnce(t.Context())
 		full := reserve != configured
 		if ratio := ratioOf(c, "disk_reserve"); (c.full() != "") != full || (ratio >= 1) != full {
 			t.Errorf("with a reserve of %d it is full: %q, with a ratio of %g", reserve, c.full(), ratio)
 		}
 	}
-	if room := c.inLog(); room.Free <= 0 || room.Free > int64(s.config.Limits.LogBytes) {
-		t.Errorf("the log has %d bytes left, of %d", room.Free, s.config.Limits.LogBytes)
+	if room := c.inLog(); room.Free <= 0 || room.Free > int64(c.config.Limits.LogBytes) {
+		t.Errorf("the log has %d bytes left, of %d", room.Free, c.config.Limits.LogBytes)
 	}
 }
 
@@ -67,13 +68,14 @@ func TestHoldings(t *testing.T) {
 
 // Results that wait for the ledger count against their bound, and what they leave is free again.
 func TestLimitOfTheSpool(t *testing.T) {
+	t.Parallel()
 	s, _ := leads(t, newLedger(t))
-	s.config.SpoolBytes = 1 << 20
 	results, err := spool.Open(vfs.NewMem(), "spool", 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &capacity{store: s.store, spool: results}
+	c := s.capacity
+	c.spool, c.config.SpoolBytes = results, 1<<20
 	for n := range 26 {
 		if ratio := ratioOf(c, "spool_bytes"); ratio != float64(n)/32 {
 			t.Fatalf("%d results take %g of it", n, ratio)

@@ -13,13 +13,14 @@ import (
 // The leader signs the end of the log when somebody waits for that, and the next life goes on from there. A
 // key that was lost is never made again, since heads were signed with it (SPEC 17).
 func TestCheckpoints(t *testing.T) {
+	t.Parallel()
 	data := newLedger(t)
 	s, end := leads(t, data)
-	c := openCheckpoints(streams(t, s), s)
+	c := s.checkpoints
 	signs := func() wire.Heads {
 		t.Helper()
 		upTo := s.ledger.State().Head().Last
-		if err := s.projection.AwaitPosition(t.Context(), upTo); err != nil {
+		if err := s.store.projection.AwaitPosition(t.Context(), upTo); err != nil {
 			t.Fatal(err)
 		}
 		if !c.tendHeads(t.Context(), true) {
@@ -44,19 +45,19 @@ func TestCheckpoints(t *testing.T) {
 	end()
 
 	s, end = leads(t, data)
-	c = openCheckpoints(streams(t, s), s)
+	c = s.checkpoints
 	if now := c.status(t.Context(), true); now.Size != last.Size || now.Key != last.Key {
 		t.Errorf("the next life begins with %+v, signed was %+v", now, last)
 	}
 	last = signs()
-	key := s.home.HeadKeyFile()
+	key := s.dir.home.HeadKeyFile()
 	end()
 
 	if err := os.Remove(key); err != nil {
 		t.Fatal(err)
 	}
 	s, _ = leads(t, data)
-	c = openCheckpoints(streams(t, s), s)
+	c = s.checkpoints
 	if now := c.status(t.Context(), true); now.Signing || !strings.Contains(now.Reason, "restore "+key) || now.Size != last.Size || now.Position != last.Position {
 		t.Errorf("without its key the ledger says %+v", now)
 	}
@@ -68,17 +69,18 @@ func TestCheckpoints(t *testing.T) {
 // Wherever a change of the key falls, a witness that knows the first key is led to the one that has signed the last
 // head. Else it would say that the ledger contradicts itself.
 func TestKeyChangesBetweenSteps(t *testing.T) {
+	t.Parallel()
 	s, _ := leads(t, newLedger(t))
-	c := openCheckpoints(streams(t, s), s)
+	c := s.checkpoints
 	first := c.signer.Verifier()
-	if err := s.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.tendHeads(t.Context(), true) {
+	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.tendHeads(t.Context(), true) {
 		t.Fatal(err, c.reason())
 	}
 	for _, step := range []struct {
 		name string
 		do   func(context.Context) error
 	}{{"signs before it has looked for changes", c.sign}, {"has told the log, and not signed yet", c.tellKeys}} {
-		if _, err := s.home.RotateHeads(); err != nil {
+		if _, err := s.dir.home.RotateHeads(); err != nil {
 			t.Fatal(err)
 		}
 		c.renewKeys()

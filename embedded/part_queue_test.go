@@ -1,16 +1,15 @@
 package embedded
 
 import (
-	"context"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/effectd/effectd/aggregate/ledger"
-	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -18,17 +17,11 @@ import (
 // A request that was left in the queue becomes its effect, and the queue says how it stands. Its denials
 // are for operators and auditors.
 func TestQueue(t *testing.T) {
+	t.Parallel()
 	s, _ := leads(t, newLedger(t))
 	asksForNotes(t, s, 0)
-	js, cfg := streams(t, s), intakeConfig(s.config, 1)
-	denials := intake.NewDenials(t.Context(), js, cfg, s.ledger.instant, s.opts.Logger)
-	commands := ledger.NewEndpoints(s.ledger, s.projection, nil, nil, s.dispatcher())
-	q := &queue{store: s.store, denials: denials, intake: intake.New(t.Context(), js, cfg, commands, denials, s.opts.Logger)}
-
-	if err := s.connections.server.SetUsers(s.ledger.State().Users()); err != nil {
-		t.Fatal(err)
-	}
-	producer, err := client.Dial(s.connections.url, filepath.Join(s.home.KeysDir(), "producer.nk"), "main", "producer")
+	q := s.queue
+	producer, err := client.Dial(s.connections.url, filepath.Join(s.dir.home.KeysDir(), "producer.nk"), "main", "producer")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,9 +33,10 @@ func TestQueue(t *testing.T) {
 	if now := q.status(t.Context()); !now.Serving || now.Waiting != 1 {
 		t.Fatalf("before it is taken the queue says %+v", now)
 	}
-	taking := runs(func(ctx context.Context) error { q.take(ctx); return nil })
-	defer taking.stop()
-	becomes(t, "the request is taken", func() bool { return q.status(t.Context()).Waiting == 0 })
+	s.spawn(t.Context(), q.take)
+	if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, func() bool { return q.status(t.Context()).Waiting == 0 }) {
+		t.Fatal("the request is not taken")
+	}
 	if e := s.ledger.State().EffectCount(); e != 1 {
 		t.Errorf("%d effects came of one request", e)
 	}

@@ -6,10 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/events"
@@ -19,16 +16,14 @@ import (
 // What an earlier life of the node has claimed is settled by the result that waits in the spool;
 // without one nothing is proven, and the effect is unknown (M5).
 func TestEarlierLives(t *testing.T) {
+	t.Parallel()
 	data := newLedger(t)
 	s, end := leads(t, data)
-	results, err := spool.Open(vfs.Default, s.home.SpoolDir(), int64(s.config.SpoolBytes))
-	if err != nil {
-		t.Fatal(err)
-	}
+	results := s.capacity.spool
 	admitted := asksForNotes(t, s, 2)
 	for i, e := range admitted {
 		e = decides(t, s, aggregate.Caller{Tenant: events.SystemTenant, Principal: events.SystemPrincipal}, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
-			NonceSHA256: aggregate.DigestNonce(rehearsal.Nonce(e.ID)), DeadlineMS: 60_000, Dispatcher: s.dispatcher()})
+			NonceSHA256: aggregate.DigestNonce(rehearsal.Nonce(e.ID)), DeadlineMS: 60_000, Dispatcher: s.self})
 		if e.State != wire.StateDispatched {
 			t.Fatalf("effect %s is %s", e.ID, e.State)
 		}
@@ -36,27 +31,16 @@ func TestEarlierLives(t *testing.T) {
 			continue
 		}
 		result := aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansCompleted, Reason: events.ReasonClassified, Cost: events.Amounts{},
-			Evidence: events.Evidence{Source: "adapter", At: s.ledger.instant(), Status: 200}}
+			Evidence: events.Evidence{Source: "adapter", At: s.ledger.Instant(), Status: 200}}
 		if err := results.Put(spool.Record{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Claim: e.Claim.Position, Nonce: rehearsal.Nonce(e.ID), Result: events.CanonicalOf(result)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := results.Close(); err != nil {
-		t.Fatal(err)
-	}
 	end()
 
 	s, _ = leads(t, data)
-	if results, err = spool.Open(vfs.Default, s.home.SpoolDir(), int64(s.config.SpoolBytes)); err != nil {
-		t.Fatal(err)
-	}
-	defer results.Close()
-	payloads := sealed.New(streams(t, s), sealedConfig(s.config, 1), func() (*sealed.Key, error) { return payloadKey(s.home) }, s.opts.Logger)
-	n, err := newSending(s, &capacity{store: s.store, payloads: payloads}, results)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !n.settleEarlierLives(t.Context()) {
+	results = s.capacity.spool
+	if !s.sending.Recover(t.Context()) {
 		t.Fatal("it gave up")
 	}
 	state := s.ledger.State()

@@ -47,25 +47,26 @@ func TestLogAgainstAnchor(t *testing.T) {
 
 // While the anchor cannot be written nothing is claimed; once it can, all goes on (M4).
 func TestAnchorHoldsClaimsUp(t *testing.T) {
+	t.Parallel()
 	s, _ := leads(t, newLedger(t))
-	c, head := &capacity{store: s.store}, s.ledger.State().Head()
-	if err := s.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.held() != "" {
+	c, head := s.capacity, s.ledger.State().Head()
+	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.held() != "" {
 		t.Fatalf("%v, and claims are held up: %s", err, c.held())
 	}
-	good := s.anchor
-	broken, _, err := s.openAnchor()
+	good := s.store.anchor
+	broken, _, err := s.dir.openAnchor()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := broken.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s.anchor = broken
-	if err := s.Mark(t.Context(), head.Seq+1, events.ZeroDigest); err == nil || !strings.Contains(c.held(), "the anchor cannot be written") {
+	s.store.anchor = broken
+	if err := s.store.Mark(t.Context(), head.Seq+1, events.ZeroDigest); err == nil || !strings.Contains(c.held(), "the anchor cannot be written") {
 		t.Errorf("%v, and claims are held up: %s", err, c.held())
 	}
-	s.anchor = good
-	if err := s.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.held() != "" {
+	s.store.anchor = good
+	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.held() != "" {
 		t.Errorf("%v, and claims are still held up: %s", err, c.held())
 	}
 }

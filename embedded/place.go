@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -50,19 +51,32 @@ func (n *directory) arrive() error {
 	return n.home.Settle(n.config, is.Confirmed)
 }
 
-// setBack notices an earlier state of the directory that was copied over it: the log ends before
-// what the directory has seen. What was done since then is missing.
-func (s *store) setBack() error {
-	reached, err := s.home.Reached()
-	end := s.projection.State().Head()
-	if err != nil || reached <= end.Seq || s.shared() { // a log elsewhere is as it was
+// checkPlace compares the directory with the head of a trusted log. unconfirmed is the reason why
+// nothing may be written until the owner has run confirm-place, if there is one.
+func (n *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, err error) {
+	if err = n.detectRollback(head, shared); err == nil && shared {
+		err = n.home.NoteElsewhere()
+	}
+	if err != nil {
+		return nil, err
+	}
+	unconfirmed = n.unconfirmed(head)
+	n.waits = unconfirmed != nil
+	return unconfirmed, nil
+}
+
+// detectRollback notices that an older copy was restored over the directory, because the log ends
+// before an entry that the directory has seen. Such a copy does not affect a shared log.
+func (n *directory) detectRollback(head aggregate.Head, shared bool) error {
+	reached, err := n.home.Reached()
+	if err != nil || reached <= head.Seq || shared {
 		return err
 	}
-	s.apart = fmt.Sprintf("an earlier state of it was copied over the directory, which has seen entry %d, and the log ends at %d", reached, end.Seq)
-	if err := s.home.Lose(s.config, end.Time); err != nil {
+	n.apart = fmt.Sprintf("an earlier state of it was copied over the directory, which has seen entry %d, and the log ends at %d", reached, head.Seq)
+	if err := n.home.Lose(n.config, head.Time); err != nil {
 		return err
 	}
-	return s.home.Reach(end.Seq)
+	return n.home.Reach(head.Seq)
 }
 
 // leaderKnows drops the owner's confirmation that a part of the history is missing, because another node
@@ -88,9 +102,9 @@ func storeMoved(h *home.Home, m *home.Moved) error {
 
 // unconfirmed says why nothing is written or sent until the owner has confirmed that the
 // ledger goes on here; nil if nothing is to be confirmed.
-func (n *store) unconfirmed() error {
+func (n *directory) unconfirmed(head aggregate.Head) error {
 	reason := n.apart
-	if gap := n.projection.State().Head().Gap; reason == "" && gap != nil && !gap.Confirmed {
+	if gap := head.Gap; reason == "" && gap != nil && !gap.Confirmed {
 		if _, is, _, err := n.home.Place(n.config); err != nil || is.Confirmed != nil {
 			return err
 		}
@@ -125,18 +139,18 @@ const lostAtOnce = 50
 
 // settlePlace writes the owner's confirmation of the place into the log, and makes those effects unknown
 // that may have been sent elsewhere. No request is answered before that.
-func (n *self) settlePlace(ctx context.Context, l *ledger.Ledger) error {
+func (n *incarnation) settlePlace(ctx context.Context, l *ledger.Ledger) error {
 	_, is, _, err := n.home.Place(n.config)
 	if err != nil {
 		return err
 	}
 	if said := is.Confirmed; said != nil {
-		if l.State().Format() < events.LogFormat && (said.HistoryMissing || len(said.Allowed) > 0) {
-			return n.openLedger(ctx, l, true) // format 1 cannot say it, and this comes back here
+		if l.State().Format() < 2 && (said.HistoryMissing || len(said.Allowed) > 0) {
+			return n.Open(ctx, l, true) // format 1 cannot say it, and this comes back here
 		}
 		c := aggregate.ConfirmPlace{HistoryMissing: said.HistoryMissing, Since: said.Since,
-			Place: events.PlaceConfirmed{Allowed: said.Allowed, Node: n.Name(), Place: is.String(), HeadKey: said.HeadKey}}
-		if err := refusalOf(l.Do(ctx, events.SystemActor, c)); err != nil {
+			Place: events.PlaceConfirmed{Allowed: said.Allowed, Node: n.self.Node, Place: is.String(), HeadKey: said.HeadKey}}
+		if err := leadership.AsError(l.Do(ctx, events.SystemActor, c)); err != nil {
 			return err
 		}
 		if err := n.home.Settle(n.config, nil); err != nil {
@@ -144,7 +158,7 @@ func (n *self) settlePlace(ctx context.Context, l *ledger.Ledger) error {
 		}
 	}
 	for len(l.State().Astray(1)) > 0 {
-		if err := refusalOf(l.Do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: lostAtOnce})); err != nil {
+		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: lostAtOnce})); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -63,12 +64,12 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, n.release(ctx)) }()
+	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
 	refill, mark, err := n.refill(o.From, o.AcceptLoss)
 	if err != nil {
 		return r, err
 	}
-	if refill.stores, err = beginStores(n.home, mark.Fingerprint, refill.beyond()...); err != nil {
+	if refill.stores, err = beginStores(n.dir.home, mark.Fingerprint, refill.beyond()...); err != nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	refill.beside = o.Beside
@@ -93,18 +94,18 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 
 // refill begins to recover the log, and says what the anchor knows of it.
 func (n *stopped) refill(from string, acceptLoss bool) (*refill, anchor.Mark, error) {
-	_, _, apart, err := n.home.Place(n.config)
+	_, _, apart, err := n.dir.home.Place(n.dir.config)
 	if err != nil {
 		return nil, anchor.Mark{}, err
 	}
 	f := &refill{n: n, from: from, audit: audit.New(), sha256: events.ZeroDigest, lossy: acceptLoss, doubt: acceptLoss || apart != ""}
 	scratch := home.ScratchStore()
-	n.onRelease(func(context.Context) error { return scratch.Close() })
+	n.dir.onRelease(func(context.Context) error { return scratch.Close() })
 	f.audit.Keep(scratch, aggregate.Resident)
 	var mark anchor.Mark
-	n.anchor, mark, err = n.openAnchor()
+	n.anchor, mark, err = n.dir.openAnchor()
 	if n.anchor != nil {
-		n.onRelease(func(context.Context) error { return n.anchor.Close() })
+		n.dir.onRelease(func(context.Context) error { return n.anchor.Close() })
 	}
 	if err == nil {
 		f.seen, f.anchored = n.witnesses(mark), mark.Fingerprint
@@ -124,8 +125,8 @@ type witness struct {
 // witnesses are the anchor and, if it can be read, the projection.
 func (n *stopped) witnesses(mark anchor.Mark) []witness {
 	seen := []witness{{"the anchor", mark.Seq, mark.SHA256}}
-	if p, err := projector.Open(n.home.ProjectionDir(), projector.Options{}); err == nil {
-		if head := p.State().Head(); head.LedgerID == n.home.LedgerID() {
+	if p, err := projector.Open(n.dir.home.ProjectionDir(), projector.Options{}); err == nil {
+		if head := p.State().Head(); head.LedgerID == n.dir.home.LedgerID() {
 			seen = append(seen, witness{"the projection", head.Seq, head.SHA256})
 		}
 		_ = p.Close()
@@ -157,8 +158,8 @@ type refill struct {
 
 // run fills the next store and records the recovery there.
 func (f *refill) run(ctx context.Context, source func(context.Context, func(events.Stored) error) error) (m anchor.Mark, err error) {
-	cfg := f.n.config
-	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: f.stores.next, Unsynced: true, Logger: f.n.opts.Logger})
+	cfg := f.n.dir.config
+	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: f.stores.next, Unsynced: true, Logger: f.n.dir.opts.Logger})
 	if err != nil {
 		return m, err
 	}
@@ -172,7 +173,7 @@ func (f *refill) run(ctx context.Context, source func(context.Context, func(even
 	if err != nil {
 		return m, err
 	}
-	if f.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: f.n.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)}); err != nil {
+	if f.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: f.n.dir.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)}); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
 	if err := f.others(ctx, js, 1); err != nil {
@@ -196,13 +197,13 @@ func (f *refill) run(ctx context.Context, source func(context.Context, func(even
 // others makes the streams beside the log that are gone. A ledger from before there were
 // protected payloads has no key, and no stream for them.
 func (f *refill) others(ctx context.Context, js jetstream.JetStream, replicas int) error {
-	cfg := f.n.config
+	cfg := f.n.dir.config
 	in := intakeConfig(cfg, replicas)
 	creates := map[string]func() error{
 		wire.RequestStream: func() error { return second(js.CreateStream(ctx, in.RequestStream())) },
 		wire.DenialStream:  func() error { return second(js.CreateStream(ctx, in.DenialStream())) },
 	}
-	if key, err := payloadKey(f.n.home); err == nil {
+	if key, err := payloadKey(f.n.dir.home); err == nil {
 		creates[wire.PayloadStream] = func() error { return sealed.Create(ctx, js, sealedConfig(cfg, replicas), key) }
 	}
 	for name, create := range creates {
@@ -224,7 +225,7 @@ func second[T any](_ T, err error) error { return err }
 // add puts the next entry into the store, if it is the one that was there.
 func (f *refill) add(ctx context.Context, s events.Stored) error {
 	switch {
-	case s.LedgerID != f.n.home.LedgerID():
+	case s.LedgerID != f.n.dir.home.LedgerID():
 		return distrust(s.Seq, "it belongs to another ledger")
 	case s.Seq != f.last+1:
 		return distrust(f.last+1, "missing")
@@ -254,14 +255,14 @@ func (f *refill) salvage(ctx context.Context) error {
 	n := f.n
 	conns, err := n.connectToCopy(ctx, f.stores.damaged())
 	if err != nil {
-		n.opts.Logger.Warn("nothing is taken from the damaged store", "error", err)
+		n.dir.opts.Logger.Warn("nothing is taken from the damaged store", "error", err)
 		return ctx.Err()
 	}
 	js, err := jetstream.New(conns.ledger)
 	if err != nil {
 		return err
 	}
-	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: n.home.LedgerID()})
+	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID()})
 	for err == nil {
 		var entries []events.Stored
 		entries, err = log.Read(ctx, f.last+1, 0)
@@ -282,7 +283,7 @@ func (f *refill) salvage(ctx context.Context) error {
 		return fmt.Errorf("recover: the damaged store: %w", err)
 	}
 	if err != nil {
-		n.opts.Logger.Warn("the damaged store has nothing more", "error", err)
+		n.dir.opts.Logger.Warn("the damaged store has nothing more", "error", err)
 	}
 	return ctx.Err()
 }
@@ -307,7 +308,7 @@ func (f *refill) judge() error {
 // record logs the recovery, as the first thing that is new in the store, and says what
 // the anchor is to know of it.
 func (f *refill) record(ctx context.Context) (m anchor.Mark, err error) {
-	id := f.n.home.LedgerID()
+	id := f.n.dir.home.LedgerID()
 	status, err := f.log.Status(ctx)
 	if err != nil {
 		return m, err
@@ -315,9 +316,8 @@ func (f *refill) record(ctx context.Context) (m anchor.Mark, err error) {
 	state, fingerprint := f.audit.State(), status.Fingerprint(id)
 	if state.Head().Fingerprint != fingerprint {
 		l := ledger.New(ledger.Config{Writer: events.Incarnation(newID()), Read: now, Entropy: rand.Reader}, f.log, state)
-		writing := runs(l.Run)
-		defer writing.stop()
-		if err := refusalOf(l.Do(ctx, events.SystemActor, aggregate.RecoverLedger{From: f.from, Fingerprint: fingerprint, HistoryMissing: f.doubt})); err != nil {
+		defer runWriter(context.WithoutCancel(ctx), l)()
+		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.RecoverLedger{From: f.from, Fingerprint: fingerprint, HistoryMissing: f.doubt})); err != nil {
 			return m, fmt.Errorf("recover: %w", err)
 		}
 		state = l.State()
@@ -329,5 +329,5 @@ func (f *refill) record(ctx context.Context) (m anchor.Mark, err error) {
 }
 
 func (f *refill) result(m anchor.Mark) Recovered {
-	return Recovered{LedgerID: string(m.LedgerID), Data: f.n.home.Dir(), From: f.from, LastGood: f.good, Own: f.own, Fresh: f.fresh, Store: m.Fingerprint, Unconfirmed: f.doubt}
+	return Recovered{LedgerID: string(m.LedgerID), Data: f.n.dir.home.Dir(), From: f.from, LastGood: f.good, Own: f.own, Fresh: f.fresh, Store: m.Fingerprint, Unconfirmed: f.doubt}
 }

@@ -137,7 +137,11 @@ func (s *stores) keep(dir string) error {
 	if os.Remove(dir) == nil {
 		return nil
 	}
-	s.aside = s.present + ".damaged-" + time.Now().UTC().Format("20060102T150405.000Z")
+	for at := time.Now().UTC(); ; at = at.Add(time.Millisecond) {
+		if s.aside = s.present + ".damaged-" + at.Format("20060102T150405.000Z"); !there(s.aside) {
+			break
+		}
+	}
 	return errors.Join(os.Rename(dir, s.aside), atomicfile.Sync(filepath.Dir(s.aside)))
 }
 

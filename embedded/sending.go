@@ -17,47 +17,76 @@ import (
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/reconciler"
 )
 
-// sending is the way of admitted effects to their services, and of questions about them.
+// unclaimedTimeout is how long an admitted effect may wait for the node that it was delivered to,
+// before the leader adopts it.
+const unclaimedTimeout = 3 * time.Second
+
+// sending sends admitted effects to their services, and queries the services about them. It
+// implements [leadership.Dispatcher].
 type sending struct {
-	*self
+	ledger     *leadership.Authority
+	log        *eventlog.Stream
+	logger     *slog.Logger
 	effects    *dispatcher.Dispatcher
 	reconciler *reconciler.Reconciler
-	ready      chan struct{} // closed when what earlier lives left is settled (M5)
-	settled    func()        // closes it
+	enabled    chan struct{} // closed when the claims of earlier incarnations are settled (M5)
+	enableOnce sync.Once
 }
 
-// newSending connects what sends. It sends nothing before [sending.dispatch].
-func newSending(s *self, c *capacity, results *spool.Spool) (*sending, error) {
-	key, err := s.home.CredentialKey(s.opts.NKeyFile)
+// newSending creates the dispatcher and the reconciler. Nothing is sent before [sending.dispatch].
+func (n *Node) newSending(results *spool.Spool) (*sending, error) {
+	d := n.dir
+	key, err := d.home.CredentialKey(d.opts.NKeyFile)
 	if err != nil {
 		return nil, err
 	}
-	outside, secret := s.services(), secrets(s.opts.Config, s.opts.Logger)
-	budget := s.opts.ShutdownBudget
+	outside, secret := newServices(d, n.connections), secrets(d.opts.Config, n.logger)
+	budget := d.opts.ShutdownBudget
 	if budget <= 0 {
-		budget = time.Duration(s.config.ShutdownBudget)
+		budget = time.Duration(d.config.ShutdownBudget)
 	}
-	n := &sending{self: s, ready: make(chan struct{})}
-	n.settled = sync.OnceFunc(func() { close(n.ready) })
-	n.effects = dispatcher.New(dispatcher.Config{Self: s.dispatcher(), Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key,
-		Payload: c.payloads.Open, Adapters: outside.adapters, Last: s.ledger.writes, Held: c.held, ShutdownBudget: budget, Logger: s.opts.Logger, Tracer: s.opts.tracer()}, s.ledger, s.store, results)
-	n.reconciler = reconciler.New(reconciler.Config{Self: s.dispatcher(), Now: time.Now, Secret: secret, CredentialKey: key, Payload: c.payloads.Open, Asker: outside, Tracer: s.opts.tracer()}, s.ledger, s.store)
-	return n, nil
+	s := &sending{ledger: n.ledger, log: n.store.log, logger: n.logger, enabled: make(chan struct{})}
+	s.effects = dispatcher.New(dispatcher.Config{
+		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
+		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.held, ShutdownBudget: budget,
+		Logger: n.logger, Tracer: d.opts.tracer(),
+	}, n.ledger, n.store, results)
+	s.reconciler = reconciler.New(reconciler.Config{
+		Self: n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
+		Asker: outside, Tracer: d.opts.tracer(),
+	}, n.ledger, n.store)
+	return s, nil
 }
 
-// reconcile asks services by itself, where operations say so.
+// Replay implements [leadership.Dispatcher].
+func (n *sending) Replay(ctx context.Context) error { return n.effects.Replay(ctx) }
+
+// Enable implements [leadership.Dispatcher].
+func (n *sending) Enable() { n.enableOnce.Do(func() { close(n.enabled) }) }
+
+// reconcile runs the automatic queries of operations that have them.
 func (n *sending) reconcile(ctx context.Context) { n.reconciler.Run(ctx, time.Second/4) }
 
-// dispatch runs the dispatcher, once what earlier lives left is settled (M5).
+// adoptUnclaimed dispatches the effects that another node received but did not claim, because that
+// node may have crashed. It also ends the claims of standbys that have restarted.
+func (n *sending) adoptUnclaimed(ctx context.Context) {
+	for wait.For(ctx, time.Second) {
+		_ = n.endOrphans(ctx) // the next round retries
+		n.effects.LookAfter(n.ledger.Instant().Add(-unclaimedTimeout))
+	}
+}
+
+// dispatch runs the dispatcher, once it is enabled (M5).
 func (n *sending) dispatch(ctx context.Context) {
 	select {
-	case <-n.ready:
+	case <-n.enabled:
 	case <-ctx.Done():
 		return
 	}
@@ -70,7 +99,7 @@ func (n *sending) dispatch(ctx context.Context) {
 	}
 	defer deliveries.Stop()
 	if err := n.effects.Run(ctx, deliveries); err != nil {
-		n.opts.Logger.Error("dispatch ended", "error", err)
+		n.logger.Error("dispatch ended", "error", err)
 	}
 }
 
@@ -81,14 +110,13 @@ func (n *sending) deliveries(ctx context.Context) (eventlog.Deliveries, error) {
 		if err == nil || ctx.Err() != nil || !errors.Is(err, eventlog.ErrUnavailable) {
 			return d, err
 		}
-		n.opts.Logger.Warn("nothing is dispatched yet", "error", err)
+		n.logger.Warn("nothing is dispatched yet", "error", err)
 		wait.For(ctx, time.Second)
 	}
 }
 
-// settleEarlierLives replays the spool, then ends the claims and attempts of
-// processes that have provably ended. False if ctx ended first.
-func (n *sending) settleEarlierLives(ctx context.Context) bool {
+// Recover implements [leadership.Dispatcher].
+func (n *sending) Recover(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		err := n.effects.Replay(ctx)
 		if err == nil {
@@ -101,7 +129,7 @@ func (n *sending) settleEarlierLives(ctx context.Context) bool {
 			n.ledger.Distrust(err.Error())
 			return false
 		}
-		n.opts.Logger.Warn("earlier results cannot be recorded yet", "error", err)
+		n.logger.Warn("earlier results cannot be recorded yet", "error", err)
 		wait.For(ctx, time.Second)
 	}
 	return false
@@ -110,7 +138,7 @@ func (n *sending) settleEarlierLives(ctx context.Context) bool {
 // endOrphans ends the claims and attempts of processes that have provably ended.
 func (n *sending) endOrphans(ctx context.Context) error {
 	for _, id := range n.ledger.State().Orphans() {
-		if err := n.do(ctx, aggregate.Orphaned{EffectID: id}); err != nil {
+		if err := n.ledger.DoSystem(ctx, aggregate.Orphaned{EffectID: id}); err != nil {
 			return err
 		}
 	}
@@ -123,22 +151,22 @@ type services struct {
 	adapters map[string]dispatcher.Adapter
 }
 
-func (s *store) services() services {
+func newServices(d *directory, conns *connections) services {
 	out := services{HTTP: dispatcher.HTTP{Now: time.Now}}
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
-		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: s.connections.dispatch}, operation.KindExec: s.programs()}
-	maps.Copy(out.adapters, s.opts.Adapters)
+		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.programs()}
+	maps.Copy(out.adapters, d.opts.Adapters)
 	return out
 }
 
 // programs is the adapter that runs programs. Its owner is named after the data directory and the
 // node, since only one process at a time runs there.
-func (s *store) programs() dispatcher.Exec {
-	dir, err := filepath.Abs(s.home.Dir())
+func (d *directory) programs() dispatcher.Exec {
+	dir, err := filepath.Abs(d.home.Dir())
 	if err != nil {
-		dir = s.home.Dir() // of a working directory that is gone
+		dir = d.home.Dir() // of a working directory that is gone
 	}
-	owner := events.DigestBytes([]byte(dir + "\x00" + s.Name()))
+	owner := events.DigestBytes([]byte(dir + "\x00" + d.Name()))
 	return dispatcher.Exec{Now: time.Now, Owner: string(owner[:16])}
 }
 

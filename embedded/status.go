@@ -11,31 +11,31 @@ import (
 
 // Ready says how the node serves.
 func (n *Node) Ready() Ready {
-	s := n.self
-	reason := s.ledger.Distrusted()
-	return Ready{Ready: true, Trusted: reason == "", Reason: reason, Newer: eventlog.SaysNewer(reason), Standby: !s.ledger.writes(), NATSURL: s.connections.url, LedgerID: string(s.home.LedgerID()), Data: s.home.Dir(), ConsoleURL: s.consoleURL, MetricsURL: n.metricsURL()}
+	reason := n.ledger.Distrusted()
+	return Ready{Ready: true, Trusted: reason == "", Reason: reason, Newer: eventlog.SaysNewer(reason), Standby: !n.ledger.HasWriter(), NATSURL: n.connections.url,
+		LedgerID: string(n.dir.home.LedgerID()), Data: n.dir.home.Dir(), ConsoleURL: n.announcer.consoleURL, MetricsURL: n.metricsURL()}
 }
 
 // Name is what the log calls the node.
-func (n *Node) Name() string { return n.self.Name() }
+func (n *Node) Name() string { return n.self.Node }
 
 // Writes reports whether this node leads, and so writes; else it is a standby.
-func (n *Node) Writes() bool { return n.self.leads() }
+func (n *Node) Writes() bool { return n.ledger.IsLeader() }
 
 // Acknowledged is the last entry that callers were told of, by this node or another;
 // none while the log is not trusted, since nothing new is. A log that does not answer
 // has told nobody more than this node knows, as far as it can know.
 func (n *Node) Acknowledged() uint64 {
-	ledger := n.self.ledger
+	ledger := n.ledger
 	if ledger.Distrusted() != "" {
 		return 0
 	}
 	seq := ledger.State().Seq()
-	if !n.self.shared() {
+	if !n.connections.isShared() {
 		return seq
 	}
 	for range 2 { // this process may have stood still when the answer came
-		if last, err := n.self.lastWithin(time.Second); err == nil {
+		if last, err := n.store.lastWithin(time.Second); err == nil {
 			return max(seq, last)
 		}
 	}
@@ -43,7 +43,7 @@ func (n *Node) Acknowledged() uint64 {
 }
 
 // Distrust ends all writing: a reader found the log unfit.
-func (n *Node) Distrust(reason string) { n.self.ledger.Distrust(reason) }
+func (n *Node) Distrust(reason string) { n.ledger.Distrust(reason) }
 
 // Standing is what the projection cannot know of its node.
 func (n *Node) Standing() projector.Standing {
@@ -53,8 +53,8 @@ func (n *Node) Standing() projector.Standing {
 	if v.Feed = n.feed.Status(ctx); v.Feed.Behind == 0 {
 		v.FeedLate = 0
 	}
-	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: v.ClockTrusted, Standby: !n.self.ledger.writes(), Dispatching: v.Dispatching,
-		Node: n.self.Name(), Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.status(ctx, n.self.ledger.writes()), Feed: v.Feed}
+	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: v.ClockTrusted, Standby: !n.ledger.HasWriter(), Dispatching: v.Dispatching,
+		Node: n.self.Node, Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
 	s.Feed.Reason = v.FeedReason()
 	var troubles, warnings []string
 	for _, f := range v.Findings() {

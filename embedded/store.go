@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -11,8 +12,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/dispatcher/spool"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -22,62 +24,72 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// store is the log of the ledger, and what this node knows of it outside of it: the anchor and the
-// projection. The ledger is trusted while they agree and the server says that nothing is lost (SPEC 16).
+// store is the ledger's log, together with the anchor and the projection. The ledger is trusted
+// while the three agree and the server reports no loss (SPEC 16).
 type store struct {
-	*directory
-	connections *connections
-	ledger      *authority       // who decides; it is told what is found wrong
-	log         *eventlog.Stream // nil when the stream is missing or unfit
-	anchor      *anchor.Anchor   // nil when it is missing
-	projection  *projector.Projection
-	unanchored  atomic.Pointer[string] // why the anchor could not be written the last time
-	monitor     *monitor.Monitor
-	reached     uint64       // the last entry that the directory is noted to have seen; only markEnd uses it
-	answered    atomic.Int64 // when the log has answered last, since the start of the process
+	home          *home.Home
+	scrubInterval time.Duration
+	logger        *slog.Logger
+	ledger        *leadership.Authority // is notified of any damage
+	monitor       *monitor.Monitor      // nil if metrics are off
+
+	log        *eventlog.Stream // nil if the stream is missing or misconfigured
+	anchor     *anchor.Anchor   // nil if it is missing
+	projection *projector.Projection
+	health     storeHealth
+	reached    uint64 // the last entry that the directory has recorded as seen; only markEnd uses it
 }
 
-// open opens log, anchor and projection. The first return says why they cannot be trusted together, the
-// second why nothing can be served at all. The directory closes what was opened.
-func (s *store) open(ctx context.Context, js jetstream.JetStream, replicas int) (distrust, fatal error) {
-	s.log, distrust = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: s.home.LedgerID(), Replicas: replicas, Alone: !s.shared()})
+// storeHealth records whether the log responds and the anchor is writable.
+type storeHealth struct {
+	anchorError atomic.Pointer[string] // why the last write of the anchor failed, if it did
+	responded   atomic.Int64           // monotonic time of the log's last response
+}
+
+func (h *storeHealth) noteResponse() { h.responded.Store(int64(time.Since(started))) }
+
+// silence returns the time since the log last responded.
+func (h *storeHealth) silence() time.Duration {
+	return time.Since(started) - time.Duration(h.responded.Load())
+}
+
+// openStore opens the log, the anchor and the projection. distrust is the reason why they cannot be
+// trusted together. After a fatal error, nothing can be served. Releasing d closes the store.
+func openStore(ctx context.Context, d *directory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
+	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority}
+	if !d.opts.NoMetrics {
+		s.monitor = m
+	}
+	s.log, distrust = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: d.home.LedgerID(), Replicas: conns.replicas(d.config), Alone: !conns.isShared()})
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
-		return nil, distrust
+		return nil, nil, distrust
 	}
-	if s.projection, fatal = openProjection(s.home.ProjectionDir(), s.home.LedgerID(), projector.Options{Now: s.ledger.instant, Logger: s.opts.Logger, Folded: s.ledger.folded}); fatal != nil {
-		return nil, fatal
+	if s.projection, fatal = openProjection(d.home.ProjectionDir(), d.home.LedgerID(), projector.Options{Now: authority.Instant, Logger: s.logger, Folded: authority.Folded}); fatal != nil {
+		return nil, nil, fatal
 	}
-	s.onRelease(func(context.Context) error { return s.projection.Close() })
+	d.onRelease(func(context.Context) error { return s.projection.Close() })
 	var mark anchor.Mark
 	var err error
-	if s.anchor, mark, err = s.openAnchor(); distrust == nil {
+	if s.anchor, mark, err = d.openAnchor(); distrust == nil {
 		distrust = err
 	}
 	if s.anchor != nil {
-		s.onRelease(func(context.Context) error { return s.anchor.Close() })
+		d.onRelease(func(context.Context) error { return s.anchor.Close() })
 	}
 	if distrust == nil {
 		distrust = s.checkHistory(ctx, mark)
 	}
 	if s.log == nil {
-		return known(distrust, mark), nil
+		return s, known(distrust, mark), nil
 	}
 	// What is intact is folded in any case: reads go on.
-	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { s.opts.Progress("projection", done, total) }); distrust == nil {
+	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.opts.Progress("projection", done, total) }); distrust == nil {
 		distrust = err
 	}
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
-		return nil, distrust // it could not be looked at: that proves nothing
+		return nil, nil, distrust // a failed check proves nothing
 	}
-	return distrust, nil
-}
-
-// shared says that other nodes may be on the same log.
-func (s *store) shared() bool { return s.connections.server == nil }
-
-// do has a command of the ledger itself decided; a refusal is an error.
-func (s *store) do(ctx context.Context, c aggregate.Command) error {
-	return refusalOf(s.ledger.Do(ctx, events.SystemActor, c))
+	return s, distrust, nil
 }
 
 // lastWithin asks for the end of the log.
@@ -89,7 +101,7 @@ func (s *store) lastWithin(d time.Duration) (uint64, error) {
 
 // foldLog keeps the projection up with the log.
 func (s *store) foldLog(ctx context.Context) {
-	err := s.projection.Run(ctx, watched{s.log, s})
+	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor})
 	if ctx.Err() == nil {
 		s.ledger.Distrust(err.Error())
 	}
@@ -204,7 +216,7 @@ func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	if err != nil {
 		unwritten = err.Error()
 	}
-	s.unanchored.Store(&unwritten)
+	s.health.anchorError.Store(&unwritten)
 	return err
 }
 
@@ -224,7 +236,7 @@ func (s *store) markEnd(ctx context.Context) {
 	head := s.ledger.State().Head()
 	// Not cancelled by a stop: that would look like an anchor that cannot be written.
 	if err := s.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
-		s.opts.Logger.Error("the anchor cannot be written: nothing is claimed", "error", err)
+		s.logger.Error("the anchor cannot be written: nothing is claimed", "error", err)
 	} else if s.reached != head.Seq && s.home.Reach(head.Seq) == nil { // again next time
 		s.reached = head.Seq
 	}
@@ -246,7 +258,7 @@ func (s *store) watch(ctx context.Context) {
 // anew every day would never get to it otherwise. It is slow, to leave the processor to
 // those who ask.
 func (s *store) scrub(ctx context.Context) {
-	s.doubt(ctx, 0, time.Duration(s.config.ScrubEvery), func(ctx context.Context) error {
+	s.doubt(ctx, 0, s.scrubInterval, func(ctx context.Context) error {
 		return s.reread(ctx, s.ledger.State().Seq(), func(took time.Duration) { wait.For(ctx, 4*took) })
 	})
 }
@@ -295,10 +307,10 @@ type place struct {
 
 // places are the files and directories that the node writes to. If one is removed while it is open,
 // every write still succeeds, but nothing of it is there after the end of the process.
-func (s *store) places() (all []place) {
-	paths := []string{s.opts.anchorDir(s.home), s.home.SpoolDir(), filepath.Join(s.home.SpoolDir(), spool.FileName)}
-	if s.connections.server != nil {
-		log, _ := filepath.Glob(filepath.Join(s.home.NATSDir(), "jetstream", "*", "streams", wire.LogStream, "msgs")) // the pattern is right
+func (d *directory) places(withLog bool) (all []place) {
+	paths := []string{d.opts.anchorDir(d.home), d.home.SpoolDir(), filepath.Join(d.home.SpoolDir(), spool.FileName)}
+	if withLog {
+		log, _ := filepath.Glob(filepath.Join(d.home.NATSDir(), "jetstream", "*", "streams", wire.LogStream, "msgs")) // the pattern is right
 		paths = append(paths, log...)
 	}
 	for _, path := range paths {

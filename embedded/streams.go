@@ -3,17 +3,20 @@ package embedded
 import (
 	"context"
 	"io"
+	"log/slog"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
+	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/feed"
 )
 
@@ -48,10 +51,19 @@ func payloadKey(h *home.Home) (*sealed.Key, error) {
 
 // queue is what users have left in the stream of requests, and what was denied to them.
 type queue struct {
-	*store
-	intake  *intake.Intake
-	denials *intake.Denials
+	dir        string // the data directory
+	logger     *slog.Logger
+	ledger     *leadership.Authority
+	projection *projector.Projection
+	intake     *intake.Intake
+	denials    *intake.Denials
 }
+
+// ServeUsers implements [rulesync.Queue].
+func (n *queue) ServeUsers(users []events.User) { n.intake.Serve(users) }
+
+// HasDenials implements [rulesync.Queue].
+func (n *queue) HasDenials() bool { return n.denials.Off() == "" }
 
 // take decides what waits in the queue until ctx ends.
 func (n *queue) take(ctx context.Context) {
@@ -79,7 +91,7 @@ func (n *queue) denialList(ctx context.Context, r endpoint.Request) (any, *wire.
 	defer cancel()
 	page, err := n.denials.Read(ctx, r.Tenant, request)
 	if err != nil {
-		n.opts.Logger.Warn("denials cannot be read", "error", err)
+		n.logger.Warn("denials cannot be read", "error", err)
 		return nil, wire.NewError(wire.LedgerUnavailable, "the denials cannot be read now")
 	}
 	page.Position = n.projection.State().Head().Last
@@ -92,7 +104,7 @@ func (n *queue) status(ctx context.Context) wire.Intake {
 	if n.ledger.Distrusted() != "" {
 		s.Reason = "the ledger is not trusted"
 	}
-	if !n.ledger.writes() {
+	if !n.ledger.HasWriter() {
 		s.Reason = "this node is a standby: the leader takes requests"
 	}
 	if s.Serving = s.Reason == ""; !s.Serving {
@@ -115,16 +127,16 @@ type fedLog interface {
 func (noLog) Last(context.Context) (uint64, error)       { return 0, eventlog.ErrUnavailable }
 func (noLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
 
-// newFeed connects the feed with the log, as far as the projection has followed it: what
-// that has seen need not be read again. opened is called when the stream is there, which may be a
-// new one.
-func newFeed(s *store, traces *feed.Traces, opened func(context.Context) error) (*feed.Feed, error) {
+// newFeed creates the feed. It publishes the log only as far as the projection has read it, so that
+// those entries are still cached.
+func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
+	s, config := n.store, n.dir.config
 	var log fedLog = noLog{}
 	if s.log != nil {
 		log = s.log
 	}
-	cfg := feed.Config{LedgerID: s.home.LedgerID(), Replicas: s.connections.replicas(s.config),
-		MaxBytes: int64(s.config.FeedBytes), MaxAge: time.Duration(s.config.FeedAge), KeepLimits: !s.home.HoldsFiles(), NewEpoch: newID,
+	cfg := feed.Config{LedgerID: n.dir.home.LedgerID(), Replicas: n.connections.replicas(config),
+		MaxBytes: int64(config.FeedBytes), MaxAge: time.Duration(config.FeedAge), KeepLimits: !n.dir.home.HoldsFiles(), NewEpoch: newID,
 		End: func() feed.End {
 			head := s.projection.State().Head()
 			return feed.End{Seq: head.Seq, Events: head.Events, SHA256: head.SHA256}
@@ -132,19 +144,17 @@ func newFeed(s *store, traces *feed.Traces, opened func(context.Context) error) 
 		Await: func(ctx context.Context, seq uint64) error {
 			return s.projection.AwaitPosition(ctx, events.Position{Seq: seq})
 		},
-		Opened: opened, Traces: traces, Logger: s.opts.Logger}
-	if s.connections.server != nil {
-		cfg.Frames = func() (io.WriteCloser, error) { return s.connections.server.Frames(natsserver.Ledger) }
+		Opened: n.feedOpened, Traces: traces, Logger: n.logger}
+	if n.connections.server != nil {
+		cfg.Frames = func() (io.WriteCloser, error) { return n.connections.server.Frames(natsserver.Ledger) }
 	}
-	return feed.New(s.connections.feed, log, cfg)
+	return feed.New(n.connections.feed, log, cfg)
 }
 
-// feedOpened has auditors read a feed that may be a new one.
-func (n *ownerFiles) feedOpened(ctx context.Context) error {
+// feedOpened gives auditors access to the feed, which may have been recreated.
+func (n *Node) feedOpened(ctx context.Context) error {
 	if own := n.connections.server; own != nil {
 		own.BoundCaches()
 	}
-	n.loading.Lock()
-	defer n.loading.Unlock()
-	return n.userConsumers(ctx, n.ledger.State().Users())
+	return n.rules.SyncConsumers(ctx)
 }

@@ -106,8 +106,8 @@ func (d *decisions) span(ctx context.Context, name string, e *aggregate.Effect, 
 	span.End()
 }
 
-// askedFrom is the trace in which an effect was asked for; empty if the log does not have it.
-func (n *self) askedFrom(id events.EffectID) string {
+// traceOf returns the traceparent of the request for an effect, or "" if the log does not have it.
+func (n *Node) traceOf(id events.EffectID) string {
 	if e := n.ledger.State().Effect(id); e != nil {
 		return e.Prepared.Traceparent
 	}

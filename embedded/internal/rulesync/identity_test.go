@@ -1,4 +1,4 @@
-package embedded
+package rulesync
 
 import (
 	"slices"
@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A row that is taken out and put back is the same user, also after its key was changed; and a
-// key tells its user under any name.
+// A row that is removed and restored is the same user, even after a key rotation. A key identifies
+// its user under any name.
 func TestIdentifiedByFormerKey(t *testing.T) {
 	key := func(name events.Principal) string {
 		public, err := rehearsal.Key(aggregate.Caller{Tenant: "main", Principal: name}).PublicKey()
@@ -45,7 +45,7 @@ func TestIdentifiedByFormerKey(t *testing.T) {
 	} {
 		users := table(c.row)
 		at := of(rehearsal.Users())
-		if got := identified(users, w.State, nil)[at].Identity(); got != c.want {
+		if got := identifyUsers(users, w.State, nil)[at].Identity(); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}

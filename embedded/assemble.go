@@ -1,0 +1,181 @@
+package embedded
+
+import (
+	"context"
+	"crypto/rand"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/dispatcher/spool"
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/rulesync"
+	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+	"github.com/effectd/effectd/projector"
+	"github.com/effectd/effectd/projector/feed"
+)
+
+// assemble creates and connects all parts of a node, without starting any. Releasing the directory
+// closes them.
+func assemble(ctx context.Context, d *directory) (*Node, error) {
+	n := &Node{dir: d, logger: d.opts.Logger, done: make(chan struct{}), resigned: make(chan struct{})}
+	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(newID())}
+	n.monitor = monitor.New(n.view)
+	n.ledger = leadership.NewAuthority(now, observeDecisions(d.opts, n.monitor))
+	if err := n.connect(ctx); err != nil {
+		return nil, err
+	}
+	results, err := spool.Open(vfs.Default, d.home.SpoolDir(), int64(d.config.SpoolBytes))
+	if err != nil {
+		return nil, err
+	}
+	d.onRelease(func(context.Context) error { return results.Close() })
+	d.programs().EndLeft()
+
+	bounds, replicas := d.bounds(), n.connections.replicas(d.config)
+	denials := intake.NewDenials(ctx, n.js, intakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
+	n.payloads = sealed.New(n.js, sealedConfig(bounds, replicas), func() (*sealed.Key, error) { return payloadKey(d.home) }, n.logger)
+	var distrust error
+	if n.store, distrust, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
+		return nil, err
+	}
+	log, projection := n.store.log, n.store.projection
+	n.capacity = &capacity{home: d.home, config: d.config, noFeed: d.opts.NoFeed, logger: n.logger, server: n.connections.server,
+		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results}
+	n.checkpoints = &checkpoints{home: d.home, config: d.config, logger: n.logger, incarnation: n.self.Incarnation,
+		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js}
+	n.checkpoints.open(d, replicas)
+	if distrust == nil {
+		n.capacity.growLog(ctx, int64(d.config.Limits.LogBytes))
+		if distrust, err = d.checkPlace(projection.State().Head(), n.connections.isShared()); err != nil {
+			return nil, err
+		}
+	}
+	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.store, ledger: n.ledger}
+	n.queue = &queue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
+	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State}
+	n.rules = n.newRules()
+	if n.sending, err = n.newSending(results); err != nil {
+		return nil, err
+	}
+	n.member = n.newMember(ctx, distrust)
+	if err = n.rules.AuthorizeUnchanged(); err != nil {
+		return nil, err
+	}
+	traces := &feed.Traces{Asked: n.traceOf}
+	if n.feed, err = n.newFeed(traces); err != nil {
+		return nil, err
+	}
+	commands := ledger.NewEndpoints(n.ledger, projection, n.sending.reconciler, n.payloads, n.self)
+	n.queue.intake = intake.New(ctx, n.js, intakeConfig(bounds, replicas), commands, denials, n.logger)
+	if off := n.queue.intake.Off(); off != "" {
+		n.logger.Warn("no requests are taken from a queue", "reason", off)
+	}
+	n.notifier = n.newNotifier()
+	n.requests = &requests{ledger: n.ledger, taken: n.ledger.HasTakenOver, traces: traces, tracer: d.opts.tracer(),
+		denials: denials.Noting, refused: n.monitor.Refused, log: n.logger}
+	n.queries = projector.NewQueries(projection, n.store.reader(), n)
+	n.answers = n.newAnswers(commands)
+	return n, nil
+}
+
+// connect starts or dials the NATS server. It fails if the directory has moved away, or if another
+// process leads under this node's name.
+func (n *Node) connect(ctx context.Context) (err error) {
+	d := n.dir
+	if err = d.arrive(); err != nil {
+		return err
+	}
+	if n.connections, err = connect(ctx, d.opts, d.home, d.config); err != nil {
+		return err
+	}
+	d.onRelease(n.connections.close)
+	if err = n.connections.takes(leastPayload); err != nil {
+		return err
+	}
+	if err = n.connections.takes(natsserver.MaxPayload); err != nil {
+		n.logger.Warn("a table of many users cannot be loaded", "error", err)
+	}
+	if n.js, err = jetstream.New(n.connections.ledger); err != nil || !n.connections.isShared() {
+		return err
+	}
+	found, err := leadership.HasLeader(ctx, leadership.NATS(n.connections.ledger), n.identity(), n.timers())
+	if err != nil || !found {
+		return err
+	}
+	return d.leaderKnows()
+}
+
+func (n *Node) identity() leadership.Identity {
+	return leadership.Identity{LedgerID: n.dir.home.LedgerID(), Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program}
+}
+
+func (n *Node) timers() leadership.Timers {
+	return leadership.Timers{LeaderTimeout: time.Duration(n.dir.config.FailoverTimeout)}
+}
+
+func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member {
+	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store}, Projection: n.store.projection,
+		Writer: ledger.Config{Read: now, Entropy: rand.Reader, Full: n.capacity.full, Capacity: n.capacity.inLog},
+		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending, OnTakeOver: n.capacity.measureOnce,
+		FlushRequests: n.connections.answer.FlushTimeout, Timers: n.timers(), Logger: n.logger}
+	if n.connections.isShared() {
+		cfg.Peers = leadership.NATS(n.connections.ledger)
+	}
+	return leadership.New(ctx, cfg, n.ledger, distrust)
+}
+
+func (n *Node) newRules() *rulesync.Syncer {
+	d := n.dir
+	cfg := rulesync.Config{Home: d.home, Settings: d.config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
+		JetStream: n.js, Replicas: n.connections.replicas(d.config), Logger: n.logger,
+		ReloadTLS:        func() error { return n.connections.listener.load(d.config.TLS) },
+		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.announce}
+	if !n.connections.isShared() {
+		cfg.Server = n.connections.server
+	}
+	return rulesync.New(cfg)
+}
+
+func (n *Node) newAnswers(commands *ledger.Endpoints) answers {
+	reads := n.queries.Serve()
+	reads[wire.DenialsRead] = n.fresh(n.queue.denialList)
+	reads[wire.LedgerUsage] = n.fresh(n.capacity.usage)
+	proofs := map[wire.Verb]endpoint.Serve{
+		wire.ProofInclusion:   n.checkpoints.proveInclusion(n.queries),
+		wire.ProofConsistency: n.checkpoints.proveConsistency,
+	}
+	return answers{reads: reads, proofs: proofs, commands: commands.Serve(), upgrade: n.incarnation.upgrade}
+}
+
+// fresh makes a read wait until the projection has every acknowledged entry.
+func (n *Node) fresh(read endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		if refusal := n.queries.Fresh(ctx); refusal != nil {
+			return nil, refusal
+		}
+		return read(ctx, r)
+	}
+}
+
+// observeDecisions returns the observer that records metrics and spans for the local writer.
+func observeDecisions(opts Options, m *monitor.Monitor) leadership.Observer {
+	spans := decisionsFor(opts)
+	return func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome) {
+		if !opts.NoMetrics && admits(c) {
+			m.Admitted(time.Since(began))
+		}
+		if spans != nil {
+			spans.of(ctx, began, o)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package embedded
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// ErrTwin is returned when another process runs under this node's name. The two cannot coexist,
+// because the log ends a node's claims when it records a later incarnation, while the other process
+// would keep sending.
+var ErrTwin = leadership.ErrTwin
+
+// An incarnation is one start of a node. It records itself in the log when the node takes over.
+type incarnation struct {
+	self     events.Dispatcher
+	home     *home.Home
+	config   home.Config
+	log      *eventlog.Stream
+	describe func(eventlog.Status) events.Store
+	ledger   *leadership.Authority
+}
+
+// Open implements [leadership.Opener]. It leaves the limits unchanged.
+func (n *incarnation) Open(ctx context.Context, l *ledger.Ledger, upgrade bool) error {
+	return n.open(ctx, l, l.State().Head().Limits, upgrade)
+}
+
+// reopenWithLimits changes the limits in a log of format 1, which records them only in an opening.
+func (n *incarnation) reopenWithLimits(ctx context.Context, limits events.Limits) error {
+	l := n.ledger.Writer()
+	if l == nil {
+		return leadership.StandbyError()
+	}
+	return n.open(ctx, l, limits, false)
+}
+
+func (n *incarnation) open(ctx context.Context, l *ledger.Ledger, limits events.Limits, upgrade bool) error {
+	status, err := n.log.Status(ctx)
+	if err != nil {
+		return err
+	}
+	id := n.home.LedgerID()
+	open := aggregate.OpenLedger{LedgerID: id, Writer: n.self.Incarnation, Node: n.self.Node, Program: Program,
+		Limits: limits, Fingerprint: status.Fingerprint(id), Store: n.describe(status), Upgrade: upgrade}
+	if err := leadership.AsError(l.Do(ctx, events.SystemActor, open)); err != nil {
+		return err
+	}
+	return n.settlePlace(ctx, l)
+}
+
+// upgrade continues the log in the newest format that this program writes. An operator requests it
+// once every node runs a version that can read that format.
+func (n *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	if _, refusal := wire.Decode[wire.EmptyRequest](r.Body); refusal != nil {
+		return nil, refusal
+	}
+	caller := aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}
+	if u, ok := n.ledger.State().User(caller.Actor()); !ok || u.Role != events.RoleOperator {
+		return nil, wire.NewError(wire.Forbidden, "an operator upgrades the ledger")
+	}
+	l := n.ledger.Writer()
+	if l == nil {
+		return nil, leadership.StandbyError()
+	}
+	if l.State().Format() < events.LogFormat {
+		if err := n.Open(context.WithoutCancel(ctx), l, true); err != nil {
+			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger was not upgraded: "+err.Error())
+		}
+	}
+	return wire.UpgradeReply{Format: n.ledger.State().Format()}, nil
+}

@@ -1,0 +1,200 @@
+package leadership
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/ledger/peer"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An Authority is the ledger as one node uses it: the local writer while the node leads, and the
+// leader's writer otherwise. It is safe for concurrent use.
+//
+// Until it is passed to [New], only Now, Instant, Folded and the predicates may be called.
+type Authority struct {
+	read      func() ledger.Reading
+	origin    events.Instant // wall time at which the monotonic clock read zero
+	onDecided Observer
+
+	writer    atomic.Pointer[ledger.Ledger] // nil on a standby
+	remote    atomic.Pointer[peer.Remote]
+	takenOver atomic.Bool
+	distrust  atomic.Pointer[string]
+}
+
+// An Observer is called for each command that the local writer has decided. began is when the
+// command was submitted.
+type Observer func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome)
+
+// NewAuthority returns an authority that reads the machine's clocks with read. onDecided may be nil.
+func NewAuthority(read func() ledger.Reading, onDecided Observer) *Authority {
+	r := read()
+	return &Authority{read: read, origin: r.Wall.Add(-r.Mono), onDecided: onDecided}
+}
+
+// useRemote routes all further commands to the leader.
+func (a *Authority) useRemote(remote *peer.Remote) {
+	before := a.writer.Load()
+	a.remote.Store(remote)
+	a.writer.Store(nil)
+	a.keepDistrust(before.Distrusted())
+}
+
+// useWriter routes all further commands to the local writer.
+func (a *Authority) useWriter(writer *ledger.Ledger) {
+	a.writer.Store(writer)
+	a.keepDistrust(a.remote.Load().Distrusted())
+}
+
+// keepDistrust passes distrust on to the new writer or remote (L6). It must be called after the
+// switch, so that a concurrent call of Distrust either reaches the new one or is seen here.
+func (a *Authority) keepDistrust(reason string) {
+	if first := a.distrust.Load(); first != nil {
+		reason = *first
+	}
+	if reason != "" {
+		a.Distrust(reason)
+	}
+}
+
+// Writer returns the local writer, or nil on a standby.
+func (a *Authority) Writer() *ledger.Ledger { return a.writer.Load() }
+
+// HasWriter reports whether this node is the leader, or is starting as the leader.
+func (a *Authority) HasWriter() bool { return a.Writer() != nil }
+
+// HasTakenOver reports whether this node has opened the ledger and may decide commands of users.
+func (a *Authority) HasTakenOver() bool { return a.takenOver.Load() }
+
+// IsLeader reports whether this node leads. It may have been superseded without knowing it yet.
+func (a *Authority) IsLeader() bool { return a.HasWriter() && a.HasTakenOver() }
+
+// Do submits a command to the leader. A standby forwards only commands of [events.SystemActor].
+func (a *Authority) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+	if w := a.Writer(); w != nil {
+		began := time.Now()
+		o, err := w.Do(ctx, who, c)
+		if err == nil && a.onDecided != nil {
+			a.onDecided(ctx, began, c, o)
+		}
+		return o, err
+	}
+	if who != events.SystemActor {
+		return ledger.Outcome{}, StandbyError()
+	}
+	return a.remote.Load().Do(ctx, who, c)
+}
+
+// DoSystem submits a command of [events.SystemActor], and returns a refusal as an error.
+func (a *Authority) DoSystem(ctx context.Context, c aggregate.Command) error {
+	return AsError(a.Do(ctx, events.SystemActor, c))
+}
+
+// AsError returns err, or else the refusal in o, if there is one.
+func AsError(o ledger.Outcome, err error) error {
+	if err == nil && o.Refusal != nil {
+		return o.Refusal
+	}
+	return err
+}
+
+// State returns the latest state that this node knows. The caller must not modify it.
+func (a *Authority) State() *aggregate.State {
+	if w := a.Writer(); w != nil {
+		return w.State()
+	}
+	return a.remote.Load().State()
+}
+
+// Adopted returns a channel that is closed when the writer's state changes, or nil on a standby.
+func (a *Authority) Adopted() <-chan struct{} {
+	if w := a.Writer(); w != nil {
+		return w.Adopted()
+	}
+	return nil
+}
+
+// Folded returns the state after the entry with the given digest if the local writer has it, and
+// nil otherwise.
+func (a *Authority) Folded(entry events.Digest) *aggregate.State {
+	if w := a.Writer(); w != nil {
+		return w.Folded(entry)
+	}
+	return nil
+}
+
+// Now returns ledger time, and whether the clock is trusted. A standby records no times, so it
+// always trusts its clock.
+func (a *Authority) Now() (at events.Instant, trusted bool) {
+	if w := a.Writer(); w != nil {
+		return w.Now()
+	}
+	if a.remote.Load() == nil { // the node has no role yet
+		return a.read().Wall, true
+	}
+	return standbyTime(a.origin, a.read(), a.State().Head().Time), true
+}
+
+// standbyTime returns ledger time on a standby, which is never before the last entry. It uses the
+// earlier of the wall clock and the monotonic clock, so that a clock step cannot make the standby
+// report an expiry before the leader records it.
+func standbyTime(origin events.Instant, r ledger.Reading, last events.Instant) events.Instant {
+	return max(min(r.Wall, origin.Add(r.Mono)), last)
+}
+
+// Instant returns ledger time, even if the clock is not trusted.
+func (a *Authority) Instant() events.Instant {
+	at, _ := a.Now()
+	return at
+}
+
+// ConfirmClock makes the local writer trust the wall clock.
+func (a *Authority) ConfirmClock() {
+	if w := a.Writer(); w != nil {
+		w.ConfirmClock()
+	}
+}
+
+// Full returns the reason why the local writer accepts no new effect, or "" if there is none.
+func (a *Authority) Full() string {
+	if w := a.Writer(); w != nil {
+		return w.Full()
+	}
+	return ""
+}
+
+// Appended returns the number of bytes that the local writer has appended.
+func (a *Authority) Appended() int64 {
+	if w := a.Writer(); w != nil {
+		return w.Appended()
+	}
+	return 0
+}
+
+// Distrust permanently stops this node from writing and from submitting commands.
+func (a *Authority) Distrust(reason string) {
+	a.distrust.CompareAndSwap(nil, &reason)
+	if w := a.Writer(); w != nil {
+		w.Distrust(reason)
+		return
+	}
+	a.remote.Load().Distrust(reason)
+}
+
+// Distrusted returns the reason why the log is not trusted, or "" if it is trusted.
+func (a *Authority) Distrusted() string {
+	if w := a.Writer(); w != nil {
+		return w.Distrusted()
+	}
+	return a.remote.Load().Distrusted()
+}
+
+// StandbyError returns the refusal for a request that only the leader can serve.
+func StandbyError() *wire.Error {
+	return wire.NewError(wire.LedgerUnavailable, "this node is a standby: the leader decides; ask again with the same request")
+}

@@ -1,0 +1,181 @@
+package leadership
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Identity identifies one process among the nodes of a ledger.
+type Identity struct {
+	LedgerID    events.LedgerID
+	Node        string
+	Incarnation events.Incarnation
+	Program     string
+}
+
+// Config connects a [Member] to the rest of its node. Timers, Clock, Logger and the two callbacks
+// are optional.
+type Config struct {
+	Self Identity
+	// Peers is nil if no other node can share the log.
+	Peers      Peers
+	Log        Log
+	Projection Projection
+	// Writer configures each writer that the member creates. The member sets Writer, Shared,
+	// AnswerTimeout, Snapshot and Logger.
+	Writer     ledger.Config
+	Opener     Opener
+	Rules      Rules
+	Dispatcher Dispatcher
+	// OnTakeOver is called when a standby has become the leader.
+	OnTakeOver func(context.Context)
+	// FlushRequests returns when the node has read the requests that the server sent before the
+	// call. The member calls it after the process has stalled.
+	FlushRequests func(timeout time.Duration) error
+	Timers        Timers
+	Clock         Clock
+	Logger        *slog.Logger
+}
+
+func (c Config) withDefaults() Config {
+	c.Timers = c.Timers.withDefaults()
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	if c.Clock == nil {
+		c.Clock = systemClock{}
+	}
+	if c.OnTakeOver == nil {
+		c.OnTakeOver = func(context.Context) {}
+	}
+	if c.FlushRequests == nil {
+		c.FlushRequests = func(time.Duration) error { return nil }
+	}
+	return c
+}
+
+// Peers is the message bus between the nodes of a ledger. Messages may be lost, but a message that
+// could not be sent is never sent later. A subscription is in effect before any later append to
+// the [Log].
+type Peers interface {
+	PublishMsg(*nats.Msg) error
+	// RequestWithContext fails with [nats.ErrNoResponders] if the subject has no subscriber.
+	RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error)
+	Subscribe(subject string, handle func(*nats.Msg)) (unsubscribe func(), err error)
+}
+
+// NATS returns the [Peers] that are reachable on conn, which must also carry the log's appends.
+func NATS(conn *nats.Conn) Peers { return natsPeers{conn} }
+
+type natsPeers struct{ *nats.Conn }
+
+func (p natsPeers) Subscribe(subject string, handle func(*nats.Msg)) (func(), error) {
+	sub, err := p.Conn.Subscribe(subject, handle)
+	if err != nil {
+		return nil, err
+	}
+	return func() { _ = sub.Unsubscribe() }, nil // it fails only on a closed connection
+}
+
+// Log is the part of the ledger's log that writers and followers use.
+type Log interface {
+	Append(ctx context.Context, entry events.Stored) error
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
+	Last(ctx context.Context) (uint64, error)
+	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
+}
+
+// A Projection follows the log in every role. An idle writer does not read the log, so a leader
+// learns from the projection that it was superseded.
+type Projection interface {
+	State() *aggregate.State
+	Snapshot() aggregate.Snapshot
+	AwaitPosition(context.Context, events.Position) error
+}
+
+// An Opener records the node as the leader.
+type Opener interface {
+	// Open submits [aggregate.OpenLedger] to writer, followed by any commands that must precede the
+	// first request. If upgrade is true, the log continues in the newest format.
+	Open(ctx context.Context, writer *ledger.Ledger, upgrade bool) error
+}
+
+// Rules loads the node's configuration files into the log when the node starts as the leader.
+type Rules interface {
+	// LoadAtStart returns an error if the node must not start.
+	LoadAtStart(context.Context) error
+	// LoadLate is called instead if the node is already serving. If the files are refused, the
+	// rules in the log apply.
+	LoadLate(context.Context)
+}
+
+// A Dispatcher sends effects. It must first settle the claims of earlier incarnations.
+type Dispatcher interface {
+	// Replay submits the results that earlier incarnations left in the spool.
+	Replay(context.Context) error
+	// Recover replays the spool and ends orphaned claims, with retries. Only the leader calls it.
+	// It returns false if ctx is canceled or the log is distrusted.
+	Recover(context.Context) bool
+	// Enable allows sending. It may be called more than once.
+	Enable()
+}
+
+// A Clock provides the time to a [Member]. Tests replace it to stall one node.
+type Clock interface {
+	Now() time.Time
+	// Sleep waits for d, and reports whether ctx is still active.
+	Sleep(ctx context.Context, d time.Duration) bool
+}
+
+type systemClock struct{}
+
+func (systemClock) Now() time.Time                                  { return time.Now() }
+func (systemClock) Sleep(ctx context.Context, d time.Duration) bool { return wait.For(ctx, d) }
+
+// Timers are the intervals and timeouts between nodes. Zero values select the defaults. The default
+// of each timeout grows in proportion to LeaderTimeout.
+type Timers struct {
+	// LeaderTimeout is how long a node may be silent before it is considered gone (2 s). Each
+	// standby waits for a random 75% to 100% of it, so that they do not all take over at once.
+	LeaderTimeout time.Duration
+	// ProbeTimeout is how long a probe waits for a busy leader (1 s).
+	ProbeTimeout time.Duration
+	// HandOverTimeout is how long a leader waits for its chosen successor (3 s).
+	HandOverTimeout time.Duration
+	// DrainTimeout is how long a leader waits for commands in flight before it hands over (1 s).
+	DrainTimeout time.Duration
+	// AnswerTimeout is how long a command waits for the log (4 s). By default the caller gets a
+	// reply before stock NATS clients time out.
+	AnswerTimeout time.Duration
+	// ProbeInterval is how often a standby probes the leader (300 ms).
+	ProbeInterval time.Duration
+	// PollInterval is how often a node checks the log and the roster (100 ms). It sends a
+	// heartbeat at every second check.
+	PollInterval time.Duration
+}
+
+const defaultLeaderTimeout = 2 * time.Second
+
+func (t Timers) withDefaults() Timers {
+	t.LeaderTimeout = cmp.Or(t.LeaderTimeout, defaultLeaderTimeout)
+	t.ProbeTimeout = cmp.Or(t.ProbeTimeout, t.scale(time.Second))
+	t.HandOverTimeout = cmp.Or(t.HandOverTimeout, t.scale(3*time.Second))
+	t.DrainTimeout = cmp.Or(t.DrainTimeout, t.scale(time.Second))
+	t.AnswerTimeout = cmp.Or(t.AnswerTimeout, t.scale(wire.DefaultWait-time.Second))
+	t.ProbeInterval = cmp.Or(t.ProbeInterval, 300*time.Millisecond)
+	t.PollInterval = cmp.Or(t.PollInterval, 100*time.Millisecond)
+	return t
+}
+
+// scale converts a timeout that suits the default LeaderTimeout to the configured one.
+func (t Timers) scale(d time.Duration) time.Duration {
+	return time.Duration(float64(d) * float64(t.LeaderTimeout) / float64(defaultLeaderTimeout))
+}

@@ -1,0 +1,89 @@
+package leadership
+
+import (
+	"context"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// HandOver makes another node the leader, if this node leads and a standby is available. Call it
+// before the node stops.
+func (m *Member) HandOver(ctx context.Context) {
+	for _, successor := range m.roster.Successors() {
+		if m.handOverTo(ctx, successor) {
+			waitUntil(context.WithoutCancel(ctx), m.cfg.Timers.HandOverTimeout, func() bool { return !m.ledger.HasWriter() })
+			return
+		}
+	}
+}
+
+// handOverTo asks a standby to take over, and reports whether it did. New commands are left to the
+// standby from now on. If it does not take over, this node serves them after all.
+func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
+	m.handingOver <- struct{}{}
+	defer func() { <-m.handingOver }()
+	writer := m.ledger.Writer()
+	if writer == nil || !m.ledger.IsLeader() {
+		return false
+	}
+	request := wire.HandOver{From: m.cfg.Self.Incarnation, To: to, Taken: m.roster.Cede(to)}
+	waitUntil(context.WithoutCancel(ctx), m.cfg.Timers.DrainTimeout, func() bool { return writer.Asking() == 0 })
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.HandOverTimeout)
+	defer cancel()
+	if _, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeHandOver), events.CanonicalOf(request)); err != nil {
+		m.cfg.Logger.Warn("the standby did not take over", "standby", to, "error", err)
+		m.roster.Keep()
+		return false
+	}
+	return true
+}
+
+// onHandOver takes over if the leader has chosen this node.
+func (m *Member) onHandOver(ctx context.Context, msg *nats.Msg) {
+	request, refusal := wire.Decode[wire.HandOver](msg.Data)
+	if refusal != nil || request.To != m.cfg.Self.Incarnation || !hasInbox(msg) || !m.isTrusted() {
+		return
+	}
+	go func() {
+		ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.HandOverTimeout)
+		defer cancel()
+		if m.forceTakeOver(ctx, &request) == nil {
+			m.acknowledge(msg)
+		}
+	}()
+}
+
+// requestHandOver asks the leader to hand over to this node, and reports whether it agreed.
+func (m *Member) requestHandOver(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.ProbeTimeout)
+	defer cancel()
+	request := wire.HandOver{From: m.cfg.Self.Incarnation}
+	_, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeCede), events.CanonicalOf(request))
+	return err == nil
+}
+
+// onCede hands over to the standby that has requested it, if this node leads.
+func (m *Member) onCede(ctx context.Context, msg *nats.Msg) {
+	request, refusal := wire.Decode[wire.HandOver](msg.Data)
+	if refusal != nil || !m.ledger.IsLeader() || !hasInbox(msg) {
+		return
+	}
+	m.roster.Told(wire.NodeBeat{Incarnation: request.From}) // its first heartbeat may still be due
+	m.acknowledge(msg)
+	go m.handOverTo(ctx, request.From)
+}
+
+// acknowledge sends an empty reply. If it is lost, the sender times out and the log decides.
+func (m *Member) acknowledge(request *nats.Msg) {
+	_ = m.cfg.Peers.PublishMsg(&nats.Msg{Subject: request.Reply, Data: []byte("{}")})
+}
+
+// waitUntil polls done at short intervals, because requests are waiting for it.
+func waitUntil(ctx context.Context, timeout time.Duration, done func() bool) {
+	wait.Until(ctx, timeout, 5*time.Millisecond, done)
+}

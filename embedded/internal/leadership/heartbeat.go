@@ -1,0 +1,144 @@
+package leadership
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/embedded/internal/roster"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// leaveGrace is how long a stopping node lets its requests in flight finish. It does not grow with
+// the other timeouts, because a long poll would use all of it.
+const leaveGrace = time.Second
+
+// Listen subscribes to the messages of the other nodes, for as long as the connection is open. Call
+// it only if the log is shared, and then run [Member.Heartbeats].
+func (m *Member) Listen(ctx context.Context) error {
+	for verb, handle := range map[wire.NodeVerb]func(*nats.Msg){
+		wire.NodeBeatVerb: m.onHeartbeat,
+		wire.NodeHandOver: func(msg *nats.Msg) { m.onHandOver(ctx, msg) },
+		wire.NodeCede:     func(msg *nats.Msg) { m.onCede(ctx, msg) },
+	} {
+		if _, err := m.cfg.Peers.Subscribe(m.subject(verb), handle); err != nil {
+			return fmt.Errorf("subscribe to %s messages of other nodes: %w", verb, err)
+		}
+	}
+	if !m.ledger.HasWriter() && m.isTrusted() {
+		m.updateRoster()
+		m.findLeader(ctx) // so that the first commands are left to the leader
+	}
+	return nil
+}
+
+// Heartbeats updates the roster and sends heartbeats until ctx is canceled.
+func (m *Member) Heartbeats(ctx context.Context) {
+	for i := 0; ctx.Err() == nil; i++ {
+		m.updateRoster()
+		if i%2 == 0 {
+			_ = m.roster.Tell(m.sendHeartbeat) // the next heartbeat repeats unsent content
+		}
+		m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval)
+	}
+}
+
+// Join makes this node take its share of the requests. Call it once the node receives them.
+func (m *Member) Join() {
+	m.roster.Join()
+	m.joined.Store(true)
+}
+
+// Leave leaves new requests to the other nodes, and briefly waits for the requests in flight.
+func (m *Member) Leave() {
+	if !m.isShared() {
+		return
+	}
+	m.roster.Leave()
+	_ = m.roster.Tell(m.sendHeartbeat) // if it is lost, the others notice the silence
+	if len(m.roster.Successors()) > 0 {
+		waitUntil(context.Background(), leaveGrace, func() bool { return m.roster.Busy() == 0 })
+	}
+}
+
+// updateRoster gives the roster the leader from the log, and replies to requests that other nodes
+// have missed.
+func (m *Member) updateRoster() {
+	self := m.cfg.Self
+	if !m.isTrusted() {
+		m.roster.Leave()
+	}
+	switch {
+	case m.ledger.State().Head().Nodes[self.Node].Incarnation == self.Incarnation:
+		m.recorded.Store(true)
+	case m.recorded.Load():
+		m.ledger.Distrust(ErrTwin.Error()) // the log has a later incarnation of this node
+	}
+	// A node that has opened the ledger cannot serve commands until its writer is in place.
+	if leader := m.leader().Incarnation; leader != self.Incarnation || m.ledger.HasWriter() {
+		m.roster.Leads(leader)
+	}
+	m.roster.Look()
+}
+
+func (m *Member) sendHeartbeat(beat wire.NodeBeat) error {
+	beat.Node = m.cfg.Self.Node
+	return m.cfg.Peers.PublishMsg(&nats.Msg{Subject: m.subject(wire.NodeBeatVerb), Data: events.CanonicalOf(beat)})
+}
+
+func (m *Member) onHeartbeat(msg *nats.Msg) {
+	beat, refusal := wire.Decode[wire.NodeBeat](msg.Data)
+	if refusal != nil {
+		return
+	}
+	if self := m.cfg.Self; beat.Node == self.Node && beat.Incarnation != self.Incarnation && !m.recorded.Load() {
+		m.twin.Store(true) // the process that came first keeps running
+	}
+	m.roster.Told(beat)
+}
+
+// afterStall is called when the roster notices that the process has stalled. It tells the roster
+// when all requests that arrived during the stall have been read.
+func (m *Member) afterStall() {
+	m.cfg.Logger.Warn("this process has stalled; refusing the commands that arrived in the meantime, because another node may lead by now")
+	if err := m.cfg.FlushRequests(m.cfg.Timers.ProbeTimeout); err != nil {
+		m.cfg.Logger.Debug("cannot flush the connection after the stall", "error", err)
+	}
+	m.roster.Awake()
+}
+
+// Router returns the router that chooses which requests this node replies to. Any node may serve a
+// verb for which isRead is true. Only the leader serves the others.
+func (m *Member) Router(isRead func(wire.Verb) bool) endpoint.Shared { return router{m, isRead} }
+
+type router struct {
+	member *Member
+	isRead func(wire.Verb) bool
+}
+
+func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
+	r.member.roster.Hear(roster.Request{ID: roster.IDOf(reply), Command: !r.isRead(verb),
+		Act: func(d roster.Duty) { act(refusal(d, r.member.ledger)) }})
+}
+
+func (r router) Answered(reply string) { r.member.roster.Answered(roster.IDOf(reply)) }
+
+// refusal returns the reply to a request that this node must not serve, or nil if it may serve it.
+func refusal(d roster.Duty, a *Authority) *wire.Error {
+	switch d {
+	case roster.Serve:
+		return nil
+	case roster.Late:
+		return wire.NewError(wire.CommitUnknown, "this node stalled, and another node may have committed the request; retry the same request")
+	case roster.Unknown:
+		return wire.NewError(wire.CommitUnknown, "the leader has not replied, and may have committed the request; retry the same request")
+	}
+	if a.HasWriter() || a.Distrusted() != "" {
+		return nil // the request's handler reports the specific reason
+	}
+	return wire.NewError(wire.LedgerUnavailable, "the ledger currently has no leader, and nothing was committed; retry the same request")
+}

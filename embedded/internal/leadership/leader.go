@@ -1,0 +1,72 @@
+package leadership
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+)
+
+// sweepInterval is how often the leader records expiries.
+const sweepInterval = 250 * time.Millisecond
+
+// lead runs the leader's tasks until ctx is canceled, another node has taken over, or the log is
+// distrusted.
+func (m *Member) lead(ctx context.Context, tasks []func(context.Context)) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer m.stopAnsweringProbes()
+	if !m.completeTakeOver(ctx) {
+		return
+	}
+	// Recover cannot succeed once another node leads, so it must not delay stepping down.
+	running.Go(func() {
+		if !m.cfg.Dispatcher.Recover(ctx) {
+			return
+		}
+		m.cfg.Dispatcher.Enable()
+		for _, task := range tasks {
+			running.Go(func() { task(ctx) })
+		}
+		_ = m.ledger.Writer().Sweep(ctx, sweepInterval) // it returns nil when ctx is canceled
+	})
+	m.waitUntilSuperseded(ctx)
+}
+
+// waitUntilSuperseded returns when another node has taken over, ctx is canceled, or the log is
+// distrusted.
+func (m *Member) waitUntilSuperseded(ctx context.Context) {
+	self := m.cfg.Self
+	var opened aggregate.Life // this incarnation's latest opening; an upgrade adds another
+	for m.isTrusted() && m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval) {
+		if !m.isShared() {
+			continue
+		}
+		if own := m.ledger.State().Head().Nodes[self.Node]; own.Incarnation == self.Incarnation {
+			opened = own
+		}
+		head := m.cfg.Projection.State().Head()
+		switch namesake, leader := head.Nodes[self.Node], head.Writer(); {
+		case leader.Incarnation == self.Incarnation:
+		case namesake.Incarnation != self.Incarnation && namesake.Follows(opened):
+			m.ledger.Distrust(ErrTwin.Error()) // it started too early to find this process
+		case leader.Follows(opened):
+			m.cfg.Logger.Info("another node has taken over; this node is now a standby", "leader", leader.Incarnation)
+			return
+		}
+	}
+}
+
+// stepDown makes this node a standby. Its sends and its requests in flight continue.
+func (m *Member) stepDown() {
+	m.roster.Leads(m.leader().Incarnation)
+	m.noteLeaderHeard()
+	m.ledger.takenOver.Store(false)
+	remote := m.newRemote(m.ledger.State().Branch())
+	m.ledger.useRemote(remote)
+	m.stopDeciding()
+	m.stopDeciding = spawn(remote.Run)
+}

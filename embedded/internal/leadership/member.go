@@ -1,0 +1,167 @@
+package leadership
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/ledger/peer"
+	"github.com/effectd/effectd/embedded/internal/roster"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// ErrTwin is returned when another process runs under this node's name. The two cannot coexist,
+// because the log ends a node's claims when it records a later incarnation, while the other process
+// would keep sending.
+var ErrTwin = errors.New("another process runs as this node, on a copy of its data directory: make the directory of a further node with effectd join")
+
+// A Member switches one node between leader and standby.
+type Member struct {
+	cfg    Config
+	ledger *Authority
+	roster *roster.Roster
+
+	// These fields belong to the goroutine that calls Start, Run or Stop.
+	stopDeciding  func()         // stops the writer, or the remote's fold of the log
+	stopAnswering func()         // stops replying to probes; nil if the node is not replying
+	firstLog      *fencedLog     // the log of the writer that New created
+	newestLeader  aggregate.Life // the latest leader that an attempt to take over has read
+
+	takeOvers   chan *wire.HandOver // requests to take over; nil if no leader is handing over
+	handingOver chan struct{}       // a semaphore with one slot
+
+	joined      atomic.Bool // the node serves requests and sends heartbeats
+	recorded    atomic.Bool // the log has recorded this incarnation
+	twin        atomic.Bool // another process runs as this node
+	leaderHeard atomic.Pointer[time.Time]
+}
+
+// New probes for a leader, and chooses the node's first role. It starts nothing. If distrust is not
+// nil, the node never writes.
+func New(ctx context.Context, cfg Config, authority *Authority, distrust error) *Member {
+	cfg = cfg.withDefaults()
+	m := &Member{cfg: cfg, ledger: authority, takeOvers: make(chan *wire.HandOver), handingOver: make(chan struct{}, 1)}
+	m.roster = roster.New(cfg.Self.Incarnation, cfg.Timers.LeaderTimeout, cfg.Clock.Now, m.afterStall)
+	m.noteLeaderHeard()
+	state := cfg.Projection.State().Branch()
+	if distrust == nil && m.isShared() && m.findLeader(ctx) {
+		authority.remote.Store(m.newRemote(state))
+	} else {
+		m.firstLog = m.newWriter(state)
+		authority.writer.Store(m.firstLog.writer)
+	}
+	if distrust != nil {
+		authority.Distrust(distrust.Error())
+	}
+	return m
+}
+
+// Start starts the writer and takes over, or starts to follow the leader. If the clock is not
+// trusted, it leaves the takeover to [Member.Run]. The caller must call [Member.Stop], even if Start
+// fails.
+func (m *Member) Start(ctx context.Context) error {
+	writer := m.ledger.Writer()
+	if writer == nil {
+		m.stopDeciding = spawn(m.ledger.remote.Load().Run)
+		return nil
+	}
+	m.stopDeciding = spawn(writer.Run)
+	if !m.isTrusted() {
+		return nil
+	}
+	return m.takeOverAtStart(ctx)
+}
+
+// Run switches the node between leader and standby until ctx is canceled. While the node is the
+// leader, each function in leaderTasks runs in its own goroutine. Run returns after all of them have
+// stopped.
+func (m *Member) Run(ctx context.Context, leaderTasks []func(context.Context)) {
+	defer m.stopAnsweringProbes()
+	for ctx.Err() == nil && m.isTrusted() {
+		if !m.ledger.HasWriter() {
+			if t, ok := m.waitForTakeOver(ctx); ok {
+				m.becomeLeader(ctx, t)
+			}
+			continue
+		}
+		m.lead(ctx, leaderTasks)
+		if ctx.Err() == nil && m.isTrusted() {
+			m.stepDown()
+		}
+	}
+}
+
+// Stop stops the writer, which refuses the commands that are still queued. Call it after
+// [Member.Run] has returned.
+func (m *Member) Stop() {
+	m.stopAnsweringProbes()
+	m.stopDeciding()
+}
+
+// IsLeaderless reports whether this node does not lead, and has had no reply from a leader for
+// longer than a failover takes.
+func (m *Member) IsLeaderless() bool {
+	if m.ledger.HasWriter() {
+		return !m.ledger.HasTakenOver()
+	}
+	return m.cfg.Clock.Now().Sub(*m.leaderHeard.Load()) > m.cfg.Timers.scale(5*time.Second)
+}
+
+func (m *Member) noteLeaderHeard() {
+	now := m.cfg.Clock.Now()
+	m.leaderHeard.Store(&now)
+}
+
+func (m *Member) isShared() bool  { return m.cfg.Peers != nil }
+func (m *Member) isTrusted() bool { return m.ledger.Distrusted() == "" }
+
+// leader returns the incarnation that opened the ledger last, as far as this node has read.
+func (m *Member) leader() aggregate.Life {
+	return later(m.ledger.State().Head().Writer(), m.cfg.Projection.State().Head().Writer())
+}
+
+func later(a, b aggregate.Life) aggregate.Life {
+	if b.Follows(a) {
+		return b
+	}
+	return a
+}
+
+// newWriter creates a writer, and returns it together with the log that it appends to.
+func (m *Member) newWriter(state *aggregate.State) *fencedLog {
+	cfg := m.cfg.Writer
+	cfg.Writer, cfg.Shared = m.cfg.Self.Incarnation, m.isShared()
+	cfg.Snapshot, cfg.Logger = m.cfg.Projection.Snapshot, m.cfg.Logger
+	if m.isShared() {
+		cfg.AnswerTimeout = m.cfg.Timers.AnswerTimeout
+	}
+	log := &fencedLog{Log: m.cfg.Log, self: m.cfg.Self.Incarnation}
+	log.writer = ledger.New(cfg, log, state)
+	return log
+}
+
+func (m *Member) newRemote(state *aggregate.State) *peer.Remote {
+	cfg := peer.Config{Snapshot: m.cfg.Projection.Snapshot, Logger: m.cfg.Logger}
+	return peer.NewRemote(cfg, m.cfg.Peers, m.cfg.Log, state)
+}
+
+func (m *Member) subject(verb wire.NodeVerb) string {
+	return wire.NodeSubject(m.cfg.Self.LedgerID, verb)
+}
+
+// spawn calls run in a goroutine. stop cancels it and waits for it to return. The error is dropped,
+// because writers and remotes fail only on distrust, which they record themselves.
+func spawn(run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() { defer close(done); _ = run(ctx) }()
+	return func() { cancel(); <-done }
+}
+
+func hasCode(err error, code wire.Code) bool {
+	var e *wire.Error
+	return errors.As(err, &e) && e.Code == code
+}

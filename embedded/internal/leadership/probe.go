@@ -1,0 +1,122 @@
+package leadership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// maxMissedProbes is how many probes in a row must fail before the leader is considered gone. One is
+// not enough, because a standby that stalls misses the reply of a healthy leader.
+const maxMissedProbes = 3
+
+// The reply to a probe reports in a header whether the leader serves requests yet. The body cannot
+// carry this, because earlier versions reject unknown members. They send no header.
+const (
+	phaseHeader   = "Effectd-Phase"
+	phaseStarting = "starting"
+	phaseServing  = "serving"
+)
+
+// probeReply is the reply of a leader to a probe.
+type probeReply struct {
+	leader wire.AliveReply
+	phase  string
+}
+
+func (r probeReply) isTwinOf(self Identity) bool {
+	return r.leader.Node == self.Node && r.leader.Incarnation != self.Incarnation
+}
+
+// probe sends up to the given number of probes, and returns the first reply. It gives up early if
+// no node is subscribed.
+func probe(ctx context.Context, peers Peers, id events.LedgerID, timers Timers, attempts int) (probeReply, bool) {
+	for range attempts {
+		attempt, cancel := context.WithTimeout(ctx, timers.ProbeTimeout)
+		msg, err := peers.RequestWithContext(attempt, wire.NodeSubject(id, wire.NodeAlive), nil)
+		cancel()
+		if errors.Is(err, nats.ErrNoResponders) {
+			break
+		}
+		if err != nil {
+			continue
+		}
+		if leader, refusal := wire.Decode[wire.AliveReply](msg.Data); refusal == nil {
+			return probeReply{leader, msg.Header.Get(phaseHeader)}, true
+		}
+	}
+	return probeReply{}, false
+}
+
+// HasLeader reports whether another process leads the ledger. It returns [ErrTwin] if that process
+// runs under the same node name. It does not need the log.
+func HasLeader(ctx context.Context, peers Peers, self Identity, timers Timers) (bool, error) {
+	reply, found := probe(ctx, peers, self.LedgerID, timers.withDefaults(), maxMissedProbes)
+	if found && reply.isTwinOf(self) {
+		return true, ErrTwin
+	}
+	return found, nil
+}
+
+// findLeader reports whether another node leads. It retries probes that time out.
+func (m *Member) findLeader(ctx context.Context) bool { return m.probeLeader(ctx, maxMissedProbes) }
+
+// probeLeader reports whether a leader replies, and records the reply.
+func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
+	reply, found := probe(ctx, m.cfg.Peers, m.cfg.Self.LedgerID, m.cfg.Timers, attempts)
+	if !found {
+		return false
+	}
+	if reply.isTwinOf(m.cfg.Self) {
+		m.twin.Store(true)
+	}
+	m.noteLeaderHeard()
+	switch reply.phase {
+	case phaseStarting: // it receives no requests yet, so none may be left to it
+	case phaseServing:
+		m.roster.Told(wire.NodeBeat{Incarnation: reply.leader.Incarnation})
+	default:
+		m.roster.Alive(reply.leader.Incarnation)
+	}
+	return true
+}
+
+// answerProbes starts to reply to probes (L2). The subscription is not in a queue group, because a
+// frozen former leader stays in the group and would swallow its share of the probes.
+func (m *Member) answerProbes() error {
+	if !m.isShared() || m.stopAnswering != nil {
+		return nil
+	}
+	body := events.CanonicalOf(wire.AliveReply{Node: m.cfg.Self.Node, Incarnation: m.cfg.Self.Incarnation})
+	stop, err := m.cfg.Peers.Subscribe(m.subject(wire.NodeAlive), func(request *nats.Msg) {
+		phase := phaseStarting
+		if m.joined.Load() {
+			phase = phaseServing
+		}
+		if hasInbox(request) && m.isTrusted() {
+			// A standby that misses the reply probes again.
+			_ = m.cfg.Peers.PublishMsg(&nats.Msg{Subject: request.Reply, Header: nats.Header{phaseHeader: {phase}}, Data: body})
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("subscribe to the probes of other nodes: %w", err)
+	}
+	m.stopAnswering = stop
+	return nil
+}
+
+func (m *Member) stopAnsweringProbes() {
+	if m.stopAnswering != nil {
+		m.stopAnswering()
+		m.stopAnswering = nil
+	}
+}
+
+// hasInbox reports whether a reply to msg is safe. Any other reply subject could reach a stream.
+func hasInbox(msg *nats.Msg) bool { return strings.HasPrefix(msg.Reply, wire.InboxPrefix) }

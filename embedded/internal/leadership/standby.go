@@ -1,0 +1,87 @@
+package leadership
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// waitForTakeOver follows the leader until it is silent (L3), or until this node is asked to take
+// over. It returns false if ctx is canceled or the log is distrusted first.
+func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
+	var entering sync.WaitGroup
+	defer entering.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	entering.Go(func() { m.enter(ctx) })
+
+	timers, clock := m.cfg.Timers, m.cfg.Clock
+	patience := timers.LeaderTimeout - rand.N(timers.LeaderTimeout/4)
+	leader, heard, missed := later(m.leader(), m.newestLeader), clock.Now(), 0
+	tick := time.NewTicker(timers.ProbeInterval)
+	defer tick.Stop()
+	for m.isTrusted() {
+		select {
+		case <-ctx.Done():
+			return takeOver{}, false
+		case handOver := <-m.takeOvers:
+			return takeOver{handOver: handOver}, true
+		case <-tick.C:
+		}
+		if m.twin.Load() {
+			m.ledger.Distrust(ErrTwin.Error())
+			break
+		}
+		// Missed probes prove nothing if this node is the one that is cut off.
+		conclusive := missed+1 >= maxMissedProbes && m.canReachLog(ctx)
+		replied := m.probeLeader(ctx, 1)
+		if current := later(leader, m.leader()); replied || current != leader {
+			leader, heard, missed = current, clock.Now(), 0
+		} else if missed++; conclusive && clock.Now().Sub(heard) > patience {
+			return takeOver{silent: &leader}, ctx.Err() == nil
+		}
+	}
+	return takeOver{}, false
+}
+
+func (m *Member) canReachLog(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.ProbeTimeout)
+	defer cancel()
+	_, err := m.cfg.Log.Last(ctx)
+	return err == nil
+}
+
+// enter submits the results that earlier incarnations left in the spool, records this incarnation
+// in the log, and then enables the dispatcher. It retries until ctx is canceled.
+func (m *Member) enter(ctx context.Context) {
+	for replayed := false; ctx.Err() == nil; m.cfg.Clock.Sleep(ctx, m.cfg.Timers.ProbeInterval) {
+		replayed = replayed || m.cfg.Dispatcher.Replay(ctx) == nil
+		if replayed && !m.twin.Load() && m.recordStandby(ctx) {
+			m.cfg.Dispatcher.Enable()
+			return
+		}
+	}
+}
+
+// recordStandby asks the leader to record this incarnation, and reports whether the log has it.
+// Format 1 has no event for a standby, so there the node dispatches anyway, and is recorded after
+// the upgrade.
+func (m *Member) recordStandby(ctx context.Context) bool {
+	if m.recorded.Load() {
+		return true
+	}
+	if m.ledger.State().Format() < 2 {
+		m.cfg.Dispatcher.Enable()
+		return false
+	}
+	self := m.cfg.Self
+	err := m.ledger.DoSystem(ctx, aggregate.EnterStandby{Node: self.Node, Incarnation: self.Incarnation, Program: self.Program})
+	if hasCode(err, wire.NotDispatching) {
+		m.twin.Store(true)
+	}
+	return err == nil
+}

@@ -1,0 +1,203 @@
+package leadership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// errOvertaken is returned when a takeover is abandoned because another node took over first.
+var errOvertaken = errors.New("another node has taken over first")
+
+// takeOver is the reason why a standby tries to become the leader. It is zero if an operator asked.
+type takeOver struct {
+	silent   *aggregate.Life // the leader that stopped replying
+	handOver *wire.HandOver  // the request of a leader that is handing over
+}
+
+// fencedLog is the log of one writer. It makes a takeover conditional on the current leader (L4).
+// The check is exact, because an append succeeds only if the writer's state is the end of the log.
+type fencedLog struct {
+	Log
+	writer   *ledger.Ledger
+	self     events.Incarnation
+	replaces atomic.Pointer[aggregate.Life] // if nil, every append is allowed
+}
+
+// isOvertaken reports whether the writer has read the opening of an unexpected leader.
+func (l *fencedLog) isOvertaken() bool {
+	expected := l.replaces.Load()
+	if expected == nil {
+		return false
+	}
+	leader := l.writer.State().Head().Writer()
+	return leader != *expected && leader.Incarnation != l.self
+}
+
+func (l *fencedLog) Append(ctx context.Context, entry events.Stored) error {
+	if l.isOvertaken() {
+		return fmt.Errorf("%w: %w", eventlog.ErrUnavailable, errOvertaken)
+	}
+	return l.Log.Append(ctx, entry)
+}
+
+// open brings a running writer to the end of the log and records this node as the leader. If
+// replaces is not nil and is no longer the leader, open returns errOvertaken.
+func (m *Member) open(ctx context.Context, log *fencedLog, replaces *aggregate.Life, upgrade bool) error {
+	log.replaces.Store(replaces)
+	defer log.replaces.Store(nil)
+	err := log.writer.CatchUp(ctx)
+	if errors.Is(err, eventlog.ErrUntrusted) {
+		m.ledger.Distrust(err.Error())
+	}
+	if err != nil {
+		return err
+	}
+	if log.isOvertaken() {
+		return errOvertaken
+	}
+	if err := m.answerProbes(); err != nil { // L2
+		return err
+	}
+	if err = m.cfg.Opener.Open(ctx, log.writer, upgrade); err == nil {
+		return nil
+	}
+	m.stopAnsweringProbes()
+	if log.isOvertaken() {
+		return errOvertaken
+	}
+	return err
+}
+
+// openFirst opens the ledger with the writer that New created. It reports false, without an error,
+// if the log or the clock is not trusted.
+func (m *Member) openFirst(ctx context.Context, replaces *aggregate.Life) (opened bool, err error) {
+	// With several nodes an operator chooses when to upgrade, because nodes that still run an
+	// earlier version cannot read the new format.
+	err = m.open(ctx, m.firstLog, replaces, !m.isShared())
+	switch {
+	case errors.Is(err, eventlog.ErrUntrusted):
+		return false, nil
+	case hasCode(err, wire.ClockUntrusted):
+		m.cfg.Logger.Warn("the clock is not trusted: nothing is written until it is, or an operator confirms it")
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// takeOverAtStart opens the ledger and loads the configuration files. Commands of users wait for
+// both, because the files may give a name in the log to another user.
+func (m *Member) takeOverAtStart(ctx context.Context) error {
+	var replaces *aggregate.Life
+	if m.isShared() {
+		probed := m.ledger.State().Head().Writer() // the writer has not read the log since New
+		replaces = &probed
+	}
+	opened, err := m.openFirst(ctx, replaces)
+	if errors.Is(err, errOvertaken) {
+		m.stepDown()
+		return nil
+	}
+	if !opened {
+		return err
+	}
+	err = m.cfg.Rules.LoadAtStart(ctx)
+	m.ledger.takenOver.Store(err == nil)
+	return err
+}
+
+// completeTakeOver retries a takeover that was postponed because the clock was not trusted. It
+// returns false if ctx is canceled or the log is distrusted first.
+func (m *Member) completeTakeOver(ctx context.Context) bool {
+	for !m.ledger.HasTakenOver() {
+		if !m.cfg.Clock.Sleep(ctx, time.Second) || !m.isTrusted() {
+			return false
+		}
+		if _, trusted := m.ledger.Now(); !trusted {
+			continue
+		}
+		if opened, err := m.openFirst(ctx, nil); err != nil {
+			m.cfg.Logger.Error("cannot take over", "error", err)
+		} else if opened {
+			m.cfg.Rules.LoadLate(ctx)
+			m.ledger.takenOver.Store(true)
+		}
+	}
+	return true
+}
+
+// becomeLeader promotes this standby. If that fails, the node remains a standby. It loads no
+// configuration files, because they may be older than the rules in the log.
+func (m *Member) becomeLeader(ctx context.Context, t takeOver) {
+	log := m.newWriter(m.ledger.State().Branch())
+	stopWriter := spawn(log.writer.Run)
+	if err := m.open(ctx, log, t.silent, false); err != nil {
+		m.cfg.Logger.Warn("cannot take over; this node remains a standby", "error", err)
+		stopWriter()
+		m.newestLeader = log.writer.State().Head().Writer()
+		return
+	}
+	m.ledger.useWriter(log.writer)
+	m.stopDeciding()
+	m.stopDeciding = stopWriter
+	m.ledger.takenOver.Store(true)
+	if t.handOver != nil {
+		m.roster.Succeed(t.handOver.From, t.handOver.Taken)
+	} else {
+		m.roster.Leads(m.cfg.Self.Incarnation)
+	}
+	m.cfg.OnTakeOver(ctx)
+	m.cfg.Logger.Info("this node leads now")
+}
+
+// TakeOver makes this node the leader. It asks the leader to hand over, and takes over anyway if
+// the leader does not respond.
+func (m *Member) TakeOver(ctx context.Context) error {
+	if m.ledger.HasWriter() && (!m.isShared() || !m.ledger.IsLeader()) {
+		return nil // the node is alone, or is still starting
+	}
+	timeout := m.cfg.Timers.DrainTimeout + m.cfg.Timers.HandOverTimeout
+	if !m.ledger.HasWriter() && m.requestHandOver(ctx) && m.waitUntilLeader(ctx, timeout) {
+		return nil
+	}
+	return m.forceTakeOver(ctx, nil)
+}
+
+// forceTakeOver asks [Member.Run] to take over, and waits until this node leads. The request does
+// not outlive the call, because it could otherwise depose a later leader.
+func (m *Member) forceTakeOver(ctx context.Context, handOver *wire.HandOver) error {
+	if m.ledger.IsLeader() && m.isTrusted() { // it may have been superseded without knowing it yet
+		last, err := m.cfg.Log.Last(ctx)
+		if err == nil {
+			err = m.cfg.Projection.AwaitPosition(ctx, events.Position{Seq: last})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for !m.ledger.IsLeader() || m.leader().Incarnation != m.cfg.Self.Incarnation {
+		if ctx.Err() != nil || !m.isTrusted() {
+			return StandbyError()
+		}
+		select {
+		case m.takeOvers <- handOver:
+			m.waitUntilLeader(ctx, m.cfg.Timers.ProbeInterval) // then retry, in case the attempt failed
+		case <-time.After(m.cfg.Timers.PollInterval / 5):
+		}
+	}
+	return nil
+}
+
+// waitUntilLeader reports whether this node leads within timeout.
+func (m *Member) waitUntilLeader(ctx context.Context, timeout time.Duration) bool {
+	waitUntil(ctx, timeout, func() bool { return m.ledger.IsLeader() || !m.isTrusted() })
+	return m.ledger.IsLeader()
+}

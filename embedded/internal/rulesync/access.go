@@ -1,0 +1,78 @@
+package rulesync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/effectd/effectd/events/wait"
+)
+
+// errNoConsumers is returned when the users are in the log, but cannot read the streams yet.
+var errNoConsumers = errors.New("the users are in the log, but their stream consumers cannot be created yet")
+
+// authorize gives the users in the log access to the server, the queue and the streams. The caller
+// must hold s.mu.
+func (s *Syncer) authorize(ctx context.Context) error {
+	users := s.cfg.Ledger.State().Users()
+	if !s.isShared() {
+		if err := s.cfg.Server.SetUsers(users); err != nil {
+			return err
+		}
+	}
+	if s.cfg.Ledger.HasWriter() {
+		s.cfg.Queue.ServeUsers(users)
+	}
+	if err := s.syncConsumers(ctx, users); err != nil {
+		return fmt.Errorf("%w: %w", errNoConsumers, err)
+	}
+	return nil
+}
+
+// authorizeLogged calls [Syncer.authorize] with the lock held.
+func (s *Syncer) authorizeLogged(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.authorize(ctx)
+}
+
+// AuthorizeUnchanged authorizes only the users that are the same in the files and in the log. Call
+// it before the files are loaded: until then, a new user with an old name would act as the former
+// user.
+func (s *Syncer) AuthorizeUnchanged() error {
+	if s.isShared() {
+		return nil
+	}
+	users, err := s.cfg.Home.Users()
+	if err != nil {
+		return err
+	}
+	basis, err := s.cfg.Home.Basis()
+	if err != nil {
+		return err
+	}
+	return s.cfg.Server.SetUsers(unchangedUsers(users, s.cfg.Ledger.State(), basis.Rotated))
+}
+
+// FollowUsers authorizes the users that other nodes load into the log, until ctx is canceled. Only
+// the leader runs it.
+func (s *Syncer) FollowUsers(ctx context.Context) {
+	for known := int64(-1); ctx.Err() == nil; {
+		if now := s.cfg.Ledger.State().AccessRevision(); now != known {
+			if err := s.authorizeLogged(ctx); err == nil {
+				known = now
+			} else if ctx.Err() == nil {
+				s.cfg.Logger.Warn("cannot authorize the changed users yet; retrying", "error", err)
+			}
+		}
+		wait.For(ctx, 100*time.Millisecond)
+	}
+}
+
+// SyncConsumers creates the users' stream consumers. Call it after a stream has been recreated.
+func (s *Syncer) SyncConsumers(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.syncConsumers(ctx, s.cfg.Ledger.State().Users())
+}

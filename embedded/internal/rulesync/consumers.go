@@ -1,0 +1,111 @@
+package rulesync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/heads"
+)
+
+// ownerMetadata is the metadata key for the identity of a consumer's user. A later user with the
+// same name gets a new consumer, and does not resume at the former user's position.
+const ownerMetadata = "effectd-user"
+
+// syncConsumers creates the durable consumers through which users read streams, and deletes those
+// of removed users. Users may not create consumers themselves. Auditors read the log, the feed and
+// the signed heads. Operators and auditors read the denials of their tenant.
+func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
+	js := s.cfg.JetStream
+	var audits, readers, denials []jetstream.ConsumerConfig // readers read the log and the feed
+	for _, u := range users {
+		var owner map[string]string
+		if s.cfg.Ledger.State().Format() >= 2 {
+			owner = map[string]string{ownerMetadata: u.Identity()}
+		}
+		if u.Role == events.RoleAuditor {
+			own := jetstream.ConsumerConfig{Durable: natsserver.AuditConsumer(u.Tenant, u.Principal), Metadata: owner}
+			audits = append(audits, own)
+			if u.ReadsLog() {
+				readers = append(readers, own)
+			}
+		}
+		if u.Role == events.RoleOperator || u.Role == events.RoleAuditor {
+			denials = append(denials, jetstream.ConsumerConfig{Durable: natsserver.DenialConsumer(u.Tenant, u.Principal),
+				FilterSubject: wire.DeniedPrefix + string(u.Tenant) + ".*", Metadata: owner})
+		}
+	}
+	if err := setConsumers(ctx, js, wire.LogStream, natsserver.AuditConsumers, readers); err != nil {
+		return err
+	}
+	// If the feed is missing, its consumers are created when it is.
+	if err := setConsumers(ctx, js, wire.FeedStream, natsserver.AuditConsumers, readers); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+		return err
+	}
+	if !s.cfg.Queue.HasDenials() {
+		return nil
+	}
+	if _, err := heads.Make(ctx, js, s.cfg.Replicas); err != nil {
+		return err
+	}
+	if err := setConsumers(ctx, js, wire.HeadStream, natsserver.AuditConsumers, audits); err != nil {
+		return err
+	}
+	return setConsumers(ctx, js, wire.DenialStream, natsserver.DenialConsumers, denials)
+}
+
+// deleteIfInherited deletes a consumer if it belongs to a former user with the same name.
+func deleteIfInherited(ctx context.Context, js jetstream.JetStream, stream string, want jetstream.ConsumerConfig) error {
+	known, err := js.Consumer(ctx, stream, want.Durable)
+	if err == nil {
+		if owner := known.CachedInfo().Config.Metadata[ownerMetadata]; owner == "" || owner == want.Metadata[ownerMetadata] {
+			return nil
+		}
+		err = js.DeleteConsumer(ctx, stream, want.Durable)
+	}
+	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return fmt.Errorf("consumer %s of the stream %s: %w", want.Durable, stream, err)
+	}
+	return nil
+}
+
+// setConsumers makes want the only consumers of a stream whose names start with prefix.
+func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix string, want []jetstream.ConsumerConfig) error {
+	kept := map[string]bool{}
+	for _, c := range want {
+		c.AckPolicy, c.MaxDeliver, c.MaxAckPending = jetstream.AckExplicitPolicy, -1, 1024
+		if err := deleteIfInherited(ctx, js, stream, c); err != nil {
+			return err
+		}
+		if _, err := js.CreateOrUpdateConsumer(ctx, stream, c); err != nil {
+			return fmt.Errorf("consumer %s of the stream %s: %w", c.Durable, stream, err)
+		}
+		kept[c.Durable] = true
+	}
+	s, err := js.Stream(ctx, stream)
+	if err != nil {
+		return fmt.Errorf("stream %s: %w", stream, err)
+	}
+	names := s.ConsumerNames(ctx)
+	var gone []string
+	for name := range names.Name() {
+		if strings.HasPrefix(name, prefix) && !kept[name] {
+			gone = append(gone, name)
+		}
+	}
+	for _, name := range gone {
+		if err := s.DeleteConsumer(ctx, name); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+			return fmt.Errorf("consumer %s of the stream %s: %w", name, stream, err)
+		}
+	}
+	if err := names.Err(); err != nil {
+		return fmt.Errorf("consumers of the stream %s: %w", stream, err)
+	}
+	return nil
+}

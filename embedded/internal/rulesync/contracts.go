@@ -1,0 +1,100 @@
+package rulesync
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// A Registry returns the digest of a registered operation version, or "" if it is not registered.
+type Registry func(name events.OperationName, version int64) events.Digest
+
+// LoadContracts compiles every operation file, and reports every error in them. A registered
+// contract is accepted even if a new one would fail the current checks.
+func LoadContracts(h *home.Home, registered Registry) ([]*operation.Contract, error) {
+	files, _, err := h.OperationFiles()
+	if err != nil {
+		return nil, err
+	}
+	contracts, errs := make([]*operation.Contract, len(files)), make([]error, len(files))
+	var reading errgroup.Group
+	reading.SetLimit(runtime.GOMAXPROCS(0))
+	for i, file := range files {
+		reading.Go(func() error {
+			contracts[i], errs[i] = loadContract(file, registered)
+			return nil
+		})
+	}
+	_ = reading.Wait()
+	return slices.DeleteFunc(contracts, func(c *operation.Contract) bool { return c == nil }), errors.Join(errs...)
+}
+
+// loadContract compiles an operation file as a new contract, or else as the registered one. An
+// editor may have changed the line endings since the registration, and YAML can include them in a
+// value.
+func loadContract(file string, registered Registry) (*operation.Contract, error) {
+	text, err := home.ReadText(file)
+	if err != nil {
+		return nil, err
+	}
+	c, err := operation.Propose(file, text)
+	if err == nil {
+		if known := registered(c.Name, c.Version); known == "" || known == c.Digest {
+			return c, nil
+		}
+	}
+	saved := events.SavedAnew(text)
+	for _, variant := range [][]byte{text, saved, bytes.TrimSpace(saved), bytes.ReplaceAll(saved, []byte("\n"), []byte("\r\n"))} {
+		known, invalid := operation.Compile(file, variant)
+		if invalid == nil && registered(known.Name, known.Version) == known.Digest {
+			return known, nil
+		}
+	}
+	return c, err
+}
+
+// LoadRetired reads the list of retired versions. It refuses a version that is neither registered
+// nor in contracts, because a misspelled name would leave the intended version active.
+func LoadRetired(h *home.Home, contracts []*operation.Contract, registered Registry) ([]home.Retired, error) {
+	all, err := h.Retired()
+	if err != nil {
+		return nil, err
+	}
+	var errs []error
+	for _, r := range all {
+		proposed := func(c *operation.Contract) bool { return c.Name == r.Operation && c.Version == r.Version }
+		if known := r.Version > 0 && registered(r.Operation, r.Version) != ""; !known && !slices.ContainsFunc(contracts, proposed) {
+			errs = append(errs, fmt.Errorf("%s: no operation %s version %d is registered", h.RetiredFile(), r.Operation, r.Version))
+		}
+	}
+	return all, errors.Join(errs...)
+}
+
+// CheckVersions refuses a contract whose version is already registered, or appears in another file,
+// with a different digest.
+func CheckVersions(contracts []*operation.Contract, registered Registry) error {
+	type version struct {
+		name   events.OperationName
+		number int64
+	}
+	proposed := map[version]*operation.Contract{}
+	var errs []error
+	for _, c := range contracts {
+		v := version{c.Name, c.Version}
+		if known := registered(c.Name, c.Version); known != "" && known != c.Digest {
+			errs = append(errs, fmt.Errorf("%s: operation %s version %d is registered with another contract: give it a new version", c.File, c.Name, c.Version))
+		} else if other, twice := proposed[v]; twice && other.Digest != c.Digest {
+			errs = append(errs, fmt.Errorf("%s: operation %s version %d: two files with different contracts, and %s is the other", c.File, c.Name, c.Version, other.File))
+		}
+		proposed[v] = c
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,116 @@
+package rulesync
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// proposal is the content of the configuration files.
+type proposal struct {
+	users     []events.User
+	contracts []*operation.Contract
+	retired   []home.Retired
+	policy    []byte
+	limits    events.Limits
+	hasLimits bool // effectd.yaml sets at least one limit
+}
+
+// readFiles parses and validates all files, and reports every error in them.
+func (s *Syncer) readFiles() (p proposal, err error) {
+	var errs []error
+	add := func(err error) {
+		if err != nil {
+			errs = append(errs, err)
+		}
+	}
+	add(s.cfg.Home.NewerFiles())
+	p.users, err = s.cfg.Home.Users()
+	if err == nil {
+		err = s.checkOperatorRemains(p.users)
+	}
+	add(err)
+	p.contracts, err = LoadContracts(s.cfg.Home, s.registered)
+	known := s.policyOperations(p.contracts)
+	if err != nil {
+		known = nil // the policy's vocabulary is unknown
+	} else {
+		err = CheckVersions(p.contracts, s.registered)
+	}
+	add(err)
+	p.retired, err = LoadRetired(s.cfg.Home, p.contracts, s.registered)
+	add(err)
+	p.policy, err = loadPolicy(s.cfg.Home.PolicyFile(), known)
+	add(err)
+	settings, err := s.cfg.Home.LoadConfig()
+	add(err)
+	p.limits, p.hasLimits = settings.LedgerLimits(), settings.NamesLimits()
+	if err == nil {
+		s.result.Later = s.cfg.Settings.FromNextStart(settings)
+	}
+	s.result.UsersSHA256, s.result.PolicySHA256, s.result.RetiredSHA256 = events.DigestOf(p.users), events.DigestBytes(p.policy), events.DigestOf(p.retired)
+	return p, errors.Join(errs...)
+}
+
+// checkOperatorRemains refuses to remove the last operator, as an empty or missing file would.
+func (s *Syncer) checkOperatorRemains(users []events.User) error {
+	isOperator := func(u events.User) bool { return u.Role == events.RoleOperator }
+	if slices.ContainsFunc(s.cfg.Ledger.State().Users(), isOperator) && !slices.ContainsFunc(users, isOperator) {
+		return fmt.Errorf("%s: no operator is left: keep one", s.cfg.Home.UsersFile())
+	}
+	return nil
+}
+
+// registered implements [Registry] with the operations in the log.
+func (s *Syncer) registered(name events.OperationName, version int64) events.Digest {
+	if known := s.cfg.Ledger.State().Operation(name, version); known != nil {
+		return known.Contract.Digest
+	}
+	return ""
+}
+
+// policyOperations returns the operations that a policy may refer to: contracts and the registered
+// operations.
+func (s *Syncer) policyOperations(contracts []*operation.Contract) []policy.Operation {
+	for _, o := range s.cfg.Ledger.State().Operations() {
+		contracts = append(contracts, o.Contract)
+	}
+	return vocabulary(contracts)
+}
+
+// vocabulary returns the names and attributes of contracts that a policy may refer to.
+func vocabulary(contracts []*operation.Contract) []policy.Operation {
+	out := make([]policy.Operation, len(contracts))
+	for i, c := range contracts {
+		out[i] = policy.Operation{Name: c.Name, Exposes: c.Exposes, Units: c.Units}
+	}
+	return out
+}
+
+// ReadPolicy parses a policy file and validates it against contracts.
+func ReadPolicy(contracts []*operation.Contract, file string) (*policy.Policy, error) {
+	text, err := loadPolicy(file, vocabulary(contracts))
+	if err != nil {
+		return nil, err
+	}
+	return policy.Parse(text, nil)
+}
+
+// loadPolicy returns the source of a policy file after validating it against operations.
+func loadPolicy(file string, operations []policy.Operation) ([]byte, error) {
+	text, err := home.ReadPolicy(file)
+	if err != nil {
+		return nil, fmt.Errorf("policy: %w", err)
+	}
+	_, err = policy.Parse(text, operations)
+	var errs policy.Faults
+	if errors.As(err, &errs) {
+		err = errs.In(file)
+	}
+	return text, err
+}

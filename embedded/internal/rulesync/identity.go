@@ -1,0 +1,88 @@
+package rulesync
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// identifyUsers returns users with the identity of each row filled in. The first of these applies:
+//   - the user that the row specifies with user_id
+//   - the user with that name in the log, if the row has that user's key or a rotation of it
+//   - any user who has ever had the row's key
+//   - a new user
+func identifyUsers(users []events.User, s *aggregate.State, rotated map[string]string) []events.User {
+	out := slices.Clone(users)
+	if s.Format() < 2 {
+		return out
+	}
+	owner := s.Whose()
+	for i := range out {
+		u := &out[i]
+		if u.ID != "" {
+			continue
+		}
+		if known, ok := s.User(events.ActorOf(u.Tenant, u.Principal)); ok && descendsFrom(rotated, u.PublicKey, known.PublicKey) {
+			u.ID = known.Identity()
+		} else {
+			u.ID = owner[u.PublicKey]
+		}
+		if u.ID == u.PublicKey {
+			u.ID = ""
+		}
+	}
+	return out
+}
+
+// unchangedUsers returns the rows whose identity, name and rights are the same in the log. If the
+// log has no users yet, it returns all rows.
+func unchangedUsers(users []events.User, s *aggregate.State, rotated map[string]string) []events.User {
+	if s.AccessRevision() == 0 {
+		return users
+	}
+	return slices.DeleteFunc(identifyUsers(users, s, rotated), func(u events.User) bool {
+		logged, ok := s.User(events.ActorOf(u.Tenant, u.Principal))
+		same := logged.Identity() == u.Identity() || s.Format() < 2 && descendsFrom(rotated, u.PublicKey, logged.PublicKey)
+		return !ok || !same || logged.Role != u.Role || logged.ReadsLog() != u.ReadsLog()
+	})
+}
+
+// reassignedNames returns the names that table gives to a different user than the log does.
+func reassignedNames(s *aggregate.State, table []events.User) (names []events.Actor) {
+	for _, u := range table {
+		name := events.ActorOf(u.Tenant, u.Principal)
+		if known, ok := s.User(name); ok && s.Format() >= 2 && known.Identity() != u.Identity() {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// descendsFrom reports whether key is former, or replaced it through any number of rotations.
+func descendsFrom(rotated map[string]string, key, former string) bool {
+	for range len(rotated) + 1 {
+		if key == former {
+			return true
+		}
+		key = rotated[key]
+	}
+	return false
+}
+
+// pendingRotations returns the key rotations that the log has not recorded yet.
+func pendingRotations(rotated map[string]string, logged []events.User) map[string]string {
+	left := maps.Clone(rotated)
+	for _, u := range logged {
+		for key := u.PublicKey; left[key] != ""; {
+			before := left[key]
+			delete(left, key)
+			key = before
+		}
+	}
+	if len(left) == 0 {
+		return nil
+	}
+	return left
+}

@@ -1,0 +1,161 @@
+package rulesync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// load validates all files (S1), and then brings them into the log (S2). The caller must hold s.mu.
+func (s *Syncer) load(ctx context.Context) error {
+	s.result.AlsoChanged = nil
+	if !s.cfg.Ledger.HasWriter() { // a standby may lag behind the leader's rules
+		if err := s.cfg.Ledger.DoSystem(ctx, aggregate.ReadBarrier{}); err != nil {
+			return err
+		}
+	}
+	p, err := s.readFiles()
+	if err != nil {
+		return err
+	}
+	if err := s.cfg.ReloadTLS(); err != nil {
+		return err
+	}
+	files, err := s.sources(ctx, p)
+	if err != nil {
+		return err
+	}
+	users, policy := files.users, files.policy
+	if err := errors.Join(users.checkBase(), policy.checkBase(), files.limits.checkBase()); err != nil {
+		return err
+	}
+	for _, older := range []source{users, policy, files.limits} {
+		if older.isBehind() {
+			s.cfg.Logger.Warn("the log has a newer revision than this file, and that revision applies; to update the file: "+older.fetch, "file", older.file,
+				"revision", older.revision, "file_revision", older.base.Number)
+		}
+	}
+	if users.isChanged() {
+		if err := s.cfg.Home.FitsLog(users.table); err != nil {
+			return err
+		}
+	}
+	if files.limits.isChanged() {
+		if err := s.loadLimits(ctx, p.limits, files.limits); err != nil {
+			return fmt.Errorf("%s: %w", files.limits.file, err)
+		}
+	}
+	if users.isChanged() {
+		for _, name := range reassignedNames(s.cfg.Ledger.State(), users.table) {
+			s.cfg.Logger.Warn("the name now belongs to a new user, who inherits no task, run or effect; to change a key and keep the user, run effectd user rotate", "user", name)
+		}
+		if err := s.submit(ctx, aggregate.ChangeAccess{Users: users.table, Replaces: users.revision}); err != nil {
+			return fmt.Errorf("%s: %w", users.file, err)
+		}
+		s.result.AlsoChanged = append(s.result.AlsoChanged, "users")
+	}
+	if policy.isChanged() {
+		if err := s.submit(ctx, aggregate.ChangePolicy{Text: string(p.policy), Replaces: policy.revision}); err != nil {
+			return fmt.Errorf("%s: %w", policy.file, err)
+		}
+	}
+	if err := s.saveBases(files); err != nil {
+		return err
+	}
+	if !s.isShared() {
+		if err := s.cfg.Server.SetUsers(s.cfg.Ledger.State().Users()); err != nil {
+			return err
+		}
+	}
+	if err := s.loadOperations(ctx, p); err != nil {
+		return err
+	}
+	return s.authorize(ctx)
+}
+
+// loadLimits applies the limits in effectd.yaml. In a log of format 1, only the leader can do that.
+func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file source) error {
+	switch {
+	case s.cfg.Ledger.State().Format() >= 2:
+		if err := s.submit(ctx, aggregate.ChangeLimits{Limits: limits, Replaces: file.revision}); err != nil {
+			return err
+		}
+	case s.cfg.Ledger.HasWriter():
+		if err := s.cfg.ReopenWithLimits(ctx, limits); err != nil {
+			return err
+		}
+	default:
+		s.cfg.Logger.Warn("the limits were not changed; run effectd policy apply once this node leads or the ledger is upgraded", "file", file.file)
+		return nil
+	}
+	s.result.AlsoChanged = append(s.result.AlsoChanged, "limits")
+	s.cfg.GrowLog(ctx, limits.LogBytes)
+	return nil
+}
+
+// loadOperations registers and retires operation versions. Neither can be undone, so an operation
+// file is never outdated.
+func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
+	if err := s.register(ctx, p.contracts); err != nil {
+		return err
+	}
+	for _, r := range p.retired {
+		if known := s.cfg.Ledger.State().Operation(r.Operation, r.Version); known != nil && known.Retired {
+			continue
+		}
+		if err := s.submit(ctx, aggregate.RetireOperation{Name: r.Operation, Version: r.Version}); err != nil {
+			return fmt.Errorf("retire operation %s version %d: %w", r.Operation, r.Version, err)
+		}
+	}
+	return nil
+}
+
+// maxRegistrations limits concurrent registrations. Concurrent commands share a log entry, which
+// matters because the cost of each entry grows with the size of the rules.
+const maxRegistrations = 256
+
+// register registers the contracts that the log does not have yet, in any order.
+func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) error {
+	var all errgroup.Group
+	all.SetLimit(maxRegistrations)
+	for _, c := range contracts {
+		if s.registered(c.Name, c.Version) == c.Digest {
+			continue
+		}
+		all.Go(func() error {
+			if err := s.submit(ctx, aggregate.RegisterOperation{Contract: c}); err != nil {
+				return fmt.Errorf("operation %s version %d: %w", c.Name, c.Version, err)
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+// saveBases records in basis.json which revision each file now matches. After a crash before this
+// step, each file either equals the log or counts as outdated.
+func (s *Syncer) saveBases(files sources) error {
+	state := s.cfg.Ledger.State()
+	_, _, revision := state.Policy()
+	b := home.Basis{V: events.Format, Config: s.cfg.Home.ConfigName(), Users: files.users.base, Policy: files.policy.base, Limits: files.limits.base}
+	if !files.users.isBehind() {
+		b.Users = home.Revision{Number: state.AccessRevision(), SHA256: files.users.digest}
+	}
+	if !files.policy.isBehind() {
+		b.Policy = home.Revision{Number: revision, SHA256: files.policy.digest}
+	}
+	if head := state.Head(); events.DigestOf(head.Limits) == files.limits.digest {
+		b.Limits = home.Revision{Number: head.LimitsRevision, SHA256: files.limits.digest}
+	}
+	return s.cfg.Home.Rebase(func(kept *home.Basis) {
+		b.Rotated, b.LostPasskeys = pendingRotations(kept.Rotated, state.Users()), kept.LostPasskeys
+		*kept = b
+	})
+}

@@ -1,0 +1,57 @@
+package rulesync
+
+import (
+	"context"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Invitee returns the user of an invitation. It reports false if the name now belongs to another
+// user.
+func (s *Syncer) Invitee(i home.Invitation) (events.User, bool) {
+	state := s.cfg.Ledger.State()
+	u, known := state.User(i.User)
+	return u, known && state.Whose()[i.PublicKey] == u.Identity()
+}
+
+// AddPasskey registers a passkey for the user of an invitation.
+func (s *Syncer) AddPasskey(ctx context.Context, i home.Invitation, p events.Passkey) error {
+	u, known := s.Invitee(i)
+	if !known {
+		return wire.NewError(wire.InvalidRequest, string(i.User)+" is no longer the user who was invited")
+	}
+	p.InvitedBy = i.InvitedBy
+	if err := s.submit(ctx, aggregate.AddPasskey{User: i.User, UserID: u.Identity(), Passkey: p}); err != nil {
+		return err
+	}
+	s.cfg.Logger.Info("a passkey was registered", "user", i.User, "passkey", p.ID, "origin", p.Origin, "invited_by", i.InvitedBy)
+	return nil
+}
+
+// removeLostPasskeys removes the passkeys that the owner has reported as lost. It does not depend on
+// the other files being valid.
+func (s *Syncer) removeLostPasskeys(ctx context.Context) error {
+	basis, err := s.cfg.Home.Basis()
+	if err != nil || len(basis.LostPasskeys) == 0 {
+		return err
+	}
+	for _, p := range basis.LostPasskeys {
+		if _, known := s.cfg.Ledger.State().User(p.User); !known { // removing the user removed the passkeys
+			continue
+		}
+		if err := s.submit(ctx, aggregate.RemovePasskey{User: p.User, ID: p.ID}); err != nil {
+			return err
+		}
+		s.cfg.Logger.Info("a passkey was removed", "user", p.User, "passkey", p.ID)
+	}
+	return s.cfg.Home.Rebase(func(b *home.Basis) {
+		b.LostPasskeys = slices.DeleteFunc(slices.Clone(b.LostPasskeys), func(p home.LostPasskey) bool { return slices.Contains(basis.LostPasskeys, p) })
+		if len(b.LostPasskeys) == 0 {
+			b.LostPasskeys = nil
+		}
+	})
+}

@@ -1,0 +1,231 @@
+package rulesync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// ErrOutdated is returned when a changed file is based on an older revision than the log has.
+// Loading it would undo another change (S3).
+var ErrOutdated = errors.New("the log has a newer revision than the one that this file was made from")
+
+// A source pairs a configuration file with its counterpart in the log.
+type source struct {
+	file     string
+	digest   events.Digest // of the file
+	logged   events.Digest // of the log's current revision
+	revision int64         // the log's current revision, or 0 if it has none
+	base     home.Revision // the revision that the file is based on
+	lines    func() (logged, file []string)
+	fetch    string        // how to bring the log's revision into the file
+	table    []events.User // for the users file, its rows with their identities
+	copied   bool          // the file is not in the directory that was loaded last
+}
+
+// sources are the files that replace a revision in the log.
+type sources struct{ users, policy, limits source }
+
+// isChanged reports whether the file proposes a change.
+func (s source) isChanged() bool { return s.digest != s.logged && !s.isBehind() }
+
+// isBehind reports whether the file is unchanged since it was loaded, while the log has a newer
+// revision. Such a file proposes nothing.
+func (s source) isBehind() bool {
+	return s.digest != s.logged && s.digest == s.base.SHA256 && s.base.Number < s.revision
+}
+
+// checkBase returns [ErrOutdated] if the file would undo a revision that its author has not seen.
+// The base may be ahead of the log, because a recovered log can have lost revisions.
+func (s source) checkBase() error {
+	if !s.isChanged() || s.revision == 0 || s.base.Number >= s.revision {
+		return nil
+	}
+	from := "an unknown one"
+	if s.base.Number > 0 {
+		from = fmt.Sprintf("revision %d", s.base.Number)
+	}
+	return fmt.Errorf("%s: %w: it has revision %d, and the file was made from %s. Nothing was changed. What the file takes away (-) and adds (+):\n%s\n"+
+		"To have the log's revision in the file: %s. To replace it by the file: effectd policy apply --replace",
+		s.file, ErrOutdated, s.revision, from, diff(s.lines()), s.fetch)
+}
+
+// sources compares the files with the log.
+func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err error) {
+	state := s.cfg.Ledger.State()
+	head := state.Head()
+	text, _, revision := state.Policy()
+	basis, err := s.cfg.Home.Basis()
+	if err != nil {
+		return files, err
+	}
+	const fetch = "effectd policy fetch"
+	files.users = source{file: s.cfg.Home.UsersFile(), digest: events.DigestOf(p.users), logged: events.DigestOf(state.Users()), revision: state.AccessRevision(), base: basis.Users,
+		table: identifyUsers(p.users, state, basis.Rotated),
+		lines: func() (logged, file []string) { return userLines(state.Users()), userLines(p.users) }, fetch: fetch}
+	if events.DigestOf(files.users.table) == files.users.logged {
+		files.users.logged = files.users.digest
+	}
+	files.policy = source{file: s.cfg.Home.PolicyFile(), digest: policyDigest(string(p.policy)), logged: policyDigest(text), revision: revision, base: basis.Policy,
+		lines: func() (logged, file []string) {
+			return strings.Split(text, "\n"), strings.Split(string(p.policy), "\n")
+		}, fetch: fetch}
+	files.limits = source{file: s.cfg.Home.ConfigFile(), digest: events.DigestOf(p.limits), logged: events.DigestOf(head.Limits), revision: max(head.LimitsRevision, 1), base: basis.Limits,
+		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "write these limits into it"}
+	if files.limits.base.SHA256 == files.limits.logged { // a log of format 1 does not count revisions
+		files.limits.base.Number = files.limits.revision
+	}
+	if basis.Policy != (home.Revision{}) && basis.Config != s.cfg.Home.ConfigName() { // the directory may hold a copy of any age
+		files.policy.base, files.limits.base = home.Revision{}, home.Revision{}
+		files.policy.copied, files.limits.copied = true, true
+	}
+	if err := s.findBases(ctx, &files); err != nil {
+		return files, err
+	}
+	if files.limits.base == (home.Revision{}) && !p.hasLimits { // the file has only other settings
+		files.limits.base.SHA256 = files.limits.digest
+	}
+	return files, nil
+}
+
+// policyDigest returns the digest of a policy, ignoring changes that an editor makes when saving.
+func policyDigest(policy string) events.Digest {
+	return events.DigestBytes(events.SavedAnew([]byte(policy)))
+}
+
+// findBases searches the log for the base of each file that basis.json does not cover, as in a
+// directory of version 0.1.0. With a single node, every revision came from these files, so a file
+// that the log never had is a change to the current revision.
+func (s *Syncer) findBases(ctx context.Context, of *sources) error {
+	var open []*source
+	for _, f := range []*source{&of.users, &of.policy, &of.limits} {
+		switch {
+		case f.base != home.Revision{} || f.revision == 0 || f.digest == f.logged:
+		case !s.isShared() && !f.copied:
+			f.base.Number = f.revision
+		default:
+			open = append(open, f)
+		}
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	nodes := map[events.Incarnation]string{}
+	match := func(f *source, e *events.Stored, revision int64, digest events.Digest) {
+		switch {
+		case !slices.Contains(open, f):
+		case digest == f.digest:
+			f.base = home.Revision{Number: revision, SHA256: digest}
+		case !f.copied && nodes[e.Writer] == s.cfg.Self.Node && e.Writer != s.cfg.Self.Incarnation && revision == f.revision:
+			// An earlier incarnation loaded this revision from this file, which has since changed.
+			f.base = home.Revision{Number: revision}
+		}
+	}
+	err := s.eachEntry(ctx, func(e *events.Stored) {
+		for _, ev := range e.Events {
+			switch d := ev.Data.(type) {
+			case events.LedgerOpened:
+				nodes[d.Writer] = d.Node
+				if digest := events.DigestOf(d.Limits); d.Format < 2 || e.Seq == 1 { // this opening set the limits
+					match(&of.limits, e, of.limits.revisionOf(digest), digest)
+				}
+			case events.LimitsChanged:
+				match(&of.limits, e, d.Revision, events.DigestOf(d.Limits))
+			case events.AccessChanged:
+				match(&of.users, e, d.Revision, events.DigestOf(d.Users))
+			case events.PolicyChanged:
+				match(&of.policy, e, d.Revision, policyDigest(d.Policy))
+			default:
+			}
+		}
+	})
+	for _, f := range open {
+		if !s.isShared() && f.base == (home.Revision{}) {
+			f.base.Number = f.revision
+		}
+	}
+	return err
+}
+
+// revisionOf returns the current revision if digest matches it, and 0 otherwise. Limits that were
+// set by an opening have no revision number.
+func (s source) revisionOf(digest events.Digest) int64 {
+	if digest == s.logged {
+		return s.revision
+	}
+	return 0
+}
+
+// eachEntry calls f for each entry up to the state that this node has.
+func (s *Syncer) eachEntry(ctx context.Context, f func(*events.Stored)) error {
+	for next, last := uint64(1), s.cfg.Ledger.State().Seq(); next <= last; {
+		entries, err := s.cfg.Log.Read(ctx, next, int(min(last-next+1, 256)))
+		if err != nil {
+			return err
+		}
+		if len(entries) == 0 {
+			return fmt.Errorf("read the log: entry %d was not returned", next)
+		}
+		for i := range entries {
+			f(&entries[i])
+		}
+		next += uint64(len(entries))
+	}
+	return nil
+}
+
+func userLines(users []events.User) []string {
+	out := make([]string, len(users))
+	for i, u := range users {
+		out[i] = strings.TrimSpace(fmt.Sprintf("%s %s %s %s", events.ActorOf(u.Tenant, u.Principal), u.Role, u.PublicKey, strings.Join(u.Operations, ",")))
+	}
+	return out
+}
+
+// limitLines formats limits as effectd.yaml does.
+func limitLines(l events.Limits) []string {
+	out := []string{"profile: " + l.Profile}
+	for _, n := range []struct {
+		key   string
+		value int64
+	}{
+		{"effect_records", l.EffectRecords}, {"live_bytes", l.LiveBytes}, {"record_bytes", l.RecordBytes}, {"log_bytes", l.LogBytes},
+		{"prepared_per_principal", l.PreparedPerPrincipal}, {"requests_in_flight", l.RequestsInFlight},
+	} {
+		out = append(out, fmt.Sprintf("%s: %d", n.key, n.value))
+	}
+	return append(out, "permit_ttl: "+(time.Duration(l.PermitTTLMS)*time.Millisecond).String())
+}
+
+// maxDiffLines limits the lines that an error shows for each side of a diff.
+const maxDiffLines = 12
+
+// diff formats the lines between the common prefix and the common suffix of two texts.
+func diff(logged, file []string) string {
+	for len(logged) > 0 && len(file) > 0 && logged[0] == file[0] {
+		logged, file = logged[1:], file[1:]
+	}
+	for len(logged) > 0 && len(file) > 0 && logged[len(logged)-1] == file[len(file)-1] {
+		logged, file = logged[:len(logged)-1], file[:len(file)-1]
+	}
+	var out []string
+	for _, side := range []struct {
+		sign  string
+		lines []string
+	}{{"- ", logged}, {"+ ", file}} {
+		for i, line := range side.lines {
+			if i == maxDiffLines {
+				out = append(out, fmt.Sprintf("%s… and %d more lines", side.sign, len(side.lines)-i))
+				break
+			}
+			out = append(out, side.sign+strings.TrimRight(line, "\r"))
+		}
+	}
+	return strings.Join(out, "\n")
+}

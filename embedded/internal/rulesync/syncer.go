@@ -1,0 +1,214 @@
+package rulesync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Config connects a [Syncer] to the rest of its node. All fields except Server are required.
+type Config struct {
+	Home     *home.Home
+	Settings home.Config       // the settings that the node started with
+	Self     events.Dispatcher // this node and its incarnation
+	Ledger   Ledger
+	Log      Log
+	Queue    Queue
+	// Server is the embedded NATS server. If it is nil, the server is external, and other nodes may
+	// share the log.
+	Server    Server
+	JetStream jetstream.JetStream
+	Replicas  int
+	// ReloadTLS reloads the node's certificate.
+	ReloadTLS func() error
+	// ReopenWithLimits opens the ledger again with new limits, which is the only way to change them
+	// in a log of format 1. It is called only on the leader.
+	ReopenWithLimits func(context.Context, events.Limits) error
+	// GrowLog raises the size limit of the log's stream.
+	GrowLog func(ctx context.Context, bytes int64)
+	// Announce publishes the result of the last load. It is never called concurrently.
+	Announce func(nodefile.Reload) error
+	Logger   *slog.Logger
+}
+
+// Ledger submits commands to the leader, which may be this node.
+type Ledger interface {
+	State() *aggregate.State
+	// DoSystem returns a refusal as an error.
+	DoSystem(context.Context, aggregate.Command) error
+	Now() (at events.Instant, trusted bool)
+	Distrusted() string
+	HasWriter() bool
+}
+
+// Log reads the ledger's entries.
+type Log interface {
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
+}
+
+// Queue is the request queue and its stream of denials.
+type Queue interface {
+	// ServeUsers starts to take the queued requests of users, and stops for all other users.
+	ServeUsers(users []events.User)
+	// HasDenials reports whether the stream of denials is available.
+	HasDenials() bool
+}
+
+// Server authenticates users.
+type Server interface {
+	SetUsers([]events.User) error
+}
+
+// A Syncer keeps the log and the node's users in step with the files. It is safe for concurrent use.
+type Syncer struct {
+	cfg Config
+
+	mu     sync.Mutex      // held while files are loaded or users are authorized
+	result nodefile.Reload // of the last load
+}
+
+// New returns a Syncer. It loads nothing yet.
+func New(cfg Config) *Syncer { return &Syncer{cfg: cfg} }
+
+func (s *Syncer) isShared() bool { return s.cfg.Server == nil }
+
+// Reload loads the files of a running node, and announces the result.
+func (s *Syncer) Reload(ctx context.Context) error {
+	if !s.cfg.Home.HoldsFiles() {
+		return fmt.Errorf("%s: the owner's files are elsewhere: reload the node that has them", s.cfg.Home.Dir())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.checkWritable()
+	if err == nil {
+		err = errors.Join(s.removeLostPasskeys(ctx), s.load(ctx))
+	}
+	s.result.Reloads++
+	s.result.Refused = ""
+	if err != nil {
+		s.result.Refused = err.Error()
+	}
+	return errors.Join(err, s.cfg.Announce(s.result))
+}
+
+// checkWritable returns an error if nothing can be loaded, whatever the files contain.
+func (s *Syncer) checkWritable() error {
+	if reason := s.cfg.Ledger.Distrusted(); reason != "" {
+		return wire.NewError(wire.LedgerUntrusted, reason)
+	}
+	if _, trusted := s.cfg.Ledger.Now(); !trusted {
+		return wire.NewError(wire.ClockUntrusted, "the clock is not trusted: wait until it is, or confirm it")
+	}
+	return nil
+}
+
+// LoadAtStart loads the files once, if this node has them. Files that are outdated, too new or have
+// too many users are not an error: the node then serves under the rules in the log.
+func (s *Syncer) LoadAtStart(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.cfg.Home.HoldsFiles() {
+		return nil
+	}
+	if err := s.removeLostPasskeys(ctx); err != nil {
+		return err
+	}
+	err := s.load(ctx)
+	unloadable := errors.Is(err, home.ErrTableTooLong) || errors.Is(err, events.ErrNewer)
+	if errors.Is(err, ErrOutdated) || unloadable && s.cfg.Ledger.State().AccessRevision() > 0 {
+		s.noteRefusal(err)
+		err = s.authorize(ctx)
+	}
+	if errors.Is(err, errNoConsumers) { // for example, while the NATS servers elect a leader
+		s.cfg.Logger.Warn("users cannot read the streams yet; retrying", "error", err)
+		return nil
+	}
+	return err
+}
+
+// LoadLate is [Syncer.LoadAtStart] for a leader that is already serving. If the files cannot be
+// loaded, it announces the error and authorizes the users in the log.
+func (s *Syncer) LoadLate(ctx context.Context) {
+	err := s.LoadAtStart(ctx)
+	if err == nil {
+		return
+	}
+	s.announceStart(err)
+	if err := s.authorizeLogged(ctx); err != nil {
+		s.cfg.Logger.Error("cannot authorize the users in the log", "error", err)
+	}
+}
+
+// LoadOnStandby is [Syncer.LoadAtStart] for a standby. It retries until a leader has decided, and
+// then announces the result.
+func (s *Syncer) LoadOnStandby(ctx context.Context) {
+	for first := true; ctx.Err() == nil && s.cfg.Ledger.Distrusted() == ""; first = false {
+		err := s.LoadAtStart(ctx)
+		if !isUndecided(err) {
+			s.announceStart(err)
+			return
+		}
+		if first {
+			s.cfg.Logger.Warn("cannot load the configuration files yet; retrying", "error", err)
+		}
+		wait.For(ctx, time.Second)
+	}
+}
+
+// Announce publishes the result of the last load again.
+func (s *Syncer) Announce() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cfg.Announce(s.result)
+}
+
+// announceStart publishes the result of the first load, which failed if err is not nil.
+func (s *Syncer) announceStart(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		s.noteRefusal(err)
+	}
+	if err := s.cfg.Announce(s.result); err != nil {
+		s.cfg.Logger.Warn("cannot write the result of loading the files to node.json", "error", err)
+	}
+}
+
+// noteRefusal records why the files were not loaded. The caller must hold s.mu.
+func (s *Syncer) noteRefusal(err error) {
+	s.cfg.Logger.Error("the configuration files were not loaded; the rules in the log apply", "error", err)
+	s.result.Refused = err.Error()
+}
+
+// submitTimeout is how long a command is retried. It allows another node to take over.
+const submitTimeout = 10 * time.Second
+
+// submit sends a command to the leader, and retries while the outcome is open (S4).
+func (s *Syncer) submit(ctx context.Context, c aggregate.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	for {
+		err := s.cfg.Ledger.DoSystem(ctx, c)
+		if !s.isShared() || !isUndecided(err) || !wait.For(ctx, 200*time.Millisecond) {
+			return err
+		}
+	}
+}
+
+// isUndecided reports whether a command found no leader, or has an unknown outcome.
+func isUndecided(err error) bool {
+	var e *wire.Error
+	return errors.As(err, &e) && (e.Code == wire.LedgerUnavailable || e.Code == wire.CommitUnknown)
+}

@@ -1,0 +1,105 @@
+package embedded
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
+)
+
+const noteFile = `name: NAME
+version: 1
+input: {type: object, additionalProperties: false}
+resource: notes
+adapter: {kind: nats}
+`
+
+// The owner's files are loaded whole or not at all, and a changed file undoes no revision that its author has
+// not seen (M8).
+func TestOwnerFiles(t *testing.T) {
+	t.Parallel()
+	s, _ := leads(t, newLedger(t))
+	announced := func() nodefile.Info {
+		t.Helper()
+		info, err := nodefile.Read(s.dir.home.Dir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return info
+	}
+	operation := func(name string) {
+		t.Helper()
+		if err := put(s.dir.home.Dir(), "operations/"+name+".yaml", strings.Replace(noteFile, "NAME", name, 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	policy := func(change func(string) string) {
+		t.Helper()
+		text, err := os.ReadFile(s.dir.home.PolicyFile())
+		if err == nil {
+			err = put(filepath.Dir(s.dir.home.PolicyFile()), filepath.Base(s.dir.home.PolicyFile()), change(string(text)))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	registered := func(name string) bool {
+		return s.ledger.State().Operation(events.OperationName(name), 1) != nil
+	}
+
+	operation("first")
+	if err := s.rules.Reload(t.Context()); err != nil || !registered("first") {
+		t.Fatalf("the operation is registered: %v, %v", registered("first"), err)
+	}
+	operation("second")
+	policy(func(text string) string { return text + "\npermit(" })
+	if err := s.rules.Reload(t.Context()); err == nil || registered("second") || !strings.Contains(announced().Refused, s.dir.home.PolicyFile()) {
+		t.Errorf("with a fault in the policy the operation is registered: %v; it says %v", registered("second"), err)
+	}
+	policy(func(text string) string { return strings.TrimSuffix(text, "\npermit(") })
+	if err := s.rules.Reload(t.Context()); err != nil || !registered("second") || announced().Refused != "" || announced().Reloads != 3 {
+		t.Errorf("the operation is registered: %v, %v; it keeps %+v", registered("second"), err, announced())
+	}
+
+	// An editor of Windows makes no other policy, nor does a log that took its line ends.
+	revised := func(is string, want int64) {
+		t.Helper()
+		if err := s.rules.Reload(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, revision := s.ledger.State().Policy(); revision != want {
+			t.Errorf("%s: revision %d of the policy, want %d", is, revision, want)
+		}
+	}
+	text, _, revision := s.ledger.State().Policy()
+	windows := func(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") }
+	policy(func(text string) string { return "\ufeff" + windows(text) + "\r\n  " })
+	revised("saved on Windows", revision)
+	policy(func(string) string { return strings.TrimRight(text, "\n") })
+	revised("saved without its last line end", revision)
+	policy(func(string) string { return text })
+	if err := s.ledger.DoSystem(t.Context(), aggregate.ChangePolicy{Text: windows(text) + "// first version\r\n", Replaces: revision}); err != nil {
+		t.Fatal(err)
+	}
+	policy(func(text string) string { return windows(text) + "// first version\r\n" })
+	revised("taken into the log by an earlier version", revision+1)
+	policy(func(string) string { return text + "// first version\n" })
+	revised("saved elsewhere", revision+1)
+
+	text, _, revision = s.ledger.State().Policy()
+	if err := s.ledger.DoSystem(t.Context(), aggregate.ChangePolicy{Text: text + "\n// by another node", Replaces: revision}); err != nil {
+		t.Fatal(err)
+	}
+	policy(func(text string) string { return text + "\n// by this one" })
+	if err := s.rules.Reload(t.Context()); !errors.Is(err, ErrOutdated) {
+		t.Errorf("a file made from an older revision is loaded: %v", err)
+	}
+	if now, _, _ := s.ledger.State().Policy(); !strings.HasSuffix(now, "by another node") {
+		t.Errorf("the policy is now\n%s", now)
+	}
+}
