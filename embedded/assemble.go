@@ -67,6 +67,8 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	if n.sending, err = n.newSending(results); err != nil {
 		return nil, err
 	}
+	n.held = &heldReasons{dispatcher: n.sending.effects, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,
+		subject: wire.NodeSubject(d.home.LedgerID(), nodeHeld), logger: n.logger}
 	n.member = n.newMember(ctx, distrust)
 	if err = n.rules.AuthorizeUnchanged(); err != nil {
 		return nil, err
@@ -137,7 +139,7 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 func (n *Node) newRules() *rulesync.Syncer {
 	d := n.dir
 	cfg := rulesync.Config{Home: d.home, Settings: d.config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
-		JetStream: n.js, Replicas: n.connections.replicas(d.config), Logger: n.logger,
+		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: secrets(d.opts.Config, n.logger), Logger: n.logger,
 		ReloadTLS:        func() error { return n.connections.listener.load(d.config.TLS) },
 		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.announce}
 	if !n.connections.isShared() {
@@ -154,7 +156,15 @@ func (n *Node) newAnswers(commands *ledger.Endpoints) answers {
 		wire.ProofInclusion:   n.checkpoints.proveInclusion(n.queries),
 		wire.ProofConsistency: n.checkpoints.proveConsistency,
 	}
-	return answers{reads: reads, proofs: proofs, commands: commands.Serve(), upgrade: n.incarnation.upgrade}
+	reader := sealed.Reader{Store: n.payloads, State: n.ledger.State, Now: n.ledger.Instant}
+	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
+	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {
+		for verb, serve := range handlers {
+			handlers[verb] = through(serve, n.held.annotate, reader.OpenResults)
+		}
+	}
+	reads[wire.EffectResponse] = serveResponse
+	return answers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
 }
 
 // fresh makes a read wait until the projection has every acknowledged entry.

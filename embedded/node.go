@@ -51,6 +51,7 @@ type Node struct {
 	rules       *rulesync.Syncer
 	announcer   *announcer
 	sending     *sending
+	held        *heldReasons
 	requests    *requests
 	queue       *queue
 	checkpoints *checkpoints
@@ -101,6 +102,7 @@ func (n *Node) run(ctx context.Context) error {
 		<-ctx.Done()
 		<-n.resigned
 		<-dispatching // M6
+		n.payloads.Responses().Close()
 		n.member.Stop()
 		n.err = n.group.Wait()
 		n.store.markEnd(ctx) // M7
@@ -201,7 +203,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.isShared() {
-		tasks = append(tasks, n.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers)
+		tasks = append(tasks, n.serveStandbys, n.held.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers)
 	}
 	return tasks
 }

@@ -56,10 +56,12 @@ func (n *Node) newSending(results *spool.Spool) (*sending, error) {
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.held, ShutdownBudget: budget,
+		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
 		Logger: n.logger, Tracer: d.opts.tracer(),
 	}, n.ledger, n.store, results)
 	s.reconciler = reconciler.New(reconciler.Config{
 		Self: n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
+		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
 		Asker: outside, Tracer: d.opts.tracer(),
 	}, n.ledger, n.store)
 	return s, nil
@@ -152,7 +154,7 @@ type services struct {
 }
 
 func newServices(d *directory, conns *connections) services {
-	out := services{HTTP: dispatcher.HTTP{Now: time.Now}}
+	out := services{HTTP: dispatcher.NewHTTP(time.Now)}
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
 		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.programs()}
 	maps.Copy(out.adapters, d.opts.Adapters)

@@ -25,7 +25,7 @@ import (
 func (n *directory) bounds() home.Config {
 	c := n.config
 	if !n.home.HoldsFiles() {
-		c.RequestBytes, c.DenialBytes, c.PayloadBytes = beside.AsItIs, beside.AsItIs, beside.AsItIs
+		c.RequestBytes, c.DenialBytes, c.PayloadBytes, c.ResponseBytes = beside.AsItIs, beside.AsItIs, beside.AsItIs, beside.AsItIs
 	}
 	return c
 }
@@ -36,7 +36,8 @@ func intakeConfig(c home.Config, replicas int) intake.Config {
 }
 
 func sealedConfig(c home.Config, replicas int) sealed.Config {
-	return sealed.Config{Bytes: int64(c.PayloadBytes), Replicas: replicas}
+	return sealed.Config{Bytes: int64(c.PayloadBytes), Replicas: replicas,
+		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep)}
 }
 
 // payloadKey reads the key of the protected payloads of a data directory.

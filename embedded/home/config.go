@@ -43,6 +43,10 @@ type Config struct {
 	PayloadBytes Size `yaml:"payload_bytes"`
 	// PayloadKeep is how long a protected payload outlives its effect's end (default 720 h).
 	PayloadKeep Duration `yaml:"payload_keep"`
+	// ResponseBytes limits the size of all kept responses (default 256 MiB).
+	ResponseBytes Size `yaml:"response_bytes"`
+	// ResponseKeep is how long a service's response is kept (default 168 h).
+	ResponseKeep Duration `yaml:"response_keep"`
 	// CheckpointEvents is after how many events a head of the log is signed (default 10,000).
 	CheckpointEvents int64 `yaml:"checkpoint_events"`
 	// CheckpointEvery is after how long one is, if there is anything new (default 10 s).
@@ -155,6 +159,7 @@ func (c Config) Validate() error {
 	within("limits.record_bytes", int64(c.Limits.RecordBytes), 4*kib, maxRecordBytes)
 	within("limits.log_bytes", int64(c.Limits.LogBytes), minLogBytes, 1<<50)
 	within("limits.prepared_per_principal", c.Limits.PreparedPerPrincipal, 1, maxRecords)
+	within("response_bytes", int64(c.ResponseBytes), 4*mib, 1<<50)
 	within("limits.requests_in_flight", c.Limits.RequestsInFlight, 1, 1<<20)
 	for key, v := range map[string]Size{"disk_reserve": c.DiskReserve, "spool_bytes": c.SpoolBytes, "feed_bytes": c.FeedBytes,
 		"denial_bytes": c.DenialBytes, "request_bytes": c.RequestBytes, "payload_bytes": c.PayloadBytes} {
@@ -172,6 +177,7 @@ func (c Config) Validate() error {
 		{"backup_every", c.BackupEvery, 10 * time.Millisecond, 24 * time.Hour},
 		{"scrub_every", c.ScrubEvery, time.Minute, 365 * 24 * time.Hour},
 		{"payload_keep", c.PayloadKeep, time.Millisecond, 100 * 365 * 24 * time.Hour},
+		{"response_keep", c.ResponseKeep, time.Second, 100 * 365 * 24 * time.Hour},
 		{"feed_age", c.FeedAge, time.Minute, 100 * 365 * 24 * time.Hour},
 		{"notify.min_age", c.Notify.MinAge, time.Millisecond, 365 * 24 * time.Hour},
 	} {
@@ -229,6 +235,8 @@ func (c Config) WithDefaults() Config {
 	or(&c.RequestBytes, 256*mib)
 	or(&c.PayloadBytes, 1*gib)
 	or(&c.PayloadKeep, Duration(720*time.Hour))
+	or(&c.ResponseBytes, 256*mib)
+	or(&c.ResponseKeep, Duration(168*time.Hour))
 	or(&c.CheckpointEvents, 10_000)
 	or(&c.CheckpointEvery, Duration(10*time.Second))
 	or(&c.Replicas, 3)

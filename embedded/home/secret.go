@@ -66,32 +66,13 @@ func Credential(name string) (string, error) {
 	return ReadSecret(filepath.Join(dir, name))
 }
 
-// Secret finds a secret of an operation: in the environment, else as a [Credential], else in a
-// file of a directory, if one is named. One that is empty is none. Nothing is kept.
+// Secret returns a secret of an operation from the environment, or else as a [Credential], or else
+// from a file in dir, unless dir is empty. An empty value counts as missing. Nothing is cached.
+// During a rotation, callers also look up NAME.previous and NAME_PREVIOUS.
 func Secret(dir, name string) (string, error) {
 	if secret, err := secretIn([]byte(os.Getenv(name))); err == nil {
 		return secret, nil
 	}
-	return secretFile(dir, name)
-}
-
-// PreviousSecret returns the value that a secret had before its rotation. It looks for the
-// environment variable NAME_PREVIOUS, then for NAME.previous as a [Credential] and as a file in
-// dir. The error matches [os.ErrNotExist] if there is none.
-//
-// isDeclared reports whether an operation lists a name in its secrets. If NAME_PREVIOUS is
-// declared, that variable is a separate secret and is ignored here.
-func PreviousSecret(dir, name string, isDeclared func(name string) bool) (string, error) {
-	if variable := name + "_PREVIOUS"; !isDeclared(variable) {
-		if secret, err := secretIn([]byte(os.Getenv(variable))); err == nil {
-			return secret, nil
-		}
-	}
-	return secretFile(dir, name+".previous")
-}
-
-// secretFile reads a secret as a [Credential], or else from a file in dir.
-func secretFile(dir, name string) (string, error) {
 	if name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
 		return "", os.ErrNotExist
 	}

@@ -97,35 +97,20 @@ func TestSmallFilesAsSaved(t *testing.T) {
 	}
 }
 
-func TestPreviousSecret(t *testing.T) {
+// A secret can have several lines, and its previous value is found under either name.
+func TestSecretDuringRotation(t *testing.T) {
 	const pem = "-----BEGIN PRIVATE KEY-----\nAAAA\nBBBB\n-----END PRIVATE KEY-----"
 	dir, credentials := t.TempDir(), t.TempDir()
-	for file, text := range map[string]string{
-		filepath.Join(dir, "KEY"):                     pem + "\n",
-		filepath.Join(dir, "KEY.previous"):            pem + "\n",
-		filepath.Join(dir, "BOTH.previous"):           "file",
-		filepath.Join(dir, "DECLARED.previous"):       "file",
-		filepath.Join(dir, "MISNAMED_PREVIOUS"):       "file",
-		filepath.Join(credentials, "HANDED.previous"): "handed",
-	} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+	for _, file := range []string{filepath.Join(dir, "KEY"), filepath.Join(dir, "KEY.previous"), filepath.Join(credentials, "HANDED.previous")} {
+		if err := os.WriteFile(file, []byte(pem+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Setenv(CredentialsEnv, credentials)
-	for _, name := range []string{"BOTH", "DECLARED", "DECLARED_ONLY"} {
-		t.Setenv(name+"_PREVIOUS", "environment")
-	}
-	isDeclared := func(name string) bool { return strings.HasPrefix(name, "DECLARED") }
-	for name, want := range map[string]string{
-		"KEY": pem, "HANDED": "handed", "BOTH": "environment", "DECLARED": "file",
-		"DECLARED_ONLY": "", "MISNAMED": "", "MISSING": "", "": "", "../" + filepath.Base(dir) + "/KEY": "",
-	} {
-		if got, err := PreviousSecret(dir, name, isDeclared); got != want || errors.Is(err, os.ErrNotExist) != (want == "") {
-			t.Errorf("the previous value of %q is %q, %v; want %q", name, got, err, want)
+	t.Setenv("SET_PREVIOUS", pem+"\n")
+	for _, name := range []string{"KEY", "KEY.previous", "HANDED.previous", "SET_PREVIOUS"} {
+		if got, err := Secret(dir, name); got != pem {
+			t.Errorf("%s is %q, %v", name, got, err)
 		}
-	}
-	if got, err := Secret(dir, "KEY"); got != pem {
-		t.Errorf("a secret with several lines is read as %q, %v", got, err)
 	}
 }

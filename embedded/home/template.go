@@ -77,6 +77,10 @@ const ConfigTemplate = `# Configuration of effectd. Every key is optional; comme
 # How long a protected payload stays after its effect has ended.
 # payload_keep: 720h
 
+# How long the responses of services are kept for effectd response, and how much space they may use.
+# response_keep: 168h
+# response_bytes: 256MiB
+
 # Where people open the web console, if a proxy or a name of its own leads there. Links begin with it,
 # and passkeys sign there alone.
 # console:

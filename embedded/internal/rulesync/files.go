@@ -43,6 +43,7 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 		err = CheckVersions(p.contracts, s.registered)
 	}
 	add(err)
+	add(s.checkContracts(p.contracts))
 	p.retired, err = LoadRetired(s.cfg.Home, p.contracts, s.registered)
 	add(err)
 	p.policy, err = loadPolicy(s.cfg.Home.PolicyFile(), known)
@@ -55,6 +56,24 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	}
 	s.result.UsersSHA256, s.result.PolicySHA256, s.result.RetiredSHA256 = events.DigestOf(p.users), events.DigestBytes(p.policy), events.DigestOf(p.retired)
 	return p, errors.Join(errs...)
+}
+
+// checkContracts logs the warnings about contracts, and validates their certificates and keys. For
+// a registered version an invalid secret is only a warning, so that it cannot prevent a start.
+func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
+	var errs []error
+	for _, c := range contracts {
+		warnings := c.Warnings()
+		if invalid := c.CheckSecrets(s.cfg.Secret); s.registered(c.Name, c.Version) != "" {
+			warnings = slices.Concat(warnings, []operation.Fault(invalid))
+		} else if len(invalid) > 0 {
+			errs = append(errs, invalid)
+		}
+		for _, w := range warnings {
+			s.cfg.Logger.Warn("check this operation file", "warning", w.String())
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // checkOperatorRemains refuses to remove the last operator, as an empty or missing file would.

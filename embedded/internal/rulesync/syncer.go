@@ -31,6 +31,8 @@ type Config struct {
 	Server    Server
 	JetStream jetstream.JetStream
 	Replicas  int
+	// Secret returns the value of an operation's secret on this node.
+	Secret func(name string) (string, bool)
 	// ReloadTLS reloads the node's certificate.
 	ReloadTLS func() error
 	// ReopenWithLimits opens the ledger again with new limits, which is the only way to change them

@@ -1,0 +1,163 @@
+package embedded
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// nodeHeld is the verb by which a standby asks the leader why effects are waiting.
+const nodeHeld wire.NodeVerb = "held"
+
+// heldTimeout limits how long that request can delay a reply.
+const heldTimeout = 500 * time.Millisecond
+
+type heldRequest struct {
+	Effects []events.EffectID `json:"effects,omitempty"`
+	Backlog bool              `json:"backlog,omitzero"`
+}
+
+type heldReply struct {
+	Effects map[events.EffectID]wire.Held `json:"effects,omitempty"`
+	Backlog []wire.Held                   `json:"backlog,omitempty"`
+}
+
+// heldReasons adds to replies why admitted effects are waiting. The reasons are not in the log, and
+// only the leader queues the effects of paced operations, so a standby asks the leader.
+type heldReasons struct {
+	dispatcher interface {
+		HeldBy(events.EffectID) (wire.Held, bool)
+		Backlog() []wire.Held
+	}
+	hasWriter func() bool
+	conn      *nats.Conn
+	subject   string
+	logger    *slog.Logger
+}
+
+// annotate is the step that adds the reasons to effects, lists of effects and the ledger's status.
+func (h *heldReasons) annotate(next endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := next(ctx, r)
+		switch v := reply.(type) {
+		case *wire.Effect:
+			reply = h.withReason(ctx, v)
+		case *wire.List[*wire.Effect]:
+			h.addReasons(ctx, v.Items)
+		case *wire.Status:
+			h.addBacklog(ctx, v)
+		}
+		if refusal != nil && refusal.Effect != nil { // for example, after a wait has timed out
+			copied := *refusal
+			copied.Effect = h.withReason(ctx, refusal.Effect)
+			refusal = &copied
+		}
+		return reply, refusal
+	}
+}
+
+func (h *heldReasons) withReason(ctx context.Context, view *wire.Effect) *wire.Effect {
+	one := []*wire.Effect{view}
+	h.addReasons(ctx, one)
+	return one[0]
+}
+
+// addReasons replaces each waiting effect in views by a copy, because callers can share a view.
+func (h *heldReasons) addReasons(ctx context.Context, views []*wire.Effect) {
+	var request heldRequest
+	for _, v := range views {
+		if v != nil && v.State == wire.StateAdmitted {
+			request.Effects = append(request.Effects, v.EffectID)
+		}
+	}
+	if len(request.Effects) == 0 {
+		return
+	}
+	reasons := h.lookUp(ctx, request).Effects
+	for i, v := range views {
+		if held, ok := reasons[v.EffectID]; ok && v.State == wire.StateAdmitted {
+			copied := *v
+			copied.HeldBy, copied.HeldUntil, copied.HeldDetail = held.HeldBy, held.Until, held.Detail
+			views[i] = &copied
+		}
+	}
+}
+
+func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
+	if status.Effects[wire.StateAdmitted] == 0 {
+		return
+	}
+	status.Held = h.lookUp(ctx, heldRequest{Backlog: true}).Backlog
+	for _, held := range status.Held {
+		if held.HeldBy == wire.HeldByUnreachable {
+			status.Warnings = append(status.Warnings, fmt.Sprintf("cannot connect to the service of %s, so its effects wait until they expire: %s",
+				held.Operation, strings.ReplaceAll(held.Detail, "\n", " ")))
+		}
+	}
+}
+
+// lookUp returns the reasons that this node and the leader know. If the leader does not reply in
+// time, its reasons are missing.
+func (h *heldReasons) lookUp(ctx context.Context, request heldRequest) heldReply {
+	reply := h.local(request)
+	if h.hasWriter() {
+		return reply
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), heldTimeout)
+	defer cancel()
+	var leader heldReply
+	msg, err := h.conn.RequestWithContext(ctx, h.subject, events.CanonicalOf(request))
+	if err != nil || json.Unmarshal(msg.Data, &leader) != nil {
+		return reply
+	}
+	maps.Copy(reply.Effects, leader.Effects)
+	for _, held := range leader.Backlog {
+		same := func(own wire.Held) bool { return own.Operation == held.Operation && own.HeldBy == held.HeldBy }
+		if i := slices.IndexFunc(reply.Backlog, same); i >= 0 {
+			reply.Backlog[i].Effects += held.Effects
+		} else {
+			reply.Backlog = append(reply.Backlog, held)
+		}
+	}
+	return reply
+}
+
+func (h *heldReasons) local(request heldRequest) heldReply {
+	reply := heldReply{Effects: map[events.EffectID]wire.Held{}}
+	for _, id := range request.Effects {
+		if held, ok := h.dispatcher.HeldBy(id); ok {
+			reply.Effects[id] = held
+		}
+	}
+	if request.Backlog {
+		reply.Backlog = h.dispatcher.Backlog()
+	}
+	return reply
+}
+
+// serveStandbys replies to the requests of standbys until ctx is canceled. Only the leader runs it.
+func (h *heldReasons) serveStandbys(ctx context.Context) {
+	sub, err := h.conn.Subscribe(h.subject, func(msg *nats.Msg) {
+		var request heldRequest
+		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) && json.Unmarshal(msg.Data, &request) == nil {
+			_ = msg.Respond(events.CanonicalOf(h.local(request))) // the standby replies without it
+		}
+	})
+	if err != nil {
+		h.logger.Warn("cannot report to standbys why effects are waiting", "error", err)
+		return
+	}
+	<-ctx.Done()
+	_ = sub.Unsubscribe() // it fails only on a closed connection
+}

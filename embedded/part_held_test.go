@@ -1,0 +1,70 @@
+package embedded
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// waitingEffects is a dispatcher in which the given effects wait.
+type waitingEffects map[events.EffectID]wire.Held
+
+func (w waitingEffects) HeldBy(id events.EffectID) (wire.Held, bool) { h, ok := w[id]; return h, ok }
+func (w waitingEffects) Backlog() []wire.Held                        { return slices.Collect(maps.Values(w)) }
+
+// A standby reports why effects wait on the leader, and does not modify the views that it shares.
+func TestHeldReasonsOnAStandby(t *testing.T) {
+	t.Parallel()
+	n, _ := leads(t, newLedger(t))
+	unreachable := wire.Held{Operation: "charge", HeldBy: wire.HeldByUnreachable, Effects: 1, Until: rehearsal.Start, Detail: "connection refused"}
+	leader, standby := *n.held, *n.held
+	leader.dispatcher = waitingEffects{"far": unreachable}
+	standby.dispatcher = waitingEffects{"near": {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
+	standby.hasWriter = func() bool { return false }
+	annotated := func(reply any, refusal *wire.Error) (any, *wire.Error) {
+		return standby.annotate(func(context.Context, endpoint.Request) (any, *wire.Error) { return reply, refusal })(t.Context(), endpoint.Request{})
+	}
+	far, near := &wire.Effect{EffectID: "far", State: wire.StateAdmitted}, &wire.Effect{EffectID: "near", State: wire.StateAdmitted}
+	if reply, _ := annotated(near, nil); reply.(*wire.Effect).HeldBy != wire.HeldByConcurrency {
+		t.Errorf("without a leader, the standby's own reason is missing: %+v", reply)
+	}
+
+	n.spawn(t.Context(), leader.serveStandbys)
+	for name, hasReason := range map[string]func() bool{
+		"effect": func() bool {
+			reply, _ := annotated(far, nil)
+			e := reply.(*wire.Effect)
+			return e.HeldBy == unreachable.HeldBy && e.HeldUntil == unreachable.Until && e.HeldDetail == unreachable.Detail
+		},
+		"refusal": func() bool {
+			_, refusal := annotated(nil, &wire.Error{Code: wire.WaitTimeout, Effect: far})
+			return refusal.Effect.HeldBy == unreachable.HeldBy
+		},
+		"list": func() bool {
+			list := &wire.List[*wire.Effect]{Items: []*wire.Effect{far, near}}
+			_, refusal := annotated(list, nil)
+			return refusal == nil && list.Items[0].HeldBy == unreachable.HeldBy && list.Items[1].HeldBy == wire.HeldByConcurrency
+		},
+		"status": func() bool {
+			status := &wire.Status{Effects: map[wire.State]int64{wire.StateAdmitted: 2}}
+			_, refusal := annotated(status, nil)
+			return refusal == nil && len(status.Held) == 2 && len(status.Warnings) == 1
+		},
+	} {
+		// The leader subscribes in the background, and its reasons are best effort.
+		if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, hasReason) {
+			t.Fatalf("%s: the leader's reason is missing", name)
+		}
+	}
+	if far.HeldBy != "" || near.HeldBy != "" {
+		t.Error("a shared view was modified")
+	}
+}
