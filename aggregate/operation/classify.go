@@ -3,7 +3,6 @@ package operation
 import (
 	"fmt"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
@@ -93,7 +92,7 @@ func (c *Contract) ClassifyQuery(r Response, in Input) (Verdict, bool) {
 
 // match returns the verdict of the first rule that matches the response in v.
 func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
-	scrubber := sync.OnceValue(func() *Scrubber { return c.Scrubber(v.Input, v.response.Tokens...) })
+	scrubber := func(limit int) *Scrubber { return c.scrubberWithin(limit, v.Input, v.response.Tokens) }
 	nameless, lacks := "", ""
 	for i := range rules {
 		verdict, ok := rules[i].read(v, scrubber)
@@ -112,7 +111,7 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 
 // read returns false if the rule does not match or cannot be evaluated (O6). Cost and result are
 // not part of the match, because an invalid value does not undo what happened.
-func (r *rule) read(v *scope, scrubber func() *Scrubber) (Verdict, bool) {
+func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	match, err := r.when.eval(v)
 	if err != nil && v.response.isSuccess() && r.when.reads("response", "xml") {
 		// One child and several have different shapes, so the rule may have missed the effect (O9).
@@ -121,7 +120,7 @@ func (r *rule) read(v *scope, scrubber func() *Scrubber) (Verdict, bool) {
 	if err != nil || match != types.True {
 		return Verdict{}, false
 	}
-	scrub := func(s string) string { return scrubber().Text(s) }
+	scrub := func(s string) string { return scrubber(len(s)).Text(s) }
 	out := Verdict{Rule: r.name, Outcome: r.outcome, Means: r.means, NotFound: r.notFound, Retry: r.retry}
 	named := naming{}
 	if r.providerRef != nil {
@@ -155,12 +154,12 @@ func (r *rule) read(v *scope, scrubber func() *Scrubber) (Verdict, bool) {
 		return Verdict{Nameless: r.name, Lacks: "audit is too long to keep"}, false
 	}
 	if r.result != nil {
-		out.Result, out.ResultError = r.readResult(v, scrubber())
+		out.Result, out.ResultError = r.readResult(v, scrubber)
 	}
 	return out, true
 }
 
-func (r *rule) readResult(v *scope, scrubber *Scrubber) (result events.Raw, problem string) {
+func (r *rule) readResult(v *scope, scrubber func(limit int) *Scrubber) (result events.Raw, problem string) {
 	value, err := r.result.eval(v)
 	if err != nil {
 		return nil, r.name + ".result cannot be computed from the response"
@@ -172,7 +171,8 @@ func (r *rule) readResult(v *scope, scrubber *Scrubber) (result events.Raw, prob
 	if native == nil {
 		return nil, ""
 	}
-	if result = events.CanonicalOf(scrubber.value(native)); len(result) > events.MaxResult {
+	native = scrubber(len(events.CanonicalOf(native))).value(native)
+	if result = events.CanonicalOf(native); len(result) > events.MaxResult {
 		return nil, fmt.Sprintf("%s.result is larger than %d bytes", r.name, events.MaxResult)
 	}
 	return result, ""

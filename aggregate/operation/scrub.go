@@ -23,6 +23,7 @@ type Scrubber struct {
 	needles map[string]needle
 	lengths map[string][]int // lengths of the needles by their first minSecret bytes, longest first
 	filter  [64]uint64       // bit set over prefixHash, which saves most lookups in lengths
+	limit   int              // see scrubberWithin
 }
 
 // A needle is one spelling of a secret.
@@ -35,7 +36,13 @@ type needle struct {
 // Scrubber returns a scrubber for the contract's secrets, for tokens and, if the payload is
 // protected, for its hidden fields.
 func (c *Contract) Scrubber(in Input, tokens ...string) *Scrubber {
-	s := &Scrubber{}
+	return c.scrubberWithin(0, in, tokens)
+}
+
+// scrubberWithin returns a scrubber for texts of at most limit bytes, or for any text if limit is 0.
+// It leaves out what cannot occur in them, which spares every send the indexing of its PEM secrets.
+func (c *Contract) scrubberWithin(limit int, in Input, tokens []string) *Scrubber {
+	s := &Scrubber{limit: limit}
 	if in.Secret != nil {
 		for _, name := range c.Secrets {
 			if value, ok := in.Secret(name); ok {
@@ -76,6 +83,10 @@ var urlSafe = strings.NewReplacer("+", "-", "/", "_")
 
 func (s *Scrubber) add(value, placeholder string) {
 	if len(value) < minSecret {
+		return
+	}
+	// No needle is shorter than this. The factor allows for the few entities that grow when decoded.
+	if shortest := min(len(strings.TrimSpace(value)), maxNeedle); s.limit > 0 && shortest > s.limit*3/2 {
 		return
 	}
 	// A server trims a header value, and a form has + for a space.

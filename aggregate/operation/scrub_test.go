@@ -186,6 +186,19 @@ outcomes:
 	}
 }
 
+// Classify leaves out secrets that are too long for a text, but no secret that fits.
+func TestClassifyScrubsSecretsOfAnyLength(t *testing.T) {
+	c := mustPropose(t, post("", "secrets: [S]\noutcomes: [{when: 'true', outcome: failed, provider_ref: response.text, result: response.text}]"))
+	for _, length := range []int{minSecret, 40, maxNeedle, 2000} {
+		secret := strings.Repeat("k", length)
+		in := Input{Secret: Held{"S": secret + strings.Repeat(" ", 50)}.Value}
+		v, _ := c.Classify(Response{Body: []byte(secret[:min(length, maxNeedle)])}, in)
+		if v.ProviderRef != "[secret S]" || string(v.Result) != `"[secret S]"` {
+			t.Errorf("%d bytes: got %q, %s", length, v.ProviderRef, v.Result)
+		}
+	}
+}
+
 func FuzzScrub(f *testing.F) {
 	f.Add("before %4", "s3cret/+", `\u00 &#x after`)
 	f.Add("\\", "\n\n\nab", "\r")
