@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -133,7 +134,7 @@ func nodeURL(t *testing.T, dir string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := runningOn(h)
+	n, err := connect.Node(h)
 	if err != nil {
 		t.Fatal(err)
 	}

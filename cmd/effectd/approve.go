@@ -13,7 +13,9 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
-	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -31,7 +33,7 @@ func (c *approveCmd) Run(e *env) error {
 // key stays here: only the signatures are sent.
 type signing struct {
 	target
-	which
+	effectRef
 	Further []string `arg:"" optional:"" help:"Further effects, to decide about in the same way."`
 	Yes     bool     `short:"y" help:"Sign without asking."`
 }
@@ -47,15 +49,15 @@ type offer struct {
 
 // decide shows all that is to be signed, asks once, then signs and sends each by itself.
 func (c *signing) decide(e *env, decision string, offered func(wire.Pending) string, send sender) error {
-	return c.callAs(e, events.RoleApprover, func(who identity, l *client.Client) error {
-		all := []which{c.which}
+	return c.callAs(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
+		all := []effectRef{c.effectRef}
 		for _, id := range c.Further {
-			all = append(all, which{Effect: id})
+			all = append(all, effectRef{Effect: id})
 		}
 		var offers []offer
 		var faults []error
 		for _, one := range all {
-			o, err := one.offered(e, l, events.ActorOf(who.tenant, who.principal), decision, offered)
+			o, err := one.offered(e, l, events.ActorOf(who.Tenant, who.Principal), decision, offered)
 			if err != nil {
 				faults = append(faults, err)
 			} else if o != nil {
@@ -68,7 +70,7 @@ func (c *signing) decide(e *env, decision string, offered func(wire.Pending) str
 			}
 		}
 		for _, o := range offers {
-			signed, err := who.sign(o.statement.Text())
+			signed, err := who.Sign(o.statement.Text())
 			if err != nil {
 				return err
 			}
@@ -82,7 +84,7 @@ func (c *signing) decide(e *env, decision string, offered func(wire.Pending) str
 }
 
 // offered is the effect with the statement that the ledger offers about it; nil if this was decided already.
-func (w *which) offered(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*offer, error) {
+func (w *effectRef) offered(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*offer, error) {
 	id, err := w.id(e.ctx, l)
 	if err != nil {
 		return nil, err
@@ -96,7 +98,7 @@ func (w *which) offered(e *env, l *client.Client, approver events.Actor, decisio
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver {
-		return nil, hint(fmt.Errorf("the ledger offers a statement that is not this decision of %s, so it was not signed", approver), "compare the versions of this program and of the node: effectd ledger status")
+		return nil, clierr.Hint(fmt.Errorf("the ledger offers a statement that is not this decision of %s, so it was not signed", approver), "compare the versions of this program and of the node: effectd ledger status")
 	}
 	return &offer{list.Pending[0], s}, nil
 }
@@ -114,20 +116,6 @@ func (e *env) failed(faults []error) error {
 		worst = max(worst, e.fail(err))
 	}
 	return exit(worst)
-}
-
-// sign signs a text with the key that the identity connects with.
-func (i identity) sign(text string) (policy.Signed, error) {
-	key, err := home.LoadKey(i.seedFile)
-	if err != nil {
-		return policy.Signed{}, err
-	}
-	defer key.Wipe() // also what Seed returns
-	seed, err := key.Seed()
-	if err != nil {
-		return policy.Signed{}, fmt.Errorf("sign: %w", err)
-	}
-	return policy.Sign(seed, text)
 }
 
 // agreed shows what is to be signed, on standard error (M3), and asks for a yes
@@ -153,7 +141,7 @@ func (e *env) agreed(yes bool, show func(*page)) error {
 	case "y", "yes":
 		return nil
 	}
-	return hint(errors.New("nothing was signed"), "answer yes, or give --yes")
+	return clierr.Hint(errors.New("nothing was signed"), "answer yes, or give --yes")
 }
 
 // terminal reports whether a person may be there to answer. The null device is a
@@ -189,7 +177,7 @@ func offersPage(p *page, all []offer, now time.Time) {
 // ledger tells about the effect.
 func statementPage(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
 	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
-	p.field("asked", fieldWords(x.Exposed))
+	p.field("asked", display.Fields(x.Exposed))
 	p.field("asked by", string(x.Principal))
 	p.field("on behalf of", x.Subject)
 	for _, r := range x.References {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/chaos"
 	"github.com/effectd/effectd/embedded/home"
@@ -122,7 +124,7 @@ func (c *chaosCmd) options(e *env) (o chaos.Options, err error) {
 		}
 	}
 	if err := o.Validate(); err != nil {
-		return o, &usage{err.Error(), "effectd chaos --help"}
+		return o, clierr.Usage(err.Error(), "effectd chaos --help")
 	}
 	return o, nil
 }
@@ -172,7 +174,7 @@ func chaosPage(p *page, r *chaos.Report, signer string) {
 	p.field("budget leaked", cmp.Or(amountsText(r.Leaked), "0"))
 	p.field("log", fmt.Sprintf("%s audited, %s", count(r.Entries, "entry", "entries"), count(r.Violations, "violation", "violations")))
 	if r.First != nil {
-		p.field("first violation", findingWords(r.First))
+		p.field("first violation", display.Finding(r.First))
 	}
 	p.field("signed by", signer)
 }

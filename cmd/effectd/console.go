@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -38,10 +40,10 @@ func (c *consoleCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	user := events.ActorOf(who.tenant, who.principal)
-	client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: who.trust}}
+	user := events.ActorOf(who.Tenant, who.Principal)
+	client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: who.Trust}}
 	defer client.CloseIdleConnections()
-	url, err := console.Link(e.ctx, client, at, user, func(text string) (policy.Signed, error) { return who.sign(text) })
+	url, err := console.Link(e.ctx, client, at, user, func(text string) (policy.Signed, error) { return who.Sign(text) })
 	if err != nil {
 		return fmt.Errorf("%s as %s: %w", at, user, err)
 	}
@@ -59,10 +61,10 @@ func (c *consoleCmd) Run(e *env) error {
 }
 
 // where is who signs in to which console: the address at which it is asked, and the one that people open.
-func (c *consoleCmd) where() (who identity, at, public string, err error) {
+func (c *consoleCmd) where() (who connect.Identity, at, public string, err error) {
 	t := target{data: c.data, As: c.As, NKey: c.NKey, TLSCA: c.TLSCA}
 	if (c.URL == "") != (c.NKey == "") {
-		return who, "", "", &usage{"--url and --nkey go together", "or name a data directory: --data DIR"}
+		return who, "", "", clierr.Usage("--url and --nkey go together", "or name a data directory: --data DIR")
 	}
 	if c.URL != "" {
 		t.NATS = c.URL // it is not asked: the console is
@@ -77,9 +79,9 @@ func (c *consoleCmd) where() (who identity, at, public string, err error) {
 	if err != nil {
 		return who, "", "", err
 	}
-	node, err := runningOn(h)
+	node, err := connect.Node(h)
 	if err == nil && node.Console == "" {
-		err = hint(errors.New("this node serves no console"), "start it with --console 127.0.0.1:8222")
+		err = clierr.Hint(errors.New("this node serves no console"), "start it with --console 127.0.0.1:8222")
 	}
 	return who, cmp.Or(node.LocalURL, node.Console), node.Console, err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -22,7 +23,7 @@ type diffCmd struct {
 // Validate wants a point to begin with; kong calls it.
 func (c *diffCmd) Validate() error {
 	if c.Projection == (c.From != "") {
-		return &usage{"name the point to begin with, or --projection", ""}
+		return clierr.Usage("name the point to begin with, or --projection", "")
 	}
 	return nil
 }
@@ -55,7 +56,7 @@ func (c *diffCmd) Run(e *env) error {
 		return err
 	}
 	if m[1].Position().Less(m[0].Position()) {
-		return &usage{m[1].Position().String() + " is before " + m[0].Position().String(), "name the earlier point first"}
+		return clierr.Usage(m[1].Position().String()+" is before "+m[0].Position().String(), "name the earlier point first")
 	}
 	d, refusal := replay.Compare(m[0], m[1], c.part())
 	if refusal != nil {

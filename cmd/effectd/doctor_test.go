@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // Contracts end in .yaml or .yml; what else lies among them is named, and is no
@@ -87,29 +86,6 @@ func TestDoctorFindsChangedVersion(t *testing.T) {
 	doctor(1, file+": operation charge version 1 is registered with another contract")
 	write(string(text))
 	doctor(0, "no registered contract was changed")
-}
-
-// A queue that is off while the ledger is not trusted needs no other ledger.
-func TestDoctorOnQueue(t *testing.T) {
-	t.Parallel()
-	off := wire.Intake{Reason: "why"}
-	if d := queued(&off, false); strings.Contains(d.Do, "init") || d.Verdict != "warning" {
-		t.Errorf("%+v", d)
-	}
-	if d := queued(&off, true); !strings.Contains(d.Do, "init") {
-		t.Errorf("%+v", d)
-	}
-}
-
-// A feed that does not go on is named with its reason; one that is merely behind is well.
-func TestDoctorOnFeed(t *testing.T) {
-	t.Parallel()
-	if d := followed(&wire.Feed{Behind: 5, Reason: "why"}); d.Verdict != "warning" || !strings.Contains(d.Says, "5 events behind: why") {
-		t.Errorf("%+v", d)
-	}
-	if d := followed(&wire.Feed{Behind: 5}); d.Verdict != "ok" {
-		t.Errorf("%+v", d)
-	}
 }
 
 // A program that is not the pinned one is named, and the contract that wants it.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -104,7 +105,7 @@ func previewWords(shown events.Raw, read *events.Previewed) string {
 	if read != nil && read.Failed != "" {
 		return "none: " + read.Failed
 	}
-	return fieldWords(shown)
+	return display.Fields(shown)
 }
 
 // costFields shows what is charged or, until that is known, what is held.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -36,7 +37,7 @@ func TestExecutorsOfTheDocuments(t *testing.T) {
 	}
 	serve(t, dir)
 	effectd(t, "task", "open", "shop", "--holder", "main/producer", "--data", dir).want(t, 0)
-	var node running
+	var node nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &node)
 
 	t.Run("go", func(t *testing.T) {

@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -37,29 +38,10 @@ var exitWords = [...]string{
 	exitUnreachable: "the ledger cannot be reached, or is not trusted: effectd doctor",
 }
 
-// usage is a fault in the command line, with a hint how to correct it.
-type usage struct{ what, hint string }
-
-func (u *usage) Error() string { return u.what }
-
-// hinted is an error with what to do next.
-type hinted struct {
-	err  error
-	next string
-}
-
-func (h *hinted) Error() string { return h.err.Error() }
-func (h *hinted) Unwrap() error { return h.err }
-
-// hint adds what to do next to an error.
-func hint(err error, format string, args ...any) error {
-	return &hinted{err, fmt.Sprintf(format, args...)}
-}
-
 // fail prints an error and returns the exit code; nil is done.
 func (e *env) fail(err error) int {
 	var done exit
-	var bad *usage
+	var bad *clierr.UsageError
 	switch {
 	case err == nil:
 		return int(exitDone)
@@ -67,9 +49,9 @@ func (e *env) fail(err error) int {
 		return int(done)
 	case errors.As(err, &bad):
 		if e.json {
-			e.object(wire.ErrorReply{Error: wire.NewError(codeUsage, bad.what)})
+			e.object(wire.ErrorReply{Error: wire.NewError(codeUsage, bad.What)})
 		}
-		e.note("effectd: %s\n  → %s", bad.what, bad.hint)
+		e.note("effectd: %s\n  → %s", bad.What, bad.Next)
 		return int(exitUsage)
 	}
 	refusal, code := classify(err)
@@ -94,7 +76,7 @@ func classify(err error) (*wire.Error, exit) {
 		return wire.NewError(wire.Forbidden, err.Error()), exitRefused
 	case errors.Is(err, errMayBeDone):
 		return wire.NewError(wire.CommitUnknown, err.Error()), exitUnknown
-	case errors.Is(err, client.ErrUnreachable), errors.Is(err, errNotRunning), errors.Is(err, eventlog.ErrUnavailable) && !errors.Is(err, context.Canceled):
+	case errors.Is(err, client.ErrUnreachable), errors.Is(err, connect.ErrNotRunning), errors.Is(err, eventlog.ErrUnavailable) && !errors.Is(err, context.Canceled):
 		return wire.NewError(wire.LedgerUnavailable, err.Error()), exitUnreachable
 	case errors.Is(err, context.Canceled):
 		return wire.NewError(codeFailed, "interrupted"), exitRefused
@@ -199,12 +181,6 @@ var advice = map[wire.Code]string{
 	wire.ReconciliationUnsupported: "state what is proven: effectd settle EFFECT; or accept the risk: effectd acknowledge EFFECT",
 }
 
-// startNewer is what to do about what a later version has written.
-const startNewer = "use that version for it: this one is " + embedded.Version
-
-// nameDirectory is what to do about a directory without a ledger: most likely it was mistyped.
-const nameDirectory = "name the directory of the ledger: --data DIR, or EFFECTD_DATA"
-
 // ended are the codes that say that what an effect was allowed by has ended.
 var ended = map[wire.Code]bool{
 	wire.Expired: true, wire.TaskClosed: true, wire.Revoked: true, wire.RunCancelled: true, wire.RunFinished: true, wire.OperationRetired: true,
@@ -228,15 +204,15 @@ func adviceOn(refusal *wire.Error) string {
 }
 
 func adviceFor(err error, refusal *wire.Error) string {
-	var h *hinted
+	var h *clierr.HintError
 	if errors.As(err, &h) {
-		return h.next
+		return h.Next
 	}
 	if errors.Is(err, home.ErrNotLedger) {
 		if strings.Contains(refusal.Message, "effectd init") { // who starts a node may have none yet
-			return "if the ledger is elsewhere, " + nameDirectory
+			return "if the ledger is elsewhere, " + clierr.NameDirectory
 		}
-		return nameDirectory + "; to make a new ledger: effectd init"
+		return clierr.NameDirectory + "; to make a new ledger: effectd init"
 	}
 	if errors.Is(err, home.ErrLocked) {
 		return "stop that process first, or ask it: effectd ledger status"
@@ -249,7 +225,7 @@ func adviceFor(err error, refusal *wire.Error) string {
 		return "the NATS server does not know this user so: effectd doctor; with --nkey, --as TENANT/NAME must name the user of the key"
 	}
 	if eventlog.SaysNewer(refusal.Message) {
-		return startNewer
+		return clierr.StartNewer
 	}
 	return adviceOn(refusal)
 }

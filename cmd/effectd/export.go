@@ -8,6 +8,8 @@ import (
 	"sort"
 
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -50,7 +52,7 @@ func (c *exportCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	defer entries.close()
+	defer entries.Close()
 	if c.Out == "" {
 		return c.write(e, entries, 0, lineWriter{e.out}, &exported{})
 	}
@@ -90,21 +92,21 @@ func (l lineWriter) Write(body []byte) (int, error) {
 }
 
 // goOn finds the entry that an existing file lacks, if it is of this very log.
-func (c *exportCmd) goOn(e *env, entries *entries, file *archive.Writer) (uint64, error) {
+func (c *exportCmd) goOn(e *env, entries *logsource.Entries, file *archive.Writer) (uint64, error) {
 	has := file.Last()
 	if has.Seq == 0 {
 		return 0, nil
 	}
 	var first, same events.Stored
-	err := entries.at(e.ctx, 0, func(s events.Stored) { first = s })
+	err := entries.At(e.ctx, 0, func(s events.Stored) { first = s })
 	if err == nil && first.LedgerID != has.LedgerID {
-		err = hint(fmt.Errorf("--out: %s is of another ledger", c.Out), "name another file")
+		err = clierr.Hint(fmt.Errorf("--out: %s is of another ledger", c.Out), "name another file")
 	}
 	if err == nil {
-		err = entries.at(e.ctx, has.Seq, func(s events.Stored) { same = s })
+		err = entries.At(e.ctx, has.Seq, func(s events.Stored) { same = s })
 	}
-	if err == nil && same.Seq == 0 && entries.file != nil {
-		err = hint(&eventlog.Distrust{Seq: has.Seq, Reason: c.Out + " ends with it, and the source ends earlier"}, "read a later copy of the log, or name another file")
+	if err == nil && same.Seq == 0 && entries.File != nil {
+		err = clierr.Hint(&eventlog.Distrust{Seq: has.Seq, Reason: c.Out + " ends with it, and the source ends earlier"}, "read a later copy of the log, or name another file")
 	}
 	if err == nil && same.SHA256 != has.SHA256 {
 		err = &eventlog.Distrust{Seq: has.Seq, Reason: "it is not the one that " + c.Out + " ends with"}
@@ -116,7 +118,7 @@ func (c *exportCmd) goOn(e *env, entries *entries, file *archive.Writer) (uint64
 }
 
 // write writes what was asked for, from a sequence on.
-func (c *exportCmd) write(e *env, entries *entries, from uint64, out io.Writer, done *exported) error {
+func (c *exportCmd) write(e *env, entries *logsource.Entries, from uint64, out io.Writer, done *exported) error {
 	bars := newProgress(e.err)
 	defer bars.end()
 	start, err := c.start(e, entries)
@@ -124,12 +126,12 @@ func (c *exportCmd) write(e *env, entries *entries, from uint64, out io.Writer, 
 		return err
 	}
 	if from > 0 && start > from {
-		return &usage{fmt.Sprintf("--from: %s ends before entry %d: what is between would be missing", c.Out, from), "leave --from away, or name another file"}
+		return clierr.Usage(fmt.Sprintf("--from: %s ends before entry %d: what is between would be missing", c.Out, from), "leave --from away, or name another file")
 	}
-	return entries.each(e.ctx, max(from, start), func(n, total uint64) { bars.step("export", n, total) }, func(s events.Stored) error {
+	return entries.Each(e.ctx, max(from, start), func(n, total uint64) { bars.step("export", n, total) }, func(s events.Stored) error {
 		switch {
 		case c.until.Compare(&s) > 0:
-			return errEnough
+			return logsource.ErrEnough
 		case c.From != "" && c.from.Compare(&s) < 0 || !c.wants(&s):
 			return nil
 		}
@@ -150,11 +152,11 @@ func (c *exportCmd) wants(s *events.Stored) bool {
 
 // start is the first entry to read: a log is asked for the one of a time, a file is
 // read through.
-func (c *exportCmd) start(e *env, entries *entries) (uint64, error) {
-	if entries.log == nil || c.From == "" {
+func (c *exportCmd) start(e *env, entries *logsource.Entries) (uint64, error) {
+	if entries.Log == nil || c.From == "" {
 		return c.from.Entry(), nil
 	}
-	return firstAt(e.ctx, entries.log, c.from)
+	return firstAt(e.ctx, entries.Log, c.from)
 }
 
 // firstAt finds the first entry of a log that is at a point or behind it.

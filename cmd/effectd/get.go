@@ -12,7 +12,7 @@ import (
 // getCmd shows one effect. With --wait the exit code speaks of its outcome.
 type getCmd struct {
 	target
-	which
+	effectRef
 	Wait        string        `enum:"none,admitted,terminal" default:"none" placeholder:"none|admitted|terminal" help:"Wait until it is admitted or its end is known (terminal)."`
 	Timeout     time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, for the end 20s)."`
 	MinPosition string        `name:"min-position" placeholder:"SEQ.N" help:"Answer from this position of the log or later."`

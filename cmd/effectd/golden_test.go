@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/cmd/effectd/internal/demo"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -218,11 +219,12 @@ func TestDuration(t *testing.T) {
 func TestFalseClaim(t *testing.T) {
 	t.Parallel()
 	var out, errs bytes.Buffer
-	s := &story{env: &env{out: &out, err: &errs}}
-	reached := false
-	err := s.failed(all(that(s, "one is one", 1, 1), that(s, "one is two", 2, 1), func() error { reached = true; return nil }))
-	if code := s.fail(err); code != int(exitRefused) || reached {
-		t.Errorf("exit code %d, went on: %v", code, reached)
+	e := &env{out: &out, err: &errs}
+	wrong := demo.Claim{Text: "one is two", Want: "2", Got: "1"}
+	demoOutput{e}.Claim(demo.Claim{Text: "one is one", OK: true})
+	demoOutput{e}.Claim(wrong)
+	if code := e.fail(e.demoResult(&demo.FalseClaimError{Claim: wrong})); code != int(exitRefused) {
+		t.Errorf("exit code %d", code)
 	}
 	if want := "   ✓ one is one\n   ✗ one is two\n"; out.String() != want {
 		t.Errorf("stdout %q, want %q", &out, want)

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 func TestMain(m *testing.M) {
@@ -76,7 +78,7 @@ func (testProcess) reloadRequests(data string) (<-chan os.Signal, func()) {
 	return requests, func() { inProcessNodes.CompareAndDelete(data, requests) }
 }
 
-func (testProcess) requestReload(node running) error {
+func (testProcess) requestReload(node nodefile.Info) error {
 	if node.PID != os.Getpid() {
 		return osProcess{}.requestReload(node)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -21,7 +22,7 @@ func TestHintsAreCommands(t *testing.T) {
 	service := withCharge(t, dir)
 	writeTo(t, dir, "policy.cedar", largeNeedApproval)
 	serve(t, dir)
-	var node running
+	var node nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &node)
 	key := func(role string) []string {
 		return []string{"--nats", node.NATSURL, "--nkey", filepath.Join(dir, "keys", role+".nk")}

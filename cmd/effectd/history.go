@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
@@ -16,7 +17,7 @@ import (
 // historyCmd shows the events of one effect with the time between them.
 type historyCmd struct {
 	target
-	which
+	effectRef
 }
 
 // Run implements the command.
@@ -26,13 +27,13 @@ func (c *historyCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		pages, err := history(ctx, l, id)
+		pages, err := connect.History(ctx, l, id)
 		if err != nil {
 			return err
 		}
 		return e.history(pages)
 	})
-	if errors.Is(err, errNotRunning) {
+	if errors.Is(err, connect.ErrNotRunning) {
 		return c.stored(e)
 	}
 	return err
@@ -128,22 +129,6 @@ func (c *historyCmd) find(e *env) (id events.EffectID, err error) {
 		return "", err
 	}
 	return id, nil // history says what is damaged
-}
-
-// history reads every page of an effect's events.
-func history(ctx context.Context, l *client.Client, id events.EffectID) ([]wire.History, error) {
-	var pages []wire.History
-	for r := (wire.HistoryRequest{EffectID: id}); ; {
-		h, err := client.Call[wire.HistoryRequest, wire.History](ctx, l, wire.EffectHistory, r)
-		if err != nil {
-			return nil, err
-		}
-		pages = append(pages, h)
-		if h.Cursor == "" {
-			return pages, nil
-		}
-		r.Cursor = h.Cursor
-	}
 }
 
 // step is an event of a timeline.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -22,7 +23,7 @@ type initCmd struct {
 // Validate wants a key only for an external server; kong calls it.
 func (c *initCmd) Validate() error {
 	if c.NATS == "" && c.NKey != "" {
-		return &usage{"--nkey goes with --nats", "effectd init --help"}
+		return clierr.Usage("--nkey goes with --nats", "effectd init --help")
 	}
 	return nil
 }
@@ -80,19 +81,19 @@ func (c *initCmd) hint(err error) error {
 	replicas := fmt.Sprintf("replicas: 1 in %s/effectd.yaml", c.Data)
 	switch {
 	case errors.Is(err, embedded.ErrServer), errors.Is(err, eventlog.ErrUnavailable):
-		return hint(err, `the keys are made, and stay; have the server know them, and run the same again:
+		return clierr.Hint(err, `the keys are made, and stay; have the server know them, and run the same again:
       effectd nats-config --data %s%s --store STREAMS-DIR > effectd.conf
       nats-server -c effectd.conf
       %s
     a server that is no cluster keeps one copy of the log: first set %s`, shellWord(c.Data), key, again, replicas)
 	case errors.Is(err, embedded.ErrReplicas):
-		return hint(err, `use a cluster of at least as many servers; or, if one copy is enough, set %s; then run the same again:
+		return clierr.Hint(err, `use a cluster of at least as many servers; or, if one copy is enough, set %s; then run the same again:
       %s`, replicas, again)
 	case errors.Is(err, embedded.ErrPayload):
-		return hint(err, `then reload the servers, and run the same again:
+		return clierr.Hint(err, `then reload the servers, and run the same again:
       %s`, again)
 	case errors.Is(err, eventlog.ErrExists):
-		return hint(err, "another ledger is on that account of the server, or was: use an account or a server of its own; nothing was changed")
+		return clierr.Hint(err, "another ledger is on that account of the server, or was: use an account or a server of its own; nothing was changed")
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -22,7 +23,7 @@ func (c *joinCmd) Run(e *env) error {
 	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, Progress: bars.step})
 	bars.end()
 	if errors.Is(err, eventlog.ErrUntrusted) {
-		return hint(err, "something is wrong with the log: nothing was made here; see what, in the directory of a node that is there: effectd verify")
+		return clierr.Hint(err, "something is wrong with the log: nothing was made here; see what, in the directory of a node that is there: effectd verify")
 	}
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )
@@ -45,9 +46,9 @@ func (c *keysShowCmd) Run(e *env) error {
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	case c.Ledger && h.Joined():
-		return hint(err, "this node joined the ledger: ask on the one that init made, or copy its file")
+		return clierr.Hint(err, "this node joined the ledger: ask on the one that init made, or copy its file")
 	case c.Ledger:
-		return hint(err, "it is made when the node starts for the first time: effectd serve")
+		return clierr.Hint(err, "it is made when the node starts for the first time: effectd serve")
 	}
 	if c.Ledger {
 		e.show(keys.Ledger, func(p *page) { p.line(keys.Ledger) })

@@ -6,9 +6,12 @@ import (
 	"log/slog"
 	"os"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // keysRotateCmd changes one of the ledger's own keys.
@@ -38,16 +41,16 @@ func (c *keysRotateCmd) Run(e *env) error {
 		changed, next, err = c.ledger(e, h)
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		return hint(err, "do it on the node that has the key, after its first start")
+		return clierr.Hint(err, "do it on the node that has the key, after its first start")
 	}
 	if err != nil {
 		return err
 	}
 	known := false
 	if changed.PublicKey != "" && changed.Key != events.KeyOfLedger {
-		node, err := e.reloaded(h, func(running) bool { return true })
-		if known = err == nil || node.Refused != ""; !known && !errors.Is(err, errNotRunning) {
-			return hint(err, "the key is changed; the node uses it from its next start on")
+		node, err := e.reloaded(h, func(nodefile.Info) bool { return true })
+		if known = err == nil || node.Refused != ""; !known && !errors.Is(err, connect.ErrNotRunning) {
+			return clierr.Hint(err, "the key is changed; the node uses it from its next start on")
 		}
 	}
 	e.show(struct {
@@ -104,10 +107,10 @@ func (c *keysRotateCmd) ledger(e *env, h *home.Home) (changed events.KeyChanged,
 // a node nobody says where the server is.
 func (c *keysRotateCmd) letIn(e *env, h *home.Home, next string) error {
 	if _, err := os.Stat(next); errors.Is(err, os.ErrNotExist) {
-		return hint(errors.New("no key waits to take the place of the present one"), "make it first: effectd keys rotate ledger")
+		return clierr.Hint(errors.New("no key waits to take the place of the present one"), "make it first: effectd keys rotate ledger")
 	}
-	node, err := runningOn(h)
-	if errors.Is(err, errNotRunning) || err == nil && !node.External {
+	node, err := connect.Node(h)
+	if errors.Is(err, connect.ErrNotRunning) || err == nil && !node.External {
 		return nil
 	}
 	if err != nil {
@@ -115,7 +118,7 @@ func (c *keysRotateCmd) letIn(e *env, h *home.Home, next string) error {
 	}
 	err = embedded.LetsIn(e.ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		return hint(fmt.Errorf("with the new key: %w", err), "first have the NATS servers load effectd nats-config again, which lets in both keys")
+		return clierr.Hint(fmt.Errorf("with the new key: %w", err), "first have the NATS servers load effectd nats-config again, which lets in both keys")
 	}
 	return nil
 }

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -51,21 +54,7 @@ func (c *ledgerStatusCmd) olderFiles(s *wire.Status) []string {
 	if c.NATS != "" || err != nil || !h.HoldsFiles() {
 		return nil
 	}
-	return olderFiles(h, s)
-}
-
-func olderFiles(h *home.Home, s *wire.Status) (older []string) {
-	b, err := h.Basis()
-	if err != nil {
-		return []string{err.Error()}
-	}
-	if loaded := b.Users.Number; 0 < loaded && loaded < s.UsersRevision {
-		older = append(older, olderWords(h.UsersFile(), loaded, s.UsersRevision))
-	}
-	if loaded := b.Policy.Number; 0 < loaded && loaded < s.PolicyRevision {
-		older = append(older, olderWords(h.PolicyFile(), loaded, s.PolicyRevision))
-	}
-	return older
+	return datadir.OutdatedFiles(h, s)
 }
 
 // storeWords says how the log is kept.
@@ -81,7 +70,7 @@ func statusPage(p *page, s *wire.Status) {
 	p.field("ledger", string(s.LedgerID))
 	trusted := "yes"
 	if s.Newer {
-		trusted = "read only: " + s.Reason + "; " + startNewer
+		trusted = "read only: " + s.Reason + "; " + clierr.StartNewer
 	} else if !s.Trusted {
 		trusted = "NO: " + s.Reason
 	}
@@ -99,9 +88,9 @@ func statusPage(p *page, s *wire.Status) {
 	for _, h := range s.Held {
 		p.field("held", count(h.Effects, "effect", "effects")+" of "+string(h.Operation)+" by "+heldWords(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
 	}
-	p.field("intake", intakeWords(&s.Intake))
-	p.field("signed", headsWords(&s.Heads))
-	p.field("feed", feedWords(&s.Feed))
+	p.field("intake", display.Intake(&s.Intake))
+	p.field("signed", display.Heads(&s.Heads))
+	p.field("feed", display.Feed(&s.Feed))
 	p.field("position", s.Position.String())
 	if s.Store.Kind != "" {
 		p.field("store", storeWords(s.Store))
@@ -119,42 +108,6 @@ func statusPage(p *page, s *wire.Status) {
 			p.field(string(state), number(n))
 		}
 	}
-}
-
-// headsWords says how far the log is signed.
-func headsWords(h *wire.Heads) string {
-	says := "nothing yet"
-	if h.Size > 0 {
-		says = "up to " + h.Position.String()
-	}
-	if !h.Signing {
-		says += "; none now: " + h.Reason
-	}
-	return says
-}
-
-// intakeWords says how the queue of requests stands.
-func intakeWords(i *wire.Intake) string {
-	says := "off: " + i.Reason
-	if i.Serving {
-		says = number(int64(i.Waiting)) + " waiting"
-	}
-	if i.DenialsDropped > 0 {
-		says += "; " + number(int64(i.DenialsDropped)) + " denials not kept"
-	}
-	return says
-}
-
-// feedWords says how the feed stands.
-func feedWords(f *wire.Feed) string {
-	says := "has every event"
-	if f.Behind > 0 {
-		says = number(int64(f.Behind)) + " events behind"
-	}
-	if f.Reason != "" {
-		says += ": " + f.Reason
-	}
-	return says
 }
 
 // ledgerConfirmCmd lets writes go on after the wall clock stepped.
@@ -197,7 +150,7 @@ func (c *ledgerUpgradeCmd) Run(e *env) error {
 		return nil
 	})
 	if errors.Is(err, client.ErrDenied) {
-		return hint(err, "act as an operator; if the server has the configuration that an earlier version printed, print it again and have the server load it: effectd nats-config")
+		return clierr.Hint(err, "act as an operator; if the server has the configuration that an earlier version printed, print it again and have the server load it: effectd nats-config")
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -51,7 +52,7 @@ func (c *ledgerPlaceCmd) Run(e *env) error {
 		return e.damaged(damage)
 	}
 	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show}
-	node, err := runningOn(h)
+	node, err := connect.Node(h)
 	if err == nil {
 		o.Config, o.External = node.Config, node.External
 	}
@@ -75,17 +76,17 @@ func (c *ledgerPlaceCmd) Run(e *env) error {
 
 // placeTaken has the running node go on, and waits until it does.
 func (e *env) placeTaken(h *home.Home) error {
-	node, err := runningOn(h)
+	node, err := connect.Node(h)
 	if err == nil {
 		err = e.hangUp(h, node)
 	}
-	if errors.Is(err, errNotRunning) {
+	if errors.Is(err, connect.ErrNotRunning) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, reloadTime)
 	defer cancel()
 	for {
-		if node, readErr := runningOn(h); err == nil && readErr == nil && !node.Waits && (node.External || !h.Unsaid()) {
+		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && (node.External || !h.Unsaid()) {
 			return nil
 		}
 		select {
@@ -94,7 +95,7 @@ func (e *env) placeTaken(h *home.Home) error {
 		case <-time.After(50 * time.Millisecond):
 		}
 		if err != nil { // it was starting
-			if node, err = runningOn(h); err == nil {
+			if node, err = connect.Node(h); err == nil {
 				err = e.hangUp(h, node)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 )
@@ -70,7 +71,7 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 			code = exited
 		}
 		if bare {
-			code = e.fail(&usage{"name a command", "to see what it does: effectd demo"})
+			code = e.fail(clierr.Usage("name a command", "to see what it does: effectd demo"))
 		}
 	}()
 	chosen, err := parser.Parse(args)
@@ -102,18 +103,18 @@ func asAsked(args []string) []string {
 }
 
 func usageOf(err error) error {
-	hint := "effectd --help"
+	next := "effectd --help"
 	var parse *kong.ParseError
 	if errors.As(err, &parse) && parse.Context != nil && parse.Context.Selected() != nil {
-		hint = parse.Context.Selected().FullPath() + " --help"
+		next = parse.Context.Selected().FullPath() + " --help"
 	}
 	what := err.Error()
-	var bad *usage // of a Validate: without the path that kong puts before it
+	var bad *clierr.UsageError // of a Validate: without the path that kong puts before it
 	if errors.As(err, &bad) {
-		what = bad.what
+		what = bad.What
 	}
 	if is := events.Lookalike(what); is != "" {
 		what += "; " + is
 	}
-	return &usage{what: what, hint: hint}
+	return clierr.Usage(what, next)
 }

@@ -6,6 +6,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client/mcp"
@@ -30,7 +31,7 @@ func (c *mcpCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	ledger, err := who.dial(who.lasting()...)
+	ledger, err := who.Dial(who.ReconnectOptions()...)
 	if err != nil {
 		return err
 	}
@@ -41,12 +42,12 @@ func (c *mcpCmd) Run(e *env) error {
 	}
 	run := events.RunID(c.RunID)
 	if run == "" {
-		run = mcp.RunOf(who.principal, events.TaskID(c.Task))
+		run = mcp.RunOf(who.Principal, events.TaskID(c.Task))
 	}
 	server, err := mcp.New(mcp.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, Profile: c.Profile, Version: embedded.Version,
 		Logger: slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: level}))})
 	if err != nil {
-		return &usage{err.Error(), "effectd mcp --help"}
+		return clierr.Usage(err.Error(), "effectd mcp --help")
 	}
 	if err := server.Check(e.ctx); err != nil { // it may be opened yet
 		refusal, _ := classify(err)

@@ -18,9 +18,15 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/client/mcp"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
+
+const agentPolicy = `
+permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
+forbid (principal, action == Action::"commit", resource is Operation) when { context.max_cost has usd_cents && context.max_cost.usd_cents > 500 };
+`
 
 // agentLedger is a served ledger with a payment service, and the task "bills" with 20.00.
 func agentLedger(t *testing.T) (dir string, service *payments.Service) {
@@ -32,9 +38,7 @@ func agentLedgerOn(t *testing.T, serve func(*testing.T, string, ...string) *serv
 	t.Helper()
 	dir = ledgerDir(t)
 	service = withCharge(t, dir)
-	if err := appendTo(filepath.Join(dir, "policy.cedar"), agentPolicy); err != nil {
-		t.Fatal(err)
-	}
+	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + agentPolicy })
 	node := serve(t, dir)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -290,7 +294,7 @@ func TestAgent(t *testing.T) {
 		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: bill("traced", "erin", 1), Meta: sdk.Meta{"traceparent": parent}}); err != nil {
 			t.Fatal(err)
 		}
-		var node running
+		var node nodefile.Info
 		readJSON(t, filepath.Join(dir, "node.json"), &node)
 		auditor, err := client.Dial(node.NATSURL, filepath.Join(dir, "keys", "auditor.nk"), "main", "auditor")
 		if err != nil {
@@ -335,7 +339,7 @@ func TestAgent(t *testing.T) {
 		billed(t, service, "anna", 1)
 	})
 	t.Run("the same by NATS", func(t *testing.T) {
-		var node running
+		var node nodefile.Info
 		readJSON(t, filepath.Join(dir, "node.json"), &node)
 		producer, err := client.Dial(node.NATSURL, filepath.Join(dir, "keys", "producer.nk"), "main", "producer")
 		if err != nil {
@@ -392,9 +396,7 @@ func TestAgentProfiles(t *testing.T) {
 	}
 	write("blind", begin)
 	write("budget", text)
-	if err := appendTo(filepath.Join(dir, "policy.cedar"), `forbid (principal, action, resource == Operation::"secret");`); err != nil {
-		t.Fatal(err)
-	}
+	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + `forbid (principal, action, resource == Operation::"secret");` })
 	write("secret", text)
 	serve(t, dir)
 	effectd(t, "task", "open", "bills", "-b", "usd_cents=2000", "--holder", "main/producer", "--data", dir).want(t, 0)

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/client/mcp"
 )
@@ -28,15 +30,15 @@ func (f *httpFlags) check() error {
 	host, _, err := net.SplitHostPort(f.HTTP)
 	switch {
 	case f.HTTP == "" && (f.TokenFile != "" || f.OpenLoopback):
-		return &usage{"--token-file and --open-loopback are for --http", "without --http the server speaks on standard input and output, to the program alone that started it"}
+		return clierr.Usage("--token-file and --open-loopback are for --http", "without --http the server speaks on standard input and output, to the program alone that started it")
 	case f.HTTP == "":
 		return nil
 	case err != nil:
-		return &usage{"--http: " + err.Error(), "for example --http 127.0.0.1:8233"}
+		return clierr.Usage("--http: "+err.Error(), "for example --http 127.0.0.1:8233")
 	case f.OpenLoopback && !loopback(host):
-		return &usage{"--open-loopback needs a loopback address: " + host + " can be reached by others, who could spend the task's budget", "use --token-file FILE"}
+		return clierr.Usage("--open-loopback needs a loopback address: "+host+" can be reached by others, who could spend the task's budget", "use --token-file FILE")
 	case f.OpenLoopback == (f.TokenFile != ""):
-		return &usage{"--http needs either a token or none", "name a file for it: --token-file FILE; or, for a test, --open-loopback"}
+		return clierr.Usage("--http needs either a token or none", "name a file for it: --token-file FILE; or, for a test, --open-loopback")
 	}
 	return nil
 }
@@ -48,7 +50,7 @@ func loopback(host string) bool {
 }
 
 // serve serves agents by HTTP until the command is ended.
-func (c *mcpCmd) serve(e *env, server *mcp.Server, who identity) error {
+func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	host, _, _ := net.SplitHostPort(c.HTTP)
 	hosts, scheme, name := []string{"localhost", "127.0.0.1", "::1", strings.ToLower(host)}, "http", host
 	var secure *tls.Config
@@ -80,7 +82,7 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who identity) error {
 	}
 	listener, err := net.Listen("tcp", c.HTTP)
 	if err != nil {
-		return hint(fmt.Errorf("serve agents: %w", err), "with port 0 a free one is found, and printed")
+		return clierr.Hint(fmt.Errorf("serve agents: %w", err), "with port 0 a free one is found, and printed")
 	}
 	if secure != nil {
 		listener = tls.NewListener(listener, secure)
@@ -91,18 +93,18 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who identity) error {
 }
 
 // certificate is that of the node, for who may connect from elsewhere.
-func (c *mcpCmd) certificate(who identity) (*home.Certificate, error) {
+func (c *mcpCmd) certificate(who connect.Identity) (*home.Certificate, error) {
 	elsewhere := errors.New("--http: others than this machine can connect there, so that needs TLS")
-	if who.dir == "" {
-		return nil, hint(elsewhere, "listen on 127.0.0.1, or run it beside the node, with --data")
+	if who.Dir == "" {
+		return nil, clierr.Hint(elsewhere, "listen on 127.0.0.1, or run it beside the node, with --data")
 	}
-	h, err := home.Open(who.dir, "")
+	h, err := home.Open(who.Dir, "")
 	if err != nil {
 		return nil, err
 	}
-	node, err := runningOn(h)
+	node, err := connect.Node(h)
 	if err == nil {
-		h, err = home.Open(who.dir, node.Config)
+		h, err = home.Open(who.Dir, node.Config)
 	}
 	if err != nil {
 		return nil, err
@@ -112,7 +114,7 @@ func (c *mcpCmd) certificate(who identity) (*home.Certificate, error) {
 		return nil, err
 	}
 	if config.TLS.Cert == "" {
-		return nil, hint(elsewhere, "set tls in %s, or listen on 127.0.0.1", h.ConfigFile())
+		return nil, clierr.Hint(elsewhere, "set tls in %s, or listen on 127.0.0.1", h.ConfigFile())
 	}
 	return config.TLS.LoadCertificate()
 }

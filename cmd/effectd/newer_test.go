@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -64,7 +65,7 @@ func TestNewerLog(t *testing.T) {
 	addNewer(t, dir)
 	says := func(what, text string) {
 		t.Helper()
-		if !strings.Contains(text, "newer version") || !strings.Contains(text, startNewer) {
+		if !strings.Contains(text, "newer version") || !strings.Contains(text, clierr.StartNewer) {
 			t.Errorf("%s does not say what to do: %s", what, text)
 		}
 		for _, wrong := range []string{"NOT TRUSTED", "untrusted", "not trustworthy", "damage", "recover", "violation"} {
@@ -84,7 +85,7 @@ func TestNewerLog(t *testing.T) {
 	r := effectd(t, "ledger", "status", "--data", dir).want(t, int(exitUnreachable))
 	says("ledger status", r.out+r.err)
 	r = effectd(t, "doctor", "--data", dir).want(t, int(exitUnreachable))
-	if !strings.Contains(r.out, "newer version") || !strings.Contains(r.out, startNewer) || strings.Contains(r.out, "NOT TRUSTED") {
+	if !strings.Contains(r.out, "newer version") || !strings.Contains(r.out, clierr.StartNewer) || strings.Contains(r.out, "NOT TRUSTED") {
 		t.Errorf("doctor: %s", r.out)
 	}
 	if r = effectd(t, "list", "--data", dir).want(t, 0); !strings.Contains(r.out, "settled") {

@@ -10,9 +10,11 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/demo"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -114,7 +116,7 @@ func TestReload(t *testing.T) {
 	if known() != 0 {
 		t.Fatal("known before the reload")
 	}
-	var announced running
+	var announced nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &announced)
 	if err := (testProcess{}).requestReload(announced); err != nil {
 		t.Fatal(err)
@@ -239,7 +241,7 @@ func TestDemo(t *testing.T) {
 		}
 		t.Log(r.out)
 		for line := range strings.Lines(spawn(t, append(story.args, "--json")...).want(t, 0).out) {
-			var c checked
+			var c demo.Claim
 			if err := json.Unmarshal([]byte(line), &c); err != nil || !c.OK {
 				t.Errorf("%s: %v", line, err)
 			}

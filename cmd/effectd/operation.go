@@ -6,9 +6,13 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -116,7 +120,7 @@ func (c *operationRetireCmd) Run(e *env) error {
 		if undo != nil {
 			err = errors.Join(err, undo())
 		}
-		return hint(err, "see what is registered: effectd operation list")
+		return clierr.Hint(err, "see what is registered: effectd operation list")
 	}
 	e.show(struct {
 		home.Retired
@@ -136,11 +140,11 @@ func (c *operationRetireCmd) retired(e *env, h *home.Home, gone home.Retired) (k
 		return false, err
 	}
 	digest := events.DigestOf(all)
-	_, err = e.reloaded(h, func(r running) bool { return r.RetiredSHA256 == digest })
-	if !errors.Is(err, errNotRunning) {
+	_, err = e.reloaded(h, func(r nodefile.Info) bool { return r.RetiredSHA256 == digest })
+	if !errors.Is(err, connect.ErrNotRunning) {
 		return err == nil, err
 	}
-	contracts, err := c.contracts(e, h)
+	contracts, err := datadir.Contracts(e.ctx, h)
 	if err != nil {
 		return false, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/probe"
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded/home"
@@ -63,7 +64,7 @@ func (t *trialEffect) load(e *env) (c *operation.Contract, references events.Ref
 		return nil, nil, err
 	}
 	if err := json.Unmarshal(raw, &references, json.RejectUnknownMembers(true)); err != nil {
-		return nil, nil, &usage{`--references: want {"MEMBER": {"provider_ref": "…", "result": …}}`, ""}
+		return nil, nil, clierr.Usage(`--references: want {"MEMBER": {"provider_ref": "…", "result": …}}`, "")
 	}
 	return c, references, nil
 }
@@ -133,8 +134,8 @@ type operationProbeCmd struct {
 // Run implements the command. A promise that does not hold is exit code 1.
 func (c *operationProbeCmd) Run(e *env) error {
 	if !c.Yes {
-		return &usage{fmt.Sprintf("probe sends up to %d real requests to the service that %s names, and they take effect; nothing was sent", probe.MaxSends, c.File),
-			"point the file at a sandbox of the service, then add --yes"}
+		return clierr.Usage(fmt.Sprintf("probe sends up to %d real requests to the service that %s names, and they take effect; nothing was sent", probe.MaxSends, c.File),
+			"point the file at a sandbox of the service, then add --yes")
 	}
 	o, err := c.options(e)
 	if err != nil {
@@ -177,7 +178,7 @@ func (c *operationProbeCmd) options(e *env) (o probe.Options, err error) {
 	secrets := operation.Held{}
 	for _, name := range contract.Secrets {
 		if secrets[name], err = home.Secret(c.dir(c.File), name); err != nil {
-			return o, hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set it in the environment, or pass --secrets DIR; nothing was sent")
+			return o, clierr.Hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set it in the environment, or pass --secrets DIR; nothing was sent")
 		}
 	}
 	if faults := contract.CheckSecrets(secrets.Value); faults != nil {

@@ -9,8 +9,11 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // userInviteCmd lets a user register a passkey.
@@ -27,7 +30,7 @@ func (c *userInviteCmd) Run(e *env) error {
 		return err
 	}
 	if !h.HoldsFiles() {
-		return hint(fmt.Errorf("%s: the table of users is in the directory of another node", h.Dir()), "invite there: whoever is invited opens the console of that node")
+		return clierr.Hint(fmt.Errorf("%s: the table of users is in the directory of another node", h.Dir()), "invite there: whoever is invited opens the console of that node")
 	}
 	u, err := named(h, events.Tenant(c.Tenant), events.Principal(c.Name))
 	if err != nil {
@@ -35,14 +38,14 @@ func (c *userInviteCmd) Run(e *env) error {
 	}
 	who := events.ActorOf(u.Tenant, u.Principal)
 	if !aggregate.Signs(u.Role) {
-		return hint(fmt.Errorf("%s is a %s, who signs nothing", who, u.Role), "invite an approver or an operator: effectd user list")
+		return clierr.Hint(fmt.Errorf("%s is a %s, who signs nothing", who, u.Role), "invite an approver or an operator: effectd user list")
 	}
-	node, err := runningOn(h)
+	node, err := connect.Node(h)
 	if err != nil {
 		return err
 	}
 	if node.Console == "" {
-		return hint(errors.New("this node serves no console, and a passkey is registered there"), "start it with --console 127.0.0.1:8222")
+		return clierr.Hint(errors.New("this node serves no console, and a passkey is registered there"), "start it with --console 127.0.0.1:8222")
 	}
 	until := events.InstantOf(e.now().Add(home.InvitationLife))
 	secret, err := h.Invite(home.Invitation{User: who, PublicKey: u.PublicKey, InvitedBy: inviter(), Until: until})
@@ -76,7 +79,7 @@ func named(h *home.Home, tenant events.Tenant, name events.Principal) (events.Us
 	}
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.Tenant == tenant && u.Principal == name })
 	if i < 0 {
-		return events.User{}, hint(fmt.Errorf("%s/%s: %w", tenant, name, home.ErrUnknownUser), "see who there is: effectd user list")
+		return events.User{}, clierr.Hint(fmt.Errorf("%s/%s: %w", tenant, name, home.ErrUnknownUser), "see who there is: effectd user list")
 	}
 	return users[i], nil
 }
@@ -95,7 +98,7 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	node, err := runningOn(h)
+	node, err := connect.Node(h)
 	if err != nil {
 		return err
 	}
@@ -105,15 +108,15 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	}
 	found := slices.DeleteFunc(slices.Clone(node.Passkeys[who]), func(p events.Passkey) bool { return !strings.HasPrefix(p.ID, c.ID) })
 	if len(found) != 1 {
-		return hint(fmt.Errorf("%s has %d passkeys whose id begins with %s", who, len(found), c.ID), "see which there are: effectd user remove-passkey %s", c.Name)
+		return clierr.Hint(fmt.Errorf("%s has %d passkeys whose id begins with %s", who, len(found), c.ID), "see which there are: effectd user remove-passkey %s", c.Name)
 	}
 	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID}); err != nil {
 		return err
 	}
-	if _, err = e.reloaded(h, func(r running) bool {
+	if _, err = e.reloaded(h, func(r nodefile.Info) bool {
 		return !slices.ContainsFunc(r.Passkeys[who], func(p events.Passkey) bool { return p.ID == found[0].ID })
 	}); err != nil {
-		return hint(err, "the passkey is removed as soon as the node can: correct what is wrong, then: effectd policy apply")
+		return clierr.Hint(err, "the passkey is removed as soon as the node can: correct what is wrong, then: effectd policy apply")
 	}
 	e.show(struct {
 		Removed string       `json:"removed"`

@@ -16,7 +16,7 @@ type payloadCmd struct {
 // payloadShredCmd removes a protected payload for good.
 type payloadShredCmd struct {
 	target
-	which
+	effectRef
 	Reason string `placeholder:"TEXT" help:"Why; the node's own log keeps it."`
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"maps"
@@ -10,10 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -50,21 +47,9 @@ func pendingRows(p *page, items []wire.Pending, now time.Time) {
 	p.row("EFFECT", "WHAT", "PREVIEW", "WHY", "BUDGET", "LEFT")
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), shortened(askWords(x)), shortened(previewWords(x.Preview, x.Previewed)), shortened(x.Reason), budgetWords(x.Budget),
+		p.row(string(x.EffectID), shortened(display.Request(x)), shortened(previewWords(x.Preview, x.Previewed)), shortened(x.Reason), budgetWords(x.Budget),
 			duration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
-}
-
-// askWords is what an effect is about: `charge account/alice: amount 1500`.
-func askWords(x *wire.Pending) string {
-	text := string(x.Operation) + " " + x.Resource
-	if fields := fieldWords(x.Exposed); fields != "" {
-		text += ": " + fields
-	}
-	if x.Subject != "" {
-		text += ", for " + x.Subject
-	}
-	return text
 }
 
 // referenceWords say what an effect is that another one names.
@@ -77,19 +62,6 @@ func referenceWords(r *wire.Referenced) string {
 		text += ", " + amountsText(r.Cost)
 	}
 	return text
-}
-
-// fieldWords are the members of an object in their order, values as in JSON.
-func fieldWords(object events.Raw) string {
-	var members map[string]jsontext.Value
-	if json.Unmarshal(bytes.TrimSpace(object), &members) != nil {
-		return string(object)
-	}
-	parts := make([]string, 0, len(members))
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		parts = append(parts, name+" "+string(members[name]))
-	}
-	return strings.Join(parts, ", ")
 }
 
 // budgetWords are what is left before and after, of what the effect costs; of the

@@ -9,10 +9,14 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // policyCmd are the commands about the owner's policy.
@@ -36,7 +40,7 @@ type loggedPolicy struct {
 
 // Run implements the command.
 func (c *policyShowCmd) Run(e *env) error {
-	log, closeLog, err := c.openLog(e)
+	log, closeLog, err := c.resolver().OpenLog(e.ctx)
 	if err != nil {
 		return err
 	}
@@ -117,7 +121,7 @@ func (c *policyFile) home() (*home.Home, error) {
 	if err != nil || c.Config != "" {
 		return h, err
 	}
-	if node, err := runningOn(h); err == nil {
+	if node, err := connect.Node(h); err == nil {
 		return home.Open(c.Data, node.Config)
 	}
 	return h, nil
@@ -125,7 +129,7 @@ func (c *policyFile) home() (*home.Home, error) {
 
 // read checks a policy against the operation files.
 func (c *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
-	contracts, err := c.contracts(e, h)
+	contracts, err := datadir.Contracts(e.ctx, h)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -150,9 +154,9 @@ func (c *policyCheckCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	warnings := append([]string{}, loadWarnings(contracts)...)
-	for _, says := range outlived(contracts) {
-		warnings = append(warnings, says+": "+renew)
+	warnings := append([]string{}, datadir.Warnings(contracts)...)
+	for _, says := range datadir.LegacyErrors(contracts) {
+		warnings = append(warnings, says+": "+datadir.FixLegacy)
 	}
 	for _, w := range policyWarnings(p, contracts) {
 		warnings = append(warnings, fmt.Sprintf("%s:%d: %s", file, w.Line, w.Says))
@@ -197,7 +201,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 		return fmt.Errorf("policy: %w", err)
 	}
 	digest := events.DigestBytes(text)
-	before, unread := runningOn(h)
+	before, unread := connect.Node(h)
 	if c.Replace {
 		if unread != nil {
 			return unread
@@ -209,9 +213,9 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
-	node, err := e.reloaded(h, func(r running) bool { return r.PolicySHA256 == digest })
+	node, err := e.reloaded(h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
 	known := err == nil
-	if errors.Is(err, errNotRunning) {
+	if errors.Is(err, connect.ErrNotRunning) {
 		_, _, err = c.read(e, h, h.PolicyFile())
 	}
 	if err != nil {
@@ -222,8 +226,8 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
-	contracts, _ := c.contracts(e, h) // errors in the files were reported above
-	for _, w := range loadWarnings(contracts) {
+	contracts, _ := datadir.Contracts(e.ctx, h) // errors in the files were reported above
+	for _, w := range datadir.Warnings(contracts) {
 		e.note("warning: %s", plain(w))
 	}
 	e.show(struct {
@@ -246,35 +250,25 @@ func (c *policyApplyCmd) Run(e *env) error {
 		}
 		p.field("also changed", strings.Join(node.AlsoChanged, ", "))
 		if known && len(node.Later) > 0 {
-			p.field("not yet", laterWords(h, node))
+			p.field("not yet", datadir.DescribePending(h, node))
 		}
 	})
 	return nil
 }
 
-// laterWords says which settings a running node has not taken: it does so only at its start.
-func laterWords(h *home.Home, node running) string {
-	return strings.Join(node.Later, ", ") + " of " + h.ConfigFile() + ": changed, and in force once the node is started again"
-}
-
 // outdated says which files the log has newer revisions of. They were not changed since
 // they were loaded, so they propose nothing; a policy that is to be applied is not.
-func (c *policyApplyCmd) outdated(e *env, h *home.Home, node running) error {
+func (c *policyApplyCmd) outdated(e *env, h *home.Home, node nodefile.Info) error {
 	b, err := h.Basis()
 	if err != nil {
 		return err
 	}
 	if b.Users.Number < node.UsersRevision {
-		e.note("%s", olderWords(h.UsersFile(), b.Users.Number, node.UsersRevision))
+		e.note("%s", datadir.DescribeOutdated(h.UsersFile(), b.Users.Number, node.UsersRevision))
 	}
 	if b.Policy.Number < node.PolicyRevision {
-		return hint(errors.New(olderWords(h.PolicyFile(), b.Policy.Number, node.PolicyRevision)),
+		return clierr.Hint(errors.New(datadir.DescribeOutdated(h.PolicyFile(), b.Policy.Number, node.PolicyRevision)),
 			"have the log's in the file: effectd policy fetch; or replace it by the file: effectd policy apply --replace")
 	}
 	return nil
-}
-
-// olderWords says that a file is not in force, and was.
-func olderWords(file string, loaded, logged int64) string {
-	return fmt.Sprintf("%s was made from revision %d, and the log has revision %d by now, which holds", file, loaded, logged)
 }

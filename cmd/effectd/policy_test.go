@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -160,7 +161,7 @@ func TestUserRemove(t *testing.T) {
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
-	var here running
+	var here nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &here)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("user", "add", "second", "--role", "producer").want(t, 0)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/alecthomas/kong"
 	"github.com/coreos/go-systemd/v22/daemon"
+
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // A process is the operating-system process that a command runs in. Commands reach process-wide
@@ -25,7 +27,7 @@ type process interface {
 	// reloadRequests delivers requests to reload the node of a data directory until stop is called.
 	reloadRequests(data string) (requests <-chan os.Signal, stop func())
 	// requestReload asks a running node to reload its files. It does not wait for the reload.
-	requestReload(node running) error
+	requestReload(node nodefile.Info) error
 	// exitOnNextSignal makes the next SIGINT or SIGTERM kill the process.
 	exitOnNextSignal()
 	// notify sends a state to the service manager, if there is one. See sd_notify(3).
@@ -57,7 +59,9 @@ func (osProcess) reloadRequests(string) (<-chan os.Signal, func()) {
 	}
 }
 
-func (osProcess) requestReload(node running) error { return syscall.Kill(node.PID, syscall.SIGHUP) }
+func (osProcess) requestReload(node nodefile.Info) error {
+	return syscall.Kill(node.PID, syscall.SIGHUP)
+}
 
 func (osProcess) notify(state string) error {
 	_, err := daemon.SdNotify(false, state)

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -110,7 +111,7 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "PATH="+path, "EFFECTD_LISTEN=127.0.0.1:0", "EFFECTD_SOURCE="+source)
 	if client {
-		var node running
+		var node nodefile.Info
 		readJSON(t, filepath.Join(dir, "effectd-data", "node.json"), &node)
 		cmd.Env = append(cmd.Env, "NATS_URL="+node.NATSURL, "NATS_TIMEOUT="+longest.String(), "XDG_CONFIG_HOME="+dir)
 		fed(t, dir)
@@ -194,7 +195,7 @@ func stockClient(t *testing.T, dir, text string) {
 	if m == nil {
 		t.Fatal("no line for the stock client")
 	}
-	var node running
+	var node nodefile.Info
 	readJSON(t, filepath.Join(dir, "effectd-data", "node.json"), &node)
 	key, err := nats.NkeyOptionFromSeed(filepath.Join(dir, m[1]))
 	if err != nil {
@@ -299,8 +300,7 @@ func TestLinks(t *testing.T) {
 			if m[1] != "" {
 				target = filepath.Join(filepath.Dir(file), m[1])
 			}
-			there, err := os.ReadFile(target)
-			if err != nil || m[2] != "" && !slices.Contains(anchors(string(there)), m[2]) {
+			if !exists(target) || m[2] != "" && !slices.Contains(anchors(readFile(t, target)), m[2]) {
 				t.Errorf("%s: %s leads nowhere", filepath.Base(file), m[0])
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -16,7 +17,7 @@ import (
 // with the public key of the ledger.
 type receiptCmd struct {
 	target
-	which
+	effectRef
 	Out string `short:"o" placeholder:"FILE" type:"path" help:"Write receipt, proof and signed head to this file."`
 }
 
@@ -59,7 +60,7 @@ func receiptPage(out *page, p *wire.Passport, file string) {
 // passport writes all that the log has of one effect, and nothing of another.
 func (c *exportCmd) passport(e *env) error {
 	if c.Backup != "" || c.Export != "" || c.From != "" || c.Until != "" || c.Tenant != "" {
-		return &usage{"--effect goes with none of --backup, --export, --from, --until and --tenant", "effectd export --effect ID -o FILE"}
+		return clierr.Usage("--effect goes with none of --backup, --export, --from, --until and --tenant", "effectd export --effect ID -o FILE")
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		p, err := passport(ctx, l, wire.InclusionRequest{EffectID: events.EffectID(c.Effect)})
@@ -97,7 +98,7 @@ func passport(ctx context.Context, l *client.Client, r wire.InclusionRequest) (*
 		for _, item := range page.Items {
 			if slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }) {
 				if item.Redacted {
-					return nil, hint(errors.New("this user does not read payloads, so its copy of the events proves nothing"), "have an operator or the producer export the effect; effectd receipt proves the admission without them")
+					return nil, clierr.Hint(errors.New("this user does not read payloads, so its copy of the events proves nothing"), "have an operator or the producer export the effect; effectd receipt proves the admission without them")
 				}
 				p.Events = append(p.Events, item)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -18,7 +19,7 @@ import (
 // or one for each.
 type reconcileCmd struct {
 	target
-	which
+	effectRef
 	All       bool          `help:"Every unknown effect, instead of one: an attempt for each."`
 	Operation string        `short:"o" placeholder:"NAME" help:"With --all: only of this operation."`
 	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"Ask the service, or send again under the same key where the contract proves that safe: ${enum}."`
@@ -29,11 +30,11 @@ type reconcileCmd struct {
 func (c *reconcileCmd) Validate() error {
 	switch {
 	case !c.All && c.Operation != "":
-		return &usage{"--operation goes with --all", ""}
+		return clierr.Usage("--operation goes with --all", "")
 	case !c.All:
-		return c.which.Validate()
+		return c.effectRef.Validate()
 	case c.Effect != "" || c.RunID != "" || c.CausalID != "":
-		return &usage{"name one effect, or --all", ""}
+		return clierr.Usage("name one effect, or --all", "")
 	}
 	return nil
 }
@@ -51,7 +52,7 @@ func (c *reconcileCmd) Run(e *env) error {
 		x, err := l.Reconcile(ctx, c.request(id))
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
-			return hint(err, "%s; or accepts the risk: effectd acknowledge EFFECT", e.recoveryOf(*refusal.Effect).hint())
+			return clierr.Hint(err, "%s; or accepts the risk: effectd acknowledge EFFECT", e.recoveryOf(*refusal.Effect).hint())
 		}
 		return e.effect(&x, changed(err), true)
 	})

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -36,12 +38,12 @@ func (c *recoverCmd) Run(e *env) error {
 	defer bars.end()
 	done, err := c.recover(e, bars)
 	bars.end()
-	var bad *usage
+	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
-		return hint(err, "nothing was changed; "+nameDirectory+"; with --accept-loss a ledger goes on from its keys, its files and this copy: see \"After a total loss\" in docs/trouble.md")
+		return clierr.Hint(err, "nothing was changed; "+clierr.NameDirectory+"; with --accept-loss a ledger goes on from its keys, its files and this copy: see \"After a total loss\" in docs/trouble.md")
 	}
 	if err != nil && !errors.As(err, &bad) {
-		return hint(err, "nothing was changed; if there is no better copy, --accept-loss goes on from this one: see \"The ledger is not trusted\" in docs/trouble.md")
+		return clierr.Hint(err, "nothing was changed; if there is no better copy, --accept-loss goes on from this one: see \"The ledger is not trusted\" in docs/trouble.md")
 	}
 	if err != nil {
 		return err
@@ -52,10 +54,10 @@ func (c *recoverCmd) Run(e *env) error {
 
 func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err error) {
 	if (c.Mirror == "") != (c.MirrorNKey == "") || (c.NATS == "") != (c.NKey == "") {
-		return r, &usage{"--mirror and --mirror-nkey go together, and --nats and --nkey", "effectd recover --help"}
+		return r, clierr.Usage("--mirror and --mirror-nkey go together, and --nats and --nkey", "effectd recover --help")
 	}
 	if c.Backup == "" && c.Export == "" && c.Mirror == "" && c.NATS == "" && !c.AcceptLoss {
-		return r, &usage{"name what to recover from: --backup, --export, --mirror or --nats", "effectd recover --help"}
+		return r, clierr.Usage("name what to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
 	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
 	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, Logger: log, Progress: bars.step}
@@ -73,33 +75,25 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	if err != nil {
 		return r, err
 	}
-	defer copied.close()
+	defer copied.Close()
 	beside := ""
 	if c.Export != "" {
 		beside = filepath.Dir(c.Export)
 	}
 	return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: beside, Entries: func(ctx context.Context, use func(events.Stored) error) error {
-		one := *copied
-		if one.again != nil { // it may be read more than once
-			var err error
-			if one.file, err = one.again(); err != nil {
-				return err
-			}
-			defer one.file.Close()
-		}
-		return one.each(ctx, 1, func(done, total uint64) { bars.step("recover", done, total) }, use)
+		return copied.EachAgain(ctx, 1, func(done, total uint64) { bars.step("recover", done, total) }, use)
 	}})
 }
 
 // open opens the copy, and says what it is.
-func (c *recoverCmd) open(e *env) (*entries, string, error) {
+func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	if c.Mirror != "" {
 		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, TLSCA: c.TLSCA}).identity(events.RoleAuditor)
 		if err != nil {
 			return nil, "", err
 		}
-		log, closeLog, err := who.copiedLog(e.ctx, c.MirrorStream)
-		return &entries{log: log, close: closeLog}, "nats", err
+		log, closeLog, err := who.OpenLog(e.ctx, c.MirrorStream)
+		return logsource.FromLog(log, closeLog), "nats", err
 	}
 	from := "backup"
 	if c.Export != "" {

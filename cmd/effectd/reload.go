@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // reloadTime is how long a running node may take to load the owner's files.
@@ -20,20 +22,20 @@ const reloadTime = 30 * time.Second
 // reloaded has the running node load the owner's files, and waits until it says
 // that it has loaded, or refused, what is meant: another reload may be under way
 // with what stood there before. errNotRunning if no node runs.
-func (e *env) reloaded(h *home.Home, meant func(running) bool) (running, error) {
+func (e *env) reloaded(h *home.Home, meant func(nodefile.Info) bool) (nodefile.Info, error) {
 	ctx, cancel := context.WithTimeout(e.ctx, reloadTime)
 	defer cancel()
-	var told running
+	var told nodefile.Info
 	for {
-		node, err := runningOn(h)
+		node, err := connect.Node(h)
 		switch {
-		case errors.Is(err, errNotRunning):
+		case errors.Is(err, connect.ErrNotRunning):
 			return node, err
 		case err != nil:
 		case told.PID != node.PID:
 			if err = e.hangUp(h, node); err == nil {
 				told = node
-			} else if errors.Is(err, errNotRunning) {
+			} else if errors.Is(err, connect.ErrNotRunning) {
 				return node, err
 			}
 		case node.Reloads > told.Reloads && meant(node):
@@ -51,14 +53,14 @@ func (e *env) reloaded(h *home.Home, meant func(running) bool) (running, error) 
 }
 
 // reloadedUsers is reloaded for the table of users; false if no node runs.
-func (e *env) reloadedUsers(h *home.Home) (running, bool, error) {
+func (e *env) reloadedUsers(h *home.Home) (nodefile.Info, bool, error) {
 	users, err := h.Users()
 	if err != nil {
-		return running{}, false, err
+		return nodefile.Info{}, false, err
 	}
 	digest := events.DigestOf(users)
-	node, err := e.reloaded(h, func(r running) bool { return r.UsersSHA256 == digest })
-	if errors.Is(err, errNotRunning) {
+	node, err := e.reloaded(h, func(r nodefile.Info) bool { return r.UsersSHA256 == digest })
+	if errors.Is(err, connect.ErrNotRunning) {
 		return node, false, nil
 	}
 	return node, err == nil, err
@@ -67,11 +69,11 @@ func (e *env) reloadedUsers(h *home.Home) (running, bool, error) {
 // hangUp tells the running node to load its files. Its number is believed only
 // when it is that of the process that holds the directory: a number that a dead
 // node left behind may be any process by now.
-func (e *env) hangUp(h *home.Home, node running) error {
+func (e *env) hangUp(h *home.Home, node nodefile.Info) error {
 	err := home.Unlocked(h.Dir())
 	switch {
 	case err == nil:
-		return errNotRunning
+		return connect.ErrNotRunning
 	case !errors.Is(err, home.ErrLocked):
 		return err
 	}

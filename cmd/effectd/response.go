@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -15,7 +16,7 @@ import (
 // responseCmd shows the response that the service gave to an effect.
 type responseCmd struct {
 	target
-	which
+	effectRef
 }
 
 // Run implements the command.
@@ -32,7 +33,7 @@ func (c *responseCmd) Run(e *env) error {
 		return err
 	})
 	if errors.Is(err, client.ErrDenied) {
-		return hint(err, "act as an operator; an external NATS server that an earlier version configured must load the new permissions: effectd nats-config")
+		return clierr.Hint(err, "act as an operator; an external NATS server that an earlier version configured must load the new permissions: effectd nats-config")
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/schema"
 )
@@ -29,9 +30,9 @@ func (c *schemaCmd) Run(e *env) error {
 	names := slices.Sorted(maps.Keys(all))
 	switch {
 	case c.AsyncAPI && c.Name != "":
-		return &usage{"--asyncapi is one document: it takes no name", "effectd schema --asyncapi"}
+		return clierr.Usage("--asyncapi is one document: it takes no name", "effectd schema --asyncapi")
 	case c.TypeScript && c.Name != "":
-		return &usage{"--typescript is one file: it takes no name", "effectd schema --typescript"}
+		return clierr.Usage("--typescript is one file: it takes no name", "effectd schema --typescript")
 	case c.TypeScript:
 		e.tell("%s", strings.TrimSuffix(schema.TypeScript(), "\n"))
 	case c.AsyncAPI:
@@ -45,7 +46,7 @@ func (c *schemaCmd) Run(e *env) error {
 	default:
 		one, known := all[c.Name]
 		if !known {
-			return &usage{"no schema of this name", "effectd schema --list"}
+			return clierr.Usage("no schema of this name", "effectd schema --list")
 		}
 		return e.schema(one)
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 )
 
@@ -24,7 +25,7 @@ type nodeFlags struct {
 
 func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Options, error) {
 	if (f.NATS == "") != (f.NKey == "") {
-		return embedded.Options{}, &usage{"--nats and --nkey go together", "effectd nats-config --help"}
+		return embedded.Options{}, clierr.Usage("--nats and --nkey go together", "effectd nats-config --help")
 	}
 	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, Logger: log, Progress: p.step}, nil
 }
@@ -44,8 +45,8 @@ func (c *serveCmd) Run(e *env) error {
 	if c.Verbose {
 		level = slog.LevelDebug
 	}
-	lines := newPatientLog(e.err)
-	defer lines.end()
+	lines := newAsyncLog(e.err)
+	defer lines.flush()
 	log := slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: level}))
 	bars := newProgress(e.err)
 	o, err := c.options(e, log, bars)
@@ -83,7 +84,7 @@ func (c *serveCmd) Run(e *env) error {
 			return nil
 		}
 		if err != nil && strings.Contains(err.Error(), "address already in use") { // the server has no other word for it
-			return hint(err, "another program listens there, maybe another node: with --listen 127.0.0.1:0 a free port is found, and commands with --data know it")
+			return clierr.Hint(err, "another program listens there, maybe another node: with --listen 127.0.0.1:0 a free port is found, and commands with --data know it")
 		}
 		if err != nil {
 			return err
@@ -162,7 +163,7 @@ func readyWords(r embedded.Ready) string {
 	switch { // where it serves is found before a long reason
 	case r.Trusted:
 	case r.Newer:
-		text += ". It only reads: " + plain(r.Reason) + "; " + startNewer
+		text += ". It only reads: " + plain(r.Reason) + "; " + clierr.StartNewer
 	case strings.Contains(r.Reason, "confirm-place"):
 		text += ". It only reads: " + plain(r.Reason)
 	default:

@@ -2,7 +2,11 @@ package main
 
 import (
 	"cmp"
+
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -11,7 +15,7 @@ import (
 // settleCmd states what became of an unknown effect, with evidence.
 type settleCmd struct {
 	target
-	which
+	effectRef
 	Outcome   string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"What is proven: ${enum}. What is not known is not settled."`
 	Source    string            `placeholder:"TEXT" help:"Where that is known from, such as the service's own books."`
 	Reference string            `placeholder:"TEXT" help:"What to look up there."`
@@ -25,25 +29,25 @@ type settleCmd struct {
 
 // Validate wants one way of giving the evidence; kong calls it.
 func (c *settleCmd) Validate() error {
-	if err := c.which.Validate(); err != nil {
+	if err := c.effectRef.Validate(); err != nil {
 		return err
 	}
 	parts := c.Source != "" && c.Reference != ""
 	if none := c.Source == "" && c.Reference == "" && c.Who == "" && len(c.Audit)+len(c.Cleanup) == 0; c.Evidence == "" && !parts || c.Evidence != "" && !none {
-		return &usage{"say where the outcome is known from: --source and --reference, or --evidence", ""}
+		return clierr.Usage("say where the outcome is known from: --source and --reference, or --evidence", "")
 	}
 	return nil
 }
 
 // Run implements the command.
 func (c *settleCmd) Run(e *env) error {
-	return c.callAs(e, events.RoleOperator, func(who identity, l *client.Client) error { return c.settle(e, who, l) })
+	return c.callAs(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.settle(e, who, l) })
 }
 
 // settle sends the statement. That nothing happened is signed with the key of who
 // says so: it frees the reservation.
-func (c *settleCmd) settle(e *env, who identity, l *client.Client) error {
-	operator := events.ActorOf(who.tenant, who.principal)
+func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error {
+	operator := events.ActorOf(who.Tenant, who.Principal)
 	evidence := c.stated(operator)
 	if c.Evidence != "" {
 		var err error
@@ -82,7 +86,7 @@ func (c *settleCmd) stated(operator events.Actor) events.Raw {
 }
 
 // sign shows the statement that is to be signed, and signs it.
-func (c *settleCmd) sign(e *env, l *client.Client, who identity, r *wire.SettleRequest) error {
+func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, r *wire.SettleRequest) error {
 	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: r.EffectID})
 	if err != nil {
 		return err
@@ -92,11 +96,11 @@ func (c *settleCmd) sign(e *env, l *client.Client, who identity, r *wire.SettleR
 		return err
 	}
 	s := policy.Settlement{V: events.Format, LedgerID: status.LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
-		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: events.ActorOf(who.tenant, who.principal), IssuedAt: events.InstantOf(e.now())}
+		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: events.ActorOf(who.Tenant, who.Principal), IssuedAt: events.InstantOf(e.now())}
 	if err := e.agreed(c.Yes, func(p *page) { settlementPage(p, &s, &x, r.Evidence) }); err != nil {
 		return err
 	}
-	signed, err := who.sign(s.Text())
+	signed, err := who.Sign(s.Text())
 	if err != nil {
 		return err
 	}
@@ -118,7 +122,7 @@ func settlementPage(p *page, s *policy.Settlement, x *wire.Effect, evidence even
 	default:
 		p.field("charges", amountsText(x.MaxCost))
 	}
-	p.field("evidence", fieldWords(evidence))
+	p.field("evidence", display.Fields(evidence))
 	p.field("effect", string(s.EffectID))
 	p.field("binding", string(s.BindingDigest))
 	p.field("ledger", string(s.LedgerID))

@@ -15,6 +15,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -36,8 +37,8 @@ func (p *provenance) sealed() wire.SealedContext {
 	return wire.SealedContext{RunID: &run, CausalID: &causal, Service: p.Service, Session: p.Session, Process: p.Process, HostBinding: p.HostBinding, Subject: p.Subject}
 }
 
-// wish is what an effect is asked with.
-type wish struct {
+// effectFlags are the arguments that submit and prepare share.
+type effectFlags struct {
 	target
 	Task      string `required:"" short:"t" placeholder:"ID" help:"The task whose budget pays."`
 	Operation string `required:"" short:"o" placeholder:"NAME" help:"The registered operation."`
@@ -50,9 +51,9 @@ type wish struct {
 	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"What the operation gets: JSON, @FILE, or - for standard input."`
 }
 
-// request reads the wish. Ids that are not given are made, and told before
-// anything is sent: without them an unanswered request cannot be repeated.
-func (w *wish) request(e *env) (wire.PrepareRequest, error) {
+// request builds the request. It generates missing ids and prints them before anything is sent,
+// because an unanswered request cannot be repeated without them.
+func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 	r := wire.PrepareRequest{TaskID: events.TaskID(w.Task), Operation: events.OperationName(w.Operation), Version: w.Version, MaxCost: w.MaxCost,
 		Require: guarantees(w.Require)}
 	var err error
@@ -102,7 +103,7 @@ func (e *env) document(what, text string) (events.Raw, error) {
 
 // submitCmd binds and admits an effect, and waits as asked.
 type submitCmd struct {
-	wish
+	effectFlags
 	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"Answer at once (none), when it is admitted, or when its end is known (terminal)."`
 	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, for the end 20s)."`
 	Queue   bool          `help:"Put it into the durable queue instead, and do not wait for a decision."`
@@ -113,9 +114,9 @@ type submitCmd struct {
 func (c *submitCmd) Validate() error {
 	switch {
 	case c.Retry && c.Queue:
-		return &usage{"--retry cannot be used with --queue, which may deliver a request twice", ""}
+		return clierr.Usage("--retry cannot be used with --queue, which may deliver a request twice", "")
 	case c.Retry && (c.RunID == "" || c.CausalID == ""):
-		return &usage{"--retry needs the --run-id and --causal-id of the step; without them the request is a new step", ""}
+		return clierr.Usage("--retry needs the --run-id and --causal-id of the step; without them the request is a new step", "")
 	}
 	return nil
 }
@@ -171,7 +172,7 @@ func (c *submitCmd) ask(ctx context.Context, e *env, l *client.Client, r wire.Pr
 func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) error {
 	q, err := l.Queue(ctx, wire.SubmitRequest{PrepareRequest: r})
 	if errors.Is(err, client.ErrNoIntake) {
-		return hint(err, "effectd doctor says why; without --queue it is asked at once")
+		return clierr.Hint(err, "effectd doctor says why; without --queue it is asked at once")
 	}
 	if err != nil {
 		return changed(err)
@@ -181,24 +182,6 @@ func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.
 		e.note("what became of it: effectd get --run-id %s --causal-id %s, or effectd denials", *r.RunID, *r.CausalID)
 	}
 	return nil
-}
-
-// prepareCmd binds an effect and holds it.
-type prepareCmd struct{ wish }
-
-// Run implements the command.
-func (c *prepareCmd) Run(e *env) error {
-	r, err := c.request(e)
-	if err != nil {
-		return err
-	}
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
-		x, err := l.Prepare(ctx, r)
-		if err = e.effect(&x, changed(err), false); err == nil && !e.json && !x.State.Terminal() {
-			e.note("to go on: effectd admit %s", x.EffectID)
-		}
-		return err
-	})
 }
 
 // effect prints the effect that a request answered with. awaited says that the

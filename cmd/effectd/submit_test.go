@@ -39,5 +39,5 @@ func TestSubmitSaysWhatToDo(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "secrets", payments.Token)); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, submit("small", `{"account":"alice","amount":15}`)...).want(t, 1).prints(t, "no_effect").says(t, "did not happen", "another --causal-id")
+	effectd(t, submit("small", `{"account":"alice","amount":15}`)...).want(t, 1).prints(t, "no_effect").says(t, "did not happen", "--retry --run-id r --causal-id small")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -22,7 +23,7 @@ func TestTLS(t *testing.T) {
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(30*24*time.Hour))
 	writeTo(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	node := serve(t, dir, "--listen", "0.0.0.0:0")
-	var here running
+	var here nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &here)
 	if !strings.HasPrefix(here.NATSURL, "tls://0.0.0.0:") || here.TLSName != "ledger.test" {
 		t.Errorf("%+v", here)

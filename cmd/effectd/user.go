@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -54,7 +56,7 @@ func (c *userAddCmd) Run(e *env) error {
 		return errors.Join(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
 	if err != nil {
-		return hint(err, "the user is in %s; correct what is wrong and reload the node: effectd policy apply", h.UsersFile())
+		return clierr.Hint(err, "the user is in %s; correct what is wrong and reload the node: effectd policy apply", h.UsersFile())
 	}
 	if node.External {
 		if err := letsIn(h, u); err != nil {
@@ -89,12 +91,12 @@ func letsIn(h *home.Home, u events.User) error {
 	if err != nil {
 		return err
 	}
-	c, err := who.dial()
+	c, err := who.Dial()
 	if err == nil {
 		c.Close()
 	}
 	if errors.Is(err, client.ErrDenied) {
-		return hint(fmt.Errorf("the node knows the user, but its NATS server does not let it in: %w", err),
+		return clierr.Hint(fmt.Errorf("the node knows the user, but its NATS server does not let it in: %w", err),
 			"have that server load the configuration again: effectd nats-config --data %s", shellWord(h.Dir()))
 	}
 	return err
@@ -103,13 +105,13 @@ func letsIn(h *home.Home, u events.User) error {
 // usersOutdated reports whether the running node refused a table because the log has a
 // newer one.
 func usersOutdated(h *home.Home) bool {
-	node, err := runningOn(h)
+	node, err := connect.Node(h)
 	b, unread := h.Basis()
 	return err == nil && unread == nil && node.Refused != "" && b.Users.Number < node.UsersRevision
 }
 
 func notChanged(refused, undone error) error {
-	return hint(errors.Join(refused, undone), "nothing was changed: have the log's users in the file first, then do it again: effectd policy fetch")
+	return clierr.Hint(errors.Join(refused, undone), "nothing was changed: have the log's users in the file first, then do it again: effectd policy fetch")
 }
 
 // userRemoveCmd takes a principal out of the table.
@@ -129,9 +131,9 @@ func (c *userRemoveCmd) Run(e *env) error {
 	gone, err := h.TakeOut(events.Tenant(c.Tenant), events.Principal(c.Name))
 	switch {
 	case errors.Is(err, home.ErrUnknownUser):
-		return hint(err, "see who there is: effectd user list")
+		return clierr.Hint(err, "see who there is: effectd user list")
 	case errors.Is(err, home.ErrLastOperator):
-		return hint(err, "add another one first: effectd user add --role operator --tenant %s NAME", c.Tenant)
+		return clierr.Hint(err, "add another one first: effectd user add --role operator --tenant %s NAME", c.Tenant)
 	case err != nil:
 		return err
 	}
@@ -143,7 +145,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 		err = deleted
 	}
 	if err != nil {
-		return hint(err, "the user is out of %s, but the node still lets it in: correct what is wrong and reload it: effectd policy apply", h.UsersFile())
+		return clierr.Hint(err, "the user is out of %s, but the node still lets it in: correct what is wrong and reload it: effectd policy apply", h.UsersFile())
 	}
 	if node.External {
 		e.note("The ledger refuses it. Its NATS server still lets it in until it loads the configuration again: effectd nats-config --data %s", shellWord(h.Dir()))

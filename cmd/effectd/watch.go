@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -27,21 +29,18 @@ type watchCmd struct {
 	Count     int      `short:"n" placeholder:"N" help:"End after this many events."`
 }
 
-// errEnough ends a watch that printed what was asked for.
-var errEnough = errors.New("enough")
-
 // Run implements the command.
 func (c *watchCmd) Run(e *env) error {
 	for _, t := range c.Type {
 		if !slices.ContainsFunc(events.Types(), func(d events.Data) bool { return string(d.Type()) == t }) {
-			return &usage{"--type: no event is called " + t, "effectd schema --list"}
+			return clierr.Usage("--type: no event is called "+t, "effectd schema --list")
 		}
 	}
 	point, err := pointOf("--from", c.From, e.now())
 	if err != nil {
 		return err
 	}
-	log, closeLog, err := c.runningLog(e)
+	log, closeLog, err := c.resolver().OpenLiveLog(e.ctx)
 	if err != nil {
 		return err
 	}
@@ -58,12 +57,12 @@ func (c *watchCmd) Run(e *env) error {
 			}
 			e.event(events.Position{Seq: s.Seq, Index: i}, &s.Events[i])
 			if left--; left == 0 || e.broken() {
-				return errEnough
+				return logsource.ErrEnough
 			}
 		}
 		return nil
 	})
-	if errors.Is(err, errEnough) || e.ctx.Err() != nil {
+	if errors.Is(err, logsource.ErrEnough) || e.ctx.Err() != nil {
 		return nil
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -89,7 +90,7 @@ func TestWitness(t *testing.T) {
 	effectd(t, "verify", "--head", "/dev/zero", "--key", key, "--data", dir).want(t, 1).says(t, "more than") // a file without an end
 
 	state := filepath.Join(elsewhere, "witness")
-	looks := func(code int, verdict string) {
+	looks := func(code int, verdict checkpoint.Verdict) {
 		t.Helper()
 		r := effectd(t, "witness", "--json", "--once", "--data", dir, "--key", key, "--state", state).want(t, code)
 		if w := object[witnessed](t, r); w.Verdict != verdict {

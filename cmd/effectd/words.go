@@ -1,11 +1,30 @@
 package main
 
 import (
-	"fmt"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 )
+
+// Short names for the formats that most commands use.
+var (
+	eventWords     = words.Event
+	stateWords     = words.State
+	evidenceWords  = words.Evidence
+	attemptWords   = words.Attempt
+	guaranteeWords = words.Guarantees
+	amountsText    = words.Amounts
+	ownLines       = words.OwnLines
+	duration       = words.Duration
+	number         = words.Number
+	clockTime      = display.Time
+	size           = display.Size
+	shellWord      = display.ShellWord
+)
+
+func count[N int | int64 | uint64](n N, one, many string) string { return words.Count(n, one, many) }
 
 // when is a time with how far it is from now.
 func when(at events.Instant, now time.Time) string {
@@ -19,9 +38,6 @@ func when(at events.Instant, now time.Time) string {
 		return text + "  " + duration(-d) + " ago"
 	}
 }
-
-// clockTime is UTC to the millisecond.
-func clockTime(at events.Instant) string { return at.Time().Format("2006-01-02 15:04:05.000Z") }
 
 // age is how long ago, for a column.
 func age(at events.Instant, now time.Time) string {
@@ -37,19 +53,6 @@ func of(used, limit int64, words func(int64) string) string {
 		return words(used)
 	}
 	return words(used) + " of " + words(limit)
-}
-
-// size is a number of bytes.
-func size(n int64) string {
-	switch {
-	case n < 1<<10:
-		return fmt.Sprintf("%d B", n)
-	case n < 1<<20:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
-	case n < 1<<30:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	}
-	return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
 }
 
 func yesNo(b bool) string {

@@ -23,4 +23,5 @@
 //	T1  A head has one spelling, and what was not signed by the key is no head.
 //	T2  A signature over a head is never one over a document, nor the reverse.
 //	T3  The root that [Frontier] computes is that of package tlog.
+//	T4  A [Witness] accepts only a head that continues the last one that it accepted.
 package checkpoint

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// acknowledgeCmd accepts the risk of an unknown effect. The outcome stays unknown.
+type acknowledgeCmd struct {
+	target
+	effectRef
+	Reason string `required:"" placeholder:"TEXT" help:"Why the risk is accepted; it is recorded."`
+}
+
+// Run implements the command.
+func (c *acknowledgeCmd) Run(e *env) error {
+	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		id, err := c.id(ctx, l)
+		if err != nil {
+			return err
+		}
+		x, err := l.Acknowledge(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
+		return e.effect(&x, changed(err), false)
+	})
+}

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"time"
+)
+
+// An asyncLog passes lines to a writer that may block, such as a pipe without a reader, so that a
+// node never waits for its log. If the buffer is full, lines are dropped and counted.
+type asyncLog struct {
+	to      io.Writer
+	lines   chan []byte // nil marks the end
+	dropped atomic.Int64
+	done    chan struct{}
+}
+
+const (
+	bufferedLines = 4096
+	flushTimeout  = time.Second
+)
+
+func newAsyncLog(to io.Writer) *asyncLog {
+	l := &asyncLog{to: to, lines: make(chan []byte, bufferedLines), done: make(chan struct{})}
+	go l.pass()
+	return l
+}
+
+func (l *asyncLog) pass() {
+	defer close(l.done)
+	for line := range l.lines {
+		if n := l.dropped.Swap(0); n > 0 {
+			_, _ = fmt.Fprintf(l.to, "level=WARN msg=\"nobody read the log: lines are missing here\" lines=%d\n", n)
+		}
+		if line == nil {
+			return
+		}
+		_, _ = l.to.Write(line)
+	}
+}
+
+// Write buffers a line. It never blocks or fails.
+func (l *asyncLog) Write(line []byte) (int, error) {
+	select {
+	case l.lines <- bytes.Clone(line):
+	default:
+		l.dropped.Add(1)
+	}
+	return len(line), nil
+}
+
+// flush writes the buffered lines, and gives up after flushTimeout.
+func (l *asyncLog) flush() {
+	late := time.NewTimer(flushTimeout)
+	defer late.Stop()
+	select {
+	case l.lines <- nil:
+	case <-late.C:
+		return
+	}
+	select {
+	case <-l.done:
+	case <-late.C:
+	}
+}

@@ -1,0 +1,41 @@
+// Package clierr defines errors that carry the next step for the user of the command line.
+package clierr
+
+import (
+	"fmt"
+
+	"github.com/effectd/effectd/embedded"
+)
+
+// Next steps that several commands suggest.
+const (
+	// StartNewer applies to data that a later version has written.
+	StartNewer = "use that version for it: this one is " + embedded.Version
+	// NameDirectory applies to a directory without a ledger, which is most likely mistyped.
+	NameDirectory = "name the directory of the ledger: --data DIR, or EFFECTD_DATA"
+)
+
+// A UsageError is a mistake in the command line.
+type UsageError struct {
+	What string
+	Next string
+}
+
+func (u *UsageError) Error() string { return u.What }
+
+// Usage returns a [UsageError].
+func Usage(what, next string) error { return &UsageError{What: what, Next: next} }
+
+// A HintError wraps an error with the next step.
+type HintError struct {
+	Err  error
+	Next string
+}
+
+func (h *HintError) Error() string { return h.Err.Error() }
+func (h *HintError) Unwrap() error { return h.Err }
+
+// Hint returns a [HintError] whose next step is formatted as by [fmt.Sprintf].
+func Hint(err error, format string, args ...any) error {
+	return &HintError{Err: err, Next: fmt.Sprintf(format, args...)}
+}

@@ -1,0 +1,25 @@
+package connect
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/nodefile"
+)
+
+// ErrNotRunning is returned when a command needs a node and none runs on the data directory.
+var ErrNotRunning = errors.New("no node runs on this directory")
+
+// Node returns what the node of a data directory has announced. A killed node leaves its
+// announcement behind, so success does not prove that the node is running.
+func Node(h *home.Home) (nodefile.Info, error) {
+	node, err := nodefile.Read(h.Dir())
+	if errors.Is(err, os.ErrNotExist) {
+		return node, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), ErrNotRunning), "start one: effectd serve --data %s", display.ShellWord(h.Dir()))
+	}
+	return node, err
+}

@@ -1,0 +1,144 @@
+// Package connect finds a ledger and connects to it as one of its users.
+package connect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// A Target specifies a ledger and a user, as the command line's flags do.
+type Target struct {
+	Data  string // the data directory, which is used unless NATS and NKey are set
+	As    string // NAME or TENANT/NAME
+	NATS  string // URL of a NATS server
+	NKey  string // file with the user's seed
+	TLSCA string // file with the certificates to trust
+}
+
+// user splits As. Each part is empty if As omits it.
+func (t Target) user() (tenant events.Tenant, name string) {
+	if tenant, name, ok := strings.Cut(t.As, "/"); ok {
+		return events.Tenant(tenant), name
+	}
+	return "", t.As
+}
+
+// Tenant returns the user's tenant, or the default tenant.
+func (t Target) Tenant() events.Tenant {
+	tenant, _ := t.user()
+	return cmp.Or(tenant, home.DefaultTenant)
+}
+
+// Identity resolves the target. If it specifies no user, role selects one. The error matches
+// [ErrNotRunning] if no node has announced itself in the data directory.
+func (t Target) Identity(role events.Role) (who Identity, err error) {
+	switch {
+	case t.NATS == "" && t.NKey == "":
+		who, err = t.local(role)
+	case t.NATS == "" || t.NKey == "":
+		err = clierr.Usage("--nats and --nkey go together", "or name a data directory: --data DIR")
+	default:
+		_, name := t.user()
+		name = cmp.Or(name, strings.TrimSuffix(filepath.Base(t.NKey), filepath.Ext(t.NKey)))
+		who = Identity{URL: t.NATS, SeedFile: t.NKey, Tenant: t.Tenant(), Principal: events.Principal(name)}
+	}
+	if err == nil && t.TLSCA != "" {
+		who.Trust, err = home.TrustFile(t.TLSCA)
+	}
+	return who, err
+}
+
+// local returns a user of the data directory, with the address of the node that runs there.
+func (t Target) local(role events.Role) (Identity, error) {
+	h, err := home.Open(t.Data, "")
+	if err != nil {
+		return Identity{}, err
+	}
+	tenant, name := t.user()
+	u, err := findUser(h, cmp.Or(name, string(role)), tenant)
+	if err != nil {
+		return Identity{}, err
+	}
+	file, err := h.KeyFile(u.Tenant, u.Principal)
+	if err != nil {
+		return Identity{}, err
+	}
+	node, err := Node(h)
+	if err != nil {
+		return Identity{}, err
+	}
+	trust, err := node.TLS()
+	return Identity{URL: node.NATSURL, SeedFile: file, Tenant: u.Tenant, Principal: u.Principal, Dir: h.Dir(), Trust: trust}, err
+}
+
+// ExplainDenial adds a hint to err if the NATS server denied a request that needs role to a user
+// whom the target specifies. It returns any other error unchanged.
+func (t Target) ExplainDenial(role events.Role, err error) error {
+	if !errors.Is(err, client.ErrDenied) || t.As == "" && t.NKey == "" {
+		return err
+	}
+	if t.NKey != "" {
+		return clierr.Hint(err, "act as somebody whose role is %s; --as TENANT/NAME must name the user of the key", role)
+	}
+	return clierr.Hint(err, "act as somebody whose role is %s: --as %s", role, role)
+}
+
+// OpenLog opens the log on the server or running node, or else in the stopped data directory. The
+// caller must call the returned function to close it.
+func (t Target) OpenLog(ctx context.Context) (eventlog.Log, func(), error) {
+	log, closeLog, err := t.OpenLiveLog(ctx)
+	if errors.Is(err, ErrNotRunning) {
+		return embedded.OpenLog(ctx, embedded.Options{Data: t.Data, Logger: slog.New(slog.DiscardHandler)})
+	}
+	return log, closeLog, err
+}
+
+// OpenLiveLog is like [Target.OpenLog], but fails with [ErrNotRunning] for a stopped directory.
+func (t Target) OpenLiveLog(ctx context.Context) (eventlog.Log, func(), error) {
+	who, err := t.Identity(events.RoleAuditor)
+	if err != nil {
+		return nil, nil, err
+	}
+	return who.OpenLog(ctx, "")
+}
+
+// findUser returns the user with the given name, or else the only user who has the role of that
+// name.
+func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, error) {
+	users, err := h.Users()
+	if err != nil {
+		return events.User{}, err
+	}
+	of := func(match func(events.User) bool) []events.User {
+		return slices.DeleteFunc(slices.Clone(users), func(u events.User) bool {
+			return tenant != "" && u.Tenant != tenant || !match(u)
+		})
+	}
+	found := of(func(u events.User) bool { return string(u.Principal) == name })
+	if len(found) == 0 {
+		found = of(func(u events.User) bool { return string(u.Role) == name })
+	}
+	switch len(found) {
+	case 1:
+		return found[0], nil
+	case 0:
+		if !h.HoldsFiles() {
+			return events.User{}, clierr.Usage("the users of this ledger are in the directory of another node, and not in "+h.Dir(), "ask there, or with --nats URL --nkey FILE")
+		}
+		return events.User{}, clierr.Usage("no user "+name+" in "+h.Dir(), "effectd user list --data "+display.ShellWord(h.Dir()))
+	}
+	return events.User{}, clierr.Usage("more than one user is meant by "+name, "name one: --as TENANT/NAME")
+}

@@ -1,0 +1,120 @@
+// Package datadir reads the files of a data directory and compares them with the log and with the
+// running node. It writes nothing.
+package datadir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
+)
+
+// Contracts compiles the operation files as a node does. A registered version stays valid even if
+// it would be rejected as a new one. The log is read only for such a version.
+func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error) {
+	var known map[embedded.OperationVersion]events.Digest
+	return embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest {
+		if known == nil {
+			known = registered(ctx, h)
+		}
+		return known[v]
+	})
+}
+
+// registered returns the operation versions in the log, as far as it can be read.
+func registered(ctx context.Context, h *home.Home) map[embedded.OperationVersion]events.Digest {
+	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
+	if err != nil {
+		return map[embedded.OperationVersion]events.Digest{}
+	}
+	defer closeLog()
+	found, _ := RegisteredIn(ctx, log)
+	return found
+}
+
+// RegisteredIn returns the digest of each operation version in a log. On an error it also returns
+// those that it has read.
+func RegisteredIn(ctx context.Context, log eventlog.Log) (map[embedded.OperationVersion]events.Digest, error) {
+	found := map[embedded.OperationVersion]events.Digest{}
+	return found, logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
+		for _, ev := range s.Events {
+			if r, ok := ev.Data.(events.OperationRegistered); ok {
+				found[embedded.OperationVersion{Name: ev.Operation, Number: r.Version}] = r.Digest
+			}
+		}
+		return nil
+	})
+}
+
+// Warnings returns the warnings of operation files, each with its file and line.
+func Warnings(contracts []*operation.Contract) (warnings []string) {
+	for _, c := range contracts {
+		for _, w := range c.Warnings() {
+			warnings = append(warnings, w.String())
+		}
+	}
+	return warnings
+}
+
+// FixLegacy is the next step for [LegacyErrors].
+const FixLegacy = "this version goes on as it is registered: give the operation a new version with that corrected"
+
+// LegacyErrors returns the errors for which registered contracts would be rejected as new versions.
+func LegacyErrors(contracts []*operation.Contract) (messages []string) {
+	for _, c := range contracts {
+		if _, err := operation.Propose(c.File, []byte(c.Text)); err != nil {
+			messages = append(messages, strings.ReplaceAll(err.Error(), "\n", "; "))
+		}
+	}
+	return messages
+}
+
+// OutdatedFiles describes each configuration file of which the log has a newer revision.
+func OutdatedFiles(h *home.Home, s *wire.Status) (older []string) {
+	b, err := h.Basis()
+	if err != nil {
+		return []string{err.Error()}
+	}
+	if loaded := b.Users.Number; 0 < loaded && loaded < s.UsersRevision {
+		older = append(older, DescribeOutdated(h.UsersFile(), loaded, s.UsersRevision))
+	}
+	if loaded := b.Policy.Number; 0 < loaded && loaded < s.PolicyRevision {
+		older = append(older, DescribeOutdated(h.PolicyFile(), loaded, s.PolicyRevision))
+	}
+	return older
+}
+
+// DescribeOutdated describes a file that was superseded by a newer revision in the log.
+func DescribeOutdated(file string, loaded, logged int64) string {
+	return fmt.Sprintf("%s was made from revision %d, and the log has revision %d by now, which holds", file, loaded, logged)
+}
+
+// DescribePending lists the changed settings that take effect when the node restarts.
+func DescribePending(h *home.Home, node nodefile.Info) string {
+	return strings.Join(node.Later, ", ") + " of " + h.ConfigFile() + ": changed, and in force once the node is started again"
+}
+
+// OpenProjection opens a copy of a data directory's projection, even while a node runs there.
+func OpenProjection(data string) (*projector.Stored, error) {
+	h, err := home.Open(data, "")
+	if err != nil {
+		return nil, err
+	}
+	s, err := projector.ReadStored(h.ProjectionDir())
+	if errors.Is(err, projector.ErrRebuild) {
+		err = clierr.Hint(err, "a node makes it anew when it starts; or effectd rebuild")
+	}
+	return s, err
+}

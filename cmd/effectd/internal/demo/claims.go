@@ -1,0 +1,67 @@
+package demo
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+)
+
+// A Claim is a statement that the demo has checked.
+type Claim struct {
+	Chapter int    `json:"chapter"`
+	Text    string `json:"claim"`
+	OK      bool   `json:"ok"`
+	Want    string `json:"want"`
+	Got     string `json:"got"`
+}
+
+// A FalseClaimError stops the demo at the first claim that is false.
+type FalseClaimError struct{ Claim }
+
+func (f *FalseClaimError) Error() string {
+	return fmt.Sprintf("%s: expected %s, got %s", f.Text, f.Want, f.Got)
+}
+
+// claim checks and reports a claim. It returns a [FalseClaimError] if got differs from want.
+func claim[T comparable](s *story, text string, want, got T) error {
+	c := Claim{s.chapter, text, want == got, fmt.Sprint(want), fmt.Sprint(got)}
+	s.Output.Claim(c)
+	if !c.OK {
+		return &FalseClaimError{c}
+	}
+	s.claims++
+	return nil
+}
+
+func (s *story) printf(format string, args ...any) { s.Output.Line(fmt.Sprintf(format, args...)) }
+
+// all runs checks in order, and stops at the first error.
+func all(checks ...func() error) error {
+	for _, check := range checks {
+		if err := check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// that returns a check for [all] that calls [claim].
+func that[T comparable](s *story, text string, want, got T) func() error {
+	return func() error { return claim(s, text, want, got) }
+}
+
+func (s *story) begin(title string) {
+	s.chapter++
+	s.printf("\n%d  %s", s.chapter, title)
+}
+
+func (s *story) end(took time.Duration, keep bool) {
+	s.printf("\nAll %d claims hold. It took %s.", s.claims, words.Duration(took))
+	if keep {
+		s.printf("The ledger is in %s; look around: effectd serve --data %s", s.data, display.ShellWord(s.data))
+	} else {
+		s.printf("Nothing was left behind. A ledger of your own: effectd init")
+	}
+}

@@ -1,0 +1,26 @@
+package demo
+
+import (
+	"errors"
+	"slices"
+	"testing"
+)
+
+type claimRecorder struct {
+	Output
+	claims []Claim
+}
+
+func (r *claimRecorder) Claim(c Claim) { r.claims = append(r.claims, c) }
+
+// A false claim is reported, and stops the demo.
+func TestFalseClaimStopsTheDemo(t *testing.T) {
+	out := &claimRecorder{}
+	s := &story{Options: Options{Output: out}}
+	err := all(that(s, "one is one", 1, 1), that(s, "one is two", 2, 1), that(s, "not reached", 1, 1))
+	want := []Claim{{Text: "one is one", OK: true, Want: "1", Got: "1"}, {Text: "one is two", Want: "2", Got: "1"}}
+	var failed *FalseClaimError
+	if !errors.As(err, &failed) || failed.Claim != want[1] || !slices.Equal(out.claims, want) {
+		t.Errorf("error %v, claims %+v", err, out.claims)
+	}
+}

@@ -1,0 +1,188 @@
+// Package demo shows what effectd guarantees, with a real node in a process that can be killed, a
+// real payment service, and the real client over TCP. It checks every claim that it prints.
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/child"
+	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+)
+
+// Options configures [Run].
+type Options struct {
+	Agent   bool   // show an MCP agent instead of a producer
+	Keep    bool   // keep the data directory
+	Program string // the effectd binary, which runs the node and the MCP server
+	Now     func() time.Time
+	Output  Output
+}
+
+// An Output presents the demo to the user.
+type Output interface {
+	Line(text string)
+	Table(rows [][]string)
+	Claim(Claim)
+}
+
+// Run runs the demo on a temporary ledger. It returns a [FalseClaimError] if a claim is false.
+func Run(ctx context.Context, o Options) (err error) {
+	dir, err := os.MkdirTemp("", "effectd-demo-")
+	if err != nil {
+		return fmt.Errorf("demo: %w", err)
+	}
+	if !o.Keep {
+		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	}
+	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shop: shopCents, sale: saleOrders * orderCents}}
+	chapters := []func() error{s.charges, s.repeats, s.changes, s.crowds, s.approves, s.dies, s.reconciles, s.verifies}
+	if o.Agent {
+		s.policy, s.tasks = agentPolicy, map[events.TaskID]int64{bills: billsCents}
+		chapters = []func() error{s.agentPays, s.agentMissesAnswer, s.agentAsksPerson, s.agentMeetsBudget, s.verifies}
+	}
+	defer func() { err = errors.Join(err, s.close()) }()
+	began := o.Now()
+	if err := s.open(); err != nil {
+		return err
+	}
+	for _, chapter := range chapters {
+		if err := chapter(); err != nil {
+			return err
+		}
+	}
+	s.end(o.Now().Sub(began), o.Keep)
+	return nil
+}
+
+// A story is one run of the demo, with its node, its service and their clients.
+type story struct {
+	Options
+	ctx     context.Context
+	data    string
+	policy  string                  // appended to the default policy
+	tasks   map[events.TaskID]int64 // budgets in cents
+	service *payments.Service
+	node    *child.Node // nil while the node is down
+
+	producer, operator *client.Client
+	agent              *scriptedAgent // nil until an agent connects
+
+	chapter int
+	claims  int // the number of true claims so far
+	first   order
+	lost    order
+}
+
+// open starts the service, creates the ledger and starts its node.
+func (s *story) open() error {
+	const token = "demo"
+	var err error
+	if s.service, err = payments.Open(token); err != nil {
+		return err
+	}
+	if _, err = embedded.Init(s.ctx, embedded.InitOptions{Data: s.data}); err != nil {
+		return err
+	}
+	for name, text := range map[string]string{"operations/charge.yaml": payments.Contract(s.service.URL), "secrets/" + payments.Token: token, "policy.cedar": s.policy} {
+		file := filepath.Join(s.data, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendTo(file, text)); err != nil {
+			return fmt.Errorf("demo: %w", err)
+		}
+	}
+	if err := s.start(); err != nil {
+		return err
+	}
+	s.printf("A ledger, a payment service, and what can go wrong between them: all of it happens now, on this")
+	s.printf("machine, with real processes. Each ✓ was checked, where it can be with the service's own book.")
+	return s.openTasks()
+}
+
+// demoPolicy requires approval for large charges.
+const demoPolicy = `
+@id("producers-ask")
+permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
+
+@id("large-charges")
+@reason("more than 100.00 is looked at by a person")
+forbid (principal, action == Action::"commit", resource is Operation)
+when { context.max_cost has usd_cents && context.max_cost.usd_cents > 10000 };
+`
+
+func appendTo(file, text string) error {
+	f, err := os.OpenFile(file, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Close())
+}
+
+// start starts the node and connects the users.
+func (s *story) start() error {
+	var err error
+	if s.node, err = child.Serve(s.ctx, s.Program, nil, "--data", s.data, "--listen", "127.0.0.1:0"); err != nil {
+		return err
+	}
+	if s.producer, err = s.connect(events.RoleProducer); err != nil {
+		return err
+	}
+	s.operator, err = s.connect(events.RoleOperator)
+	return err
+}
+
+func (s *story) identity(role events.Role) (connect.Identity, error) {
+	return connect.Target{Data: s.data}.Identity(role)
+}
+
+func (s *story) connect(role events.Role) (*client.Client, error) {
+	who, err := s.identity(role)
+	if err != nil {
+		return nil, err
+	}
+	return who.Dial()
+}
+
+// kill kills the node with SIGKILL. Pending requests get no reply.
+func (s *story) kill() {
+	s.node.Kill()
+	s.node = nil
+	s.disconnect()
+}
+
+// disconnect closes the users' connections.
+func (s *story) disconnect() {
+	for _, c := range []**client.Client{&s.producer, &s.operator} {
+		if *c != nil {
+			(*c).Close()
+			*c = nil
+		}
+	}
+}
+
+// stopTimeout bounds the shutdown of the node and the service.
+const stopTimeout = 15 * time.Second
+
+func (s *story) close() (err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), stopTimeout)
+	defer cancel()
+	s.disconnect()
+	if s.agent != nil {
+		err = s.agent.Close()
+	}
+	if s.node != nil {
+		err = errors.Join(err, s.node.Stop(ctx))
+	}
+	if s.service != nil {
+		err = errors.Join(err, s.service.Close(ctx))
+	}
+	return err
+}

@@ -1,0 +1,113 @@
+// Package display formats values that several commands print. Formats that the console shares are
+// in aggregate/words.
+package display
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Time formats an instant in UTC, to the millisecond.
+func Time(at events.Instant) string { return at.Time().Format("2006-01-02 15:04:05.000Z") }
+
+// Size formats a number of bytes.
+func Size(n int64) string {
+	switch {
+	case n < 1<<10:
+		return fmt.Sprintf("%d B", n)
+	case n < 1<<20:
+		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+	case n < 1<<30:
+		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+	}
+	return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
+}
+
+var needsNoQuotes = regexp.MustCompile(`^[A-Za-z0-9_./:@%+=,-]+$`)
+
+// ShellWord quotes a value, if necessary, so that a shell reads it as one word.
+func ShellWord(value string) string {
+	if needsNoQuotes.MatchString(value) {
+		return value
+	}
+	return "'" + strings.ReplaceAll(policy.Legible(value), "'", `'\''`) + "'"
+}
+
+// Heads describes how far the log is signed.
+func Heads(h *wire.Heads) string {
+	text := "nothing yet"
+	if h.Size > 0 {
+		text = "up to " + h.Position.String()
+	}
+	if !h.Signing {
+		text += "; none now: " + h.Reason
+	}
+	return text
+}
+
+// Intake describes the state of the request queue.
+func Intake(i *wire.Intake) string {
+	text := "off: " + i.Reason
+	if i.Serving {
+		text = words.Number(int64(i.Waiting)) + " waiting"
+	}
+	if i.DenialsDropped > 0 {
+		text += "; " + words.Number(int64(i.DenialsDropped)) + " denials not kept"
+	}
+	return text
+}
+
+// Feed describes how far the feed is behind the log.
+func Feed(f *wire.Feed) string {
+	text := "has every event"
+	if f.Behind > 0 {
+		text = words.Number(int64(f.Behind)) + " events behind"
+	}
+	if f.Reason != "" {
+		text += ": " + f.Reason
+	}
+	return text
+}
+
+// Finding formats a violation that an audit found.
+func Finding(f *audit.Finding) string {
+	return fmt.Sprintf("%s at %s: %s", f.Code, f.Position, f.Message)
+}
+
+// Request summarizes an effect for an approver, as in "charge account/alice: amount 1500".
+func Request(x *wire.Pending) string {
+	text := string(x.Operation) + " " + x.Resource
+	if fields := Fields(x.Exposed); fields != "" {
+		text += ": " + fields
+	}
+	if x.Subject != "" {
+		text += ", for " + x.Subject
+	}
+	return text
+}
+
+// Fields formats the members of a JSON object, sorted by name, with their values as JSON.
+func Fields(object events.Raw) string {
+	var members map[string]jsontext.Value
+	if json.Unmarshal(bytes.TrimSpace(object), &members) != nil {
+		return string(object)
+	}
+	parts := make([]string, 0, len(members))
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		parts = append(parts, name+" "+string(members[name]))
+	}
+	return strings.Join(parts, ", ")
+}

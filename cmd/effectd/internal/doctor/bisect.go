@@ -1,0 +1,60 @@
+package doctor
+
+import (
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/projector"
+)
+
+// Bisect finds the first entry after which the directory's projection differs from a replay of log,
+// or from the projection in otherDir if that is not empty.
+func (c *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
+	const check = "projection"
+	broken := func(err error) Diagnosis { return fault(check, err.Error(), "effectd rebuild, while no node runs") }
+	stored, err := datadir.OpenProjection(c.Data)
+	if err != nil {
+		return broken(err)
+	}
+	defer stored.Close() //nolint:errcheck // it is a temporary copy
+
+	with, upTo := "a fresh replay of the log", stored.Seq()
+	var diverged uint64
+	if otherDir == "" {
+		diverged, err = stored.Replayed(log)
+	} else {
+		var other *projector.Stored
+		if other, err = datadir.OpenProjection(otherDir); err != nil {
+			return broken(err)
+		}
+		defer other.Close() //nolint:errcheck // it is a temporary copy
+		with, upTo = "that of "+otherDir, min(upTo, other.Seq())
+		diverged, err = stored.Beside(other)
+	}
+	switch {
+	case err != nil:
+		return broken(err)
+	case diverged == 0:
+		return ok(check, "agrees with "+with+" up to entry "+words.Number(int64(upTo)))
+	}
+	return fault(check, "parts from "+with+" at entry "+words.Number(int64(diverged))+describeEntry(log, diverged), "the log is right: effectd rebuild, while no node runs; what differs now: effectd diff --projection")
+}
+
+// describeEntry lists the first events of an entry, as in ": settled 01J…, settled 01J…".
+func describeEntry(log projector.Entries, seq uint64) string {
+	var names []string
+	err := log(func(s *events.Stored) (bool, error) {
+		for i := range s.Events {
+			if s.Seq == seq && len(names) < 8 {
+				names = append(names, strings.TrimSpace(string(s.Events[i].Type)+" "+string(s.Events[i].EffectID)))
+			}
+		}
+		return s.Seq < seq, nil
+	})
+	if err != nil || len(names) == 0 {
+		return ""
+	}
+	return ": " + strings.Join(names, ", ")
+}

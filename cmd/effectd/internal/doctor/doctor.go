@@ -1,0 +1,73 @@
+// Package doctor checks a data directory and its node, and suggests the next step for each
+// problem. No check changes the ledger or its configuration.
+package doctor
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// A Doctor checks one data directory.
+type Doctor struct {
+	Data   string
+	Config string // the configuration directory, if it is not Data
+	Anchor string // the anchor's directory, if it is not in Data
+	Now    func() time.Time
+	Getenv func(name string) string
+}
+
+// A Verdict is the severity of a diagnosis.
+type Verdict string
+
+// The verdicts, in ascending severity.
+const (
+	OK      Verdict = "ok"
+	Warning Verdict = "warning"
+	Fault   Verdict = "fault"
+)
+
+// A Diagnosis is the result of one check.
+type Diagnosis struct {
+	Check   string  `json:"check"`
+	Verdict Verdict `json:"verdict"`
+	Says    string  `json:"says"`
+	Do      string  `json:"do,omitzero"` // the next step
+	// Unavailable marks a fault because of which the ledger is unreachable or not trusted.
+	Unavailable bool `json:"-"`
+}
+
+func ok(check, says string) Diagnosis { return Diagnosis{Check: check, Verdict: OK, Says: says} }
+
+func warning(check, says, do string) Diagnosis {
+	return Diagnosis{Check: check, Verdict: Warning, Says: says, Do: do}
+}
+
+func fault(check, says, do string) Diagnosis {
+	return Diagnosis{Check: check, Verdict: Fault, Says: says, Do: do}
+}
+
+// Examine runs every check that applies to the directory, in order.
+func (c *Doctor) Examine(ctx context.Context) []Diagnosis {
+	h, d := c.checkDirectory()
+	if h == nil {
+		return []Diagnosis{d}
+	}
+	all := []Diagnosis{d}
+	cfg, d := checkConfig(h)
+	if !h.HoldsFiles() {
+		return append(append(all, d, c.checkStore(h)), c.checkJoined(ctx, h, cfg)...)
+	}
+	all = append(all, d, checkKeys(h), checkUsers(h), c.checkStore(h), checkDisk(h, cfg))
+	all = append(all, checkTLS(h, cfg.TLS, c.Now())...)
+	contracts, found := c.checkOperations(ctx, h)
+	all = append(append(all, found...), checkPolicyFile(h))
+	all = append(all, checkAuditors(h, contracts)...)
+	all = append(all, c.checkSecrets(h, contracts)...)
+	all = append(all, checkPrograms(contracts)...)
+	running := c.checkNode(ctx, h, contracts)
+	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) { // a running node reports low disk space
+		all = slices.DeleteFunc(all, func(d Diagnosis) bool { return d.Check == "disk" && d.Verdict != OK })
+	}
+	return append(all, running...)
+}

@@ -1,0 +1,253 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/projector/anchor"
+)
+
+func (c *Doctor) checkDirectory() (*home.Home, Diagnosis) {
+	h, err := home.Open(c.Data, c.Config)
+	if err != nil {
+		do := clierr.NameDirectory + "; to make a new ledger: effectd init --data " + display.ShellWord(c.Data)
+		if errors.Is(err, events.ErrNewer) {
+			do = clierr.StartNewer
+		}
+		if errors.Is(err, os.ErrPermission) {
+			do = "run this as the user who owns the directory: sudo -u USER effectd doctor --data " + display.ShellWord(c.Data)
+		}
+		return nil, fault("directory", err.Error(), do)
+	}
+	return h, ok("directory", h.Dir()+" holds ledger "+string(h.LedgerID()))
+}
+
+func checkConfig(h *home.Home) (home.Config, Diagnosis) {
+	cfg, err := h.LoadConfig()
+	if err != nil {
+		return home.Config{}, fault("configuration", err.Error(), "correct "+h.ConfigFile())
+	}
+	return cfg, ok("configuration", h.ConfigFile())
+}
+
+// checkKeys checks that the seeds are valid, and that only their owner can read them.
+func checkKeys(h *home.Home) Diagnosis {
+	files, err := filepath.Glob(filepath.Join(h.KeysDir(), "*.nk"))
+	if err != nil || len(files) == 0 {
+		return fault("keys", "none in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
+	}
+	if _, err := os.Stat(h.HeadKeyFile()); err == nil {
+		files = append(files, h.HeadKeyFile())
+	}
+	for _, file := range files {
+		if open, err := isAccessibleToOthers(file); err != nil {
+			return fault("keys", err.Error(), "make it readable for the user that runs effectd")
+		} else if open {
+			return fault("keys", file+" can be read by others", "chmod 600 "+file+"; if somebody may have read it, make a new key")
+		}
+		if file == h.HeadKeyFile() {
+			if _, err := h.HeadKey(); err != nil {
+				return fault("keys", err.Error(), "restore it from a backup: auditors know its public half")
+			}
+			continue
+		}
+		if _, err := home.PublicKeyOf(file); err != nil {
+			return fault("keys", err.Error(), "restore it from a backup, or remove the user and add it again")
+		}
+	}
+	return ok("keys", words.Count(len(files), "key", "keys")+", readable by the owner alone")
+}
+
+// checkStore checks that the streams and the anchor exist. Comparing them is the job of verify.
+func (c *Doctor) checkStore(h *home.Home) Diagnosis {
+	if _, err := os.Stat(filepath.Join(h.NATSDir(), "jetstream")); err != nil && !h.Elsewhere() {
+		return fault("store", "the streams are missing: "+h.NATSDir(), "restore them from a backup; they are never made again")
+	}
+	dir := c.Anchor
+	if dir == "" {
+		dir = h.AnchorDir()
+	}
+	mark, err := anchor.Read(vfs.Default, dir)
+	if err != nil {
+		return fault("store", err.Error()+": "+dir, "restore it from a backup; without it a shortened log is not noticed")
+	}
+	return ok("store", fmt.Sprintf("the anchor has seen entry %d; effectd verify compares the log with it", mark.Seq))
+}
+
+// isAccessibleToOthers reports whether other users can open a file, given its mode and the modes of
+// all directories above it.
+func isAccessibleToOthers(file string) (bool, error) {
+	const use, enter = 0o077, 0o011
+	info, err := os.Stat(file)
+	if err != nil || info.Mode().Perm()&use == 0 {
+		return false, err
+	}
+	at, err := filepath.EvalSymlinks(file)
+	if err == nil {
+		at, err = filepath.Abs(at)
+	}
+	if err != nil {
+		return false, err
+	}
+	for dir := filepath.Dir(at); ; dir = filepath.Dir(dir) {
+		info, err := os.Stat(dir)
+		if err != nil || info.Mode().Perm()&enter == 0 {
+			return false, err
+		}
+		if dir == filepath.Dir(dir) {
+			return true, nil
+		}
+	}
+}
+
+func checkUsers(h *home.Home) Diagnosis {
+	all, err := h.Users()
+	if err == nil {
+		err = h.FitsLog(all)
+	}
+	switch {
+	case err != nil:
+		return fault("users", err.Error(), "correct "+h.UsersFile())
+	case len(all) == 0:
+		return fault("users", "nobody may connect", "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
+	}
+	return ok("users", words.Count(len(all), "user", "users"))
+}
+
+// checkDisk compares the free space with the reserve below which the node accepts no new effects.
+func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
+	var s unix.Statfs_t
+	if err := unix.Statfs(h.Dir(), &s); err != nil {
+		return fault("disk", err.Error(), "")
+	}
+	free := int64(s.Bavail) * s.Bsize
+	says := display.Size(free) + " free"
+	switch reserve := int64(cfg.DiskReserve); {
+	case free < reserve:
+		return fault("disk", says+", below the reserve of "+display.Size(reserve)+": no new effect is taken", "make room, or lower disk_reserve in "+h.ConfigFile())
+	case 4*free < 5*reserve: // the threshold of the node's own warning
+		return warning("disk", says+"; below "+display.Size(reserve)+" no new effect is taken", "make room")
+	}
+	return ok("disk", says)
+}
+
+// checkOperations compiles the operation files, and lists the files that are ignored.
+func (c *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operation.Contract, []Diagnosis) {
+	contracts, err := datadir.Contracts(ctx, h)
+	d := ok("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
+	switch {
+	case err != nil:
+		d = fault("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "correct the file")
+	case len(contracts) == 0:
+		d = warning("operations", "none in "+h.OperationsDir(), "nothing can be asked for until there is one")
+	}
+	all := []Diagnosis{d}
+	for _, w := range datadir.Warnings(contracts) {
+		all = append(all, warning("operations", w, ""))
+	}
+	for _, says := range datadir.LegacyErrors(contracts) {
+		all = append(all, warning("operations", says, datadir.FixLegacy))
+	}
+	if _, others, err := h.OperationFiles(); err == nil && len(others) > 0 {
+		all = append(all, warning("operations", "not read: "+strings.Join(others, ", "), "contracts end in .yaml or .yml; move other files away"))
+	}
+	return contracts, all
+}
+
+// checkPolicyFile parses the policy. Unknown operations are not an error, because the policy may
+// refer to registered operations whose files are gone.
+func checkPolicyFile(h *home.Home) Diagnosis {
+	text, err := home.ReadPolicy(h.PolicyFile())
+	if err != nil {
+		return fault("policy", err.Error(), "correct it, or restore it: without a policy nothing is allowed")
+	}
+	if _, err := policy.Parse(text, nil); err != nil {
+		return fault("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "correct "+h.PolicyFile()+": effectd policy check")
+	}
+	return ok("policy", h.PolicyFile())
+}
+
+// checkSecrets checks the secrets and keys that the contracts need.
+func (c *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []Diagnosis {
+	var out []Diagnosis
+	for _, contract := range contracts {
+		for _, name := range contract.Secrets {
+			out = append(out, c.checkSecret(h, contract.Name, name))
+		}
+		for _, f := range contract.CheckSecrets(func(name string) (string, bool) {
+			value, err := home.Secret(h.SecretsDir(), name)
+			return value, err == nil
+		}) {
+			out = append(out, fault("secret", f.String(), "correct the secret; until then the operation sends nothing"))
+		}
+		if contract.Payload == operation.PayloadProtected {
+			out = append(out, checkPayloadKey(h, contract.Name))
+		}
+	}
+	return out
+}
+
+// checkPayloadKey checks the key that seals an operation's protected payloads.
+func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
+	file, about := h.PayloadKeyFile(), "the key of the protected payloads of "+string(op)
+	open, err := isAccessibleToOthers(file)
+	if err != nil {
+		if isCredential(h, filepath.Base(file)) {
+			return ok("payloads", about+": a credential of the node's service")
+		}
+		return fault("payloads", about+" is missing: "+file, "restore it from a backup, or copy it from another node: no other one fits the log")
+	}
+	if open {
+		return fault("payloads", about+" can be read by others", "chmod 600 "+file)
+	}
+	if _, err := h.PayloadKey(); err != nil {
+		return fault("payloads", about+": "+err.Error(), "restore it from a backup, or copy it from another node")
+	}
+	return ok("payloads", about+": readable by the owner alone")
+}
+
+func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name string) Diagnosis {
+	about := fmt.Sprintf("%s of %s", name, op)
+	file := filepath.Join(h.SecretsDir(), name)
+	if open, err := isAccessibleToOthers(file); err == nil && open {
+		return fault("secret", about+": "+file+" can be read by others", "chmod 600 "+file)
+	} else if err == nil {
+		if _, err := home.ReadSecret(file); err != nil && c.Getenv(name) == "" {
+			return fault("secret", about+": "+err.Error(), "write the secret into it; until then its effects end as no_effect, unsendable")
+		}
+		return ok("secret", about+": in a file")
+	}
+	if c.Getenv(name) != "" {
+		return ok("secret", about+": in this environment")
+	}
+	if isCredential(h, name) {
+		return ok("secret", about+": a credential of the node's service")
+	}
+	return warning("secret", about+" is not there: its effects end as no_effect, unsendable", "write it to "+file+"; a node that has it in its environment, or as a credential of its service, needs no file")
+}
+
+// isCredential reports whether the service manager has passed a secret to the directory's node.
+func isCredential(h *home.Home, name string) bool {
+	node, err := connect.Node(h)
+	if err != nil || node.Secrets == "" {
+		return false
+	}
+	_, err = os.Stat(filepath.Join(node.Secrets, name))
+	return err == nil
+}

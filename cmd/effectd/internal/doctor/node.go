@@ -1,0 +1,247 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// requestTimeout is how long the doctor waits for a node.
+const requestTimeout = 15 * time.Second
+
+// checkNode queries the running node, or checks whether one could start.
+func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*operation.Contract) []Diagnosis {
+	t := connect.Target{Data: c.Data}
+	who, err := t.Identity(events.RoleOperator)
+	if errors.Is(err, connect.ErrNotRunning) {
+		return c.checkStopped(ctx, h, contracts, "none runs")
+	}
+	if err != nil {
+		return []Diagnosis{fault("node", err.Error(), "")}
+	}
+	l, err := who.Dial()
+	if errors.Is(err, connect.ErrNotRunning) {
+		return c.checkStopped(ctx, h, contracts, "none runs; the last one was killed")
+	}
+	if err != nil {
+		return []Diagnosis{unresponsive(err)}
+	}
+	defer l.Close()
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	began := c.Now()
+	s, err := l.Status(ctx)
+	if err != nil {
+		return []Diagnosis{unresponsive(err)}
+	}
+	answered := ok("node", "answers on "+who.URL+" in "+words.Duration(c.Now().Sub(began)))
+	found := []Diagnosis{answered, checkClock(s.Time, c.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
+	found = append(found, checkLoaded(h, &s))
+	if node, err := connect.Node(h); err == nil && len(node.Later) > 0 {
+		found = append(found, warning("configuration", datadir.DescribePending(h, node), "stop the node and start it again"))
+	}
+	for _, trouble := range s.Troubles {
+		found = append(found, fault("ledger", trouble, "once the cause is gone it goes on by itself; an effect that has ended is not sent again"))
+	}
+	for _, w := range s.Warnings {
+		found = append(found, warning("ledger", w, ""))
+	}
+	list, err := l.Operations(ctx)
+	if err != nil {
+		return append(found, fault("versions", err.Error(), ""))
+	}
+	registered := map[embedded.OperationVersion]events.Digest{}
+	for _, o := range list.Items {
+		registered[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
+	}
+	return append(found, append(checkHistoryGap(list.Items), checkVersions(h, contracts, registered))...)
+}
+
+// checkHistoryGap warns of operations that stop accepting effects because a part of the ledger's
+// history is missing.
+func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
+	for _, o := range all {
+		if !o.Until.IsZero() && !o.Retired {
+			found = append(found, warning("history", string(o.Name)+" v"+words.Number(o.Version)+" takes new effects until "+display.Time(o.Until)+
+				" only: later its service may do again what is missing in the ledger's history", "effectd ledger confirm-place --allow "+string(o.Name)))
+		}
+	}
+	return found
+}
+
+// checkLoaded compares the configuration files with the rules in the log.
+func checkLoaded(h *home.Home, s *wire.Status) Diagnosis {
+	if node, err := connect.Node(h); err == nil && node.Refused != "" {
+		return fault("law", "the node has not loaded the owner's files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "correct them, then: effectd policy apply")
+	}
+	if older := datadir.OutdatedFiles(h, s); len(older) > 0 {
+		return warning("law", strings.Join(older, "; "), "have the log's in the files: effectd policy fetch")
+	}
+	return ok("law", "what the owner's files say is in the log")
+}
+
+// checkStopped checks a directory whose node does not serve. A process may still have locked it.
+func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, says string) []Diagnosis {
+	err := home.Unlocked(h.Dir())
+	if errors.Is(err, home.ErrLocked) {
+		return []Diagnosis{warning("node", "a process holds the directory but does not serve: "+err.Error(), "it may be starting; else end that process")}
+	}
+	if err != nil {
+		return []Diagnosis{fault("node", err.Error(), "")}
+	}
+	if gone, d := checkMoved(h); gone {
+		return []Diagnosis{d}
+	}
+	serve := "effectd serve --data " + display.ShellWord(h.Dir())
+	if h.Elsewhere() {
+		serve += " --nats URL --nkey FILE"
+	}
+	found := []Diagnosis{warning("node", says, serve)}
+	if len(contracts) == 0 || h.Elsewhere() {
+		return found
+	}
+	registered, err := c.registeredVersions(ctx)
+	if errors.Is(err, events.ErrNewer) {
+		return append(found, fault("log", err.Error(), clierr.StartNewer))
+	}
+	if err != nil {
+		return append(found, warning("versions", "not compared with the log: "+err.Error(), "effectd verify"))
+	}
+	return append(found, checkVersions(h, contracts, registered))
+}
+
+// checkMoved reports whether the ledger or its log was moved away, in which case serve fails.
+func checkMoved(h *home.Home) (bool, Diagnosis) {
+	cfg, err := h.LoadConfig()
+	if err != nil {
+		return false, Diagnosis{} // checkConfig reports this
+	}
+	_, is, apart, err := h.Place(cfg)
+	if err != nil {
+		return true, fault("node", err.Error(), "")
+	}
+	moved, err := h.Moved()
+	if err != nil {
+		return true, fault("node", err.Error(), "")
+	}
+	if moved != nil && apart == "" && is.Confirmed == nil {
+		return true, fault("node", "none may run here: "+moved.Error(), "start the node there, and have the doctor look there")
+	}
+	store, err := h.StoreMoved()
+	if err != nil {
+		return true, fault("node", err.Error(), "")
+	}
+	if store != nil && !h.Elsewhere() {
+		return true, warning("node", "none runs; the log was moved to "+store.To, "effectd serve --data "+display.ShellWord(h.Dir())+" --nats "+store.To+" --nkey FILE")
+	}
+	return false, Diagnosis{}
+}
+
+// registeredVersions reads the operation versions from a stopped node's log. The projection may
+// lack some if the node was killed.
+func (c *Doctor) registeredVersions(ctx context.Context) (map[embedded.OperationVersion]events.Digest, error) {
+	log, closeLog, err := embedded.OpenLog(ctx, embedded.Options{Data: c.Data, Config: c.Config, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return nil, err
+	}
+	defer closeLog()
+	return datadir.RegisteredIn(ctx, log)
+}
+
+// checkVersions finds the errors for which serve would fail: an edited registered version, or a
+// retired version that was never registered.
+func checkVersions(h *home.Home, contracts []*operation.Contract, registered map[embedded.OperationVersion]events.Digest) Diagnosis {
+	logged := func(v embedded.OperationVersion) events.Digest { return registered[v] }
+	err := embedded.SameVersions(contracts, logged)
+	if _, unknown := embedded.LoadRetired(h, contracts, logged); unknown != nil {
+		return fault("versions", strings.ReplaceAll(errors.Join(err, unknown).Error(), "\n", "; "), "serve refuses it: correct "+h.RetiredFile())
+	}
+	if err != nil {
+		return fault("versions", strings.ReplaceAll(err.Error(), "\n", "; "), "serve refuses it: give what changed a new version, or undo the change")
+	}
+	return ok("versions", "no registered contract was changed")
+}
+
+// unresponsive returns the diagnosis for a node that runs but does not reply.
+func unresponsive(cause error) Diagnosis {
+	d := fault("node", "it runs but does not answer: "+cause.Error(), "see its log")
+	d.Unavailable = true
+	return d
+}
+
+// checkClock compares the ledger's time with this machine's clock.
+func checkClock(ledger events.Instant, now time.Time) Diagnosis {
+	const tolerated = 5 * time.Second
+	off := ledger.Time().Sub(now)
+	if off.Abs() > tolerated {
+		return warning("clock", "ledger time is "+words.Duration(off.Abs())+" off this machine's clock", "synchronise the clocks; after a step: effectd ledger confirm-clock")
+	}
+	return ok("clock", "ledger time agrees with this machine's clock")
+}
+
+// checkTrust checks that the ledger is trusted and dispatching.
+func checkTrust(s *wire.Status) Diagnosis {
+	switch {
+	case s.Newer:
+		d := fault("ledger", "read only: "+s.Reason, "nothing is lost, and nothing is written or sent: "+clierr.StartNewer)
+		d.Unavailable = true
+		return d
+	case !s.Trusted:
+		next := "nothing is written or sent: effectd verify says where; repair the store from a replica, backup or export"
+		if strings.Contains(s.Reason, "confirm-place") {
+			next = "if no other copy of this ledger goes on: effectd ledger confirm-place"
+		}
+		d := fault("ledger", "NOT TRUSTED: "+s.Reason, next)
+		d.Unavailable = true
+		return d
+	case !s.ClockTrusted:
+		d := fault("ledger", "the clock stepped: nothing is written", "check the machine's clock, then: effectd ledger confirm-clock")
+		d.Unavailable = true
+		return d
+	case !s.Dispatching && len(s.Troubles) > 0:
+		return warning("ledger", "trusted, but it dispatches nothing", "see below")
+	case !s.Dispatching:
+		return warning("ledger", "trusted, but it dispatches nothing", "see the node's log")
+	}
+	return ok("ledger", "trusted, dispatching, at position "+s.Position.String())
+}
+
+// checkHeads checks that the leader signs heads.
+func checkHeads(s *wire.Status) Diagnosis {
+	if s.Heads.Signing || s.Heads.Key != "" && (s.Standby || !s.Trusted) {
+		return ok("heads", display.Heads(&s.Heads))
+	}
+	return warning("heads", display.Heads(&s.Heads), "until then nothing new is proven to auditors; the ledger goes on")
+}
+
+// checkIntake checks that the request queue is served.
+func checkIntake(i *wire.Intake, trusted bool) Diagnosis {
+	switch {
+	case i.Serving:
+		return ok("intake", display.Intake(i))
+	case !trusted:
+		return warning("intake", display.Intake(i), "what waits there waits until the ledger is trusted again")
+	}
+	return warning("intake", display.Intake(i), "effects can be asked for by request and reply; a queue needs a ledger made by this program's init")
+}
+
+// checkFeed checks that the feed is not blocked. Lag is not a problem.
+func checkFeed(f *wire.Feed) Diagnosis {
+	if f.Reason != "" {
+		return warning("feed", display.Feed(f), "the log is complete without it; it goes on by itself once that is mended")
+	}
+	return ok("feed", display.Feed(f))
+}

@@ -1,0 +1,32 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+// TestDoctorOnQueue checks that a queue which is off because the ledger is untrusted does not lead
+// to effectd init.
+func TestDoctorOnQueue(t *testing.T) {
+	t.Parallel()
+	off := wire.Intake{Reason: "why"}
+	if d := checkIntake(&off, false); strings.Contains(d.Do, "init") || d.Verdict != "warning" {
+		t.Errorf("%+v", d)
+	}
+	if d := checkIntake(&off, true); !strings.Contains(d.Do, "init") {
+		t.Errorf("%+v", d)
+	}
+}
+
+// TestDoctorOnFeed checks that a blocked feed is a warning with its reason, and that lag is not.
+func TestDoctorOnFeed(t *testing.T) {
+	t.Parallel()
+	if d := checkFeed(&wire.Feed{Behind: 5, Reason: "why"}); d.Verdict != "warning" || !strings.Contains(d.Says, "5 events behind: why") {
+		t.Errorf("%+v", d)
+	}
+	if d := checkFeed(&wire.Feed{Behind: 5}); d.Verdict != "ok" {
+		t.Errorf("%+v", d)
+	}
+}

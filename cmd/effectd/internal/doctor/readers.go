@@ -1,0 +1,51 @@
+package doctor
+
+import (
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// checkAuditors warns of auditors who can read payloads in the log that the policy does not let
+// them observe.
+func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
+	text, err := home.ReadPolicy(h.PolicyFile())
+	if err != nil {
+		return nil // checkPolicyFile reports this
+	}
+	p, err := policy.Parse(text, nil)
+	if err != nil {
+		return nil
+	}
+	users, err := h.Users()
+	if err != nil {
+		return nil
+	}
+	var out []Diagnosis
+	for _, u := range users {
+		if u.Role != events.RoleAuditor || !u.ReadsLog() {
+			continue
+		}
+		if unseen := unobservable(p, u, contracts); len(unseen) > 0 {
+			out = append(out, warning("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" reads every plain payload in the log, also of what the policy does not let it observe: "+strings.Join(unseen, ", "),
+				"write log: false into its row of "+h.UsersFile()+", then effectd policy apply; or permit observe"))
+		}
+	}
+	return out
+}
+
+// unobservable returns the operations of which a user may not observe all effects.
+func unobservable(p *policy.Policy, u events.User, contracts []*operation.Contract) (names []string) {
+	for _, c := range contracts {
+		known := operation.VersionsOf(contracts, c.Name)
+		r := policy.Request{Action: policy.ActionObserve, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role, Operation: c.Name,
+			Context: policy.Context{Version: c.Version, Lacks: known.Lack, Free: known.Free}}
+		if !p.Decide(r).Allow {
+			names = append(names, string(c.Name))
+		}
+	}
+	return names
+}

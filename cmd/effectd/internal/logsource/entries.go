@@ -1,0 +1,164 @@
+// Package logsource reads stored entries from a ledger, a backup or an export.
+package logsource
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// ErrEnough stops [Entries.Each] early, without an error.
+var ErrEnough = errors.New("enough")
+
+// A Source specifies where to read entries: in a backup, in an export, or else in a ledger.
+type Source struct {
+	Ledger connect.Target
+	Backup string
+	Export string
+}
+
+// Entries is an open source. Exactly one of Log and File is set.
+type Entries struct {
+	Log  eventlog.Log
+	File *archive.Reader
+
+	reopen func() (*archive.Reader, error)
+	close  func()
+	// checkSeen fails if the log lacks entries that its anchor has seen. It is nil without an anchor.
+	checkSeen func(context.Context) error
+}
+
+// FromLog returns the entries of an open log. [Entries.Close] calls closeLog.
+func FromLog(log eventlog.Log, closeLog func()) *Entries { return &Entries{Log: log, close: closeLog} }
+
+// Open opens the source. The caller must close the result.
+func (s Source) Open(ctx context.Context) (*Entries, error) {
+	if s.Backup != "" || s.Export != "" {
+		file, err := s.openFile()
+		if err != nil {
+			return nil, clierr.Hint(err, "name the file or directory as it was written, whole")
+		}
+		return &Entries{File: file, reopen: s.openFile, close: file.Close}, nil
+	}
+	log, closeLog, err := s.Ledger.OpenLog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	entries := FromLog(log, closeLog)
+	if s.Ledger.NATS == "" {
+		entries.checkSeen = func(ctx context.Context) error {
+			return embedded.CheckSeen(ctx, embedded.Options{Data: s.Ledger.Data}, log)
+		}
+	}
+	return entries, nil
+}
+
+func (s Source) openFile() (*archive.Reader, error) {
+	if s.Backup != "" {
+		return archive.OpenBackup(s.Backup)
+	}
+	return archive.Open(s.Export)
+}
+
+// Close closes the log or file.
+func (s *Entries) Close() { s.close() }
+
+// EachAgain is like [Entries.Each], but opens a file again, so it can be called repeatedly.
+func (s *Entries) EachAgain(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	fresh := *s
+	if s.File != nil {
+		var err error
+		if fresh.File, err = s.reopen(); err != nil {
+			return err
+		}
+		defer fresh.File.Close()
+	}
+	return fresh.Each(ctx, from, step, use)
+}
+
+// Each calls use for each entry from the sequence number from to the current end, and reports
+// progress to step. If from is 0, it starts wherever a file begins. Damage is returned as an
+// *eventlog.Distrust, after the valid entries before it.
+func (s *Entries) Each(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	read := s.eachInLog
+	if s.File != nil {
+		read = s.eachInFile
+	}
+	if err := read(ctx, from, step, use); !errors.Is(err, ErrEnough) {
+		return err
+	}
+	return nil
+}
+
+// At calls use with the entry seq, if it exists. If seq is 0, it uses the first entry.
+func (s *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) error {
+	return s.EachAgain(ctx, seq, func(uint64, uint64) {}, func(found events.Stored) error {
+		if found.Seq == seq || seq == 0 {
+			use(found)
+		}
+		return ErrEnough
+	})
+}
+
+func (s *Entries) eachInLog(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	last, err := s.Log.Last(ctx)
+	if err != nil {
+		return err
+	}
+	for next := max(from, 1); ; {
+		found, err := s.Log.Read(ctx, next, 0)
+		for _, stored := range found {
+			if err := use(stored); err != nil {
+				return err
+			}
+			next = stored.Seq + 1
+		}
+		if err != nil {
+			return err
+		}
+		step(next-1, max(last, next-1))
+		if len(found) == 0 || next > last {
+			return s.checkEnd(ctx, next)
+		}
+	}
+}
+
+// checkEnd fails if the log is cut off before the entry next. It succeeds if the log has grown.
+func (s *Entries) checkEnd(ctx context.Context, next uint64) error {
+	_, err := s.Log.Read(ctx, next, 1)
+	if err == nil && s.checkSeen != nil {
+		err = s.checkSeen(ctx)
+	}
+	return err
+}
+
+func (s *Entries) eachInFile(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	for first := true; ctx.Err() == nil; first = false {
+		stored, err := s.File.Entry()
+		switch {
+		case errors.Is(err, io.EOF) && first:
+			return &eventlog.Distrust{Reason: "there is no entry in it"}
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return err
+		case first && from > 0 && stored.Seq > from:
+			return &eventlog.Distrust{Seq: from, Reason: fmt.Sprintf("missing: the file begins at entry %d", stored.Seq)}
+		}
+		if stored.Seq >= from {
+			if err := use(stored); err != nil {
+				return err
+			}
+		}
+		step(s.File.Progress())
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,60 @@
+package logsource
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/workers"
+)
+
+// ReadAll calls use for each entry from the sequence number from, in order, and reports progress to
+// step. Damage is returned as an *eventlog.Distrust, after the valid entries before it.
+func ReadAll(ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	return ReadPrepared(ctx, log, from, step, func(e events.Stored) events.Stored { return e }, use)
+}
+
+// ReadPrepared is like [ReadAll], but passes each entry through prepare, which runs on all
+// processors ahead of use.
+func ReadPrepared[T any](ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), prepare func(events.Stored) T, use func(T) error) error {
+	last, err := log.Last(ctx)
+	if err != nil {
+		return err
+	}
+	var readErr error // valid once the loop below has finished
+	reads := func(yield func([]events.Stored) bool) {
+		for next := from; readErr == nil; {
+			var entries []events.Stored
+			entries, readErr = log.Read(ctx, next, 0)
+			if len(entries) == 0 || !yield(entries) {
+				return
+			}
+			next += uint64(len(entries))
+		}
+	}
+	done := from - 1
+	for part := range workers.InOrder(reads, Batched(prepare)) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		for _, e := range part {
+			if err := use(e); err != nil {
+				return err
+			}
+		}
+		done += uint64(len(part))
+		step(done, max(last, done))
+	}
+	return readErr
+}
+
+// Batched returns a function that applies f to each element of a slice.
+func Batched[In, Out any](f func(In) Out) func([]In) []Out {
+	return func(all []In) []Out {
+		out := make([]Out, len(all))
+		for i := range all {
+			out[i] = f(all[i])
+		}
+		return out
+	}
+}

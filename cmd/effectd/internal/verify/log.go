@@ -1,0 +1,188 @@
+// Package verify audits a whole log, a signed head or a passport. The rules are in
+// aggregate/audit. This package reads their input and saves their progress.
+package verify
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/workers"
+	"github.com/effectd/effectd/projector"
+)
+
+// Options configures [Log]. Each field is optional.
+type Options struct {
+	Head     checkpoint.Head   // a signed head that the log must contain
+	Anchor   *embedded.Options // locates the anchor that a log must agree with
+	Resume   *ResumeDir        // saves progress, so that only new entries are checked
+	Progress func(done, total uint64)
+}
+
+// A run is one audit of one source.
+type run struct {
+	Options
+	*logsource.Entries
+}
+
+// Log checks every entry, and reports violations. If an entry cannot be read, it returns an
+// *eventlog.Distrust together with the report about the entries before it. In a file, an entry that
+// cannot be decoded is a violation, and the audit continues.
+func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Report, err error) {
+	if o.Progress == nil {
+		o.Progress = func(uint64, uint64) {}
+	}
+	s := &run{o, entries}
+	a, scratch := s.begin()
+	a.Expect(s.Head)
+	if s.File != nil {
+		r, err = s.auditFile(ctx, a)
+	} else {
+		err = s.auditLog(ctx, a)
+		r = a.Report()
+	}
+	if s.Resume != nil {
+		return r, errors.Join(err, s.Resume.end(a, scratch, err == nil && r.First == nil && r.Begins == 0))
+	}
+	return r, errors.Join(err, scratch.Close())
+}
+
+// auditLog reads a log from the last verified entry, or from its end if the log has become shorter.
+func (s *run) auditLog(ctx context.Context, a *audit.Audit) error {
+	last, err := s.Log.Last(ctx)
+	if err != nil {
+		return err
+	}
+	err = logsource.ReadPrepared(ctx, s.Log, max(min(a.Seq(), last), 1), s.Progress, audit.Digest, func(e audit.Digested) error {
+		a.Next(e)
+		return s.storeError(a)
+	})
+	if err != nil || s.Anchor == nil {
+		return err
+	}
+	return embedded.CheckAnchor(ctx, *s.Anchor, s.Log)
+}
+
+// begin returns a new audit, or the resumed one.
+func (s *run) begin() (*audit.Audit, *projector.Scratch) {
+	if s.Resume != nil {
+		return s.Resume.begin()
+	}
+	a, scratch := audit.New(), home.ScratchStore()
+	a.Keep(scratch, aggregate.Resident)
+	return a, scratch
+}
+
+// storeError returns the error of the audit's scratch store, if any, with a hint.
+func (s *run) storeError(a *audit.Audit) error {
+	if err := a.Unread(); err != nil && s.Resume != nil {
+		return clierr.Hint(err, "make room on the disk of %s, or delete that directory to have the log checked from its beginning", s.Resume.dir)
+	}
+	return HintScratchSpace(a.Unread())
+}
+
+// HintScratchSpace adds the next step to an error of a temporary scratch store. It returns nil for
+// nil.
+func HintScratchSpace(err error) error {
+	if err != nil {
+		return clierr.Hint(err, "have TMPDIR name a directory with more room: at most as much as the log takes")
+	}
+	return nil
+}
+
+func (s *run) auditFile(ctx context.Context, a *audit.Audit) (audit.Report, error) {
+	next := uint64(1)
+	for t := range s.decodedRecords(ctx) {
+		body, err := t.body, t.err
+		if next == 1 && t.entry.Seq > 1 && a.Seq() == 0 {
+			a.Part()
+		}
+		if err := s.storeError(a); err != nil {
+			return a.Report(), err
+		}
+		if errors.Is(err, io.EOF) {
+			r := a.Report()
+			if r.Entries == 0 {
+				return r, &eventlog.Distrust{Reason: "there is no entry in it"}
+			}
+			return r, nil
+		}
+		if err != nil {
+			return a.Report(), err
+		}
+		switch {
+		case errors.Is(t.decodeErr, events.ErrNewer): // later entries depend on this one
+			return a.Report(), eventlog.Unread(next, t.decodeErr)
+		case t.decodeErr != nil:
+			a.Body(body)
+		default:
+			a.Next(t.entry)
+			next = t.entry.Seq
+		}
+		next++
+		s.Progress(t.done, t.total)
+	}
+	return audit.Report{}, ctx.Err()
+}
+
+// A record is the result of reading and decoding one entry of a file.
+type record struct {
+	body           []byte
+	entry          audit.Digested
+	err, decodeErr error // why reading failed; why decoding failed
+	done, total    uint64
+}
+
+// batchBytes is how many bytes of a file one processor decodes at a time.
+const batchBytes = 512 << 10
+
+// decodedRecords reads the file and decodes it on all processors, ahead of the caller. It stops
+// after a read error, or when ctx is canceled.
+func (s *run) decodedRecords(ctx context.Context) iter.Seq[record] {
+	return func(yield func(record) bool) {
+		for part := range workers.InOrder(s.batches, logsource.Batched(record.decoded)) {
+			for _, t := range part {
+				if ctx.Err() != nil || !yield(t) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// batches yields the undecoded records of the file, up to and including the first read error.
+func (s *run) batches(yield func([]record) bool) {
+	var part []record
+	for size := 0; ; {
+		var t record
+		t.body, t.err = s.File.Body()
+		t.done, t.total = s.File.Progress()
+		part = append(part, t)
+		if size += len(t.body); size < batchBytes && len(part) < 1024 && t.err == nil {
+			continue
+		}
+		if !yield(part) || t.err != nil {
+			return
+		}
+		part, size = nil, 0
+	}
+}
+
+func (t record) decoded() record {
+	if t.err == nil {
+		var e events.Stored
+		e, t.decodeErr = events.Open(t.body)
+		t.entry = audit.Digest(e)
+	}
+	return t
+}

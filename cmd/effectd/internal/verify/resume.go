@@ -1,0 +1,177 @@
+package verify
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/projector"
+)
+
+// A ResumeDir stores the state of the last successful audit of a log. An audit works in the
+// subdirectory "next", and renames it to "entry-N" only on success, so a failed or killed audit
+// leaves the previous state intact.
+type ResumeDir struct {
+	dir        string
+	program    string
+	lock       *home.Lock
+	isUnusable bool // this program cannot resume from the saved state
+}
+
+const (
+	lockName    = "lock" // created by [home.Acquire], before any other file
+	nextName    = "next"
+	entryPrefix = "entry-"
+	auditKey    = "audit"
+	programKey  = "program" // another version may check more rules
+)
+
+// OpenResumeDir creates and locks a directory. program identifies this build, because an audit
+// resumes only from its own state. The caller must close the result.
+func OpenResumeDir(dir, program string) (*ResumeDir, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, clierr.Hint(fmt.Errorf("--verified: %w", err), "name a directory that can be made there")
+	}
+	if other := foreignFile(dir); other != "" { // never delete files that effectd did not create
+		return nil, clierr.Usage("--verified: "+filepath.Join(dir, other)+" was not made by effectd verify", "name a directory of its own, which need not be there yet")
+	}
+	lock, err := home.Acquire(dir)
+	if err != nil {
+		return nil, clierr.Hint(err, "wait until the other effectd verify has ended, or name another directory")
+	}
+	v := &ResumeDir{dir: dir, program: program, lock: lock}
+	return v, v.next().Remove()
+}
+
+// foreignFile returns the name of a file in dir that a [ResumeDir] did not create, or "".
+func foreignFile(dir string) string {
+	files, _ := os.ReadDir(dir)
+	ours := slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == lockName })
+	for _, f := range files {
+		known := f.Name() == lockName || f.Name() == nextName || strings.HasPrefix(f.Name(), entryPrefix)
+		if !ours || !known {
+			return f.Name()
+		}
+	}
+	return ""
+}
+
+// Close releases the directory's lock.
+func (v *ResumeDir) Close() { _ = v.lock.Release() }
+
+// A subdir is a directory below a [ResumeDir].
+type subdir string
+
+func (w subdir) Dir() string   { return string(w) }
+func (w subdir) Remove() error { return os.RemoveAll(string(w)) }
+
+func (v *ResumeDir) next() subdir { return subdir(filepath.Join(v.dir, nextName)) }
+
+// entries returns the sequence numbers of the saved states, in ascending order.
+func (v *ResumeDir) entries() (all []uint64) {
+	files, _ := os.ReadDir(v.dir)
+	for _, f := range files {
+		if text, ok := strings.CutPrefix(f.Name(), entryPrefix); ok {
+			if n, err := strconv.ParseUint(text, 10, 64); err == nil {
+				all = append(all, n)
+			}
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+func (v *ResumeDir) at(entry uint64) subdir {
+	return subdir(filepath.Join(v.dir, entryPrefix+strconv.FormatUint(entry, 10)))
+}
+
+// begin resumes the last audit. If its state is unusable, begin starts from the first entry, but
+// still requires the log to contain the last verified entry.
+func (v *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
+	var previous aggregate.Head
+	if all := v.entries(); len(all) > 0 {
+		a, scratch, err := v.resume(v.at(all[len(all)-1]), &previous)
+		if err == nil {
+			return a, scratch
+		}
+		if scratch != nil {
+			_ = scratch.Close()
+		}
+		v.isUnusable = true
+		_ = v.next().Remove()
+	}
+	a, scratch := audit.New(), projector.NewScratch(func() (projector.Directory, error) {
+		return v.next(), os.MkdirAll(v.next().Dir(), 0o700)
+	})
+	a.Keep(scratch, aggregate.Resident)
+	a.WillSave()
+	a.Knows(previous.Seq, previous.SHA256)
+	return a, scratch
+}
+
+// resume loads a saved state. It sets previous to the state's last entry even if it then fails.
+func (v *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit, *projector.Scratch, error) {
+	if err := projector.CloneScratch(v.next().Dir(), from.Dir()); err != nil {
+		return nil, nil, err
+	}
+	scratch, state, err := projector.OpenScratch(v.next())
+	if err != nil {
+		return nil, nil, err
+	}
+	*previous = state.Head()
+	by, err := scratch.Get(programKey)
+	if err == nil && string(by) != v.program {
+		err = errors.New("another version of effectd has verified it")
+	}
+	if err != nil {
+		return nil, scratch, err
+	}
+	text, err := scratch.Get(auditKey)
+	if err != nil {
+		return nil, scratch, err
+	}
+	a, err := audit.Resume(text, scratch, aggregate.Resident, state)
+	return a, scratch, err
+}
+
+// end saves the audit's state if it passed, and deletes the earlier states.
+func (v *ResumeDir) end(a *audit.Audit, scratch *projector.Scratch, passed bool) error {
+	if !passed {
+		return scratch.Close()
+	}
+	text, err := a.Save()
+	if err == nil {
+		err = errors.Join(scratch.Put(auditKey, text), scratch.Put(programKey, []byte(v.program)))
+	}
+	if err == nil {
+		err = scratch.Leave(a.State())
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("%s: %w", v.dir, err), scratch.Close(), v.next().Remove())
+	}
+	before := v.entries()
+	if slices.Contains(before, a.Seq()) {
+		if !v.isUnusable { // the log has not grown
+			return v.next().Remove()
+		}
+		if err := v.at(a.Seq()).Remove(); err != nil {
+			return err
+		}
+		before = slices.DeleteFunc(before, func(entry uint64) bool { return entry == a.Seq() })
+	}
+	if err := os.Rename(v.next().Dir(), v.at(a.Seq()).Dir()); err != nil {
+		return err
+	}
+	for _, entry := range before {
+		err = errors.Join(err, v.at(entry).Remove())
+	}
+	return err
+}

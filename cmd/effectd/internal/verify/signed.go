@@ -1,0 +1,181 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/anchor"
+	"github.com/effectd/effectd/projector/heads"
+)
+
+// Keys returns the ledger's public keys, oldest first: key if it is not empty, or else the keys in
+// the target's data directory.
+func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
+	const next = "effectd keys --ledger, where the ledger is"
+	if key != "" {
+		parsed, err := checkpoint.ParseVerifier(key)
+		if err != nil {
+			return nil, clierr.Usage("--key: "+err.Error(), next)
+		}
+		return []checkpoint.Verifier{parsed}, nil
+	}
+	if h, err := home.Open(t.Data, ""); err == nil && t.NATS == "" {
+		if keys, err := h.HeadKeys(); err == nil {
+			return keys, nil
+		}
+	}
+	return nil, clierr.Usage("--key is needed: the ledger's public key", next)
+}
+
+// IsPassport reports whether a file begins like a passport or receipt. It returns false if the
+// file cannot be read.
+func IsPassport(file string) bool {
+	f, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	begin := make([]byte, 512)
+	n, _ := io.ReadFull(f, begin)
+	return strings.HasPrefix(strings.Join(strings.Fields(string(events.WithoutMark(begin[:n]))), ""), passportPrefix)
+}
+
+// Passport checks a passport or receipt with the key that it specifies, or else with the newest of
+// keys. Violations are in the report. An error means that the file could not be read or parsed.
+func Passport(file string, keys []checkpoint.Verifier) (*wire.Passport, audit.Report, error) {
+	text, err := readBounded(file, maxPassportBytes)
+	if err != nil {
+		return nil, audit.Report{}, err
+	}
+	passport, err := audit.ReadPassport(text)
+	if err != nil {
+		return nil, audit.Report{}, fmt.Errorf("%s: %w", file, err)
+	}
+	key := keys[len(keys)-1]
+	for _, former := range keys {
+		if former.Name() == passport.Proof.Key {
+			key = former
+		}
+	}
+	return passport, audit.Passport(passport, key), nil
+}
+
+const maxPassportBytes = 64 << 20
+
+// OpenHead checks that one of keys, or a successor of the newest, signed a head.
+func OpenHead(signed wire.Consistency, keys []checkpoint.Verifier) (checkpoint.Head, error) {
+	return checkpoint.OpenAny(slices.Concat(keys, keys[len(keys)-1].Follow(signed.Successors)), signed.Head)
+}
+
+// SaveHead stores a head for [ReadHead]. The successors are written first, so a crash leaves the
+// previous head, which they still verify.
+func SaveHead(file string, signed wire.Consistency) error {
+	if len(signed.Successors) > 0 {
+		if err := atomicfile.Write(successorsFile(file), events.CanonicalOf(signed.Successors), 0o600); err != nil {
+			return err
+		}
+	}
+	return atomicfile.Write(file, []byte(signed.Head), 0o600)
+}
+
+// requestHead asks the node for its latest head, and falls back to the last published one.
+func requestHead(ctx context.Context, t connect.Target) (signed wire.Consistency, err error) {
+	who, err := t.Identity(events.RoleAuditor)
+	if err != nil {
+		return signed, err
+	}
+	l, err := who.Dial()
+	if err != nil {
+		return signed, err
+	}
+	defer l.Close()
+	if signed, err = l.Consistency(ctx, wire.ConsistencyRequest{}); err == nil {
+		return signed, nil
+	}
+	js, err := jetstream.New(l.Conn())
+	if err == nil {
+		signed.Head, err = heads.Newest(ctx, js)
+	}
+	return signed, t.ExplainDenial(events.RoleAuditor, err)
+}
+
+// passportPrefix is how every passport begins, ignoring white space. No entry begins that way.
+const passportPrefix = `{"events":[{"event":`
+
+// maxHeadBytes exceeds the size of any signed head.
+const maxHeadBytes = 64 << 10
+
+// readBounded reads an untrusted text file, and fails if it has more than limit bytes.
+func readBounded(file string, limit int64) ([]byte, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err == nil && int64(len(text)) > limit {
+		err = fmt.Errorf("%s: it has more than %d bytes", file, limit)
+	}
+	if err == nil {
+		if text, err = events.PlainText(text); err != nil {
+			err = fmt.Errorf("%s: %w", file, err)
+		}
+	}
+	return text, err
+}
+
+// LatestHead returns the last head that the ledger signed. If no node runs, it reads the head from
+// the anchor's directory.
+func LatestHead(ctx context.Context, t connect.Target, anchorDir string) (signed wire.Consistency, err error) {
+	signed, err = requestHead(ctx, t)
+	if !errors.Is(err, connect.ErrNotRunning) {
+		return signed, err
+	}
+	h, err := home.Open(t.Data, "")
+	if err == nil {
+		signed.Head, err = anchor.LoadHead(vfs.Default, cmp.Or(anchorDir, h.AnchorDir()))
+	}
+	if err == nil && signed.Head == "" {
+		err = errors.New("no head was signed here")
+	}
+	return signed, err
+}
+
+// successorsFile returns the file that links earlier keys to the key of the head in file.
+func successorsFile(file string) string { return file + ".keys" }
+
+// ReadHead reads a signed head and, if they exist, the statements that lead to its key. It does not
+// check signatures.
+func ReadHead(file string) (signed wire.Consistency, err error) {
+	text, err := readBounded(file, maxHeadBytes)
+	if err != nil {
+		return signed, err
+	}
+	signed.Head = string(events.SavedAnew(text)) // undo changes by an editor
+	text, err = readBounded(successorsFile(file), maxHeadBytes)
+	if errors.Is(err, os.ErrNotExist) {
+		return signed, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &signed.Successors)
+	}
+	return signed, err
+}

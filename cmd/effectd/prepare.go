@@ -1,0 +1,26 @@
+package main
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+)
+
+// prepareCmd binds an effect without admitting it.
+type prepareCmd struct{ effectFlags }
+
+// Run implements the command.
+func (c *prepareCmd) Run(e *env) error {
+	r, err := c.request(e)
+	if err != nil {
+		return err
+	}
+	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		x, err := l.Prepare(ctx, r)
+		if err = e.effect(&x, changed(err), false); err == nil && !e.json && !x.State.Terminal() {
+			e.note("to go on: effectd admit %s", x.EffectID)
+		}
+		return err
+	})
+}

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const retriedCharge = `name: charge
+version: 1
+input: {type: object, required: [account], additionalProperties: false, properties: {account: {type: string}}}
+resource: account/${payload.account}
+exposes: [account]
+cost: {}
+adapter: {kind: http, method: POST, url: URL/charges}
+idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
+outcomes:
+  - {when: response.status == 200, outcome: succeeded, means: completed, result: response.json}
+  - {when: response.status == 429, outcome: no_effect, retry: true}
+  - {when: response.status == 400, outcome: failed}
+`
+
+// scriptedLedger serves a ledger with the task "shop" and the operation "charge", whose service
+// responds with the given statuses in order. keys receives the idempotency key of each request.
+func scriptedLedger(t *testing.T, contract string, statuses ...int) (do func(...string) ran, keys <-chan string) {
+	t.Helper()
+	received := make(chan string, 2*len(statuses))
+	var requests atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n := int(requests.Add(1))
+		if n > len(statuses) {
+			t.Errorf("the service received request %d, want %d", n, len(statuses))
+			return
+		}
+		received <- r.Header.Get("Idempotency-Key")
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(statuses[n-1])
+		_, _ = fmt.Fprintf(w, `{"request":%d}`, n)
+	}))
+	t.Cleanup(service.Close)
+	dir := ledgerDir(t)
+	writeTo(t, dir, "operations/charge.yaml", strings.ReplaceAll(contract, "URL", service.URL))
+	serve(t, dir)
+	do = func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
+	return do, received
+}
+
+func submitStep(more ...string) []string {
+	return append([]string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--wait", "terminal", `{"account":"a"}`}, more...)
+}
+
+// Each submit --retry creates at most one attempt, and every hint leads back to the same step.
+func TestSubmitRetry(t *testing.T) {
+	t.Parallel()
+	do, keys := scriptedLedger(t, retriedCharge, 429, 429, 200)
+	for _, args := range [][]string{submitStep(), submitStep(), submitStep("--retry")} {
+		r := do(args...).want(t, 1).prints(t, "no_effect", "retryable").says(t, "--retry --run-id r --causal-id c\n")
+		if strings.Contains(r.err, "another --causal-id") {
+			t.Errorf("the hint suggests a new step: %s", r.err)
+		}
+	}
+	third := object[wire.Effect](t, do(submitStep("--retry", "--json")...).want(t, 0))
+	if third.RetryNumber != 3 || third.CausalID != "c#3" || third.Repeat || string(third.Result) != `{"request":3}` {
+		t.Errorf("third attempt: %+v", third)
+	}
+	do(submitStep("--retry")...).want(t, 0).prints(t, string(third.EffectID), "retry number", `{"request":3}`, "repeat")
+	first := do("get", "--run-id", "r", "--causal-id", "c").want(t, 0).prints(t, "latest attempt", string(third.EffectID))
+	if first.says(t, "effectd get "+string(third.EffectID)); strings.Contains(first.err, "--retry") {
+		t.Errorf("the hint suggests retrying a step that succeeded: %s", first.err)
+	}
+	if key := <-keys; key != <-keys || key != <-keys {
+		t.Error("the attempts have different idempotency keys")
+	}
+	do("verify").want(t, 0)
+
+	do(submitStep("--retry", "--queue")...).want(t, 2).says(t, "--queue")
+	do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "{}").want(t, 2).says(t, "--causal-id")
+}
+
+func TestHintsAfterAnAttempt(t *testing.T) {
+	t.Parallel()
+	for want, x := range map[string]wire.Effect{
+		"--retry --run-id r --causal-id 'a#1'": {State: wire.StateRefused, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
+		"--retry --run-id r --causal-id 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2"},
+		"wait 1.5 s":                           {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500},
+		"effectd get LATER":                    {State: wire.StateRefused, LatestAttempt: "LATER"},
+		"do not submit it again":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
+	} {
+		x.RunID = "r"
+		for code := range ended {
+			if got := adviceOn(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "another --causal-id") {
+				t.Errorf("%s: got %q, want %q", code, got, want)
+			}
+		}
+	}
+}
+
+// The hint for an unknown effect lists exactly the methods that its contract declares.
+func TestHintNamesResubmission(t *testing.T) {
+	t.Parallel()
+	const method = "--method resubmit_same_key"
+	do, _ := scriptedLedger(t, retriedCharge+"reconcile: {resubmit_same_key: true}\n", 500, 200)
+	step := []string{"--run-id", "r", "--causal-id", "c"}
+	if r := do(submitStep()...).want(t, 3).says(t, method); strings.Contains(r.err, "queries the service") {
+		t.Errorf("the hint suggests a query that the contract lacks: %s", r.err)
+	}
+	for _, command := range []string{"get", "history", "reconcile"} {
+		do(append([]string{command}, step...)...).says(t, method)
+	}
+	do("list").says(t, method)
+	do("reconcile", "--all").says(t, method)
+	do(append([]string{"reconcile", "--method", "resubmit_same_key"}, step...)...).want(t, 0)
+
+	do, _ = scriptedLedger(t, retriedCharge, 500)
+	if r := do(submitStep()...).want(t, 3).says(t, "effectd settle"); strings.Contains(r.err, "effectd reconcile") {
+		t.Errorf("the hint suggests a method that the contract lacks: %s", r.err)
+	}
+}
+
+func TestResponse(t *testing.T) {
+	t.Parallel()
+	do, _ := scriptedLedger(t, retriedCharge, 400)
+	id := string(object[wire.Effect](t, do(submitStep("--json")...).want(t, 1)).EffectID)
+	do("get", id).want(t, 0).says(t, "effectd response "+id)
+	var r ran
+	eventually(t, "the response is stored", func() bool { // storing it never delays the outcome
+		r = do("response", "--json", id)
+		return !strings.Contains(r.out, string(wire.NoResponse))
+	})
+	if kept := object[wire.Response](t, r.want(t, 0)); kept.Status != 400 || kept.Body != `{"request":1}` || kept.Truncated {
+		t.Errorf("%+v", kept)
+	}
+	do("response", "--run-id", "r", "--causal-id", "c").want(t, 0).prints(t, "400", "application/json", "\n\n{\"request\":1}\n")
+	do("response", id, "--as", "producer").want(t, 1)
+	do("payload", "shred", id).want(t, 0)
+	do("response", id).want(t, 1).says(t, "no_response", "response_keep")
+}
+
+// Commands that load operation files show their warnings.
+func TestOperationWarnings(t *testing.T) {
+	t.Parallel()
+	dir := ledgerDir(t)
+	writeTo(t, dir, "operations/charge.yaml", strings.Replace(retriedCharge, "url: URL/charges",
+		`url: "http://127.0.0.1:1/", headers: {Content-Type: text/plain}, body: payload`, 1))
+	const warning = "charge.yaml:7:"
+	for _, command := range [][]string{{"policy", "check"}, {"doctor"}} {
+		effectd(t, append(command, "--data", dir)...).want(t, 0).prints(t, warning, "encoding")
+	}
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).says(t, warning)
+	node := serve(t, dir)
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).says(t, warning)
+	if end(t, node); !strings.Contains(node.errs.String(), warning) {
+		t.Errorf("the node's log lacks the warning:\n%s", node.errs)
+	}
+}
+
+// Only an effect that provably did not happen, and that cannot be retried, leads to a new step.
+func TestHintAfterFinalNoEffect(t *testing.T) {
+	t.Parallel()
+	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, ", retry: true", "", 1), 429)
+	for _, args := range [][]string{submitStep(), submitStep("--retry")} {
+		if r := do(args...).want(t, 1).says(t, "another --causal-id"); strings.Contains(r.err, "--retry") {
+			t.Errorf("the hint suggests a retry that would change nothing: %s", r.err)
+		}
+	}
+}

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// revokeCmd revokes the authority of an effect before it is claimed.
+type revokeCmd struct {
+	target
+	effectRef
+	Reason string `placeholder:"TEXT" help:"Why; it is recorded."`
+}
+
+// Run implements the command.
+func (c *revokeCmd) Run(e *env) error {
+	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		id, err := c.id(ctx, l)
+		if err != nil {
+			return err
+		}
+		x, err := l.Revoke(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
+		return e.effect(&x, changed(err), false)
+	})
+}

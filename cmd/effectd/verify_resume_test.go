@@ -1,0 +1,178 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
+	"github.com/effectd/effectd/cmd/effectd/internal/verify"
+	"github.com/effectd/effectd/projector/anchor"
+)
+
+// What was verified before is not checked again, whether it comes from the ledger or from a file.
+// Another log, and a damaged one, are found, and leave what was verified as it was.
+func TestVerified(t *testing.T) {
+	t.Parallel()
+	dir, kept := busyLedger(t, 2), filepath.Join(t.TempDir(), "verified")
+	all := linesOf(effectd(t, "export", "--data", dir).want(t, 0).out)
+	n := uint64(len(all))
+	file := func(lines ...string) string { return writeFile(t, "log.jsonl", strings.Join(lines, "")) }
+
+	if r := verified(t, 0, "--verified", kept, "--export", file(all[:4]...)); r.Before != 0 || r.Entries != 4 {
+		t.Errorf("at first: %+v", r)
+	}
+	if r := verified(t, 0, "--verified", kept, "--data", dir, "--head", "latest"); r.Before != 4 || r.Entries != int64(n) {
+		t.Errorf("then: %+v", r)
+	}
+	for _, source := range [][]string{{"--data", dir}, {"--data", dir, "--head", "latest"}, {"--export", file(all...)}, {"--export", file(all[3:]...)}} {
+		if r := verified(t, 0, append(source, "--verified", kept)...); r.Before != n || r.Entries != int64(n) {
+			t.Errorf("%s, nothing new: %+v", source, r)
+		}
+	}
+
+	past := slices.Clone(all)
+	past[2] = strings.Replace(past[2], `"writer":"`, `"writer":"x`, 1)
+	if r := verified(t, 1, "--verified", kept, "--export", file(past...)); r.First == nil || r.First.Code != audit.ChainBroken || r.First.Position.Seq != 4 {
+		t.Errorf("another past in a file: %+v", r.First)
+	}
+	past[2] = "{}\n"
+	if r := verified(t, 1, "--verified", kept, "--export", file(past...)); r.First == nil || r.First.Position.Seq != 3 || r.Entries != int64(n) {
+		t.Errorf("damage in the past of a file: %+v, %d entries", r.First, r.Entries)
+	}
+	if r := verified(t, 0, "--verified", filepath.Join(t.TempDir(), "none"), "--export", file(all[3:]...)); r.Begins != 4 {
+		t.Errorf("a part, and nothing verified before: %+v", r)
+	}
+	beganAnew(t, kept, all)
+
+	other := slices.Clone(all)
+	other[n-1] = strings.Replace(other[n-1], `"actor":"`, `"actor":"x`, 1)
+	for what, c := range map[string]struct {
+		lines []string
+		code  audit.Code
+	}{
+		"shorter":      {all[:n-1], audit.SequenceGap},
+		"another end":  {other, audit.ChainBroken},
+		"another past": {append(slices.Clone(all[:2]), "{}\n"), ""},
+	} {
+		r := verified(t, 1, "--verified", kept, "--export", file(c.lines...))
+		if r.First == nil || c.code != "" && r.First.Code != c.code {
+			t.Errorf("%s: %+v", what, r.First)
+		}
+	}
+	if files, err := os.ReadDir(kept); err != nil || len(files) != 2 {
+		t.Errorf("%v, %v", files, err)
+	}
+	effectd(t, "verify", "--data", dir, "--verified", kept).want(t, 0).prints(t, "was verified before")
+}
+
+// A check that begins anew, since another version has verified the log, still knows how far the log had come.
+func beganAnew(t *testing.T, kept string, all []string) {
+	t.Helper()
+	for _, lost := range []int{0, 1} {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(kept)); err != nil {
+			t.Fatal(err)
+		}
+		resume, err := verify.OpenResumeDir(dir, "another version")
+		if err != nil {
+			t.Fatal(err)
+		}
+		entries, err := logsource.Source{Export: writeFile(t, "log.jsonl", strings.Join(all[:len(all)-lost], ""))}.Open(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := verify.Log(t.Context(), entries, verify.Options{Resume: resume})
+		if err != nil || r.Before != 0 || (r.First != nil) != (lost > 0) || lost > 0 && r.First.Code != audit.SequenceGap {
+			t.Errorf("%d entries lost: %+v, %v", lost, r.First, err)
+		}
+		entries.Close()
+		resume.Close()
+	}
+}
+
+// A directory that has something else in it stays as it is.
+func TestVerifiedElsewhere(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	mine := filepath.Join(dir, "next", "mine")
+	if err := errors.Join(os.Mkdir(filepath.Dir(mine), 0o700), os.WriteFile(mine, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	effectd(t, "verify", "--verified", dir, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 2).says(t, "name a directory of its own")
+	if _, err := os.Stat(mine); err != nil {
+		t.Error(err)
+	}
+	effectd(t, "verify", "--verified", mine, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 1).says(t, "--verified: ").says(t, "name a directory")
+}
+
+// With a head that stays the same, each run checks only what is new, and still holds the log against it.
+func TestVerifyFromHead(t *testing.T) {
+	t.Parallel()
+	headOf := func(dir string) string {
+		t.Helper()
+		note, err := anchor.LoadHead(vfs.Default, filepath.Join(dir, "anchor"))
+		if err != nil || note == "" {
+			t.Fatalf("%q, %v", note, err)
+		}
+		return writeFile(t, "head", note)
+	}
+	dir, stranger := busyLedger(t, 1), busyLedger(t, 0)
+	cache := t.TempDir()
+	effectd := invocation{env: map[string]string{"XDG_CACHE_HOME": cache}}.run
+	verified := func(t *testing.T, code int, args ...string) audit.Report {
+		t.Helper()
+		return object[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
+	}
+	head := headOf(dir)
+	first := verified(t, 0, "--data", dir, "--from-head", head)
+	earlier := filepath.Join(t.TempDir(), "earlier")
+	if out, err := exec.Command("cp", "-a", dir, earlier).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	node := serve(t, dir)
+	charges(t, dir, "more", 1)
+	node.signal(t, syscall.SIGTERM)
+	verified(t, 4, "--data", dir, "--from-head", head, "--anchor", filepath.Join(stranger, "anchor")) // so nothing of it is kept
+	second := verified(t, 0, "--data", dir, "--from-head", head)
+	third := verified(t, 0, "--data", dir, "--from-head", "latest")
+	if first.Before != 0 || second.Before != uint64(first.Entries) || second.Entries <= first.Entries || third.Before != uint64(second.Entries) {
+		t.Errorf("verified before: %d of %d, %d of %d, %d of %d", first.Before, first.Entries, second.Before, second.Entries, third.Before, third.Entries)
+	}
+
+	effectd(t, "verify", "--data", earlier, "--from-head", head).want(t, 1).says(t, "use --head FILE").prints(t, fmt.Sprint("it ends with entry ", first.Entries))
+
+	kept, err := filepath.Glob(filepath.Join(cache, "effectd", "*"))
+	if err != nil || len(kept) != 1 {
+		t.Fatal(kept, err)
+	}
+	all := linesOf(effectd(t, "export", "--data", dir).want(t, 0).out)
+	shorter, last := strings.Join(all[:len(all)-1], ""), all[len(all)-1]
+	own := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", dir).want(t, 0).out)
+	for what, log := range map[string]string{"a shorter log": shorter, "another log": shorter + strings.Replace(last, `"actor":"`, `"actor":"x`, 1)} {
+		r := verified(t, 1, "--export", writeFile(t, "log.jsonl", log), "--from-head", head, "--key", own)
+		if i := slices.IndexFunc(r.Rules, func(r audit.Rule) bool { return strings.Contains(r.Name, "signed head") }); r.Rules[i].Checked != 0 {
+			t.Errorf("%s is judged by what was stored of the first: %+v", what, r.Rules[i])
+		}
+	}
+
+	key := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", stranger).want(t, 0).out)
+	r := verified(t, 1, "--data", dir, "--from-head", headOf(stranger), "--key", key, "--verified", kept[0])
+	if r.Before != third.Before || r.First == nil || r.First.Code != audit.HeadMismatch {
+		t.Errorf("the head of another log: %+v, %d verified before", r.First, r.Before)
+	}
+	effectd(t, "verify", "--data", dir, "--from-head", head, "--key", key).want(t, 1).says(t, "--from-head: ")
+	effectd(t, "verify", "--data", dir, "--from-head", head, "--head", "latest").want(t, 2).says(t, "use only one")
+	effectd(t, "verify", "--passport", head, "--from-head", head).want(t, 2).says(t, "are for a log")
+	effectd = invocation{env: map[string]string{"XDG_CACHE_HOME": head}}.run // a file, not a directory
+	effectd(t, "verify", "--data", dir, "--from-head", head).want(t, 0).says(t, "The whole log is checked")
+}

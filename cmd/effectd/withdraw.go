@@ -1,0 +1,28 @@
+package main
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// withdrawCmd cancels the caller's own effect before it is claimed.
+type withdrawCmd struct {
+	target
+	effectRef
+	Reason string `placeholder:"TEXT" help:"Why; it is recorded."`
+}
+
+// Run implements the command.
+func (c *withdrawCmd) Run(e *env) error {
+	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		id, err := c.id(ctx, l)
+		if err != nil {
+			return err
+		}
+		x, err := l.Withdraw(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
+		return e.effect(&x, changed(err), false)
+	})
+}

@@ -1,0 +1,95 @@
+package checkpoint
+
+import (
+	"golang.org/x/mod/sumdb/tlog"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A Witness remembers the last signed head that it accepted, and accepts only heads that continue
+// it. Run it on another machine than the ledger, to detect a fork or a rollback of the whole disk.
+//
+// A Witness is an immutable value and does no I/O. In each round, the caller requests
+// proof.consistency with [Witness.Request], passes the reply to [Witness.Check], stores the reply
+// durably if [Decision.MustStore] is set, and only then continues with [Decision.Next].
+type Witness struct {
+	key      Verifier // the key that signs now
+	accepted Head     // Size is 0 before the first head
+}
+
+// NewWitness returns a witness that has accepted no head. The key must come from the ledger's
+// owner, not from the ledger.
+func NewWitness(key Verifier) Witness { return Witness{key: key} }
+
+// ResumeWitness returns the witness that has stored a reply. key is the key that the witness began
+// with, or a successor that it accepted later. ResumeWitness fails unless that key, or a successor
+// in the reply, signed the stored head.
+func ResumeWitness(key Verifier, stored wire.Consistency) (Witness, error) {
+	keys := key.Follow(stored.Successors)
+	head, err := OpenAny(keys, stored.Head)
+	if err != nil {
+		return Witness{}, err
+	}
+	return Witness{key: keys[len(keys)-1], accepted: head}, nil
+}
+
+// Key returns the key that must sign the next head, unless it names a successor.
+func (w Witness) Key() Verifier { return w.key }
+
+// Request returns the request for the ledger's latest head and its consistency proof.
+func (w Witness) Request() wire.ConsistencyRequest {
+	return wire.ConsistencyRequest{Size: w.accepted.Size}
+}
+
+// A Verdict is the result of comparing a head with the last accepted one.
+type Verdict string
+
+// The verdicts of a witness.
+const (
+	VerdictFirst        Verdict = "first"        // no head was accepted before
+	VerdictSame         Verdict = "same"         // the log has not grown
+	VerdictContinues    Verdict = "continues"    // the log has grown, and contains the earlier one
+	VerdictContradicted Verdict = "contradicted" // the signature or the proof is invalid
+)
+
+// A Decision is a witness's judgment of one reply.
+type Decision struct {
+	Verdict    Verdict
+	Head       Head    // the head in the reply, if its signature is valid
+	Err        error   // why the verdict is [VerdictContradicted]
+	KeyChanged bool    // an accepted successor signs now
+	MustStore  bool    // Next differs from the witness that decided
+	Next       Witness // the witness for the next round; unchanged after a contradiction
+}
+
+// Check judges the reply to [Witness.Request]. Once a key has named a successor, heads that it
+// signs are contradictions.
+func (w Witness) Check(reply wire.Consistency) Decision {
+	keys := w.key.Follow(reply.Successors)
+	key := keys[len(keys)-1]
+	head, err := key.Open(reply.Head)
+	if err == nil && w.accepted.Size > 0 {
+		err = head.Continues(w.accepted, parseProof(reply.Hashes))
+	}
+	d := Decision{Verdict: VerdictContinues, Head: head, Next: Witness{key: key, accepted: head}}
+	switch {
+	case err != nil:
+		return Decision{Verdict: VerdictContradicted, Head: head, Err: err, Next: w}
+	case w.accepted.Size == 0:
+		d.Verdict = VerdictFirst
+	case w.accepted.Size == head.Size:
+		d.Verdict = VerdictSame
+	}
+	d.KeyChanged = key.String() != w.key.String()
+	d.MustStore = d.KeyChanged || d.Verdict != VerdictSame
+	return d
+}
+
+// parseProof parses the hashes of a proof. An invalid hash becomes zero, which fails the proof.
+func parseProof(texts []string) tlog.TreeProof {
+	proof := make(tlog.TreeProof, len(texts))
+	for i, text := range texts {
+		proof[i], _ = tlog.ParseHash(text)
+	}
+	return proof
+}
