@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func TestMain(m *testing.M) {
@@ -33,9 +33,10 @@ func TestMain(m *testing.M) {
 		main()
 	}
 	os.Unsetenv("EFFECTD_DATA")
-	debug.SetGCPercent(gcPercent)
+	restore := tiertest.Tune()
 	code := m.Run()
 	removeBuildDir()
+	restore()
 	os.Exit(code)
 }
 

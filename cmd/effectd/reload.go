@@ -21,7 +21,7 @@ const reloadTime = 30 * time.Second
 
 // reloaded has the running node load the owner's files, and waits until it says
 // that it has loaded, or refused, what is meant: another reload may be under way
-// with what stood there before. errNotRunning if no node runs.
+// with what stood there before. It returns connect.ErrNotRunning if no node runs.
 func (e *env) reloaded(h *home.Home, meant func(nodefile.Info) bool) (nodefile.Info, error) {
 	ctx, cancel := context.WithTimeout(e.ctx, reloadTime)
 	defer cancel()
