@@ -52,6 +52,10 @@ func sendOf(c *operation.Contract, payload, precondition events.Raw) (send, erro
 	if err != nil {
 		return send{}, err
 	}
+	// The gateway forwards plain HTTP under another host name, with its own connection.
+	if t := call.Transport; t != nil && (t.TLS != operation.TLS{} || t.Proxy != "" || t.Auth != nil && t.Auth.Kind == operation.AuthSigV4) {
+		return send{}, fmt.Errorf("%w: faults are injected by a gateway that cannot forward adapter.tls, adapter.proxy or aws_sigv4", errNotTried)
+	}
 	at, err := url.Parse(call.URL)
 	return send{url: at, method: call.Method, key: c.KeyHeader(), bound: bound}, err
 }

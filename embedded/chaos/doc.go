@@ -17,4 +17,5 @@
 //	    forwarded only when the whole request has arrived.
 //	H3  A boundary that nothing came to is reported as not reached, never as survived.
 //	H4  Nothing of the scratch ledger is outside its directory; nobody else can connect.
+//	H5  The signed report lists the promises of the contract that the run did not test.
 package chaos

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -101,6 +102,8 @@ type Report struct {
 	Leaked     events.Amounts `json:"leaked"` // held by the task beyond what its unknown effects hold
 
 	Tried []Tried `json:"tried"`
+	// NotTried lists the promises of the contract about which the run proves nothing.
+	NotTried []string `json:"not_tried,omitzero"`
 }
 
 // builtIn names the service that the program brings itself.
@@ -112,7 +115,25 @@ func (w *world) report(began time.Time) Report {
 		service = w.gateway.origin.String()
 	}
 	return Report{Format: ReportFormat, Version: w.opts.Version, Operation: w.contract.Name, ContractDigest: w.contract.Digest,
-		Service: service, BeganAt: events.InstantOf(began), Leaked: events.Amounts{}}
+		Service: service, BeganAt: events.InstantOf(began), Leaked: events.Amounts{}, NotTried: notTried(w.contract)}
+}
+
+// notTried describes what a run leaves untested. A run tests effectd against faults. It sends each
+// key once with one payload, so it cannot tell whether the service keeps the contract's promises.
+func notTried(c *operation.Contract) []string {
+	const probe = "; test it with effectd operation probe"
+	supports := c.Supports()
+	all := []string{"idempotency: whether the service acts only once for a repeated key" + probe}
+	if supports["resubmit_same_key"] {
+		all = append(all, "resubmit_same_key: nothing was resubmitted, and a resubmission repeats the action if the service ignores the key"+probe)
+	}
+	if supports["precondition"] {
+		all = append(all, "precondition: whether the service refuses a stale one"+probe)
+	}
+	if supports["query"] {
+		all = append(all, "query: whether the service reports only the effect that was asked about"+probe)
+	}
+	return append(all, "retries: no step was retried, and no failure of the service was injected")
 }
 
 // Passed reports whether no promise was broken and something was struck.
