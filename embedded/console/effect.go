@@ -114,6 +114,11 @@ func (p effectPage) OpenJob() bool {
 	return p.State == wire.StateSettled && p.Means == events.MeansAccepted && p.Completion == nil
 }
 
+// RetryAfter returns the delay that the service requested before a retry.
+func (p effectPage) RetryAfter() time.Duration {
+	return time.Duration(p.RetryAfterMS) * time.Millisecond
+}
+
 // Sealed reports whether the payload is kept outside of the log.
 func (p effectPage) Sealed() bool { return p.Asked != nil && p.Asked.PayloadRef != "" }
 

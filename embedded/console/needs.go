@@ -16,11 +16,12 @@ type needsPage struct {
 	Unknown group
 	Waiting group
 	Budgets []budget
+	Stalled []wire.Held // admitted effects that wait for their service
 }
 
 // Calm reports that there is nothing to do.
 func (p needsPage) Calm() bool {
-	return p.Unknown.Count+p.Waiting.Count+len(p.Budgets)+len(p.Health.Failing)+len(p.Health.Lacks)+len(p.Health.Warnings) == 0
+	return p.Unknown.Count+p.Waiting.Count+len(p.Budgets)+len(p.Stalled)+len(p.Health.Failing)+len(p.Health.Lacks)+len(p.Health.Warnings) == 0
 }
 
 // group are the effects that have been in a state longest.
@@ -119,13 +120,33 @@ func percent(part, of int64) int64 {
 	return int64(100 * float64(part) / float64(of))
 }
 
+// stalled returns the operations whose admitted effects wait because of the service. Waiting for
+// a send slot or for the declared rate is normal, and needs no attention.
+func (v *visit) stalled() (all []wire.Held) {
+	admitted := false
+	v.state().Longest(wire.StateAdmitted, func(*aggregate.Effect, events.Instant) bool { admitted = true; return false })
+	if !admitted || v.past != nil {
+		return nil
+	}
+	status, refusal := ask[*wire.Status](v, wire.LedgerStatus, wire.EmptyRequest{})
+	if refusal != nil {
+		return nil // the node's health shows why it does not reply
+	}
+	for _, h := range status.Held {
+		if h.HeldBy == wire.HeldByUnreachable || h.HeldBy == wire.HeldByRetryAfter {
+			all = append(all, h)
+		}
+	}
+	return all
+}
+
 // needs shows what waits for a person.
 func (v *visit) needs() {
 	var health Health // of the past nothing is known
 	if v.past == nil {
 		health = v.node.Health()
 	}
-	body := needsPage{Health: health, Unknown: v.longest(wire.StateUnknown), Waiting: v.longest(wire.StatePrepared), Budgets: v.tight()}
+	body := needsPage{Health: health, Unknown: v.longest(wire.StateUnknown), Waiting: v.longest(wire.StatePrepared), Budgets: v.tight(), Stalled: v.stalled()}
 	title := "Needs you"
 	if n := body.Unknown.Count + body.Waiting.Count; n > 0 { // seen where the page is one of many
 		title = fmt.Sprintf("(%d) %s", n, title)

@@ -37,6 +37,7 @@ var inWords = template.FuncMap{
 	"lines":    lines,
 	"evidence": func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
 	"why":      why,
+	"heldBy":   heldBy,
 	"length":   func(d time.Duration) string { return words.Duration(d) },
 	"holds":    holds,
 	"moment": func(at events.Instant) template.HTML {
@@ -122,6 +123,21 @@ func why(r events.Reason) string {
 		return "A part of the ledger's history is missing, and it may have been sent there."
 	}
 	return strings.ReplaceAll(string(r), "_", " ")
+}
+
+// heldBy explains why an admitted effect has not been sent yet.
+func heldBy(by wire.HeldBy) string {
+	switch by {
+	case wire.HeldByRate:
+		return "The operation has reached its rate limit."
+	case wire.HeldByRetryAfter:
+		return "The service asked for a pause with Retry-After."
+	case wire.HeldByUnreachable:
+		return "The service cannot be reached."
+	case wire.HeldByConcurrency:
+		return "All send slots of the operation are in use."
+	}
+	return strings.ReplaceAll(string(by), "_", " ")
 }
 
 // cents are units such as usd_cents.

@@ -1,0 +1,103 @@
+package console_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const parcelContract = `
+name: parcel
+version: 1
+input: {type: object}
+resource: parcel
+cost: {}
+on_unreachable: wait
+adapter: {kind: http, method: POST, url: "%s"}
+outcomes:
+  - {when: response.status == 200, outcome: succeeded, result: response.json}
+  - {when: response.status == 409, outcome: no_effect, retry: true}
+`
+
+// withParcels registers the operation parcel for the service at url.
+func withParcels(url string) func(*world) {
+	return func(w *world) { w.write("operations/parcel.yaml", fmt.Sprintf(parcelContract, url)) }
+}
+
+// sendParcel submits the only parcel step, with the retry flag.
+func (w *world) sendParcel(wait string) wire.Effect {
+	w.Helper()
+	run, step := events.RunID("parcels"), events.CausalID("one")
+	x, err := w.as("producer").Submit(w.Context(), wire.SubmitRequest{Retry: true, Wait: wait, TimeoutMS: patience.Milliseconds(),
+		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "parcel", Payload: events.Raw(`{}`),
+			SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}})
+	if err != nil {
+		w.Fatal(err)
+	}
+	return x
+}
+
+// shows checks that a page contains each phrase. It must not contain a phrase that starts with "!".
+func (b *browser) shows(path string, phrases ...string) {
+	b.Helper()
+	status, text := b.get(path)
+	if status != http.StatusOK {
+		b.Fatalf("%s: status %d\n%s", path, status, text)
+	}
+	for _, phrase := range phrases {
+		if phrase, absent := strings.CutPrefix(phrase, "!"); strings.Contains(text, phrase) == absent {
+			b.Errorf("%s contains %q: %t\n%s", path, phrase, absent, text)
+		}
+	}
+}
+
+// The console shows whether an attempt can be retried, links the attempts, and shows the result as
+// text.
+func TestShowsRetriesAndResult(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) == 1 {
+			w.WriteHeader(http.StatusConflict)
+		}
+		fmt.Fprint(w, `{"tracking":"<b>ZX-81</b>"}`)
+	}))
+	defer service.Close()
+	w := newWorld(t, withParcels(service.URL))
+	b := w.signedIn("operator")
+	first := "/effects/" + string(w.sendParcel(wire.WaitTerminal).EffectID)
+	b.shows(first, "Can be retried", "!<dt>Attempt", "!<h2>Result")
+	b.shows("/effects", "Can be retried")
+
+	second := "/effects/" + string(w.sendParcel(wire.WaitTerminal).EffectID)
+	b.shows(first, "!Can be retried", `href="`+second+`"`)
+	b.shows(second, "<dt>Attempt</dt><dd>2", `href="`+first+`"`, "<h2>Result", "&lt;b&gt;ZX-81", "!<b>ZX-81", "!Can be retried")
+	b.shows("/effects", "Attempt 2", "!Can be retried")
+}
+
+// The console shows why an admitted effect waits, and does not claim that every service responds.
+func TestShowsWhyAnEffectWaits(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))))
+	b := w.signedIn("operator")
+	b.shows("/", "Nothing needs you")
+	x := w.sendParcel(wire.WaitAdmitted)
+	for deadline := time.Now().Add(patience); x.HeldBy != wire.HeldByUnreachable; time.Sleep(5 * time.Millisecond) {
+		var err error
+		if x, err = w.as("operator").Get(t.Context(), wire.GetRequest{EffectID: x.EffectID}); err != nil || time.Now().After(deadline) {
+			t.Fatalf("the effect is not held: %s, %v", events.CanonicalOf(x), err)
+		}
+	}
+	const why = "The service cannot be reached."
+	b.shows("/effects/"+string(x.EffectID), "Waits to be sent", why, "refused")
+	b.shows("/effects", why)
+	b.shows("/", why, "1 waiting", "!Nothing needs you")
+}
