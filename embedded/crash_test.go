@@ -22,13 +22,14 @@ import (
 type chapter func(context.Context, *mortal) error
 
 // chapters of every kind: sent and answered, sent and not answered, reconciled,
-// withdrawn, approved by a person.
+// withdrawn, approved by a person, rate-limited and retried.
 func chapters() []chapter {
 	return []chapter{
 		submits("charge", "a", "alice"), ends("a"),
 		submits("charge", "b", "deaf"), ends("b"), reconciles("b"),
 		withdraws("c"),
 		submits("wire", "d", "dora"), approves("d"), ends("d"),
+		retries("e"),
 	}
 }
 
@@ -41,6 +42,30 @@ func submits(operation events.OperationName, causal events.CausalID, account str
 			l.tell(o.State.Effect(o.EffectID))
 		}
 		return err
+	}
+}
+
+// retries submits a step to a busy account with the retry flag until it is no longer retryable.
+func retries(causal events.CausalID) chapter {
+	return func(ctx context.Context, l *mortal) error {
+		for {
+			command := rehearsal.Submit(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"busy-%s","amount":1}`, causal), crashRun, causal)
+			command.Retry = true
+			o, err := l.decides(ctx, rehearsal.Producer.Actor(), command)
+			if err != nil {
+				return err
+			}
+			latest := o.State.Effect(o.EffectID).Prepared.Context.CausalID
+			if err := ends(latest)(ctx, l); err != nil {
+				return err
+			}
+			if err := reconciles(latest)(ctx, l); err != nil {
+				return err
+			}
+			if now, _ := l.ledger.Now(); !l.ledger.State().View(l.effect(latest), now).Retryable {
+				return nil
+			}
+		}
 	}
 }
 
@@ -176,13 +201,14 @@ func (l *mortal) balances(ctx context.Context) {
 	s := l.ledger.State()
 	held, spent := int64(0), int64(0)
 	s.EachEffect(func(e *aggregate.Effect) bool {
-		done := l.service.has(e.Prepared.Binding.IdempotencyKey)
+		done := l.service.hasAccepted(&e.Prepared.Binding)
+		forgotten := l.restored && l.service.has(e.Prepared.Binding.IdempotencyKey)
 		cost := e.Prepared.Binding.MaxCost["usd_cents"]
 		switch {
 		case e.State == wire.StateUnknown:
 			held += cost
 		case e.State == wire.StateRefused && !done:
-		case e.State == wire.StateSettled && e.Settled.Outcome == events.OutcomeSucceeded && done:
+		case e.State == wire.StateSettled && e.Settled.Outcome == events.OutcomeSucceeded && (done || forgotten):
 			spent += cost
 		case e.State == wire.StateSettled && e.Settled.Outcome == events.OutcomeNoEffect && !done:
 		default:
@@ -309,7 +335,9 @@ func crashAtRandom(t *testing.T, crashes int, seed uint64) (died int) {
 		}
 		if next == len(all) { // an effect of any kind is asked for
 			name := events.CausalID(fmt.Sprint(len(all)))
-			switch random.IntN(5) {
+			switch random.IntN(6) {
+			case 5:
+				all = append(all, retries(name))
 			case 0:
 				all = append(all, withdraws(name))
 			case 1, 2:
@@ -330,6 +358,36 @@ func crashAtRandom(t *testing.T, crashes int, seed uint64) (died int) {
 	}
 	t.Logf("seed %d: %d crashes in %d lives, %d entries", seed, died, w.lives, w.audited)
 	return died
+}
+
+// A step succeeds in its third attempt, and the ledger is then restored to each earlier entry. The
+// producer repeats the step while the node crashes once more. Whichever attempts the ledger has
+// forgotten, the service only ever sees the key of the first.
+func TestRetriesAcrossARestore(t *testing.T) {
+	t.Parallel()
+	story, replays := []chapter{retries("e")}, map[bool]int{}
+	for _, confirmed := range []bool{true, false} {
+		for lost, more := 1, true; more; lost++ {
+			w := newWorld(t, uint64(lost))
+			founded := len(readAll(t, w.log))
+			w.through(story)
+			entries := readAll(t, w.log)
+			if sends := len(w.service.sends); sends != 3 || len(w.service.done) != 1 {
+				t.Fatalf("%d attempts before the restore, want 3", sends)
+			}
+			kept := len(entries) - lost
+			w.restore(entries[:kept], confirmed)
+			w.through(story, death{seam: appending, n: int64(1 + lost%5), after: lost%2 == 0})
+			if t.Failed() {
+				t.Fatalf("after losing %d entries, confirmed: %t", lost, confirmed)
+			}
+			replays[confirmed] += w.service.replays
+			more = kept > founded
+		}
+	}
+	if replays[true] == 0 || replays[false] == 0 {
+		t.Errorf("no restored ledger sent the step again, so nothing was tested: %v", replays)
+	}
 }
 
 // A dead life is fenced: nothing of it reaches log or service any more.

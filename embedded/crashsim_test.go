@@ -72,20 +72,46 @@ type world struct {
 	random  *mathrand.Rand
 	began   time.Time // its clocks go on between the lives
 	lives   int
+
+	restored       bool // the log has lost entries
+	historyMissing bool // the owner has confirmed that loss
 }
 
 func newWorld(t testing.TB, seed uint64) *world {
 	t.Helper()
 	r := rehearsal.New()
-	w := &world{TB: t, log: eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time()), disk: vfs.NewCrashableMem(),
-		service: &outside{sends: map[events.IdempotencyKey]int{}, done: map[events.IdempotencyKey]bool{}},
-		audit:   audit.New(), known: map[events.EffectID]wire.State{}, random: mathrand.New(mathrand.NewPCG(seed, 1)), began: time.Now()}
-	for _, e := range r.Entries {
+	if d := r.Do(aggregate.RegisterOperation{Contract: retryingCharge()}); d.Refusal != nil {
+		t.Fatal(d.Refusal)
+	}
+	w := &world{TB: t, random: mathrand.New(mathrand.NewPCG(seed, 1)), began: time.Now(),
+		service: &outside{keys: map[string]events.IdempotencyKey{}, rejected: map[events.IdempotencyKey]int{}, done: map[events.IdempotencyKey]bool{}}}
+	w.reset(r.Entries)
+	return w
+}
+
+var retryingCharge = sync.OnceValue(rehearsal.RetryingCharge)
+
+// restore replaces the log and the disk by a backup of the first entries. The service remembers
+// everything. If confirmed is false, the restore goes unnoticed, like the rollback of a whole machine.
+func (w *world) restore(entries []events.Stored, confirmed bool) {
+	w.Helper()
+	w.reset(entries)
+	w.restored, w.historyMissing = true, confirmed
+}
+
+// reset creates a log with the entries, and a disk with only the matching anchor.
+func (w *world) reset(entries []events.Stored) {
+	t := w.TB
+	t.Helper()
+	w.log, w.disk = eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time()), vfs.NewCrashableMem()
+	w.audit, w.audited, w.known = audit.New(), 0, map[events.EffectID]wire.State{}
+	w.service.sends, w.service.accepted = map[attempt]int{}, map[attempt]bool{}
+	for _, e := range entries {
 		if err := w.log.Append(t.Context(), e); err != nil {
 			t.Fatal(err)
 		}
 	}
-	head := r.State.Head()
+	head := folded(t, entries).Head()
 	for _, dir := range []string{"anchor", "spool", "projection"} {
 		if err := errors.Join(w.disk.MkdirAll(dir, 0o700), syncDir(w.disk, "")); err != nil {
 			t.Fatal(err)
@@ -94,7 +120,6 @@ func newWorld(t testing.TB, seed uint64) *world {
 	if err := anchor.Create(w.disk, "anchor", anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: head.Seq, SHA256: head.SHA256}); err != nil {
 		t.Fatal(err)
 	}
-	return w
 }
 
 func syncDir(fs vfs.FS, dir string) error {
@@ -105,18 +130,56 @@ func syncDir(fs vfs.FS, dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// outside is the service: what it has done it has done.
-type outside struct {
-	mu    sync.Mutex
-	sends map[events.IdempotencyKey]int
-	done  map[events.IdempotencyKey]bool
+// An attempt identifies one effect of a step, as the service can tell them apart.
+type attempt struct {
+	key    events.IdempotencyKey
+	number int // 0 for the first
 }
 
-func (o *outside) charge(key events.IdempotencyKey) {
+func attemptOf(b *events.Binding) attempt {
+	if b.Retry == nil {
+		return attempt{key: b.IdempotencyKey}
+	}
+	return attempt{b.IdempotencyKey, b.Retry.Number}
+}
+
+// outside is the service. It rate-limits the first two requests for an account that starts with
+// "busy". Each such account belongs to one step.
+type outside struct {
+	mu       sync.Mutex
+	sends    map[attempt]int                  // since the last restore
+	accepted map[attempt]bool                 // since the last restore
+	keys     map[string]events.IdempotencyKey // of each busy account
+	rejected map[events.IdempotencyKey]int
+	done     map[events.IdempotencyKey]bool
+	replays  int      // requests for a key that was charged already
+	rekeyed  []string // busy accounts that came with a second key
+}
+
+// charge handles one request and reports whether it was accepted.
+func (o *outside) charge(key events.IdempotencyKey, b *events.Binding) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.sends[key]++
-	o.done[key] = true
+	o.sends[attemptOf(b)]++
+	if strings.HasPrefix(b.Resource, "account/busy") {
+		if first, known := o.keys[b.Resource]; known && first != key {
+			o.rekeyed = append(o.rekeyed, b.Resource)
+		}
+		o.keys[b.Resource] = key
+		if o.rejected[key] < 2 {
+			o.rejected[key]++
+			return false
+		}
+	}
+	o.replays += oneIf(o.done[key])
+	o.done[key], o.accepted[attemptOf(b)] = true, true
+	return true
+}
+
+func (o *outside) hasAccepted(b *events.Binding) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.accepted[attemptOf(b)]
 }
 
 func (o *outside) has(key events.IdempotencyKey) bool {
@@ -253,9 +316,13 @@ func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 	if !s.crosses(sending, false) {
 		return lost
 	}
-	s.service.charge(s.send.IdempotencyKey)
+	accepted := s.service.charge(s.send.IdempotencyKey, &s.send.Binding)
 	if !s.crosses(sending, true) || strings.Contains(s.send.Binding.Resource, "deaf") {
 		return lost
+	}
+	if !accepted {
+		return aggregate.Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonClassified, Retry: true,
+			Evidence: events.Evidence{Source: "adapter", Status: 429, Rule: rehearsal.RetryRule}}
 	}
 	return aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Status: 200}}
 }
@@ -310,7 +377,25 @@ func (l *mortal) starts(ctx context.Context) (err error) {
 		return err
 	}
 	l.runs(func(ctx context.Context) { _ = l.projection.Run(ctx, l.log) })
+	if l.historyMissing {
+		if err := l.recordsGap(ctx); err != nil {
+			return err
+		}
+	}
 	return l.dispatches(ctx)
+}
+
+// recordsGap records that history is missing and makes open effects unknown, as a node does after
+// "ledger confirm-place".
+func (l *mortal) recordsGap(ctx context.Context) (err error) {
+	if head := l.ledger.State().Head(); head.Gap == nil {
+		err = l.does(ctx, events.SystemActor, aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored"},
+			HistoryMissing: true, Since: head.Time})
+	}
+	for err == nil && len(l.ledger.State().Astray(1)) > 0 {
+		err = l.does(ctx, events.SystemActor, aggregate.LoseTrack{Limit: 8})
+	}
+	return err
 }
 
 // project opens the projection, or makes it anew if it says so.
@@ -409,10 +494,16 @@ func (w *world) holds() {
 	}
 	w.service.mu.Lock()
 	defer w.service.mu.Unlock()
-	for key, n := range w.service.sends {
+	for a, n := range w.service.sends {
 		if n > 1 {
-			w.Fatalf("life %d: %s was sent %d times", w.lives, key, n)
+			w.Fatalf("life %d: %v was sent %d times", w.lives, a, n)
 		}
+	}
+	if len(w.service.rekeyed) > 0 {
+		w.Fatalf("life %d: the steps for %v were sent with more than one key", w.lives, w.service.rekeyed)
+	}
+	if w.service.replays > 0 && !w.restored {
+		w.Fatalf("life %d: a step was sent again after the service had charged it", w.lives)
 	}
 }
 

@@ -55,7 +55,7 @@ func TestPreview(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = `{"balance":900,"seen":"Bearer [secret]"}`
+	const want = `{"balance":900,"seen":"Bearer [secret TOKEN]"}`
 	shows := func(who string, shown events.Raw, read *events.Previewed) {
 		t.Helper()
 		if string(shown) != want || read == nil || read.At.IsZero() || read.SHA256 == "" || read.Failed != "" ||

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -256,6 +257,7 @@ func TestSecretsNeverShow(t *testing.T) {
 	for _, e := range list.Items {
 		history, err := client.Call[wire.HistoryRequest, wire.History](t.Context(), operator, wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID})
 		h.tell(history, err)
+		h.tell(operator.Response(t.Context(), wire.ResponseRequest{EffectID: e.EffectID}))
 	}
 
 	h.p.terminate(t)
@@ -272,18 +274,20 @@ func raw(r wire.SubmitRequest) []byte {
 // searchAll looks for what must not be seen in everything that the node wrote and said.
 func (h *hush) searchAll() {
 	h.Helper()
-	if err := os.RemoveAll(filepath.Join(h.dir, "secrets")); err != nil {
-		h.Fatal(err)
-	}
 	canonical, err := events.Canonicalize(h.request("hush-exec", "done").Payload)
 	if err != nil {
 		h.Fatal(err)
 	}
-	var never []string
-	for _, text := range []string{hushToken, hushOther, hushText, hushCard} {
-		never = append(never, text, base64.StdEncoding.EncodeToString([]byte(text))[:12])
+	h.search(h.p.errs.Bytes(), append(encodings(hushToken, hushOther, hushText, hushCard), string(events.DigestBytes(canonical))))
+}
+
+// search fails the test if one of the strings is in the recorded replies, in the output of the
+// stopped node, or in its files, streams or projection.
+func (h *hush) search(output []byte, never []string) {
+	h.Helper()
+	if err := os.RemoveAll(filepath.Join(h.dir, "secrets")); err != nil {
+		h.Fatal(err)
 	}
-	never = append(never, string(events.DigestBytes(canonical)))
 	search := func(where string, b []byte) {
 		for _, text := range never {
 			if i := bytes.Index(b, []byte(text)); i >= 0 {
@@ -292,7 +296,7 @@ func (h *hush) searchAll() {
 		}
 	}
 	search("the answers", []byte(h.told.String()))
-	search("the program's output", h.p.errs.Bytes())
+	search("the node's output", output)
 	for _, text := range never {
 		if found := traces(h, h.dir, text); found != nil {
 			h.Errorf("%q can be read in %v", text, found)
@@ -338,3 +342,14 @@ type silent struct{}
 func (silent) Infof(string, ...any)  {}
 func (silent) Errorf(string, ...any) {}
 func (silent) Fatalf(string, ...any) {}
+
+// encodings returns each value as it is, URL-encoded, and in base64 at every alignment.
+func encodings(values ...string) (all []string) {
+	for _, v := range values {
+		all = append(all, v, url.QueryEscape(v))
+		for skip := range 3 {
+			all = append(all, base64.StdEncoding.EncodeToString([]byte(v[skip:]))[:12])
+		}
+	}
+	return all
+}

@@ -1,0 +1,247 @@
+package embedded_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// pay starts n payments of 5 in a run, with the client's retry option and the step names 0 to n-1.
+// The returned function waits until all have succeeded.
+func (r *rig) pay(run string, n int) (wait func()) {
+	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	producer := r.as("producer")
+	var group errgroup.Group
+	for _, step := range numbers(n) {
+		group.Go(func() error {
+			result, err := producer.Do(ctx, client.Request{Task: "shop", Run: run, Step: step, Operation: "charge",
+				Payload: map[string]any{"account": run, "amount": 5}, Retry: true})
+			if err != nil {
+				return fmt.Errorf("step %s: %w", step, err)
+			}
+			if settled, ok := result.(client.Settled); !ok || settled.Outcome != events.OutcomeSucceeded {
+				return fmt.Errorf("step %s: %v", step, result)
+			}
+			return nil
+		})
+	}
+	return func() {
+		r.Helper()
+		defer cancel()
+		if err := group.Wait(); err != nil {
+			r.Fatal(err)
+		}
+	}
+}
+
+// awaitHeld waits until the status reports n admitted effects that wait for the given reason.
+func (r *rig) awaitHeld(by wire.HeldBy, n int) {
+	r.Helper()
+	eventually(r, fmt.Sprintf("%d effects are held by %s", n, by), func() bool {
+		return slices.ContainsFunc(r.status().Held, func(h wire.Held) bool { return h.HeldBy == by && h.Effects == int64(n) })
+	})
+}
+
+// Payments to a service that allows five a second all succeed once, under their own step names.
+// If the operation declares a higher rate than the service allows, Retry-After slows it down.
+func TestPaymentsWithinARateLimit(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	for rate, payments := range map[string]int{"5/s": 100, "50/s": tiertest.Pick(0, 30, 100)} {
+		t.Run(rate, func(t *testing.T) {
+			t.Parallel()
+			var mu sync.Mutex
+			var accepted []time.Time
+			charged := map[string]int{} // the service does not deduplicate
+			s := newService(t)
+			s.answers(func(w http.ResponseWriter, r *http.Request) {
+				mu.Lock()
+				defer mu.Unlock()
+				if n := len(accepted); n >= 5 && time.Since(accepted[n-5]) < time.Second {
+					w.Header().Set("Retry-After", "1")
+					w.WriteHeader(http.StatusTooManyRequests)
+					return
+				}
+				accepted = append(accepted, time.Now())
+				charged[r.Header.Get("Idempotency-Key")]++
+				s.done(w, r)
+			})
+			r := running(t, s, append([]string{"concurrency: 32", "concurrency: 32\nrate: " + rate}, retryOn429...)...)
+			r.pay("r", payments)()
+
+			mu.Lock()
+			defer mu.Unlock()
+			if len(accepted) != payments || len(charged) != payments {
+				t.Errorf("%d charges under %d keys, want %d", len(accepted), len(charged), payments)
+			}
+			r.account(0, 5*int64(payments), 0)
+			entries := readAll(t, r.log())
+			sends, _ := s.total()
+			if claims := count(entries, events.TypeDispatched, ""); claims != sends {
+				t.Errorf("%d claims, %d sends", claims, sends)
+			}
+			t.Logf("%d sends for %d payments", sends, payments)
+			r.verify(entries)
+		})
+	}
+}
+
+// With "on_unreachable: wait", payments stay admitted during an outage of the
+// service, and each is then sent once, in its first attempt.
+func TestPaymentsDuringAnOutage(t *testing.T) {
+	t.Parallel()
+	payments, outage := tiertest.Pick(5, 100, 100), tiertest.Pick(0, 5*time.Second, time.Minute)
+	s, address := newService(t), fmt.Sprint("127.0.0.1:", porttest.Free(t))
+	r := running(t, s, "URL", "http://"+address, "concurrency: 32", "concurrency: 32\non_unreachable: wait")
+	wait := r.pay("r", payments)
+	r.awaitHeld(wire.HeldByUnreachable, payments)
+	time.Sleep(outage)
+	eventually(t, "an effect reports why it waits", func() bool {
+		e, err := r.as("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0"})
+		if err != nil || e.State != wire.StateAdmitted {
+			t.Fatal(err, show(e))
+		}
+		return e.HeldBy == wire.HeldByUnreachable && e.HeldDetail != ""
+	})
+	if claims := count(readAll(t, r.log()), events.TypeDispatched, ""); claims != 0 {
+		t.Fatalf("%d claims during the outage", claims)
+	}
+
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	restored := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(s.serve)}}
+	restored.Start()
+	defer restored.Close()
+	wait()
+	s.served(t, payments)
+	r.account(0, 5*int64(payments), 0)
+	if effects := count(readAll(t, r.log()), events.TypePrepared, ""); effects != payments {
+		t.Errorf("%d effects for %d payments", effects, payments)
+	}
+}
+
+// During a rotation, each payment is sent once, with the secret that its permit bound. A payment
+// whose secret was removed too early is not sent, and its retry uses the new secret.
+func TestPaymentsDuringARotation(t *testing.T) {
+	t.Parallel()
+	half := tiertest.Pick(5, 50, 50)
+	s := newService(t)
+	r := running(t, s, "concurrency: 32", "concurrency: 1",
+		"adapter: {", "secrets: [CHARGE_KEY]\nadapter: {headers: {Authorization: \"Bearer ${secret.CHARGE_KEY}\"}, ")
+	r.write("secrets/CHARGE_KEY", "old-secret")
+	late, err := r.as("producer").Prepare(t.Context(), charge("r", "late", 5))
+	if err != nil {
+		t.Fatal(err)
+	}
+	arrived, let := s.holds()
+	waitBefore := r.pay("old", half)
+	take(t, "the first send arrives", arrived)
+	r.awaitHeld(wire.HeldByConcurrency, half-1)
+	r.write("secrets/CHARGE_KEY.previous", "old-secret")
+	r.write("secrets/CHARGE_KEY", "new-secret")
+	waitAfter := r.pay("new", half)
+	close(let)
+	waitBefore()
+	waitAfter()
+	s.served(t, 2*half)
+	for _, h := range s.headers {
+		account := map[string]string{"Bearer old-secret": "old", "Bearer new-secret": "new"}[h.Get("Authorization")]
+		if body := h.Get("Test-Body"); body != fmt.Sprintf(`{"account":%q,"amount":5}`, account) {
+			t.Errorf("%s was sent with %q", body, h.Get("Authorization"))
+		}
+	}
+
+	if err := os.Remove(filepath.Join(r.dir, "secrets", "CHARGE_KEY.previous")); err != nil {
+		t.Fatal(err)
+	}
+	if e := r.submit("r", "late"); e.Reason != events.ReasonCredentialChanged || !e.Retryable {
+		t.Fatal(show(e))
+	}
+	settledAs(t, r.retry("late"), events.OutcomeSucceeded)
+	s.sends(t, late.IdempotencyKey, 1)
+	if got := s.headers[2*half].Get("Authorization"); got != "Bearer new-secret" {
+		t.Errorf("the retry was sent with %q", got)
+	}
+	r.verify(readAll(t, r.log()))
+}
+
+// Sixty slow effects of one tenant do not delay the effect of another by more than one turn.
+func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
+	t.Parallel()
+	const slow, slots = 60, 2
+	s := newService(t)
+	arrived, finish := make(chan string, slow+1), make(chan struct{})
+	s.answers(func(w http.ResponseWriter, r *http.Request) {
+		arrived <- r.Header.Get("Idempotency-Key")
+		select {
+		case <-finish:
+			s.done(w, r)
+		case <-r.Context().Done():
+		}
+	})
+	r := newRig(t, s, "concurrency: 32", fmt.Sprint("concurrency: ", slots))
+	dialOther := func(role events.Role) func() *client.Client {
+		_, seed, err := r.home().AddUser(home.NewUser{Tenant: "other", Principal: events.Principal(role), Role: role})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return func() *client.Client {
+			c, err := client.Dial(r.node.Ready().NATSURL, seed, "other", events.Principal(role))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(c.Close)
+			return c
+		}
+	}
+	otherOperator, otherProducer := dialOther(events.RoleOperator), dialOther(events.RoleProducer)
+	r.write("policy.cedar", "permit (principal, action, resource);")
+	r.start()
+	r.openTask("shop", 1000)
+	task := taskRequest("shop", 1000)
+	task.Holders = []events.Actor{"other/producer"}
+	opens(t, otherOperator(), task)
+
+	wait := r.pay("slow", slow)
+	for range slots {
+		take(t, "a slow send arrives", arrived)
+	}
+	r.awaitHeld(wire.HeldByConcurrency, slow-slots)
+	producer := otherProducer()
+	last := once(t, submitting(producer, "last"))
+	eventually(t, "the last effect waits for a slot", func() bool {
+		e, err := producer.Get(t.Context(), wire.GetRequest{EffectID: last.EffectID})
+		return err == nil && e.HeldBy == wire.HeldByConcurrency
+	})
+	var next []string
+	for range 2 { // one turn for each tenant
+		finish <- struct{}{}
+		next = append(next, take(t, "the next send arrives", arrived))
+	}
+	close(finish)
+	if !slices.Contains(next, string(last.IdempotencyKey)) {
+		t.Error("two slots became free, and both went to the first tenant")
+	}
+	wait()
+	settledAs(t, endOf(t, producer, last.EffectID), events.OutcomeSucceeded)
+	s.served(t, slow+1)
+}

@@ -1,0 +1,122 @@
+package embedded_test
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// retryOn429 edits the charge contract so that a 429 proves no_effect and allows a retry.
+var retryOn429 = []string{"outcomes:\n", "outcomes:\n  - {when: response.status == 429, outcome: no_effect, retry: true}\n"}
+
+// rejectFirst makes the service respond with 429 to its first n requests.
+func (s *service) rejectFirst(n int64) {
+	var seen atomic.Int64
+	s.answers(func(w http.ResponseWriter, r *http.Request) {
+		if seen.Add(1) > n {
+			s.done(w, r)
+			return
+		}
+		w.Header().Set("Retry-After", "7")
+		w.WriteHeader(http.StatusTooManyRequests)
+	})
+}
+
+// retry submits a charge of 5 with the retry flag and waits for the outcome.
+func (r *rig) retry(causal string) wire.Effect {
+	r.Helper()
+	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, 5),
+		Retry: true, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	if err != nil {
+		r.Fatal(err)
+	}
+	return e
+}
+
+// Each retry is a new effect that sends the key of the first attempt, also after a restart. A
+// request without the flag, or after a success, sends nothing.
+func TestRetriesSendTheFirstKey(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.rejectFirst(2)
+	r := running(t, s, retryOn429...)
+	first := r.submit("r", "c")
+	settledAs(t, first, events.OutcomeNoEffect)
+	if !first.Retryable || first.RetryAfterMS != 7000 {
+		t.Fatal(show(first))
+	}
+	if repeat := r.submit("r", "c"); repeat.EffectID != first.EffectID || !repeat.Repeat {
+		t.Fatal(show(repeat))
+	}
+	s.sends(t, first.IdempotencyKey, 1)
+
+	if second := r.retry("c"); second.RetryNumber != 2 || second.CausalID != "c#2" || !second.Retryable {
+		t.Fatal(show(second))
+	}
+	r.restart()
+	third := r.retry("c")
+	settledAs(t, third, events.OutcomeSucceeded)
+	if repeat := r.retry("c"); third.RetryNumber != 3 || repeat.EffectID != third.EffectID || !repeat.Repeat {
+		t.Fatal(show(third), show(repeat))
+	}
+	if e := r.get(first.EffectID); e.Retryable || e.LatestAttempt != third.EffectID {
+		t.Fatal(show(e))
+	}
+	s.sends(t, first.IdempotencyKey, 3)
+	r.account(0, 5, 0)
+	r.stop()
+	r.verify(r.stored())
+	sameProjection(t, r)
+}
+
+// A ledger that is restored from a backup has forgotten the attempt that succeeded. If the backup
+// predates the step, the step is sent with the key that the service knows. If the backup has the
+// first attempt, the step cannot be retried.
+func TestRetryAfterRestore(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.rejectFirst(1)
+	r := running(t, s, retryOn429...)
+	backUp := func() string {
+		r.stop()
+		defer r.start()
+		dir := filepath.Join(t.TempDir(), "backup")
+		if err := os.CopyFS(dir, os.DirFS(r.dir)); err != nil {
+			t.Fatal(err)
+		}
+		return dir
+	}
+	restore := func(dir string) {
+		r.stop()
+		r.dir, r.opts.Data = dir, dir
+		confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, folded(t, r.stored()))
+		if err != nil || !confirmed.HistoryMissing {
+			t.Fatalf("%+v, %v", confirmed, err)
+		}
+		r.start()
+	}
+	beforeStep := backUp()
+	first := r.submit("r", "c")
+	afterFirst := backUp()
+	settledAs(t, r.retry("c"), events.OutcomeSucceeded)
+	s.sends(t, first.IdempotencyKey, 2)
+
+	restore(afterFirst)
+	if e := r.retry("c"); e.EffectID != first.EffectID || !e.Repeat || e.Retryable {
+		t.Fatal(show(e))
+	}
+	s.sends(t, first.IdempotencyKey, 2)
+
+	restore(beforeStep)
+	settledAs(t, r.retry("c"), events.OutcomeSucceeded)
+	s.sends(t, first.IdempotencyKey, 3)
+	if total := s.sum(); total != 5 {
+		t.Errorf("the service charged %d, want 5", total)
+	}
+}
