@@ -63,7 +63,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 	}
 	kept := keptResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.limited(limit), Returned: c.ReturnResponse, EffectID: e.ID}
 	keep := c.ResponseKeep
-	if keep == operation.DefaultResponseKeep {
+	if !c.ResponseKeepDeclared {
 		keep = cmp.Or(r.store.config.ResponseKeep, keep)
 	}
 	keep = max(keep, time.Second) // the server's shortest TTL
