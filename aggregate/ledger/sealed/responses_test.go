@@ -209,6 +209,8 @@ func TestWhoReadsResponses(t *testing.T) {
 func TestSealedResult(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, Config{})
+	withResult := strings.NewReplacer("version: 1", "version: 2", "outcome: succeeded", "outcome: succeeded, result: response.json")
+	b.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(withResult.Replace(rehearsal.Letter().Text))})
 	e, other := b.send("one"), b.send("other")
 	seal, err := b.ResultSealer(t.Context(), e)
 	if err != nil {
@@ -216,9 +218,17 @@ func TestSealedResult(t *testing.T) {
 	}
 	const result = `{"tracking":"hush"}`
 	ciphertext := seal(events.Raw(result))
+	for _, e := range []*aggregate.Effect{e, other} {
+		b.Do(b.Claim(e.ID))
+		report := b.Report(e.ID, events.OutcomeSucceeded, nil)
+		report.Result.Evidence.ResultSealed = ciphertext
+		if d := b.Do(report); d.Refusal != nil {
+			t.Fatal(d.Refusal)
+		}
+	}
 	resultFor := func(c aggregate.Caller, e *aggregate.Effect) string {
 		reply, _ := b.reader().OpenResults(func(context.Context, endpoint.Request) (any, *wire.Error) {
-			return &wire.Effect{EffectID: e.ID, Evidence: &events.Evidence{ResultSealed: ciphertext}}, nil
+			return b.State.View(b.State.Effect(e.ID), 0), nil
 		})(t.Context(), endpoint.Request{Caller: endpoint.Caller(c)})
 		return string(reply.(*wire.Effect).Result)
 	}

@@ -16,7 +16,7 @@ import (
 // the producer of the effect. Approvers and auditors may not.
 type Reader struct {
 	Store *Store
-	State func() *aggregate.State
+	State func() *aggregate.State // at least as new as the state that replies are built from
 	Now   func() events.Instant
 }
 
@@ -80,16 +80,16 @@ func (r Reader) OpenResults(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, request)
 		view, _ := reply.(*wire.Effect)
-		if view == nil || sealedResult(view) == "" {
+		if view == nil || view.Evidence == nil || !r.State().Protects(view.Operation) {
 			return reply, refusal
 		}
 		e := r.State().Reading().Effect(view.EffectID)
-		if _, allowed := r.role(request.Caller); !allowed || e == nil {
+		if _, allowed := r.role(request.Caller); !allowed || e == nil || e.SealedResult() == "" {
 			return reply, refusal
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resultTimeout)
 		defer cancel()
-		result, err := r.Store.OpenResult(ctx, e, sealedResult(view))
+		result, err := r.Store.OpenResult(ctx, e, e.SealedResult())
 		if errors.Is(err, ErrAway) {
 			r.Store.log.Warn("cannot open a sealed result", "effect_id", e.ID, "error", err)
 		}
@@ -97,16 +97,4 @@ func (r Reader) OpenResults(next endpoint.Serve) endpoint.Serve {
 		opened.Result = result
 		return &opened, refusal
 	}
-}
-
-// sealedResult returns the encrypted result in a view. The result of a completion replaces the
-// result of the acceptance.
-func sealedResult(view *wire.Effect) string {
-	if c := view.Completion; c != nil && c.Evidence.ResultSealed != "" {
-		return c.Evidence.ResultSealed
-	}
-	if view.Evidence != nil {
-		return view.Evidence.ResultSealed
-	}
-	return ""
 }
