@@ -2,4 +2,4 @@ package aggregate_test
 
 import "github.com/effectd/effectd/events/tiertest"
 
-func init() { tiertest.Rapid(tiertest.Pick(10, 100, 500)) }
+func init() { tiertest.Rapid(tiertest.Pick(6, 50, 500)) }

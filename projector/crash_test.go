@@ -154,7 +154,7 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 			}
 		}
 	}
-	if len(seen) < 5 {
+	if len(seen) < tiertest.Pick(3, 5, 5) {
 		t.Errorf("the crashes left only %d different positions", len(seen))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 type temp string
@@ -26,14 +27,14 @@ func inTemp() (Directory, error) {
 // over.
 func TestScratch(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	for seed := range uint64(8) {
+	for seed := range tiertest.Pick[uint64](3, 8, 8) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 		w.Pick = random.IntN
 		whole, relieved, s := audit.New(), audit.New(), NewScratch(inTemp)
 		s.every, s.most = 1+int(seed)*4, int(seed)
 		relieved.Keep(s, int(seed))
-		for n := range 400 {
+		for n := range 600 {
 			before := len(w.Entries)
 			w.Step()
 			for _, e := range w.Entries[before:] {

@@ -62,7 +62,7 @@ func (w *World) Restore(n int) {
 // Retrying returns a command that advances a step with retries or a polled job: a retry, a claim,
 // a result that allows a retry, or late evidence.
 func (w *Walker) Retrying() aggregate.Command {
-	if w.State.Operation("charge", 3) == nil && w.Pick(2) == 0 {
+	if w.State.Operation("charge", 3) == nil && w.State.Format() >= 3 && w.Pick(2) == 0 {
 		return aggregate.RegisterOperation{Contract: RetryingCharge()}
 	}
 	switch w.Pick(12) {
