@@ -242,7 +242,7 @@ func taskOf(s *aggregate.State, e *aggregate.Effect) task {
 		t.route.credential = e.Permit.CredentialSHA256
 	}
 	if o := s.Operation(b.Operation, b.OperationVersion); o != nil {
-		t.slots, t.interval = max(1, o.Contract.Concurrency), o.Contract.Rate.Interval()
+		t.slots, t.interval = max(1, o.Contract.Concurrency), sendInterval(o.Contract.Rate)
 		t.paced = o.Contract.HonorsRetryAfter()
 	}
 	return t

@@ -137,13 +137,14 @@ func TestRate(t *testing.T) {
 	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
 		d, _ := p.dispatches()
 		ids := p.submitNotes("n", 100)
-		p.after(time.Second + time.Millisecond)
+		const interval = 208 * time.Millisecond // a fifth of a second and of the margin
+		p.after(5 * interval)
 		wantHeld(t, d, wire.HeldByRate, 94)
 		if held, ok := d.HeldBy(ids[99]); !ok || held.Until == 0 || p.effect(ids[99]).State != wire.StateAdmitted {
 			t.Errorf("the last effect is %s, held %+v", p.effect(ids[99]).State, held)
 		}
-		requests, _ := p.after(99*time.Second/5 - time.Second)
-		wantSpacing(t, requests, 100, time.Second/5)
+		requests, _ := p.after(94 * interval)
+		wantSpacing(t, requests, 100, interval)
 		p.wantSucceeded(ids)
 		other := p.submits("charge", "other")
 		p.after(0)
@@ -177,7 +178,7 @@ func TestExpiredEffectsUseNoTurn(t *testing.T) {
 		p.submitNotes("old", 10)
 		p.after(50 * time.Second)
 		late := p.submitNotes("new", 1)
-		if requests, _ := p.after(11 * time.Second); !slices.Equal(requests, []time.Duration{0, time.Minute}) {
+		if requests, _ := p.after(11 * time.Second); !slices.Equal(requests, []time.Duration{0, time.Minute + rateMargin}) {
 			t.Errorf("requests at %v", requests)
 		}
 		p.wantSucceeded(late)

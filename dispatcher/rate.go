@@ -1,6 +1,20 @@
 package dispatcher
 
-import "time"
+import (
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+)
+
+// rateMargin is added to each period of a rate. Without it, a service that enforces the same rate
+// would reject a request whenever an earlier one was slower in transit.
+const rateMargin = 40 * time.Millisecond
+
+// sendInterval returns the time between two sends, or zero if there is no rate.
+func sendInterval(r operation.Rate) time.Duration {
+	r.Per += rateMargin
+	return r.Interval()
+}
 
 // A stage is a point on an effect's way at which the rate is enforced. Pacing only the start would
 // let effects bunch up behind a slow connection or a slow claim.
