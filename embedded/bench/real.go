@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"time"
@@ -33,8 +32,6 @@ const (
 	producer events.Principal = "producer"
 	operator events.Principal = "operator"
 
-	contractFile = "operations/charge.yaml"
-
 	stopBound = 30 * time.Second
 	pollEvery = 10 * time.Millisecond
 )
@@ -43,7 +40,7 @@ const (
 type real struct {
 	node      *embedded.Node
 	service   *service
-	web       *webService // if set, the node's own adapter sends to it
+	web       *webService // if set, the real HTTP adapter sends to it
 	operator  *client.Client
 	producers []*client.Client
 	without   embedded.Options // what it has not: a feed, or metrics
@@ -65,21 +62,20 @@ func (r *real) open(ctx context.Context, data string) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: data}); err != nil {
 		return err
 	}
-	files := map[string]string{"effectd.yaml": settings, contractFile: contract}
-	adapters := map[string]dispatcher.Adapter{operation.KindHTTP: r.service}
+	operationFile, adapter := contract, dispatcher.Adapter(r.service)
 	if r.web != nil {
-		maps.Copy(files, r.web.files)
-		adapters = nil
+		sender := dispatcher.NewHTTP(time.Now)
+		sender.RootCAs = r.web.roots
+		operationFile, adapter = r.web.contract, sender
 	}
-	for name, text := range files {
-		path := filepath.Join(data, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+	for name, text := range map[string]string{"effectd.yaml": settings, "operations/charge.yaml": operationFile} {
+		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
 			return err
 		}
 	}
 	var err error
 	r.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", ShutdownBudget: stopBound, NoFeed: r.without.NoFeed, NoMetrics: r.without.NoMetrics,
-		Adapters: adapters})
+		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: adapter}})
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
@@ -21,14 +20,13 @@ type webService struct {
 	service                     // counts the requests
 	connections, fullHandshakes atomic.Int64
 
-	server *http.Server
-	// files are the operation and the secrets that a node needs to call the server, by their paths
-	// in its data directory.
-	files map[string]string
+	server   *http.Server
+	contract string         // of an operation that calls the server
+	roots    *x509.CertPool // trust the server in place of the system's roots; nil without TLS
 }
 
 func startWebService(t Transport) (*webService, error) {
-	w := &webService{files: map[string]string{}}
+	w := &webService{}
 	w.server = &http.Server{Handler: w, ReadHeaderTimeout: longestReply, ConnState: func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
 			w.connections.Add(1)
@@ -38,7 +36,7 @@ func startWebService(t Transport) (*webService, error) {
 	if err != nil {
 		return nil, fmt.Errorf("web service: %w", err)
 	}
-	adapter, secrets := "url: "+t.Service+"://"+listener.Addr().String()+"/charges\n", ""
+	adapter := "url: " + t.Service + "://" + listener.Addr().String() + "/charges\n"
 	if t.KeepAlive {
 		adapter += "  keep_alive: 2s\n"
 	}
@@ -49,10 +47,10 @@ func startWebService(t Transport) (*webService, error) {
 			return nil, fmt.Errorf("web service: %w", err)
 		}
 		listener = tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{certificate}, VerifyConnection: w.countHandshake})
-		w.files["secrets/BENCH_CA"] = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Certificate[0]}))
-		adapter, secrets = adapter+"  tls: {ca: BENCH_CA}\n", "secrets: [BENCH_CA]\n"
+		w.roots = x509.NewCertPool()
+		w.roots.AddCert(certificate.Leaf)
 	}
-	w.files[contractFile] = strings.Replace(contract, "url: http://127.0.0.1:8099/charges\n", adapter, 1) + secrets
+	w.contract = strings.Replace(contract, "url: http://127.0.0.1:8099/charges\n", adapter, 1)
 	go func() { _ = w.server.Serve(listener) }() // returns when the server is closed
 	return w, nil
 }
@@ -84,5 +82,9 @@ func selfSigned() (tls.Certificate, error) {
 	now := time.Now()
 	template := &x509.Certificate{NotBefore: now.Add(-time.Hour), NotAfter: now.Add(24 * time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	leaf, err := x509.ParseCertificate(der)
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err
 }
