@@ -11,6 +11,7 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/bench"
 )
 
@@ -29,20 +30,20 @@ type benchCmd struct {
 func (c *benchCmd) Run(e *env) error {
 	switch {
 	case c.Service != "" && c.Service != "http" && c.Service != "https":
-		return &usage{"--service: want http or https", "effectd bench --service https"}
+		return clierr.Usage("--service: want http or https", "effectd bench --service https")
 	case c.KeepAlive && c.Service == "":
-		return &usage{"--keep-alive: needs --service", "effectd bench --service https --keep-alive"}
+		return clierr.Usage("--keep-alive: needs --service", "effectd bench --service https --keep-alive")
 	case c.Service != "" && c.Effects != 0:
-		return &usage{"--service and --effects are separate measurements", "run one after the other"}
+		return clierr.Usage("--service and --effects are separate measurements", "run one after the other")
 	case c.Effects != 0:
 		return c.grow(e)
 	}
 	if c.Compression != "none" {
-		return &usage{"--compression: it is measured on a ledger that grows", "add --effects 100000"}
+		return clierr.Usage("--compression: it is measured on a ledger that grows", "add --effects 100000")
 	}
 	o := bench.Options{InFlight: c.InFlight, Duration: c.Duration, Dir: c.Dir}
 	if err := o.Validate(); err != nil {
-		return &usage{err.Error(), "effectd bench --help"}
+		return clierr.Usage(err.Error(), "effectd bench --help")
 	}
 	mayTake(2 << 30) // producers, servers and nodes are one process here
 	if c.Service != "" {
@@ -88,7 +89,7 @@ func (c *benchCmd) grow(e *env) error {
 		return err
 	}
 	if c.Effects < 10 {
-		return &usage{"--effects: want at least 10 effects", "effectd bench --help"}
+		return clierr.Usage("--effects: want at least 10 effects", "effectd bench --help")
 	}
 	mayTake(2 << 30) // the server alone is started in this process, and the node is not
 	steps := newSteps(e.err)

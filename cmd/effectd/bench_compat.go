@@ -1,5 +1,0 @@
-package main
-
-import "github.com/effectd/effectd/cmd/effectd/internal/clierr"
-
-type usage = clierr.UsageError
