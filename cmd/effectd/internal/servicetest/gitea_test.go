@@ -34,6 +34,8 @@ INSTALL_LOCK = true
 ENABLED = false
 [cron.update_checker]
 ENABLED = false
+[queue.push_update]
+TYPE = immediate
 [indexer]
 ISSUE_INDEXER_TYPE = db
 [actions]
@@ -100,10 +102,9 @@ func getPull(t *testing.T, repo api, number int) pullRequest {
 	return decode[pullRequest](t, repo.call(t, 200, "GET", fmt.Sprint("/pulls/", number), ""))
 }
 
-// openPull opens a pull request that adds one file.
+// openPull opens a pull request from the branch name into the branch name-base.
 func openPull(t *testing.T, repo api, name string) pullRequest {
-	repo.call(t, 201, "POST", "/contents/"+name, fmt.Sprintf(`{"content": "eA==", "new_branch": %q}`, name))
-	return decode[pullRequest](t, repo.call(t, 201, "POST", "/pulls", fmt.Sprintf(`{"title": %q, "head": %[1]q, "base": "main"}`, name)))
+	return decode[pullRequest](t, repo.call(t, 201, "POST", "/pulls", fmt.Sprintf(`{"title": %q, "head": %[1]q, "base": "%[1]s-base"}`, name)))
 }
 
 func TestGitea(t *testing.T) {
@@ -120,30 +121,12 @@ func TestGitea(t *testing.T) {
 	n := startNode(t, map[string]string{"GITHUB_TOKEN": token}, merge, issue,
 		regexp.MustCompile(`(?m)^    next:.*\n`).ReplaceAllString(edit(t, issue, "name: gitea-issue", "name: unpaged"), ""))
 
-	submitMerge := func(p pullRequest, sha string, l loss) effect {
-		t.Helper()
-		eventually(t, "Gitea's check for conflicts", func() bool { return getPull(t, repo, p.Number).Mergeable })
-		relay.lose(l)
-		return n.submit("github-merge", fmt.Sprintf(`{"owner":"erin","repo":"shop","number":%d}`, p.Number),
-			"--precondition", fmt.Sprintf(`{"sha":%q}`, sha))
+	// After a push or an attempt to merge, Gitea checks that branch's pull requests again, and refuses
+	// to merge them until it is done. So all pushes come first, and each attempt has its own base.
+	for _, name := range []string{"stale", "first", "second", "third"} {
+		repo.call(t, 201, "POST", "/branches", fmt.Sprintf(`{"new_branch_name": "%s-base"}`, name))
+		repo.call(t, 201, "POST", "/contents/"+name, fmt.Sprintf(`{"content": "eA==", "new_branch": %q}`, name))
 	}
-
-	first := openPull(t, repo, "first")
-	submitMerge(first, "0123456789abcdef0123456789abcdef01234567", noLoss).want("no_effect")
-	if getPull(t, repo, first.Number).Merged {
-		t.Fatal("Gitea merged although the head did not match")
-	}
-	submitMerge(first, first.Head.SHA, noLoss).want("completed")
-
-	second := openPull(t, repo, "second")
-	e := n.reconcile(submitMerge(second, second.Head.SHA, loseResponse).wantLost()).want("completed")
-	e.wantRef(getPull(t, repo, second.Number).MergeCommitSHA)
-
-	// Somebody else merges a pull request whose effect never arrived.
-	third := openPull(t, repo, "third")
-	e = submitMerge(third, third.Head.SHA, loseRequest).wantLost()
-	repo.call(t, 200, "POST", fmt.Sprintf("/pulls/%d/merge", third.Number), `{"Do": "merge"}`)
-	n.reconcile(e).want("unknown")
 
 	// Newer issues push two lost ones off the first page.
 	relay.lose(loseResponse)
@@ -155,7 +138,33 @@ func TestGitea(t *testing.T) {
 	for range 4 {
 		repo.call(t, 201, "POST", "/issues", `{"title": "newer"}`)
 	}
-	n.reconcile(paged).want("completed").wantRef("4")
+	n.reconcile(paged).want("completed").wantRef("1")
 	n.reconcile(unpaged).want("unknown")
 	n.reconcile(absent).want("no_effect")
+
+	submitMerge := func(p pullRequest, sha string, l loss) effect {
+		t.Helper()
+		eventually(t, "Gitea's check for conflicts", func() bool { return getPull(t, repo, p.Number).Mergeable })
+		relay.lose(l)
+		return n.submit("github-merge", fmt.Sprintf(`{"owner":"erin","repo":"shop","number":%d}`, p.Number),
+			"--precondition", fmt.Sprintf(`{"sha":%q}`, sha))
+	}
+
+	stale := openPull(t, repo, "stale")
+	refused := submitMerge(stale, "0123456789abcdef0123456789abcdef01234567", noLoss).want("no_effect")
+	if refused.Evidence.Status != 409 || getPull(t, repo, stale.Number).Merged {
+		t.Fatalf("want status 409 and no merge: %s", refused.text)
+	}
+	first := openPull(t, repo, "first")
+	submitMerge(first, first.Head.SHA, noLoss).want("completed")
+
+	second := openPull(t, repo, "second")
+	e := n.reconcile(submitMerge(second, second.Head.SHA, loseResponse).wantLost()).want("completed")
+	e.wantRef(getPull(t, repo, second.Number).MergeCommitSHA)
+
+	// Somebody else merges a pull request whose effect never arrived.
+	third := openPull(t, repo, "third")
+	e = submitMerge(third, third.Head.SHA, loseRequest).wantLost()
+	repo.call(t, 200, "POST", fmt.Sprintf("/pulls/%d/merge", third.Number), `{"Do": "merge"}`)
+	n.reconcile(e).want("unknown")
 }

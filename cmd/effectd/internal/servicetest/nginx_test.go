@@ -1,6 +1,7 @@
 package servicetest
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -87,20 +89,20 @@ func startCable(t *testing.T, target string) (address string, cut func()) {
 	t.Cleanup(func() { listener.Close(); cut() })
 	go func() {
 		for {
-			client, err := listener.Accept()
+			front, err := listener.Accept()
 			if err != nil {
 				return
 			}
 			server, err := net.Dial("tcp", target)
 			if err != nil {
-				client.Close()
+				front.Close()
 				continue
 			}
 			mu.Lock()
-			open = append(open, client, server)
+			open = append(open, front, server)
 			mu.Unlock()
-			go func() { io.Copy(server, client); server.Close() }()
-			go func() { io.Copy(client, server); client.Close() }()
+			go func() { io.Copy(server, front); server.Close() }()
+			go func() { io.Copy(front, server); front.Close() }()
 		}
 	}()
 	return listener.Addr().String(), cut
@@ -126,31 +128,29 @@ func TestNginxMutualTLS(t *testing.T) {
 	}
 }
 
-// payAll submits count payments at once, and retries each under its own step name while it is
-// retryable.
-func payAll(t *testing.T, n *node, count int) {
-	steps := make([]string, count)
-	for i := range steps {
-		steps[i] = n.newStep()
-		n.submitStep(steps[i], "card-payment", cardPayload)
-	}
-	for _, step := range steps {
-		e := n.submitStep(step, "card-payment", cardPayload, "--wait", "terminal")
-		for e.Retryable {
-			time.Sleep(time.Duration(e.RetryAfterMS) * time.Millisecond)
-			e = n.submitStep(step, "card-payment", cardPayload, "--wait", "terminal", "--retry")
-		}
-		e.want("completed")
-	}
-}
-
-// With the service's limit declared, 100 payments succeed once each.
+// With the service's limit declared, 100 payments that are submitted at once succeed, once each. If
+// nginx still responds with 429, the client retries under the same step name.
 func TestNginxRateLimit(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	g := newGateway(t)
 	g.start(t, "5r/s")
-	payAll(t, startNode(t, g.secrets(), g.contract(t, g.address, "rate: 5/s\n")), 100)
+	n := startNode(t, g.secrets(), g.contract(t, g.address, "rate: 5/s\n"))
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	producer := must(client.Open(ctx, client.Config{Data: n.dir, User: "producer"}))(t)
+	defer producer.Close()
+	var group sync.WaitGroup
+	for range 100 {
+		group.Go(func() {
+			r, err := producer.Do(ctx, client.Request{Task: "work", Run: "run", Step: n.newStep(), Operation: "card-payment",
+				Payload: map[string]any{"customer": "erin", "amount": 5}, Retry: true})
+			if settled, _ := r.(client.Settled); err != nil || settled.Outcome != "succeeded" {
+				t.Errorf("%+v, error %v", r, err)
+			}
+		})
+	}
+	group.Wait()
 	if g.cards.count() != 100 {
 		t.Errorf("%d charges, want 100", g.cards.count())
 	}

@@ -139,10 +139,11 @@ type result struct {
 // run runs an effectd command on the node's data directory.
 func (n *node) run(args ...string) result {
 	n.t.Helper()
+	program := must(buildProgram())(n.t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	var stdout, stderr strings.Builder
-	cmd := exec.CommandContext(ctx, must(buildProgram())(n.t), args...)
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"EFFECTD_DATA=" + n.dir}, &stdout, &stderr
 	if err := cmd.Run(); ctx.Err() != nil || err != nil && !errors.As(err, new(*exec.ExitError)) {
 		n.t.Fatalf("effectd %v: %v\n%s", args, err, &stderr)
