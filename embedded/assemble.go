@@ -83,7 +83,9 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 		n.logger.Warn("no requests are taken from a queue", "reason", off)
 	}
 	n.notifier = n.newNotifier()
-	n.requests = &requests{ledger: n.ledger, taken: n.ledger.HasTakenOver, traces: traces, tracer: d.opts.tracer(),
+	// A node that has just stepped down refuses a command at once, because no takeover is coming.
+	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
+	n.requests = &requests{ledger: n.ledger, taken: taken, traces: traces, tracer: d.opts.tracer(),
 		denials: denials.Noting, refused: n.monitor.Refused, log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), n)
 	n.answers = n.newAnswers(commands)

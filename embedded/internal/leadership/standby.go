@@ -2,7 +2,7 @@ package leadership
 
 import (
 	"context"
-	"math/rand/v2"
+	"hash/crc32"
 	"sync"
 	"time"
 
@@ -20,7 +20,9 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 	entering.Go(func() { m.enter(ctx) })
 
 	timers, clock := m.cfg.Timers, m.cfg.Clock
-	patience := timers.LeaderTimeout - rand.N(timers.LeaderTimeout/4)
+	// The incarnation is random, so standbys differ in their patience.
+	jitter := time.Duration(crc32.ChecksumIEEE([]byte(m.cfg.Self.Incarnation)) % 256)
+	patience := timers.LeaderTimeout - timers.LeaderTimeout*jitter/1024
 	leader, heard, missed := later(m.leader(), m.newestLeader), clock.Now(), 0
 	tick := time.NewTicker(timers.ProbeInterval)
 	defer tick.Stop()

@@ -1,0 +1,307 @@
+package leadership
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// answerBound is the longest that a request may wait for its reply (L5).
+const answerBound = 5 * time.Second
+
+// foundedLedger is the history that every cluster starts from.
+var foundedLedger = sync.OnceValue(rehearsal.New)
+
+// A cluster is a set of processes and one client in fake time. It fails the test if a former leader
+// writes, if an acknowledged command is lost, or if a healthy leader is deposed.
+type cluster struct {
+	t       *testing.T
+	rng     *rand.Rand // only the test's goroutine uses it
+	began   time.Time
+	timers  Timers
+	net     *network
+	client  *link
+	nodes   map[string]*process // the running incarnation of each node
+	pending sync.WaitGroup      // requests in flight
+	// anyTakeOver turns off the check that a healthy leader is not deposed.
+	anyTakeOver bool
+
+	mu         sync.Mutex
+	trace      []string
+	started    int
+	leader     events.Incarnation // according to the log
+	takeOvers  int
+	lastEntry  uint64
+	replaceBy  map[events.Incarnation]time.Time // until when a takeover from a leader is justified
+	invited    events.Incarnation               // the process that an operator has told to take over
+	sent       int
+	replies    map[events.TaskID]wire.Code
+	onTakeOver func()
+}
+
+// inCluster runs test in a synctest bubble, on a ledger that has no processes yet.
+func inCluster(t *testing.T, seed uint64, test func(*cluster)) {
+	t.Helper()
+	base := foundedLedger()
+	synctest.Test(t, func(t *testing.T) {
+		net := &network{log: eventlog.NewMemory(rehearsal.LedgerID, time.Now()), changed: make(chan struct{}),
+			subscriptions: map[string][]*subscription{}, inboxes: map[string]func(*nats.Msg){}}
+		for _, entry := range base.Entries {
+			if err := net.log.Append(t.Context(), entry); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c := &cluster{t: t, rng: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), net: net, client: &link{net: net, latency: time.Millisecond},
+			nodes: map[string]*process{}, replaceBy: map[events.Incarnation]time.Time{}, replies: map[events.TaskID]wire.Code{}}
+		net.log.After = c.checkEntry
+		defer c.shutDown()
+		test(c)
+	})
+}
+
+// note adds a line to the trace that is printed if the test fails.
+func (c *cluster) note(format string, args ...any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteLocked(format, args...)
+}
+
+func (c *cluster) noteLocked(format string, args ...any) {
+	c.trace = append(c.trace, fmt.Sprintf("%8.3fs ", time.Since(c.began).Seconds())+fmt.Sprintf(format, args...))
+}
+
+// checkEntry checks each entry as it is appended (L1, L3, L4).
+func (c *cluster) checkEntry(entry events.Stored) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if entry.Seq <= c.lastEntry {
+		return nil
+	}
+	c.lastEntry = entry.Seq
+	if opened, ok := entry.Events[0].Data.(events.LedgerOpened); ok && !opened.Standby {
+		c.noteLocked("%s takes over", opened.Writer)
+		justified := c.leader == "" || c.leader == opened.Writer || time.Now().Before(c.replaceBy[c.leader])
+		if !justified && !c.anyTakeOver && c.invited != opened.Writer {
+			c.t.Errorf("%s deposed the healthy leader %s at %s", opened.Writer, c.leader, time.Since(c.began))
+		}
+		c.leader, c.invited = opened.Writer, ""
+		c.takeOvers++
+		if c.onTakeOver != nil {
+			c.onTakeOver()
+		}
+	}
+	if entry.Writer != c.leader {
+		c.t.Errorf("the former leader %s wrote entry %d after %s had taken over", entry.Writer, entry.Seq, c.leader)
+	}
+	return nil
+}
+
+// allowTakeOver declares that p may be replaced for the next d.
+func (c *cluster) allowTakeOver(p *process, d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.replaceBy[p.self.Incarnation] = time.Now().Add(d)
+}
+
+func (c *cluster) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(c.rng.Int64N(int64(most-least)))
+}
+
+// newProcess returns the next incarnation of a node, and the function that starts it.
+func (c *cluster) newProcess(node string) (p *process, start func()) {
+	c.started++
+	p = &process{link: &link{net: c.net, latency: c.between(100*time.Microsecond, 5*time.Millisecond)}, loadTime: c.between(0, time.Second),
+		self: Identity{LedgerID: rehearsal.LedgerID, Node: node, Incarnation: events.Incarnation(fmt.Sprintf("%s%02d", node, c.started)), Program: "test"}}
+	origin := foundedLedger().At.Add(c.between(0, 200*time.Millisecond)) // clocks differ between machines
+	c.nodes[node] = p
+	return p, func() {
+		c.note("%s starts", p.self.Incarnation)
+		err := p.start(foundedLedger().State, func() ledger.Reading {
+			return ledger.Reading{Wall: origin.Add(time.Since(c.began)), Mono: time.Since(c.began)}
+		}, c.timers)
+		if err != nil {
+			panic(err) // the process cannot be cleaned up
+		}
+	}
+}
+
+func (c *cluster) start(node string) *process {
+	p, start := c.newProcess(node)
+	start()
+	return p
+}
+
+// startAll starts the nodes in order, and waits until they know each other. The first one leads.
+func (c *cluster) startAll(nodes ...string) (all []*process) {
+	for _, node := range nodes {
+		all = append(all, c.start(node))
+	}
+	time.Sleep(time.Second)
+	return all
+}
+
+func (c *cluster) kill(p *process) {
+	c.note("%s is killed", p.self.Incarnation)
+	c.allowTakeOver(p, time.Hour)
+	delete(c.nodes, p.self.Node)
+	p.kill()
+}
+
+func (c *cluster) stop(p *process) {
+	c.note("%s stops", p.self.Incarnation)
+	c.allowTakeOver(p, time.Hour)
+	delete(c.nodes, p.self.Node)
+	p.stop()
+}
+
+// takeOver makes p the leader, as an operator would.
+func (c *cluster) takeOver(p *process) {
+	c.note("%s is told to take over", p.self.Incarnation)
+	c.mu.Lock()
+	c.invited = p.self.Incarnation
+	c.mu.Unlock()
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	if err := p.member.TakeOver(ctx); err != nil {
+		c.t.Errorf("%s did not take over: %v", p.self.Incarnation, err)
+	}
+}
+
+func (c *cluster) pause(p *process, d time.Duration) { c.isolate(p, "paused", &p.link.paused, d) }
+func (c *cluster) partition(p *process, d time.Duration) {
+	c.isolate(p, "partitioned", &p.link.partitioned, d)
+}
+
+// isolate sets a fault of p for d, and returns at once. Only a fault that spans three probes
+// justifies a takeover, until the last of them has timed out.
+func (c *cluster) isolate(p *process, name string, fault *bool, d time.Duration) {
+	c.note("%s is %s for %s", p.self.Incarnation, name, d)
+	if probe := c.timers.withDefaults().ProbeTimeout; d >= (maxMissedProbes-1)*probe {
+		c.allowTakeOver(p, d+probe+100*time.Millisecond)
+	}
+	c.setFor(fault, d)
+}
+
+func (c *cluster) stallLog(d time.Duration) {
+	c.note("the log is down for %s", d)
+	c.setFor(&c.net.logDown, d)
+}
+
+func (c *cluster) setFor(fault *bool, d time.Duration) {
+	c.net.update(func() { *fault = true })
+	time.AfterFunc(d, func() { c.net.update(func() { *fault = false }) })
+}
+
+// request sends a command or a read. It reports false if there is no reply within answerBound.
+func (c *cluster) request(isCommand bool) (code wire.Code, answered bool) {
+	var id events.TaskID
+	if isCommand {
+		c.mu.Lock()
+		c.sent++
+		id = events.TaskID(fmt.Sprint("task-", c.sent))
+		c.mu.Unlock()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), answerBound)
+	defer cancel()
+	reply, err := c.client.RequestWithContext(ctx, requestSubject, []byte(id))
+	if err != nil {
+		return "", false
+	}
+	if isCommand {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.replies[id] = wire.Code(reply.Data)
+	}
+	return wire.Code(reply.Data), true
+}
+
+// expectation is what a client may expect of its requests.
+type expectation int
+
+const (
+	expectNothing expectation = iota
+	expectReply               // a reply within answerBound; reads succeed
+	expectSuccess
+)
+
+// withTraffic calls f while a client sends requests at random times, and waits for the replies.
+func (c *cluster) withTraffic(want expectation, f func()) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	rng := rand.New(rand.NewPCG(c.rng.Uint64(), 0))
+	c.pending.Go(func() {
+		for wait.For(ctx, time.Duration(rng.Int64N(int64(400*time.Millisecond)))) {
+			isCommand, sent := rng.IntN(2) == 0, time.Since(c.began)
+			c.pending.Go(func() {
+				switch code, answered := c.request(isCommand); {
+				case want == expectNothing:
+				case !answered:
+					c.t.Errorf("the request at %s (command: %t) had no reply within %s", sent, isCommand, answerBound)
+				case code != "" && (want == expectSuccess || !isCommand):
+					c.t.Errorf("the request at %s (command: %t) failed with %s", sent, isCommand, code)
+				}
+			})
+		}
+	})
+	defer c.pending.Wait()
+	defer cancel()
+	f()
+}
+
+// checkSettled checks that exactly one process leads and commits commands, and returns it.
+func (c *cluster) checkSettled() (leader *process) {
+	c.t.Helper()
+	for _, p := range c.nodes {
+		if reason := p.authority.Distrusted(); reason != "" {
+			c.t.Fatalf("%s distrusts the log: %s", p.self.Incarnation, reason)
+		}
+		if p.authority.IsLeader() {
+			if leader != nil {
+				c.t.Fatalf("both %s and %s lead", leader.self.Incarnation, p.self.Incarnation)
+			}
+			leader = p
+		}
+	}
+	if code, answered := c.request(true); leader == nil || !answered || code != "" {
+		c.t.Fatalf("no leader commits commands at %s: answered %t, code %q", time.Since(c.began), answered, code)
+	}
+	return leader
+}
+
+// shutDown kills all processes, and compares the replies with the log.
+func (c *cluster) shutDown() {
+	for _, p := range c.nodes {
+		c.kill(p)
+	}
+	time.Sleep(time.Hour) // lets faults end and requests time out
+	reader := ledger.New(ledger.Config{Read: readClocks}, c.net.log, foundedLedger().State.Branch())
+	if err := reader.CatchUp(context.Background()); err != nil {
+		c.t.Error(err)
+	}
+	for id, code := range c.replies {
+		switch committed := reader.State().Task(rehearsal.Operator.Tenant, id) != nil; {
+		case code == "" && !committed:
+			c.t.Errorf("%s was acknowledged, but is not in the log", id)
+		case code == wire.LedgerUnavailable && committed:
+			c.t.Errorf("%s was reported as not committed, but is in the log", id)
+		case code != "" && code != wire.LedgerUnavailable && code != wire.CommitUnknown:
+			c.t.Errorf("%s was refused with %s", id, code)
+		}
+	}
+	if c.t.Failed() {
+		c.t.Log("trace:\n" + strings.Join(c.trace, "\n"))
+	}
+}

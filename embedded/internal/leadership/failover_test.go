@@ -1,0 +1,211 @@
+package leadership
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// settleTime is enough for a failover with the default timers.
+const settleTime = 5 * time.Second
+
+// eachSchedule runs test with the given number of seeds, in clusters of two and of three nodes.
+// To repeat a schedule, set EFFECTD_TEST_SEED and select its subtest.
+func eachSchedule(t *testing.T, schedules int, test func(c *cluster, nodes []string)) {
+	seed := tiertest.Seed(t)
+	for i := range schedules {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			inCluster(t, seed<<20+uint64(i), func(c *cluster) {
+				nodes := []string{"a", "b", "c"}[:2+i%2]
+				c.startAll(nodes...)
+				test(c, nodes)
+			})
+		})
+	}
+}
+
+// L1 to L5: while one fault at a time occurs, every request has a reply within 5 seconds, and a
+// planned change of leader fails no request. The cluster checks the other invariants.
+func TestFailoverSchedules(t *testing.T) {
+	eachSchedule(t, tiertest.Pick(40, 100, 3000), func(c *cluster, nodes []string) {
+		for range 6 {
+			p := c.checkSettled()
+			if c.rng.IntN(3) == 0 {
+				p = c.nodes[nodes[c.rng.IntN(len(nodes))]]
+			}
+			d := c.between(50*time.Millisecond, 7*time.Second)
+			faults := []struct {
+				want   expectation
+				inject func()
+			}{
+				{expectReply, func() { c.kill(p); time.Sleep(d); c.start(p.self.Node) }},
+				{expectReply, func() { c.pause(p, d); time.Sleep(d) }},
+				{expectReply, func() { c.partition(p, d); time.Sleep(d) }},
+				{expectReply, func() { c.stallLog(d); time.Sleep(d) }},
+				{expectSuccess, func() { c.stop(p); time.Sleep(d / 4); c.start(p.self.Node) }},
+				{expectSuccess, func() { c.takeOver(c.nodes[nodes[c.rng.IntN(len(nodes))]]) }},
+			}
+			fault := faults[c.rng.IntN(len(faults))]
+			c.withTraffic(fault.want, func() {
+				time.Sleep(c.between(0, time.Second))
+				fault.inject()
+				time.Sleep(settleTime)
+			})
+		}
+		c.checkSettled()
+	})
+}
+
+// L1: when faults overlap, requests may go unanswered. Still no former leader writes, no
+// acknowledged command is lost, and one leader remains once the faults have ended.
+func TestOverlappingFaults(t *testing.T) {
+	eachSchedule(t, tiertest.Pick(20, 50, 1500), func(c *cluster, nodes []string) {
+		const longest = 7 * time.Second
+		c.anyTakeOver = true
+		c.withTraffic(expectNothing, func() {
+			for range 15 {
+				p, d := c.nodes[nodes[c.rng.IntN(len(nodes))]], c.between(50*time.Millisecond, longest)
+				switch c.rng.IntN(5) {
+				case 0:
+					c.kill(p)
+					c.start(p.self.Node)
+				case 1, 2:
+					c.pause(p, d)
+				default:
+					c.partition(p, d)
+				}
+				time.Sleep(c.between(0, 4*time.Second))
+			}
+			time.Sleep(longest + 2*settleTime)
+		})
+		c.checkSettled()
+	})
+}
+
+// L1: a command that was on its way to the log when the leader was cut off is not written after
+// another node has taken over.
+func TestFormerLeaderDoesNotWrite(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		nodes := c.startAll("a", "b")
+		const outage = 3800 * time.Millisecond // after the failover, and before the command times out
+		c.partition(nodes[0], outage)
+		if code := nodes[0].openTask("stale"); code == "" {
+			c.t.Error("the former leader acknowledged a command")
+		}
+		time.Sleep(time.Second)
+		if c.checkSettled() != nodes[1] {
+			c.t.Error("the standby does not lead")
+		}
+	})
+}
+
+// L2: a node that starts just as another one takes over finds that leader.
+func TestStartDuringTakeOver(t *testing.T) {
+	for name, takeOver := range map[string]func(*cluster) *process{
+		"at a start": func(c *cluster) *process {
+			p, start := c.newProcess("a")
+			p.loadTime = time.Second
+			start()
+			return p
+		},
+		"by a standby": func(c *cluster) *process {
+			nodes := c.startAll("a", "b")
+			c.kill(nodes[0])
+			return nodes[1]
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, 1, func(c *cluster) {
+				late, start := c.newProcess("c")
+				late.link.latency = time.Microsecond // it probes before the append is acknowledged
+				c.onTakeOver = func() {
+					if c.leader[0] == 'b' || name == "at a start" && c.takeOvers == 1 {
+						go start()
+					}
+				}
+				leader := takeOver(c)
+				time.Sleep(settleTime)
+				if c.checkSettled() != leader {
+					c.t.Error("the node that started last leads")
+				}
+			})
+		})
+	}
+}
+
+// L4: of several nodes that find no leader at the same time, only one takes over.
+func TestSimultaneousTakeOver(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		var starting sync.WaitGroup
+		for _, node := range []string{"a", "b", "c", "d"} {
+			p, start := c.newProcess(node)
+			p.link.latency = time.Millisecond
+			starting.Go(start)
+		}
+		starting.Wait()
+		time.Sleep(settleTime)
+		c.pause(c.checkSettled(), 20*time.Second)
+		time.Sleep(20*time.Second + settleTime)
+		if c.checkSettled(); c.takeOvers != 2 {
+			c.t.Errorf("%d takeovers, want one at the start and one after the pause", c.takeOvers)
+		}
+	})
+}
+
+// L3: a standby that was cut off does not depose the leader when it reconnects, whenever that is.
+func TestPartitionedStandby(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		standby := c.startAll("a", "b")[1]
+		for d := time.Second; d < 6*time.Second; d += 170 * time.Millisecond {
+			c.partition(standby, d)
+			time.Sleep(d + 2*time.Second)
+		}
+		if c.takeOvers != 1 {
+			c.t.Errorf("%d takeovers", c.takeOvers)
+		}
+	})
+}
+
+// A longer LeaderTimeout tolerates a longer stall, and still replaces a leader that has crashed.
+func TestLongLeaderTimeout(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		c.timers = Timers{LeaderTimeout: time.Minute}
+		nodes := c.startAll("a", "b")
+		c.withTraffic(expectSuccess, func() {
+			c.pause(nodes[0], 4*time.Second)
+			time.Sleep(settleTime)
+		})
+		c.pause(nodes[0], 40*time.Second)
+		time.Sleep(time.Minute)
+		c.kill(nodes[0])
+		time.Sleep(40 * time.Second)
+		if nodes[1].authority.IsLeader() {
+			c.t.Error("the standby took over before the timeout")
+		}
+		time.Sleep(21 * time.Second)
+		c.checkSettled()
+	})
+}
+
+// A node that starts finds the leader, and notices if the leader runs under the same name.
+func TestFindsLeader(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		check := func(node string, wantFound bool, wantErr error) {
+			found, err := HasLeader(c.t.Context(), c.client, Identity{LedgerID: rehearsal.LedgerID, Node: node, Incarnation: "other"}, Timers{})
+			if found != wantFound || !errors.Is(err, wantErr) {
+				c.t.Errorf("node %s finds a leader: %t, %v; want %t, %v", node, found, err, wantFound, wantErr)
+			}
+		}
+		check("b", false, nil)
+		leader := c.start("a")
+		check("b", true, nil)
+		check("a", true, ErrTwin)
+		c.pause(leader, 1500*time.Millisecond)
+		check("b", true, nil)
+	})
+}

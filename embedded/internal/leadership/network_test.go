@@ -1,0 +1,249 @@
+package leadership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// network is a NATS server in memory: a message bus and a log. It runs in a synctest bubble.
+type network struct {
+	log *eventlog.Memory
+
+	mu            sync.Mutex
+	changed       chan struct{} // closed when a fault begins or ends
+	logDown       bool          // the log has lost its quorum, but messages still flow
+	subscriptions map[string][]*subscription
+	inboxes       map[string]func(*nats.Msg)
+	requests      int
+}
+
+// update changes the faults, and wakes every goroutine that one of them blocks.
+func (n *network) update(change func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	change()
+	close(n.changed)
+	n.changed = make(chan struct{})
+}
+
+// await blocks until ready, which is called with the lock held, returns true.
+func (n *network) await(ctx context.Context, ready func() bool) error {
+	for {
+		n.mu.Lock()
+		ok, changed := ready(), n.changed
+		n.mu.Unlock()
+		if ok {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// A link is one process's connection to the network. It implements [Peers], [Log] and [Clock].
+//
+// A goroutine cannot be frozen, so a paused process blocks whenever it uses the link. Its timeouts
+// expire in the meantime, as they would in a process that receives SIGSTOP.
+type link struct {
+	net     *network
+	latency time.Duration // one way
+
+	// These are guarded by net.mu. The server does not notice a pause or a partition, so the
+	// subscriptions of such a process remain.
+	paused, partitioned, closed bool
+}
+
+// resume blocks while the process is paused.
+func (l *link) resume() {
+	_ = l.net.await(context.Background(), func() bool { return !l.paused }) // never canceled
+}
+
+func (l *link) Now() time.Time { return time.Now() }
+
+func (l *link) Sleep(ctx context.Context, d time.Duration) bool {
+	defer l.resume()
+	return wait.For(ctx, d)
+}
+
+// subscription delivers messages in order.
+type subscription struct {
+	link    *link
+	handle  func(*nats.Msg)
+	pending chan func()
+}
+
+func (l *link) Subscribe(subject string, handle func(*nats.Msg)) (func(), error) {
+	l.resume()
+	l.net.mu.Lock()
+	defer l.net.mu.Unlock()
+	if l.closed {
+		return nil, nats.ErrConnectionClosed
+	}
+	s := &subscription{link: l, handle: handle, pending: make(chan func(), 1024)}
+	l.net.subscriptions[subject] = append(l.net.subscriptions[subject], s)
+	go func() {
+		for deliver := range s.pending {
+			deliver()
+		}
+	}()
+	return func() {
+		l.net.mu.Lock()
+		defer l.net.mu.Unlock()
+		l.net.unsubscribe(func(other *subscription) bool { return other == s })
+	}, nil
+}
+
+func (n *network) unsubscribe(matches func(*subscription) bool) {
+	for subject, all := range n.subscriptions {
+		n.subscriptions[subject] = slices.DeleteFunc(all, func(s *subscription) bool {
+			if matches(s) {
+				close(s.pending)
+			}
+			return matches(s)
+		})
+	}
+}
+
+// close drops the connection, as the kernel does when a process exits.
+func (l *link) close() {
+	l.net.update(func() {
+		l.closed, l.paused = true, false
+		l.net.unsubscribe(func(s *subscription) bool { return s.link == l })
+	})
+}
+
+// flush returns when the messages that have been sent to this process on subject are handled.
+func (l *link) flush(subject string) {
+	var handled sync.WaitGroup
+	l.net.mu.Lock()
+	for _, s := range l.net.subscriptions[subject] {
+		if s.link == l {
+			handled.Add(1)
+			s.pending <- handled.Done
+		}
+	}
+	l.net.mu.Unlock()
+	handled.Wait()
+}
+
+func (l *link) PublishMsg(msg *nats.Msg) error {
+	l.resume()
+	l.net.mu.Lock()
+	defer l.net.mu.Unlock()
+	switch {
+	case l.closed:
+		return nats.ErrConnectionClosed
+	case l.partitioned:
+		return nil
+	case l.net.inboxes[msg.Subject] != nil:
+		deliver := l.net.inboxes[msg.Subject]
+		time.AfterFunc(l.latency, func() { deliver(msg) })
+	case msg.Reply != "" && len(l.net.subscriptions[msg.Subject]) == 0:
+		return nats.ErrNoResponders
+	}
+	for _, s := range l.net.subscriptions[msg.Subject] {
+		if arrival := time.Now().Add(l.latency + s.link.latency); !s.link.partitioned {
+			s.pending <- func() {
+				time.Sleep(time.Until(arrival))
+				s.link.resume()
+				s.handle(msg)
+			}
+		}
+	}
+	return nil
+}
+
+func (l *link) RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
+	replies := make(chan *nats.Msg, 1)
+	l.net.mu.Lock()
+	l.net.requests++
+	inbox := fmt.Sprint(wire.InboxPrefix, l.net.requests)
+	l.net.inboxes[inbox] = func(reply *nats.Msg) {
+		l.net.mu.Lock()
+		defer l.net.mu.Unlock()
+		if !l.partitioned && len(replies) == 0 { // the first reply wins
+			replies <- reply
+		}
+	}
+	l.net.mu.Unlock()
+	err := l.PublishMsg(&nats.Msg{Subject: subject, Reply: inbox, Data: body})
+	var reply *nats.Msg
+	if err == nil {
+		select {
+		case reply = <-replies:
+		case <-ctx.Done():
+		}
+	}
+	time.Sleep(l.latency)
+	l.resume()
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		return nil, err
+	}
+	return reply, nil
+}
+
+// travel is one way between the process and the log. It blocks until the log is reachable.
+func (l *link) travel(ctx context.Context) error {
+	time.Sleep(l.latency)
+	closed := false
+	err := l.net.await(ctx, func() bool {
+		closed = l.closed
+		return closed || !l.paused && !l.partitioned && !l.net.logDown
+	})
+	l.resume()
+	if closed {
+		return eventlog.ErrClosed
+	}
+	return err
+}
+
+func (l *link) Append(ctx context.Context, entry events.Stored) error {
+	if err := l.travel(ctx); err != nil {
+		return fmt.Errorf("%w: %w", eventlog.ErrUnavailable, err)
+	}
+	err := l.net.log.Append(ctx, entry)
+	if l.travel(ctx) != nil {
+		return errors.New("the acknowledgement was lost")
+	}
+	return err
+}
+
+func (l *link) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
+	if err := l.travel(ctx); err != nil {
+		return nil, err
+	}
+	entries, err := l.net.log.Read(ctx, from, limit)
+	return entries, cmp.Or(l.travel(ctx), err)
+}
+
+func (l *link) Last(ctx context.Context) (uint64, error) {
+	if err := l.travel(ctx); err != nil {
+		return 0, err
+	}
+	last, err := l.net.log.Last(ctx)
+	return last, cmp.Or(l.travel(ctx), err)
+}
+
+func (l *link) Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error {
+	return l.net.log.Tail(ctx, from, prev, func(entry events.Stored) error {
+		if err := l.travel(ctx); err != nil {
+			return err
+		}
+		return fn(entry)
+	})
+}

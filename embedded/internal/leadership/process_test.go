@@ -1,0 +1,164 @@
+package leadership
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/ledger/peer"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// requestSubject is the subject on which every process receives the requests of clients. The body
+// is the id of a task to open, or empty for a read. The reply is an error code, or empty.
+const requestSubject = "requests"
+
+// A process is one incarnation of a node. Its member, roster and writer are real. It starts and
+// stops them in the order that package embedded does.
+type process struct {
+	self       Identity
+	link       *link
+	authority  *Authority
+	member     *Member
+	projection projection
+	loadTime   time.Duration // how long loading the configuration files takes
+
+	cancel   context.CancelFunc
+	resign   context.CancelFunc
+	resigned chan struct{}
+	running  sync.WaitGroup
+}
+
+// start returns when the process serves requests.
+func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, timers Timers) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	leading, resign := context.WithCancel(ctx)
+	p.cancel, p.resign, p.resigned = cancel, resign, make(chan struct{})
+	reader := ledger.New(ledger.Config{Read: readClock}, p.link, base.Branch())
+	if err := reader.CatchUp(ctx); err != nil {
+		return err
+	}
+	p.projection = projection{peer.NewRemote(peer.Config{}, nil, p.link, reader.State())}
+	p.authority = NewAuthority(readClock, nil)
+	p.member = New(ctx, Config{
+		Self: p.self, Peers: p.link, Log: p.link, Clock: p.link, Projection: p.projection, Timers: timers,
+		Writer: ledger.Config{Read: readClock, Entropy: rand.Reader}, Opener: p, Rules: p, Dispatcher: p,
+		FlushRequests: func(time.Duration) error { p.link.flush(requestSubject); return nil },
+	}, p.authority, nil)
+	if err := p.member.Start(ctx); err != nil {
+		return err
+	}
+	p.running.Go(func() { _ = p.projection.Run(ctx) }) // it fails when the link is closed
+	if err := p.member.Listen(ctx); err != nil {
+		return err
+	}
+	p.running.Go(func() { p.member.Heartbeats(ctx) })
+	router := p.member.Router(func(verb wire.Verb) bool { return verb == wire.TaskGet })
+	if _, err := p.link.Subscribe(requestSubject, func(request *nats.Msg) { p.receive(router, request) }); err != nil {
+		return err
+	}
+	p.member.Join()
+	go func() {
+		defer close(p.resigned)
+		p.member.Run(leading, []func(context.Context){p.recordStandbys})
+	}()
+	return nil
+}
+
+// stop stops the process gracefully.
+func (p *process) stop() {
+	p.member.HandOver(context.Background())
+	p.resign()
+	<-p.resigned
+	p.member.Leave()
+	p.kill()
+}
+
+// kill stops the process without letting it send or append anything.
+func (p *process) kill() {
+	p.link.close()
+	p.cancel()
+	<-p.resigned
+	p.member.Stop()
+	p.running.Wait()
+}
+
+func (p *process) receive(router endpoint.Shared, request *nats.Msg) {
+	verb := wire.TaskOpen
+	if len(request.Data) == 0 {
+		verb = wire.TaskGet
+	}
+	router.Hear(request.Reply, verb, func(refusal *wire.Error) {
+		go func() {
+			var code wire.Code
+			if refusal != nil {
+				code = refusal.Code
+			} else if verb == wire.TaskOpen {
+				code = p.openTask(events.TaskID(request.Data))
+			}
+			_ = p.link.PublishMsg(&nats.Msg{Subject: request.Reply, Data: []byte(code)}) // fails after a kill
+			router.Answered(request.Reply)
+		}()
+	})
+}
+
+func (p *process) openTask(id events.TaskID) wire.Code {
+	command := rehearsal.Empty().OpenTask(rehearsal.Operator, id, "", events.Amounts{"wires": 1}, rehearsal.Producer)
+	err := AsError(p.authority.Do(context.Background(), rehearsal.Operator.Actor(), command))
+	var refusal *wire.Error
+	if !errors.As(err, &refusal) {
+		return ""
+	}
+	if refusal.Code == wire.LedgerUnavailable { // another node may have committed it
+		return wire.CommitUnknown
+	}
+	return refusal.Code
+}
+
+// recordStandbys replaces [peer.Serve], which needs a real connection.
+func (p *process) recordStandbys(ctx context.Context) {
+	writer := p.authority.Writer()
+	unsubscribe, err := p.link.Subscribe(wire.NodeSubject(p.self.LedgerID, wire.NodeEnter), func(msg *nats.Msg) {
+		r, _ := wire.Decode[wire.EnterRequest](msg.Data)
+		o, err := writer.Do(ctx, events.SystemActor, aggregate.EnterStandby{Node: r.Dispatcher.Node, Incarnation: r.Dispatcher.Incarnation, Program: r.Program})
+		if err == nil {
+			reply := wire.DecisionReply{Seq: o.State.Seq(), SHA256: o.State.Head().SHA256, At: o.At, Refusal: o.Refusal}
+			_ = p.link.PublishMsg(&nats.Msg{Subject: msg.Reply, Data: events.CanonicalOf(reply)}) // fails after a kill
+		}
+	})
+	if err == nil {
+		<-ctx.Done()
+		unsubscribe()
+	}
+}
+
+func (p *process) Open(ctx context.Context, writer *ledger.Ledger, _ bool) error {
+	return AsError(writer.Do(ctx, events.SystemActor, aggregate.OpenLedger{LedgerID: p.self.LedgerID, Writer: p.self.Incarnation,
+		Node: p.self.Node, Program: p.self.Program, Fingerprint: rehearsal.Fingerprint}))
+}
+
+func (p *process) LoadAtStart(ctx context.Context) error { p.link.Sleep(ctx, p.loadTime); return nil }
+func (p *process) LoadLate(context.Context)              {}
+func (p *process) Replay(context.Context) error          { return nil }
+func (p *process) Recover(context.Context) bool          { return true }
+func (p *process) Enable()                               {}
+
+// projection is a fold of the log in memory.
+type projection struct{ *peer.Remote }
+
+func (projection) Snapshot() aggregate.Snapshot { return nil }
+
+func (p projection) AwaitPosition(ctx context.Context, at events.Position) error {
+	wait.Until(ctx, time.Hour, time.Millisecond, func() bool { return p.State().Seq() >= at.Seq })
+	return ctx.Err()
+}
