@@ -158,7 +158,7 @@ func (n *Node) newAnswers(commands *ledger.Endpoints) answers {
 		wire.ProofInclusion:   n.checkpoints.proveInclusion(n.queries),
 		wire.ProofConsistency: n.checkpoints.proveConsistency,
 	}
-	reader := sealed.Reader{Store: n.payloads, State: n.ledger.State, Now: n.ledger.Instant}
+	reader := sealed.Reader{Store: n.payloads, State: n.newestState, Now: n.ledger.Instant}
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
 	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {
 		for verb, serve := range handlers {
@@ -167,6 +167,16 @@ func (n *Node) newAnswers(commands *ledger.Endpoints) answers {
 	}
 	reads[wire.EffectResponse] = serveResponse
 	return answers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
+}
+
+// newestState returns the ledger's state or the projection's, whichever is further. On a standby,
+// either can lag.
+func (n *Node) newestState() *aggregate.State {
+	decided, projected := n.ledger.State(), n.store.projection.State()
+	if projected.Seq() > decided.Seq() {
+		return projected
+	}
+	return decided
 }
 
 // fresh makes a read wait until the projection has every acknowledged entry.

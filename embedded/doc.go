@@ -1,37 +1,36 @@
-// Package embedded is the composition root: it connects the log, the writer, the
-// projection, the dispatcher and the reconciler to one node, on the NATS server in
-// the process or on an external one.
+// Package embedded runs a node. It connects the log, the writer, the projection, the dispatcher and
+// the reconciler, on a NATS server that is either embedded in the process or external.
 //
-//	requests ── quota, user, trace, denials, take-over ──▶ commands ──▶ authority: own writer or the leader's
-//	    └──▶ reads ◀── store: log, anchor, projection ◀───────────────────────────────┘
-//	                       │  while they agree the ledger is trusted
+//	requests ── quota, user, trace, denials, takeover ──▶ commands ──▶ local writer or the leader's
+//	    └──▶ reads ◀── store: log, anchor, projection ◀────────────────────────────────┘
+//	                       │  the ledger is trusted while the three agree
 //	                       ├──▶ sending: dispatcher, reconciler ──▶ services
 //	                       ├──▶ checkpoints, feed
-//	                       └──▶ leadership: follow, take over, lead, step down ◀── ownerFiles
+//	                       └──▶ leadership: follow, take over, lead, step down ◀── rulesync
 //
-// Each part owns its state; a [Node] connects them, and starts and stops them in order. What is done
-// with the ledger of a stopped node ([Recover], [Adopt], [Rebuild], [Move], [OpenLog]) needs none.
+// Each part owns its state, and has named fields for the other parts that it uses. A [Node] connects
+// the parts, and starts and stops them in order. [Recover], [Adopt], [Rebuild], [Move] and [OpenLog]
+// work on the directory of a stopped node.
 //
-// Start checks before it trusts: the stream against its required configuration, the
-// anchor, the projection's position, every entry since. What it cannot trust it
-// serves for reading only.
+// [Start] verifies the stream's configuration, the anchor, the projection's position and every entry
+// after it. If a check fails, the node serves only reads.
 //
 // Invariants:
 //
-//	M1  One process per data directory, by a lock of its own.
-//	M2  Only Init creates the streams; Start never does. The feed alone is made when
-//	    it is missing: nothing in it is lost with it.
-//	M3  No write and no dispatch on a log that is not trusted; reads go on.
-//	M4  Every claim's position is fsynced in the anchor before the send.
-//	M5  The spool is replayed, and claims of earlier lives are ended, before
-//	    anything is dispatched.
-//	M6  A stop ends the intake first, then the dispatcher, then the writer.
-//	M7  A stop leaves the anchor at the end of the log.
-//	M8  The owner's files are loaded whole or not at all, as far as they can be
-//	    checked; what tightens comes before what widens.
-//	M9  Of several nodes on one log one leads: a standby takes over only from a leader
-//	    that is silent or hands over, and who was succeeded is a standby. Two that
-//	    write at once disagree about nothing, by the log's expected sequence.
-//	M10 A recovery deletes no damaged store, and the anchor vouches for the new one
-//	    only when it is whole and in its place: it may be interrupted anywhere.
+//	M1  A lock allows only one process in a data directory.
+//	M2  Only Init creates the log's stream. Start recreates a missing feed, because the feed can be
+//	    rebuilt from the log.
+//	M3  Nothing is written or dispatched while the log is not trusted. Reads continue.
+//	M4  The position of every claim is fsynced in the anchor before the send.
+//	M5  The spool is replayed, and the claims of earlier incarnations are ended, before anything is
+//	    dispatched.
+//	M6  A node stops the intake first, then the dispatcher, then the writer.
+//	M7  A clean stop leaves the anchor at the end of the log.
+//	M8  If any configuration file is invalid, none is loaded. A policy is loaded before the users
+//	    and operations that came with it can be used (package rulesync).
+//	M9  One of the nodes on a log leads. A standby takes over only from a leader that is silent or
+//	    hands over, and a superseded leader becomes a standby (package leadership). Concurrent
+//	    writers cannot disagree, because every append specifies the expected sequence number.
+//	M10 A recovery deletes no damaged store, and updates the anchor only when the new store is
+//	    complete and in place. It can therefore be interrupted at any point.
 package embedded

@@ -157,6 +157,28 @@ func TestSimultaneousTakeOver(t *testing.T) {
 	})
 }
 
+// A third node that learns of a hand-over late leaves commands to the new leader. It must not report
+// that there is no leader, and so that nothing was committed.
+func TestHandOverWithThirdNode(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		nodes := c.startAll("a", "b")
+		c.start("c")
+		// The hand-over begins just after the third node has polled the log.
+		time.Sleep(3 * c.timers.withDefaults().PollInterval)
+		for range 50 {
+			delay := c.between(0, 150*time.Millisecond)
+			c.pending.Go(func() {
+				time.Sleep(delay)
+				if code, answered := c.request(true); code != "" || !answered {
+					c.t.Errorf("the command after %s: answered %t, code %q", delay, answered, code)
+				}
+			})
+		}
+		c.stop(nodes[0])
+		c.pending.Wait()
+	})
+}
+
 // L3: a standby that was cut off does not depose the leader when it reconnects, whenever that is.
 func TestPartitionedStandby(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {

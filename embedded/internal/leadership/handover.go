@@ -46,7 +46,11 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 // onHandOver takes over if the leader has chosen this node.
 func (m *Member) onHandOver(ctx context.Context, msg *nats.Msg) {
 	request, refusal := wire.Decode[wire.HandOver](msg.Data)
-	if refusal != nil || request.To != m.cfg.Self.Incarnation || !hasInbox(msg) || !m.isTrusted() {
+	if refusal != nil || !hasInbox(msg) || !m.isTrusted() {
+		return
+	}
+	if request.To != m.cfg.Self.Incarnation {
+		m.roster.HandingOver(request.From, request.To)
 		return
 	}
 	go func() {

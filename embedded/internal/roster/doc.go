@@ -1,21 +1,19 @@
-// Package roster says which node of a ledger answers a request that all of them hear.
+// Package roster chooses the node that replies to a request that all nodes of a ledger receive.
 //
-//	request ──▶ every node ──▶ Hear ──▶ its own? act : keep it
-//	                                               │
-//	beats of the others, the leader by the log ────┴──▶ its node is gone, or has missed it: another one acts
+//	request ──▶ every node ──▶ Hear ──▶ assigned to this node? act : keep it
+//	                                                 │
+//	heartbeats, and the leader from the log ─────────┴──▶ its node is gone or missed it: reassign
 //
-// A queue group would give a request to one node alone, also to one that stands still.
+// A queue group is not enough, because it would also deliver requests to a stalled node.
 //
 // Invariants:
 //
-//	Q1  Nodes that know the same beats and the same leader name the same one for a
-//	    request. While they differ, a request may be answered twice, but not by nobody.
-//	Q2  A command is served by the leader alone. Who leads is what the log says.
-//	Q3  A command that a leader may have decided, and that it does not answer, is
-//	    answered as unknown. It is served by another leader only if the first one has
-//	    handed it over.
-//	    A silent leader may hear what others do not hear it answer: that nothing was
-//	    decided is said only once it has left.
-//	Q4  What was heard while this process stood still is served by it only if it is a
-//	    read: others may have said already that nobody decides.
+//	Q1  Nodes that know the same heartbeats and the same leader assign a request to the same node.
+//	    While they disagree, a request may get two replies, but never none.
+//	Q2  Only the leader serves a command. The log determines who leads.
+//	Q3  If a leader may have decided a command and does not reply, the reply is "unknown". Another
+//	    leader serves the command only after a hand-over. A node reports that nothing was decided
+//	    only if the leader has left and no other node could have replaced it.
+//	Q4  Of the requests that arrived while this process was stalled, it serves only reads, because
+//	    other nodes may already have replied to the commands.
 package roster

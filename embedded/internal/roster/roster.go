@@ -9,21 +9,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Duty is what a node is to do with a request.
+// A Duty is what a node must do with a request.
 type Duty int
 
 const (
 	Serve   Duty = iota // serve the request
 	Refuse              // refuse it, because no node leads
-	Late                // refuse it, because it came while this process stood still
-	Unknown             // say that nobody knows what became of it: the node that led has not answered
+	Late                // refuse it, because it arrived while this process was stalled
+	Unknown             // report an unknown outcome, because the leader has not replied
 )
 
-// ID names a request among those of some minutes, for all nodes alike: 53 bits, which a
-// JSON number holds.
+// An ID identifies a request on all nodes for a few minutes. It has 53 bits, so that it fits in a
+// JSON number.
 type ID = int64
 
-// IDOf is the id of the request with this reply subject.
+// IDOf returns the id of the request with the given reply subject.
 func IDOf(reply string) ID { return ID(digest(reply) >> 11) }
 
 func digest(s string) uint64 {
@@ -32,10 +32,10 @@ func digest(s string) uint64 {
 	return mix(h.Sum64())
 }
 
-// Request is one request as a node hears it. Act is called at most once, without a lock.
+// A Request is one request that a node has received. Act is called at most once, with no lock held.
 type Request struct {
 	ID      ID
-	Command bool // the leader alone serves it
+	Command bool // only the leader serves it
 	Act     func(Duty)
 }
 
@@ -55,51 +55,53 @@ func newTimers(silence time.Duration) timers {
 	return timers{silence: silence, missed: silence * 3 / 4, stall: silence / 2, keep: 300 * silence, told: 5 * silence}
 }
 
-// Roster is what a node knows of the others. It is safe for concurrent use.
+// A Roster tracks the other nodes and their requests. It is safe for concurrent use.
 type Roster struct {
 	self   events.Incarnation
 	timers timers
 	now    func() time.Time
-	woken  func() // called, on its own, when this process has stood still
+	woken  func() // called in a new goroutine after this process has stalled
 
 	mu        sync.Mutex
-	absent    bool // this node answers only if nobody else is there
-	left      bool // for good
+	absent    bool // this node replies only if no other node is present
+	left      bool // this node has left permanently
 	leader    events.Incarnation
-	gone      events.Incarnation // the last one that said that it leaves
-	successor events.Incarnation // whom this node, the leader, hands over to
+	gone      events.Incarnation // the last node that announced that it is leaving
+	successor events.Incarnation // the node that this node, as the leader, is handing over to
+	heir      events.Incarnation // the node that another leader is handing over to
 	nodes     map[events.Incarnation]node
 	kept      map[ID]*request
-	over      map[ID]time.Time // taken or answered by others, by when it was said
-	own       map[ID]struct{}  // what this node has taken and not answered
-	news      wire.NodeBeat    // what the next beat says
-	looked    time.Time        // when Look was called last
-	dubious   bool             // since this process stood still
+	over      map[ID]time.Time // requests that others have taken, and when they reported it
+	own       map[ID]struct{}  // requests that this node has taken and not replied to
+	news      wire.NodeBeat    // the next heartbeat
+	looked    time.Time        // when this process last ran
+	dubious   bool             // requests from a stall may still be unread
 }
 
 // node is another node.
 type node struct {
 	heard time.Time
-	mute  bool // its beats do not name requests, as those of version 0.1
+	mute  bool // it sends no heartbeats, as in version 0.1.0
 }
 
-// request is one that another node is to answer.
+// request is a request that is assigned to another node.
 type request struct {
 	Request
 	duty  Duty
 	by    events.Incarnation
-	heard time.Time // when this node heard it, or when the node "by" became the one to answer it
-	taken bool      // the node "by" has said that it answers it
+	heard time.Time // when the request was assigned to that node
+	taken bool      // that node has reported that it will reply
 }
 
-// New returns the roster of a node that knows nobody yet, and has not joined. woken is called when this
-// process has stood still; it calls [Roster.Awake] when all is read that came meanwhile.
+// New returns the roster of a node that has not joined yet. A node is considered gone after it has
+// been silent for the given time. woken is called after this process has stalled, and must call
+// [Roster.Awake] once the requests from the stall have been read.
 func New(self events.Incarnation, silence time.Duration, now func() time.Time, woken func()) *Roster {
 	return &Roster{self: self, timers: newTimers(silence), now: now, woken: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*request{},
 		over: map[ID]time.Time{}, own: map[ID]struct{}{}, news: wire.NodeBeat{Incarnation: self}}
 }
 
-// Hear has a request acted on, by this node now or later, or by another one.
+// Hear assigns a request to a node. If that is this node, now or later, it calls q.Act.
 func (r *Roster) Hear(q Request) {
 	r.mu.Lock()
 	r.stood()
@@ -120,7 +122,7 @@ func (r *Roster) Hear(q Request) {
 	r.mu.Unlock()
 }
 
-// first names who answers a request that nobody has heard before.
+// first returns the node that a new request is assigned to, and its duty.
 func (r *Roster) first(q Request) (events.Incarnation, Duty) {
 	switch {
 	case !q.Command:
@@ -132,26 +134,30 @@ func (r *Roster) first(q Request) (events.Incarnation, Duty) {
 	case r.leader == r.self || r.there(r.leader):
 		return r.leader, Serve
 	}
-	if r.leader != "" && r.leader != r.gone { // it may hear this request, and not be heard
+	if r.leader == r.gone && r.there(r.heir) { // this node has not read the heir's opening yet
+		return r.heir, Serve
+	}
+	// A silent leader may still receive the request, and another standby may have just taken over.
+	if r.leader != "" && r.leader != r.gone || r.hasPeers() {
 		return r.pick(q.ID, ""), Unknown
 	}
 	return r.pick(q.ID, ""), Refuse
 }
 
-// take notes that this node answers a request.
+// take records that this node will reply to a request.
 func (r *Roster) take(id ID) {
 	r.own[id] = struct{}{}
 	r.news.Taken = append(r.news.Taken, id)
 }
 
-// Busy is how many requests this node has taken and not answered.
+// Busy returns the number of requests that this node has taken and not replied to.
 func (r *Roster) Busy() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.own)
 }
 
-// Answered notes that this node has.
+// Answered records that this node has replied to a request.
 func (r *Roster) Answered(id ID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,13 +165,24 @@ func (r *Roster) Answered(id ID) {
 	r.news.Answered = append(r.news.Answered, id)
 }
 
-// there reports whether another node has said a word lately.
+// there reports whether another node has sent a message recently.
 func (r *Roster) there(i events.Incarnation) bool {
 	n, known := r.nodes[i]
 	return known && r.now().Sub(n.heard) < r.timers.silence
 }
 
-// pick names one of those who are there, the same for all, and each equally often.
+// hasPeers reports whether any other node is present.
+func (r *Roster) hasPeers() bool {
+	for i := range r.nodes {
+		if r.there(i) {
+			return true
+		}
+	}
+	return false
+}
+
+// pick chooses one of the present nodes, other than but if possible. All nodes make the same
+// choice, and requests are spread evenly.
 func (r *Roster) pick(id ID, but events.Incarnation) events.Incarnation {
 	var best events.Incarnation
 	var most uint64

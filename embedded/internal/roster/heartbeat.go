@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// due is a request that this node is to act on now.
+// due is a request that this node must act on now.
 type due struct {
 	act  func(Duty)
 	duty Duty
@@ -19,8 +19,8 @@ func act(all []due) {
 	}
 }
 
-// Look acts on what other nodes were to answer and cannot, or have missed. It is called
-// several times a second.
+// Look reassigns the requests whose node is gone or has missed them. Call it several times a
+// second.
 func (r *Roster) Look() {
 	r.mu.Lock()
 	r.stood()
@@ -52,15 +52,15 @@ func (r *Roster) Look() {
 	act(mine)
 }
 
-// claim takes over a request that another node was to answer.
+// claim assigns a kept request to this node.
 func (r *Roster) claim(q *request) due {
 	delete(r.kept, q.ID)
 	r.take(q.ID)
 	return due{q.Act, q.duty}
 }
 
-// stood notices that this process has stood still. It has heard nothing meanwhile, and
-// that proves nothing about the others.
+// stood detects that this process has stalled. It then extends all timeouts, because the silence
+// during a stall proves nothing about the other nodes.
 func (r *Roster) stood() {
 	now := r.now()
 	gap := now.Sub(r.looked)
@@ -84,14 +84,14 @@ func (r *Roster) stood() {
 	}
 }
 
-// Awake says that all is heard that came while this process stood still.
+// Awake records that all requests that arrived during a stall have been read.
 func (r *Roster) Awake() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.dubious = false
 }
 
-// Told takes the beat of another node.
+// Told records another node's heartbeat.
 func (r *Roster) Told(b wire.NodeBeat) {
 	if b.Incarnation == r.self {
 		return
@@ -103,18 +103,26 @@ func (r *Roster) Told(b wire.NodeBeat) {
 	for _, id := range b.Answered {
 		r.forget(id)
 	}
-	if b.Leaving { // what it has taken it still answers
+	if b.Leaving { // it still replies to the requests that it has taken
 		r.gone = b.Incarnation
+		next := r.leader
+		if next == r.gone {
+			next = r.heir
+		}
 		for id, q := range r.kept {
-			if q.by == b.Incarnation && q.taken {
+			switch {
+			case q.by != r.gone:
+			case q.taken:
 				delete(r.kept, id)
+			case q.Command && q.duty == Serve && r.there(next): // it was handed over
+				q.by = next
 			}
 		}
 		delete(r.nodes, b.Incarnation)
 	}
 }
 
-// taken notes that a node answers requests.
+// taken records that another node will reply to the given requests.
 func (r *Roster) taken(by events.Incarnation, all []ID) {
 	for _, id := range all {
 		if q := r.kept[id]; q != nil {
@@ -132,7 +140,7 @@ func (r *Roster) forget(id ID) {
 	delete(r.kept, id)
 }
 
-// Alive notes that a node is there which sends no beats, as those of version 0.1.
+// Alive records that a node is present that may send no heartbeats, as in version 0.1.0.
 func (r *Roster) Alive(i events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -142,7 +150,8 @@ func (r *Roster) Alive(i events.Incarnation) {
 	}
 }
 
-// Tell gives the next beat to send. What was not sent is in the one after it.
+// Tell calls send with the next heartbeat. If send fails, the following heartbeat repeats the
+// content.
 func (r *Roster) Tell(send func(wire.NodeBeat) error) error {
 	r.mu.Lock()
 	beat := r.news
@@ -162,37 +171,31 @@ func (r *Roster) Tell(send func(wire.NodeBeat) error) error {
 	return err
 }
 
-// Join has this node take its part of the requests. The next beat says so.
+// Join makes this node take its share of the requests, and starts its heartbeats.
 func (r *Roster) Join() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.absent = r.left
 }
 
-// Leave has this node take nothing any more while others are there. The next beat says so.
+// Leave makes this node take no more requests while other nodes are present. The next heartbeat
+// announces that.
 func (r *Roster) Leave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.absent, r.left, r.news.Leaving = true, true, true
 }
 
-// Leads says who leads, by the log.
+// Leads sets the leader, according to the log.
 func (r *Roster) Leads(i events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.leader != i {
-		r.leader, r.successor = i, ""
+		r.leader, r.successor, r.heir = i, "", ""
 	}
 }
 
-// LeaderThere reports whether another node leads that has said a word lately.
-func (r *Roster) LeaderThere() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.leader != r.self && r.there(r.leader)
-}
-
-// Successors are the nodes that this one can hand over to.
+// Successors returns the nodes that this node can hand over to.
 func (r *Roster) Successors() []events.Incarnation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -206,8 +209,8 @@ func (r *Roster) Successors() []events.Incarnation {
 	return out
 }
 
-// Cede leaves commands to another node from now on. It returns those that this node has
-// taken: it answers them itself.
+// Cede leaves new commands to another node. It returns the requests that this node has already
+// taken, and will still reply to.
 func (r *Roster) Cede(to events.Incarnation) []ID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -219,8 +222,17 @@ func (r *Roster) Cede(to events.Incarnation) []ID {
 	return taken
 }
 
-// Keep ends a [Roster.Cede] that came to nothing: this node serves what it has left to
-// the other one.
+// HandingOver records that another node, the leader, has asked a third node to take over.
+func (r *Roster) HandingOver(from, to events.Incarnation) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if from == r.leader {
+		r.heir = to
+	}
+}
+
+// Keep cancels [Roster.Cede]. This node then serves the commands that it had left to the other
+// node.
 func (r *Roster) Keep() {
 	r.mu.Lock()
 	to := r.successor
@@ -230,18 +242,18 @@ func (r *Roster) Keep() {
 	act(mine)
 }
 
-// Succeed has this node lead after another one, which has taken these requests and has
-// left all others to it.
+// Succeed makes this node the leader after a hand-over. It serves the commands that the former
+// leader has not taken.
 func (r *Roster) Succeed(from events.Incarnation, taken []ID) {
 	r.mu.Lock()
-	r.leader, r.successor = r.self, ""
+	r.leader, r.successor, r.heir = r.self, "", ""
 	r.taken(from, taken)
 	mine := r.inherit(from)
 	r.mu.Unlock()
 	act(mine)
 }
 
-// inherit claims the commands that another node has left.
+// inherit claims the commands that another node has not taken.
 func (r *Roster) inherit(from events.Incarnation) []due {
 	var mine []due
 	for _, q := range r.kept {
