@@ -142,7 +142,7 @@ func (s *State) bounded(e *Effect, r Result) Result {
 	}
 	switch {
 	case !e.ExpectsResult:
-	case e.Prepared.PayloadRef == "" && len(result) <= events.MaxResult:
+	case e.Prepared.PayloadRef == "" && len(result) <= events.MaxResult && isEmbeddable(result):
 		r.Evidence.Result = result
 	case e.Prepared.PayloadRef != "" && sizeOf(&sealed) <= events.MaxSealedResult+len(`""`):
 		r.Evidence.ResultSealed = sealed

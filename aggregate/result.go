@@ -32,7 +32,22 @@ func (r Result) In(format int) Result {
 	if format < 3 {
 		r.Retry, r.RetryAfterMS, r.Evidence.Result, r.Evidence.ResultSealed = false, 0, nil, ""
 	}
+	if !isEmbeddable(r.Evidence.Result) {
+		r.Evidence.Result = nil
+	}
 	return r
+}
+
+// isEmbeddable reports whether a result is canonical JSON that stays within [events.MaxDepth] inside
+// any message. Readers refuse a deeper message, and would lose the outcome with the result.
+func isEmbeddable(result events.Raw) bool {
+	if len(result) == 0 {
+		return true
+	}
+	const envelopeDepth = 16
+	nested := strings.Repeat("[", envelopeDepth) + string(result) + strings.Repeat("]", envelopeDepth)
+	canonical, err := events.Canonicalize([]byte(nested))
+	return err == nil && string(canonical) == nested
 }
 
 // over reports whether nothing that was sent, or started, can act any more.

@@ -33,6 +33,18 @@ func TestResultIsRecordedForEveryOutcome(t *testing.T) {
 	}
 }
 
+var deepResult = events.Raw(strings.Repeat("[", events.MaxDepth-1) + strings.Repeat("]", events.MaxDepth-1))
+
+// A standby sends its report to the leader, which refuses a request that is nested too deeply.
+func TestDeepResultIsDroppedBeforeItIsReported(t *testing.T) {
+	r := aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Result: deepResult}}
+	request := wire.ResultRequest{Nonce: "n", Result: wire.SendResult(r.In(events.LogFormat)),
+		NodeEffect: wire.NodeEffect{V: events.Format, LedgerID: "L", EffectID: "E", IntentSHA256: events.ZeroDigest}}
+	if _, refusal := wire.Decode[wire.ResultRequest](events.CanonicalOf(&request)); refusal != nil {
+		t.Error(refusal)
+	}
+}
+
 func TestUnfitResultNeverChangesTheOutcome(t *testing.T) {
 	for name, c := range map[string]struct {
 		operation events.OperationName
@@ -40,6 +52,7 @@ func TestUnfitResultNeverChangesTheOutcome(t *testing.T) {
 	}{
 		"too large":                  {"charge", events.Evidence{Result: resultOfSize(events.MaxResult + 1)}},
 		"sealed for a plain payload": {"charge", events.Evidence{ResultSealed: "c2VhbGVk"}},
+		"nested too deeply":          {"charge", events.Evidence{Result: deepResult}},
 		"not declared":               {"note", events.Evidence{Result: resultOfSize(10)}},
 	} {
 		w := newRetryWorld(t)
