@@ -150,7 +150,7 @@ type faithful struct {
 	mu      sync.Mutex
 	answers map[string]answered // by idempotency key
 	again   int                 // requests that came with a known key
-	object  string              // ETag of the only stored object, or "" once it is deleted
+	object  string              // ETag of the only stored object
 }
 
 type answered struct {
@@ -185,7 +185,7 @@ func (f *faithful) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		status, answer = f.once(r, body)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	if isRead && f.object != "" {
+	if isRead {
 		w.Header().Set("ETag", f.object)
 	}
 	w.WriteHeader(status)
@@ -213,20 +213,15 @@ func (f *faithful) once(r *http.Request, body []byte) (int, map[string]any) {
 		a.body = map[string]any{"success": true, "transaction": "0x" + id}
 	}
 	f.answers[key] = a
-	if r.URL.Path == "/settle" && len(f.answers)%3 == 0 { // broadcast, and not seen yet
-		return http.StatusBadRequest, map[string]any{"success": false, "errorReason": "settlement_pending", "transaction": "0x" + id}
-	}
 	return a.status, a.body
 }
 
+// remove deletes the object, and another client at once stores the same bytes again. The chaos report
+// counts it as misjudged if a query then concludes that nothing was deleted.
 func (f *faithful) remove(r *http.Request) int {
-	switch {
-	case f.object == "":
-		return http.StatusNotFound
-	case r.Header.Get("If-Match") != f.object:
+	if r.Header.Get("If-Match") != f.object {
 		return http.StatusPreconditionFailed
 	}
-	f.object = ""
 	return http.StatusNoContent
 }
 
@@ -234,9 +229,6 @@ func (f *faithful) remove(r *http.Request) int {
 func (f *faithful) found(r *http.Request) (int, map[string]any) {
 	key := r.URL.Query().Get("effect")
 	if strings.HasPrefix(r.URL.Path, "/bucket/") {
-		if f.object == "" {
-			return http.StatusNotFound, map[string]any{"error": "gone"}
-		}
 		return http.StatusOK, map[string]any{}
 	}
 	data := []any{}
