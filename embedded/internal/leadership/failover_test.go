@@ -160,12 +160,10 @@ func TestSimultaneousTakeOver(t *testing.T) {
 // A third node that learns of a hand-over late leaves commands to the new leader. It must not report
 // that there is no leader, and so that nothing was committed.
 func TestHandOverWithThirdNode(t *testing.T) {
-	inCluster(t, 1, func(c *cluster) {
-		nodes := c.startAll("a", "b")
-		c.start("c")
-		// The hand-over begins just after the third node has polled the log.
-		time.Sleep(3 * c.timers.withDefaults().PollInterval)
-		for range 50 {
+	eachSchedule(t, 12, func(c *cluster, _ []string) {
+		c.start("late")
+		time.Sleep(c.between(time.Second, 2*time.Second))
+		for range 20 {
 			delay := c.between(0, 150*time.Millisecond)
 			c.pending.Go(func() {
 				time.Sleep(delay)
@@ -174,7 +172,7 @@ func TestHandOverWithThirdNode(t *testing.T) {
 				}
 			})
 		}
-		c.stop(nodes[0])
+		c.stop(c.nodes["a"])
 		c.pending.Wait()
 	})
 }
