@@ -87,7 +87,7 @@ func TestArchitecture(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	_, list, _ := strings.Cut(page, "## Rooms\n\n```\n")
+	_, list, _ := strings.Cut(page, "## Packages\n\n```\n")
 	list, _, _ = strings.Cut(list, "```")
 	rooms, top := map[string]bool{}, ""
 	for line := range strings.Lines(list) {
