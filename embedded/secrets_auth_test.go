@@ -1,0 +1,189 @@
+package embedded_test
+
+import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// authContract copies the whole response into the evidence and the result, and keeps it.
+const authContract = `
+name: NAME
+version: 1
+input: {type: object, required: [to, text], properties: {to: {type: string}, text: {type: string}}}
+resource: box/${payload.to}
+exposes: [to]
+payload: PAYLOAD
+return_response: true
+timeout: 60s
+secrets: SECRETS
+adapter: {kind: http, method: POST, url: URL/charges, auth: AUTH}
+idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
+outcomes:
+  - {when: response.status == 201, outcome: succeeded, provider_ref: response.json.authorization, result: response.json}
+  - {when: response.status == 402, outcome: failed, result: response.json}
+reconcile:
+  query: {method: GET, url: "URL/charges?key=${idempotency_key}"}
+  rules:
+    - {when: response.status == 201, outcome: succeeded, result: response.json}
+`
+
+// The values contain characters that URL, JSON and base64 encodings change.
+const (
+	authUser     = "account-7f3a9c21"
+	authPassword = "pass/word+5e1d=never?shown"
+	authToken    = "access/token+90b4=never?shown"
+	authSession  = "session/token+2c8e=never?shown"
+	authCookie   = "cookie-61fa-never-kept"
+	echoedMarker = "the service echoes"
+	authKeyID    = "AKIDEXAMPLE4D1C9B"
+)
+
+// echoCredentials responds with the credentials and the body of the request, in several encodings.
+func echoCredentials(status int) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+		all := strings.Join([]string{password, r.PostFormValue("client_secret"), token, r.Header.Get("X-Amz-Security-Token")}, " ")
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Set-Cookie", "session="+authCookie)
+		w.Header().Set("X-Echo", all)
+		w.WriteHeader(status)
+		_, _ = w.Write(events.CanonicalOf(map[string]string{
+			"marker": echoedMarker, "authorization": r.Header.Get("Authorization"), "error": all, "error_description": all,
+			"base64": base64.StdEncoding.EncodeToString([]byte(all)), "url": url.QueryEscape(all), "body": r.Header.Get("Test-Body"),
+		}))
+	}
+}
+
+// No password, key or token of any kind of authentication appears in a reply, a result, a kept
+// response, a trace, the node's output or its storage, although the service echoes them all. A
+// protected field appears only in the result that is decrypted for an authorized reader.
+func TestCredentialsNeverShow(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ secrets, auth, proof string }{
+		"basic": {"[AUTH_USER, AUTH_PASSWORD]", "{kind: basic, user: AUTH_USER, password: AUTH_PASSWORD}",
+			base64.StdEncoding.EncodeToString([]byte(authUser + ":" + authPassword))},
+		"oauth2": {"[AUTH_PASSWORD]", `{kind: oauth2, token_url: "TOKENS", client_id: billing, client_secret: AUTH_PASSWORD}`, authToken},
+		"sigv4": {"[AUTH_KEY_ID, AUTH_PASSWORD, AUTH_SESSION]", "{kind: aws_sigv4, service: s3, region: us-east-1, " +
+			"access_key_id: AUTH_KEY_ID, secret_access_key: AUTH_PASSWORD, session_token: AUTH_SESSION}", authSession},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var tokensFail atomic.Bool
+			tokens := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if tokensFail.Load() {
+					echoCredentials(http.StatusUnauthorized)(w, r)
+					return
+				}
+				w.Header().Set("Content-Type", "application/json")
+				fmt.Fprintf(w, `{"access_token":%q,"token_type":"Bearer","expires_in":3600}`, authToken)
+			}))
+			defer tokens.Close()
+
+			s := newService(t)
+			h := &hush{rig: newRig(t, s)}
+			for _, payload := range []string{"plain", "protected"} {
+				h.write("operations/"+payload+".yaml", strings.NewReplacer("NAME", payload, "PAYLOAD", payload, "URL", s.URL,
+					"SECRETS", c.secrets, "AUTH", strings.ReplaceAll(c.auth, "TOKENS", tokens.URL)).Replace(authContract))
+			}
+			for name, value := range map[string]string{"USER": authUser, "PASSWORD": authPassword, "KEY_ID": authKeyID, "SESSION": authSession} {
+				h.write("secrets/AUTH_"+name, value)
+			}
+			var output bytes.Buffer
+			spans := tracetest.NewSpanRecorder()
+			h.opts.Logger = slog.New(slog.NewTextHandler(&output, &slog.HandlerOptions{Level: slog.LevelDebug}))
+			h.opts.Traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
+			h.start()
+			h.openTask("shop", 1000)
+
+			if name == "oauth2" {
+				tokensFail.Store(true)
+				settledAs(t, h.submitTo("plain", "no token"), events.OutcomeNoEffect)
+				tokensFail.Store(false)
+			}
+			for _, operation := range []string{"plain", "protected"} {
+				h.echoEveryOutcome(s, operation)
+			}
+			if sent := fmt.Sprint(s.headers); !strings.Contains(sent, c.proof) || !strings.Contains(sent, hushText) {
+				t.Fatalf("the service did not receive the credential and the protected field: %s", sent)
+			}
+			h.tell(h.as("operator").List(t.Context(), wire.ListRequest{}))
+			h.tell(h.status(), nil)
+			h.stop()
+
+			if len(spans.Ended()) == 0 {
+				t.Error("no spans were recorded")
+			}
+			for _, span := range spans.Ended() {
+				h.tell(fmt.Sprint(span.Name(), span.Attributes(), span.Events(), span.Status()), nil)
+			}
+			h.search(output.Bytes(), encodings(authPassword, authToken, authSession, authCookie, hushText, c.proof))
+		})
+	}
+}
+
+// submitTo submits a letter with an operation of authContract. Only the protected operation gets
+// the text that must stay hidden.
+func (h *hush) submitTo(operation, causal string) wire.Effect {
+	h.Helper()
+	text := map[string]string{"plain": "public", "protected": hushText}[operation]
+	e, err := h.submits(wire.PrepareRequest{TaskID: "shop", Operation: events.OperationName(operation),
+		Payload: events.CanonicalOf(map[string]string{"to": "x", "text": text}), SealedContext: sealed(operation, causal)}, wire.WaitTerminal)
+	if err != nil {
+		h.Fatal(err)
+	}
+	h.tellEffect(e)
+	return e
+}
+
+// tellEffect records a reply about an effect, whose decrypted result may contain the protected text.
+func (h *hush) tellEffect(e wire.Effect) {
+	e.Result = bytes.ReplaceAll(e.Result, []byte(hushText), nil)
+	h.tell(e, nil)
+}
+
+// echoEveryOutcome sends effects that succeed, fail and stay unknown, and records their results,
+// histories and kept responses.
+func (h *hush) echoEveryOutcome(s *service, operation string) {
+	h.Helper()
+	s.answersQueries(echoCredentials(http.StatusCreated))
+	for _, status := range []int{http.StatusCreated, http.StatusPaymentRequired, http.StatusUnauthorized} {
+		s.answers(echoCredentials(status))
+		e := h.submitTo(operation, fmt.Sprint(status))
+		var kept wire.Response
+		eventually(h, "the response is kept", func() bool {
+			var err error
+			if kept, err = h.as("producer").Response(h.Context(), wire.ResponseRequest{EffectID: e.EffectID}); err != nil && codeOf(err) != wire.NoResponse {
+				h.Fatal(err)
+			}
+			return err == nil
+		})
+		if h.tell(kept, nil); kept.Status != int64(status) || !strings.Contains(kept.Body, echoedMarker) {
+			h.Errorf("%s, status %d: kept %+v", operation, status, kept)
+		}
+		if status == http.StatusUnauthorized {
+			unknownFor(h, e, events.ReasonUnclassified)
+			h.tellEffect(h.reconcile(e.EffectID))
+		}
+		e = h.get(e.EffectID)
+		if h.tellEffect(e); !bytes.Contains(e.Result, []byte(echoedMarker)) {
+			h.Errorf("%s, status %d: no result: %s", operation, status, show(e))
+		}
+		h.tell(client.Call[wire.HistoryRequest, wire.History](h.Context(), h.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID}))
+	}
+}
