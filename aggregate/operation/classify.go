@@ -1,11 +1,13 @@
 package operation
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/interpreter"
 
 	"github.com/effectd/effectd/events"
 )
@@ -96,6 +98,10 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 	nameless, lacks := "", ""
 	for i := range rules {
 		verdict, ok := rules[i].read(v, scrubber)
+		if ok && verdict.claimsAbsence() && v.response.aborted != "" {
+			return Verdict{Incomplete: v.response.aborted + ".when exceeds the limits of an expression on this response, " +
+				"so the response may contain the effect"}, false
+		}
 		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {
 			break // the service may know the effect nevertheless (O9)
 		}
@@ -113,6 +119,9 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 // not part of the match, because an invalid value does not undo what happened.
 func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	match, err := r.when.eval(v)
+	if errors.As(err, new(interpreter.EvalCancelledError)) {
+		v.response.aborted = r.name
+	}
 	if err != nil && v.response.isSuccess() && r.when.reads("response", "xml") {
 		// One child and several have different shapes, so the rule may have missed the effect (O9).
 		return Verdict{Nameless: r.name, Lacks: "when does not fit the XML of the response"}, false
@@ -185,6 +194,8 @@ type answer struct {
 	// garbled is true if a rule read a successful response as JSON or XML, and its body is something
 	// else, such as a proxy's error page.
 	garbled bool
+	// aborted is the name of a rule whose condition exceeded the cost or memory limit (O9).
+	aborted string
 }
 
 type parsedBody struct {

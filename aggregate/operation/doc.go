@@ -29,7 +29,8 @@
 //	O8  Errors name fields, units and secrets, never their values.
 //	O9  A rule that names a reference matches only an answer that has one. An answer
 //	    that such a rule would have taken for a find, or that is not the JSON that the
-//	    rules read, is never "not found".
+//	    rules read, is never "not found". Neither is one on which an earlier rule
+//	    exceeded the limits of O7.
 //	O10 What the schema calls a number is calculated with alike, with and without a
 //	    fraction.
 //	O11 A contract is read by the rules of the format that the log was in when it was

@@ -1,0 +1,23 @@
+package operation
+
+import (
+	"strings"
+	"testing"
+)
+
+// O9
+func TestAbortedRuleDoesNotShowAbsence(t *testing.T) {
+	items := strings.Repeat(`{"key":"ek_2"},`, maxEvalCost/4)
+	response := Response{Status: 200, Body: []byte(`{"data":[` + items + `{"key":"ek_1"}]}`)}
+	for _, conclusion := range []string{"not_found: true", "outcome: no_effect"} {
+		c := mustPropose(t, post("", `reconcile:
+  query: {url: https://api.example/list}
+  rules:
+    - {when: "response.json.data.exists(x, x.key == idempotency_key)", outcome: succeeded}
+    - {when: response.status == 200, `+conclusion+`}`))
+		v, ok := c.ClassifyQuery(response, inputWith(t, `{}`))
+		if ok || !strings.Contains(v.NoMatch(), "reconcile.rules[0].when exceeds") {
+			t.Errorf("%s: got %+v, %t for a list that contains the effect", conclusion, v, ok)
+		}
+	}
+}
