@@ -3,6 +3,7 @@ package operation
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"strings"
 
@@ -31,7 +32,7 @@ func (c *Contract) RunQuery(in Input, ask func(Call) (Response, error)) (Finding
 		return Finding{}, err
 	}
 	var f Finding
-	var doubt string // why an earlier page may hold the effect
+	var doubts []Finding // the pages that do not show that the effect is absent
 	for {
 		response, err := ask(call)
 		if err != nil {
@@ -45,24 +46,87 @@ func (c *Contract) RunQuery(in Input, ask func(Call) (Response, error)) (Finding
 			return f, nil
 		}
 		// A 404 for a later page is about the cursor, not about the effect.
-		if doubt == "" && (!f.Matched || f.Pages > 1 && !response.isSuccess()) {
-			doubt = fmt.Sprintf("page %d (status %d) does not show that the effect is absent", f.Pages, response.Status)
-			if f.Verdict.Nameless != "" {
-				doubt += ": " + f.Verdict.NoMatch()
-			}
+		if !f.Matched || f.Pages > 1 && !response.isSuccess() {
+			doubts = append(doubts, f)
 		}
 		next, err := c.nextPage(call.URL, v)
 		switch {
 		case err != nil:
 			return f.inconclusive(err.Error()), nil
-		case next == "" && doubt != "":
-			return f.inconclusive(doubt), nil
 		case next == "":
+			for _, page := range doubts {
+				if page.Pages == f.Pages || !c.showsAbsenceAsLastPage(page.Response, v) {
+					return f.inconclusive(page.doubt()), nil
+				}
+			}
 			return f, nil
 		case f.Pages == MaxPages:
 			return f.inconclusive(fmt.Sprintf("the effect is not on the first %d pages, and more remain; narrow the query, for example with sent_at", MaxPages)), nil
 		}
 		call.URL = next
+	}
+}
+
+// doubt explains that the page in f may contain the effect.
+func (f Finding) doubt() string {
+	doubt := fmt.Sprintf("page %d (status %d) does not show that the effect is absent", f.Pages, f.Response.Status)
+	if f.Verdict.Nameless != "" || f.Verdict.Incomplete != "" {
+		doubt += ": " + f.Verdict.NoMatch()
+	}
+	return doubt
+}
+
+// showsAbsenceAsLastPage reports whether the rules would conclude from an earlier page that the
+// effect is absent, if no page followed it. This lets a not_found rule also test a member such as
+// has_more. The headers and scalar members that reconcile.query.next reads get the values of the
+// last page. Everything else stays, so the rules still examine the items of the earlier page.
+func (c *Contract) showsAbsenceAsLastPage(page Response, last *scope) bool {
+	headers := map[string]string{}
+	maps.Copy(headers, page.Headers)
+	page.Headers = headers
+	v := c.responseScope(page, last.Input)
+	for _, use := range c.Reconcile.query.next.uses {
+		switch path := use.path; {
+		case len(path) < 2 || path[0] != "response":
+		case path[1] == "links":
+			copyEntry(headers, last.response.Headers, "link")
+		case len(path) == 2:
+		case path[1] == "headers":
+			copyEntry(headers, last.response.Headers, path[2])
+		case path[1] == "json" || path[1] == "xml":
+			to, _ := v.response.resolve("response." + path[1])
+			from, _ := last.response.resolve("response." + path[1])
+			copyScalar(to, from, path[2:])
+		}
+	}
+	verdict, ok := c.match(c.Reconcile.rules, v)
+	return ok && verdict.claimsAbsence()
+}
+
+// copyScalar copies the member at path between two parsed bodies. It never replaces a list or a map.
+func copyScalar(to, from any, path []string) {
+	target, ok := to.(map[string]any)
+	if !ok {
+		return
+	}
+	source, _ := from.(map[string]any)
+	if len(path) > 1 {
+		copyScalar(target[path[0]], source[path[0]], path[1:])
+		return
+	}
+	switch target[path[0]].(type) {
+	case []any, map[string]any:
+	default:
+		copyEntry(target, source, path[0])
+	}
+}
+
+// copyEntry copies an entry, or deletes it if from does not have it.
+func copyEntry[V any](to, from map[string]V, key string) {
+	if value, ok := from[key]; ok {
+		to[key] = value
+	} else {
+		delete(to, key)
 	}
 }
 

@@ -108,6 +108,54 @@ func TestRunQuery(t *testing.T) {
 	}
 }
 
+// O13
+func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
+	const (
+		absent  = " && !response.json.data.exists(x, x.key == idempotency_key)"
+		hasMore = `response.json.has_more ? "/p?after=" + response.json.data[0].key : null`
+		other   = `"data":[{"key":"ek_2"}]`
+		pending = `"data":[{"key":"ek_1"}]`
+	)
+	object := func(members string) Response { return Response{Status: 200, Body: []byte("{" + members + "}")} }
+	list := func(content string) Response { return Response{Status: 200, Body: []byte("<L>" + content + "</L>")} }
+	more, last := object(other+`,"has_more":true`), object(`"data":[],"has_more":false`)
+	for _, tc := range []struct {
+		name, next, when string
+		pages            []Response
+		notFound         bool
+	}{
+		{"flag", hasMore, "!response.json.has_more" + absent, []Response{more, more, last}, true},
+		{"cursor", "response.json.meta.?next", "!has(response.json.meta.next)" + absent,
+			[]Response{object(other + `,"meta":{"next":"/p"}`), object(other + `,"meta":{}`)}, true},
+		{"Link", "response.links.?next", `!("next" in response.links)` + absent, []Response{withLink(more, "</p>; rel=next"), last}, true},
+		{"header", `response.headers[?"x-next"]`, `!("x-next" in response.headers)` + absent,
+			[]Response{{Status: 200, Headers: map[string]string{"x-next": "/p"}, Body: more.Body}, last}, true},
+		{"XML", `response.xml.L.More == "true" ? "/p" : null`, `response.xml.L.More == "false" && response.xml.L.Key != idempotency_key`,
+			[]Response{list("<More>true</More><Key>ek_2</Key>"), list("<More>false</More><Key>ek_3</Key>")}, true},
+		{"on an earlier page", hasMore, "!response.json.has_more" + absent,
+			[]Response{more, object(pending + `,"has_more":true`), last}, false},
+		{"items that the rule does not examine", hasMore, "!response.json.has_more && size(response.json.data) == 0",
+			[]Response{more, last}, false},
+		{"next reads the whole list", `size(response.json.data) > 0 ? "/p" : null`, "size(response.json.data) == 0",
+			[]Response{object(pending), last}, false},
+		{"another member", hasMore, "!response.json.has_more && !has(response.json.partial)" + absent,
+			[]Response{object(other + `,"has_more":true,"partial":true`), last}, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c := mustPropose(t, post("", "reconcile:\n  query: {url: https://api.example/list, next: "+quoted(tc.next)+"}\n"+
+				"  rules: [{when: "+quoted(tc.when)+", not_found: true}]"))
+			asked := 0
+			f, err := c.RunQuery(inputWith(t, `{}`), func(Call) (Response, error) {
+				asked++
+				return tc.pages[asked-1], nil
+			})
+			if err != nil || asked != len(tc.pages) || f.Matched != tc.notFound || f.Verdict.NotFound != tc.notFound {
+				t.Errorf("got %+v after %d pages (%v), want not found: %t", f.Verdict, asked, err, tc.notFound)
+			}
+		})
+	}
+}
+
 func TestRunQueryStopsAtAnError(t *testing.T) {
 	lost := errors.New("connection lost")
 	f, err := mustPropose(t, paged("response.json.next")).RunQuery(inputWith(t, `{}`), func(call Call) (Response, error) {
