@@ -83,7 +83,7 @@ func (i *Intake) add(c aggregate.Caller) {
 // Run takes requests until ctx ends, and returns when none is being decided.
 func (i *Intake) Run(ctx context.Context) {
 	for n := 0; i.Off() != ""; n++ {
-		if pause(ctx, n) != nil {
+		if backoff(ctx, n) != nil {
 			return
 		}
 	}
@@ -133,7 +133,7 @@ func (i *Intake) addWaiting(ctx context.Context) {
 	for n := 0; ; n++ {
 		subjects, err := i.subjects(ctx)
 		if err != nil {
-			if pause(ctx, n) != nil {
+			if backoff(ctx, n) != nil {
 				return
 			}
 			continue

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -38,7 +39,7 @@ func (l *line) run(ctx context.Context) {
 			return
 		}
 		l.log.Warn("the intake of a principal begins again", "principal", l.caller.Actor(), "error", err)
-		if pause(ctx, n) != nil {
+		if backoff(ctx, n) != nil {
 			return
 		}
 	}
@@ -119,7 +120,7 @@ func (l *line) decide(ctx context.Context, header nats.Header, body []byte, at e
 		if n == 0 {
 			l.log.Warn("a request waits in the intake", "principal", l.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
 		}
-		if err := errors.Join(pause(ctx, n), waiting()); err != nil {
+		if err := errors.Join(backoff(ctx, n), waiting()); err != nil {
 			return "", err
 		}
 	}
@@ -179,14 +180,10 @@ func waits(c wire.Code) bool {
 	return false
 }
 
-// pause lets some time go by after the n-th failure: from 50 ms to 5 s.
-func pause(ctx context.Context, n int) error {
-	wait := time.NewTimer(min(5*time.Second, 50*time.Millisecond<<min(n, 10)))
-	defer wait.Stop()
-	select {
-	case <-ctx.Done():
+// backoff sleeps after failure n, from 50 ms to 5 s. It returns an error if ctx is canceled.
+func backoff(ctx context.Context, n int) error {
+	if !wait.For(ctx, min(5*time.Second, 50*time.Millisecond<<min(n, 10))) {
 		return context.Cause(ctx)
-	case <-wait.C:
-		return nil
 	}
+	return nil
 }
