@@ -176,6 +176,9 @@ func chaosPage(p *page, r *chaos.Report, signer string) {
 	if r.First != nil {
 		p.field("first violation", display.Finding(r.First))
 	}
+	for _, line := range r.NotTried {
+		p.field("not tried", line)
+	}
 	p.field("signed by", signer)
 }
 

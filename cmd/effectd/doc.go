@@ -12,4 +12,6 @@
 //	    refusal is the wire's error body.
 //	M3  Standard error is for people: progress, hints, logs.
 //	M4  Every claim that the demo prints was checked.
+//	M5  Commands reach the environment, the working directory and signals through
+//	    their env, so tests can run many of them in one process.
 package main

@@ -138,4 +138,4 @@ func awaitLeader(t *testing.T, flags ...string) {
 // the long failover timeout only keeps a stall of the machine from changing the leader.
 const singleReplica = "replicas: 1\n" + noFailover
 
-const noFailover = "failover_timeout: 5m\n"
+const noFailover = "failover_timeout: 30s\n"

@@ -56,6 +56,7 @@ func TestKilledNodeIsAtRest(t *testing.T) {
 func TestKilledCopyIsRemoved(t *testing.T) {
 	tiertest.System(t)
 	dir, tmp := ledgerDir(t), t.TempDir()
+	program := binary(t) // first, so that it is not built in tmp
 	t.Setenv("TMPDIR", tmp)
 	copies := func() []string {
 		all, err := filepath.Glob(filepath.Join(tmp, "effectd-copy-*"))
@@ -68,7 +69,7 @@ func TestKilledCopyIsRemoved(t *testing.T) {
 		if time.Since(begun) > longest {
 			t.Fatal("no command was killed while it had a copy")
 		}
-		cmd := exec.Command(binary(t), "verify", "--data", dir)
+		cmd := exec.Command(program, "verify", "--data", dir)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

@@ -372,7 +372,6 @@ func TestAcceptLossOnServer(t *testing.T) {
 	former := proves(t, dir, forgotten.EffectID)
 	other := filepath.Join(t.TempDir(), "other")
 	effectd(t, "join", "--data", other, "--nats", url, "--nkey", own).want(t, 0)
-	writeTo(t, other, "effectd.yaml", singleReplica)
 	standby := serve(t, other, "--nats", url, "--nkey", own)
 	end(t, standby)
 	end(t, node)
