@@ -72,7 +72,7 @@ func (w *work) heldBy(id events.EffectID) (wire.Held, bool) {
 	case e.line.running >= e.slots:
 		held.HeldBy = wire.HeldByConcurrency
 	case e.interval > 0:
-		held.HeldBy, until = wire.HeldByRate, e.line.rate.next[stageStart]
+		held.HeldBy, until = wire.HeldByRate, e.line.rate.next(stageStart, e.line.interval())
 	default:
 		return wire.Held{}, false
 	}

@@ -322,3 +322,49 @@ func TestSlotsAreFair(t *testing.T) {
 		p.wantSucceeded([]events.EffectID{last})
 	})
 }
+
+// The newest version's rate applies at once, and only while that version has effects to send.
+func TestNewVersionChangesRate(t *testing.T) {
+	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedBench) {
+		d, _ := p.dispatches()
+		p.submitNotes("old", 20)
+		p.after(time.Second)
+		p.does(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "rate: 5/s"))})
+		ids := p.submitNotes("new", 5)
+		requests, _ := p.after(10 * time.Second)
+		p.wantSucceeded(ids)
+		wantSpacing(t, requests, 11, time.Second/5) // the two versions took turns
+		wantHeld(t, d, wire.HeldByRate, 14)
+	})
+}
+
+// A high rate is reached although every claim takes several intervals.
+func TestHighRate(t *testing.T) {
+	runPaced(t, "rate: 1000/s", func(t *testing.T, p *pacedBench) {
+		p.anchor = func(context.Context, uint64, events.Digest) error { time.Sleep(5 * time.Millisecond); return nil }
+		p.dispatches()
+		p.submitNotes("n", 100)
+		requests, _ := p.after(110 * time.Millisecond)
+		wantSpacing(t, requests, 100, time.Millisecond)
+	})
+}
+
+func TestOvertakenEffectBlocksNoOther(t *testing.T) {
+	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedBench) {
+		p.connect = func(s Send) error {
+			if s.Contract.Version == 2 {
+				time.Sleep(time.Second)
+			}
+			return nil
+		}
+		p.dispatches()
+		ids := p.submitNotes("old", 1)
+		p.after(0)
+		p.does(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "rate: 5/s"))})
+		ids = append(ids, p.submitNotes("new", 1)...)
+		p.after(2 * time.Second)
+		ids = append(ids, p.submitNotes("later", 1)...)
+		p.after(time.Second)
+		p.wantSucceeded(ids)
+	})
+}

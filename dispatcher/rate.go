@@ -31,9 +31,14 @@ const (
 // claim latency from lowering the rate.
 const rateSlack = 50 * time.Millisecond
 
-// A rateLimiter stores the earliest time at which the next effect may pass each stage. It allows
-// no burst.
-type rateLimiter struct{ next [stages]time.Time }
+// A rateLimiter stores the time of the latest turn at each stage. It allows no burst.
+type rateLimiter struct {
+	last     [stages]time.Time
+	interval [stages]time.Duration // of the effect that took the latest turn
+}
+
+// next returns the earliest time at which another effect may pass a stage.
+func (r *rateLimiter) next(s stage, interval time.Duration) time.Time { return r.last[s].Add(interval) }
 
 // reserve takes the next turn at a stage and returns how long to wait for it. A backlog at the
 // stage delays the earlier stages.
@@ -42,13 +47,14 @@ func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) ti
 	if s != stageSend {
 		earliest = now.Add(-rateSlack)
 	}
-	turn := later(r.next[s], earliest)
-	r.next[s] = turn.Add(interval)
+	// An effect that was overtaken by one of a faster version does not wait a second long interval.
+	turn := later(r.next(s, min(interval, r.interval[s])), earliest)
+	r.last[s], r.interval[s] = turn, interval
 	if !turn.After(now) {
 		return 0
 	}
 	for earlier := range s {
-		r.next[earlier] = later(r.next[earlier], r.next[s].Add(-rateSlack))
+		r.last[earlier] = later(r.last[earlier], turn.Add(-rateSlack))
 	}
 	return turn.Sub(now)
 }
@@ -56,7 +62,7 @@ func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) ti
 // refund returns the turns of an effect that passed the stages before s and was not sent.
 func (r *rateLimiter) refund(s stage, interval time.Duration) {
 	for passed := range s {
-		r.next[passed] = r.next[passed].Add(-interval)
+		r.last[passed] = r.last[passed].Add(-interval)
 	}
 }
 

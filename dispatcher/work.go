@@ -54,7 +54,8 @@ type entry struct {
 	lane    *lane
 	arrival uint64
 	running bool
-	stage   stage // the first stage of the rate that it has not passed
+	spacing time.Duration // the line's interval when the effect got its slot
+	stage   stage         // the first stage of the rate that it has not passed
 }
 
 // A line contains the slots and the pacing of one operation, across its versions.
@@ -66,15 +67,28 @@ type line struct {
 	timer      *time.Timer // fills the line when a wait ends
 }
 
+// interval returns the time between the sends of effects that have a rate. The newest version with
+// a rate and an effect in the line sets it, so that a corrected rate applies at once.
+func (l *line) interval() (interval time.Duration) {
+	var newest int64
+	for _, n := range l.lanes {
+		if n.interval > 0 && n.route.version >= newest {
+			newest, interval = n.route.version, n.interval
+		}
+	}
+	return interval
+}
+
 // A lane contains the effects of one route. While the route is unreachable, one effect at a time
 // tests it, and the other lanes are not affected.
 type lane struct {
-	route   route
-	waiting fairQueue
-	running int
-	until   time.Time     // no effect starts before then
-	backoff time.Duration // zero unless the route is unreachable
-	cause   string        // why it is unreachable
+	route    route
+	interval time.Duration // of the route's version
+	waiting  fairQueue
+	running  int
+	until    time.Time     // no effect starts before then
+	backoff  time.Duration // zero unless the route is unreachable
+	cause    string        // why it is unreachable
 }
 
 func newWork(now func() time.Time, start func(task)) *work {
@@ -95,7 +109,7 @@ func (w *work) add(t task) {
 	}
 	i := slices.IndexFunc(l.lanes, func(n *lane) bool { return n.route == t.route })
 	if i < 0 {
-		i, l.lanes = len(l.lanes), append(l.lanes, &lane{route: t.route})
+		i, l.lanes = len(l.lanes), append(l.lanes, &lane{route: t.route, interval: t.interval})
 	}
 	w.arrivals++
 	e := &entry{task: t, line: l, lane: l.lanes[i], arrival: w.arrivals}
@@ -126,7 +140,7 @@ func (w *work) requeue(t task, delay time.Duration) {
 
 func (e *entry) release() {
 	if e.stage < stages {
-		e.line.rate.refund(e.stage, e.interval)
+		e.line.rate.refund(e.stage, e.spacing)
 	}
 	e.running, e.stage = false, stageStart
 	e.line.running--
@@ -171,7 +185,7 @@ func (w *work) isDelayed(t task) bool {
 // reserve takes a running effect's turn at a stage of the rate, and returns how long to wait for it.
 func (w *work) reserve(t task, s stage) (wait time.Duration) {
 	if t.interval > 0 {
-		w.update(t, func(e *entry) { wait, e.stage = e.line.rate.reserve(s, w.now(), t.interval), s+1 })
+		w.update(t, func(e *entry) { wait, e.stage = e.line.rate.reserve(s, w.now(), e.spacing), s+1 })
 	}
 	return wait
 }
@@ -195,8 +209,8 @@ func (w *work) fill(l *line) {
 		e.lane.waiting.pop()
 		l.lanes = append(slices.DeleteFunc(l.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
 		if e.interval > 0 {
-			l.rate.reserve(stageStart, w.now(), e.interval)
-			e.stage = stageClaim
+			e.spacing, e.stage = l.interval(), stageClaim
+			l.rate.reserve(stageStart, w.now(), e.spacing)
 		}
 		e.running = true
 		l.running++
@@ -222,7 +236,7 @@ func (w *work) next(l *line) *entry {
 		}
 		at := later(n.until, l.retryAfter)
 		if e.interval > 0 {
-			at = later(at, l.rate.next[stageStart])
+			at = later(at, l.rate.next(stageStart, l.interval()))
 		}
 		if !at.After(now) {
 			return e
