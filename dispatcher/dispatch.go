@@ -231,13 +231,14 @@ func (l loaded) recorded(r aggregate.Result) aggregate.Result {
 
 func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready loaded, x Exchange) {
 	response, truncated := cmp.Or(x.Answer, x.Partial), x.Answer == nil
-	if response == nil || d.cfg.KeepResponse == nil {
+	if response == nil || d.cfg.KeepResponse == nil || ready.contract.ResponseLimit(x.Result.Outcome) == 0 {
 		return
 	}
 	response.Tokens = append(response.Tokens, ready.nonce) // an executor receives it
-	if kept, ok := aggregate.KeptResponse(ready.contract, *response, truncated, x.Result.Outcome, ready.scrubbed()); ok {
-		d.cfg.KeepResponse(e, ready.contract, x.Result.Outcome, kept, truncated)
-	}
+	d.cfg.KeepResponse(e, ready.contract, x.Result.Outcome, len(response.Body), func() operation.Response {
+		kept, _ := aggregate.KeptResponse(ready.contract, *response, truncated, x.Result.Outcome, ready.scrubbed())
+		return kept
+	}, truncated)
 }
 
 // ownOpenClaim resolves a claim whose append was not answered. If it is in the

@@ -43,10 +43,11 @@ type Config struct {
 	// ResultSealer returns the function that seals the result of a protected effect. Its errors
 	// are those of Payload. If nil, such results are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
-	// KeepResponse is called with each response that [aggregate.KeptResponse] selects and
-	// scrubs, before the result is reported. The outcome is empty if it is unknown. KeepResponse
-	// must not block. If nil, no response is kept.
-	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, r operation.Response, truncated bool)
+	// KeepResponse is called for each response that the contract keeps, before the result is
+	// reported. The outcome is empty if it is unknown, and size is the length of the body. scrub
+	// returns the response without secrets, and is slow for a large body. KeepResponse must not
+	// block, so it calls scrub in the background. If nil, no response is kept.
+	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Last reports whether this process is the leader. Only the leader sends paced effects, and
 	// settles an effect that it cannot send as no_effect. If nil, the process always leads.
 	Last func() bool

@@ -68,11 +68,11 @@ func newHTTPBench(t *testing.T, contract string, secrets map[string]string) *htt
 		text, _ := value.(string)
 		return text, ok
 	}
-	h.cfg.KeepResponse = func(e *aggregate.Effect, _ *operation.Contract, outcome events.Outcome, r operation.Response, truncated bool) {
+	h.cfg.KeepResponse = func(e *aggregate.Effect, _ *operation.Contract, outcome events.Outcome, _ int, scrub func() operation.Response, truncated bool) {
 		if h.effect(e.ID).Settled != nil {
 			t.Error("the response is kept after the outcome is reported")
 		}
-		h.kept <- keptResponse{r, outcome, truncated}
+		h.kept <- keptResponse{scrub(), outcome, truncated}
 	}
 	return h
 }

@@ -133,12 +133,13 @@ func (r *Reconciler) inconclusive(evidence events.Evidence) aggregate.Result {
 }
 
 func (r *Reconciler) keepResponse(q *inquiry, response operation.Response, truncated bool, outcome events.Outcome) {
-	if r.cfg.KeepResponse == nil || truncated && response.Status == 0 && response.Body == nil {
+	if r.cfg.KeepResponse == nil || q.contract.ResponseLimit(outcome) == 0 || truncated && response.Status == 0 && response.Body == nil {
 		return
 	}
-	if kept, ok := aggregate.KeptResponse(q.contract, response, truncated, outcome, q.input); ok {
-		r.cfg.KeepResponse(q.effect, q.contract, outcome, kept, truncated)
-	}
+	r.cfg.KeepResponse(q.effect, q.contract, outcome, len(response.Body), func() operation.Response {
+		kept, _ := aggregate.KeptResponse(q.contract, response, truncated, outcome, q.input)
+		return kept
+	}, truncated)
 }
 
 // stands checks, right before a service is reached, that an attempt still has the authority that it

@@ -112,7 +112,8 @@ func TestResubmissionKeepsResponse(t *testing.T) {
 		"":                           aggregate.NotSent("connect: refused"),
 	} {
 		b, got := newBench(t, events.MethodResubmitSameKey), ""
-		b.cfg.KeepResponse = func(_ *aggregate.Effect, _ *operation.Contract, _ events.Outcome, r operation.Response, truncated bool) {
+		b.cfg.KeepResponse = func(_ *aggregate.Effect, _ *operation.Contract, _ events.Outcome, _ int, scrub func() operation.Response, truncated bool) {
+			r := scrub()
 			got = fmt.Sprintf("%d %s %t", r.Status, r.Body, truncated)
 		}
 		b.answer = func(context.Context, operation.Call, time.Time) (operation.Response, error) {

@@ -30,10 +30,11 @@ type Config struct {
 	// ResultSealer returns the function that seals the result of a protected effect. If nil, such
 	// results are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
-	// KeepResponse is called with the response to a resubmission if
-	// [aggregate.KeptResponse] selects it, before the attempt ends. The outcome is empty if
-	// it is unknown. KeepResponse must not block. If nil, no response is kept.
-	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, r operation.Response, truncated bool)
+	// KeepResponse is called for the response to a resubmission if the contract keeps it, before the
+	// attempt ends. The outcome is empty if it is unknown, and size is the length of the body. scrub
+	// returns the response without secrets, and is slow for a large body. KeepResponse must not
+	// block, so it calls scrub in the background. If nil, no response is kept.
+	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Tracer makes the spans of attempts. Nil: none.
 	Tracer trace.Tracer
 }

@@ -54,20 +54,19 @@ func responseSubject(tenant events.Tenant, id events.EffectID) string {
 	return wire.PayloadPrefix + string(tenant) + ".response." + string(id)
 }
 
-// Keep stores a scrubbed response in the background, if the contract and the outcome call for it (S7). The
-// outcome is empty if it is unknown.
-func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, got operation.Response, truncated bool) {
+// Keep calls scrub and stores its response in the background, if the contract and the outcome call
+// for it (S7). The outcome is empty if it is unknown. size is the length of the unscrubbed body.
+func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool) {
 	limit := c.ResponseLimit(outcome)
 	if limit == 0 {
 		return
 	}
-	kept := keptResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.limited(limit), Returned: c.ReturnResponse, EffectID: e.ID}
 	keep := c.ResponseKeep
 	if !c.ResponseKeepDeclared {
 		keep = cmp.Or(r.store.config.ResponseKeep, keep)
 	}
 	keep = max(keep, time.Second) // the server's shortest TTL
-	size := len(kept.Response.Body) + maxHeaders
+	size += maxHeaders
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -84,6 +83,8 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 	r.writers.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
 		defer cancel()
+		got := scrub()
+		kept := keptResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.limited(limit), Returned: c.ReturnResponse, EffectID: e.ID}
 		if earlier != nil {
 			<-earlier
 		}

@@ -34,7 +34,9 @@ func (b *bench) keep(e *aggregate.Effect, returned bool, outcome events.Outcome,
 	if e.Prepared.PayloadRef != "" {
 		c.Payload = operation.PayloadProtected
 	}
-	b.responses.Keep(e, c, outcome, operation.Response{Status: 400, Headers: headers, Body: []byte(body)}, false)
+	b.responses.Keep(e, c, outcome, len(body), func() operation.Response {
+		return operation.Response{Status: 400, Headers: headers, Body: []byte(body)}
+	}, false)
 }
 
 func (b *bench) kept(e *aggregate.Effect) (keptResponse, bool) {
@@ -150,6 +152,21 @@ func TestKeepNeverBlocks(t *testing.T) {
 	b.responses.Close()
 	if n := b.responses.pendingBytes; n != 0 || len(b.responses.pending) != 0 {
 		t.Errorf("%d bytes are pending after Close", n)
+	}
+}
+
+// S7: Keep does not wait for scrubbing, and a reader does.
+func TestScrubbingDelaysNoOutcome(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{})
+	e, returned := plainEffect("E"), make(chan struct{})
+	b.responses.Keep(e, &operation.Contract{ResponseKeep: time.Hour}, "", 0, func() operation.Response {
+		<-returned
+		return operation.Response{Body: []byte("scrubbed")}
+	}, false)
+	close(returned)
+	if kept, _ := b.kept(e); string(kept.Response.Body) != "scrubbed" {
+		t.Errorf("kept %q", kept.Response.Body)
 	}
 }
 
