@@ -31,6 +31,11 @@ func (s SigV4) Sign(ctx context.Context, call httpcall.Call, now time.Time) (sig
 	if err != nil {
 		return signed, "", errors.New("sign the request: malformed URL")
 	}
+	// The signer rebuilds the query, and omits the parameters that package url rejects.
+	u.RawQuery = strings.ReplaceAll(u.RawQuery, ";", "%3B")
+	if _, err := url.ParseQuery(u.RawQuery); err != nil {
+		return signed, "", errors.New("sign the request: the URL's query is malformed; write a literal % as %25")
+	}
 	r := &http.Request{Method: call.Method, URL: u, Header: http.Header{}, ContentLength: int64(len(call.Body))}
 	for _, field := range call.Header {
 		r.Header.Add(field[0], field[1])

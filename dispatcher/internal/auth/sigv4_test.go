@@ -31,6 +31,17 @@ func TestSigV4Examples(t *testing.T) {
 	}
 }
 
+// The signer parses the query, and would silently drop a parameter that it cannot parse.
+func TestSigV4DropsNoParameter(t *testing.T) {
+	s3 := SigV4{Service: "s3", Region: "r", AccessKeyID: "id", SecretAccessKey: "key"}
+	for query, want := range map[string]string{"versionId=a;b": "http://127.0.0.1/b/k?versionId=a%3Bb", "versionId=100%": ""} {
+		got, _, err := s3.Sign(t.Context(), httpcall.Call{Method: "DELETE", URL: "http://127.0.0.1/b/k?" + query}, time.Unix(0, 0))
+		if got.URL != want || (err != nil) != (want == "") {
+			t.Errorf("%s is sent as %q: %v", query, got.URL, err)
+		}
+	}
+}
+
 func TestS3Paths(t *testing.T) {
 	s3 := SigV4{Service: "s3", Region: "r", AccessKeyID: "id", SecretAccessKey: "key", SessionToken: "session"}
 	sign := func(path string) (httpcall.Call, string) {
