@@ -52,3 +52,20 @@ func TestServerDoesWithoutCertificate(t *testing.T) {
 	s, trusting, _ := strict(t, tls.VersionTLS13, tls.RequestClientCert)
 	want(t, do(t, post(s.URL), trusting), Answered, "")
 }
+
+// H3: before TLS 1.3 a completed handshake has accepted the certificate, so a later alert proves
+// nothing.
+func TestLateAlertCountsOnlyInTLS13(t *testing.T) {
+	for version, counts := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
+		s, trusting, _ := strict(t, version, tls.RequestClientCert)
+		_, to, _ := target(s.URL)
+		conn, err := dial(t.Context(), to, trusting.withDefaults())
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.close(true)
+		if conn.certificateRequested != counts {
+			t.Errorf("%s: a late alert counts: %t", tls.VersionName(version), conn.certificateRequested)
+		}
+	}
+}

@@ -41,7 +41,7 @@ type connection struct {
 	stream net.Conn // tcp, or TLS over it
 	origin *originState
 	before int64 // bytes that the kernel accepted before the request
-	// certificateRequested is set if the server requested a client certificate and has not
+	// certificateRequested is set if a TLS 1.3 server requested a client certificate and has not
 	// responded to a request since.
 	certificateRequested bool
 

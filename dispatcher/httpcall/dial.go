@@ -88,5 +88,8 @@ func (c *connection) handshake(ctx context.Context, to origin, opts Options) err
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
 	c.stream = secure
+	if secure.ConnectionState().Version < tls.VersionTLS13 {
+		c.certificateRequested = false // the server has accepted it by completing the handshake
+	}
 	return nil
 }
