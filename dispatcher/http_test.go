@@ -366,3 +366,34 @@ func TestProtectedResultIsSealed(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// A send reads the reference values of the binding, wherever the payload is stored.
+func TestReferencesAreSent(t *testing.T) {
+	t.Parallel()
+	var h *httpBench
+	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		h.says(r.URL.Path + " " + string(body))
+		_, _ = io.WriteString(w, "ch_7")
+	})
+	note := strings.Replace(httpNote(s.URL, "", "", ""), "outcome: succeeded,", "outcome: succeeded, provider_ref: response.text,", 1)
+	h = newHTTPBench(t, note, nil)
+	h.does(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+	h.does(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: refund
+version: 1
+input: {type: object, required: [charge], properties: {charge: {type: string, format: effect-ref}}}
+resource: refunds
+exposes: [charge]
+timeout: 2m
+adapter: {kind: http, method: POST, url: "` + s.URL + `/${references.charge.provider_ref}/refunds", body: references.charge.result}
+outcomes: [{when: response.status == 200, outcome: succeeded}]
+`)})
+	h.cfg.Payload = func(_ context.Context, e *aggregate.Effect) (operation.Payload, error) {
+		return operation.ParsePayload(e.Prepared.Payload) // without references, like a protected payload
+	}
+	h.dispatches()
+	charge := h.submits("note", "1")
+	h.settles(charge)
+	h.settles(h.does(rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "2")).EffectID)
+	h.said(`/notes {"account":"a","amount":100}`, `/ch_7/refunds "ch_7"`)
+}

@@ -165,3 +165,23 @@ reconcile:
 		}
 	})
 }
+
+// A query and a resubmission read the reference values of the binding.
+func TestReferences(t *testing.T) {
+	c := rehearsal.Contract(strings.NewReplacer(
+		"input: {type: object}", "input: {type: object, properties: {charge: {type: string, format: effect-ref}}}\nexposes: [charge]",
+		"8099/things", "8099/${references.charge.provider_ref}").Replace(asked))
+	r := New(Config{Payload: func(context.Context, *aggregate.Effect) (operation.Payload, error) {
+		return operation.ParsePayload([]byte(`{"charge":"E"}`))
+	}}, nil, nil)
+	binding := events.Binding{IdempotencyKey: "k", References: events.References{"charge": {EffectID: "E", ProviderRef: "ch_7"}}}
+	q := &inquiry{effect: &aggregate.Effect{Prepared: &events.Prepared{Binding: binding}}, contract: c, secrets: operation.Held{"TOKEN": "t"}}
+	if err := r.load(t.Context(), q); err != nil {
+		t.Fatal(err)
+	}
+	for _, render := range []func(operation.Input) (operation.Call, error){c.HTTPQuery, c.HTTPSend} {
+		if call, err := render(q.input); err != nil || !strings.HasPrefix(call.URL, "http://127.0.0.1:8099/ch_7") {
+			t.Errorf("%s, %v", call.URL, err)
+		}
+	}
+}
