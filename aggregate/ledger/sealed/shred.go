@@ -70,7 +70,7 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	state.EachSealed(refs, func(e *aggregate.Effect) {
 		ref := e.Prepared.PayloadRef
 		refs[ref] = true
-		needed[ref] = needed[ref] || !e.State.Terminal() || e.UpdatedAt.Add(keep) > instant
+		needed[ref] = needed[ref] || !e.State.Terminal() || e.Polling != nil || e.UpdatedAt.Add(keep) > instant
 	})
 	if err := state.Unread(); err != nil {
 		return 0, err

@@ -146,6 +146,38 @@ func TestTidy(t *testing.T) {
 	}
 }
 
+// S5: the polls of an accepted job read its payload, even after payload_keep.
+func TestTidyKeepsPayloadOfPolledJob(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{})
+	b.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: letter
+version: 2
+input: {type: object, properties: {to: {type: string}, text: {type: string}}}
+resource: letters
+payload: protected
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/jobs"}
+outcomes: [{when: response.status == 202, outcome: succeeded, means: accepted, provider_ref: response.json.id}]
+reconcile:
+  query: {url: "http://127.0.0.1:8099/jobs?key=${idempotency_key}"}
+  rules: [{when: response.status == 200, outcome: succeeded, means: completed}]
+  auto: true
+  auto_for: 168h
+`)})
+	e := b.send("job")
+	b.Do(b.Claim(e.ID))
+	report := b.Report(e.ID, events.OutcomeSucceeded, nil)
+	report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, "job_7"
+	if d := b.Do(report); d.Refusal != nil || b.State.Effect(e.ID).Polling == nil {
+		t.Fatalf("the job is not polled: %v", d.Refusal)
+	}
+	now := func(context.Context) (*aggregate.State, events.Instant, error) {
+		return b.State, b.At.Add(time.Hour), nil
+	}
+	if gone, err := b.Tidy(t.Context(), time.Minute, now); err != nil || gone != 0 || !b.opens(e) {
+		t.Errorf("%d payloads were removed: %v", gone, err)
+	}
+}
+
 // What was stored before a crash is found by who asks again, and equal payloads of two
 // requests look different (S2, S4).
 func TestWrittenOnce(t *testing.T) {
