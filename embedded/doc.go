@@ -8,21 +8,21 @@
 //	                       ├──▶ checkpoints, feed
 //	                       └──▶ leadership: follow, take over, lead, step down ◀── rulesync
 //
-// Each part owns its state, and has named fields for the other parts that it uses. A [Node] connects
-// the parts, and starts and stops them in order. [Recover], [Adopt], [Rebuild], [Move] and [OpenLog]
-// work on the directory of a stopped node.
+// Each part owns its state, and has named fields for the other parts that it uses. A [Node]
+// connects the parts, and starts and stops them in order. [Recover], [Adopt], [Rebuild], [Move] and
+// [OpenLog] work on the directory of a stopped node.
 //
-// [Start] verifies the stream's configuration, the anchor, the projection's position and every entry
-// after it. If a check fails, the node serves only reads.
+// [Start] verifies the stream's configuration, the anchor, the projection's position and every
+// entry after it. If a check fails, the node serves only reads.
 //
 // Invariants:
 //
 //	M1  A lock allows only one process in a data directory.
-//	M2  Only Init creates the log's stream. Start recreates a missing feed, because the feed can be
+//	M2  Only Init creates the log's stream. Start recreates a missing feed, because a feed can be
 //	    rebuilt from the log.
 //	M3  Nothing is written or dispatched while the log is not trusted. Reads continue.
 //	M4  The position of every claim is fsynced in the anchor before the send.
-//	M5  The spool is replayed, and the claims of earlier incarnations are ended, before anything is
+//	M5  The spool is replayed, and claims of earlier incarnations are ended, before anything is
 //	    dispatched.
 //	M6  A node stops the intake first, then the dispatcher, then the writer.
 //	M7  A clean stop leaves the anchor at the end of the log.

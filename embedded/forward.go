@@ -50,8 +50,8 @@ func (s seen) forward(r endpoint.Request) (any, *wire.Error) {
 	return reply.Reply, nil
 }
 
-// unserved says what is known of a request that the leader has not answered. Only what has left this node
-// may have been done: its connection keeps nothing to send it later.
+// unserved says what is known of a request that the leader has not answered. Only what has left
+// this node may have been done: its connection keeps nothing to send it later.
 func unserved(err error) *wire.Error {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):

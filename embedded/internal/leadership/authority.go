@@ -31,7 +31,8 @@ type Authority struct {
 // command was submitted.
 type Observer func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome)
 
-// NewAuthority returns an authority that reads the machine's clocks with read. onDecided may be nil.
+// NewAuthority returns an authority that reads the machine's clocks with read. onDecided may be
+// nil.
 func NewAuthority(read func() ledger.Reading, onDecided Observer) *Authority {
 	r := read()
 	return &Authority{read: read, origin: r.Wall.Add(-r.Mono), onDecided: onDecided}

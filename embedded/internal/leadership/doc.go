@@ -14,9 +14,9 @@
 // [Authority], which routes them to the local writer or to the leader. Package roster chooses the
 // node that replies to each request.
 //
-// The owner of a Member calls [New], [Member.Start], [Member.Listen], [Member.Join] and [Member.Run],
-// in this order. To stop, it calls [Member.HandOver], cancels Run, and calls [Member.Leave] and
-// [Member.Stop].
+// The owner of a Member calls [New], [Member.Start], [Member.Listen], [Member.Join] and
+// [Member.Run], in this order. To stop, it calls [Member.HandOver], cancels Run, and calls
+// [Member.Leave] and [Member.Stop].
 //
 // Invariants:
 //

@@ -157,8 +157,8 @@ func TestSimultaneousTakeOver(t *testing.T) {
 	})
 }
 
-// A third node that learns of a hand-over late leaves commands to the new leader. It must not report
-// that there is no leader, and so that nothing was committed.
+// A third node that learns of a hand-over late leaves commands to the new leader. It must not
+// report that there is no leader, and so that nothing was committed.
 func TestHandOverWithThirdNode(t *testing.T) {
 	eachSchedule(t, 12, func(c *cluster, _ []string) {
 		c.start("late")
@@ -174,6 +174,19 @@ func TestHandOverWithThirdNode(t *testing.T) {
 		}
 		c.stop(c.nodes["a"])
 		c.pending.Wait()
+	})
+}
+
+// A leader does not wait for a successor that has stopped a moment before.
+func TestHandOverToStoppedNode(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		nodes := c.startAll("a", "b")
+		c.stop(nodes[1])
+		began := time.Now()
+		c.stop(nodes[0])
+		if took := time.Since(began); took > 100*time.Millisecond {
+			c.t.Errorf("the stop took %s of fake time", took)
+		}
 	})
 }
 

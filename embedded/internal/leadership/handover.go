@@ -35,6 +35,10 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	waitUntil(context.WithoutCancel(ctx), m.cfg.Timers.DrainTimeout, func() bool { return writer.Asking() == 0 })
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.HandOverTimeout)
 	defer cancel()
+	go func() { // the standby may be stopping too
+		waitUntil(ctx, m.cfg.Timers.HandOverTimeout, func() bool { return m.roster.HasLeft(to) })
+		cancel()
+	}()
 	if _, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeHandOver), events.CanonicalOf(request)); err != nil {
 		m.cfg.Logger.Warn("the standby did not take over", "standby", to, "error", err)
 		m.roster.Keep()

@@ -60,8 +60,8 @@ func New(ctx context.Context, cfg Config, authority *Authority, distrust error) 
 }
 
 // Start starts the writer and takes over, or starts to follow the leader. If the clock is not
-// trusted, it leaves the takeover to [Member.Run]. The caller must call [Member.Stop], even if Start
-// fails.
+// trusted, it leaves the takeover to [Member.Run]. The caller must call [Member.Stop], even if
+// Start fails.
 func (m *Member) Start(ctx context.Context) error {
 	writer := m.ledger.Writer()
 	if writer == nil {
@@ -76,8 +76,8 @@ func (m *Member) Start(ctx context.Context) error {
 }
 
 // Run switches the node between leader and standby until ctx is canceled. While the node is the
-// leader, each function in leaderTasks runs in its own goroutine. Run returns after all of them have
-// stopped.
+// leader, each function in leaderTasks runs in its own goroutine. Run returns after all of them
+// have stopped.
 func (m *Member) Run(ctx context.Context, leaderTasks []func(context.Context)) {
 	defer m.stopAnsweringProbes()
 	for ctx.Err() == nil && m.isTrusted() {

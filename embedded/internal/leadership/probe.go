@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxMissedProbes is how many probes in a row must fail before the leader is considered gone. One is
-// not enough, because a standby that stalls misses the reply of a healthy leader.
+// maxMissedProbes is how many probes in a row must fail before the leader is considered gone. One
+// is not enough, because a standby that stalls misses the reply of a healthy leader.
 const maxMissedProbes = 3
 
 // The reply to a probe reports in a header whether the leader serves requests yet. The body cannot

@@ -98,7 +98,9 @@ func (r *Roster) Told(b wire.NodeBeat) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.nodes[b.Incarnation] = node{heard: r.now()}
+	if b.Incarnation != r.gone { // a late message does not bring a node back
+		r.nodes[b.Incarnation] = node{heard: r.now()}
+	}
 	r.taken(b.Incarnation, b.Taken)
 	for _, id := range b.Answered {
 		r.forget(id)
@@ -145,7 +147,7 @@ func (r *Roster) Alive(i events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n, known := r.nodes[i]
-	if i != r.self {
+	if i != r.self && i != r.gone {
 		r.nodes[i] = node{heard: r.now(), mute: n.mute || !known}
 	}
 }
@@ -207,6 +209,13 @@ func (r *Roster) Successors() []events.Incarnation {
 	}
 	slices.Sort(out)
 	return out
+}
+
+// HasLeft reports whether a node is the last one to have announced that it is leaving.
+func (r *Roster) HasLeft(i events.Incarnation) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return i == r.gone
 }
 
 // Cede leaves new commands to another node. It returns the requests that this node has already

@@ -177,3 +177,14 @@ func TestLeave(t *testing.T) {
 		w.became(w.asks(fmt.Sprint("later ", i), false), fmt.Sprint("a", Serve))
 	}
 }
+
+// A message that arrives after a node has left does not make that node a successor again.
+func TestLateMessageOfANodeThatLeft(t *testing.T) {
+	r := newWorld(t, "a", "b").nodes["a"]
+	r.Told(wire.NodeBeat{Incarnation: "b", Leaving: true})
+	r.Alive("b")
+	r.Told(wire.NodeBeat{Incarnation: "b"})
+	if got := r.Successors(); len(got) != 0 || r.hasPeers() {
+		t.Errorf("the node is present again; successors: %v", got)
+	}
+}

@@ -73,7 +73,8 @@ type Server interface {
 	SetUsers([]events.User) error
 }
 
-// A Syncer keeps the log and the node's users in step with the files. It is safe for concurrent use.
+// A Syncer keeps the log and the node's users in step with the files. It is safe for concurrent
+// use.
 type Syncer struct {
 	cfg Config
 
