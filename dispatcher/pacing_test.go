@@ -247,6 +247,25 @@ func TestWaitForUnreachableService(t *testing.T) {
 	})
 }
 
+func TestEffectExpiresWhileUnreachable(t *testing.T) {
+	runPaced(t, "on_unreachable: wait\nexpires: 45s", func(t *testing.T, p *pacedBench) {
+		p.connect = func(Send) error { return errors.New("connect: refused") }
+		d, _ := p.dispatches()
+		ids := p.submitNotes("n", 3)
+		p.after(time.Minute)
+		p.does(events.SystemActor, aggregate.Sweep{Limit: 10})
+		p.after(maxBackoff)
+		for _, id := range ids {
+			if s := p.effect(id).Settled; s == nil || s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonExpired {
+				t.Errorf("effect %s is %s: %+v", id, p.effect(id).State, s)
+			}
+		}
+		if queued := d.work.ids(); len(queued) > 0 {
+			t.Errorf("%d effects are still queued", len(queued))
+		}
+	})
+}
+
 func TestFailForUnreachableService(t *testing.T) {
 	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
 		p.connect = func(Send) error { return errors.New("fetch the OAuth token: refused") }
