@@ -115,7 +115,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	if err != nil {
 		return ready, err
 	}
-	if o.Contract.Payload == operation.PayloadProtected && s.Format() >= 3 && d.cfg.ResultSealer != nil {
+	if o.Contract.Payload == operation.PayloadProtected && o.Contract.HasResult() && d.cfg.ResultSealer != nil {
 		if ready.seal, err = d.cfg.ResultSealer(ctx, e); err != nil {
 			return ready, err
 		}

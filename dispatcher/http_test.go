@@ -397,3 +397,24 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 	h.settles(h.does(rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "2")).EffectID)
 	h.said(`/notes {"account":"a","amount":100}`, `/ch_7/refunds "ch_7"`)
 }
+
+// Creating a sealer reads the protected payload a second time, so only a contract with a result does.
+func TestSealerOnlyForResults(t *testing.T) {
+	for text, want := range map[string]bool{"outcome: succeeded": false, "outcome: succeeded, result: response.text": true} {
+		b := newBench(t, strings.Replace(rehearsal.Letter().Text, "outcome: succeeded", text, 1))
+		b.does(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+		submit := rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"hush"}`, "run", "1")
+		submit.Sealing = rehearsal.Sealing(&submit.Request)
+		submit.Sealing.Stored = true
+		var called atomic.Bool
+		b.cfg.Payload = func(context.Context, *aggregate.Effect) (operation.Payload, error) { return submit.Payload, nil }
+		b.cfg.ResultSealer = func(context.Context, *aggregate.Effect) (func(events.Raw) string, error) {
+			called.Store(true)
+			return nil, nil
+		}
+		b.dispatches()
+		if got := b.settles(b.does(rehearsal.Producer.Actor(), submit).EffectID); got.Outcome != events.OutcomeSucceeded || called.Load() != want {
+			t.Errorf("%s: %+v, sealer created: %t", text, got, called.Load())
+		}
+	}
+}

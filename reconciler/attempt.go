@@ -59,7 +59,7 @@ func (r *Reconciler) load(ctx context.Context, q *inquiry) error {
 	}
 	q.input = operation.Input{Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
 		EffectID: e.FirstID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: e.SentAt().Time(), Secret: q.secrets.Value}
-	if q.contract.Payload == operation.PayloadProtected && r.cfg.ResultSealer != nil {
+	if q.contract.Payload == operation.PayloadProtected && q.contract.HasResult() && r.cfg.ResultSealer != nil {
 		if q.seal, err = r.cfg.ResultSealer(ctx, e); err != nil {
 			return aggregate.NotSent(err.Error())
 		}
