@@ -153,6 +153,9 @@ func (c *operationProbeCmd) Run(e *env) error {
 			p.line("The file has no idempotency promise, precondition or query to test. Nothing was sent.")
 		}
 	})
+	if report.IsInconclusive() {
+		e.note("warning: no promise could be tested, so this probe proves nothing")
+	}
 	if report.IsBroken() {
 		return exitRefused
 	}

@@ -68,6 +68,21 @@ func TestOperationProbe(t *testing.T) {
 	if r := probeOf(keepsKeys.URL, "--yes").want(t, 0); strings.Count(r.out, " holds ") != 3 || !inOrder(r.out, "key_retention", "cannot be told") {
 		t.Error(r.out)
 	}
+
+	unauthorized := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
+	defer unauthorized.Close()
+	probeOf(unauthorized.URL, "--yes").want(t, 0).says(t, "no promise could be tested")
+}
+
+func TestOperationProbeNeedsReferences(t *testing.T) {
+	t.Parallel()
+	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a request was sent") }))
+	defer service.Close()
+	_, file := contractDir(t, strings.ReplaceAll(contractText(t, "stripe-refund"), "https://api.stripe.com", service.URL), "STRIPE_KEY", "sk_test_1")
+	args := []string{"operation", "probe", file, "--yes", "--payload", `{"payment":"01JZ8M6B7C8D9E0F1G2H3J4K5M","amount":5}`}
+	const remedy = `--references '{"payment": {"provider_ref": "…"}}'`
+	effectd(t, args...).want(t, 1).says(t, "does not look them up", remedy)
+	effectd(t, append(args, "--references", `{"charge":{"provider_ref":"pi_7"}}`)...).want(t, 1).says(t, remedy)
 }
 
 func TestOperationCheckReadsCertificates(t *testing.T) {

@@ -3,6 +3,7 @@ package probe
 import (
 	"crypto/rand"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -25,14 +26,35 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 		return in, err
 	}
 	in.Payload = payload.WithReferences(references)
-	if err := c.CheckReferences(in.Payload); err != nil {
-		return in, fmt.Errorf(`%w; pass it with --references '{"MEMBER": {"provider_ref": "…"}}'`, err)
+	if c.CheckReferences(in.Payload) != nil {
+		// That error claims that the effect lacks the value, which is unknown without a ledger.
+		return in, fmt.Errorf("the operation reads values of another effect, and this command does not look them up in a ledger; "+
+			"pass them with --references '%s'", referencesTemplate(c))
 	}
 	if _, err := c.Bound(in.Payload); err != nil {
 		return in, err
 	}
 	in.Resource, err = c.Resource(in.Payload)
 	return in, err
+}
+
+// referencesTemplate returns a value of --references with a placeholder for each value that c reads.
+func referencesTemplate(c *operation.Contract) string {
+	var fields []string
+	for _, field := range c.ReferenceFields() {
+		var members []string
+		providerRef, result := c.ReadsReference(field)
+		if providerRef {
+			members = append(members, `"provider_ref": "…"`)
+		}
+		if result {
+			members = append(members, `"result": …`)
+		}
+		if members != nil {
+			fields = append(fields, fmt.Sprintf("%q: {%s}", field, strings.Join(members, ", ")))
+		}
+	}
+	return "{" + strings.Join(fields, ", ") + "}"
 }
 
 // WithNewKey returns in as a new effect that is sent now, with a random id and idempotency key.

@@ -44,6 +44,16 @@ func (r Report) IsBroken() bool {
 	return false
 }
 
+// IsInconclusive reports whether the file makes promises, and none of them could be tested.
+func (r Report) IsInconclusive() bool {
+	for _, p := range r.Promises {
+		if p.Verdict != CannotBeTold {
+			return false
+		}
+	}
+	return len(r.Promises) > 0
+}
+
 // MaxSends is the largest number of requests, other than queries, that [Run] sends.
 const MaxSends = 6 + concurrentSends
 
