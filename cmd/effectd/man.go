@@ -1,8 +1,10 @@
 package main
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
 
@@ -77,18 +79,32 @@ func withFlag(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
 	return append(all, flag)
 }
 
-var roff = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `"`, `\(dq`, "\n", " ")
+// roff escapes text for a manual page. groff does not read UTF-8 by default, so other characters
+// than ASCII become escape sequences.
+func roff(text string) string {
+	var escaped strings.Builder
+	for _, r := range roffSpecials.Replace(text) {
+		if r < utf8.RuneSelf {
+			escaped.WriteRune(r)
+		} else {
+			fmt.Fprintf(&escaped, `\[u%04X]`, r)
+		}
+	}
+	return escaped.String()
+}
+
+var roffSpecials = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `"`, `\(dq`, "\n", " ")
 
 func (m *manual) macro(name string, arguments ...string) {
 	m.WriteString("." + name)
 	for _, a := range arguments {
-		m.WriteString(` "` + roff.Replace(a) + `"`)
+		m.WriteString(` "` + roff(a) + `"`)
 	}
 	m.WriteString("\n")
 }
 
 // text is one paragraph, whatever it begins with.
-func (m *manual) text(s string) { m.WriteString(`\&` + roff.Replace(s) + "\n") }
+func (m *manual) text(s string) { m.WriteString(`\&` + roff(s) + "\n") }
 
 func (m *manual) item(term, text string) {
 	m.macro("TP")
