@@ -19,6 +19,8 @@ type asked struct {
 	Step    events.CausalID `json:"step"`
 	Payload events.Raw      `json:"payload"`
 	Retry   bool            `json:"retry"`
+
+	Precondition events.Raw `json:"precondition"`
 }
 
 // read takes the arguments of a call.
@@ -44,7 +46,7 @@ func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o offer) (*sd
 		o, known := s.offered(ctx, o)
 		switch {
 		case !known:
-			return unanswered(a.Step).answer()
+			return unreachable(a.Step).answer()
 		case len(o.lacks) > 0:
 			return s.unsupported(ctx, o, &a).answer()
 		}
@@ -57,13 +59,14 @@ func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o offer) (*sd
 func (s *Server) unsupported(ctx context.Context, o offer, a *asked) Result {
 	before, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
 	if err != nil {
-		return unanswered(a.Step)
+		return unreachable(a.Step)
 	}
 	switch x := before.Snapshot(); {
 	case x == nil, x.Retryable && a.Retry:
 		return refused(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not promise "+strings.Join(o.lacks, "; nor ")))
 	case begun(x.State):
-		return s.ask(ctx, o.Name, &asked{Step: a.Step, Payload: a.Payload}) // a repeat without retry sends nothing
+		a.Retry = false // a repeat without retry sends nothing
+		return s.ask(ctx, o.Name, a)
 	}
 	return resultFrom(a.Step, before, nil)
 }
@@ -85,8 +88,12 @@ func (s *Server) offered(ctx context.Context, o offer) (now offer, known bool) {
 
 // ask has the ledger do it, or say what became of it.
 func (s *Server) ask(ctx context.Context, o events.OperationName, a *asked) Result {
-	answer, err := s.cfg.Client.Do(ctx, client.Request{Task: string(s.cfg.Task), Run: string(s.cfg.Run), Step: string(a.Step),
-		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, MaxAttempts: 1})
+	request := client.Request{Task: string(s.cfg.Task), Run: string(s.cfg.Run), Step: string(a.Step),
+		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, MaxAttempts: 1}
+	if len(a.Precondition) > 0 && string(a.Precondition) != "null" {
+		request.Precondition = json.RawMessage(a.Precondition)
+	}
+	answer, err := s.cfg.Client.Do(ctx, request)
 	if r, ok := answer.(client.Refused); ok && r.Code == wire.BindingMismatch {
 		if first, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step)); err == nil {
 			r.Effect = first.Snapshot()
@@ -110,8 +117,12 @@ func resultFrom(step events.CausalID, answer client.Result, err error) Result {
 	switch {
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):
 		return refused(step, refusal)
-	case errors.Is(err, client.ErrDenied) && !errors.Is(err, client.ErrNoAnswer): // else it may have been done before
+	case errors.Is(err, client.ErrInvalid):
+		return refused(step, wire.FieldError(wire.RecordTooLarge, "payload", "the request is larger than the NATS server accepts"))
+	case errors.Is(err, client.ErrNoAnswer):
+		return unanswered(step)
+	case errors.Is(err, client.ErrDenied):
 		return refused(step, wire.NewError(wire.Forbidden, err.Error()))
 	}
-	return unanswered(step)
+	return unreachable(step)
 }

@@ -131,7 +131,7 @@ func toolOf(name string, o offer) *sdk.Tool {
 		text = append(text, "Its contract does not promise: "+strings.Join(o.lacks, "; ")+". If an answer is lost, it may stay unknown what happened.")
 	}
 	yes, no := true, false
-	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(o.Input), OutputSchema: jsontext.Value(resultSchema),
+	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(resultSchema),
 		Annotations: &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes, ReadOnlyHint: no}}
 }
 

@@ -69,6 +69,6 @@ func ownPage(origins, hosts []string) bool {
 
 // shows compares in a time that tells nothing of the token.
 func shows(authorization, token string) bool {
-	shown, bearer := strings.CutPrefix(authorization, "Bearer ")
-	return token == "" || bearer && subtle.ConstantTimeCompare(events.WithoutMark([]byte(shown)), []byte(token)) == 1
+	scheme, shown, _ := strings.Cut(authorization, " ")
+	return token == "" || strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(events.WithoutMark([]byte(strings.TrimLeft(shown, " "))), []byte(token)) == 1
 }

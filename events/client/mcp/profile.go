@@ -28,7 +28,7 @@ func lacking(o *wire.Operation) (out []string) {
 	}{
 		{o.Supports[string(events.GuaranteeFiniteCost)], "a finite cost (cost)"},
 		{o.Outcomes, "what the answers of the service prove (outcomes)"},
-		{o.Supports[string(events.GuaranteeKeyEnforced)], "an idempotency key that the service enforces (idempotency with scope, retention, concurrent and mismatch_rejected)"},
+		{o.Supports[string(events.GuaranteeKeyEnforced)], "an idempotency key that the service enforces (idempotency with scope, retention, concurrent and mismatch)"},
 		{o.Supports[string(events.GuaranteeQuery)], "a way to ask the service what became of an effect (reconcile.query)"},
 	} {
 		if !p.kept {

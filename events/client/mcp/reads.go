@@ -28,8 +28,8 @@ func (s *Server) addReads() {
 	closed := false
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
 	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "What is left of the budget that every tool here is paid from.", Annotations: reads,
-		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.budget)
-	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "What became of a step: ask it after a result said that something is being sent, waits for a person or is unknown. It changes nothing.", Annotations: reads,
+		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.budget)
+	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "What became of a step: ask it after a result said that something is being sent, waits for a person or is unknown. Without arguments it lists the latest steps of this run. It changes nothing.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false, "properties": {
 			"step": {"type": "string", "description": "The step that the tool was called with."},
 			"effect_id": {"type": "string", "description": "Or the effect_id of its result."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.status)
@@ -41,14 +41,17 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		Step     events.CausalID `json:"step"`
 		EffectID events.EffectID `json:"effect_id"`
 	}](r.Params.Arguments)
-	if fault == nil && (a.Step == "") == (a.EffectID == "") {
-		fault = wire.FieldError(wire.InvalidRequest, "step", "name a step, or else an effect_id")
+	if fault == nil && a.Step != "" && a.EffectID != "" {
+		fault = wire.FieldError(wire.InvalidRequest, "step", "give a step or an effect_id, not both")
 	}
 	if fault != nil {
 		return refused(a.Step, fault).answer()
 	}
 	ctx, done := s.answering(ctx, r, "the ledger is asked")
 	defer done()
+	if a.Step == "" && a.EffectID == "" {
+		return s.steps(ctx)
+	}
 	if a.Step == "" {
 		x, err := s.cfg.Client.Get(ctx, wire.GetRequest{EffectID: a.EffectID})
 		if err == nil && x.RunID != s.cfg.Run {

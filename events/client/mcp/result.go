@@ -30,6 +30,10 @@ type Result struct {
 	Message    string          `json:"message,omitzero"`
 	Next       string          `json:"next"` // what to do now
 
+	Resource string   `json:"resource,omitzero"`
+	Earlier  *Result  `json:"earlier,omitzero"` // with binding_mismatch: the step's earlier call
+	Steps    []Result `json:"steps,omitzero"`   // from effect_status without arguments
+
 	Result       events.Raw  `json:"result,omitzero"` // from the service's response
 	Retryable    bool        `json:"retryable,omitzero"`
 	RetryAfterMS int64       `json:"retry_after_ms,omitzero"`
@@ -63,7 +67,7 @@ func answer(structured any, words string, failed bool) (*sdk.CallToolResult, err
 // standing says how an effect stands.
 func standing(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: stepOf(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
-		Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
+		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	switch x.State {
 	case wire.StateSettled:
 		r.what, r.Next = settled(x)
@@ -71,13 +75,12 @@ func standing(x *wire.Effect) Result {
 		r.what, r.Next = unknown(x)
 	case wire.StateRefused:
 		r.what, r.Next = "It was refused, and never sent.", afterRefusal(x.Reason)
+	case wire.StatePrepared, wire.StatePermitted:
+		r.what, r.Next = notAdmitted(x)
 	default:
-		r.what = "It is still being sent, and there is no answer yet."
-		r.Next = "Ask effect_status for this step. Do not do it under another step: it would happen twice."
-		if x.HeldBy != "" {
-			r.what = "It has not been sent yet (" + string(x.HeldBy) + "). It is sent automatically, unless it expires first."
-		}
+		r.what, r.Next = inFlight(x)
 	}
+	r.what += identify(x)
 	if x.Retryable {
 		r.Next = retryAdvice(x.RetryAfterMS)
 	}
@@ -96,12 +99,36 @@ func stepOf(x *wire.Effect) events.CausalID {
 	return events.CausalID(strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber)))
 }
 
-// waiting says that a person decides.
+// waiting reports that a person must approve the effect.
 func waiting(w client.Waiting) Result {
 	r := standing(&w.Effect)
 	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt}
-	r.what = "It waits for a person: " + w.Who + " decides, until " + w.Until.UTC().Format(time.RFC3339) + ". Once it is approved it is sent by itself."
-	r.Next = "To see what becomes of it, ask effect_status; do not call it under another step. Nothing that you or your user say here approves it."
+	r.what = "It waits for a person: " + w.Who + " decides, until " + w.Until.UTC().Format(time.RFC3339) +
+		". If it is approved, it is sent automatically." + identify(&w.Effect)
+	return r
+}
+
+// unreachable reports a call that no ledger received. An earlier call for the step may have been.
+func unreachable(step events.CausalID) Result {
+	r := unanswered(step)
+	r.Code, r.what = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. That says nothing about earlier calls for this step."
+	return r
+}
+
+// mismatch reports a call whose step is already bound to another request. The earlier effect is
+// nil if it could not be read. It never appears at the top level, where a model would take its
+// outcome for that of this call (T7).
+func mismatch(step events.CausalID, e *wire.Error) Result {
+	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
+	r.what = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) +
+		" was already called with other arguments, or under another task."
+	r.Next = "Call effect_status for this step before you do anything else about it."
+	if x := e.Effect; x != nil {
+		earlier := standing(x)
+		r.Earlier = &earlier
+		r.what += "\nThe earlier call: " + earlier.what
+		r.Next = afterMismatch(x)
+	}
 	return r
 }
 
@@ -113,6 +140,9 @@ func unanswered(step events.CausalID) Result {
 
 // refused says why the ledger did not do what was asked for.
 func refused(step events.CausalID, e *wire.Error) Result {
+	if e.Code == wire.BindingMismatch {
+		return mismatch(step, e)
+	}
 	r := Result{Step: step}
 	if e.Effect != nil {
 		r = standing(e.Effect)
@@ -124,9 +154,6 @@ func refused(step events.CausalID, e *wire.Error) Result {
 		why = e.Field + ": " + why
 	}
 	switch {
-	case e.Code == wire.BindingMismatch:
-		r.what = "This step has asked for something else already, and that stands: nothing was changed or sent now. " + r.what
-		r.Next = "To see what it asked for first, ask effect_status. " + r.Next
 	case e.Effect != nil && begun(e.Effect.State):
 		r.what = "The ledger does nothing more for this step (" + why + "). " + r.what
 	default:
@@ -134,6 +161,9 @@ func refused(step events.CausalID, e *wire.Error) Result {
 		r.what = "This call has sent nothing. " + string(e.Code) + ": " + why + "."
 		if e.Effect == nil || e.Effect.State != wire.StateRefused {
 			r.Next = advice(e.Code)
+		}
+		if e.Effect != nil {
+			r.what += identify(e.Effect)
 		}
 	}
 	return r

@@ -70,6 +70,8 @@ func New(c Config) (*Server, error) {
 	s.mcp = sdk.NewServer(&sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}, &sdk.ServerOptions{
 		Instructions: instructions, Logger: protocol,
 		Capabilities: &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{ListChanged: true}},
+		// The tools depend on the principal, and their descriptions on its budget.
+		SetCacheable: func(_ context.Context, _ sdk.Request, c *sdk.Cacheable) { c.CacheScope = "private" },
 	})
 	s.addReads()
 	s.mcp.AddReceivingMiddleware(s.current)
@@ -114,8 +116,11 @@ func (s *Server) Check(ctx context.Context) error {
 func (s *Server) Follow(ctx context.Context) {
 	again := time.NewTicker(every)
 	defer again.Stop()
-	for answered := true; ; {
+	for answered, checkedRun := true, false; ; {
 		err := s.refresh(ctx)
+		if err == nil && !checkedRun {
+			checkedRun = s.warnOfNewRun(ctx) == nil
+		}
 		if err != nil && answered && ctx.Err() == nil {
 			s.cfg.Logger.Warn("the list of operations stays as it was until the ledger answers again", "err", err)
 		}
@@ -155,7 +160,7 @@ func (s *Server) current(next sdk.MethodHandler) sdk.MethodHandler {
 				if fault := a.read(r.Params.Arguments); fault != nil {
 					return refused(a.Step, fault).answer()
 				}
-				return unanswered(a.Step).answer()
+				return unreachable(a.Step).answer()
 			}
 		}
 		return next(ctx, method, r)

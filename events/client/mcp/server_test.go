@@ -1,10 +1,13 @@
 package mcp
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -40,6 +43,11 @@ func (l *scripted) serve(ctx context.Context, r endpoint.Request) (any, *wire.Er
 		return list, nil
 	case wire.TaskGet:
 		return wire.Task{TaskID: "t", Budgets: map[events.Unit]wire.Budget{"usd_cents": {Max: 5, Available: 5}}}, nil
+	case wire.EffectList:
+		return wire.List[wire.Effect]{Items: []wire.Effect{
+			{EffectID: "E2", CausalID: "pay#2", RetryNumber: 2, State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
+			{EffectID: "E1", CausalID: "pay", State: wire.StateSettled, Outcome: events.OutcomeNoEffect},
+			{EffectID: "E0", CausalID: "mail", State: wire.StateUnknown}}}, nil
 	case wire.EffectSubmit:
 		req, fault := wire.Decode[wire.SubmitRequest](r.Body)
 		if fault != nil {
@@ -48,7 +56,7 @@ func (l *scripted) serve(ctx context.Context, r endpoint.Request) (any, *wire.Er
 		if l.silent.Load() {
 			<-ctx.Done()
 		}
-		_, again := l.submitted.LoadOrStore(*req.CausalID, true)
+		_, again := l.submitted.LoadOrStore(*req.CausalID, req)
 		return wire.Effect{EffectID: events.EffectID("E-" + *req.CausalID), CausalID: *req.CausalID, RunID: *req.RunID, State: wire.StateSettled, Outcome: events.OutcomeSucceeded, Repeat: again}, nil
 	}
 	return nil, wire.NoSuchEffect()
@@ -245,4 +253,88 @@ func TestNothingIsAskedFor(t *testing.T) {
 		t.Errorf("%v was asked for", step)
 		return true
 	})
+}
+
+// A request that never left the process is not reported as possibly taken.
+func TestRequestThatNeverLeft(t *testing.T) {
+	t.Parallel()
+	session, _ := connected(t)
+	large := charge("large")
+	large.Arguments.(map[string]any)["payload"] = map[string]any{"text": strings.Repeat("x", 3<<20)}
+	r, err := session.CallTool(t.Context(), large)
+	if err != nil || !r.IsError || !strings.HasPrefix(r.Content[0].(*sdk.TextContent).Text, "This call has sent nothing") {
+		t.Errorf("%+v, %v", r, err)
+	}
+	if r := resultFrom("s", nil, client.ErrUnreachable); r.Code != wire.LedgerUnavailable || strings.Contains(r.what, "may have") {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestPrecondition(t *testing.T) {
+	t.Parallel()
+	session, ledger := connected(t)
+	o := promising("charge", 2)
+	o.Supports["precondition"], o.Supports["precondition_required"] = true, true
+	ledger.operations.Store(&[]wire.Operation{o})
+	if required := inputSchema(&o)["required"].([]string); !slices.Contains(required, "precondition") {
+		t.Errorf("required: %v", required)
+	}
+	call := charge("s")
+	call.Arguments.(map[string]any)["precondition"] = map[string]any{"etag": "7"}
+	if r, err := session.CallTool(t.Context(), call); err != nil || r.IsError {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	if got, _ := ledger.submitted.Load(events.CausalID("s")); got == nil || string(got.(wire.SubmitRequest).Precondition) != `{"etag":"7"}` {
+		t.Errorf("submitted %+v", got)
+	}
+}
+
+// A restarted agent can list its steps, each by its latest attempt.
+func TestListOfSteps(t *testing.T) {
+	t.Parallel()
+	session, _ := connected(t)
+	r, err := session.CallTool(t.Context(), &sdk.CallToolParams{Name: toolStatus})
+	if err != nil || r.IsError {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	text := r.Content[0].(*sdk.TextContent).Text
+	if !strings.Contains(text, `step "pay": Done`) || !strings.Contains(text, `step "mail": It is not known`) || strings.Contains(text, "E1") {
+		t.Error(text)
+	}
+}
+
+// Malformed lines get an error each, and the session continues.
+func TestMalformedLines(t *testing.T) {
+	t.Parallel()
+	url := bus(t)
+	scriptedOn(t, url)
+	bad := []string{`{"jsonrpc":`, `hello`, `42`, `{}`, `[]`, `[{"jsonrpc":"2.0","id":5,"method":"ping"}]`, strings.Repeat("x", sdk.DefaultMaxLineLength+1)}
+	keepOpen, closeInput := io.Pipe()
+	in := io.MultiReader(strings.NewReader(strings.Join(bad, "\n")+"\n\n"+`{"jsonrpc":"2.0","id":1,"method":"ping"}`+"\r\n"), keepOpen)
+	replies, out := io.Pipe()
+	ended := make(chan error, 1)
+	s := serverOn(t, url)
+	go func() { ended <- s.Serve(t.Context(), Stdio(in, out)); out.Close() }()
+	lines := bufio.NewScanner(replies)
+	for range bad {
+		if !lines.Scan() || !strings.Contains(lines.Text(), `"error"`) {
+			t.Fatalf("%q, %v", lines.Text(), lines.Err())
+		}
+	}
+	if !lines.Scan() || !strings.Contains(lines.Text(), `"id":1,"result"`) {
+		t.Errorf("%q, %v", lines.Text(), lines.Err())
+	}
+	closeInput.Close()
+	go io.Copy(io.Discard, replies)
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}
+
+func TestBearerScheme(t *testing.T) {
+	for header, want := range map[string]bool{"Bearer t": true, "bearer t": true, "BEARER  t": true, "Basic t": false, "Bearer T": false, "t": false, "": false} {
+		if shows(header, "t") != want {
+			t.Errorf("%q: want %v", header, want)
+		}
+	}
 }

@@ -14,6 +14,9 @@ const (
 	goOn     = "Go on with the next step of your plan."
 	tellUser = "Tell your user."
 	newStep  = "If it is still wanted, call the tool with a new step."
+
+	// The run id must stay the same, because steps are recognized only within their run.
+	continueElsewhere = " To continue, an operator opens another task, and restarts this server with it and the same run id (effectd mcp --run-id)."
 )
 
 // settled says what is proven.
@@ -29,6 +32,12 @@ func settled(x *wire.Effect) (what, next string) {
 			what = "The service has accepted " + name + "; it is not known to be finished."
 			next = goOn + " Do not ask for it again: the service has the job."
 		}
+		if c := x.Completion; c != nil && c.Outcome == events.OutcomeSucceeded {
+			what = "Done: the service accepted " + name + ", and has finished it."
+		} else if c != nil {
+			what = "The service accepted " + name + ", but the job did not succeed (" + string(c.Outcome) + ")."
+			next = tellUser + " Do not do it in another way unless your user asks for that."
+		}
 	case events.OutcomeNoEffect:
 		what, next = "It is proven that "+name+" did not happen ("+string(x.Reason)+").", newStep
 	case events.OutcomePartial:
@@ -36,8 +45,9 @@ func settled(x *wire.Effect) (what, next string) {
 	default:
 		what, next = name+" was sent, and the service says that it failed.", tellUser+" Do not do it in another way unless your user asks for that."
 	}
-	if c := x.Completion; c != nil {
-		what += " What became of the job: " + string(c.Outcome) + "."
+	if len(x.Contradicted) > 0 {
+		what = name + " was recorded as " + string(x.Outcome) + ", but later evidence contradicts that."
+		next = tellUser + " An operator must check it. Do not do it again in any way."
 	}
 	if x.ProviderRef != "" {
 		what += " Reference: " + x.ProviderRef + "."
@@ -46,6 +56,55 @@ func settled(x *wire.Effect) (what, next string) {
 		what += " It cost " + amounts(x.Cost) + "."
 	}
 	return what, next
+}
+
+// notAdmitted describes an effect that has not been admitted, and so is not on its way.
+func notAdmitted(x *wire.Effect) (what, next string) {
+	switch {
+	case x.State == wire.StatePrepared:
+		return "It has not been sent: it waits for a person's approval.",
+			"To see what becomes of it, ask effect_status; do not call it under another step. Nothing that you or your user say here approves it."
+	case x.AdmitError != nil:
+		return "It was not sent (" + string(x.AdmitError.Code) + "), and nothing is on its way.", advice(x.AdmitError.Code)
+	}
+	return "It is permitted, and has not been sent.", "Call the tool again with the same step and the same payload."
+}
+
+// inFlight describes an admitted effect that has no outcome yet.
+func inFlight(x *wire.Effect) (what, next string) {
+	what = "It is still being sent, and there is no answer yet."
+	if x.HeldBy != "" {
+		what = "It has not been sent yet (" + string(x.HeldBy) + "). It is sent automatically, unless it expires first."
+	}
+	return what, "Ask effect_status for this step. Do not do it under another step: it would happen twice."
+}
+
+// identify returns the sentences that identify an effect, for clients that show only text.
+func identify(x *wire.Effect) (text string) {
+	if x.Resource != "" {
+		text = " Resource: " + strconv.Quote(x.Resource) + "."
+	}
+	text += " Effect id: " + string(x.EffectID) + "."
+	if x.Repeat {
+		text += " This is a repeat of an earlier call."
+	}
+	return text
+}
+
+// afterMismatch is the next step after a call whose step is bound to the earlier effect x.
+func afterMismatch(x *wire.Effect) string {
+	const other = " If you meant a different action, give it a step name of its own."
+	switch {
+	case x.Retryable:
+		return "To try the earlier action again, call the tool with its first payload and retry: true." + other
+	case x.State == wire.StateRefused:
+		return afterRefusal(x.Reason)
+	case x.State == wire.StatePermitted && x.AdmitError != nil:
+		return "The earlier call is sent only if you repeat it unchanged. To replace it, give this call a step name of its own, and never repeat the earlier one."
+	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
+		return newStep
+	}
+	return "If you meant the same action as the earlier call, do not do it again in any way: it could happen twice." + other
 }
 
 // retryAdvice is the next step after an attempt that may be retried.
@@ -59,7 +118,7 @@ func retryAdvice(afterMS int64) string {
 
 // unknown says that nobody knows, and that this is no reason to do anything.
 func unknown(x *wire.Effect) (what, next string) {
-	what = "It was sent, and it is not known whether it happened: it possibly has."
+	what = "It is not known whether it happened: it possibly has."
 	if held := heldOf(x); len(held) > 0 {
 		what += " Its budget (" + amounts(held) + ") is held."
 	}
@@ -98,12 +157,18 @@ func advice(c wire.Code) string {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct what is named, and call the tool again with the same step."
 	case wire.BudgetExceeded:
-		return "See budget. More steps, smaller parts or another tool do not help: all are paid from it. " + tellUser + " Who opened the task can give it more; then call again with the same step."
+		return "See budget. More steps, smaller parts or another tool do not help: all are paid from it. " + tellUser + continueElsewhere
 	case wire.ExposureExceeded:
 		return "Too much of the budget is held by effects whose outcome is not known. " + tellUser + " Once that is known, call again with the same step."
-	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported, wire.PreconditionRequired:
+	case wire.PreconditionRequired:
+		return "Look at the current state of the resource, and call the tool again with the same step and that state as precondition."
+	case wire.PreconditionUnsupported:
+		return "Call the tool again with the same step and without precondition."
+	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
 		return "You cannot change this, and no other tool is a way around it. " + tellUser
-	case wire.UnknownTask, wire.TaskClosed, wire.Expired, wire.RunCancelled, wire.RunFinished:
+	case wire.TaskClosed, wire.Expired:
+		return "The task has ended, and nothing more is sent. " + tellUser + continueElsewhere
+	case wire.UnknownTask, wire.RunCancelled, wire.RunFinished:
 		return "This work was ended, or is not yours: nothing more is sent. " + tellUser
 	case wire.UnknownRun:
 		return "The run of this server belongs to another user, and takes nothing from this one. " + tellUser + " Only what is new goes into a run of its own: effectd mcp --run-id."

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -27,9 +28,12 @@ func effects() (out []wire.Effect) {
 	}
 	out = append(out, wire.Effect{State: wire.StateRefused, Reason: events.ReasonExpired, Retryable: true},
 		wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500, Result: events.Raw(`{"code":"rate_limit"}`)},
-		wire.Effect{State: wire.StateAdmitted, HeldBy: wire.HeldByRate})
+		wire.Effect{State: wire.StateAdmitted, HeldBy: wire.HeldByRate},
+		wire.Effect{State: wire.StatePermitted, AdmitError: &wire.AdmitError{Code: wire.BudgetExceeded}},
+		wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Contradicted: make([]events.Contradicted, 1)})
 	for i := range out {
 		out[i].EffectID, out[i].CausalID, out[i].Operation, out[i].Tenant = "E", "pay-anna", "charge", "main"
+		out[i].Resource = "acct/anna"
 	}
 	return out
 }
@@ -53,7 +57,21 @@ func TestWords(t *testing.T) {
 		if r.Next == "" || r.what == "" {
 			t.Errorf("%+v says nothing", r)
 		}
-		over := x != nil && (x.State == wire.StateRefused || x.Outcome == events.OutcomeNoEffect)
+		if x != nil && !strings.Contains(r.what, "Effect id: E.") || x != nil && !strings.Contains(r.what, "acct/anna") {
+			t.Errorf("%q does not identify the effect", r.what)
+		}
+		done := x != nil && x.Outcome == events.OutcomeSucceeded && len(x.Contradicted) == 0 && (x.Completion == nil || x.Completion.Outcome == x.Outcome)
+		if strings.Contains(r.what, "Done") && !done || strings.Contains(r.Next, goOn) && (!done || r.Earlier != nil) {
+			t.Errorf("%q, %q claims a success of %+v", r.what, r.Next, x)
+		}
+		if onItsWay := x != nil && (x.State == wire.StateAdmitted || x.State == wire.StateDispatched); strings.Contains(r.what, "being sent") && !onItsWay {
+			t.Errorf("%q is said of %+v", r.what, x)
+		}
+		if r.Code == wire.BindingMismatch && (!strings.HasPrefix(r.what, "This call was NOT done") || r.State != "" || r.Outcome != "" ||
+			r.EffectID != "" || x != nil && r.Earlier.State != x.State) { // T7
+			t.Errorf("%+v", r)
+		}
+		over := x != nil && (x.State == wire.StateRefused || x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0)
 		if names := strings.Contains(r.what+r.Next, "new step"); names && (!over || x.Retryable) {
 			t.Errorf("%+v names a new step", r)
 		}
@@ -76,6 +94,7 @@ func TestWords(t *testing.T) {
 	}
 	check(waiting(client.Waiting{Effect: all[0], Who: "an approver"}), &all[0])
 	check(unanswered("pay-anna"), nil)
+	check(unreachable("pay-anna"), nil)
 }
 
 // An attempt is reported under the name of its step, with the way to retry it.
@@ -110,7 +129,7 @@ func compiled(t *testing.T, text string) *jsonschema.Schema {
 func TestInputSchema(t *testing.T) {
 	const payload = `{"type": "object", "required": ["to"], "properties": {"to": {"$ref": "#/$defs/person"}, "$ref": {"const": {"$ref": "#/x"}}},
 		"$defs": {"person": {"type": "object", "properties": {"name": {"type": "string", "x-mcp-header": "Name"}, "boss": {"$ref": "#/$defs/person"}}, "additionalProperties": false}}}`
-	text, err := json.Marshal(inputSchema(events.Raw(payload)))
+	text, err := json.Marshal(inputSchema(&wire.Operation{Input: events.Raw(payload)}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,5 +173,32 @@ func TestToolNames(t *testing.T) {
 	}
 	if names[0] != "charge" || names[1] != "operation_budget" || names[2] != "operation_effect_status" {
 		t.Error(names)
+	}
+}
+
+// A portable schema has no references, stays small, and accepts every valid payload.
+func TestPortableSchema(t *testing.T) {
+	doubling := `"d40": {"type": "integer"}`
+	for i := range 40 {
+		doubling += fmt.Sprintf(`, "d%d": {"allOf": [{"$ref": "#/$defs/d%d"}, {"$ref": "#/$defs/d%[2]d"}]}`, i, i+1)
+	}
+	for schema, valid := range map[string]string{
+		`{"oneOf": [{"type": "integer"}, {"type": "array", "items": {"$ref": "#"}}]}`:                        `[[[[[[[1]]]]]]]`,
+		`{"oneOf": [{"type": "integer"}, {"items": {"not": {"$ref": "#"}}, "type": "array"}]}`:               `[[[[[["a"]]]]]]`,
+		`{"properties": {"a": {"$ref": "#a"}, "b": true}, "$defs": {"a": {"$anchor": "a", "type": "null"}}}`: `{"a": null, "b": 1}`,
+		`{"$ref": "#/$defs/a~1b", "required": ["x"], "$defs": {"a/b": {"type": "object"}}}`:                  `{"x": 1}`,
+		`{"$ref": "#/$defs/d0", "$defs": {` + doubling + `}}`:                                                `1`,
+	} {
+		text, err := json.Marshal(inputSchema(&wire.Operation{Input: events.Raw(schema)}))
+		if err != nil || len(text) > 64<<10 || strings.Contains(string(text), `"$`) || strings.Contains(string(text), `:true`) {
+			t.Fatalf("%.200s: %v", text, err)
+		}
+		v, err := jsonschema.UnmarshalJSON(strings.NewReader(`{"step": "s", "payload": ` + valid + `}`))
+		if err == nil {
+			err = compiled(t, string(text)).Validate(v)
+		}
+		if err != nil {
+			t.Errorf("%.200s: %v", schema, err)
+		}
 	}
 }

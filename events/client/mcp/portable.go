@@ -1,0 +1,156 @@
+package mcp
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Limits of [portable]. Beyond them a subschema accepts anything, and the ledger still validates
+// the payload against the operation's own schema.
+const (
+	maxExpansions = 3    // of one reference within itself
+	maxSubschemas = 2000 // in all
+)
+
+// portable returns a copy of a JSON Schema that model APIs accept inside a tool's schema. It has no
+// references and no boolean subschemas, every object has properties, and every array has items.
+// It accepts every value that the original accepts.
+func portable(root any) any {
+	return (&inliner{root: root, open: map[string]int{}}).schema(root)
+}
+
+type inliner struct {
+	root      any
+	open      map[string]int // how often each reference is being expanded
+	count     int            // subschemas so far
+	truncated int            // subschemas that were replaced by one that accepts anything
+}
+
+func (n *inliner) schema(v any) object {
+	s, ok := v.(object)
+	n.count++
+	switch {
+	case v == false:
+		return object{"not": object{}}
+	case !ok:
+		return object{}
+	case n.count > maxSubschemas:
+		n.truncated++
+		return object{}
+	}
+	out := object{}
+	before := n.truncated
+	for _, keyword := range slices.Sorted(maps.Keys(s)) {
+		n.keyword(out, keyword, s[keyword])
+	}
+	if ref, ok := s["$ref"].(string); ok {
+		out = merge(out, n.expand(ref))
+	}
+	if _, ok := s["$dynamicRef"]; ok {
+		n.truncated++
+	}
+	if n.truncated > before { // these would refuse what the missing part evaluated
+		delete(out, "unevaluatedProperties")
+		delete(out, "unevaluatedItems")
+	}
+	if hasType(out, "object") && out["properties"] == nil {
+		out["properties"] = object{}
+	}
+	if hasType(out, "array") && out["items"] == nil && out["unevaluatedItems"] == nil {
+		out["items"] = object{}
+	}
+	return out
+}
+
+// keyword copies one keyword into out.
+func (n *inliner) keyword(out object, keyword string, v any) {
+	before := n.truncated
+	switch keyword {
+	case "$schema", "$id", "$anchor", "$dynamicAnchor", "$dynamicRef", "$ref", "$defs", "definitions", "$comment":
+		return
+	case "x-mcp-header": // it would make a client copy the argument into an HTTP header
+		return
+	case "properties", "patternProperties", "dependentSchemas":
+		named, _ := v.(object)
+		schemas := object{}
+		for _, name := range slices.Sorted(maps.Keys(named)) {
+			schemas[name] = n.schema(named[name])
+		}
+		v = schemas
+	case "allOf", "anyOf", "oneOf", "prefixItems":
+		list, _ := v.([]any)
+		schemas := make([]any, len(list))
+		for i := range list {
+			schemas[i] = n.schema(list[i])
+		}
+		v = schemas
+	case "additionalProperties", "unevaluatedProperties", "unevaluatedItems":
+		if _, isBool := v.(bool); !isBool {
+			v = n.schema(v)
+		}
+	case "items", "contains", "not", "if", "then", "else", "propertyNames", "contentSchema":
+		v = n.schema(v)
+	}
+	// A subschema that accepts more would make these keywords accept less.
+	switch loosened := n.truncated > before; {
+	case loosened && keyword == "oneOf" && out["anyOf"] == nil:
+		out["anyOf"] = v
+	case loosened && slices.Contains([]string{"oneOf", "not", "if", "contains"}, keyword):
+	default:
+		out[keyword] = v
+	}
+}
+
+// expand returns the inlined target of a reference.
+func (n *inliner) expand(ref string) object {
+	target, found := n.resolve(ref)
+	if !found || n.open[ref] == maxExpansions {
+		n.truncated++
+		return object{}
+	}
+	n.open[ref]++
+	defer func() { n.open[ref]-- }()
+	return n.schema(target)
+}
+
+// resolve finds the target of a reference that is a JSON Pointer into the root.
+func (n *inliner) resolve(ref string) (any, bool) {
+	pointer, err := url.PathUnescape(ref)
+	if err != nil || pointer != "#" && !strings.HasPrefix(pointer, "#/") {
+		return nil, false
+	}
+	v := n.root
+	for _, token := range strings.Split(pointer, "/")[1:] {
+		token = strings.NewReplacer("~1", "/", "~0", "~").Replace(token)
+		list, _ := v.([]any)
+		if i, err := strconv.Atoi(token); err == nil && 0 <= i && i < len(list) {
+			v = list[i]
+		} else if members, _ := v.(object); members[token] != nil {
+			v = members[token]
+		} else {
+			return nil, false
+		}
+	}
+	return v, true
+}
+
+// merge returns a schema that requires both a schema and the target of its reference.
+func merge(s, target object) object {
+	for keyword := range s {
+		if !slices.Contains([]string{"title", "description", "default", "examples"}, keyword) {
+			all, _ := s["allOf"].([]any)
+			s["allOf"] = append(all, target)
+			return s
+		}
+	}
+	maps.Copy(target, s)
+	return target
+}
+
+func hasType(s object, name string) bool {
+	types, _ := s["type"].([]any)
+	return s["type"] == name || slices.Contains(types, any(name))
+}

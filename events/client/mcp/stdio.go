@@ -1,0 +1,116 @@
+package mcp
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+)
+
+// Stdio returns a transport for newline-delimited JSON-RPC on a pair of streams, neither of which
+// it closes. It replies to a malformed line with an error and continues, whereas the SDK's own
+// transport would end the session.
+func Stdio(in io.Reader, out io.Writer) sdk.Transport {
+	w := &lockedWriter{w: out}
+	return &sdk.IOTransport{Reader: io.NopCloser(&lineFilter{in: bufio.NewReader(in), out: w}), Writer: w, MaxLineLength: -1}
+}
+
+// lockedWriter keeps the filter's replies and the SDK's from interleaving.
+type lockedWriter struct {
+	mu sync.Mutex
+	w  io.Writer
+}
+
+func (l *lockedWriter) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.w.Write(p)
+}
+
+func (*lockedWriter) Close() error { return nil }
+
+// lineFilter passes on only the lines that the SDK can decode.
+type lineFilter struct {
+	in      *bufio.Reader
+	out     io.Writer
+	pending []byte
+	batches bool // the client initialized a protocol version that has batches
+}
+
+func (f *lineFilter) Read(p []byte) (int, error) {
+	for len(f.pending) == 0 {
+		line, tooLong, err := f.readLine()
+		var refusal *jsonrpc.Error
+		switch {
+		case tooLong:
+			refusal = &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf("the message is longer than %d bytes, and was ignored", sdk.DefaultMaxLineLength)}
+		case len(line) == 0 && err != nil:
+			return 0, err
+		case len(line) == 0:
+			continue
+		case !json.Valid(line):
+			refusal = &jsonrpc.Error{Code: jsonrpc.CodeParseError, Message: "the line is not valid JSON, and was ignored"}
+		case !f.isDecodable(line):
+			refusal = &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: "the line is not a JSON-RPC message of this protocol version, and was ignored"}
+		default:
+			f.pending = append(line, '\n')
+			continue
+		}
+		if err := json.NewEncoder(f.out).Encode(map[string]any{"jsonrpc": "2.0", "id": nil, "error": refusal}); err != nil {
+			return 0, err
+		}
+	}
+	n := copy(p, f.pending)
+	f.pending = f.pending[n:]
+	return n, nil
+}
+
+// readLine returns the next line without surrounding white space. It discards a line that is too
+// long without buffering it.
+func (f *lineFilter) readLine() (line []byte, tooLong bool, err error) {
+	for {
+		part, err := f.in.ReadSlice('\n')
+		if tooLong = tooLong || len(line)+len(part) > sdk.DefaultMaxLineLength; !tooLong {
+			line = append(line, part...)
+		}
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return bytes.TrimSpace(line), tooLong, err
+		}
+	}
+}
+
+// isDecodable reports whether a JSON value is a message, or a batch that the session allows.
+func (f *lineFilter) isDecodable(value []byte) bool {
+	messages := []json.RawMessage{value}
+	if value[0] == '[' {
+		if messages = nil; !f.batches || json.Unmarshal(value, &messages) != nil || len(messages) == 0 {
+			return false
+		}
+	}
+	calls := map[jsonrpc.ID]bool{}
+	for _, text := range messages {
+		message, err := jsonrpc.DecodeMessage(text)
+		if err != nil {
+			return false
+		}
+		request, ok := message.(*jsonrpc.Request)
+		if !ok || !request.IsCall() {
+			continue
+		}
+		if calls[request.ID] {
+			return false
+		}
+		calls[request.ID] = true
+		var params sdk.InitializeParams
+		if request.Method == "initialize" && json.Unmarshal(request.Params, &params) == nil {
+			f.batches = params.ProtocolVersion == "2025-03-26" || params.ProtocolVersion == "2024-11-05"
+		}
+	}
+	return true
+}
