@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -65,8 +66,9 @@ var errConnectionLost = errors.New("the connection ended before the answer")
 func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nats.Option) (*Client, error) {
 	c := &Client{tenant: t, principal: p, calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight)}
 	all := []nats.Option{nats.Name("effectd client " + string(events.ActorOf(t, p))), nats.CustomInboxPrefix(wire.Inbox(t, p)), nats.ReconnectBufSize(-1)}
+	var connected atomic.Pointer[nats.Conn]
 	if seedFile != "" {
-		key, err := signIn(seedFile)
+		key, err := signIn(seedFile, &connected)
 		if err != nil {
 			return nil, err
 		}
@@ -104,6 +106,7 @@ func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nat
 		return nil, fmt.Errorf("connect: %w: %w", ErrUnreachable, err)
 	}
 	c.link = c.conn
+	connected.Store(c.conn)
 	return c, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
@@ -41,9 +42,10 @@ func ReadKey(file string) (nkeys.KeyPair, error) {
 	return key, nil
 }
 
-// signIn has a connection sign in with the key in a file. The file is read each time: no seed stays
-// in memory.
-func signIn(file string) (nats.Option, error) {
+// signIn returns an option that authenticates with the key in a file. The file is read for each
+// connection attempt, so no seed stays in memory and a rotated key is picked up. conn must point to
+// the connection once that exists.
+func signIn(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, error) {
 	public, err := publicKeyOf(file)
 	if err != nil {
 		return nil, err
@@ -54,6 +56,11 @@ func signIn(file string) (nats.Option, error) {
 			return nil, err
 		}
 		defer key.Wipe()
+		// nats.go has no callback for the public key. It calls this function with the connection
+		// locked, after it has read the key, so this attempt fails and the next uses the new key.
+		if current, err := key.PublicKey(); err == nil && conn.Load() != nil {
+			conn.Load().Opts.Nkey = current
+		}
 		return key.Sign(nonce)
 	}), nil
 }

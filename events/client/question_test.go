@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -191,8 +193,8 @@ func TestKeyTakenAway(t *testing.T) {
 		}
 		return srv
 	}
-	first := serve(publicKey(t, mine))
-	c, err := Open(t.Context(), Config{URL: first.ClientURL(), User: "agent", KeyFile: seedFile(t, mine)})
+	first, file := serve(publicKey(t, mine)), seedFile(t, mine)
+	c, err := Open(t.Context(), Config{URL: first.ClientURL(), User: "agent", KeyFile: file})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,5 +212,12 @@ func TestKeyTakenAway(t *testing.T) {
 	q := question{client: c, verb: wire.EffectSubmit}
 	if _, err := q.interpret(nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)); err != nil || !q.served {
 		t.Errorf("served: %v, %v", q.served, err)
+	}
+	// The client reconnects once its file has the new key.
+	if err := os.Rename(seedFile(t, other), file); err != nil {
+		t.Fatal(err)
+	}
+	if !wait.Until(ctx, time.Minute, 10*time.Millisecond, c.conn.IsConnected) {
+		t.Error(c.conn.LastError())
 	}
 }
