@@ -1,10 +1,7 @@
 package main
 
 import (
-	"io"
 	"log/slog"
-
-	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
@@ -56,14 +53,8 @@ func (c *mcpCmd) Run(e *env) error {
 	if c.HTTP != "" {
 		return c.serve(e, server, who)
 	}
-	return server.Serve(e.ctx, &sdk.IOTransport{Reader: io.NopCloser(e.in), Writer: open{e.out}})
+	return server.Serve(e.ctx, mcp.Stdio(e.in, e.out))
 }
-
-// open is an output that outlives a session.
-type open struct{ io.Writer }
-
-// Close implements [io.Closer].
-func (open) Close() error { return nil }
 
 // agentsReady prints the one line that says where agents are served.
 func (e *env) agentsReady(url string) {

@@ -202,10 +202,10 @@ func TestAgent(t *testing.T) {
 	})
 	t.Run("the same step for something else", func(t *testing.T) {
 		other := a.pay(t, "pay-anna", "anna", 301)
-		if other.isError || other.Code != wire.BindingMismatch || other.State != wire.StateSettled || other.EffectID != first.EffectID {
+		if other.isError || other.Code != wire.BindingMismatch || other.Outcome != "" || other.Earlier.State != wire.StateSettled || other.Earlier.EffectID != first.EffectID {
 			t.Errorf("%+v", other)
 		}
-		other.says(t, "asked for something else already")
+		other.says(t, "This call was NOT done", string(first.EffectID))
 		if strings.Contains(other.words, "new step") {
 			t.Errorf("it suggests another way: %s", other.words)
 		}
