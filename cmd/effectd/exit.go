@@ -149,7 +149,7 @@ var advice = map[wire.Code]string{
 	wire.UnknownTask:             "an operator opens tasks and names their holders: effectd task open TASK --holder TENANT/NAME",
 	wire.UnknownOperation:        "see which there are: effectd operation list; a new file in operations/ is loaded by effectd policy apply",
 	wire.UnknownRun:              "a run is known to the producer that began it, from its first effect on: --as NAME",
-	wire.BindingMismatch:         "see what they asked for first: effectd get --run-id RUN --causal-id ID; to repeat that, give the same again",
+	wire.BindingMismatch:         "see what they asked for first: effectd get --run-id RUN --causal-id ID; to repeat a step, submit its first request again",
 	wire.PermitRequired:          "an approver decides: effectd pending, effectd approve EFFECT",
 	wire.TooLate:                 "see what becomes of it: effectd get EFFECT --wait terminal",
 	wire.IllegalTransition:       "see where it stands: effectd history EFFECT",

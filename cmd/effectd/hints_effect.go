@@ -133,7 +133,7 @@ func (e *env) adviseEffect(x *wire.Effect) {
 	if next := attemptHint(x); next != "" {
 		e.note("  → %s", next)
 	}
-	if !e.json && x.State == wire.StateSettled && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
+	if !e.json && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
 		e.note("  → an operator can read the service's response, if it was kept: effectd response %s", x.EffectID)
 	}
 }

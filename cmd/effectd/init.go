@@ -61,7 +61,7 @@ func (c *initCmd) Run(e *env) error {
 			return
 		}
 		if c.Example != noteExample {
-			p.line("Put your service's address into the operation, and what it knows you by into " + strings.Join(c.Example.secrets(made.Data), " and ") + ", readable by you alone (chmod 600); see docs/contracts.md.")
+			p.line("Check the URLs and account details in the operation, and write the credentials to " + strings.Join(c.Example.secrets(made.Data), " and ") + ", readable only by you (chmod 600); see docs/contracts.md.")
 		}
 		p.line("Start it: " + serve)
 	})

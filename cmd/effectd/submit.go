@@ -145,7 +145,11 @@ func (c *submitCmd) Run(e *env) error {
 		}
 		x, err := c.ask(ctx, e, l, r)
 		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect && attemptHint(&x) == "" && !isContradicted(&x) {
-			defer e.note("it did not happen; if it is still wanted, ask for it under another --causal-id")
+			why := "it did not happen"
+			if x.RetryNumber == events.MaxStepAttempts {
+				why = fmt.Sprintf("none of the %d attempts that a step may have has happened", events.MaxStepAttempts)
+			}
+			defer e.note("  → %s; if it is still wanted, submit it under another --causal-id", why)
 		}
 		return e.effect(&x, changed(err), true)
 	})

@@ -39,7 +39,10 @@ func settled(x *wire.Effect) (what, next string) {
 			next = tellUser + " Do not do it in another way unless your user asks for that."
 		}
 	case events.OutcomeNoEffect:
-		what, next = "It is proven that "+name+" did not happen ("+string(x.Reason)+").", newStep
+		what, next = "It is proven that "+name+" did not happen.", newStep
+		if x.Reason != "" && x.Reason != events.ReasonClassified {
+			what += " Reason: " + string(x.Reason) + "."
+		}
 	case events.OutcomePartial:
 		what, next = name+" happened in part.", tellUser+" Do not do the rest in another way: a person decides what is missing."
 	default:

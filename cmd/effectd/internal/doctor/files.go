@@ -239,7 +239,7 @@ func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name string)
 	if isCredential(h, name) {
 		return ok("secret", about+": a credential of the node's service")
 	}
-	return warning("secret", about+" is not there: its effects end as no_effect, unsendable", "write it to "+file+"; a node that has it in its environment, or as a credential of its service, needs no file")
+	return warning("secret", about+" is not there: its effects end as no_effect, unsendable", "write it to "+file+" (create the directory if necessary); a node that has it in its environment, or as a credential of its service, needs no file")
 }
 
 // isCredential reports whether the service manager has passed a secret to the directory's node.
