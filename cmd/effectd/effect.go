@@ -19,6 +19,9 @@ import (
 func effectPage(p *page, x *wire.Effect, now time.Time) {
 	p.field("effect", string(x.EffectID))
 	p.field("state", stateWords(x))
+	if x.Outcome == events.OutcomeNoEffect && x.Reason != events.ReasonClassified {
+		p.field("reason", string(x.Reason))
+	}
 	p.field("held by", heldWords(x.HeldBy, x.HeldUntil, x.HeldDetail, now))
 	if x.Operation != "" {
 		p.field("operation", string(x.Operation)+" v"+strconv.FormatInt(x.Version, 10))

@@ -25,7 +25,7 @@ func TestSubmitSaysWhatToDo(t *testing.T) {
 		return []string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal", "--timeout", longest.String(), "--data", dir, payload}
 	}
 
-	asks := invocation{}.background(t, strings.NewReader(""), open{io.Discard}, submit("large", `{"account":"alice","amount":1500}`)...)
+	asks := invocation{}.background(t, strings.NewReader(""), discardCloser{io.Discard}, submit("large", `{"account":"alice","amount":1500}`)...)
 	eventually(t, "submit prints a note", func() bool { return asks.errs.String() != "" })
 	said := asks.errs.String()
 	if !strings.Contains(said, "waits for approval") {
@@ -41,3 +41,7 @@ func TestSubmitSaysWhatToDo(t *testing.T) {
 	}
 	effectd(t, submit("small", `{"account":"alice","amount":15}`)...).want(t, 1).prints(t, "no_effect").says(t, "did not happen", "--retry --run-id r --causal-id small")
 }
+
+type discardCloser struct{ io.Writer }
+
+func (discardCloser) Close() error { return nil }
