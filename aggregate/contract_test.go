@@ -68,7 +68,7 @@ func TestContractsOfBothFormats(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if back.Digest() != w.State.Digest() || back.Operation("note", 2).Contract.Format != 1 || back.Operation("note", 3).Contract.Format != events.LogFormat {
+	if back.Digest() != w.State.Digest() || back.Operation("note", 2).Contract.Format != 1 || back.Operation("note", 3).Contract.Format != events.NewestLogFormat {
 		t.Error("the stored contracts are of another format")
 	}
 }

@@ -25,7 +25,7 @@ func (c OpenLedger) decide(t *draft) *wire.Error {
 	}
 	format := h.Format
 	if c.Upgrade || h.LedgerID == "" {
-		format = events.LogFormat
+		format = events.NewestLogFormat
 	}
 	opened := events.LedgerOpened{Format: format, LedgerID: c.LedgerID, Writer: c.Writer, Node: c.Node, Program: c.Program,
 		Limits: c.Limits, StoreFingerprint: c.Fingerprint}

@@ -300,7 +300,7 @@ func TestSecretsAreScrubbed(t *testing.T) {
 func TestUpgrade(t *testing.T) {
 	s := aggregate.New()
 	open := aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "W", Node: "n", Program: "p", Fingerprint: events.ZeroDigest}
-	if s.Decide(open, aggregate.Input{At: 1}); s.Format() != events.LogFormat {
+	if s.Decide(open, aggregate.Input{At: 1}); s.Format() != events.NewestLogFormat {
 		t.Fatalf("a new ledger begins with format %d", s.Format())
 	}
 	old := aggregate.New()
@@ -308,7 +308,7 @@ func TestUpgrade(t *testing.T) {
 	for i, c := range []struct {
 		upgrade bool
 		want    int
-	}{{false, 1}, {true, events.LogFormat}, {false, events.LogFormat}} {
+	}{{false, 1}, {true, events.NewestLogFormat}, {false, events.NewestLogFormat}} {
 		open.Upgrade = c.upgrade
 		if old.Decide(open, aggregate.Input{At: events.Instant(i + 2)}); old.Format() != c.want {
 			t.Errorf("opening %d: the log is in format %d, want %d", i, old.Format(), c.want)

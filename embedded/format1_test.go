@@ -61,7 +61,7 @@ func TestSeveralNodesStayInFormat1(t *testing.T) {
 		}
 	}
 	operator := dial(t, x.server.ClientURL(), first.dir, "operator")
-	if r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](t.Context(), operator, wire.LedgerUpgrade, wire.EmptyRequest{}); err != nil || r.Format != events.LogFormat {
+	if r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](t.Context(), operator, wire.LedgerUpgrade, wire.EmptyRequest{}); err != nil || r.Format != events.NewestLogFormat {
 		t.Fatalf("%+v %v", r, err)
 	}
 	first.reload()

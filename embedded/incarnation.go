@@ -70,7 +70,7 @@ func (n *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *wi
 	if l == nil {
 		return nil, leadership.StandbyError()
 	}
-	if l.State().Format() < events.LogFormat {
+	if l.State().Format() < events.NewestLogFormat {
 		if err := n.Open(context.WithoutCancel(ctx), l, true); err != nil {
 			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger was not upgraded: "+err.Error())
 		}

@@ -115,7 +115,7 @@ func newerThanKnown(body []byte) error {
 		return nil
 	}
 	_ = json.Unmarshal(body, &e) // as far as it has what every format has
-	if e.V > LogFormat {
+	if e.V > NewestLogFormat {
 		return fmt.Errorf("%w: an entry of format %d", ErrNewer, e.V)
 	}
 	for i, ev := range e.Events {
@@ -140,7 +140,7 @@ func openAny(body []byte) (Stored, error) {
 	if err := json.Unmarshal(body, &raw, strict); err != nil {
 		return Stored{}, corrupt(err)
 	}
-	if raw.V < 1 || raw.V > LogFormat {
+	if raw.V < 1 || raw.V > NewestLogFormat {
 		return Stored{}, fmt.Errorf("%w: unknown entry version %d", ErrCorrupt, raw.V)
 	}
 	if len(raw.Events) == 0 {

@@ -141,7 +141,7 @@ func TestOpenRefuses(t *testing.T) {
 	for name, bad := range map[string]string{
 		"unknown type":            strings.Replace(good, `"task-closed"`, `"task-reopened"`, 1),
 		"unknown event version":   strings.Replace(good, `"type":"task-closed","v":1`, `"type":"task-closed","v":2`, 1),
-		"unknown entry version":   strings.Replace(good, `"v":1,"writer"`, `"v":`+strconv.Itoa(LogFormat+1)+`,"writer"`, 1),
+		"unknown entry version":   strings.Replace(good, `"v":1,"writer"`, `"v":`+strconv.Itoa(NewestLogFormat+1)+`,"writer"`, 1),
 		"unknown entry member":    strings.Replace(good, `,"writer"`, `,"w":1,"writer"`, 1),
 		"unknown event member":    strings.Replace(good, `,"tenant"`, `,"t":1,"tenant"`, 1),
 		"unknown data member":     strings.Replace(good, `{"reason":"x"}`, `{"reason":"x","who":1}`, 1),

@@ -50,7 +50,7 @@ func (r *reader) entry(s *Stored) bool {
 func (r *reader) format(to *int) bool {
 	n, ok := r.integer()
 	*to = int(n)
-	return ok && n >= 1 && n <= LogFormat
+	return ok && n >= 1 && n <= NewestLogFormat
 }
 
 func readText[T ~string](r *reader, to *T) bool {

@@ -4,11 +4,16 @@ package events
 // say otherwise. A reader refuses others.
 const Format = 1
 
-// LogFormat is the newest format of entries that this program reads and writes. A format
+// NewestLogFormat is the newest format of entries that this program reads and writes. A format
 // says which members and events an entry may hold, and by which rules it was decided. A
 // ledger writes the one that its log is in ([LedgerOpened]), so that nodes of an earlier
 // version can go on beside later ones.
-const LogFormat = 3
+const NewestLogFormat = 3
+
+// LogFormat is the newest log format of version 0.2.0.
+//
+// Deprecated: use [NewestLogFormat].
+const LogFormat = 2
 
 // Type is the name of an event, in the past tense.
 type Type string

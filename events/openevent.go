@@ -5,7 +5,7 @@ import "fmt"
 // OpenEvent decodes the stored bytes of one event, as strictly as [Open] does those of
 // an entry.
 func OpenEvent(body []byte) (Event, error) {
-	s, err := Open(SealEncoded(Entry{V: LogFormat, Prev: ZeroDigest, Time: 1}, [][]byte{body}).Body)
+	s, err := Open(SealEncoded(Entry{V: NewestLogFormat, Prev: ZeroDigest, Time: 1}, [][]byte{body}).Body)
 	if err != nil {
 		return Event{}, err
 	}

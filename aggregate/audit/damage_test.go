@@ -218,7 +218,7 @@ func TestForeignBytesAreFound(t *testing.T) {
 		{"no JSON", audit.CorruptEntry, []byte("{")},
 		{"not canonical", audit.CorruptEntry, append([]byte(" "), entries[3].Body...)},
 		{"truncated", audit.CorruptEntry, entries[3].Body[:len(entries[3].Body)/2]},
-		{"another version", audit.UnknownVersion, events.Seal(events.Entry{V: events.LogFormat + 1, Seq: 4, Events: entries[3].Events, Time: entries[3].Time}).Body},
+		{"another version", audit.UnknownVersion, events.Seal(events.Entry{V: events.NewestLogFormat + 1, Seq: 4, Events: entries[3].Events, Time: entries[3].Time}).Body},
 	} {
 		a := audit.New()
 		for i := range entries[:3] {

@@ -17,7 +17,7 @@ import (
 // such as budgets and policy, has nothing to check here.
 func Passport(p *wire.Passport, key checkpoint.Verifier) Report {
 	a := New()
-	a.head.Ledger, a.head.Format = key.Ledger, events.LogFormat // whose rules take in the earlier ones
+	a.head.Ledger, a.head.Format = key.Ledger, events.NewestLogFormat // whose rules take in the earlier ones
 	head, ok := a.vouched(p, key)
 	if !ok {
 		return a.Report()

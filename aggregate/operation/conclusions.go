@@ -137,7 +137,7 @@ func parseExpression(n *node) *ast.AST {
 	if n == nil {
 		return nil
 	}
-	parsed, issues := environment(seeInRule, events.LogFormat).Parse(n.text)
+	parsed, issues := environment(seeInRule, events.NewestLogFormat).Parse(n.text)
 	if issues.Err() != nil {
 		return nil
 	}

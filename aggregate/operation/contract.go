@@ -188,7 +188,7 @@ func (c *Contract) MinFormat() int {
 // Compile reads a contract as a log of the newest format holds it. The error is
 // [Faults]; file is how they name the text.
 func Compile(file string, source []byte) (*Contract, error) {
-	return CompileIn(events.LogFormat, file, source)
+	return CompileIn(events.NewestLogFormat, file, source)
 }
 
 // CompileIn reads a contract as a log holds it that was in this format when the contract
@@ -218,7 +218,7 @@ func Propose(file string, source []byte) (*Contract, error) {
 	case err != nil:
 		return nil, Faults{{File: file, Line: 1, Column: 1, Message: err.Error()}}
 	}
-	return propose(events.LogFormat, file, events.SavedAnew(text))
+	return propose(events.NewestLogFormat, file, events.SavedAnew(text))
 }
 
 func propose(format int, file string, source []byte) (*Contract, error) {

@@ -47,7 +47,7 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 // CheckPrecondition reports whether a new request may carry this precondition, or none. The error
 // wraps [ErrPrecondition], or is [ErrNoPrecondition].
 func (c *Contract) CheckPrecondition(raw events.Raw) error {
-	return c.CheckPreconditionIn(events.LogFormat, raw)
+	return c.CheckPreconditionIn(events.NewestLogFormat, raw)
 }
 
 // CheckPreconditionIn is like [Contract.CheckPrecondition] for a request that a log of the given

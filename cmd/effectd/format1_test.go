@@ -37,7 +37,7 @@ func saysTheSame(t *testing.T, dir string) {
 		"effectd/01MACRQ6YRCKG007VVH39X6ZKA+eb31d175+AWlxHfEDM8I7uM76TUEF3dXE1/qoST/QXug18Q2Cl/ao").want(t, 0)
 
 	node := serve(t, ledger)
-	if s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", ledger).want(t, 0)); s.Format != events.LogFormat {
+	if s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", ledger).want(t, 0)); s.Format != events.NewestLogFormat {
 		t.Errorf("one embedded node goes over to the newest format at its start, not to %d", s.Format)
 	}
 	// The same request is the same effect, and is not sent again: nobody serves its address.
@@ -76,7 +76,7 @@ func TestFirstFormatAfterLoss(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0)
-	if s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", fresh).want(t, 0)); s.Format != events.LogFormat {
+	if s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", fresh).want(t, 0)); s.Format != events.NewestLogFormat {
 		t.Errorf("format %d", s.Format)
 	}
 	for _, x := range object[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", fresh).want(t, 0)).Items {

@@ -47,7 +47,7 @@ func checkSecondLedger(t *testing.T, dir string) {
 	do("verify", "--passport", "passport.json", "--key", keys.Former[0]).want(t, 0)
 
 	node := serve(t, filepath.Join(dir, "ledger"))
-	if s := object[wire.Status](t, do("ledger", "status", "--json").want(t, 0)); s.Format != events.LogFormat {
+	if s := object[wire.Status](t, do("ledger", "status", "--json").want(t, 0)); s.Format != events.NewestLogFormat {
 		t.Errorf("a single embedded node upgrades its log at the start, but the format is %d", s.Format)
 	}
 	var listed struct {

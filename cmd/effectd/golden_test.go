@@ -94,7 +94,7 @@ func TestTables(t *testing.T) {
 		Budgets:  map[events.Unit]wire.Budget{"usd_cents": {Max: 10000, Spent: 1200, Reserved: 700, Unknown: 700, Available: 8100}, "effects": {Max: 1000, Spent: 1, Reserved: 1, Unknown: 1, Available: 998}},
 		Exposure: events.Amounts{"usd_cents": 2000}}
 	status := &wire.Status{LedgerID: "01JNB8", Position: events.Position{Seq: 16}, Trusted: false, Reason: "entry 9: missing", Node: "node-a", Program: "effectd/0.1.0",
-		Format: events.LogFormat, PolicyRevision: 3, Limits: events.Limits{Profile: "local", EffectRecords: 10000, LiveBytes: 64 << 20, LogBytes: 1 << 30}, Usage: wire.Usage{EffectRecords: 12, LiveBytes: 40_000, LogBytes: 90_000},
+		Format: events.NewestLogFormat, PolicyRevision: 3, Limits: events.Limits{Profile: "local", EffectRecords: 10000, LiveBytes: 64 << 20, LogBytes: 1 << 30}, Usage: wire.Usage{EffectRecords: 12, LiveBytes: 40_000, LogBytes: 90_000},
 		Effects: map[wire.State]int64{wire.StateSettled: 11, wire.StateUnknown: 1}, Intake: wire.Intake{Serving: true, Waiting: 3, DenialsDropped: 2},
 		Feed:  wire.Feed{Epoch: "01E", First: 1, Last: 40, Behind: 2},
 		Heads: wire.Heads{Signing: true, Size: 41, Position: events.Position{Seq: 15}}, Time: goldenAt(0)}

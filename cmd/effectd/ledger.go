@@ -130,7 +130,7 @@ func (c *ledgerConfirmCmd) Run(e *env) error {
 
 // upgradeWords says what to do about a log in an earlier format.
 func upgradeWords(format int) string {
-	if format < events.LogFormat {
+	if format < events.NewestLogFormat {
 		return "; once every node runs this version: effectd ledger upgrade"
 	}
 	return ""

@@ -46,7 +46,7 @@ func addNewer(t *testing.T, dir string) (seq uint64) {
 		t.Fatal(err)
 	}
 	e := end.Entry
-	e.V, e.Seq, e.Prev = events.LogFormat+1, end.Seq+1, end.SHA256
+	e.V, e.Seq, e.Prev = events.NewestLogFormat+1, end.Seq+1, end.SHA256
 	e.Events = []events.Event{end.Events[0]}
 	e.Events[0].ID += "N"
 	if err := log.Append(t.Context(), events.Seal(e)); err != nil {

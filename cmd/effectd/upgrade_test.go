@@ -242,7 +242,7 @@ func rollNodes(t *testing.T, before string) {
 	if before != binary(t) {
 		do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"a","amount":1}`).want(t, 1).says(t, "unsupported", "effectd ledger upgrade")
 	}
-	if reply := object[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.LogFormat {
+	if reply := object[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.NewestLogFormat {
 		t.Errorf("upgraded to log format %d", reply.Format)
 	}
 	c.goesOn("in the new format")
