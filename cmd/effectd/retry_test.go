@@ -75,7 +75,7 @@ func TestSubmitRetry(t *testing.T) {
 	if first.says(t, "effectd get "+string(third.EffectID)); strings.Contains(first.err, "--retry") {
 		t.Errorf("the hint suggests retrying a step that succeeded: %s", first.err)
 	}
-	if key := <-keys; key != <-keys || key != <-keys {
+	if a, b, c := <-keys, <-keys, <-keys; a != b || b != c {
 		t.Error("the attempts have different idempotency keys")
 	}
 	do("verify").want(t, 0)

@@ -46,11 +46,11 @@ func (o OAuth) fetch(ctx context.Context, opts httpcall.Options) (string, time.D
 	if err != nil || token.AccessToken == "" || !httpguts.ValidHeaderFieldValue(token.AccessToken) {
 		return "", 0, endpoint.failure()
 	}
-	seconds, err := strconv.ParseFloat(fmt.Sprint(token.Extra("expires_in")), 64)
-	if err != nil || !(seconds > 0) {
-		return token.AccessToken, defaultLifetime, nil
+	lifetime := defaultLifetime
+	if seconds, err := strconv.ParseFloat(fmt.Sprint(token.Extra("expires_in")), 64); err == nil && seconds > 0 {
+		lifetime = time.Duration(min(seconds, 24*time.Hour.Seconds()) * float64(time.Second))
 	}
-	return token.AccessToken, time.Duration(min(seconds, 24*time.Hour.Seconds()) * float64(time.Second)), nil
+	return token.AccessToken, lifetime, nil
 }
 
 func (o OAuth) request(ctx context.Context) (*oauth2.Token, error) {

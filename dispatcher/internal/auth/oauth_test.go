@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/oauth2/jws"
+	"golang.org/x/oauth2/jws" //nolint:staticcheck // the module's only way to verify the assertion
 
 	"github.com/effectd/effectd/dispatcher/httpcall"
 )
