@@ -123,12 +123,14 @@ func TestStartDuringTakeOver(t *testing.T) {
 			inCluster(t, 1, func(c *cluster) {
 				late, start := c.newProcess("c")
 				late.link.latency = time.Microsecond // it probes before the append is acknowledged
+				started := make(chan struct{})
 				c.onTakeOver = func() {
 					if c.leader[0] == 'b' || name == "at a start" && c.takeOvers == 1 {
-						go start()
+						go func() { start(); close(started) }()
 					}
 				}
 				leader := takeOver(c)
+				<-started
 				time.Sleep(settleTime)
 				if c.checkSettled() != leader {
 					c.t.Error("the node that started last leads")
