@@ -27,11 +27,11 @@ func owners(t *testing.T, s *service) (x *external, first, second *rig) {
 	return x, first, second
 }
 
-// succeeds makes next the leader and stops the previous leader.
+// succeeds stops the leader, and waits until next has taken over.
 func (x *external) succeeds(t *testing.T, gone, next *rig) {
 	t.Helper()
-	x.promote(next)
 	gone.stop()
+	eventually(t, "the other node takes over", next.node.Writes)
 	heard(t, x.connect().Conn(), next.home().LedgerID()) // a node that starts before that takes the lead
 }
 

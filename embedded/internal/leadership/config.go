@@ -162,13 +162,17 @@ type Timers struct {
 	PollInterval time.Duration
 }
 
-const defaultLeaderTimeout = 2 * time.Second
+const (
+	defaultLeaderTimeout = 2 * time.Second
+	// maxHandOverTimeout keeps a stop within a service manager's limit if the successor has crashed.
+	maxHandOverTimeout = 30 * time.Second
+)
 
 func (t Timers) withDefaults() Timers {
 	t.LeaderTimeout = cmp.Or(t.LeaderTimeout, defaultLeaderTimeout)
 	t.ProbeTimeout = cmp.Or(t.ProbeTimeout, t.scale(time.Second))
-	t.HandOverTimeout = cmp.Or(t.HandOverTimeout, t.scale(3*time.Second))
-	t.DrainTimeout = cmp.Or(t.DrainTimeout, t.scale(time.Second))
+	t.HandOverTimeout = cmp.Or(t.HandOverTimeout, min(t.scale(3*time.Second), maxHandOverTimeout))
+	t.DrainTimeout = cmp.Or(t.DrainTimeout, min(t.scale(time.Second), maxHandOverTimeout))
 	t.AnswerTimeout = cmp.Or(t.AnswerTimeout, t.scale(wire.DefaultWait-time.Second))
 	t.ProbeInterval = cmp.Or(t.ProbeInterval, 300*time.Millisecond)
 	t.PollInterval = cmp.Or(t.PollInterval, 100*time.Millisecond)

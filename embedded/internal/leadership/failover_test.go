@@ -192,6 +192,21 @@ func TestHandOverToStoppedNode(t *testing.T) {
 	})
 }
 
+// A leader that stops just after a standby has started is replaced without waiting for the timeout,
+// even if it has not received a heartbeat of that standby.
+func TestStopAfterStandbyStarts(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		c.timers = Timers{LeaderTimeout: time.Minute}
+		leader := c.startAll("a")[0]
+		standby := c.start("b")
+		c.stop(leader)
+		time.Sleep(3 * time.Second)
+		if !standby.authority.HasWriter() {
+			c.t.Error("the standby does not lead")
+		}
+	})
+}
+
 // L3: a standby that was cut off does not depose the leader when it reconnects, whenever that is.
 func TestPartitionedStandby(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {

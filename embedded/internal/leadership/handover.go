@@ -16,7 +16,7 @@ import (
 func (m *Member) HandOver(ctx context.Context) {
 	for _, successor := range m.roster.Successors() {
 		if m.handOverTo(ctx, successor) {
-			waitUntil(context.WithoutCancel(ctx), m.cfg.Timers.HandOverTimeout, func() bool { return !m.ledger.HasWriter() })
+			waitUntil(ctx, m.cfg.Timers.HandOverTimeout, func() bool { return !m.ledger.HasWriter() })
 			return
 		}
 	}
@@ -25,14 +25,18 @@ func (m *Member) HandOver(ctx context.Context) {
 // handOverTo asks a standby to take over, and reports whether it did. New commands are left to the
 // standby from now on. If it does not take over, this node serves them after all.
 func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
-	m.handingOver <- struct{}{}
+	select {
+	case m.handingOver <- struct{}{}:
+	case <-ctx.Done():
+		return false
+	}
 	defer func() { <-m.handingOver }()
 	writer := m.ledger.Writer()
 	if writer == nil || !m.ledger.IsLeader() {
 		return false
 	}
 	request := wire.HandOver{From: m.cfg.Self.Incarnation, To: to, Taken: m.roster.Cede(to)}
-	waitUntil(context.WithoutCancel(ctx), m.cfg.Timers.DrainTimeout, func() bool { return writer.Asking() == 0 })
+	waitUntil(ctx, m.cfg.Timers.DrainTimeout, func() bool { return writer.Asking() == 0 })
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.HandOverTimeout)
 	defer cancel()
 	go func() { // the standby may be stopping too

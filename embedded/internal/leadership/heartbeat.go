@@ -51,6 +51,9 @@ func (m *Member) Heartbeats(ctx context.Context) {
 func (m *Member) Join() {
 	m.roster.Join()
 	m.joined.Store(true)
+	if m.isShared() {
+		_ = m.roster.Tell(m.sendHeartbeat) // so that the leader can hand over to this node at once
+	}
 }
 
 // Leave leaves new requests to the other nodes, and briefly waits for the requests in flight.

@@ -22,6 +22,10 @@ const (
 	phaseHeader   = "Effectd-Phase"
 	phaseStarting = "starting"
 	phaseServing  = "serving"
+
+	// probeBody marks a probe whose sender reads the header. Earlier versions send an empty probe,
+	// and would leave commands to a leader that replies before it receives requests.
+	probeBody = "{}"
 )
 
 // probeReply is the reply of a leader to a probe.
@@ -39,7 +43,7 @@ func (r probeReply) isTwinOf(self Identity) bool {
 func probe(ctx context.Context, peers Peers, id events.LedgerID, timers Timers, attempts int) (probeReply, bool) {
 	for range attempts {
 		attempt, cancel := context.WithTimeout(ctx, timers.ProbeTimeout)
-		msg, err := peers.RequestWithContext(attempt, wire.NodeSubject(id, wire.NodeAlive), nil)
+		msg, err := peers.RequestWithContext(attempt, wire.NodeSubject(id, wire.NodeAlive), []byte(probeBody))
 		cancel()
 		if errors.Is(err, nats.ErrNoResponders) {
 			break
@@ -99,7 +103,7 @@ func (m *Member) answerProbes() error {
 		if m.joined.Load() {
 			phase = phaseServing
 		}
-		if hasInbox(request) && m.isTrusted() {
+		if hasInbox(request) && m.isTrusted() && (phase == phaseServing || len(request.Data) > 0) {
 			// A standby that misses the reply probes again.
 			_ = m.cfg.Peers.PublishMsg(&nats.Msg{Subject: request.Reply, Header: nats.Header{phaseHeader: {phase}}, Data: body})
 		}

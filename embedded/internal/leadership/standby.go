@@ -43,7 +43,7 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 		replied := m.probeLeader(ctx, 1)
 		if current := later(leader, m.leader()); replied || current != leader {
 			leader, heard, missed = current, clock.Now(), 0
-		} else if missed++; conclusive && clock.Now().Sub(heard) > patience {
+		} else if missed++; conclusive && (clock.Now().Sub(heard) > patience || m.roster.HasLeft(leader.Incarnation)) {
 			return takeOver{silent: &leader}, ctx.Err() == nil
 		}
 	}
