@@ -118,7 +118,7 @@ func (n *Node) lacks() (all []string) {
 func (n *Node) view() monitor.View {
 	at, clock := n.ledger.Now()
 	v := monitor.View{State: n.store.projection.State(), Now: at, Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
-		Held: n.capacity.held(), Unread: n.store.projection.Fault(), Limits: n.capacity.limits()}
+		Held: n.capacity.held(), Unread: n.store.projection.Fault(), Limits: n.capacity.limits(), Problems: n.monitor.Current()}
 	if v.Distrusted == "" { // else nobody asks the log
 		v.LogSilent = n.store.health.silence()
 		v.Dispatching = clock && v.Held == "" && n.sending.effects.Active()

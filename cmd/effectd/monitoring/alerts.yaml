@@ -48,6 +48,18 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.limit }} is used up: what needs it is refused."
+      - alert: EffectdTrouble
+        expr: effectd_problem{level="trouble"} == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "The check {{ $labels.check }} fails on {{ $labels.instance }}: effectd ledger status reports the cause."
+      - alert: EffectdWarning
+        expr: effectd_problem{level="warning"} == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The check {{ $labels.check }} warns on {{ $labels.instance }}: effectd ledger status reports the cause."
       - alert: EffectdNearLimit
         expr: effectd_limit_ratio >= 0.8 and effectd_limit_ratio < 1
         for: 5m

@@ -69,6 +69,9 @@ func (v *View) ofNode() (all []Finding) {
 	if v.Unread != nil {
 		all = append(all, Finding{Says: "answers come from memory alone, and histories are not served: " + v.Unread.Error()})
 	}
+	for _, p := range v.Problems {
+		all = append(all, p.finding())
+	}
 	if v.feedLate() {
 		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Apart: true, Says: "the feed is behind: " + v.FeedReason()})
 	}

@@ -149,6 +149,16 @@ func conditions() []condition {
 				limit(100, 0)(v, true)
 			}
 		}},
+		{alert: "EffectdTrouble", stands: func(v *monitor.View, wrong bool) {
+			if wrong {
+				v.Problems = []monitor.Problem{{Check: "append", Says: "why"}}
+			}
+		}},
+		{alert: "EffectdWarning", stands: func(v *monitor.View, wrong bool) {
+			if wrong {
+				v.Problems = []monitor.Problem{{Check: "heads", Says: "why", Warning: true}}
+			}
+		}},
 		{alert: "EffectdNearLimit", stands: limit(80, 79)},
 		{alert: "EffectdFeedBehind", stands: func(v *monitor.View, wrong bool) {
 			v.Feed, v.FeedLate = wire.Feed{Behind: 5}, either(wrong, 61*time.Second, time.Minute)

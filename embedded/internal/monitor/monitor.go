@@ -15,6 +15,8 @@ import (
 
 // Monitor counts since the start of its node. It is safe for concurrent use.
 type Monitor struct {
+	Problems
+
 	registry  *prometheus.Registry
 	settled   *prometheus.CounterVec
 	unknown   *prometheus.CounterVec

@@ -28,6 +28,7 @@ type View struct {
 	Feed         wire.Feed
 	FeedLate     time.Duration // for how long the feed has lacked an event
 	Limits       []Limit
+	Problems     []Problem
 	Backup       error         // why it cannot be written
 	BackupLate   time.Duration // since when
 	Certificate  time.Time     // when the node's own ends; zero if it has none
@@ -84,8 +85,9 @@ var (
 	descBackup      = desc("backup_failing_seconds", "How long the backup of this node could not be written; 0 if it is up to date, or none is kept.")
 	descFailing     = desc("failing_sends", "Sends in a row that the service has not answered as its contract expects.", "operation")
 	descCertificate = desc("certificate_expiry_seconds", "Until the certificate of this node ends; absent without one.")
+	descProblem     = desc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
 	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descLimit, descLog, descSilent, descTrusted,
-		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descCertificate}
+		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descCertificate, descProblem}
 )
 
 // Describe implements [prometheus.Collector].
@@ -118,6 +120,9 @@ func (s standing) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, l := range v.Limits {
 		gauge(descLimit, l.Ratio(), l.Name)
+	}
+	for _, p := range v.Problems {
+		gauge(descProblem, 1, p.Check, p.level())
 	}
 	for d, yes := range map[*prometheus.Desc]bool{descTrusted: v.Distrusted == "", descClock: v.ClockTrusted, descDispatching: v.Dispatching, descHeld: v.Held != "", descLeader: v.Leads, descReady: v.Ready()} {
 		gauge(d, map[bool]float64{true: 1}[yes])

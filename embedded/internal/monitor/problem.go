@@ -1,0 +1,86 @@
+package monitor
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A Problem is a failure that one part of the node has observed in its own work. It becomes a
+// [Finding], the metric effectd_problem, and the alert EffectdTrouble or EffectdWarning.
+type Problem struct {
+	// Check identifies the work that fails, such as "append". It is a metric label, so it must come
+	// from a fixed set (O2).
+	Check string
+	// Says gives the cause and the next step.
+	Says string
+	// Warning is true if nothing has stopped yet. A warning changes no exit code.
+	Warning bool
+	// Unready is true if this node cannot do its part.
+	Unready bool
+	// After is how long the check must have failed before the problem is reported.
+	After time.Duration
+}
+
+// Problems contains the current problem of each check. The zero value is ready for use, and is
+// safe for concurrent use.
+type Problems struct {
+	mu     sync.Mutex
+	raised map[string]raised
+}
+
+type raised struct {
+	Problem
+	since time.Time
+}
+
+// Raise records that a check fails, until [Problems.Clear] is called for it. It replaces the
+// check's earlier problem.
+func (p *Problems) Raise(problem Problem) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r, ok := p.raised[problem.Check]
+	if !ok {
+		r.since = time.Now()
+	}
+	if p.raised == nil {
+		p.raised = map[string]raised{}
+	}
+	r.Problem = problem
+	p.raised[problem.Check] = r
+}
+
+// Clear records that a check passes.
+func (p *Problems) Clear(check string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.raised, check)
+}
+
+// Current returns the problems that have lasted long enough to be reported, sorted by check.
+func (p *Problems) Current() (all []Problem) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.raised {
+		if time.Since(r.since) >= r.After {
+			all = append(all, r.Problem)
+		}
+	}
+	slices.SortFunc(all, func(a, b Problem) int { return cmp.Compare(a.Check, b.Check) })
+	return all
+}
+
+func (p Problem) finding() Finding {
+	if p.Warning {
+		return Finding{Alert: "EffectdWarning", Warning: true, Says: p.Says}
+	}
+	return Finding{Alert: "EffectdTrouble", Unready: p.Unready, Says: p.Says}
+}
+
+func (p Problem) level() string {
+	if p.Warning {
+		return "warning"
+	}
+	return "trouble"
+}
