@@ -1,11 +1,15 @@
 package projector
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"log/slog"
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -39,6 +43,22 @@ func (f *fault) set(err error) {
 		f.first = fmt.Errorf("the store of the projection failed: %w", err)
 		f.log.Error("a derived store failed, and is not written any more", "error", err)
 	}
+}
+
+// readFailed records that a read failed. Unless the process merely lacked resources, the store counts
+// as damaged and is rebuilt, because Pebble does not report a truncated or missing file as corruption.
+func (f *fault) readFailed(err error) {
+	if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) && !pebble.IsCorruptionError(err) {
+		err = fmt.Errorf("%w: %w", pebble.ErrCorruption, err)
+	}
+	f.set(err)
+}
+
+// isStoreError reports whether err comes from the store's files, and not from the code that used it.
+func isStoreError(err error) bool {
+	var errno syscall.Errno
+	return pebble.IsCorruptionError(err) || errors.As(err, &errno) ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, fs.ErrNotExist)
 }
 
 // end leaves the store as it is: it cannot even be closed.

@@ -164,8 +164,8 @@ func (p *Projection) read(f func(*pebble.DB) error) error {
 		return err
 	}
 	err := f(p.db)
-	if pebble.IsCorruptionError(err) {
-		p.fault.set(err)
+	if isStoreError(err) {
+		p.fault.readFailed(err)
 	}
 	return err
 }

@@ -41,8 +41,8 @@ func (r *Rows) Use(work func(*pebble.DB) error) error {
 		return err
 	}
 	err := r.fault.guard(func() error { return work(r.db) })
-	if pebble.IsCorruptionError(err) {
-		r.fault.set(err)
+	if isStoreError(err) {
+		r.fault.readFailed(err)
 	}
 	return err
 }

@@ -98,8 +98,8 @@ func (r *frozen) read(f func(pebble.Reader) error) error {
 		return ErrClosed
 	}
 	err := f(r.rows)
-	if pebble.IsCorruptionError(err) {
-		r.fault.set(err)
+	if err != nil {
+		r.fault.readFailed(err)
 	}
 	return err
 }
@@ -134,9 +134,27 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 			v.absent.Store(&k)
 			return nil
 		}
+		if err == nil && k.Kind == aggregate.KindName {
+			err = checkNamed(rows, k.ID, string(value))
+		}
 		return err
 	})
 	return value, v.missed(err)
+}
+
+// checkNamed fails if a name leads to neither an effect nor the remains of a collected one. The state
+// would treat such a name as unused, and would send the effect again.
+func checkNamed(rows pebble.Reader, name, effect string) error {
+	for _, k := range []aggregate.Key{{Kind: aggregate.KindEffect, ID: effect}, {Kind: aggregate.KindCausal, ID: name}} {
+		_, closer, err := rows.Get(recordKey(k))
+		if err == nil {
+			return closer.Close()
+		}
+		if !errors.Is(err, pebble.ErrNotFound) {
+			return err
+		}
+	}
+	return fmt.Errorf("the record of effect %s is missing", effect)
 }
 
 // Rows implements [aggregate.Snapshot].
