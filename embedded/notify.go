@@ -22,5 +22,5 @@ func (n *Node) newNotifier() *notify.Notifier {
 				return ""
 			}
 			return at + path
-		}, Logger: n.logger})
+		}, Problems: &n.monitor.Problems, Logger: n.logger})
 }

@@ -9,4 +9,6 @@
 //	    acknowledged, and a condition remembered, only once the receiver has taken it.
 //	N2  A condition that lasts is told again after a day, not before.
 //	N3  No message has a payload, a resource or a secret, or anything that approves by itself.
+//	N4  After a failed post, no message is posted until the backoff or Retry-After has passed.
+//	N5  A burst of effects leads to a few separate messages, and then to summaries.
 package notify

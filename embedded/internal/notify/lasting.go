@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -13,13 +14,15 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/wait"
 )
 
 const (
 	toldAgain = 24 * time.Hour // while a condition lasts (N2)
-	nearly    = 9              // tenths of a budget
+	// onFailing is the kind of a notice about an outage. Receivers of unknown effects get it.
+	onFailing = "failing"
 )
 
 // told remembers when conditions were told.
@@ -59,19 +62,22 @@ func (n *Notifier) Conditions(ctx context.Context) {
 			if time.Since(was[key]) < toldAgain {
 				continue
 			}
-			if err := n.to.post(ctx, notice); err != nil {
-				n.Logger.Warn("nobody was told; it is tried again", "on", notice.On, "error", err)
+			if n.post(ctx, notice) != nil {
 				continue
 			}
 			was[key], changed = time.Now(), true
 		}
 		if changed {
+			maps.DeleteFunc(was, func(_ string, at time.Time) bool { return time.Since(at) >= toldAgain })
 			if err := was.write(n.File); err != nil {
 				n.Logger.Warn("after a restart this is told again", "error", err)
 			}
 		}
 	}
 }
+
+// isNearlySpent reports whether at most a tenth of a budget is left.
+func isNearlySpent(used, budget int64) bool { return budget-used <= budget/10 }
 
 // lasting are the conditions as they are now, each with a name of its own.
 func (n *Notifier) lasting() map[string]*Notice {
@@ -80,12 +86,20 @@ func (n *Notifier) lasting() map[string]*Notice {
 		all[home.NotifyDistrust] = &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Text: "Nothing is written or sent: " + why, Link: n.Link("/"), At: n.Now()}
 		return all
 	}
+	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
+		for _, f := range monitor.Failing(n.State(), n.Now()) { // the detail may contain a resource (N3)
+			all[fmt.Sprint(onFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: onFailing, Title: "An operation is failing",
+				Operation: f.Operation, At: n.Now(), Link: n.Link("/"),
+				Text: fmt.Sprintf("The last %d sends of %s have failed, since %s. effectd ledger status reports the cause.",
+					f.Sends, f.Operation, f.Since.Time().Format("2006-01-02 15:04 UTC"))}
+		}
+	}
 	if !n.Leads() || !slices.Contains(n.On, home.NotifyBudget) {
 		return all
 	}
 	n.State().EachOpenTask(n.Now(), func(t *aggregate.Task) bool {
 		for unit, a := range t.Accounts {
-			if t.Parent != "" || a.Max == 0 || a.Reserved+a.Spent < a.Max/10*nearly+a.Max%10*nearly/10 {
+			if t.Parent != "" || a.Max == 0 || !isNearlySpent(a.Reserved+a.Spent, a.Max) {
 				continue
 			}
 			task := string(t.Tenant) + "/" + string(t.ID)

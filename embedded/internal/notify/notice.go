@@ -1,15 +1,9 @@
 package notify
 
 import (
-	"bytes"
-	"context"
-	"errors"
-	"fmt"
 	"mime"
 	"net/http"
-	"net/url"
 	"strings"
-	"time"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -23,6 +17,8 @@ type Notice struct {
 	Link      string               `json:"link,omitzero"`
 	EffectID  events.EffectID      `json:"effect_id,omitzero"`
 	Operation events.OperationName `json:"operation,omitzero"`
+	Count     int                  `json:"count,omitzero"` // of the effects in a summary
+	EffectIDs []events.EffectID    `json:"effect_ids,omitempty"`
 	At        events.Instant       `json:"at"`
 }
 
@@ -63,41 +59,4 @@ func short(text string) string {
 		return text
 	}
 	return strings.ToValidUTF8(text[:mostText], "") + "…"
-}
-
-// receiver takes messages.
-type receiver struct {
-	url, format string
-	client      *http.Client
-}
-
-const longestPost = 10 * time.Second
-
-func newReceiver(to, format string) *receiver {
-	return &receiver{url: to, format: format, client: &http.Client{Timeout: longestPost,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
-}
-
-// post hands a message over. The address may have a secret in it, so an error names the host
-// alone.
-func (r *receiver) post(ctx context.Context, n *Notice) error {
-	body, headers := n.body(r.format)
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url, bytes.NewReader(body))
-	if err != nil {
-		return errors.New("the address of notify is none")
-	}
-	request.Header = headers
-	answer, err := r.client.Do(request)
-	var fault *url.Error
-	if errors.As(err, &fault) {
-		return fmt.Errorf("%s does not take messages: %w", request.URL.Host, fault.Err)
-	}
-	if err != nil {
-		return err
-	}
-	_ = answer.Body.Close()
-	if answer.StatusCode/100 != 2 {
-		return fmt.Errorf("%s does not take messages: it answers %s", request.URL.Host, answer.Status)
-	}
-	return nil
 }

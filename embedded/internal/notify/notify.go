@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -31,6 +32,7 @@ type Config struct {
 	Distrusted func() string // why the ledger is not trusted; empty if it is
 	Leads      func() bool
 	Link       func(path string) string // to a page of the console; empty if there is none
+	Problems   *monitor.Problems
 	Logger     *slog.Logger
 }
 
@@ -49,12 +51,25 @@ const consumer = "notify"
 // kindOf says by which event of the feed people learn of a kind.
 var kindOf = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused}
 
+// The checks under which failures are reported.
+const (
+	checkReceiver = "notify"
+	checkFeed     = "notify_feed"
+)
+
+// errAckPendingLimit is the server's error for a consumer that exceeds its max_ack_pending.
+const errAckPendingLimit jetstream.ErrorCode = 10121
+
 const (
 	together   = 256
 	answerWait = 30 * time.Second // until a message comes again that nobody answered for
 	firstTry   = time.Second      // again after a receiver has failed
-	lastTries  = 5 * time.Minute
-	look       = 5 * time.Second // for the next messages
+	look       = 5 * time.Second  // between checks of the conditions
+	fetchWait  = time.Second      // for the next events, before bursts are checked
+	// maxAckPending bounds the effects that wait for min_age or for the receiver.
+	maxAckPending = 1 << 16
+	// feedGrace is how long the feed may be unavailable, as it is in a new ledger or during a failover.
+	feedGrace = 10 * time.Second
 )
 
 // Effects tells of effects as the feed has them, until ctx ends. One node does that: who leads.
@@ -69,64 +84,95 @@ func (n *Notifier) Effects(ctx context.Context) {
 		return
 	}
 	slices.Sort(subjects)
+	defer func() { // the next leader posts what is left
+		n.to.forget()
+		n.Problems.Clear(checkReceiver)
+		n.Problems.Clear(checkFeed)
+	}()
+	out := &outbox{about: n.aboutDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
 	for ctx.Err() == nil {
-		if err := n.follow(ctx, subjects); err != nil && ctx.Err() == nil {
-			n.Logger.Debug("the feed cannot be followed for messages at present", "error", err)
-			wait.For(ctx, firstTry) // a new ledger has none yet
+		if err := n.follow(ctx, subjects, out); err != nil && ctx.Err() == nil {
+			n.Logger.Debug("cannot read the feed for notifications", "error", err)
+			n.Problems.Raise(monitor.Problem{Check: checkFeed, After: feedGrace,
+				Says: "no notifications are sent, because the feed cannot be read: " + err.Error()})
+			wait.For(ctx, firstTry)
 		}
 	}
 }
 
-// follow tells what comes next. What came before there was anybody to tell is not told.
-func (n *Notifier) follow(ctx context.Context, subjects []string) error {
-	c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, jetstream.ConsumerConfig{Durable: consumer, FilterSubjects: subjects,
-		DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy, AckWait: answerWait, MaxDeliver: -1, MaxAckPending: 1 << 16})
+// openConsumer creates or updates the consumer, within the max_ack_pending that the server allows. A
+// new consumer skips earlier events.
+func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
+	for limit := maxAckPending; ; limit /= 2 {
+		c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, jetstream.ConsumerConfig{Durable: consumer, FilterSubjects: subjects,
+			DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy, AckWait: answerWait, MaxDeliver: -1, MaxAckPending: limit})
+		var refused *jetstream.APIError
+		if limit == 1 || !errors.As(err, &refused) || refused.ErrorCode != errAckPendingLimit {
+			return c, err
+		}
+	}
+}
+
+// follow passes the feed's events to out, until ctx is canceled or the feed fails.
+func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) error {
+	defer out.release()
+	c, err := n.openConsumer(ctx, subjects)
 	if err != nil {
 		return err
 	}
 	for ctx.Err() == nil {
-		batch, err := c.Fetch(together, jetstream.FetchMaxWait(look))
+		if pause := n.to.backoff(); pause > 0 {
+			out.release()
+			wait.For(ctx, pause)
+			continue
+		}
+		batch, err := c.Fetch(together, jetstream.FetchMaxWait(fetchWait))
 		if err != nil {
 			return err
 		}
-		var fault error
-		late := time.Now().Add(answerWait / 2) // so that what is told in time is not told twice
+		var failed error
+		late := time.Now().Add(answerWait / 2) // later, the server could redeliver a message during its post
 		for m := range batch.Messages() {
-			if fault != nil || ctx.Err() != nil || time.Now().After(late) { // whoever goes on need not wait for it
+			if failed != nil || ctx.Err() != nil || time.Now().After(late) {
 				_ = m.NakWithDelay(firstTry) // without a delay, this same fetch receives it again
 				continue
 			}
-			fault = n.effect(ctx, m)
+			p := pending{m, 1}
+			if meta, err := m.Metadata(); err == nil {
+				p.attempt = meta.NumDelivered
+			}
+			failed = out.add(ctx, p)
 		}
-		if err := errors.Join(fault, batch.Error()); err != nil {
+		if err := errors.Join(failed, batch.Error(), out.flush(ctx)); err != nil {
 			return err
 		}
+		n.Problems.Clear(checkFeed)
 	}
 	return nil
 }
 
-// effect tells of one event, or has it come again later (N1).
-func (n *Notifier) effect(ctx context.Context, m jetstream.Msg) error {
-	ev, err := events.OpenEvent(m.Data())
+// post delivers a notice, and reports a receiver that keeps failing.
+func (n *Notifier) post(ctx context.Context, notice *Notice) error {
+	err := n.to.post(ctx, notice)
+	if err != nil && !errors.Is(err, errBackoff) {
+		n.Logger.Warn("cannot deliver a notification; retrying later", "on", notice.On, "error", err)
+	}
+	if cause := n.to.failure(); cause != nil {
+		n.Problems.Raise(monitor.Problem{Check: checkReceiver,
+			Says: "notifications are not delivered: " + cause.Error() + "; repair the receiver, or correct notify.url in effectd.yaml and restart the node"})
+	} else {
+		n.Problems.Clear(checkReceiver)
+	}
+	return err
+}
+
+func (n *Notifier) aboutDelivery(d delivery) (*Notice, time.Duration) {
+	ev, err := events.OpenEvent(d.Data())
 	if err != nil {
-		n.Logger.Debug("nobody is told of an event of a later version", "error", err)
-		return m.Ack()
+		n.Logger.Debug("skipping the notification for an event of a later version", "error", err)
+		return nil, 0
 	}
-	notice, after := n.about(&ev)
-	if after > 0 {
-		return m.NakWithDelay(after)
-	}
-	if notice != nil {
-		if err := n.to.post(ctx, notice); err != nil {
-			n.Logger.Warn("nobody was told; it is tried again", "on", notice.On, "error", err)
-			tries := uint64(1)
-			if meta, err := m.Metadata(); err == nil {
-				tries = meta.NumDelivered
-			}
-			return m.NakWithDelay(min(lastTries, firstTry<<min(tries-1, 10)))
-		}
-	}
-	return m.Ack()
+	return n.about(&ev)
 }
 
 // about is what people are to be told of an event, if anything any more; or how long it is to

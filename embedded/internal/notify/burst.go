@@ -1,0 +1,179 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// Each kind gets maxSingles separate messages in singlesWindow. Further effects form a burst, which
+// is summarized after a pause of burstPause, or after burstAge or maxBurst effects (N5).
+const (
+	maxSingles    = 5
+	singlesWindow = time.Minute
+	burstPause    = 3 * time.Second
+	burstAge      = 15 * time.Second
+	maxBurst      = 1000
+	// maxNamed is how many operations the text of a summary lists.
+	maxNamed = 10
+)
+
+// A delivery is one message from the feed.
+type delivery interface {
+	Data() []byte
+	Ack() error
+	NakWithDelay(time.Duration) error
+}
+
+// pending is a delivery that has not been acknowledged.
+type pending struct {
+	delivery
+	attempt uint64 // 1 at its first delivery
+}
+
+// burst contains the recent notifications of one kind.
+type burst struct {
+	singles     []time.Time // when the last separate messages were posted
+	waiting     []pending
+	first, last time.Time // when the waiting deliveries arrived
+}
+
+func (b *burst) allowsSingle() bool {
+	return len(b.waiting) == 0 && (len(b.singles) < maxSingles || time.Since(b.singles[0]) >= singlesWindow)
+}
+
+func (b *burst) isDue() bool {
+	return len(b.waiting) > 0 && (time.Since(b.last) >= burstPause || time.Since(b.first) >= burstAge || len(b.waiting) >= maxBurst)
+}
+
+// outbox posts the notifications about effects, and acknowledges their deliveries afterwards (N1).
+type outbox struct {
+	// about returns the notice for a delivery, or how long to wait for it. Neither is set if the
+	// effect no longer needs anybody.
+	about  func(delivery) (*Notice, time.Duration)
+	post   func(context.Context, *Notice) error
+	link   func(path string) string
+	bursts map[string]*burst
+}
+
+// add posts the notice for a delivery, or keeps the delivery for a summary.
+func (o *outbox) add(ctx context.Context, p pending) error {
+	notice, err := o.noticeOf(p)
+	if notice == nil {
+		return err
+	}
+	b := o.bursts[notice.On]
+	if b == nil {
+		b = &burst{}
+		o.bursts[notice.On] = b
+	}
+	if !b.allowsSingle() {
+		if b.last = time.Now(); len(b.waiting) == 0 {
+			b.first = b.last
+		}
+		b.waiting = append(b.waiting, p)
+		return nil
+	}
+	result := o.post(ctx, notice)
+	if result == nil {
+		b.singles = append(b.singles[max(0, len(b.singles)-maxSingles+1):], time.Now())
+	}
+	return settle(result, p)
+}
+
+// noticeOf returns the notice for a delivery. If there is none yet or no longer, it settles the
+// delivery.
+func (o *outbox) noticeOf(p pending) (*Notice, error) {
+	switch notice, after := o.about(p.delivery); {
+	case after > 0:
+		return nil, p.NakWithDelay(after)
+	case notice == nil:
+		return nil, p.Ack()
+	default:
+		return notice, nil
+	}
+}
+
+// flush posts a summary of each burst that is due.
+func (o *outbox) flush(ctx context.Context) error {
+	var errs []error
+	for _, b := range o.bursts {
+		if !b.isDue() {
+			continue
+		}
+		var notices []*Notice
+		var covered []pending
+		for _, p := range b.waiting {
+			notice, err := o.noticeOf(p) // the effect may have changed in the meantime
+			if errs = append(errs, err); notice != nil {
+				notices, covered = append(notices, notice), append(covered, p)
+			}
+		}
+		if b.waiting = nil; len(notices) > 0 {
+			errs = append(errs, settle(o.post(ctx, o.summarize(notices)), covered...))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// release returns the waiting deliveries to the feed.
+func (o *outbox) release() {
+	for _, b := range o.bursts {
+		_ = settle(errBackoff, b.waiting...) // otherwise they are redelivered after answerWait
+		b.waiting = nil
+	}
+}
+
+// settle acknowledges deliveries if their post succeeded, and has them redelivered otherwise. Those
+// of a rejected message wait longer than the others, so that it cannot block them.
+func settle(result error, all ...pending) error {
+	var errs []error
+	for _, p := range all {
+		switch {
+		case result == nil:
+			errs = append(errs, p.Ack())
+		case errors.Is(result, errBackoff):
+			errs = append(errs, p.NakWithDelay(firstTry))
+		default:
+			errs = append(errs, p.NakWithDelay(min(2*maxBackoff, firstTry<<min(p.attempt, 10))))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// summarize returns one notice that covers several of the same kind.
+func (o *outbox) summarize(notices []*Notice) *Notice {
+	if len(notices) == 1 {
+		return notices[0]
+	}
+	s := &Notice{On: notices[0].On, At: notices[0].At, Count: len(notices)}
+	counts := map[events.OperationName]int{}
+	for _, n := range notices {
+		s.EffectIDs = append(s.EffectIDs, n.EffectID)
+		counts[n.Operation]++
+	}
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprintf("%d of %s", counts[name], name))
+	}
+	if len(parts) > maxNamed {
+		parts = append(parts[:maxNamed], "and others")
+	}
+	what, path := "were refused", "/effects?state=refused"
+	switch s.On {
+	case home.NotifyApproval:
+		what, path = "wait for approval", "/approvals"
+	case home.NotifyUnknown:
+		what, path = "may have happened", "/effects?state=unknown"
+	}
+	s.Title, s.Link = fmt.Sprintf("%d more effects %s", s.Count, what), o.link(path)
+	s.Text = s.Title + ": " + strings.Join(parts, ", ") + "."
+	return s
+}

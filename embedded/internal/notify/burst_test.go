@@ -1,0 +1,111 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+type fakeDelivery struct {
+	id           string
+	acked, naked bool
+}
+
+func (d *fakeDelivery) Data() []byte                     { return []byte(d.id) }
+func (d *fakeDelivery) Ack() error                       { d.acked = true; return nil }
+func (d *fakeDelivery) NakWithDelay(time.Duration) error { d.naked = true; return nil }
+
+// N1, N5: a burst leads to a few messages and one summary, and only a delivered one is acknowledged.
+func TestBurstIsSummarized(t *testing.T) {
+	for _, failure := range []error{nil, errors.New("down")} {
+		synctest.Test(t, func(t *testing.T) {
+			var posted []*Notice
+			out := &outbox{bursts: map[string]*burst{}, link: func(path string) string { return path },
+				about: func(d delivery) (*Notice, time.Duration) {
+					return &Notice{On: home.NotifyUnknown, Operation: "charge", EffectID: events.EffectID(d.Data())}, 0
+				},
+				post: func(_ context.Context, n *Notice) error {
+					if posted = append(posted, n); n.Count > 0 {
+						return failure
+					}
+					return nil
+				}}
+			var all []*fakeDelivery
+			for i := range 100 {
+				all = append(all, &fakeDelivery{id: fmt.Sprint(i)})
+				if err := errors.Join(out.add(t.Context(), pending{all[i], 1}), out.flush(t.Context())); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(burstPause)
+			if err := out.flush(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if last := posted[len(posted)-1]; len(posted) != 6 || len(last.EffectIDs) != 95 || !strings.Contains(last.Text, "95 of charge") {
+				t.Errorf("got %d messages, the last one %+v", len(posted), last)
+			}
+			for i, d := range all {
+				if delivered := i < maxSingles || failure == nil; d.acked != delivered || d.naked == delivered {
+					t.Fatalf("with failure %v, delivery %d is %+v", failure, i, d)
+				}
+			}
+		})
+	}
+}
+
+type roundTripper func() *http.Response
+
+func (f roundTripper) RoundTrip(*http.Request) (*http.Response, error) { return f(), nil }
+
+// N4: all messages wait for Retry-After, and a receiver that keeps failing is reported.
+func TestReceiverBacksOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		posts, status := 0, http.StatusTooManyRequests
+		r := newReceiver("http://127.0.0.1/secret", home.FormatNtfy)
+		r.client.Transport = roundTripper(func() *http.Response {
+			posts++
+			return &http.Response{StatusCode: status, Status: http.StatusText(status), Header: http.Header{"Retry-After": {"30"}}, Body: http.NoBody}
+		})
+		for range 60 {
+			if r.post(t.Context(), &Notice{}) == nil {
+				t.Fatal("a refused message counts as delivered")
+			}
+			time.Sleep(time.Second)
+		}
+		if err := r.failure(); posts != 2 || err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("got %d posts and failure %v", posts, err)
+		}
+		status = http.StatusOK
+		if err := errors.Join(r.post(t.Context(), &Notice{}), r.failure()); err != nil {
+			t.Error(err)
+		}
+		for value, want := range map[string]time.Duration{"": 0, "-1": 0, "99999999999": maxRetryAfter,
+			time.Now().Add(time.Minute).UTC().Format(http.TimeFormat): time.Minute} {
+			if got := parseRetryAfter(value); got != want {
+				t.Errorf("Retry-After %q is %s, want %s", value, got, want)
+			}
+		}
+	})
+}
+
+func TestBudgetThresholdIsExact(t *testing.T) {
+	for budget := int64(1); budget <= 50; budget++ {
+		for used := range budget + 1 {
+			if got := isNearlySpent(used, budget); got != (10*used >= 9*budget) {
+				t.Errorf("%d of %d: got %v", used, budget, got)
+			}
+		}
+	}
+	if isNearlySpent(math.MaxInt64/2, math.MaxInt64) {
+		t.Error("half of the largest budget counts as nearly spent")
+	}
+}

@@ -1,0 +1,119 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"sync"
+	"time"
+)
+
+const (
+	longestPost   = 10 * time.Second
+	maxBackoff    = time.Minute
+	maxRetryAfter = time.Hour
+	// minFailures is how many posts in a row must fail before that is reported.
+	minFailures = 2
+)
+
+// errBackoff is returned instead of posting to a receiver that has failed recently.
+var errBackoff = errors.New("waiting before the next attempt")
+
+// receiver posts messages to one URL, one at a time. All messages share its backoff (N4).
+type receiver struct {
+	url, format string
+	client      *http.Client
+
+	posting sync.Mutex
+
+	mu        sync.Mutex
+	failures  int // in a row
+	cause     error
+	notBefore time.Time
+}
+
+func newReceiver(to, format string) *receiver {
+	return &receiver{url: to, format: format, client: &http.Client{Timeout: longestPost,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
+}
+
+// backoff returns how long the receiver must still be left alone.
+func (r *receiver) backoff() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(0, time.Until(r.notBefore))
+}
+
+// failure returns why the receiver accepts no messages, or nil if it does.
+func (r *receiver) failure() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failures < minFailures && time.Until(r.notBefore) < maxBackoff {
+		return nil
+	}
+	return r.cause
+}
+
+// forget drops the failures, but keeps the backoff.
+func (r *receiver) forget() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failures, r.cause = 0, nil
+}
+
+// post delivers a message. It returns errBackoff if it is too early for another attempt.
+func (r *receiver) post(ctx context.Context, n *Notice) error {
+	r.posting.Lock()
+	defer r.posting.Unlock()
+	if r.backoff() > 0 {
+		return errBackoff
+	}
+	retryAfter, err := r.send(ctx, n)
+	if err == nil {
+		r.forget()
+	} else if ctx.Err() == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.notBefore = time.Now().Add(max(retryAfter, min(maxBackoff, firstTry<<min(r.failures, 10))))
+		r.failures, r.cause = r.failures+1, err
+	}
+	return err
+}
+
+// send makes one request. The URL may contain a secret, so errors contain only the host.
+func (r *receiver) send(ctx context.Context, n *Notice) (retryAfter time.Duration, err error) {
+	body, headers := n.body(r.format)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url, bytes.NewReader(body))
+	if err != nil {
+		return 0, errors.New("notify.url is not a valid URL")
+	}
+	request.Header = headers
+	response, err := r.client.Do(request)
+	var failed *url.Error
+	if errors.As(err, &failed) {
+		return 0, fmt.Errorf("post to %s: %w", request.URL.Host, failed.Err)
+	}
+	if err != nil {
+		return 0, err
+	}
+	_ = response.Body.Close()
+	if response.StatusCode/100 != 2 {
+		return parseRetryAfter(response.Header.Get("Retry-After")), fmt.Errorf("%s responds with %s", request.URL.Host, response.Status)
+	}
+	return 0, nil
+}
+
+// parseRetryAfter parses a number of seconds or an HTTP date. It returns 0 for anything else.
+func parseRetryAfter(value string) time.Duration {
+	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil {
+		return time.Duration(min(seconds, uint64(maxRetryAfter/time.Second))) * time.Second
+	}
+	if at, err := http.ParseTime(value); err == nil {
+		return min(max(0, time.Until(at)), maxRetryAfter)
+	}
+	return 0
+}
