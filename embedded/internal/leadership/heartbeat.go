@@ -2,13 +2,16 @@ package leadership
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/embedded/internal/roster"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -33,11 +36,19 @@ func (m *Member) Listen(ctx context.Context) error {
 		m.updateRoster()
 		m.findLeader(ctx) // so that the first commands are left to the leader
 	}
+	m.checkVacancy(ctx)
 	return nil
 }
 
 // Heartbeats updates the roster and sends heartbeats until ctx is canceled.
 func (m *Member) Heartbeats(ctx context.Context) {
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	probing.Go(func() {
+		for wait.For(ctx, m.cfg.Timers.ProbeInterval) {
+			m.checkVacancy(ctx)
+		}
+	})
 	for i := 0; ctx.Err() == nil; i++ {
 		m.updateRoster()
 		if i%2 == 0 {
@@ -45,6 +56,19 @@ func (m *Member) Heartbeats(ctx context.Context) {
 		}
 		m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval)
 	}
+}
+
+// checkVacancy determines whether any process leads, if this node is distrusted. Such a node never
+// takes over, so it would otherwise report an unknown outcome for as long as the last leader is gone.
+// Only the server's "no responders" counts, because a stalled leader is still subscribed (L2).
+func (m *Member) checkVacancy(ctx context.Context) {
+	if m.isTrusted() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.ProbeTimeout)
+	defer cancel()
+	_, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeAlive), nil)
+	m.roster.SetVacant(errors.Is(err, nats.ErrNoResponders))
 }
 
 // Join makes this node take its share of the requests. Call it once the node receives them.

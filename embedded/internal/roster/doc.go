@@ -13,7 +13,8 @@
 //	Q2  Only the leader serves a command. The log determines who leads.
 //	Q3  If a leader may have decided a command and does not reply, the reply is "unknown". Another
 //	    leader serves the command only after a hand-over. A node reports that nothing was decided
-//	    only if the leader has left and no other node could have replaced it.
+//	    only if the leader has left or is known to be disconnected, and no other node could have
+//	    replaced it.
 //	Q4  Of the requests that arrived while this process was stalled, it serves only reads, because
 //	    other nodes may already have replied to the commands.
 package roster

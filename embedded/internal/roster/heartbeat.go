@@ -197,6 +197,13 @@ func (r *Roster) Leads(i events.Incarnation) {
 	}
 }
 
+// SetVacant records whether the server has confirmed that no process leads, not even a stalled one.
+func (r *Roster) SetVacant(vacant bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.vacant = vacant
+}
+
 // Successors returns the nodes that this node can hand over to.
 func (r *Roster) Successors() []events.Incarnation {
 	r.mu.Lock()

@@ -65,6 +65,7 @@ type Roster struct {
 	mu        sync.Mutex
 	absent    bool // this node replies only if no other node is present
 	left      bool // this node has left permanently
+	vacant    bool // the server has confirmed that no process leads
 	leader    events.Incarnation
 	gone      events.Incarnation // the last node that announced that it is leaving
 	successor events.Incarnation // the node that this node, as the leader, is handing over to
@@ -138,7 +139,7 @@ func (r *Roster) first(q Request) (events.Incarnation, Duty) {
 		return r.heir, Serve
 	}
 	// A silent leader may still receive the request, and another standby may have just taken over.
-	if r.leader != "" && r.leader != r.gone || r.hasPeers() {
+	if r.leader != "" && r.leader != r.gone && !r.vacant || r.hasPeers() {
 		return r.pick(q.ID, ""), Unknown
 	}
 	return r.pick(q.ID, ""), Refuse
