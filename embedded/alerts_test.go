@@ -34,7 +34,7 @@ func watchesAll(t testing.TB, metricsURLs ...string) *alerttest.Prometheus {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return alerttest.Watch(t, strings.NewReplacer("> 3600", "> 1", "> 60\n", "> 1\n", "> 600", "> 1").Replace(string(rules)), metricsURLs...)
+	return alerttest.Watch(t, strings.NewReplacer("> 3600", "> 1", "> 300", "> 1", "> 60\n", "> 1\n").Replace(string(rules)), metricsURLs...)
 }
 
 // draws checks that every graph of the dashboard asks for metrics that there are.

@@ -13,6 +13,7 @@ type announcer struct {
 	dir         *directory
 	connections *connections
 	state       func() *aggregate.State
+	hasWriter   func() bool
 
 	// These are set before the first announcement. Both are empty if the node serves no console.
 	consoleURL      string // the URL that users open
@@ -26,7 +27,8 @@ func (a *announcer) announce(last nodefile.Reload) error {
 	last.UsersRevision, last.LimitsRevision = state.AccessRevision(), state.Head().LimitsRevision
 	info := nodefile.Info{NATSURL: a.connections.url, Console: a.consoleURL, LocalURL: a.localConsoleURL,
 		PID: os.Getpid(), LedgerID: string(d.home.LedgerID()), Config: d.opts.Config, Data: d.home.Dir(), Waits: d.waits,
-		External: a.connections.isShared(), Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeys(state), Reload: last}
+		External: a.connections.isShared(), Standby: !a.hasWriter(),
+		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeys(state), Reload: last}
 	if info.External {
 		info.TLSCA = d.config.TLS.CA
 	}

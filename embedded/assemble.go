@@ -50,7 +50,7 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	}
 	log, projection := n.store.log, n.store.projection
 	n.capacity = &capacity{home: d.home, config: d.config, noFeed: d.opts.NoFeed, logger: n.logger, server: n.connections.server,
-		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results}
+		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results, problems: &n.monitor.Problems}
 	n.checkpoints = &checkpoints{home: d.home, config: d.config, logger: n.logger, incarnation: n.self.Incarnation,
 		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js}
 	n.checkpoints.open(d, replicas)
@@ -62,13 +62,17 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	}
 	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.store, ledger: n.ledger}
 	n.queue = &queue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
-	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State}
+	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter}
 	n.rules = n.newRules()
 	if n.sending, err = n.newSending(results); err != nil {
 		return nil, err
 	}
 	n.held = &heldReasons{dispatcher: n.sending.effects, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,
 		subject: wire.NodeSubject(d.home.LedgerID(), nodeHeld), logger: n.logger}
+	if n.connections.isShared() {
+		n.peers = &peerHealth{conn: n.connections.ledger, subject: wire.NodeSubject(d.home.LedgerID(), nodeHealth),
+			self: n.self.Incarnation, own: n.report, reports: map[events.Incarnation]nodeReport{}}
+	}
 	n.member = n.newMember(ctx, distrust)
 	if err = n.rules.AuthorizeUnchanged(); err != nil {
 		return nil, err
@@ -86,7 +90,7 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	// A node that has just stepped down refuses a command at once, because no takeover is coming.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
 	n.requests = &requests{ledger: n.ledger, taken: taken, traces: traces, tracer: d.opts.tracer(),
-		denials: denials.Noting, refused: n.monitor.Refused, log: n.logger}
+		denials: denials.Noting, replied: observeReply(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), n)
 	n.answers = n.newAnswers(commands)
 	return n, nil
@@ -128,9 +132,10 @@ func (n *Node) timers() leadership.Timers {
 }
 
 func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member {
-	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store}, Projection: n.store.projection,
+	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store, &n.monitor.Appends}, Projection: n.store.projection,
 		Writer: ledger.Config{Read: now, Entropy: rand.Reader, Full: n.capacity.full, Capacity: n.capacity.inLog},
-		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending, OnTakeOver: n.capacity.measureOnce,
+		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending,
+		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
 		FlushRequests: n.connections.answer.FlushTimeout, Timers: n.timers(), Logger: n.logger}
 	if n.connections.isShared() {
 		cfg.Peers = leadership.NATS(n.connections.ledger)
@@ -165,6 +170,7 @@ func (n *Node) newAnswers(commands *ledger.Endpoints) answers {
 			handlers[verb] = through(serve, n.held.annotate, reader.OpenResults)
 		}
 	}
+	reads[wire.LedgerStatus] = n.listNodes(reads[wire.LedgerStatus])
 	reads[wire.EffectResponse] = serveResponse
 	return answers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
 }
@@ -195,6 +201,11 @@ func observeDecisions(opts Options, m *monitor.Monitor) leadership.Observer {
 	return func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome) {
 		if !opts.NoMetrics && admits(c) {
 			m.Admitted(time.Since(began))
+		}
+		for i := range o.Events {
+			if ev := &o.Events[i]; ev.Type == events.TypePrepared {
+				m.Refusals.Accepted(ev.Operation)
+			}
 		}
 		if spans != nil {
 			spans.of(ctx, began, o)

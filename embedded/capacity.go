@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -43,6 +44,7 @@ type capacity struct {
 	health     *storeHealth
 	payloads   *sealed.Store
 	spool      *spool.Spool
+	problems   *monitor.Problems
 
 	room    atomic.Int64 // free on the disk, in bytes; 0: not measured yet
 	left    atomic.Pointer[ledger.Capacity]

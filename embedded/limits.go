@@ -25,7 +25,7 @@ func (c *capacity) limits() []monitor.Limit {
 	const taken = "no new effect is taken"
 	all := []monitor.Limit{
 		limitOf("effect_records", int64(state.EffectCount()), bounds.EffectRecords, taken),
-		limitOf("live_bytes", state.Held(), bounds.LiveBytes, taken),
+		withReserve(limitOf("live_bytes", state.Held(), bounds.LiveBytes, taken), liveReserve(state)),
 		limitOf("prepared_per_principal", mostPrepared(state), bounds.PreparedPerPrincipal, "a user gets no new effect prepared"),
 	}
 	if room := c.room.Load(); room > 0 {
@@ -33,7 +33,7 @@ func (c *capacity) limits() []monitor.Limit {
 			Says: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve keeps %d", room>>20, c.config.DiskReserve>>20)})
 	}
 	if size := c.logSize.Load(); size != nil {
-		all = append(all, limitOf("log_bytes", size.used+ledger.Kept(state), size.most, taken))
+		all = append(all, withReserve(limitOf("log_bytes", size.used+ledger.Kept(state), size.most, taken), logPerEffect))
 	}
 	if c.spool != nil {
 		spool := limitOf("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node sends nothing")
@@ -44,6 +44,30 @@ func (c *capacity) limits() []monitor.Limit {
 		all = append(all, b.limits...)
 	}
 	return all
+}
+
+// The free space that the ledger requires to admit one effect with a payload of 1 KiB. Larger effects
+// are refused earlier, which [monitor.Refusals] reports.
+const (
+	logPerEffect  = 27 << 10
+	livePerEffect = 22 << 10
+)
+
+// liveReserve returns the part of live_bytes that new effects cannot fill.
+func liveReserve(s *aggregate.State) int64 {
+	if s.Format() < 2 {
+		return 0
+	}
+	return s.Head().Limits.LiveBytes/16 + livePerEffect
+}
+
+// withReserve counts bytes that must stay free as used, so that the ratio is 1 when refusals begin.
+func withReserve(l monitor.Limit, bytes int64) monitor.Limit {
+	if bytes > 0 {
+		l.Used += bytes
+		l.Says += fmt.Sprintf(", and a new effect needs %d to be free", bytes)
+	}
+	return l
 }
 
 func limitOf(name string, used, bound int64, stops string) monitor.Limit {
@@ -75,8 +99,28 @@ const besideEvery = 5 * time.Second
 // measureBeside looks at the streams beside the log until ctx ends.
 func (c *capacity) measureBeside(ctx context.Context, js jetstream.JetStream) {
 	var unfed lag
+	var replicas monitor.Replicas
 	for ok := true; ok; ok = wait.For(ctx, besideEvery) {
 		c.beside.Store(c.lookBeside(ctx, js, &unfed))
+		if c.server == nil {
+			c.checkReplicas(ctx, js, &replicas)
+		}
+	}
+}
+
+// checkReplicas raises a problem while a server of the cluster lacks a current copy of the log. If
+// the log does not respond, the previous result remains.
+func (c *capacity) checkReplicas(ctx context.Context, js jetstream.JetStream, replicas *monitor.Replicas) {
+	ctx, cancel := context.WithTimeout(ctx, besideEvery)
+	defer cancel()
+	s, err := js.Stream(ctx, wire.LogStream)
+	if err != nil {
+		return
+	}
+	if problem, found := replicas.Observe(s.CachedInfo()); found {
+		c.problems.Raise(problem)
+	} else {
+		c.problems.Clear("replicas")
 	}
 }
 

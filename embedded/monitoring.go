@@ -16,13 +16,16 @@ import (
 // writerLog is the log with the writer's appends measured.
 type writerLog struct {
 	*eventlog.Stream
-	store *store
+	store   *store
+	appends *monitor.Appends
 }
 
 // Append implements [eventlog.Log].
 func (w writerLog) Append(ctx context.Context, s events.Stored) error {
 	began := time.Now()
+	w.appends.Begin()
 	err := w.Stream.Append(ctx, s)
+	w.appends.End(s.Seq, appendFailure(ctx, err))
 	if err == nil {
 		w.store.health.noteResponse()
 		if w.store.monitor != nil {
@@ -118,7 +121,7 @@ func (n *Node) lacks() (all []string) {
 func (n *Node) view() monitor.View {
 	at, clock := n.ledger.Now()
 	v := monitor.View{State: n.store.projection.State(), Now: at, Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
-		Held: n.capacity.held(), Unread: n.store.projection.Fault(), Limits: n.capacity.limits(), Problems: n.monitor.Current()}
+		Held: n.capacity.held(), Limits: n.capacity.limits()}
 	if v.Distrusted == "" { // else nobody asks the log
 		v.LogSilent = n.store.health.silence()
 		v.Dispatching = clock && v.Held == "" && n.sending.effects.Active()
@@ -137,6 +140,7 @@ func (n *Node) view() monitor.View {
 	if n.connections.listener != nil {
 		v.Certificate = n.connections.listener.now.Load().NotAfter
 	}
+	v.Problems = n.problems(&v)
 	return v
 }
 

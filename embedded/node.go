@@ -52,6 +52,7 @@ type Node struct {
 	announcer   *announcer
 	sending     *sending
 	held        *heldReasons
+	peers       *peerHealth // nil if the server is embedded
 	requests    *requests
 	queue       *queue
 	checkpoints *checkpoints
@@ -132,6 +133,9 @@ func (n *Node) begin(ctx context.Context) error {
 	if err := n.member.Start(ctx); err != nil {
 		return err
 	}
+	if n.ledger.IsLeader() {
+		n.monitor.TookOver()
+	}
 	if n.ledger.Distrusted() == "" {
 		n.follow(ctx)
 	}
@@ -177,6 +181,9 @@ func (n *Node) serve(ctx context.Context) error {
 		if err := n.member.Listen(ctx); err != nil {
 			return err
 		}
+		if err := n.peers.listen(); err != nil {
+			return err
+		}
 		n.spawn(ctx, n.member.Heartbeats)
 		router = n.member.Router(func(verb wire.Verb) bool { return n.answers.reads[verb] != nil })
 	}
@@ -184,6 +191,7 @@ func (n *Node) serve(ctx context.Context) error {
 		return err
 	}
 	n.member.Join()
+	n.spawn(ctx, n.watchHealth)
 	if err := n.serveWeb(); err != nil {
 		return err
 	}
@@ -203,7 +211,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.isShared() {
-		tasks = append(tasks, n.serveStandbys, n.held.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers)
+		tasks = append(tasks, n.serveStandbys, n.held.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers, n.yieldWhileUnfit)
 	}
 	return tasks
 }

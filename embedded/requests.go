@@ -30,8 +30,8 @@ type requests struct {
 	taken   func() bool // reports whether this node has taken the ledger over
 	traces  *feed.Traces
 	tracer  trace.Tracer
-	denials step            // notes what is denied and leaves nothing in the log
-	refused func(wire.Code) // counts refusals
+	denials step                                                 // notes what is denied and leaves nothing in the log
+	replied func(context.Context, endpoint.Request, *wire.Error) // observes each reply
 	log     *slog.Logger
 
 	service  *endpoint.Service
@@ -85,13 +85,11 @@ func unsupported(context.Context, endpoint.Request) (any, *wire.Error) {
 	return nil, wire.NewError(wire.Unsupported, "this version of effectd does not serve this verb")
 }
 
-// count counts what is refused.
+// count reports the outcome of each request to the monitor.
 func (q *requests) count(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
-		if refusal != nil {
-			q.refused(refusal.Code)
-		}
+		q.replied(ctx, r, refusal)
 		return reply, refusal
 	}
 }

@@ -2,10 +2,14 @@ package embedded
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -56,16 +60,71 @@ func (n *Node) Standing() projector.Standing {
 	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: v.ClockTrusted, Standby: !n.ledger.HasWriter(), Dispatching: v.Dispatching,
 		Node: n.self.Node, Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
 	s.Feed.Reason = v.FeedReason()
-	var troubles, warnings []string
-	for _, f := range v.Findings() {
-		switch {
-		case f.Apart: // said above
-		case f.Warning:
-			warnings = append(warnings, strings.ReplaceAll(f.Says, "\n", " "))
-		default:
-			troubles = append(troubles, strings.ReplaceAll(f.Says, "\n", " "))
-		}
+	var others []nodeReport
+	if n.peers != nil {
+		others = n.peers.current(context.Background())
+	}
+	troubles, warnings := findingLines(&v, func(f monitor.Finding) bool { return !f.Apart && (!f.Local || len(others) == 0) })
+	if len(others) > 0 {
+		all := append(others, n.reportOf(&v))
+		slices.SortFunc(all, compareReports)
+		troubles = append(withNodeNames(all, func(r nodeReport) []string { return r.Troubles }), troubles...)
+		warnings = append(withNodeNames(all, func(r nodeReport) []string { return r.Warnings }), warnings...)
+		s.ClockTrusted = !slices.ContainsFunc(all, func(r nodeReport) bool { return r.ClockStepped })
 	}
 	s.Troubles, s.Warnings = strings.Join(troubles, "\n"), strings.Join(warnings, "\n")
 	return s
+}
+
+// findingLines returns one line for each finding that include selects.
+func findingLines(v *monitor.View, include func(monitor.Finding) bool) (troubles, warnings []string) {
+	for _, f := range v.Findings() {
+		switch line := strings.ReplaceAll(f.Says, "\n", " "); {
+		case !include(f):
+		case f.Warning:
+			warnings = append(warnings, line)
+		default:
+			troubles = append(troubles, line)
+		}
+	}
+	return troubles, warnings
+}
+
+func (n *Node) report() nodeReport {
+	v := n.view()
+	return n.reportOf(&v)
+}
+
+func (n *Node) reportOf(v *monitor.View) nodeReport {
+	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
+		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: !v.ClockTrusted}
+	r.Troubles, r.Warnings = findingLines(v, func(f monitor.Finding) bool { return f.Local })
+	return r
+}
+
+// listNodes is the step that adds the nodes to the ledger's status.
+func (n *Node) listNodes(next endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := next(ctx, r)
+		if status, ok := reply.(*wire.Status); ok && n.peers != nil {
+			status.Nodes = n.nodes()
+		}
+		return reply, refusal
+	}
+}
+
+// nodes returns the nodes that report their health, and the others that the log has recorded.
+func (n *Node) nodes() (all []wire.NodeStatus) {
+	reports := append(n.peers.known(), n.report())
+	slices.SortFunc(reports, compareReports)
+	for _, r := range reports {
+		all = append(all, wire.NodeStatus{Node: r.Node, Reporting: true, Program: r.Program, Leader: r.Leader, Ready: r.Ready})
+	}
+	for name := range n.store.projection.State().Head().Nodes {
+		if !slices.ContainsFunc(reports, func(r nodeReport) bool { return r.Node == name }) {
+			all = append(all, wire.NodeStatus{Node: name})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b wire.NodeStatus) int { return strings.Compare(a.Node, b.Node) })
+	return all
 }

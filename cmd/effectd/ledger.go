@@ -98,6 +98,11 @@ func statusPage(p *page, s *wire.Status) {
 	p.field("log format", number(int64(max(s.Format, 1)))+p.next(upgradeWords(s.Format)))
 	p.field("ledger time", clockTime(s.Time))
 	p.field("node", s.Node+", "+s.Program+standbyWords(s.Standby))
+	if len(s.Nodes) > 1 {
+		for _, n := range s.Nodes {
+			p.field("member", display.Node(n))
+		}
+	}
 	p.field("policy", "revision "+number(s.PolicyRevision))
 	p.field("profile", s.Limits.Profile)
 	p.field("records", of(s.Usage.EffectRecords, s.Limits.EffectRecords, number))

@@ -29,6 +29,7 @@ type Info struct {
 	Config   string `json:"config"`               // configuration directory
 	Data     string `json:"data"`                 // data directory, to detect a copy
 	Waits    bool   `json:"waits,omitzero"`       // the node is waiting for confirm-place
+	Standby  bool   `json:"standby,omitzero"`     // the node was a standby when it wrote the file
 	External bool   `json:"external,omitzero"`    // the node uses an external NATS server
 	TLSCA    string `json:"tls_ca,omitzero"`      // CA file for the external server
 	TLSCert  string `json:"tls_cert,omitzero"`    // the embedded server's certificate, as PEM

@@ -323,6 +323,8 @@ type Status struct {
 	Intake           Intake          `json:"intake"`
 	Heads            Heads           `json:"heads"`
 	Feed             Feed            `json:"feed"`
+	// Nodes lists the nodes of a ledger on an external server, sorted by name.
+	Nodes []NodeStatus `json:"nodes,omitempty"`
 	// Held lists the operations whose admitted effects wait, with the reasons.
 	Held []Held `json:"held,omitempty"`
 	// Troubles are what does not work at present though the ledger is trusted, such as on a

@@ -25,7 +25,14 @@ groups:
         annotations:
           summary: "The log does not answer {{ $labels.instance }}: nothing is decided or sent."
       - alert: EffectdNoLeader
-        expr: max by (job) (effectd_leader) == 0 and on (job) min by (job) (effectd_trusted * effectd_clock_trusted) == 1
+        expr: >-
+          max by (job, ledger) (
+            effectd_leader * on (job, instance) group_left (ledger) effectd_ledger_info
+            or on (job, instance) effectd_leader
+          ) == 0 and on (job, ledger) min by (job, ledger) (
+            effectd_trusted * effectd_clock_trusted * on (job, instance) group_left (ledger) effectd_ledger_info
+            or on (job, instance) effectd_trusted * effectd_clock_trusted
+          ) == 1
         for: 1m
         labels: {severity: page}
         annotations:
@@ -72,7 +79,7 @@ groups:
         annotations:
           summary: "An effect has been unknown for {{ $value | humanizeDuration }}, and holds its budget."
       - alert: EffectdApprovalWaits
-        expr: effectd_approval_oldest_seconds > 3600
+        expr: effectd_approval_oldest_seconds > 300
         labels: {severity: ticket}
         annotations:
           summary: "An effect has waited for a person for {{ $value | humanizeDuration }}."
@@ -88,7 +95,8 @@ groups:
         annotations:
           summary: "The feed has lacked an event for {{ $value | humanizeDuration }}: auditors see what was."
       - alert: EffectdBackupFails
-        expr: effectd_backup_failing_seconds > 600
+        expr: effectd_backup_failing_seconds > 0
+        for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not been able to write its backup for {{ $value | humanizeDuration }}."

@@ -17,6 +17,21 @@ tests:
         alertname: EffectdNoLeader
         exp_alerts: [{exp_labels: {severity: page, job: effectd}, exp_annotations: {summary: "No node leads: requests are not answered."}}]
       - {eval_time: 5m, alertname: EffectdNoLeader, exp_alerts: []}
+  - name: one of two ledgers has no leader
+    interval: 15s
+    input_series:
+      - {series: 'effectd_leader{job="effectd",instance="a"}', values: '1x40'}
+      - {series: 'effectd_trusted{job="effectd",instance="a"}', values: '1x40'}
+      - {series: 'effectd_clock_trusted{job="effectd",instance="a"}', values: '1x40'}
+      - {series: 'effectd_ledger_info{job="effectd",instance="a",ledger="one"}', values: '1x40'}
+      - {series: 'effectd_leader{job="effectd",instance="b"}', values: '0x40'}
+      - {series: 'effectd_trusted{job="effectd",instance="b"}', values: '1x40'}
+      - {series: 'effectd_clock_trusted{job="effectd",instance="b"}', values: '1x40'}
+      - {series: 'effectd_ledger_info{job="effectd",instance="b",ledger="two"}', values: '1x40'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: EffectdNoLeader
+        exp_alerts: [{exp_labels: {severity: page, job: effectd, ledger: two}, exp_annotations: {summary: "No node leads: requests are not answered."}}]
   - name: an admitted effect is not sent
     interval: 15s
     input_series:

@@ -2,6 +2,7 @@ package leadership
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -20,6 +21,12 @@ func (m *Member) HandOver(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// HandOverTo asks the given standby to take over, if it is available, and reports whether it did.
+// This node keeps running, and steps down when it reads the standby's opening.
+func (m *Member) HandOverTo(ctx context.Context, standby events.Incarnation) bool {
+	return slices.Contains(m.roster.Successors(), standby) && m.handOverTo(ctx, standby)
 }
 
 // handOverTo asks a standby to take over, and reports whether it did. New commands are left to the

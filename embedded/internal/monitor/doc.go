@@ -13,4 +13,6 @@
 //	    owner has registered.
 //	O3  What is wrong is found in one place. A finding is there exactly while the expression of its
 //	    alert holds on the metrics of the same view.
+//	O4  Appends and requests that fail for a reason that an operator must fix lead to a finding,
+//	    even if no other finding knows their cause.
 package monitor

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events/wire"
@@ -14,6 +15,7 @@ type Finding struct {
 	Warning bool   // nothing has stopped yet
 	Unready bool   // this node does not do its part
 	Apart   bool   // ledger.status has a member of its own for it
+	Local   bool   // only this node can observe it
 	Listed  bool   // it is about effects or operations, which the console lists
 }
 
@@ -23,14 +25,21 @@ const (
 	silence = 5 * time.Second     // of the log
 	sentBy  = time.Minute         // an admitted effect
 	fedBy   = time.Minute         // an event
-	backup  = 10 * time.Minute    // until one can be written
-	waits   = time.Hour           // an effect that needs a person
+	waits   = time.Hour           // an unknown effect
+	approve = 5 * time.Minute     // half of the default expiry of an effect
 	renewal = 14 * 24 * time.Hour // before a certificate ends
 )
 
 // Findings are what is wrong. Whoever tells that, tells of these (O3).
 func (v *View) Findings() []Finding {
-	all := append(v.ofNode(), v.ofLimits()...)
+	all := v.ofNode()
+	for i := range all {
+		all[i].Local = true
+	}
+	if v.feedLate() {
+		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Apart: true, Says: "the feed is behind: " + v.FeedReason()})
+	}
+	all = append(all, v.ofLimits()...)
 	for _, f := range Failing(v.State, v.Now) {
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
 			Says: fmt.Sprintf("%s: the last %d sends have failed, since %s: %s", f.Operation, f.Sends, moment(f.Since.Time()), f.Detail)})
@@ -46,6 +55,18 @@ func (v *View) Ready() bool {
 		}
 	}
 	return true
+}
+
+// ExplainsAppends reports whether a finding already gives a reason why appends fail.
+func (v *View) ExplainsAppends() bool {
+	return v.Distrusted != "" || v.LogSilent > silence || v.Held != ""
+}
+
+// ExplainsRefusals reports whether a finding already gives a reason why requests are refused.
+func (v *View) ExplainsRefusals() bool {
+	return v.ExplainsAppends() || !v.ClockTrusted || v.Leaderless ||
+		slices.ContainsFunc(v.Limits, func(l Limit) bool { return l.Ratio() >= 1 }) ||
+		slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Unready || p.Check == "projection" })
 }
 
 func (v *View) ofNode() (all []Finding) {
@@ -66,16 +87,10 @@ func (v *View) ofNode() (all []Finding) {
 	if v.Held != "" {
 		all = append(all, Finding{Alert: "EffectdNothingSent", Unready: true, Says: v.Held})
 	}
-	if v.Unread != nil {
-		all = append(all, Finding{Says: "answers come from memory alone, and histories are not served: " + v.Unread.Error()})
-	}
 	for _, p := range v.Problems {
 		all = append(all, p.finding())
 	}
-	if v.feedLate() {
-		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Apart: true, Says: "the feed is behind: " + v.FeedReason()})
-	}
-	if v.BackupLate > backup {
+	if v.BackupLate > 0 {
 		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Says: "the backup could not be written for " + rounded(v.BackupLate) + ": " + v.Backup.Error()})
 	}
 	if left := v.Certificate.Sub(v.Now.Time()); !v.Certificate.IsZero() && left < renewal {
@@ -101,9 +116,9 @@ func (v *View) FeedReason() string {
 func (v *View) ofLimits() (all []Finding) {
 	for _, l := range v.Limits {
 		if r := l.Ratio(); r >= 1 {
-			all = append(all, Finding{Alert: "EffectdLimitReached", Unready: l.Own, Says: l.Stops + ": " + l.Says + l.remedy()})
+			all = append(all, Finding{Alert: "EffectdLimitReached", Unready: l.Own, Local: l.Own, Says: l.Stops + ": " + l.Says + l.remedy()})
 		} else if r >= nearly {
-			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Says: fmt.Sprintf("%d %% of the way to where %s: %s%s", int(100*r), l.Stops, l.Says, l.remedy())})
+			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.Own, Says: fmt.Sprintf("%d %% of the way to where %s: %s%s", int(100*r), l.Stops, l.Says, l.remedy())})
 		}
 	}
 	return all
@@ -128,7 +143,7 @@ func (v *View) ofEffects() (all []Finding) {
 		all = append(all, Finding{Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
 			Says: "an effect has been unknown for " + rounded(age) + ", and holds its budget: effectd list --state unknown, then effectd reconcile"})
 	}
-	if age := v.oldest(wire.StatePrepared); age > waits {
+	if age := v.oldest(wire.StatePrepared); age > approve {
 		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Says: "an effect has waited for a person for " + rounded(age) + ": effectd pending"})
 	}
 	return all

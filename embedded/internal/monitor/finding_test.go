@@ -164,7 +164,7 @@ func conditions() []condition {
 			v.Feed, v.FeedLate = wire.Feed{Behind: 5}, either(wrong, 61*time.Second, time.Minute)
 		}},
 		{alert: "EffectdBackupFails", stands: func(v *monitor.View, wrong bool) {
-			v.Backup, v.BackupLate = errors.New("why"), either(wrong, 601*time.Second, 600*time.Second)
+			v.Backup, v.BackupLate = errors.New("why"), either(wrong, time.Second, 0)
 		}},
 		{alert: "EffectdCertificateEnds", stands: func(v *monitor.View, wrong bool) {
 			v.Certificate = v.Now.Time().Add(either(wrong, 13*24*time.Hour, 15*24*time.Hour))
@@ -183,7 +183,7 @@ func conditions() []condition {
 			w.does(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
 		}},
 		{alert: "EffectdUnknownForLong", lasts: time.Hour + time.Second, happens: func(w *watched, _ bool) { w.sends("lost", events.OutcomeUnknown, 0) }},
-		{alert: "EffectdApprovalWaits", lasts: time.Hour + time.Second, happens: func(w *watched, _ bool) {
+		{alert: "EffectdApprovalWaits", lasts: 5*time.Minute + time.Second, happens: func(w *watched, _ bool) {
 			w.does(rehearsal.Submit(rehearsal.Producer, "wire", payload, "run", "waits"))
 		}},
 	}

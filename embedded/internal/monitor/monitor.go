@@ -16,7 +16,10 @@ import (
 // Monitor counts since the start of its node. It is safe for concurrent use.
 type Monitor struct {
 	Problems
+	Appends  Appends
+	Refusals Refusals
 
+	view      func() View
 	registry  *prometheus.Registry
 	settled   *prometheus.CounterVec
 	unknown   *prometheus.CounterVec
@@ -41,11 +44,11 @@ var seconds = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 
 
 // New is a monitor that asks for the view of its node at each scrape.
 func New(view func() View) *Monitor {
-	m := &Monitor{registry: prometheus.NewRegistry(), claimed: map[events.EffectID]claimed{}}
+	m := &Monitor{view: view, registry: prometheus.NewRegistry(), claimed: map[events.EffectID]claimed{}}
 	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Effects whose outcome was proven."}, []string{"operation", "outcome", "reason"})
 	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects that were possibly done, with nothing to prove it."}, []string{"operation", "reason"})
 	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Requests that were refused, by error code."}, []string{"code"})
-	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Times that a node has taken the ledger over."})
+	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Times that this node has taken the ledger over."})
 	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "From the request to admit an effect to the durable decision.", Buckets: seconds})
 	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "From writing an entry to its acknowledgement.", Buckets: seconds})
 	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "From the claim of an effect to what is known of it.", Buckets: seconds}, []string{"operation"})
@@ -56,8 +59,15 @@ func New(view func() View) *Monitor {
 
 // Handler serves the metrics.
 func (m *Monitor) Handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{EnableOpenMetrics: true})
+	metrics := promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{EnableOpenMetrics: true})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		m.declare(m.view().State)
+		metrics.ServeHTTP(w, r)
+	})
 }
+
+// TookOver counts a takeover by this node.
+func (m *Monitor) TookOver() { m.takeovers.Inc() }
 
 // Refused counts a refusal.
 func (m *Monitor) Refused(code wire.Code) { m.refused.WithLabelValues(string(code)).Inc() }
@@ -77,10 +87,6 @@ func (m *Monitor) Entry(e *events.Stored) {
 
 func (m *Monitor) event(ev *events.Event) {
 	switch d := ev.Data.(type) {
-	case events.LedgerOpened:
-		if !d.Standby {
-			m.takeovers.Inc()
-		}
 	case events.Dispatched:
 		m.mu.Lock()
 		m.claimed[ev.EffectID] = claimed{ev.Operation, ev.Time}

@@ -22,7 +22,6 @@ type View struct {
 	Leaderless   bool // this node knows of nobody who leads
 	Dispatching  bool
 	Held         string // why nothing is sent, although log and clock are trusted
-	Unread       error  // why the projection cannot be read
 	LogBytes     int64
 	LogSilent    time.Duration // since the log has answered last
 	Feed         wire.Feed
@@ -85,9 +84,10 @@ var (
 	descBackup      = desc("backup_failing_seconds", "How long the backup of this node could not be written; 0 if it is up to date, or none is kept.")
 	descFailing     = desc("failing_sends", "Sends in a row that the service has not answered as its contract expects.", "operation")
 	descCertificate = desc("certificate_expiry_seconds", "Until the certificate of this node ends; absent without one.")
+	descLedger      = desc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")
 	descProblem     = desc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
 	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descLimit, descLog, descSilent, descTrusted,
-		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descCertificate, descProblem}
+		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descCertificate, descProblem, descLedger}
 )
 
 // Describe implements [prometheus.Collector].
@@ -127,6 +127,7 @@ func (s standing) Collect(out chan<- prometheus.Metric) {
 	for d, yes := range map[*prometheus.Desc]bool{descTrusted: v.Distrusted == "", descClock: v.ClockTrusted, descDispatching: v.Dispatching, descHeld: v.Held != "", descLeader: v.Leads, descReady: v.Ready()} {
 		gauge(d, map[bool]float64{true: 1}[yes])
 	}
+	gauge(descLedger, 1, string(v.State.Head().LedgerID))
 	gauge(descLog, float64(v.LogBytes))
 	gauge(descSilent, v.LogSilent.Seconds())
 	gauge(descFeed, float64(v.Feed.Behind))

@@ -498,6 +498,14 @@ export type Means = "accepted" | "completed";
 
 export type Method = "query" | "resubmit_same_key";
 
+export interface NodeStatus {
+  node: string;
+  reporting: boolean;
+  program?: string;
+  leader?: boolean;
+  ready?: boolean;
+}
+
 export interface Operation {
   name: string;
   version: number;
@@ -728,6 +736,7 @@ export interface Status {
   intake: Intake;
   heads: Heads;
   feed: Feed;
+  nodes?: NodeStatus[];
   held?: Held[];
   troubles?: string[];
   warnings?: string[];

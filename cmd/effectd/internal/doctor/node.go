@@ -50,6 +50,13 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 	answered := ok("node", "answers on "+who.URL+" in "+words.Duration(c.Now().Sub(began)))
 	found := []Diagnosis{answered, checkClock(s.Time, c.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoaded(h, &s))
+	if len(s.Nodes) > 1 {
+		var nodes []string
+		for _, n := range s.Nodes {
+			nodes = append(nodes, display.Node(n))
+		}
+		found = append(found, ok("members", strings.Join(nodes, "; ")))
+	}
 	if node, err := connect.Node(h); err == nil && len(node.Later) > 0 {
 		found = append(found, warning("configuration", datadir.DescribePending(h, node), "stop the node and start it again"))
 	}

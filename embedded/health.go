@@ -1,0 +1,139 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+const (
+	// healthInterval is how often a node evaluates its health and reports it to the other nodes.
+	healthInterval = time.Second
+	// headsGrace is how long the leader may fail to sign heads before that is reported.
+	headsGrace = 10 * time.Second
+)
+
+// watchHealth keeps the node's problems current until ctx is canceled.
+func (n *Node) watchHealth(ctx context.Context) {
+	// Past failures prove nothing once the role, the limits or the connection have changed.
+	type conditions struct {
+		leads      bool
+		limits     events.Limits
+		reconnects uint64
+	}
+	read := func() conditions {
+		return conditions{n.Writes(), n.ledger.State().Head().Limits, n.connections.ledger.Stats().Reconnects}
+	}
+	for before := read(); wait.For(ctx, healthInterval); {
+		if now := read(); now != before {
+			before = now
+			n.monitor.Appends.Forget()
+			n.monitor.Refusals.Forget()
+		}
+		n.checkHeads()
+		v := n.view()
+		if v.ExplainsRefusals() {
+			n.monitor.Refusals.Explain()
+		}
+		if n.peers != nil {
+			n.peers.publish(n.reportOf(&v))
+		}
+	}
+}
+
+// checkHeads raises a problem if the leader signs no heads, or does not use this node's new key.
+func (n *Node) checkHeads() {
+	problem := monitor.Problem{Check: "heads", Warning: true}
+	switch reason := n.checkpoints.reason(); {
+	case n.Writes() && reason != "":
+		problem.Says, problem.After = "no heads of the log are signed: "+reason, headsGrace
+	case !n.ledger.HasWriter() && n.checkpoints.hasUnusedKey():
+		problem.Says = "the key for heads was rotated on this standby, and the leader still signs with the former key; " +
+			"stop the other nodes until this one has taken over"
+	default:
+		n.monitor.Clear(problem.Check)
+		return
+	}
+	n.monitor.Raise(problem)
+}
+
+// hasUnusedKey reports whether this node has a new key for heads that the log has not recorded.
+func (c *checkpoints) hasUnusedKey() bool {
+	recorded := c.ledger.State().Head().Keys
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.keys, func(k events.KeyChanged) bool {
+		return k.Key == events.KeyOfHeads && !slices.Contains(recorded, k)
+	})
+}
+
+// problems returns the problems of the node. Failed appends and refusals are left out while another
+// finding of v reports their cause.
+func (n *Node) problems(v *monitor.View) []monitor.Problem {
+	all := n.monitor.Current()
+	if err := n.store.projection.Fault(); err != nil {
+		all = append(all, monitor.Problem{Check: "projection",
+			Says: "the projection is being repaired from the log; until then, requests about finished effects may fail and histories are not served: " + err.Error()})
+	}
+	if !v.ExplainsAppends() && n.ledger.HasWriter() {
+		all = append(all, n.monitor.Appends.Problems(v.State.Seq())...)
+	}
+	if v.Problems = all; !v.ExplainsRefusals() {
+		all = append(all, n.monitor.Refusals.Problems()...)
+	}
+	return all
+}
+
+// appendFailure returns err if it shows that the log cannot store entries, and nil otherwise.
+func appendFailure(ctx context.Context, err error) error {
+	if ctx.Err() != nil || errors.Is(err, eventlog.ErrConflict) || errors.Is(err, eventlog.ErrTooLarge) {
+		return nil
+	}
+	return err
+}
+
+// observeReply returns the function that records each reply in m.
+func observeReply(m *monitor.Monitor) func(context.Context, endpoint.Request, *wire.Error) {
+	return func(ctx context.Context, r endpoint.Request, refusal *wire.Error) {
+		if refusal != nil {
+			m.Refused(refusal.Code)
+		}
+		switch {
+		case refusal != nil && refusal.Code == wire.CapacityExhausted:
+			var request struct {
+				Operation events.OperationName `json:"operation"`
+			}
+			_ = json.Unmarshal(r.Body, &request) // other requests specify no operation
+			m.Refusals.Full(request.Operation, refusal)
+		case ctx.Err() == nil: // otherwise the caller has given up, or the node is stopping
+			m.Refusals.Replied(r.Verb, refusal)
+		}
+	}
+}
+
+// yieldWhileUnfit hands over to a healthy standby if this leader's disk is below its reserve or cannot
+// be written. It runs until ctx is canceled.
+func (n *Node) yieldWhileUnfit(ctx context.Context) {
+	for wait.For(ctx, healthInterval) {
+		if n.capacity.full() == "" && n.capacity.held() == "" {
+			continue
+		}
+		for _, standby := range n.peers.current(ctx) {
+			// Stepping down cancels ctx, which must not look like a failed hand-over.
+			if standby.Ready && n.member.HandOverTo(context.WithoutCancel(ctx), standby.Incarnation) {
+				n.logger.Warn("handed over to a standby, because this node's disk is full or cannot be written", "leader", standby.Node)
+				break
+			}
+		}
+	}
+}

@@ -1,0 +1,176 @@
+package embedded_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// hasTrouble waits until the node reports a trouble that contains text.
+func (r *rig) hasTrouble(text string) {
+	r.Helper()
+	eventually(r, "status reports "+text, func() bool { return strings.Contains(r.node.Standing().Troubles, text) })
+}
+
+// A limit counts as reached when it refuses effects, although its last bytes stay free.
+func TestFullLedgerIsReported(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	for _, limit := range []string{"live_bytes", "log_bytes"} {
+		t.Run(limit, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, newService(t))
+			r.write("effectd.yaml", "limits: {"+limit+": 1MiB}\n")
+			r.start()
+			r.openTask("shop", 1_000_000)
+			n := 0
+			fill := func(noteBytes int, trouble string) {
+				eventually(t, "status reports "+trouble, func() bool {
+					n++
+					request := charge("r", fmt.Sprint(n), 1)
+					request.Payload = events.Raw(`{"account":"a","amount":1,"note":"` + strings.Repeat("n", noteBytes) + `"}`)
+					_, err := r.submits(request, wire.WaitTerminal)
+					if codeOf(err) != wire.CapacityExhausted {
+						return false
+					}
+					troubles := r.node.Standing().Troubles
+					return strings.Contains(troubles, trouble) || strings.Contains(troubles, limit+" are used")
+				})
+			}
+			fill(50<<10, "capacity_exhausted") // smaller effects still fit
+			fill(0, limit+" are used")
+		})
+	}
+}
+
+// A server that responds to reads but stores nothing makes the node unready.
+func TestLogThatStoresNothingIsReported(t *testing.T) {
+	t.Parallel()
+	r := running(t, newService(t))
+	r.stop()
+	x := r.external()
+	r.opts.Console = "127.0.0.1:0"
+	r.start()
+	t.Cleanup(r.stop)
+	js := x.connect()
+	stream, err := js.Stream(t.Context(), wire.LogStream)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := stream.CachedInfo().Config
+	broken := config
+	broken.MaxBytes = int64(stream.CachedInfo().State.Bytes) + 1
+	if _, err := js.UpdateStream(t.Context(), broken); err != nil {
+		t.Fatal(err)
+	}
+	// Closing a task needs no capacity, so it reaches the server.
+	closeTask := func() error {
+		_, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"})
+		return err
+	}
+	eventually(t, "the node is not ready", func() bool {
+		if closeTask() == nil {
+			t.Fatal("the log stored an entry")
+		}
+		status, text := r.page("/readyz")
+		return status == http.StatusServiceUnavailable && strings.Contains(text, "the last append failed") &&
+			r.metric(`effectd_problem{check="append",level="trouble"}`) == "1"
+	})
+	if _, err := js.UpdateStream(t.Context(), config); err != nil {
+		t.Fatal(err)
+	}
+	if err := closeTask(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the node is ready", func() bool { status, _ := r.page("/readyz"); return status == http.StatusOK })
+}
+
+// A leader below its disk reserve hands over, and both nodes then report the same status.
+func TestUnfitLeaderHandsOver(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	r := running(t, newService(t))
+	r.stop()
+	x := r.external()
+	r.write("effectd.yaml", "replicas: 1\ndisk_reserve: 1048576GiB\n")
+	r.start()
+	t.Cleanup(r.stop)
+	standby := x.join(r)
+	eventually(t, "the healthy node leads", func() bool { return standby.node.Writes() && !r.node.Writes() })
+	r.submit("r", "paid")
+	for _, node := range []*rig{r, standby} {
+		node.hasTrouble("node " + r.node.Name() + ": no new effect is taken")
+	}
+	eventually(t, "status lists both nodes", func() bool {
+		nodes := r.status().Nodes
+		return len(nodes) == 2 && !slices.ContainsFunc(nodes, func(n wire.NodeStatus) bool {
+			healthy := n.Node == standby.node.Name()
+			return n.Program == "" || n.Leader != healthy || n.Ready != healthy
+		})
+	})
+}
+
+// A node that starts untrusted refuses commands with that reason if no other node leads.
+func TestUntrustedStartIsNotUnknown(t *testing.T) {
+	t.Parallel()
+	r := running(t, newService(t))
+	r.stop()
+	r.external()
+	if err := os.RemoveAll(filepath.Join(r.dir, "anchor")); err != nil {
+		t.Fatal(err)
+	}
+	r.start()
+	t.Cleanup(r.stop)
+	eventually(t, "the command is refused as untrusted", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err := r.as("operator").TaskOpen(ctx, taskRequest("shop", 1))
+		return codeOf(err) == wire.LedgerUntrusted
+	})
+}
+
+// Notifications work within a server's max_ack_pending, and a receiver that refuses them is reported.
+func TestFailingReceiverIsReported(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	receiver := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(receiver.Close)
+	r := running(t, newService(t))
+	r.stop()
+	x := r.external()
+	x.stop()
+	x.options.JetStreamLimits.MaxAckPending = 10_000
+	x.start()
+	r.write("policy.cedar", largePolicy)
+	r.write("effectd.yaml", "replicas: 1\nnotify: {url: \""+receiver.URL+"\", on: [approval]}\n")
+	r.start()
+	t.Cleanup(r.stop)
+	js := x.connect()
+	eventually(t, "the consumer exists", func() bool { _, err := js.Consumer(t.Context(), wire.FeedStream, "notify"); return err == nil })
+	if _, err := r.submits(charge("r", "large", 2000), wire.WaitNone); err != nil {
+		t.Fatal(err)
+	}
+	r.hasTrouble("404 Not Found")
+}
+
+func TestDeadServerIsNamed(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	r, c := ledgerOn(t, newService(t))
+	r.start()
+	c.kill(2)
+	r.hasTrouble("only 2 of 3 copies of the log are current: the NATS server ")
+	c.start(2)
+	eventually(t, "all copies are current", func() bool { return r.node.Standing().Troubles == "" })
+}

@@ -1,0 +1,57 @@
+package monitor
+
+import (
+	"fmt"
+	"sync"
+	"time"
+)
+
+// Appends derives a problem from the outcomes of the writer's appends (O4). A log can respond to
+// every status request and still store nothing. The zero value is ready for use, and is safe for
+// concurrent use.
+type Appends struct {
+	mu      sync.Mutex
+	pending time.Time // when the append in flight began; zero if there is none
+	failed  time.Time
+	seq     uint64 // of the failed entry
+	cause   error  // nil if the last append succeeded
+}
+
+// Begin records that an append has begun.
+func (a *Appends) Begin() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.pending = time.Now()
+}
+
+// End records the outcome of the append of entry seq.
+func (a *Appends) End(seq uint64, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.pending, a.failed, a.seq, a.cause = time.Time{}, time.Now(), seq, err
+}
+
+// Forget drops the last failure, because the server may have been repaired.
+func (a *Appends) Forget() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.cause = nil
+}
+
+// Problems returns a problem if an append hangs, or if the last one failed and the log, which ends
+// at entry last, has not grown since.
+func (a *Appends) Problems(last uint64) []Problem {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var says string
+	switch waited := time.Since(a.pending); {
+	case !a.pending.IsZero() && waited > silence:
+		says = "an append has not been acknowledged for " + rounded(waited)
+	case a.cause != nil && last < a.seq:
+		says = fmt.Sprintf("the last append failed at %s (%v)", moment(a.failed), a.cause)
+	default:
+		return nil
+	}
+	return []Problem{{Check: "append", Unready: true,
+		Says: "the log accepts no entries: " + says + "; check the disk, the limits and the output of the NATS server"}}
+}

@@ -1,0 +1,122 @@
+package monitor_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// wantProblem checks that there is one problem that contains text, or none if text is empty.
+func wantProblem(t *testing.T, got []monitor.Problem, text string) {
+	t.Helper()
+	if text == "" && len(got) > 0 || text != "" && (len(got) != 1 || !strings.Contains(got[0].Says, text)) {
+		t.Errorf("got problems %+v, want %q", got, text)
+	}
+}
+
+func TestProblemIsReportedAfterItsGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p monitor.Problems
+		p.Raise(monitor.Problem{Check: "a", Says: "first", After: time.Minute})
+		wantProblem(t, p.Current(), "")
+		time.Sleep(time.Minute)
+		p.Raise(monitor.Problem{Check: "a", Says: "second", After: time.Minute})
+		wantProblem(t, p.Current(), "second")
+		p.Clear("a")
+		wantProblem(t, p.Current(), "")
+	})
+}
+
+func TestFailedAndHangingAppends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var a monitor.Appends
+		a.Begin()
+		wantProblem(t, a.Problems(6), "")
+		time.Sleep(6 * time.Second)
+		wantProblem(t, a.Problems(6), "not been acknowledged for 6s")
+		a.End(7, errors.New("an unlisted cause"))
+		wantProblem(t, a.Problems(6), "an unlisted cause")
+		wantProblem(t, a.Problems(7), "")
+		a.End(7, nil)
+		wantProblem(t, a.Problems(6), "")
+	})
+}
+
+func TestRefusalsBecomeProblems(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r monitor.Refusals
+		refuse := func(code wire.Code, times int) {
+			for range times {
+				r.Replied(wire.EffectGet, wire.NewError(code, "an unlisted cause"))
+			}
+		}
+		refuse(wire.UnknownEffect, 10)
+		refuse(wire.LedgerUnavailable, 2)
+		wantProblem(t, r.Problems(), "")
+		refuse(wire.CommitUnknown, 1)
+		r.Replied(wire.LedgerStatus, nil)
+		wantProblem(t, r.Problems(), "an unlisted cause")
+		r.Replied(wire.EffectGet, nil)
+		wantProblem(t, r.Problems(), "")
+
+		full := wire.NewError(wire.CapacityExhausted, "no space for payloads")
+		r.Full("charge", full)
+		r.Accepted("email")
+		wantProblem(t, r.Problems(), "no space for payloads")
+		r.Accepted("charge")
+		wantProblem(t, r.Problems(), "")
+
+		r.Explain()
+		r.Full("charge", full)
+		wantProblem(t, r.Problems(), "")
+		time.Sleep(time.Minute)
+		r.Full("charge", full)
+		wantProblem(t, r.Problems(), "capacity_exhausted")
+		time.Sleep(5 * time.Minute)
+		wantProblem(t, r.Problems(), "")
+	})
+}
+
+func TestReplicasNamesTheServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r monitor.Replicas
+		observe := func(last uint64, c jetstream.PeerInfo) []monitor.Problem {
+			time.Sleep(10 * time.Second)
+			c.Name = "c"
+			info := &jetstream.StreamInfo{Config: jetstream.StreamConfig{Replicas: 3}, State: jetstream.StreamState{LastSeq: last},
+				Cluster: &jetstream.ClusterInfo{Leader: "a", Replicas: []*jetstream.PeerInfo{{Name: "b", Current: true}, &c}}}
+			if p, found := r.Observe(info); found {
+				return []monitor.Problem{p}
+			}
+			return nil
+		}
+		for last := uint64(100); last <= 500; last += 100 { // a busy follower
+			wantProblem(t, observe(last, jetstream.PeerInfo{Lag: 3}), "")
+		}
+		wantProblem(t, observe(600, jetstream.PeerInfo{Lag: 103}), "")
+		wantProblem(t, observe(700, jetstream.PeerInfo{Lag: 203}), "2 of 3 copies of the log are current: the NATS server c has not caught up")
+		wantProblem(t, observe(700, jetstream.PeerInfo{Current: true}), "")
+		wantProblem(t, observe(700, jetstream.PeerInfo{Offline: true}), "server c is offline")
+		wantProblem(t, observe(700, jetstream.PeerInfo{Active: time.Minute}), "server c is offline")
+	})
+}
+
+func TestCountersStartAtZero(t *testing.T) {
+	got := watch(t).scrape()
+	for _, series := range []string{
+		`effectd_unknown_total{operation="charge",reason="timeout"}`,
+		`effectd_settled_total{operation="charge",outcome="failed",reason="classified"}`,
+		`effectd_refused_total{code="capacity_exhausted"}`,
+	} {
+		if got[series] != "0" {
+			t.Errorf("%s is %q, want 0", series, got[series])
+		}
+	}
+}

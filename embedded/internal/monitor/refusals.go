@@ -1,0 +1,128 @@
+package monitor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	// refusalMemory is how long a refusal counts if no later request shows that its cause is gone.
+	refusalMemory = 5 * time.Minute
+	// minUnserved is how many requests in a row must go unserved. Fewer can be due to a failover.
+	minUnserved = 3
+	// explainedFor covers the time until the next call of [Refusals.Explain].
+	explainedFor = 3 * time.Second
+	// maxOperations bounds the operation names that are remembered, because callers choose them.
+	maxOperations = 32
+)
+
+// Refusals derives problems from the replies to real requests, whatever caused them (O4). It ignores
+// refusals that the caller must fix. The zero value is ready for use, and is safe for concurrent use.
+type Refusals struct {
+	mu        sync.Mutex
+	unserved  map[wire.Verb]streak
+	full      map[events.OperationName]streak // "" for requests that specify no operation
+	explained time.Time                       // until then, another finding reports the cause
+}
+
+// streak is a series of refusals with no success between them.
+type streak struct {
+	count int
+	last  time.Time
+	cause *wire.Error
+}
+
+func (s streak) isCurrent() bool { return s.count > 0 && time.Since(s.last) < refusalMemory }
+
+func extend[K comparable](streaks *map[K]streak, key K, cause *wire.Error) {
+	if *streaks == nil {
+		*streaks = map[K]streak{}
+	}
+	s := (*streaks)[key]
+	if !s.isCurrent() {
+		s.count = 0
+	}
+	(*streaks)[key] = streak{s.count + 1, time.Now(), cause}
+}
+
+// Replied records the reply to a request. refusal is nil if the request succeeded.
+func (r *Refusals) Replied(verb wire.Verb, refusal *wire.Error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case refusal == nil:
+		delete(r.unserved, verb)
+	case time.Now().Before(r.explained):
+	case refusal.Code == wire.LedgerUnavailable, refusal.Code == wire.CommitUnknown:
+		extend(&r.unserved, verb, refusal)
+	}
+}
+
+// Full records that a request was refused for lack of capacity.
+func (r *Refusals) Full(operation events.OperationName, refusal *wire.Error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, known := r.full[operation]; !known && len(r.full) >= maxOperations {
+		operation = ""
+	}
+	if !time.Now().Before(r.explained) {
+		extend(&r.full, operation, refusal)
+	}
+}
+
+// Accepted records that there was capacity for a new effect. A repeat does not prove that.
+func (r *Refusals) Accepted(operation events.OperationName) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.full, operation)
+	delete(r.full, "")
+}
+
+// Forget drops all refusals, because the conditions that caused them have changed.
+func (r *Refusals) Forget() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	clear(r.unserved)
+	clear(r.full)
+}
+
+// Explain drops all refusals and ignores those of the next seconds. Call it every second while
+// another finding reports why requests fail, because that finding ends as soon as its cause does.
+func (r *Refusals) Explain() {
+	r.mu.Lock()
+	r.explained = time.Now().Add(explainedFor)
+	r.mu.Unlock()
+	r.Forget()
+}
+
+// Problems returns at most one problem for lack of capacity, and one for unserved requests.
+func (r *Refusals) Problems() (all []Problem) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, s, ok := firstStreak(r.full, 1); ok {
+		all = append(all, Problem{Check: "capacity", Says: fmt.Sprintf(
+			"new work was refused with %s at %s: %s; see what is full: effectd ledger usage", s.cause.Code, moment(s.last), s.cause.Message)})
+	}
+	if verb, s, ok := firstStreak(r.unserved, minUnserved); ok {
+		all = append(all, Problem{Check: "requests", Says: fmt.Sprintf(
+			"the last %d %s requests failed, the latest with %s at %s (%s); the node's log has the cause",
+			s.count, verb, s.cause.Code, moment(s.last), s.cause.Message)})
+	}
+	return all
+}
+
+// firstStreak returns the current streak with the lowest key that has at least the given length.
+func firstStreak[K ~string](streaks map[K]streak, length int) (K, streak, bool) {
+	for _, key := range slices.Sorted(maps.Keys(streaks)) {
+		if s := streaks[key]; s.isCurrent() && s.count >= length {
+			return key, s, true
+		}
+	}
+	return "", streak{}, false
+}

@@ -1,0 +1,67 @@
+package monitor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+const (
+	// replicaSilence is how long a server may be silent. Servers send a heartbeat every second.
+	replicaSilence = 10 * time.Second
+	// replicaCatchUp is how long a server may take to store an entry that the stream's leader has.
+	replicaCatchUp = 15 * time.Second
+)
+
+// Replicas finds the servers that do not keep their copy of a stream up to date. The zero value is
+// ready for use.
+type Replicas struct {
+	behind map[string]backlog
+}
+
+// backlog records that a server lacked entry seq at a time.
+type backlog struct {
+	seq   uint64
+	since time.Time
+}
+
+// Observe takes in the stream's current state, and returns a problem if a copy is missing.
+func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
+	if info.Config.Replicas <= 1 || info.Cluster == nil || info.Cluster.Leader == "" {
+		return Problem{}, false // only the stream's leader knows its followers
+	}
+	var faults []string
+	behind, last := map[string]backlog{}, info.State.LastSeq
+	for _, server := range info.Cluster.Replicas {
+		if server.Offline || server.Active > replicaSilence {
+			faults = append(faults, "the NATS server "+server.Name+" is offline")
+			continue
+		}
+		if server.Current {
+			continue
+		}
+		// Under load a healthy follower is always slightly behind, but it reaches every entry soon.
+		b, known := r.behind[server.Name]
+		if !known || server.Lag > 0 && last >= b.seq+server.Lag {
+			b = backlog{last, time.Now()}
+		}
+		behind[server.Name] = b
+		if time.Since(b.since) >= replicaCatchUp {
+			faults = append(faults, "the NATS server "+server.Name+" has not caught up")
+		}
+	}
+	r.behind = behind
+	current := 1 + len(info.Cluster.Replicas) - len(faults)
+	if current >= info.Config.Replicas {
+		return Problem{}, false
+	}
+	slices.Sort(faults)
+	if 1+len(info.Cluster.Replicas) < info.Config.Replicas {
+		faults = append(faults, "the cluster has too few servers")
+	}
+	return Problem{Check: "replicas", Says: fmt.Sprintf("only %d of %d copies of the log are current: %s; repair that before you stop another server",
+		current, info.Config.Replicas, strings.Join(faults, ", "))}, true
+}

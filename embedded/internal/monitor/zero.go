@@ -1,0 +1,41 @@
+package monitor
+
+import (
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+var unknownReasons = []events.Reason{events.ReasonResponseLost, events.ReasonTimeout, events.ReasonAdapterError,
+	events.ReasonDispatcherLost, events.ReasonUnclassified, events.ReasonShutdown, events.ReasonHistoryMissing}
+
+// provenReasons can come with any outcome, and unsentReasons only with no_effect.
+var (
+	outcomes      = []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect}
+	provenReasons = []events.Reason{events.ReasonClassified, events.ReasonReconciled, events.ReasonOperatorEstablished}
+	unsentReasons = []events.Reason{events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonWithdrawn,
+		events.ReasonRevoked, events.ReasonTaskClosed, events.ReasonRunCancelled, events.ReasonOperationRetired, events.ReasonCredentialChanged}
+)
+
+// declare creates the counters of every operation at zero. Prometheus computes no rate for the first
+// sample of a series, so it would miss the first event of a series that started at 1.
+func (m *Monitor) declare(s *aggregate.State) {
+	for code := range wire.Codes() {
+		m.refused.WithLabelValues(string(code))
+	}
+	for _, o := range s.Operations() {
+		name := string(o.Contract.Name)
+		m.send.WithLabelValues(name)
+		for _, reason := range unknownReasons {
+			m.unknown.WithLabelValues(name, string(reason))
+		}
+		for _, outcome := range outcomes {
+			for _, reason := range provenReasons {
+				m.settled.WithLabelValues(name, string(outcome), string(reason))
+			}
+		}
+		for _, reason := range unsentReasons {
+			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(reason))
+		}
+	}
+}

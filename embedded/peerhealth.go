@@ -1,0 +1,151 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// nodeHealth is the verb under which every node publishes its [nodeReport]. Each node also replies
+// with it on the same subject followed by "-" and its incarnation.
+const nodeHealth wire.NodeVerb = "health"
+
+const (
+	// reportTimeout limits how long a silent node can delay the ledger's status.
+	reportTimeout = 500 * time.Millisecond
+	// reportLifetime is how long the last report of a silent node counts.
+	reportLifetime = 5 * healthInterval
+)
+
+// A nodeReport contains the findings that only one node can observe.
+type nodeReport struct {
+	Node         string             `json:"node"`
+	Incarnation  events.Incarnation `json:"incarnation"`
+	Program      string             `json:"program"`
+	Leader       bool               `json:"leader,omitzero"`
+	Ready        bool               `json:"ready,omitzero"`
+	ClockStepped bool               `json:"clock_stepped,omitzero"`
+	Troubles     []string           `json:"troubles,omitempty"`
+	Warnings     []string           `json:"warnings,omitempty"`
+
+	received time.Time
+}
+
+// peerHealth exchanges reports with the other nodes, so that the ledger's status does not depend on
+// which node replies.
+type peerHealth struct {
+	conn    *nats.Conn
+	subject string
+	self    events.Incarnation
+	own     func() nodeReport
+
+	mu      sync.Mutex
+	reports map[events.Incarnation]nodeReport
+}
+
+func (p *peerHealth) subjectOf(i events.Incarnation) string { return p.subject + "-" + string(i) }
+
+// listen subscribes for as long as the connection is open, and introduces this node to the others.
+func (p *peerHealth) listen() error {
+	_, err := p.conn.Subscribe(p.subjectOf(p.self), func(msg *nats.Msg) {
+		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) {
+			_ = msg.Respond(events.CanonicalOf(p.own())) // the caller falls back on the last report
+		}
+	})
+	if err == nil {
+		_, err = p.conn.Subscribe(p.subject, func(msg *nats.Msg) {
+			if p.record(msg.Data) {
+				p.publish(p.own())
+			}
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("subscribe to the health reports of other nodes: %w", err)
+	}
+	p.publish(p.own())
+	return nil
+}
+
+func (p *peerHealth) publish(r nodeReport) {
+	_ = p.conn.Publish(p.subject, events.CanonicalOf(r)) // the next report replaces a lost one
+}
+
+// record stores another node's report, and reports whether that node is new.
+func (p *peerHealth) record(data []byte) (isNew bool) {
+	var r nodeReport
+	if json.Unmarshal(data, &r) != nil || r.Incarnation == p.self {
+		return false
+	}
+	r.received = time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, known := p.reports[r.Incarnation]
+	p.reports[r.Incarnation] = r
+	return !known
+}
+
+// known returns the latest reports of the other nodes.
+func (p *peerHealth) known() []nodeReport {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.reports, func(_ events.Incarnation, r nodeReport) bool { return time.Since(r.received) > reportLifetime })
+	return slices.SortedFunc(maps.Values(p.reports), compareReports)
+}
+
+// current requests a new report from each other node, and then returns the latest reports.
+func (p *peerHealth) current(ctx context.Context) []nodeReport {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	var requests sync.WaitGroup
+	for _, r := range p.known() {
+		requests.Go(func() {
+			msg, err := p.conn.RequestWithContext(ctx, p.subjectOf(r.Incarnation), nil)
+			if err == nil {
+				p.record(msg.Data)
+			} else if errors.Is(err, nats.ErrNoResponders) { // it has stopped
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				delete(p.reports, r.Incarnation)
+			}
+		})
+	}
+	requests.Wait()
+	return p.known()
+}
+
+func compareReports(a, b nodeReport) int {
+	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Incarnation, b.Incarnation))
+}
+
+// withNodeNames returns each distinct line of the reports once, after the names of its nodes.
+func withNodeNames(reports []nodeReport, linesOf func(nodeReport) []string) (lines []string) {
+	nodes := map[string][]string{}
+	for _, r := range reports {
+		for _, line := range linesOf(r) {
+			if nodes[line] == nil {
+				lines = append(lines, line)
+			}
+			nodes[line] = append(nodes[line], r.Node)
+		}
+	}
+	for i, line := range lines {
+		noun := "node "
+		if len(nodes[line]) > 1 {
+			noun = "nodes "
+		}
+		lines[i] = noun + strings.Join(nodes[line], ", ") + ": " + line
+	}
+	return lines
+}
