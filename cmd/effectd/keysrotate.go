@@ -46,11 +46,20 @@ func (c *keysRotateCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	known := false
+	known, inUse := false, "from the next effectd serve on"
+	if changed.Key == events.KeyOfHeads && h.Elsewhere() {
+		inUse = "once this node leads; until then the leader signs with the former key"
+	}
 	if changed.PublicKey != "" && changed.Key != events.KeyOfLedger {
 		node, err := e.reloaded(h, func(nodefile.Info) bool { return true })
 		if known = err == nil || node.Refused != ""; !known && !errors.Is(err, connect.ErrNotRunning) {
 			return clierr.Hint(err, "the key is changed; the node uses it from its next start on")
+		}
+		if known && node.Standby && changed.Key == events.KeyOfHeads {
+			known, inUse = false, "NOT YET: this node is a standby, and the leader still signs with the former key"
+			next = "stop the other nodes until this one has taken over. Then " + next
+		} else if known {
+			inUse = "by the running node"
 		}
 	}
 	e.show(struct {
@@ -60,7 +69,7 @@ func (c *keysRotateCmd) Run(e *env) error {
 	}{changed, known, next}, func(p *page) {
 		p.field("key", c.Key)
 		p.field("public", changed.PublicKey)
-		p.field("in use", map[bool]string{true: "by the running node", false: "from the next effectd serve on"}[known])
+		p.field("in use", inUse)
 		p.field("next", p.next(next))
 	})
 	return nil
