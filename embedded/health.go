@@ -20,7 +20,7 @@ const (
 	// healthInterval is how often a node evaluates its health and reports it to the other nodes.
 	healthInterval = time.Second
 	// headsGrace is how long the leader may fail to sign heads before that is reported.
-	headsGrace = 10 * time.Second
+	headsGrace = time.Minute
 )
 
 // watchHealth keeps the node's problems current until ctx is canceled.
