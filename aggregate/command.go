@@ -142,7 +142,8 @@ type (
 		// Decided reports that this request was decided before, so it creates no further attempt.
 		Decided bool
 
-		previous *Effect // the attempt that is retried; set while the command is decided
+		previous   *Effect     // the attempt that is retried; set while the command is decided
+		evaluation *evaluation // set by [State.Evaluate]
 	}
 	// Admit consumes the permit of a prepared effect.
 	Admit struct {

@@ -86,6 +86,8 @@ type draft struct {
 	s  *State
 	in Input
 	d  Decision
+
+	verdict *verdict // about the effect that this decision prepares, if any
 }
 
 // id draws the next fresh id.

@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"bytes"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -9,25 +8,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// policyPermit asks the owner's policy: a permit; or what an approval is asked
-// for; or neither.
-func (t *draft) policyPermit(user events.User, e *Effect, parsed operation.Payload, chain []*Task, secrets Credential) (permit *events.Permit, waits *policy.Request) {
-	contract := t.s.contract(&e.Prepared.Binding).Contract
-	c := t.s.policyContext(e, contract)
-	if e.Prepared.PayloadRef == "" && bytes.Equal(parsed.Raw(), e.Prepared.Payload) { // it need not be parsed again
-		c.Payload, c.Exposed = contract.Exposed(parsed), nil
-	}
-	decision, request := t.s.ask(policy.ActionCommit, user, contract, c)
+// policyPermit returns the permit for a new effect, or nil if the verdict does not allow it.
+func (t *draft) policyPermit(e *Effect, chain []*Task, secrets Credential) *events.Permit {
+	decision := t.verdict.commit
 	if !decision.Allow {
-		if asked, request := t.s.ask(policy.ActionRequestApproval, user, contract, c); asked.Allow {
-			return nil, &request
-		}
-		return nil, nil
+		return nil
 	}
 	return t.permit(e, chain, secrets, events.Authorization{
 		V: events.Format, Kind: events.AuthorizationPolicy, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
-		CedarRequest: request.JSON(), Determining: decision.Determining, Decision: "allow", Errors: t.s.loggable(decision.Failed),
-	}), nil
+		CedarRequest: t.verdict.request, Determining: decision.Determining, Decision: "allow", Errors: t.s.loggable(decision.Failed),
+	})
 }
 
 // permit builds the one-use authority for exactly this effect and binding.

@@ -175,8 +175,8 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	if t.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""; t.d.Seal {
 		return nil, nil
 	}
-	if err := contract.Validate(c.Payload); err != nil {
-		return nil, wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())
+	if refusal := c.validate(contract); refusal != nil {
+		return nil, refusal
 	}
 	if err := contract.CheckPrecondition(r.Precondition); errors.Is(err, operation.ErrNoPrecondition) {
 		return nil, wire.FieldError(wire.PreconditionRequired, "precondition", err.Error())
@@ -187,20 +187,11 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	if refusal != nil {
 		return nil, refusal
 	}
-	if len(references) > 0 {
-		c.Payload = c.Payload.WithReferences(references)
+	terms := c.termsOf(contract, references)
+	if terms.refusal != nil {
+		return nil, terms.refusal
 	}
-	if err := contract.CheckReferences(c.Payload); err != nil {
-		return nil, wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())
-	}
-	resource, err := contract.Resource(c.Payload)
-	if err != nil {
-		return nil, wire.FieldError(wire.InputSchemaViolation, "payload", "the resource cannot be computed: "+err.Error())
-	}
-	bound, err := contract.Bound(c.Payload)
-	if err != nil {
-		return nil, wire.FieldError(wire.CostUnbounded, "payload", err.Error())
-	}
+	resource, bound := terms.resource, terms.bound
 	if r.MaxCost != nil {
 		for _, u := range sortedUnits(bound) {
 			if bound[u] > r.MaxCost[u] {
@@ -256,7 +247,8 @@ func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain
 // record appends what policy makes of the binding.
 func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
-	permit, asks := t.policyPermit(user, about, c.Payload, chain, c.Credential)
+	t.verdict = c.verdictOn(t.s, user, about, t.s.contract(&p.Binding).Contract)
+	permit, asks := t.policyPermit(about, chain, c.Credential), t.verdict.asks
 	var unread *operation.Contract
 	if asks != nil || permit != nil && !c.Admit { // somebody will look at it before it is committed
 		unread = c.preview(t, user, about)

@@ -57,7 +57,7 @@ func (t *draft) end(e *Effect, actor events.Actor, reason events.Reason) *Effect
 func (t *draft) endFor(e *Effect, actor events.Actor, reason events.Reason, why string) *Effect {
 	if e.State != wire.StateAdmitted {
 		refused := events.Refused{Reason: reason, Detail: why, By: byOther(actor)}
-		if failed := t.s.policyErrors(e); reason == events.ReasonPolicyDenied && len(failed) > 0 {
+		if failed := t.denialErrors(e, reason); len(failed) > 0 {
 			refused.Errors = &failed
 		}
 		return t.about(e, actor, refused)

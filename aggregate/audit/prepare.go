@@ -119,7 +119,7 @@ func (a *Audit) contracted(e *life) {
 		ContractMismatch, "the payload is not kept where the contract wants it") {
 		return
 	}
-	if !a.check(ruleContracts, err == nil && (protected || c.Validate(payload) == nil), ContractMismatch, "the payload does not fit the schema") {
+	if !a.check(ruleContracts, err == nil && (protected || c.ValidateLogged(payload) == nil), ContractMismatch, "the payload does not fit the schema") {
 		return
 	}
 	if len(b.References) > 0 {

@@ -10,6 +10,9 @@ import (
 // maxAge is how old the ledger time of a batch may be when its entry is offered.
 const maxAge = 500 * time.Millisecond
 
+// maxDeciding is how long the writer decides commands before it closes their batch (W12).
+const maxDeciding = 25 * time.Millisecond
+
 // batch is one entry being decided.
 type batch struct {
 	base     *aggregate.State // before it; not changed
@@ -22,16 +25,20 @@ type batch struct {
 	buffer   *[]byte
 	bytes    int
 
+	deciding time.Duration // spent on its commands
+	excused  time.Duration // spent on a command that was known to be slow; not part of its age
+
 	size   int64      // what it takes in the log, once sealed
 	landed chan error // gets what became of the entry
 }
 
 // decide decides a command on what the ones before it leave; false if it does not
-// surely fit the entry.
+// surely fit the entry, or is slow and must start a batch.
 func (l *Ledger) decide(t *batch, p *pending) bool {
-	if len(t.events) > 0 && !l.fits(t, p.command) {
+	if len(t.events) > 0 && !l.fits(t, p.command) || p.slow && len(t.batch) > 0 {
 		return false
 	}
+	began := l.cfg.Read().Mono
 	o, command := Outcome{At: t.at}, p.command
 	if full := l.noCapacity(t, command); full != nil {
 		command = aggregate.RefuseForRoom{Of: command, Why: full}
@@ -48,6 +55,12 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 	}
 	o.Encoded = nil // the next batch writes over it
 	t.batch, t.outcomes = append(t.batch, p), append(t.outcomes, o)
+	took := l.cfg.Read().Mono - began
+	if p.slow {
+		t.excused = took
+	}
+	t.deciding += took
+	p.slow = p.slow || took > maxDeciding
 	return true
 }
 

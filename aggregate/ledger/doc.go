@@ -24,4 +24,8 @@
 //	    left, or never: while the log takes no entries nothing is claimed.
 //	W9  Nothing is decided any more once another life has opened the ledger.
 //	W10 A state is handed over for the very bytes of its entry, and is their fold.
+//	W11 Payloads are evaluated before they reach the writer, one at a time for each
+//	    principal. The writer evaluates one only if its inputs have changed since.
+//	W12 A slow decision ends its batch. If it makes the batch too old, the other commands
+//	    land without it, and it lands in a batch that does not count its time.
 package ledger

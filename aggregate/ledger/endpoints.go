@@ -49,6 +49,8 @@ type Endpoints struct {
 	attempts   attempts
 	payloads   payloads
 	dispatcher events.Dispatcher
+
+	evaluations evaluations
 }
 
 // NewEndpoints connects a writer to what answers long waits.
@@ -195,19 +197,17 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 	return reply(o.shown())
 }
 
-// prepareCommand does outside the writer what needs no state: digests and the
-// parsed payload. Without room, only what is known already is answered.
+// prepareCommand computes the digests and evaluates the payload, outside of the writer. If the
+// ledger is full, it refuses every request that is not a repeat.
 func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
 	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry,
 		Traceparent: tracecontext.Of(ctx)}
 	if refusal := e.full(cmd); refusal != nil {
 		return cmd, refusal
 	}
-	payload, err := operation.ParsePayload(r.Payload)
-	if err != nil {
-		return cmd, wire.FieldError(wire.InvalidPayload, "payload", "it is not a JSON value")
+	if refusal := e.evaluate(&cmd); refusal != nil {
+		return cmd, refusal
 	}
-	cmd.Payload = payload
 	now, _ := e.ledger.Now()
 	var refusal *wire.Error
 	if cmd.ExpiresAt, refusal = expiry(r.ExpiresAt, r.ExpiresInMS, now); refusal != nil {

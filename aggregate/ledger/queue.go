@@ -14,6 +14,7 @@ type pending struct {
 	command aggregate.Command
 	reply   chan Outcome // buffered: the writer never waits for a caller
 	state   pendingState // guarded by the queue's mutex
+	slow    bool         // deciding it has taken longer than maxDeciding; used only by the writer
 }
 
 type pendingState int

@@ -63,9 +63,10 @@ func (w *writing) step(ctx context.Context) bool {
 	return true
 }
 
-// fill decides what waits, until the open batch has so many events or commands.
+// fill decides what waits, until the open batch has most events or commands, or has taken
+// maxDeciding.
 func (w *writing) fill(most int) {
-	for w.open == nil || max(len(w.open.events), len(w.open.batch)) < most {
+	for w.open == nil || max(len(w.open.events), len(w.open.batch)) < most && w.open.deciding <= maxDeciding {
 		p := w.next()
 		if p == nil {
 			return
@@ -160,7 +161,7 @@ func (w *writing) launch(ctx context.Context) {
 		answer(t.batch, f)
 		return
 	}
-	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at) > maxAge || !w.queue.take(t.batch) {
+	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxAge || !w.queue.take(t.batch) {
 		w.again = slices.Concat(t.batch, w.again)
 		return
 	}

@@ -82,6 +82,7 @@ type Contract struct {
 	Preview      *Preview
 
 	schema        *jsonschema.Schema
+	graph         *schemaGraph
 	fields        fields
 	refs          []string // fields that name other effects
 	resource      *template
@@ -272,7 +273,9 @@ func (c *compiler) contract(root *node) *Contract {
 	if n := s.get("payload"); n != nil {
 		out.Payload = c.oneOf(n, PayloadPlain, PayloadProtected)
 	}
-	out.schema, out.Input = c.input(s.need("input"))
+	if out.graph, out.Input = c.input(s.need("input")); out.graph != nil {
+		out.schema = out.graph.root
+	}
 	c.inputSchema = s.get("input")
 	out.fields = fieldsOf(s.get("input"))
 	c.exposable(s.get("exposes"), s.get("input"))

@@ -41,4 +41,6 @@
 //	    every page showed that. No page is read from another origin.
 //	O14 Credentials go only to the origin that they were declared for. A fingerprint
 //	    covers every secret that the send uses, and no token derived from one.
+//	O15 Validating a payload takes a bounded number of steps. The count, and so whether a
+//	    payload is too complex, depends only on the schema and the payload.
 package operation

@@ -51,7 +51,7 @@ func (c *Contract) samples() []sample {
 		}
 	}
 	for branch := 0; branch < 4 && len(out) == 0; branch++ {
-		if v := (maker{branch}).usual(0, c.schema); add(v, "") {
+		if v := (maker{branch: branch, made: new(int)}).usual(0, c.schema); add(v, "") {
 			usual = v
 		}
 	}
@@ -68,7 +68,16 @@ func (c *Contract) samples() []sample {
 }
 
 // maker makes values of schemas; where one has alternatives, of this branch.
-type maker struct{ branch int }
+type maker struct {
+	branch int
+	made   *int // size of the values so far: one for each value, plus one for every 64 bytes of strings
+}
+
+// Limits of one sample, for schemas that allow or demand endless ones.
+const (
+	maxSampleSize   = 5000
+	maxSampleString = 1 << 20 // bytes
+)
 
 // maxMade is how deep values are made.
 const maxMade = 4
@@ -93,6 +102,9 @@ func (m maker) of(schemas ...*jsonschema.Schema) (all []*jsonschema.Schema) {
 
 // usual is a value with everything in it that the schemas name.
 func (m maker) usual(depth int, schemas ...*jsonschema.Schema) any {
+	if *m.made++; *m.made > maxSampleSize || depth >= events.MaxDepth {
+		return nil
+	}
 	all := m.of(schemas...)
 	for _, s := range all {
 		switch {
@@ -108,7 +120,7 @@ func (m maker) usual(depth int, schemas ...*jsonschema.Schema) any {
 	case "object":
 		out := map[string]any{}
 		for _, s := range all {
-			for name := range s.Properties {
+			for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 				if depth < maxMade || slices.Contains(s.Required, name) && depth < 2*maxMade {
 					out[name] = m.usual(depth+1, memberSchemas(all, name)...)
 				}
@@ -121,7 +133,10 @@ func (m maker) usual(depth int, schemas ...*jsonschema.Schema) any {
 		}
 		return out
 	case "array":
-		n := 1
+		n := 0
+		if depth < 3*maxMade {
+			n = 1
+		}
 		for _, s := range all {
 			n = max(n, number0(s.MinItems), len(s.PrefixItems))
 		}
@@ -137,7 +152,9 @@ func (m maker) usual(depth int, schemas ...*jsonschema.Schema) any {
 	case "null":
 		return nil
 	default:
-		return textsOf(all)[0]
+		text := textsOf(all)[0].(string)
+		*m.made += len(text) / 64
+		return text
 	}
 }
 
@@ -228,7 +245,7 @@ func textsOf(all []*jsonschema.Schema) []any {
 		}
 	}
 	for _, s := range all {
-		usual += strings.Repeat("x", max(0, number0(s.MinLength)-len([]rune(usual))))
+		usual += strings.Repeat("x", max(0, min(number0(s.MinLength), maxSampleString)-len([]rune(usual))))
 		if s.MaxLength != nil && *s.MaxLength < len([]rune(usual)) {
 			usual = string([]rune(usual)[:*s.MaxLength])
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -46,7 +47,7 @@ var keywords = map[string]keyword{
 }
 
 // input compiles the payload schema.
-func (c *compiler) input(n *node) (*jsonschema.Schema, events.Raw) {
+func (c *compiler) input(n *node) (*schemaGraph, events.Raw) {
 	if n == nil {
 		return nil, nil
 	}
@@ -62,7 +63,7 @@ func (c *compiler) input(n *node) (*jsonschema.Schema, events.Raw) {
 	raw := events.CanonicalOf(n.json())
 	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(raw))
 	if err == nil {
-		var schema *jsonschema.Schema
+		var schema *schemaGraph
 		if schema, err = compileSchema(doc, c.format >= 2); err == nil {
 			return schema, raw
 		}
@@ -73,7 +74,7 @@ func (c *compiler) input(n *node) (*jsonschema.Schema, events.Raw) {
 
 // compileSchema has formats and encodings of texts checked, as logs of the first format
 // do not.
-func compileSchema(doc any, texts bool) (*jsonschema.Schema, error) {
+func compileSchema(doc any, texts bool) (*schemaGraph, error) {
 	const url = "urn:effectd:input"
 	jc := jsonschema.NewCompiler()
 	if texts {
@@ -87,7 +88,7 @@ func compileSchema(doc any, texts bool) (*jsonschema.Schema, error) {
 	if err := jc.AddResource(url, doc); err != nil {
 		return nil, err
 	}
-	return jc.Compile(url)
+	return newSchemaGraph(jc, url, doc)
 }
 
 // email is what the HTML standard calls a valid e-mail address; the library takes "@b".
@@ -209,23 +210,34 @@ type Violation struct {
 
 func (v *Violation) Error() string { return fmt.Sprintf("%s: %s", v.Field, v.Message) }
 
-// Validate checks a payload against the schema. The error is a *[Violation].
+// Validate checks a payload against the schema. The error is a *[Violation] or [ErrTooComplex].
 func (c *Contract) Validate(p Payload) error {
-	err := c.schema.Validate(p.value)
-	if err == nil {
+	return c.validate(p, baseSteps+stepsPerByte*int64(len(p.raw)), maxApplied)
+}
+
+// ValidateLogged is [Contract.Validate] without a limit, for a payload that a ledger has accepted.
+// The version that accepted it may have had another limit, or none.
+func (c *Contract) ValidateLogged(p Payload) error {
+	return c.validate(p, math.MaxInt64, math.MaxInt)
+}
+
+// maxViolations bounds the violations from which the reported one is chosen.
+const maxViolations = 256
+
+func (c *Contract) validate(p Payload, steps int64, depth int) error {
+	result := c.graph.validate(p.value, steps, depth)
+	if result == nil {
+		return ErrTooComplex
+	}
+	if result.isValid() {
 		return nil
 	}
-	var detail *jsonschema.ValidationError
-	if !errors.As(err, &detail) {
-		return &Violation{Field: "payload", Message: "does not match the schema"}
-	}
 	var found []Violation
-	for _, leaf := range leaves(detail, nil) {
+	for _, leaf := range result.errors(maxViolations) {
 		found = append(found, c.violation(leaf))
 	}
-	// The library walks maps in random order; the answer must not vary.
-	slices.SortFunc(found, func(a, b Violation) int { return strings.Compare(a.Field+"\x00"+a.Message, b.Field+"\x00"+b.Message) })
-	return &found[0]
+	first := slices.MinFunc(found, func(a, b Violation) int { return strings.Compare(a.Field+"\x00"+a.Message, b.Field+"\x00"+b.Message) })
+	return &first
 }
 
 // violation names what is wrong. Of a protected payload it names only what stands in
@@ -257,10 +269,11 @@ func leaves(e *jsonschema.ValidationError, out []*jsonschema.ValidationError) []
 const maxPointer = 256
 
 func pointer(path []string) string {
-	escape := strings.NewReplacer("~", "~0", "/", "~1")
 	out := "payload"
 	for _, step := range path {
-		out += "/" + escape.Replace(step)
+		if out += "/" + pointerEscaper.Replace(step[:min(len(step), maxPointer)]); len(out) > maxPointer {
+			break
+		}
 	}
 	if len(out) > maxPointer {
 		out = strings.ToValidUTF8(out[:maxPointer], "") + "…"

@@ -1,0 +1,161 @@
+package aggregate
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An evaluation contains the results of the computations whose cost depends on a payload. Each
+// result is stored with its inputs from the state, and a decision uses it only if they still apply.
+type evaluation struct {
+	contract *operation.Contract
+	invalid  *wire.Error // from validating the payload
+
+	references events.References
+	terms      *terms // nil if the payload is invalid or the references were refused
+
+	rules   *rules
+	format  int
+	verdict *verdict // nil if there are no terms, or they contain a refusal
+}
+
+// terms are the values of a contract's expressions for one payload.
+type terms struct {
+	resource string
+	bound    events.Amounts
+	refusal  *wire.Error
+}
+
+// A verdict is the policy's decision about a new effect.
+type verdict struct {
+	commit  policy.Decision
+	request events.Raw           // the logged request, if commit is allowed
+	asks    *policy.Request      // set if the effect waits for an approval
+	errors  []events.PolicyError // set if the effect is denied
+}
+
+// Evaluate returns c with the results of validating its payload, of the contract's expressions and
+// of the policy. Call it outside of the writer, and do not change the request afterwards.
+//
+// Evaluate only saves time: on any state, the returned command is decided exactly as c is.
+func (s *State) Evaluate(c Prepare) Prepare {
+	t := &draft{s: s}
+	user, known := s.User(c.Actor())
+	op := s.Operation(c.Request.Operation, c.Request.Version)
+	if !known || op == nil || t.exceeds(int64(len(c.Request.Payload))) {
+		return c
+	}
+	contract := op.Contract
+	x := &evaluation{contract: contract, invalid: c.validate(contract), rules: s.rules, format: s.Format()}
+	c.evaluation = x
+	if x.invalid != nil {
+		return c
+	}
+	if len(contract.ReferenceFields()) > 0 {
+		t.s = s.Reading()
+	}
+	var refusal *wire.Error
+	if x.references, refusal = t.references(c, contract); refusal != nil {
+		return c
+	}
+	if x.terms = c.termsOf(contract, x.references); x.terms.refusal != nil {
+		return c
+	}
+	e := &Effect{Prepared: &events.Prepared{Context: s.sealContext(user, c.Request.SealedContext),
+		Binding: events.Binding{Resource: x.terms.resource, TaskID: c.Request.TaskID, OperationVersion: contract.Version, MaxCost: x.terms.bound}}}
+	x.verdict = c.verdictOn(s, user, e, contract)
+	return c
+}
+
+// evaluatedBy returns the evaluation of c if it used this contract, and otherwise nil.
+func (c Prepare) evaluatedBy(contract *operation.Contract) *evaluation {
+	if x := c.evaluation; x != nil && x.contract == contract {
+		return x
+	}
+	return nil
+}
+
+// validate refuses a payload that violates the schema or is too complex.
+func (c Prepare) validate(contract *operation.Contract) *wire.Error {
+	if x := c.evaluatedBy(contract); x != nil {
+		return x.invalid
+	}
+	err := contract.Validate(c.Payload)
+	if err == nil {
+		err = policy.CheckFields(contract.Exposed(c.Payload))
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, operation.ErrTooComplex), errors.Is(err, policy.ErrTooComplex):
+		return wire.FieldError(wire.InvalidPayload, "payload", err.Error())
+	}
+	return wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())
+}
+
+// termsOf computes the resource and the cost bound of a valid payload.
+func (c Prepare) termsOf(contract *operation.Contract, references events.References) *terms {
+	if x := c.evaluatedBy(contract); x != nil && x.terms != nil && sameReferences(x.references, references) {
+		return x.terms
+	}
+	payload := c.Payload
+	if len(references) > 0 {
+		payload = payload.WithReferences(references)
+	}
+	if err := contract.CheckReferences(payload); err != nil {
+		return &terms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())}
+	}
+	resource, err := contract.Resource(payload)
+	if err != nil {
+		return &terms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the resource cannot be computed: "+err.Error())}
+	}
+	bound, err := contract.Bound(payload)
+	if err != nil {
+		return &terms{refusal: wire.FieldError(wire.CostUnbounded, "payload", err.Error())}
+	}
+	return &terms{resource: resource, bound: bound}
+}
+
+func sameReferences(a, b events.References) bool {
+	return maps.EqualFunc(a, b, func(x, y events.Reference) bool {
+		return x.EffectID == y.EffectID && x.ProviderRef == y.ProviderRef && bytes.Equal(x.Result, y.Result)
+	})
+}
+
+// verdictOn evaluates the policy for e, the effect that c prepares.
+func (c Prepare) verdictOn(s *State, user events.User, e *Effect, contract *operation.Contract) *verdict {
+	if x := c.evaluatedBy(contract); x != nil && x.verdict != nil && x.rules == s.rules && x.format == s.Format() &&
+		sameReferences(x.references, e.Prepared.Binding.References) {
+		return x.verdict
+	}
+	seen := s.policyContext(e, contract)
+	seen.Payload, seen.Exposed = contract.Exposed(c.Payload), nil
+	commit, request := s.ask(policy.ActionCommit, user, contract, seen)
+	if commit.Allow {
+		return &verdict{commit: commit, request: request.JSON()}
+	}
+	if asked, request := s.ask(policy.ActionRequestApproval, user, contract, seen); asked.Allow {
+		return &verdict{asks: &request}
+	}
+	if s.Format() < 2 || s.rules.policy == nil {
+		return &verdict{}
+	}
+	return &verdict{errors: s.rules.policy.Failures(request)}
+}
+
+// denialErrors returns the policies that failed to evaluate, if the policy is the reason why e ends.
+func (t *draft) denialErrors(e *Effect, reason events.Reason) []events.PolicyError {
+	switch {
+	case reason != events.ReasonPolicyDenied:
+		return nil
+	case t.verdict != nil && t.d.EffectID == e.ID:
+		return t.verdict.errors
+	}
+	return t.s.policyErrors(e)
+}

@@ -1,0 +1,90 @@
+package ledger
+
+import (
+	"crypto/rand"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+// stall makes each decision take as long as the next of the durations, and the later ones no time.
+// It uses the entropy source, which the writer reads once for each decision.
+func (w *writing) stall(durations ...time.Duration) {
+	var elapsed time.Duration
+	read := func() Reading { return Reading{Wall: start.Add(elapsed), Mono: elapsed} }
+	w.cfg.Read, w.clock.read = read, read
+	w.cfg.Entropy = readerFunc(func(b []byte) (int, error) {
+		if len(durations) > 0 {
+			elapsed, durations = elapsed+durations[0], durations[1:]
+		}
+		return io.ReadFull(rand.Reader, b)
+	})
+}
+
+// A decision that always takes longer than maxAge lands, after the commands before it (W12).
+func TestSlowDecisionLands(t *testing.T) {
+	w := newWriting(t, "a", "b", "c")
+	w.stall(0, 2*maxAge, 0, 2*maxAge, 2*maxAge, 2*maxAge)
+	before, slow, after := w.asks(t, "a", "before"), w.asks(t, "b", "slow"), w.asks(t, "c", "after")
+	w.step(t.Context()) // the batch of the first two is too old
+	for _, p := range []*pending{before, slow} {
+		w.launches(t)
+		if len(w.flying.batch) != 1 || w.flying.batch[0] != p {
+			t.Fatalf("the entry has %d commands, want only %+v", len(w.flying.batch), p.command)
+		}
+		w.land(t.Context(), <-w.flying.landed)
+		if o := <-p.reply; o.Refusal != nil {
+			t.Fatal(o.Refusal)
+		}
+	}
+	if len(after.reply) > 0 {
+		t.Error("the last command overtook the slow one")
+	}
+}
+
+// Many commands that are each quick enough do not add up to a batch that is too old.
+func TestBatchEndsAfterMaxDeciding(t *testing.T) {
+	w := newWriting(t, "a")
+	var durations []time.Duration
+	for i := range 100 {
+		durations = append(durations, 10*time.Millisecond)
+		w.asks(t, "a", "task-"+string(rune('a'+i/10))+string(rune('a'+i%10)))
+	}
+	w.stall(durations...)
+	w.launches(t)
+	if n := len(w.flying.batch); n != 3 {
+		t.Errorf("the entry has %d commands", n)
+	}
+	w.lands(t)
+}
+
+// A principal's evaluation blocks only that principal's other requests (W11).
+func TestEvaluationsTakeTurns(t *testing.T) {
+	var e evaluations
+	const busy, other = events.Actor("main/busy"), events.Actor("main/other")
+	second := make(chan bool, 1)
+	running := false
+	e.run(busy, time.Hour, func() {
+		running = true
+		go func() {
+			second <- e.run(busy, time.Hour, func() {
+				if running {
+					t.Error("two evaluations of one principal ran at once")
+				}
+			})
+		}()
+		if !e.run(other, 0, func() { time.Sleep(10 * time.Millisecond) }) {
+			t.Error("another principal had to wait")
+		}
+		running = false
+	})
+	if !<-second {
+		t.Error("the second evaluation did not run")
+	}
+}

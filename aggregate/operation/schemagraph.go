@@ -1,0 +1,169 @@
+package operation
+
+import (
+	"maps"
+	"net/url"
+	"regexp/syntax"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// A subschema is a node of a compiled schema, prepared for a [validation]. The library checks the
+// keywords that apply no other schema, and the validation follows the rest.
+type subschema struct {
+	*jsonschema.Schema
+	assertions *jsonschema.Schema // a copy without the keywords that apply other schemas
+	uses       int                // number of keywords that apply this schema
+	steps      int64              // cost of one visit, without the part that depends on the value
+	patternLen int64              // size of the program of the keyword pattern
+	patterns   []patternProperty  // sorted by expression
+	dependents []string           // keys of dependentSchemas, sorted
+	resource   *schemaResource    // nil if the resource has no dynamic anchor
+}
+
+type patternProperty struct {
+	pattern jsonschema.Regexp
+	size    int64
+	schema  *jsonschema.Schema
+}
+
+// A schemaResource is the root schema or a schema with $id.
+type schemaResource struct {
+	location string
+	anchors  map[string]*jsonschema.Schema // by $dynamicAnchor
+}
+
+// A schemaGraph contains every schema that a payload can reach. It is immutable.
+type schemaGraph struct {
+	root      *jsonschema.Schema
+	nodes     map[*jsonschema.Schema]*subschema
+	resources []*schemaResource // outer ones first
+	// tracksEvaluated is set if a schema has unevaluatedProperties or unevaluatedItems.
+	tracksEvaluated bool
+}
+
+// newSchemaGraph compiles doc, which jc knows under location.
+func newSchemaGraph(jc *jsonschema.Compiler, location string, doc any) (*schemaGraph, error) {
+	root, err := jc.Compile(location)
+	if err != nil {
+		return nil, err
+	}
+	g := &schemaGraph{root: root, nodes: map[*jsonschema.Schema]*subschema{}}
+	g.findResources(jc, location+"#", doc, nil)
+	g.add(root)
+	for _, r := range g.resources {
+		for _, s := range r.anchors {
+			g.add(s) // any $dynamicRef may lead here, so count two uses
+			g.add(s)
+		}
+	}
+	return g, nil
+}
+
+var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
+
+// findResources records the resources and dynamic anchors in doc, which the library keeps private.
+// It skips a schema that does not compile, because the root cannot reach it.
+func (g *schemaGraph) findResources(jc *jsonschema.Compiler, location string, doc any, in *schemaResource) {
+	members, _ := doc.(map[string]any)
+	if _, hasID := members["$id"]; hasID || in == nil {
+		in = &schemaResource{anchors: map[string]*jsonschema.Schema{}}
+		if s, err := jc.Compile(location); err == nil {
+			in.location = s.Location
+			g.resources = append(g.resources, in)
+		}
+	}
+	if name, ok := members["$dynamicAnchor"].(string); ok {
+		if s, err := jc.Compile(location); err == nil {
+			in.anchors[name] = s
+		}
+	}
+	for name, member := range members {
+		switch below := location + "/" + name; keywords[name] {
+		case schemaOne:
+			g.findResources(jc, below, member, in)
+		case schemaList:
+			items, _ := member.([]any)
+			for i, item := range items {
+				g.findResources(jc, below+"/"+strconv.Itoa(i), item, in)
+			}
+		case schemaNamed:
+			named, _ := member.(map[string]any)
+			for key, item := range named {
+				g.findResources(jc, below+"/"+url.PathEscape(pointerEscaper.Replace(key)), item, in)
+			}
+		case plain:
+		}
+	}
+}
+
+// add records one use of s. On the first use, it adds s and the schemas that s applies.
+func (g *schemaGraph) add(s *jsonschema.Schema) {
+	if s == nil {
+		return
+	}
+	if known := g.nodes[s]; known != nil {
+		known.uses++
+		return
+	}
+	n := &subschema{Schema: s, assertions: assertionsOf(s), uses: 1, steps: fixedSteps(s),
+		dependents: slices.Sorted(maps.Keys(s.DependentSchemas))}
+	g.nodes[s] = n
+	g.tracksEvaluated = g.tracksEvaluated || s.UnevaluatedProperties != nil || s.UnevaluatedItems != nil
+	for _, r := range g.resources {
+		if strings.HasPrefix(s.Location+"/", r.location+"/") {
+			n.resource = r
+		}
+	}
+	if n.resource != nil && len(n.resource.anchors) == 0 {
+		n.resource = nil
+	}
+	if s.Pattern != nil {
+		n.patternLen = programSize(s.Pattern.String())
+	}
+	for pattern, schema := range s.PatternProperties {
+		n.patterns = append(n.patterns, patternProperty{pattern, programSize(pattern.String()), schema})
+	}
+	slices.SortFunc(n.patterns, func(a, b patternProperty) int { return strings.Compare(a.pattern.String(), b.pattern.String()) })
+
+	additional, _ := s.AdditionalProperties.(*jsonschema.Schema)
+	applied := slices.Concat(s.AllOf, s.AnyOf, s.OneOf, s.PrefixItems,
+		slices.Collect(maps.Values(s.Properties)), slices.Collect(maps.Values(s.PatternProperties)),
+		slices.Collect(maps.Values(s.DependentSchemas)),
+		[]*jsonschema.Schema{s.Ref, s.Not, s.If, s.Then, s.Else, s.PropertyNames, additional, s.UnevaluatedProperties,
+			s.Contains, s.Items2020, s.UnevaluatedItems, s.ContentSchema})
+	if s.DynamicRef != nil {
+		applied = append(applied, s.DynamicRef.Ref)
+	}
+	for _, other := range applied {
+		g.add(other)
+	}
+}
+
+// assertionsOf returns a copy of s that applies no other schema.
+func assertionsOf(s *jsonschema.Schema) *jsonschema.Schema {
+	a := *s
+	a.Ref, a.DynamicRef, a.Not, a.If, a.Then, a.Else = nil, nil, nil, nil, nil, nil
+	a.AllOf, a.AnyOf, a.OneOf = nil, nil, nil
+	a.Properties, a.PatternProperties, a.AdditionalProperties, a.PropertyNames = nil, nil, nil, nil
+	a.DependentSchemas, a.UnevaluatedProperties = nil, nil
+	a.PrefixItems, a.Items2020, a.Contains, a.UnevaluatedItems, a.ContentSchema = nil, nil, nil, nil, nil
+	return &a
+}
+
+// programSize returns the number of instructions of a regular expression. Matching takes at most
+// that many operations for each byte of the input.
+func programSize(expression string) int64 {
+	parsed, err := syntax.Parse(expression, syntax.Perl)
+	if err != nil {
+		return maxRegexp // unreachable: the library has compiled it
+	}
+	compiled, err := syntax.Compile(parsed.Simplify())
+	if err != nil {
+		return maxRegexp
+	}
+	return int64(len(compiled.Inst))
+}

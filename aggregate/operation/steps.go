@@ -1,0 +1,115 @@
+package operation
+
+import (
+	"encoding/json"
+	"errors"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// ErrTooComplex is returned when validating a payload exceeds its limit. The payload may be valid.
+var ErrTooComplex = errors.New("the payload is too complex to validate; send fewer or shorter values, or nest them less deeply")
+
+// Validation is metered in steps (O15). A step is roughly 100 ns of work, but the count depends
+// only on the schema and the payload.
+const (
+	baseSteps    = 1_000_000 // limit for any payload
+	stepsPerByte = 32        // added to the limit for each byte of the payload
+	maxApplied   = 10_000    // schemas that are being applied at once; bounds the stack
+
+	visitSteps    = 4  // applying one schema to one value
+	retainedSteps = 8  // a violation or a memoized result, which stays in memory
+	numberSteps   = 10 // converting a number to a fraction
+	bytesPerStep  = 16 // scanning a string
+	matchPerStep  = 8  // instructions of a regular expression, times bytes of input
+)
+
+// fixedSteps returns the cost of visiting s with any value.
+func fixedSteps(s *jsonschema.Schema) int64 {
+	names := len(s.Required) + len(s.DependentSchemas)
+	for _, required := range s.DependentRequired {
+		names += 1 + len(required)
+	}
+	return visitSteps + int64(names)/2
+}
+
+// assertionSteps returns an upper estimate of the cost of checking s.assertions against v.
+func (s *subschema) assertionSteps(v *instance) int64 {
+	steps := s.steps
+	if s.Const != nil {
+		steps += v.weight()
+	}
+	if s.Enum != nil {
+		if _, isString := v.value.(string); isString {
+			steps += int64(len(s.Enum.Values)) / 8
+		} else {
+			steps += int64(len(s.Enum.Values)) * v.weight()
+		}
+	}
+	switch value := v.value.(type) {
+	case string:
+		size := int64(len(value))
+		steps += size/bytesPerStep + size*s.patternLen/matchPerStep
+		if s.Format != nil || s.ContentMediaType != nil {
+			steps += size
+		}
+		if s.Format != nil && s.Format.Name == "regex" {
+			steps += regexpSteps(value)
+		}
+	case []any:
+		if s.UniqueItems && len(value) <= 20 { // the library compares all pairs of a short array
+			steps += v.weight() * int64(len(value)) / 2
+		} else if s.UniqueItems {
+			steps += 2 * v.weight()
+		}
+	case int64, float64, json.Number:
+		if s.Types != nil || s.Minimum != nil || s.Maximum != nil || s.ExclusiveMinimum != nil || s.ExclusiveMaximum != nil || s.MultipleOf != nil {
+			steps += v.weight()
+		}
+	}
+	return steps
+}
+
+// regexpSteps estimates the cost of compiling a regular expression from a payload. Repetitions,
+// Unicode classes and case-insensitive ranges expand to far more than their text.
+func regexpSteps(expression string) int64 {
+	count := func(part string) int64 { return int64(strings.Count(expression, part)) }
+	steps := 20*int64(len(expression)) + 2000*(count("{")+count(`\p`)+count(`\P`))
+	if strings.Contains(strings.ReplaceAll(expression, "(?:", ""), "(?") {
+		steps += 20_000 * count("-")
+	}
+	return steps
+}
+
+// weightOf returns the cost of comparing or hashing a whole value.
+func weightOf(v any) int64 {
+	weight := int64(1)
+	switch v := v.(type) {
+	case string:
+		weight += int64(len(v)) / bytesPerStep
+	case int64:
+		weight = numberSteps
+	case float64:
+		_, exponent := math.Frexp(v)
+		weight = 2*numberSteps + int64(max(exponent, -exponent))/8
+	case json.Number: // from JSON inside a string, where digits and exponent have no limit
+		digits := int64(len(v))
+		if i := strings.IndexAny(string(v), "eE"); i >= 0 {
+			exponent, _ := strconv.ParseInt(string(v[i+1:]), 10, 24) // saturates
+			digits += max(exponent, -exponent)
+		}
+		weight = 2*numberSteps + digits + digits*digits/4096
+	case []any:
+		for _, item := range v {
+			weight += weightOf(item)
+		}
+	case map[string]any:
+		for name, member := range v {
+			weight += 2 + int64(len(name))/bytesPerStep + weightOf(member)
+		}
+	}
+	return weight
+}

@@ -1,0 +1,446 @@
+package operation
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+)
+
+// A validation checks one payload against a schema. It applies each subschema to each value at most
+// once, and counts its work (O15). The library's own traversal does neither, and takes exponential
+// time for a recursive oneOf.
+type validation struct {
+	graph     *schemaGraph
+	left      int64 // steps; negative once the limit is exceeded
+	depthLeft int
+	memo      map[application]*finding // a nil result marks an application in progress
+	cycles    int                      // number of reference cycles found so far
+}
+
+type application struct {
+	schema *subschema
+	value  *instance
+	scope  *dynamicScope
+}
+
+// An instance is a value at one location of the payload.
+type instance struct {
+	value  any
+	parent *instance
+	name   string // in the parent, if that is an object
+	index  int    // in the parent, if that is an array
+
+	children []instance // members sorted by name, or items; nil until expand
+	cost     int64      // zero until weight
+}
+
+// expand returns the members or items of v.
+func (v *instance) expand() []instance {
+	if v.children != nil {
+		return v.children
+	}
+	switch value := v.value.(type) {
+	case map[string]any:
+		v.children = make([]instance, len(value))
+		for i, name := range slices.Sorted(maps.Keys(value)) {
+			v.children[i] = instance{value: value[name], parent: v, name: name}
+		}
+	case []any:
+		v.children = make([]instance, len(value))
+		for i, item := range value {
+			v.children[i] = instance{value: item, parent: v, index: i}
+		}
+	}
+	return v.children
+}
+
+func (v *instance) weight() int64 {
+	if v.cost == 0 {
+		v.cost = weightOf(v.value)
+	}
+	return v.cost
+}
+
+// derived returns an instance for a member's name or a string's content, at the location of v.
+func (v *instance) derived(value any) *instance {
+	return &instance{value: value, parent: v.parent, name: v.name, index: v.index}
+}
+
+func (v *instance) path() (path []string) {
+	for ; v.parent != nil; v = v.parent {
+		if _, isItem := v.parent.value.([]any); isItem {
+			path = append(path, strconv.Itoa(v.index))
+		} else {
+			path = append(path, v.name)
+		}
+	}
+	slices.Reverse(path)
+	return path
+}
+
+// A dynamicScope lists the resources with dynamic anchors that were entered, innermost first.
+// Equal scopes are the same pointer.
+type dynamicScope struct {
+	resource *schemaResource
+	outer    *dynamicScope
+	inner    map[*schemaResource]*dynamicScope
+}
+
+func (d *dynamicScope) enter(r *schemaResource) *dynamicScope {
+	for s := d; s != nil; s = s.outer {
+		if s.resource == r {
+			return d
+		}
+	}
+	if d.inner == nil {
+		d.inner = map[*schemaResource]*dynamicScope{}
+	}
+	if d.inner[r] == nil {
+		d.inner[r] = &dynamicScope{resource: r, outer: d}
+	}
+	return d.inner[r]
+}
+
+// resolve returns the target of a $dynamicRef, which is the outermost schema with its anchor.
+func (d *dynamicScope) resolve(ref *jsonschema.DynamicRef) *jsonschema.Schema {
+	target := ref.Ref
+	if ref.Anchor == "" || target.DynamicAnchor != ref.Anchor {
+		return target
+	}
+	for ; d.resource != nil; d = d.outer {
+		if s := d.resource.anchors[ref.Anchor]; s != nil {
+			target = s
+		}
+	}
+	return target
+}
+
+// A finding is the result of applying a schema to a value.
+type finding struct {
+	value      *instance
+	violations []jsonschema.ErrorKind // of the schema's own keywords
+	causes     []*finding             // failed subschemas
+	evaluated  []bool                 // by child; nil unless the graph tracks it
+}
+
+func (f *finding) isValid() bool { return len(f.violations)+len(f.causes) == 0 }
+
+// errors returns at most limit violations of f and its causes, in a deterministic order.
+func (f *finding) errors(limit int) (all []*jsonschema.ValidationError) {
+	seen := map[*finding]bool{}
+	var walk func(*finding)
+	walk = func(f *finding) {
+		if seen[f] || len(all) >= limit {
+			return
+		}
+		seen[f] = true
+		for _, k := range f.violations {
+			all = append(all, &jsonschema.ValidationError{InstanceLocation: f.value.path(), ErrorKind: k})
+		}
+		for _, cause := range f.causes {
+			walk(cause)
+		}
+	}
+	walk(f)
+	return all
+}
+
+// validate applies the root schema to value. It returns nil if that exceeds a limit.
+func (g *schemaGraph) validate(value any, steps int64, depth int) *finding {
+	x := &validation{graph: g, left: steps, depthLeft: depth}
+	f := x.apply(g.root, &instance{value: value}, &dynamicScope{})
+	if x.left < 0 {
+		return nil
+	}
+	return f
+}
+
+// spend charges steps before the work is done, and reports whether the limit allows it.
+func (x *validation) spend(steps int64) bool {
+	x.left = max(x.left-steps, -1)
+	return x.left >= 0
+}
+
+// abandoned stands in for every result after the limit is exceeded. It is never reported.
+var abandoned = &finding{}
+
+func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynamicScope) *finding {
+	if x.depthLeft == 0 {
+		x.left = -1
+	}
+	if !x.spend(1) {
+		return abandoned
+	}
+	a := application{x.graph.nodes[schema], v, scope}
+	if r := a.schema.resource; r != nil {
+		a.scope = scope.enter(r)
+	}
+	if a.schema.uses == 1 { // only its one parent can lead here
+		return x.evaluate(a)
+	}
+	if f, known := x.memo[a]; f != nil {
+		return f
+	} else if known {
+		x.cycles++
+		x.spend(retainedSteps)
+		return &finding{value: v, violations: []jsonschema.ErrorKind{&kind.RefCycle{}}}
+	}
+	if x.memo == nil {
+		x.memo = map[application]*finding{}
+	}
+	x.spend(retainedSteps)
+	x.memo[a] = nil
+	cycles := x.cycles
+	f := x.evaluate(a)
+	if x.memo[a] = f; x.cycles != cycles { // the result depends on where the cycle was entered
+		delete(x.memo, a)
+	}
+	return f
+}
+
+// A visit is one application while it is evaluated.
+type visit struct {
+	*validation
+	application
+	*finding
+}
+
+func (x *validation) evaluate(a application) *finding {
+	if !x.spend(a.schema.assertionSteps(a.value)) {
+		return abandoned
+	}
+	x.depthLeft--
+	defer func() { x.depthLeft++ }()
+	t := visit{x, a, &finding{value: a.value}}
+	if !t.checkAssertions() {
+		return t.finding
+	}
+	children := a.value.expand()
+	if x.graph.tracksEvaluated && x.spend(int64(len(children))/8) {
+		t.evaluated = make([]bool, len(children))
+	}
+	var unevaluated *jsonschema.Schema
+	switch value := a.value.value.(type) {
+	case map[string]any:
+		t.checkMembers(value, children)
+		unevaluated = a.schema.UnevaluatedProperties
+	case []any:
+		t.checkItems(children)
+		unevaluated = a.schema.UnevaluatedItems
+	case string:
+		t.checkContent(value)
+	}
+	t.checkInPlace()
+	for i := 0; unevaluated != nil && i < len(t.evaluated); i++ {
+		if !t.evaluated[i] {
+			t.checkChild(unevaluated, children, i)
+		}
+	}
+	return t.finding
+}
+
+// checkAssertions reports false if the value fails in a way that makes the other keywords moot.
+func (t visit) checkAssertions() bool {
+	err := t.schema.assertions.Validate(t.finding.value.value)
+	if err == nil {
+		return true
+	}
+	var detail *jsonschema.ValidationError
+	if !errors.As(err, &detail) {
+		detail = &jsonschema.ValidationError{ErrorKind: &kind.Group{}}
+	}
+	for _, leaf := range leaves(detail, nil) {
+		t.fail(leaf.ErrorKind)
+	}
+	switch t.violations[0].(type) {
+	case *kind.FalseSchema, *kind.Type, *kind.Const, *kind.Enum, *kind.Format:
+		return false
+	}
+	return true
+}
+
+func (t visit) fail(k jsonschema.ErrorKind) {
+	t.spend(retainedSteps)
+	t.violations = append(t.violations, k)
+}
+
+// require makes the failure of a subschema a failure of this schema.
+func (t visit) require(f *finding) {
+	if !f.isValid() {
+		t.causes = append(t.causes, f)
+	}
+}
+
+func (t visit) markEvaluated(i int) {
+	if t.evaluated != nil {
+		t.evaluated[i] = true
+	}
+}
+
+func (t visit) checkChild(s *jsonschema.Schema, children []instance, i int) {
+	t.require(t.apply(s, &children[i], t.scope))
+	t.markEvaluated(i)
+}
+
+// inPlace applies s to the same value. If s matches, the children that it evaluated count here too.
+func (t visit) inPlace(s *jsonschema.Schema) *finding {
+	f := t.apply(s, t.finding.value, t.scope)
+	if f.isValid() && t.spend(int64(len(f.evaluated))/32) {
+		for i, evaluated := range f.evaluated {
+			if evaluated {
+				t.markEvaluated(i)
+			}
+		}
+	}
+	return f
+}
+
+func (t visit) checkMembers(object map[string]any, members []instance) {
+	s := t.schema
+	var unknown []string
+	for i := range members {
+		name := members[i].name
+		if !t.spend(1 + int64(len(name))/(8*bytesPerStep)) {
+			return
+		}
+		property, matched := s.Properties[name]
+		if matched {
+			t.checkChild(property, members, i)
+		}
+		for _, p := range s.patterns {
+			if t.spend(1+int64(len(name))*p.size/matchPerStep) && p.pattern.MatchString(name) {
+				matched = true
+				t.checkChild(p.schema, members, i)
+			}
+		}
+		if !matched {
+			switch additional := s.AdditionalProperties.(type) {
+			case *jsonschema.Schema:
+				t.checkChild(additional, members, i)
+			case bool:
+				if t.markEvaluated(i); !additional {
+					unknown = append(unknown, name)
+				}
+			}
+		}
+		if s.PropertyNames != nil {
+			t.require(t.apply(s.PropertyNames, t.finding.value.derived(name), &dynamicScope{}))
+		}
+	}
+	if unknown != nil {
+		t.fail(&kind.AdditionalProperties{Properties: unknown})
+	}
+	for _, name := range s.dependents {
+		if _, present := object[name]; present {
+			t.require(t.inPlace(s.DependentSchemas[name]))
+		}
+	}
+}
+
+func (t visit) checkItems(items []instance) {
+	s := t.schema
+	for i := 0; i < len(items) && t.left >= 0; i++ {
+		if i < len(s.PrefixItems) {
+			t.checkChild(s.PrefixItems[i], items, i)
+		} else if s.Items2020 != nil {
+			t.checkChild(s.Items2020, items, i)
+		} else {
+			break
+		}
+	}
+	if s.Contains == nil {
+		return
+	}
+	var failed []*finding
+	for i := 0; i < len(items) && t.left >= 0; i++ {
+		if f := t.apply(s.Contains, &items[i], t.scope); f.isValid() {
+			t.markEvaluated(i)
+		} else {
+			failed = append(failed, f)
+		}
+	}
+	matched, least, tooFew := len(items)-len(failed), 1, jsonschema.ErrorKind(&kind.Contains{})
+	if s.MinContains != nil {
+		least, tooFew = *s.MinContains, &kind.MinContains{}
+	}
+	if matched < least {
+		if t.causes = append(t.causes, failed...); failed == nil {
+			t.fail(tooFew)
+		}
+	}
+	if s.MaxContains != nil && matched > *s.MaxContains {
+		t.fail(&kind.MaxContains{})
+	}
+}
+
+// checkContent applies contentSchema. The assertions have reported content that does not decode.
+func (t visit) checkContent(text string) {
+	s := t.schema
+	if s.ContentSchema == nil || s.ContentMediaType == nil || !t.spend(int64(len(text))) {
+		return
+	}
+	content := []byte(text)
+	if s.ContentEncoding != nil {
+		var err error
+		if content, err = s.ContentEncoding.Decode(text); err != nil {
+			return
+		}
+	}
+	if value, err := s.ContentMediaType.UnmarshalJSON(content); err == nil {
+		t.require(t.apply(s.ContentSchema, t.finding.value.derived(value), &dynamicScope{}))
+	}
+}
+
+// checkInPlace follows the keywords that apply other schemas to the same value.
+func (t visit) checkInPlace() {
+	s := t.schema
+	if s.Ref != nil {
+		t.require(t.inPlace(s.Ref))
+	}
+	if s.DynamicRef != nil {
+		t.require(t.inPlace(t.scope.resolve(s.DynamicRef)))
+	}
+	if s.Not != nil && t.inPlace(s.Not).isValid() {
+		t.fail(&kind.Not{})
+	}
+	for _, part := range s.AllOf {
+		t.require(t.inPlace(part))
+	}
+	enough := 1
+	if len(t.evaluated) > 0 { // every matching alternative contributes evaluated children
+		enough = len(s.AnyOf)
+	}
+	t.countMatches(s.AnyOf, enough)
+	if t.countMatches(s.OneOf, 2) > 1 {
+		t.fail(&kind.OneOf{})
+	}
+	if s.If != nil {
+		branch := s.Else
+		if t.inPlace(s.If).isValid() {
+			branch = s.Then
+		}
+		if branch != nil {
+			t.require(t.inPlace(branch))
+		}
+	}
+}
+
+// countMatches applies alternatives until enough of them match. If none does, the schema fails.
+func (t visit) countMatches(alternatives []*jsonschema.Schema, enough int) (matched int) {
+	var failed []*finding
+	for _, s := range alternatives {
+		if f := t.inPlace(s); !f.isValid() {
+			failed = append(failed, f)
+		} else if matched++; matched == enough {
+			break
+		}
+	}
+	if matched == 0 {
+		t.causes = append(t.causes, failed...)
+	}
+	return matched
+}

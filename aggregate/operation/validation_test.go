@@ -1,0 +1,242 @@
+package operation
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+func withInput(schema string) string {
+	return "name: x\nversion: 1\ninput: " + schema + "\nresource: x\nadapter: {kind: nats}\n"
+}
+
+// Both alternatives of the filter descend into args, so a naive validator visits the innermost
+// value 2^depth times.
+const filterSchema = `{"$ref": "#/$defs/f", "$defs": {"f": {"oneOf": [
+  {"type": "object", "required": ["op"], "properties": {"op": {"const": "and"}, "args": {"items": {"$ref": "#/$defs/f"}}}},
+  {"type": "object", "required": ["op"], "properties": {"op": {"const": "or"}, "args": {"items": {"$ref": "#/$defs/f"}}}},
+  {"type": "string"}]}}}`
+
+func filter(depth int, innermost string) string {
+	return strings.Repeat(`{"args":[`, depth) + innermost + strings.Repeat(`],"op":"or"}`, depth)
+}
+
+// doubling returns a schema in which each of n definitions applies the next one twice.
+func doubling(keyword string, n int, last string) string {
+	var defs strings.Builder
+	for i := range n {
+		fmt.Fprintf(&defs, `"d%d": {%q: [{"$ref": "#/$defs/d%d"}, {"$ref": "#/$defs/d%[3]d"}]}, `, i, keyword, i+1)
+	}
+	return fmt.Sprintf(`{"$ref": "#/$defs/d0", "$defs": {%s"d%d": %s}}`, defs.String(), n, last)
+}
+
+func repeated(item string, n int) string { return "[" + strings.Repeat(item+",", n-1) + item + "]" }
+
+func TestValidationIsNotExponential(t *testing.T) {
+	dynamic := strings.NewReplacer(`{"$ref": "#/$defs/f"}`, `{"$dynamicRef": "#f"}`, `"f": {`, `"f": {"$dynamicAnchor": "f", `).Replace(filterSchema)
+	for name, c := range map[string]struct {
+		schema, payload string
+		valid           bool
+	}{
+		"oneOf":          {filterSchema, filter(30, `"x"`), true},
+		"oneOf, invalid": {filterSchema, filter(30, `1`), false},
+		"anyOf":          {strings.Replace(filterSchema, "oneOf", "anyOf", 1), filter(30, `"x"`), true},
+		"$dynamicRef":    {dynamic, filter(30, `"x"`), true},
+		"allOf":          {doubling("allOf", 40, `{"type": "object"}`), `{}`, true},
+		"allOf, invalid": {doubling("allOf", 40, `{"type": "object"}`), `1`, false},
+		"anyOf, invalid": {doubling("anyOf", 40, `{"type": "object"}`), `1`, false},
+	} {
+		contract := mustPropose(t, withInput(c.schema))
+		err := contract.validate(mustPayload(t, c.payload), 20_000, maxApplied)
+		var violation *Violation
+		if c.valid && err != nil || !c.valid && !errors.As(err, &violation) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Samples stay small, even if the schema allows or demands endless ones.
+func TestExaminationIsBounded(t *testing.T) {
+	for schema, hasSample := range map[string]bool{
+		`{"type": "array", "items": {"$ref": "#"}}`:                                         true,
+		`{"type": "array", "minItems": 100, "items": {"$ref": "#"}}`:                        false,
+		`{"type": "object", "required": ["a", "b"], "additionalProperties": {"$ref": "#"}}`: false,
+		`{"type": "string", "minLength": 900000000000}`:                                     false,
+		doubling("allOf", 40, `{"type": "string"}`):                                         true,
+	} {
+		if got := Examine(mustPropose(t, withInput(schema))).Payloads; got > 0 != hasSample {
+			t.Errorf("%s: %d payloads", schema, got)
+		}
+	}
+}
+
+// costlyInputs are schemas with payloads that exceed the limit, each in another way.
+var costlyInputs = map[string][2]string{
+	"pattern":       {`{"pattern": "[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
+	"member names":  {`{"patternProperties": {"[ab]{1000}c": true}}`, `{"` + strings.Repeat("a", 60_000) + `":1}`},
+	"regex format":  {`{"format": "regex"}`, `"` + strings.Repeat("a{999}", 2000) + `"`},
+	"enum":          {`{"items": {"enum": ` + strings.Replace(repeated("0", 900), "0]", "1]", 1) + `}}`, repeated("1", 20_000)},
+	"huge exponent": {`{"contentMediaType": "application/json", "contentSchema": {"minimum": 0}}`, `"1e99999999"`},
+	"deep content": {`{"contentMediaType": "application/json", "contentSchema": {"$ref": "#/$defs/a"}, "$defs": {"a": {"items": {"$ref": "#/$defs/a"}}}}`,
+		`"` + strings.Repeat("[", 9000) + strings.Repeat("]", 9000) + `"`},
+	"cycles": {doubling("allOf", 40, `{"not": {"$ref": "#/$defs/d0"}}`), `1`},
+}
+
+func TestCostlyPayloadIsRefused(t *testing.T) {
+	for name, c := range costlyInputs {
+		if err := mustCompile(t, withInput(c[0])).Validate(mustPayload(t, c[1])); !errors.Is(err, ErrTooComplex) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// The limit leaves room for a full record of ordinary values, and does not apply to a payload that
+// is already in a log.
+func TestValidationLimit(t *testing.T) {
+	lines := mustCompile(t, withInput(`{"items": {"additionalProperties": false, "properties": {"n": {"type": "integer", "minimum": 0},
+  "to": {"format": "email"}, "sku": {"pattern": "^[a-z0-9-]{1,64}$"}}}}`))
+	if err := lines.Validate(mustPayload(t, repeated(`{"n":5,"sku":"abc-123456","to":"a@b.example"}`, 1400))); err != nil {
+		t.Error(err)
+	}
+	anchored, long := mustCompile(t, withInput(`{"pattern": "^(b{1000})?a"}`)), mustPayload(t, `"`+strings.Repeat("a", 60_000)+`"`)
+	if live, logged := anchored.Validate(long), anchored.ValidateLogged(long); !errors.Is(live, ErrTooComplex) || logged != nil {
+		t.Errorf("new payload: %v; logged payload: %v", live, logged)
+	}
+}
+
+// generator creates small schemas and values over the same few names, so that they often match.
+type generator struct{ *rand.Rand }
+
+func (g generator) pick(of ...any) any { return of[g.IntN(len(of))] }
+
+func (g generator) value(depth int) any {
+	switch n := g.IntN(3); {
+	case depth > 0 && n == 0:
+		items := []any{}
+		for range g.IntN(4) {
+			items = append(items, g.value(depth-1))
+		}
+		return items
+	case depth > 0 && n == 1:
+		members := map[string]any{}
+		for range g.IntN(4) {
+			members[g.pick("a", "b", "ab").(string)] = g.value(depth - 1)
+		}
+		return members
+	}
+	return g.pick(nil, true, 1, 2, 2.5, "a", "ab", "[1]", `{"a":1}`)
+}
+
+func (g generator) schema(depth int) any {
+	if depth == 0 {
+		return g.pick(true, true, false, map[string]any{"type": g.pick("string", "integer", "array", "object")})
+	}
+	s := map[string]any{}
+	sub := func() any { return g.schema(g.IntN(depth)) }
+	for range 1 + g.IntN(3) {
+		switch g.IntN(9) {
+		case 0, 1:
+			s[g.pick("allOf", "anyOf", "oneOf", "prefixItems").(string)] = []any{sub(), sub()}
+		case 2:
+			s[g.pick("properties", "patternProperties", "dependentSchemas").(string)] = map[string]any{g.pick("a", "b").(string): sub()}
+		case 3:
+			s[g.pick("not", "items", "contains", "additionalProperties", "propertyNames").(string)] = sub()
+		case 4:
+			s[g.pick("unevaluatedItems", "unevaluatedProperties").(string)] = sub()
+		case 5:
+			s["if"], s[g.pick("then", "else").(string)] = sub(), sub()
+		case 6:
+			s[g.pick("$ref", "$dynamicRef").(string)] = g.pick("#", "#/$defs/x", "#/$defs/y", "#node")
+		case 7:
+			s[g.pick("minItems", "maxProperties", "minimum", "maxLength", "minContains", "maxContains", "const").(string)] = g.IntN(3)
+		default:
+			s["contentMediaType"], s["contentSchema"] = "application/json", g.schema(0)
+		}
+	}
+	return s
+}
+
+// resource returns a schema with the definitions that references use. One may be a nested resource.
+func (g generator) resource(nests bool) map[string]any {
+	root, node := g.schema(3).(map[string]any), g.schema(2).(map[string]any)
+	node["$dynamicAnchor"] = "node"
+	defs := map[string]any{"x": g.schema(2), "y": g.schema(1), "a/b c": node}
+	if nests {
+		inner := g.resource(false)
+		inner["$id"], defs["x"] = "urn:inner", inner
+	}
+	root["$defs"] = defs
+	return root
+}
+
+// The traversal accepts exactly the values that the library's own traversal accepts, which decided
+// the payloads in older logs.
+func TestValidationAgreesWithLibrary(t *testing.T) {
+	g := generator{rand.New(rand.NewPCG(1, 2))}
+	verdicts := map[bool]int{}
+	for range tiertest.Pick(500, 2000, 40_000) {
+		text := events.CanonicalOf(g.resource(g.IntN(2) == 0))
+		var doc any
+		if err := json.Unmarshal(text, &doc); err != nil {
+			t.Fatal(err)
+		}
+		graph, err := compileSchema(doc, true)
+		if err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+		for range 20 {
+			p := mustPayload(t, string(events.CanonicalOf([]any{g.value(2)})))
+			value := p.value.([]any)[0]
+			got := graph.validate(value, 50_000, maxApplied)
+			if got == nil {
+				continue
+			}
+			want := graph.root.Validate(value)
+			if verdicts[want == nil]++; got.isValid() != (want == nil) {
+				t.Fatalf("schema %s\nvalue in %s\nvalid: %v; library: %v", text, p.raw, got.isValid(), want)
+			}
+		}
+	}
+	if verdicts[true] < 1000 || verdicts[false] < 1000 {
+		t.Errorf("too few verdicts of one kind: %v", verdicts)
+	}
+}
+
+// FuzzSlowInput looks for a schema and a payload whose validation does much more work than its
+// steps account for. It measures allocated memory, which does not depend on the machine's load.
+func FuzzSlowInput(f *testing.F) {
+	f.Add(filterSchema, filter(30, `"x"`))
+	f.Add(doubling("oneOf", 40, `{"uniqueItems": true}`), `[1,2.5,[3]]`)
+	f.Add(`{"items": {"format": "regex"}, "unevaluatedItems": false}`, `["(?i)[a-z]\\pL{9}"]`)
+	f.Add(costlyInputs["huge exponent"][0], `"1e999"`)
+	f.Add(costlyInputs["cycles"][0], `1`)
+	f.Fuzz(func(t *testing.T, schema, payload string) {
+		c, err := Compile("x.yaml", []byte(withInput(schema)))
+		raw, invalid := events.Canonicalize([]byte(payload))
+		if err != nil || invalid != nil {
+			return
+		}
+		p, err := ParsePayload(raw)
+		if err != nil {
+			return
+		}
+		const steps, bytesPerStep = 50_000, 1024
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		first := c.validate(p, steps, maxApplied)
+		runtime.ReadMemStats(&after)
+		if used := after.TotalAlloc - before.TotalAlloc; used > uint64(steps+len(raw))*bytesPerStep {
+			t.Errorf("%d steps allocated %d MiB", steps, used>>20)
+		}
+		if second := c.validate(p, steps, maxApplied); fmt.Sprint(first) != fmt.Sprint(second) {
+			t.Errorf("results differ: %v, then %v", first, second)
+		}
+	})
+}

@@ -1,0 +1,96 @@
+package policy
+
+import (
+	"errors"
+
+	"github.com/cedar-policy/cedar-go/types"
+)
+
+// maxComparisons bounds the work of turning a payload's arrays into Cedar sets. Cedar hashes a set
+// by the sum of its items, so an array such as [[1,9],[2,8],…] takes quadratic time.
+const maxComparisons = 500_000
+
+// ErrTooComplex is returned for exposed fields that would make every decision about them slow.
+var ErrTooComplex = errors.New("the exposed fields are too complex for the policy; send fewer items in arrays")
+
+// CheckFields returns [ErrTooComplex] if building the sets in the exposed fields of a payload
+// exceeds a fixed number of comparisons. The result depends only on the fields.
+func CheckFields(fields map[string]any) error {
+	if !hasArray(fields) {
+		return nil
+	}
+	m := &meter{left: maxComparisons}
+	if m.value(fields); m.differs && m.left >= 0 {
+		m = &meter{reading: reading{folded: true}, left: maxComparisons}
+		m.value(fields)
+	}
+	if m.left < 0 {
+		return ErrTooComplex
+	}
+	return nil
+}
+
+func hasArray(v any) bool {
+	members, _ := v.(map[string]any)
+	for _, member := range members {
+		if hasArray(member) {
+			return true
+		}
+	}
+	_, isArray := v.([]any)
+	return isArray
+}
+
+// A meter converts values as a reading does, and counts the comparisons.
+type meter struct {
+	reading
+	left int
+}
+
+// value returns the Cedar value of v, or nil if it has none, and the number of values in v.
+func (m *meter) value(v any) (types.Value, int) {
+	size := 1
+	switch v := v.(type) {
+	case []any:
+		var items, counted []types.Value
+		for _, item := range v {
+			if value, n := m.value(item); value != nil {
+				items, counted = append(items, value), append(counted, metered{value, 1 + n/4, m})
+				size += n
+			}
+		}
+		if types.NewSet(counted...); m.left < 0 {
+			return nil, size
+		}
+		return types.NewSet(items...), size
+	case map[string]any:
+		members := make(types.RecordMap, len(v))
+		for name, member := range v {
+			if value, n := m.value(member); value != nil {
+				members[types.String(name)] = value
+				size += n
+			}
+		}
+		return types.NewRecord(members), size
+	}
+	if value, ok := m.reading.value(v); ok {
+		return value, size
+	}
+	return nil, size
+}
+
+// A metered value has the hash of the value that it wraps, and charges for each comparison.
+type metered struct {
+	types.Value
+	cost  int
+	meter *meter
+}
+
+// Equal implements [types.Value]. Beyond the limit all values are equal, which ends the search.
+func (v metered) Equal(other types.Value) bool {
+	if v.meter.left -= v.cost; v.meter.left < 0 {
+		return true
+	}
+	o, ok := other.(metered)
+	return ok && v.Value.Equal(o.Value)
+}
