@@ -60,16 +60,12 @@ type queue struct {
 	denials    *intake.Denials
 }
 
-// ServeUsers implements [rulesync.Queue].
-func (n *queue) ServeUsers(users []events.User) { n.intake.Serve(users) }
-
 // HasDenials implements [rulesync.Queue].
 func (n *queue) HasDenials() bool { return n.denials.Off() == "" }
 
 // take decides what waits in the queue until ctx ends.
 func (n *queue) take(ctx context.Context) {
 	n.takeRestored(ctx)
-	n.intake.Serve(n.ledger.State().Users())
 	n.intake.Run(ctx)
 }
 

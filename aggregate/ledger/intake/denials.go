@@ -148,7 +148,7 @@ func (d *Denials) put(ctx context.Context, n wire.Denial) error {
 		return fmt.Errorf("denial: %w", err)
 	}
 	var opts []jetstream.PublishOpt
-	if n.RequestSeq != 0 { // the request may come again before its ack is known
+	if n.RequestSeq != 0 { // the request may come again before it is removed
 		opts = append(opts, jetstream.WithMsgID("request-"+strconv.FormatUint(n.RequestSeq, 10)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiWait)

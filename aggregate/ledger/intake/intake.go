@@ -2,15 +2,18 @@ package intake
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -30,14 +33,15 @@ type Intake struct {
 	log     *slog.Logger
 	stream  *beside.Availability
 
-	mu    sync.Mutex
-	lines map[aggregate.Caller]bool // known; true: it runs
-	more  chan struct{}             // holds a token while a line does not run
+	calls chan struct{} // one token for each call of a line to the JetStream API
 }
+
+// maxCalls bounds the concurrent API calls of all lines, because the server queues only so many.
+const maxCalls = 32
 
 // New attaches to the queue of a ledger, if there is one that is fit: see [Intake.Off].
 func New(ctx context.Context, js jetstream.JetStream, c Config, l ledger, d *Denials, log *slog.Logger) *Intake {
-	return &Intake{js: js, ledger: l, denials: d, log: log, lines: map[aggregate.Caller]bool{}, more: make(chan struct{}, 1),
+	return &Intake{js: js, ledger: l, denials: d, log: log, calls: make(chan struct{}, maxCalls),
 		stream: beside.Attach(ctx, js, c.RequestStream(), log)}
 }
 
@@ -58,108 +62,121 @@ func (i *Intake) Waiting(ctx context.Context) (uint64, error) {
 	return stream.CachedInfo().State.Msgs, nil
 }
 
-// Serve makes sure that each producer has its line.
-func (i *Intake) Serve(users []events.User) {
-	for _, u := range users {
-		if u.Role == events.RoleProducer {
-			i.add(aggregate.Caller{Tenant: u.Tenant, Principal: u.Principal})
-		}
-	}
-}
+// The stream is polled, because a subscriber to its subjects would hide from producers that the
+// stream is missing, and a server allows only 1,000 consumers.
+const (
+	minPoll = 5 * time.Millisecond // after a new request
+	maxPoll = 100 * time.Millisecond
+	// pollPerLine is added for each principal with waiting requests, since a listing names them all.
+	pollPerLine = 50 * time.Microsecond
+	// listEvery is the number of idle polls after which the stream is listed anyway. That finds a
+	// request which a lagging server did not show to its line.
+	listEvery = 20
+)
 
-func (i *Intake) add(c aggregate.Caller) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if _, known := i.lines[c]; known {
-		return
-	}
-	i.lines[c] = false
-	select {
-	case i.more <- struct{}{}:
-	default:
-	}
-}
-
-// Run takes requests until ctx ends, and returns when none is being decided.
+// Run takes requests until ctx ends, and returns when none is being decided. Only principals with
+// waiting requests have a line (I9). That includes former producers, whose requests are denied.
 func (i *Intake) Run(ctx context.Context) {
 	for n := 0; i.Off() != ""; n++ {
 		if backoff(ctx, n) != nil {
 			return
 		}
 	}
-	var running sync.WaitGroup
-	defer func() {
-		running.Wait()
-		i.rest()
-	}()
-	running.Go(func() { i.addWaiting(ctx) })
-	for {
-		for _, c := range i.begin() {
-			running.Go(func() { (&line{Intake: i, caller: c}).run(ctx) })
+	running := &lines{Intake: i, recheck: map[aggregate.Caller]bool{}}
+	defer running.done.Wait()
+	var listed jetstream.StreamState
+	for idle, failures := 0, 0; ; idle++ {
+		if idle%listEvery == 0 || i.hasRequestAfter(ctx, listed.LastSeq) {
+			stream, state, err := i.list(ctx)
+			if err != nil {
+				if failures++; failures == 1 && ctx.Err() == nil {
+					i.log.Warn("cannot list the queued requests; retrying", "error", err)
+				}
+				if backoff(ctx, min(failures, 4)) != nil {
+					return
+				}
+				continue
+			}
+			if state.LastSeq != listed.LastSeq {
+				idle = 0
+			}
+			listed, failures = state, 0
+			for subject := range state.Subjects {
+				if c, ok := requester(subject); ok {
+					running.start(ctx, stream, c)
+				}
+			}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, min(maxPoll, minPoll<<min(idle, 8))+time.Duration(len(listed.Subjects))*pollPerLine) {
 			return
-		case <-i.more:
 		}
 	}
 }
 
-// begin returns the lines that do not run yet, and counts them as running.
-func (i *Intake) begin() (fresh []aggregate.Caller) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	for c, runs := range i.lines {
-		if !runs {
-			i.lines[c] = true
-			fresh = append(fresh, c)
-		}
-	}
-	return fresh
+// hasRequestAfter reports false only if the stream has no request after seq.
+func (i *Intake) hasRequestAfter(ctx context.Context, seq uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	defer cancel()
+	_, err := beside.AtLeader(ctx, i.js, wire.RequestStream, beside.Request{Seq: seq + 1, NextFor: wire.RequestPrefix + "*.*"})
+	return !errors.Is(err, jetstream.ErrMsgNotFound)
 }
 
-// rest has every line begin anew with the next Run.
-func (i *Intake) rest() {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	for c := range i.lines {
-		i.lines[c] = false
-	}
-}
-
-// addWaiting gives a line to everybody whose requests wait: who is no producer any
-// more is denied, and the queue rid of it.
-func (i *Intake) addWaiting(ctx context.Context) {
-	for n := 0; ; n++ {
-		subjects, err := i.subjects(ctx)
-		if err != nil {
-			if backoff(ctx, n) != nil {
-				return
-			}
-			continue
-		}
-		for subject := range subjects {
-			if c, ok := requester(subject); ok {
-				i.add(c)
-			}
-		}
-		return
-	}
-}
-
-// subjects are the subjects of the requests that wait.
-func (i *Intake) subjects(ctx context.Context) (map[string]uint64, error) {
+// list returns the stream and its state, with the subjects that have waiting requests.
+func (i *Intake) list(ctx context.Context) (jetstream.Stream, jetstream.StreamState, error) {
 	ctx, cancel := context.WithTimeout(ctx, apiWait)
 	defer cancel()
 	stream, err := i.js.Stream(ctx, wire.RequestStream)
 	if err != nil {
-		return nil, err
+		return nil, jetstream.StreamState{}, err
+	}
+	state := stream.CachedInfo().State
+	if state.Msgs == 0 {
+		return stream, state, nil
 	}
 	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(wire.RequestPrefix+">"))
 	if err != nil {
-		return nil, err
+		return nil, state, err
 	}
-	return info.State.Subjects, nil
+	state.Subjects = info.State.Subjects // LastSeq is the earlier one, so no request is missed
+	return stream, state, nil
+}
+
+// lines runs at most one line for each principal (I2).
+type lines struct {
+	*Intake
+	done sync.WaitGroup
+
+	mu sync.Mutex
+	// recheck has a key for each running line. It is true if the principal was listed again, so
+	// that the line must look for requests once more before it exits.
+	recheck map[aggregate.Caller]bool
+}
+
+func (s *lines) start(ctx context.Context, stream jetstream.Stream, c aggregate.Caller) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, isRunning := s.recheck[c]
+	if s.recheck[c] = isRunning; isRunning {
+		return
+	}
+	s.done.Go(func() {
+		l := &line{Intake: s.Intake, caller: c, requests: stream}
+		for l.drain(ctx); !s.finish(c); {
+			l.drain(ctx)
+		}
+	})
+}
+
+// finish reports whether the line of c may exit, and then forgets it.
+func (s *lines) finish(c aggregate.Caller) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.recheck[c] {
+		s.recheck[c] = false
+		return false
+	}
+	delete(s.recheck, c)
+	return true
 }
 
 // requester reads from a subject who asks; the NATS server enforced it (I6).

@@ -11,97 +11,80 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/tracecontext"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
-const (
-	// ackWait is longer than one attempt and the pause after it.
-	ackWait   = 30 * time.Second
-	prefetch  = 64 // each pull asks for this many messages, which then come one at a time
-	heartbeat = 5 * time.Second
-	// forgotten is when the server drops the consumer of a line that nobody runs any
-	// more. The queue itself forgets nothing.
-	forgotten = 24 * time.Hour
-)
-
 // line decides the requests of one principal, one after the other (I2).
 type line struct {
 	*Intake
-	caller aggregate.Caller
+	caller   aggregate.Caller
+	requests jetstream.Stream
+	removed  uint64 // sequence number of the last request that this line has removed
 }
 
-func (l *line) run(ctx context.Context) {
-	for n := 0; ; n++ {
-		err := l.follow(ctx)
-		if ctx.Err() != nil {
+// drain decides requests until none is waiting or ctx is canceled.
+func (l *line) drain(ctx context.Context) {
+	for failures := 0; ; {
+		switch found, err := l.takeNext(ctx); {
+		case ctx.Err() != nil, err == nil && !found:
 			return
-		}
-		l.log.Warn("the intake of a principal begins again", "principal", l.caller.Actor(), "error", err)
-		if backoff(ctx, n) != nil {
-			return
-		}
-	}
-}
-
-// follow takes requests until something fails.
-func (l *line) follow(ctx context.Context) error {
-	consumer, err := l.open(ctx)
-	if err != nil {
-		return err
-	}
-	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetch), jetstream.PullHeartbeat(heartbeat))
-	if err != nil {
-		return err
-	}
-	defer messages.Stop()
-	for {
-		m, err := messages.Next(jetstream.NextContext(ctx))
-		if err != nil {
-			return err
-		}
-		if err := l.bringToEnd(ctx, m); err != nil {
-			return err
+		case err == nil:
+			failures = 0
+		default:
+			l.log.Warn("cannot take a queued request; retrying", "principal", l.caller.Actor(), "error", err)
+			if backoff(ctx, failures) != nil {
+				return
+			}
+			failures++
 		}
 	}
 }
 
-// open makes the consumer anew: what an earlier life had taken comes at once, and
-// before what follows it.
-func (l *line) open(ctx context.Context) (jetstream.Consumer, error) {
+// takeNext decides the principal's oldest request and then removes it (I1). It blocks while the
+// ledger cannot accept the request, so that no later one overtakes it (I4).
+func (l *line) takeNext(ctx context.Context) (found bool, err error) {
+	var m *jetstream.RawStreamMsg
+	err = l.call(ctx, func(ctx context.Context) (err error) {
+		m, err = beside.AtLeader(ctx, l.js, wire.RequestStream,
+			beside.Request{Seq: l.removed + 1, NextFor: wire.RequestsSubject(l.caller.Tenant, l.caller.Principal)})
+		return err
+	})
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	about, err := l.decide(ctx, m.Header, m.Data, events.InstantOf(m.Time), m.Sequence)
+	if err != nil {
+		return true, err
+	}
+	if err := l.call(ctx, func(ctx context.Context) error { return l.remove(ctx, m.Sequence, about) }); err != nil {
+		return true, fmt.Errorf("remove request %d: %w", m.Sequence, err)
+	}
+	l.removed = m.Sequence
+	return true, nil
+}
+
+// call runs f with a timeout, when fewer than maxCalls other calls are running.
+func (l *line) call(ctx context.Context, f func(context.Context) error) error {
+	select {
+	case l.calls <- struct{}{}:
+		defer func() { <-l.calls }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	ctx, cancel := context.WithTimeout(ctx, apiWait)
 	defer cancel()
-	name := "intake-" + wire.NameOf(l.caller.Tenant, l.caller.Principal)
-	if err := l.js.DeleteConsumer(ctx, wire.RequestStream, name); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		return nil, fmt.Errorf("consumer %s: %w", name, err)
-	}
-	c, err := l.js.CreateConsumer(ctx, wire.RequestStream, jetstream.ConsumerConfig{
-		Durable: name, FilterSubject: wire.RequestsSubject(l.caller.Tenant, l.caller.Principal),
-		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1, MaxAckPending: 1, InactiveThreshold: forgotten})
-	if err != nil {
-		return nil, fmt.Errorf("consumer %s: %w", name, err)
-	}
-	return c, nil
+	return f(ctx)
 }
 
-// bringToEnd brings one request to a durable end and acks it (I1). While the ledger
-// cannot take it, it stays out: nothing of this principal overtakes it (I4).
-func (l *line) bringToEnd(ctx context.Context, m jetstream.Msg) error {
-	meta, err := m.Metadata()
-	if err != nil {
-		return err
-	}
-	about, err := l.decide(ctx, m.Headers(), m.Data(), events.InstantOf(meta.Timestamp), meta.Sequence.Stream, m.InProgress)
-	if err != nil {
-		return err
-	}
-	return l.done(ctx, m, about)
-}
-
-// decide has a request decided, or its denial kept, and returns what it was about; nothing if it was
-// denied: nobody knows what it was meant for. waiting is told now and again that it is still under way.
-func (l *line) decide(ctx context.Context, header nats.Header, body []byte, at events.Instant, seq uint64, waiting func() error) (events.OperationName, error) {
+// decide retries a request until it is accepted or its denial is stored. It returns the request's
+// operation, or "" after a denial, because the operation of a denied request may be misspelled.
+func (l *line) decide(ctx context.Context, header nats.Header, body []byte, at events.Instant, seq uint64) (events.OperationName, error) {
 	for n := 0; ; n++ {
 		request, refusal := wire.Decode[wire.SubmitRequest](body)
 		if refusal == nil {
@@ -120,7 +103,7 @@ func (l *line) decide(ctx context.Context, header nats.Header, body []byte, at e
 		if n == 0 {
 			l.log.Warn("a request waits in the intake", "principal", l.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
 		}
-		if err := errors.Join(backoff(ctx, n), waiting()); err != nil {
+		if err := backoff(ctx, n); err != nil {
 			return "", err
 		}
 	}
@@ -132,33 +115,21 @@ func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header
 	if !ok {
 		return nil // nobody asks there
 	}
-	_, err := (&line{Intake: i, caller: c}).decide(ctx, header, body, at, seq, func() error { return nil })
+	_, err := (&line{Intake: i, caller: c}).decide(ctx, header, body, at, seq)
 	return err
 }
 
-// done rids the queue of a request. One that may hold a protected payload is
-// overwritten: what is merely removed stays in the file for a while (I8).
-func (l *line) done(ctx context.Context, m jetstream.Msg, o events.OperationName) error {
+// remove deletes a request from the queue. It overwrites one that may contain a protected payload,
+// because a deleted message stays in the file for a while (I8).
+func (l *line) remove(ctx context.Context, seq uint64, o events.OperationName) error {
 	if l.ledger.Protects(o) {
-		if err := l.erase(ctx, m); err != nil {
-			l.log.Warn("a request with a protected payload is removed, but not overwritten", "principal", l.caller.Actor(), "error", err)
+		err := l.requests.SecureDeleteMsg(ctx, seq)
+		if err == nil || ctx.Err() != nil {
+			return err
 		}
+		l.log.Warn("a request with a protected payload is removed, but not overwritten", "principal", l.caller.Actor(), "error", err)
 	}
-	return m.Ack()
-}
-
-func (l *line) erase(ctx context.Context, m jetstream.Msg) error {
-	meta, err := m.Metadata()
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
-	defer cancel()
-	stream, err := l.js.Stream(ctx, wire.RequestStream)
-	if err != nil {
-		return err
-	}
-	return stream.SecureDeleteMsg(ctx, meta.Sequence.Stream)
+	return l.requests.DeleteMsg(ctx, seq)
 }
 
 // denial is what is kept of a refused request: ids only if they are some.

@@ -12,7 +12,7 @@ import (
 // errNoConsumers is returned when the users are in the log, but cannot read the streams yet.
 var errNoConsumers = errors.New("the users are in the log, but their stream consumers cannot be created yet")
 
-// authorize gives the users in the log access to the server, the queue and the streams. The caller
+// authorize gives the users in the log access to the server and the streams. The caller
 // must hold s.mu.
 func (s *Syncer) authorize(ctx context.Context) error {
 	users := s.cfg.Ledger.State().Users()
@@ -20,9 +20,6 @@ func (s *Syncer) authorize(ctx context.Context) error {
 		if err := s.cfg.Server.SetUsers(users); err != nil {
 			return err
 		}
-	}
-	if s.cfg.Ledger.HasWriter() {
-		s.cfg.Queue.ServeUsers(users)
 	}
 	if err := s.syncConsumers(ctx, users); err != nil {
 		return fmt.Errorf("%w: %w", errNoConsumers, err)

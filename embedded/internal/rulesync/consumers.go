@@ -75,8 +75,31 @@ func deleteIfInherited(ctx context.Context, js jetstream.JetStream, stream strin
 	return nil
 }
 
+// A server allows 1,000 consumers on a stream that sets no limit, and nodes need some of them.
+const (
+	manyConsumers = 500
+	maxConsumers  = 100_000 // more than a user list can contain
+)
+
+// allowManyConsumers gives a stream without a consumer limit one that replaces the server's default.
+// It ignores errors. Older servers refuse the change but have no default, and otherwise creating a
+// consumer reports the limit.
+func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream string) {
+	s, err := js.Stream(ctx, stream)
+	if err != nil {
+		return
+	}
+	if config := s.CachedInfo().Config; config.MaxConsumers <= 0 {
+		config.MaxConsumers = maxConsumers
+		_, _ = js.UpdateStream(ctx, config)
+	}
+}
+
 // setConsumers makes want the only consumers of a stream whose names start with prefix.
 func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix string, want []jetstream.ConsumerConfig) error {
+	if len(want) > manyConsumers {
+		allowManyConsumers(ctx, js, stream)
+	}
 	kept := map[string]bool{}
 	for _, c := range want {
 		c.AckPolicy, c.MaxDeliver, c.MaxAckPending = jetstream.AckExplicitPolicy, -1, 1024

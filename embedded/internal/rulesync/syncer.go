@@ -62,8 +62,6 @@ type Log interface {
 
 // Queue is the request queue and its stream of denials.
 type Queue interface {
-	// ServeUsers starts to take the queued requests of users, and stops for all other users.
-	ServeUsers(users []events.User)
 	// HasDenials reports whether the stream of denials is available.
 	HasDenials() bool
 }
