@@ -128,6 +128,9 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	}
+	if len(c.Text) > policy.MaxTextBeforeFormat3 && t.s.Format() < 3 {
+		return wire.FieldError(wire.Unsupported, "policy", "a policy file longer than 48 KiB needs log format 3; run effectd ledger upgrade")
+	}
 	parsed, err := policy.Parse([]byte(c.Text), nil)
 	if err != nil {
 		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())

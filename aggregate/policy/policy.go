@@ -38,8 +38,14 @@ const (
 	typeAction    = "Action"
 )
 
-// maxText bounds a policy, in bytes: the text is one record of the log.
-const maxText = 48 << 10
+// Limits of a policy file, in bytes.
+const (
+	maxText = 1 << 20 // the text is one record of the log
+	// maxStatementText bounds one permit or forbid, and so the recursion of the parser.
+	maxStatementText = 48 << 10
+	// MaxTextBeforeFormat3 is the longest text that programs for the log formats 1 and 2 can read.
+	MaxTextBeforeFormat3 = 48 << 10
+)
 
 // Policy is the owner's policy, parsed. It is immutable and safe for concurrent
 // use. A nil *Policy allows nothing.
@@ -82,7 +88,10 @@ type Operation struct {
 // Else it is a proposal, and must name nothing that does not exist (P4).
 func Parse(text []byte, operations []Operation) (*Policy, error) {
 	if len(text) > maxText {
-		return nil, Faults{{Says: fmt.Sprintf("policy longer than %d bytes", maxText)}}
+		return nil, Faults{{Says: fmt.Sprintf("the policy file is longer than %d bytes (1 MiB); combine similar policies", maxText)}}
+	}
+	if line := longStatement(string(text)); line > 0 {
+		return nil, Faults{{line, fmt.Sprintf("this policy is longer than %d bytes (48 KiB); split it into several", maxStatementText)}}
 	}
 	text = events.WithoutMark(text)
 	if line, by := swallowed(string(text)); by != "" && operations != nil {
@@ -98,6 +107,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 	}
 	out := &Policy{named: make(ordered, len(list))}
 	v := vocabulary{text: string(text), operations: operations}
+	ids := make(map[cedar.PolicyID]bool, len(list))
 	for i, p := range list {
 		id := cedar.PolicyID(fmt.Sprintf("policy%d", i))
 		if name, ok := p.Annotations()["id"]; ok {
@@ -107,9 +117,10 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		out.named[i] = namedPolicy{id: id, policy: p, applies: eval.PolicyToNode(tree).AsIsNode(), named: namesOne(tree.Resource)}
 		out.folds, out.asks = out.folds || namesFolded(tree), out.asks || readsSupports(tree)
 		v.check(p, endOf(list, i, len(text)))
-		if slices.ContainsFunc(out.named[:i], func(other namedPolicy) bool { return other.id == id }) {
+		if ids[id] {
 			v.faults.add(p.Position().Line, "a second policy with the id %q", id)
 		}
+		ids[id] = true
 		if id == "" || len(id) > events.MaxID {
 			v.faults.add(p.Position().Line, "want an @id of 1 to %d bytes", events.MaxID)
 		}

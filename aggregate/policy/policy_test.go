@@ -346,7 +346,7 @@ func BenchmarkRequestJSON(b *testing.B) {
 // A text made to exhaust the reader is an error like any other.
 func TestHostileTexts(t *testing.T) {
 	for _, deep := range []string{"(", "[", "!", "-", "{a:", "if ", "principal.a.", "1+", "@a"} {
-		text := "permit (principal, action, resource) when { " + strings.Repeat(deep, (maxText-100)/len(deep))
+		text := "permit (principal, action, resource) when { " + strings.Repeat(deep, (maxStatementText-100)/len(deep))
 		if _, err := Parse([]byte(text), nil); err == nil {
 			t.Errorf("%s: parsed", deep)
 		}

@@ -1,0 +1,41 @@
+package policy
+
+import "strings"
+
+// longStatement returns the first line of a policy that is longer than maxStatementText, or 0 if
+// there is none. Comments and white space do not count.
+func longStatement(text string) (line int) {
+	start, size := 0, 0
+	for i := 0; i < len(text); {
+		from := i
+		switch {
+		case strings.HasPrefix(text[i:], "/*"):
+			_, rest, _ := strings.Cut(text[i+2:], "*/")
+			i = len(text) - len(rest)
+			continue
+		case strings.HasPrefix(text[i:], "//"):
+			_, rest, _ := strings.Cut(text[i:], "\n")
+			i = len(text) - len(rest)
+			continue
+		case strings.IndexByte(" \t\r\n", text[i]) >= 0:
+			i++
+			continue
+		case text[i] == '"':
+			for i++; i < len(text) && text[i] != '"'; i++ {
+				if text[i] == '\\' {
+					i++
+				}
+			}
+		}
+		if i = min(i+1, len(text)); size == 0 {
+			start = from
+		}
+		if size += i - from; size > maxStatementText {
+			return 1 + strings.Count(text[:start], "\n")
+		}
+		if text[from] == ';' {
+			size = 0
+		}
+	}
+	return 0
+}

@@ -1,0 +1,25 @@
+package aggregate_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Thousands of policies fit, but only in a log that older programs do not read.
+func TestManyPolicies(t *testing.T) {
+	var text strings.Builder
+	for i := range 3000 {
+		fmt.Fprintf(&text, "permit (principal == Principal::\"main/p%d\", action == Action::\"commit\", resource);\n", i)
+	}
+	change := aggregate.ChangePolicy{Text: text.String() + rehearsal.Policy}
+	refused(t, rehearsal.NewInFormat(2).Do(change), wire.Unsupported)
+	w := rehearsal.New()
+	done(t, w.Do(change))
+	done(t, w.Do(charge("c")))
+	good(t, w)
+}
