@@ -78,15 +78,37 @@ func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 
 func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand.Reader).String() }
 
+// maxDocument bounds JSON from a file or standard input. It is several times the largest request,
+// because white space is removed before sending.
+const maxDocument = 16 << 20
+
+var errLongDocument = errors.New("the input is longer than 16 MiB")
+
+// readDocument reads r to its end, or fails with errLongDocument.
+func readDocument(r io.Reader) ([]byte, error) {
+	raw, err := io.ReadAll(io.LimitReader(r, maxDocument+1))
+	if len(raw) > maxDocument {
+		return nil, errLongDocument
+	}
+	return raw, err
+}
+
 // document reads JSON from the argument, @FILE or - for standard input.
 func (e *env) document(what, text string) (events.Raw, error) {
 	raw := []byte(text)
 	var err error
 	switch {
 	case text == "-":
-		raw, err = io.ReadAll(e.in)
+		raw, err = readDocument(e.in)
 	case strings.HasPrefix(text, "@"):
-		raw, err = os.ReadFile(e.path(text[1:]))
+		var file *os.File
+		if file, err = os.Open(e.path(text[1:])); err == nil {
+			raw, err = readDocument(file)
+			err = errors.Join(err, file.Close())
+		}
+	}
+	if errors.Is(err, errLongDocument) {
+		return nil, wire.FieldError(wire.RecordTooLarge, what, err.Error())
 	}
 	if err == nil {
 		raw, err = events.PlainText(raw)

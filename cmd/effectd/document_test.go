@@ -1,0 +1,17 @@
+package main
+
+import (
+	"crypto/rand"
+	"errors"
+	"testing"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestEndlessDocumentIsRefused(t *testing.T) {
+	t.Parallel()
+	_, err := (&env{in: rand.Reader}).document("payload", "-")
+	if refusal := (*wire.Error)(nil); !errors.As(err, &refusal) || refusal.Code != wire.RecordTooLarge {
+		t.Errorf("got %v", err)
+	}
+}
