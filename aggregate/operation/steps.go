@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
+	"regexp/syntax"
 	"strconv"
 	"strings"
 
@@ -77,11 +78,32 @@ func (s *subschema) assertionSteps(v *instance) int64 {
 // Unicode classes and case-insensitive ranges expand to far more than their text.
 func regexpSteps(expression string) int64 {
 	count := func(part string) int64 { return int64(strings.Count(expression, part)) }
-	steps := 20*int64(len(expression)) + 2000*(count("{")+count(`\p`)+count(`\P`))
+	steps := 20*int64(len(expression)) + 2000*(count(`\p`)+count(`\P`))
 	if strings.Contains(strings.ReplaceAll(expression, "(?:", ""), "(?") {
 		steps += 20_000 * count("-")
 	}
+	if steps > baseSteps { // too costly even to parse
+		return math.MaxInt32
+	}
+	if parsed, err := syntax.Parse(expression, syntax.Perl); err == nil {
+		steps = 2*steps + 2*expandedSize(parsed)
+	}
 	return steps
+}
+
+// expandedSize returns the size of a regular expression with its repetitions written out.
+func expandedSize(re *syntax.Regexp) int64 {
+	size := 1 + int64(len(re.Rune))
+	if re.Op == syntax.OpCharClass {
+		size = 1 + size/16
+	}
+	for _, sub := range re.Sub {
+		size += expandedSize(sub)
+	}
+	if re.Op == syntax.OpRepeat {
+		size *= int64(max(1, re.Min, re.Max))
+	}
+	return size
 }
 
 // weightOf returns the cost of comparing or hashing a whole value.

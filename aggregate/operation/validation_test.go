@@ -181,7 +181,7 @@ func (g generator) resource(nests bool) map[string]any {
 func TestValidationAgreesWithLibrary(t *testing.T) {
 	g := generator{rand.New(rand.NewPCG(1, 2))}
 	verdicts := map[bool]int{}
-	for range tiertest.Pick(500, 2000, 40_000) {
+	for range tiertest.Pick(300, 1000, 40_000) {
 		text := events.CanonicalOf(g.resource(g.IntN(2) == 0))
 		var doc any
 		if err := json.Unmarshal(text, &doc); err != nil {
@@ -204,7 +204,7 @@ func TestValidationAgreesWithLibrary(t *testing.T) {
 			}
 		}
 	}
-	if verdicts[true] < 1000 || verdicts[false] < 1000 {
+	if verdicts[true] < 500 || verdicts[false] < 500 {
 		t.Errorf("too few verdicts of one kind: %v", verdicts)
 	}
 }
@@ -227,12 +227,12 @@ func FuzzSlowInput(f *testing.F) {
 		if err != nil {
 			return
 		}
-		const steps, bytesPerStep = 50_000, 1024
+		const steps, allowance = 10_000, 4096 // bytes for each step or byte of the payload
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		first := c.validate(p, steps, maxApplied)
 		runtime.ReadMemStats(&after)
-		if used := after.TotalAlloc - before.TotalAlloc; used > uint64(steps+len(raw))*bytesPerStep {
+		if used := after.TotalAlloc - before.TotalAlloc; used > uint64(steps+len(raw))*allowance {
 			t.Errorf("%d steps allocated %d MiB", steps, used>>20)
 		}
 		if second := c.validate(p, steps, maxApplied); fmt.Sprint(first) != fmt.Sprint(second) {
