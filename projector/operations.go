@@ -2,15 +2,26 @@ package projector
 
 import (
 	"context"
+	"slices"
+	"strconv"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
+// maxOperationPage is nearly a whole message, because clients that ignore the cursor expect every
+// list that fits into one.
+const maxOperationPage = 2<<20 - 16<<10
+
+// operationCursor identifies the last item of a page. Versions are never removed, so it stays valid.
+func operationCursor(o *aggregate.Operation) string {
+	return string(o.Contract.Name) + "/" + strconv.FormatInt(o.Contract.Version, 10)
+}
+
 // operations answers operation.list: every registered version, and which of them a producer
 // need not ask for.
-func (q *Queries) operations(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+func (q *Queries) operations(ctx context.Context, c aggregate.Caller, r wire.OperationListRequest) (any, *wire.Error) {
 	if refusal := q.Fresh(ctx); refusal != nil {
 		return nil, refusal
 	}
@@ -20,9 +31,22 @@ func (q *Queries) operations(ctx context.Context, c aggregate.Caller, _ wire.Emp
 		return nil, wire.NotInTable()
 	}
 	out := &wire.List[wire.Operation]{Position: state.Head().Last}
-	for _, o := range state.Operations() {
+	all, size := state.Operations(), 0
+	if r.Cursor != "" {
+		last := slices.IndexFunc(all, func(o *aggregate.Operation) bool { return operationCursor(o) == r.Cursor })
+		if last < 0 {
+			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "it is not a cursor of this ledger; send the cursor of the previous page unchanged")
+		}
+		all = all[last+1:]
+	}
+	for i, o := range all {
 		view := state.OperationView(o)
 		view.Refused = user.Role == events.RoleProducer && !state.MayAsk(user, o)
+		size += len(events.CanonicalOf(&view)) + 1
+		if i > 0 && (size > maxOperationPage || int64(i) == r.Limit) {
+			out.Cursor = operationCursor(all[i-1])
+			break
+		}
 		out.Items = append(out.Items, view)
 	}
 	return out, nil

@@ -139,9 +139,21 @@ func (c *Client) RunGet(ctx context.Context, r wire.RunRequest) (wire.Run, error
 	return Call[wire.RunRequest, wire.Run](ctx, c, wire.RunGet, r)
 }
 
-// Operations lists the registered contracts.
+// Operations lists the registered contracts. It reads every page.
 func (c *Client) Operations(ctx context.Context) (wire.List[wire.Operation], error) {
-	return Call[wire.EmptyRequest, wire.List[wire.Operation]](ctx, c, wire.OperationList, wire.EmptyRequest{})
+	var all wire.List[wire.Operation]
+	for {
+		page, err := Call[wire.OperationListRequest, wire.List[wire.Operation]](ctx, c, wire.OperationList, wire.OperationListRequest{Cursor: all.Cursor})
+		if err != nil {
+			return wire.List[wire.Operation]{}, err
+		}
+		if all.Cursor != "" {
+			page.Items = append(all.Items, page.Items...)
+		}
+		if all = page; all.Cursor == "" {
+			return all, nil
+		}
+	}
 }
 
 // Inclusion proves that the events of an effect are in the log.

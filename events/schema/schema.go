@@ -33,7 +33,7 @@ var requests = map[wire.Verb]reflect.Type{
 	wire.EffectHistory:     reflect.TypeFor[wire.HistoryRequest](),
 	wire.EffectResponse:    reflect.TypeFor[wire.ResponseRequest](),
 	wire.LedgerConfirm:     reflect.TypeFor[wire.EmptyRequest](),
-	wire.OperationList:     reflect.TypeFor[wire.EmptyRequest](),
+	wire.OperationList:     reflect.TypeFor[wire.OperationListRequest](),
 	wire.DenialsRead:       reflect.TypeFor[wire.DenialListRequest](),
 	wire.LedgerStatus:      reflect.TypeFor[wire.EmptyRequest](),
 	wire.LedgerUsage:       reflect.TypeFor[wire.EmptyRequest](),

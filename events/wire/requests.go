@@ -226,6 +226,12 @@ type (
 		Limit  int64  `json:"limit,omitzero"`
 		Cursor string `json:"cursor,omitzero"`
 	}
+	// OperationListRequest reads operations, ordered by name and version. Without a limit, a page
+	// has as many as fit into one message.
+	OperationListRequest struct {
+		Limit  int64  `json:"limit,omitzero"`
+		Cursor string `json:"cursor,omitzero"`
+	}
 	// EmptyRequest has no members.
 	EmptyRequest struct{}
 )

@@ -232,6 +232,8 @@ func (r *RunRequest) check() *Error {
 	return CheckID("run_id", r.RunID)
 }
 
+func (r *OperationListRequest) check() *Error { return CheckAmount("limit", r.Limit) }
+
 func (r *DenialListRequest) check() *Error {
 	if _, err := strconv.ParseUint(r.Cursor, 10, 63); r.Cursor != "" && err != nil {
 		return FieldError(InvalidRequest, "cursor", "it is not a cursor of this ledger: send the one of the page before, unchanged")

@@ -528,6 +528,11 @@ export interface OperationList {
   position: string;
 }
 
+export interface OperationListRequest {
+  limit?: number;
+  cursor?: string;
+}
+
 export type Outcome = "succeeded" | "failed" | "partial" | "no_effect";
 
 export interface Payloads {
@@ -883,7 +888,7 @@ export interface Verbs {
   "run.cancel": { request: RunRequest; reply: Run };
   "run.finish": { request: With<RunRequest, "outcome">; reply: Run };
   "run.get": { request: RunRequest; reply: Run };
-  "operation.list": { request: EmptyRequest; reply: OperationList };
+  "operation.list": { request: OperationListRequest; reply: OperationList };
   "ledger.status": { request: EmptyRequest; reply: Status };
   "effect.history": { request: HistoryRequest; reply: HistoryItemList };
   "ledger.confirm-clock": { request: EmptyRequest; reply: ClockReply };
