@@ -126,6 +126,9 @@ func (a *Audit) registered(ev *events.Event, d events.OperationRegistered) {
 func (a *Audit) policyChanged(d events.PolicyChanged) {
 	a.check(ruleDigests, d.PolicySHA256 == events.DigestBytes([]byte(d.Policy)), DigestMismatch, "policy_sha256 is not that of the policy")
 	a.check(ruleChanges, d.Revision == a.rules.revision+1, RevisionGap, fmt.Sprintf("policy revision %d follows %d", d.Revision, a.rules.revision))
+	if len(d.Policy) > policy.MaxTextBeforeFormat3 {
+		a.since3("a policy longer than 48 KiB")
+	}
 	p, err := policy.Parse([]byte(d.Policy), nil)
 	a.check(ruleChanges, err == nil, RulesInvalid, "the policy does not parse")
 	a.rules.revision, a.rules.digest, a.rules.policy = d.Revision, d.PolicySHA256, p
