@@ -74,6 +74,9 @@ const (
 	listEvery = 20
 )
 
+// removalGrace is how long a stopping intake keeps removing the requests that it has decided.
+const removalGrace = time.Second
+
 // Run takes requests until ctx ends, and returns when none is being decided. Only principals with
 // waiting requests have a line (I9). That includes former producers, whose requests are denied.
 func (i *Intake) Run(ctx context.Context) {
@@ -83,7 +86,13 @@ func (i *Intake) Run(ctx context.Context) {
 		}
 	}
 	running := &lines{Intake: i, recheck: map[aggregate.Caller]bool{}}
-	defer running.done.Wait()
+	removal, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer func() {
+		timer := time.AfterFunc(removalGrace, cancel)
+		running.done.Wait()
+		timer.Stop()
+		cancel()
+	}()
 	var listed jetstream.StreamState
 	for idle, failures := 0, 0; ; idle++ {
 		if idle%listEvery == 0 || i.hasRequestAfter(ctx, listed.LastSeq) {
@@ -103,7 +112,7 @@ func (i *Intake) Run(ctx context.Context) {
 			listed, failures = state, 0
 			for subject := range state.Subjects {
 				if c, ok := requester(subject); ok {
-					running.start(ctx, stream, c)
+					running.start(ctx, removal, stream, c)
 				}
 			}
 		}
@@ -152,7 +161,7 @@ type lines struct {
 	recheck map[aggregate.Caller]bool
 }
 
-func (s *lines) start(ctx context.Context, stream jetstream.Stream, c aggregate.Caller) {
+func (s *lines) start(ctx, removal context.Context, stream jetstream.Stream, c aggregate.Caller) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, isRunning := s.recheck[c]
@@ -161,8 +170,8 @@ func (s *lines) start(ctx context.Context, stream jetstream.Stream, c aggregate.
 	}
 	s.done.Go(func() {
 		l := &line{Intake: s.Intake, caller: c, requests: stream}
-		for l.drain(ctx); !s.finish(c); {
-			l.drain(ctx)
+		for l.drain(ctx, removal); !s.finish(c); {
+			l.drain(ctx, removal)
 		}
 	})
 }

@@ -89,3 +89,32 @@ func TestManyProducers(t *testing.T) {
 		t.Errorf("%d producers were served, the last one in the order %v", len(r.accepted), got)
 	}
 }
+
+// stopper is a ledger that accepts a request and stops the intake at the same time.
+type stopper struct {
+	recorder
+	stop context.CancelFunc
+}
+
+func (s *stopper) Accept(context.Context, aggregate.Caller, wire.SubmitRequest, events.Instant) *wire.Error {
+	s.stop()
+	return nil
+}
+
+// A decided request is removed even if the node is stopping, so that it is not decided again.
+func TestRemovalOutlivesStop(t *testing.T) {
+	js := streams(t, Config{})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	denials := NewDenials(ctx, js, Config{}, func() events.Instant { return 1 }, quiet)
+	l := &line{Intake: New(ctx, js, Config{}, &stopper{stop: cancel}, denials, quiet), caller: aggregate.Caller{Tenant: "main", Principal: "p"}}
+	enqueue(t, js, l.caller, "a")
+	var err error
+	if l.requests, err = js.Stream(ctx, wire.RequestStream); err != nil {
+		t.Fatal(err)
+	}
+	l.drain(ctx, t.Context())
+	if n, err := l.Waiting(t.Context()); n != 0 || err != nil {
+		t.Errorf("%d requests are waiting: %v", n, err)
+	}
+}

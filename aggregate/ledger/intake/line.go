@@ -3,7 +3,6 @@ package intake
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -25,10 +24,11 @@ type line struct {
 	removed  uint64 // sequence number of the last request that this line has removed
 }
 
-// drain decides requests until none is waiting or ctx is canceled.
-func (l *line) drain(ctx context.Context) {
+// drain decides requests until none is waiting or ctx is canceled. It removes decided requests
+// under the context removal, which outlives ctx.
+func (l *line) drain(ctx, removal context.Context) {
 	for failures := 0; ; {
-		switch found, err := l.takeNext(ctx); {
+		switch found, err := l.takeNext(ctx, removal); {
 		case ctx.Err() != nil, err == nil && !found:
 			return
 		case err == nil:
@@ -45,7 +45,7 @@ func (l *line) drain(ctx context.Context) {
 
 // takeNext decides the principal's oldest request and then removes it (I1). It blocks while the
 // ledger cannot accept the request, so that no later one overtakes it (I4).
-func (l *line) takeNext(ctx context.Context) (found bool, err error) {
+func (l *line) takeNext(ctx, removal context.Context) (found bool, err error) {
 	var m *jetstream.RawStreamMsg
 	err = l.call(ctx, func(ctx context.Context) (err error) {
 		m, err = beside.AtLeader(ctx, l.js, wire.RequestStream,
@@ -62,11 +62,28 @@ func (l *line) takeNext(ctx context.Context) (found bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	if err := l.call(ctx, func(ctx context.Context) error { return l.remove(ctx, m.Sequence, about) }); err != nil {
-		return true, fmt.Errorf("remove request %d: %w", m.Sequence, err)
+	// Only the removal is retried, because a denied request could be accepted the second time.
+	for n := 0; ; n++ {
+		err := l.call(removal, func(ctx context.Context) error { return l.remove(ctx, m.Sequence, about) })
+		if err == nil || l.isGone(ctx, m.Sequence) {
+			l.removed = m.Sequence
+			return true, nil
+		}
+		if n == 0 && ctx.Err() == nil {
+			l.log.Warn("cannot remove a decided request; retrying", "principal", l.caller.Actor(), "request", m.Sequence, "error", err)
+		}
+		if err := backoff(ctx, n); err != nil {
+			return true, err
+		}
 	}
-	l.removed = m.Sequence
-	return true, nil
+}
+
+// isGone reports whether the stream no longer has a request.
+func (l *line) isGone(ctx context.Context, seq uint64) bool {
+	return errors.Is(l.call(ctx, func(ctx context.Context) error {
+		_, err := beside.AtLeader(ctx, l.js, wire.RequestStream, beside.Request{Seq: seq})
+		return err
+	}), jetstream.ErrMsgNotFound)
 }
 
 // call runs f with a timeout, when fewer than maxCalls other calls are running.
