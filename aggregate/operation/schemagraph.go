@@ -154,8 +154,8 @@ func assertionsOf(s *jsonschema.Schema) *jsonschema.Schema {
 	return &a
 }
 
-// programSize returns the number of instructions of a regular expression. Matching takes at most
-// that many operations for each byte of the input.
+// programSize returns how many instructions of a regular expression can be active at once. Matching
+// takes at most that many operations for each byte of the input.
 func programSize(expression string) int64 {
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
@@ -165,5 +165,48 @@ func programSize(expression string) int64 {
 	if err != nil {
 		return maxRegexp
 	}
-	return int64(len(compiled.Inst))
+	size := int64(len(compiled.Inst))
+	if parsed.Op == syntax.OpConcat && parsed.Sub[0].Op == syntax.OpBeginText {
+		size = min(size, anchoredSize(parsed.Sub[1:]))
+	}
+	return size
+}
+
+// anchoredSize is programSize for the parts that follow ^. While a part can start at only one
+// offset, a repeated character such as [a-z]{1,255} has few active instructions, whatever its count.
+func anchoredSize(parts []*syntax.Regexp) (size int64) {
+	oneOffset := true
+	for i, part := range parts {
+		isRepeat := slices.Contains([]syntax.Op{syntax.OpRepeat, syntax.OpStar, syntax.OpPlus, syntax.OpQuest}, part.Op)
+		switch {
+		case oneOffset && (part.Op == syntax.OpLiteral || isCharacter(part)):
+			size += 4
+		case oneOffset && isRepeat && isCharacter(part.Sub[0]):
+			size += 4
+			oneOffset = part.Op == syntax.OpRepeat && part.Min == part.Max || i+1 < len(parts) && isDelimiter(parts[i+1], part.Sub[0])
+		default:
+			size += 2 * expandedSize(part)
+			oneOffset = false
+		}
+	}
+	return size
+}
+
+// isCharacter reports whether re matches exactly one character.
+func isCharacter(re *syntax.Regexp) bool {
+	return re.Op == syntax.OpCharClass || re.Op == syntax.OpAnyChar || re.Op == syntax.OpAnyCharNotNL ||
+		re.Op == syntax.OpLiteral && len(re.Rune) == 1
+}
+
+// isDelimiter reports whether next is a literal whose first character is not in class.
+func isDelimiter(next, class *syntax.Regexp) bool {
+	if next.Op != syntax.OpLiteral || next.Flags&syntax.FoldCase != 0 || class.Op != syntax.OpCharClass {
+		return false
+	}
+	for bounds := range slices.Chunk(class.Rune, 2) {
+		if bounds[0] <= next.Rune[0] && next.Rune[0] <= bounds[1] {
+			return false
+		}
+	}
+	return true
 }

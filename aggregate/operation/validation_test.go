@@ -80,6 +80,7 @@ func TestExaminationIsBounded(t *testing.T) {
 // costlyInputs are schemas with payloads that exceed the limit, each in another way.
 var costlyInputs = map[string][2]string{
 	"pattern":       {`{"pattern": "[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
+	"two repeats":   {`{"pattern": "^a*[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
 	"member names":  {`{"patternProperties": {"[ab]{1000}c": true}}`, `{"` + strings.Repeat("a", 60_000) + `":1}`},
 	"regex format":  {`{"format": "regex"}`, `"` + strings.Repeat("a{999}", 2000) + `"`},
 	"enum":          {`{"items": {"enum": ` + strings.Replace(repeated("0", 900), "0]", "1]", 1) + `}}`, repeated("1", 20_000)},
@@ -104,6 +105,16 @@ func TestValidationLimit(t *testing.T) {
   "to": {"format": "email"}, "sku": {"pattern": "^[a-z0-9-]{1,64}$"}}}}`))
 	if err := lines.Validate(mustPayload(t, repeated(`{"n":5,"sku":"abc-123456","to":"a@b.example"}`, 1400))); err != nil {
 		t.Error(err)
+	}
+	for pattern, item := range map[string]string{
+		`^[A-Za-z0-9 ]{1,255}$`:    strings.Repeat("a", 255),
+		`^.{1,1000}$`:              strings.Repeat("a", 1000),
+		`^[^@]{1,64}@[^@]{1,255}$`: "a@" + strings.Repeat("a", 255),
+	} {
+		c := mustCompile(t, withInput(`{"items": {"pattern": "`+pattern+`"}}`))
+		if err := c.Validate(mustPayload(t, repeated(`"`+item+`"`, 60_000/len(item)))); err != nil {
+			t.Errorf("%s: %v", pattern, err)
+		}
 	}
 	anchored, long := mustCompile(t, withInput(`{"pattern": "^(b{1000})?a"}`)), mustPayload(t, `"`+strings.Repeat("a", 60_000)+`"`)
 	if live, logged := anchored.Validate(long), anchored.ValidateLogged(long); !errors.Is(live, ErrTooComplex) || logged != nil {
