@@ -27,11 +27,17 @@ const (
 	backupRequests = "requests.jsonl"
 )
 
+// backupScrubInterval is how often the files of a backup are checked even if they seem unmodified.
+const backupScrubInterval = 24 * time.Hour
+
 // backup keeps, in another directory, all of a ledger that cannot be made again from its keys and its
 // owner's files: the log, the sealed payloads, and the requests that wait.
 //
 // They are written in an order that loses nothing: what has left the queue meanwhile is in the log, and
 // the payloads are there that the log refers to.
+//
+// The directory may be unmounted, replaced or edited at any time, so a file that is not as this node
+// left it is checked before it is continued.
 type backup struct {
 	dir      string
 	interval time.Duration
@@ -39,12 +45,16 @@ type backup struct {
 	log      logReader
 	js       jetstream.JetStream
 
-	requests uint64 // sequence and number of those that were written last
-	waiting  uint64
-	payloads int64  // where the next payload is written; 0: not looked yet
-	sealed   uint64 // sequence of the last one
-	read     bool
-	fault    atomic.Pointer[backupFault] // nil while it is up to date
+	scrubbed time.Time // when the stamps were last discarded
+
+	// The positions below are valid only while the stamp of their file matches.
+	logStamp, payloadStamp, requestStamp fileStamp
+
+	requests, waiting uint64 // the queue's last sequence and length when it was written
+	payloadEnd        int64  // the offset of the next payload
+	payloadSeq        uint64 // the sequence of the last payload
+
+	fault atomic.Pointer[backupFault] // nil while it is up to date
 }
 
 // backupFault is why a backup cannot be written, and since when.
@@ -80,18 +90,28 @@ func (b *backup) write(ctx context.Context) error {
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
 		return err
 	}
+	if time.Since(b.scrubbed) >= backupScrubInterval {
+		b.logStamp, b.payloadStamp, b.requestStamp, b.scrubbed = fileStamp{}, fileStamp{}, fileStamp{}, time.Now()
+	}
+	log := filepath.Join(b.dir, backupLog)
+	if !b.logStamp.matches(log) { // first, because the directory may be another ledger's
+		if err := b.checkLogFile(ctx, log); err != nil {
+			return err
+		}
+	}
 	if err := b.keepRequests(ctx); err != nil {
 		return err
 	}
-	if err := b.keepLog(ctx); err != nil {
+	if err := b.appendLog(ctx, log); err != nil {
 		return err
 	}
+	b.logStamp = stampOf(log)
 	return b.keepPayloads(ctx)
 }
 
-// keepLog appends what the export lacks.
-func (b *backup) keepLog(ctx context.Context) error {
-	file, err := archive.Append(filepath.Join(b.dir, backupLog))
+// appendLog appends the entries that an export lacks.
+func (b *backup) appendLog(ctx context.Context, path string) error {
+	file, err := archive.Append(path)
 	if err != nil {
 		return err
 	}
@@ -103,7 +123,7 @@ func (b *backup) keepLog(ctx context.Context) error {
 		}
 		for _, s := range entries {
 			if before.Seq > 0 && s.Seq == before.Seq+1 && s.Prev != before.SHA256 {
-				return errors.Join(fmt.Errorf("%s is of another log: name an empty directory", b.dir), file.Close())
+				return errors.Join(b.foreignError(), file.Close())
 			}
 			if _, err = file.Write(s.Body); err != nil {
 				break
@@ -118,21 +138,33 @@ func (b *backup) keepLog(ctx context.Context) error {
 // in the backup.
 func (b *backup) keepPayloads(ctx context.Context) error {
 	file := filepath.Join(b.dir, backupPayloads)
-	if !b.read {
-		end, err := archive.ReadMessages(file, func(m archive.Message) error { b.sealed = m.Seq; return nil })
+	if !b.payloadStamp.matches(file) || b.payloadStamp.info.Size() != b.payloadEnd {
+		b.payloadStamp = fileStamp{}
+		stream, err := b.js.Stream(ctx, wire.PayloadStream)
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
+			return nil
+		}
+		if err == nil {
+			err = b.checkPayloadFile(file, stream.CachedInfo().State)
+		}
 		if err != nil {
 			return err
 		}
-		b.payloads, b.read = end, true
+		b.payloadStamp = stampOf(file)
 	}
-	fresh, err := b.messages(ctx, wire.PayloadStream, b.sealed+1)
-	if err != nil || len(fresh) == 0 {
-		return err
+	for newest := events.InstantOf(time.Now()); ; {
+		fresh, err := b.messages(ctx, wire.PayloadStream, b.payloadSeq+1)
+		if err != nil || len(fresh) == 0 {
+			return err
+		}
+		if b.payloadEnd, err = archive.AppendMessages(file, b.payloadEnd, fresh); err != nil {
+			return err
+		}
+		last := fresh[len(fresh)-1]
+		if b.payloadSeq, b.payloadStamp = last.Seq, stampOf(file); last.Time >= newest {
+			return nil // the log in the backup refers to no later payload
+		}
 	}
-	if b.payloads, err = archive.AppendMessages(file, b.payloads, fresh); err == nil {
-		b.sealed = fresh[len(fresh)-1].Seq
-	}
-	return err
 }
 
 // keepRequests writes the requests that wait, if they are others than before.
@@ -144,16 +176,16 @@ func (b *backup) keepRequests(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	now := stream.CachedInfo().State
-	if now.LastSeq == b.requests && now.Msgs == b.waiting {
+	now, file := stream.CachedInfo().State, filepath.Join(b.dir, backupRequests)
+	if now.LastSeq == b.requests && now.Msgs == b.waiting && b.requestStamp.matches(file) {
 		return nil
 	}
 	waiting, err := b.messages(ctx, wire.RequestStream, 1)
 	if err == nil {
-		err = archive.ReplaceMessages(filepath.Join(b.dir, backupRequests), waiting)
+		err = archive.ReplaceMessages(file, waiting)
 	}
 	if err == nil {
-		b.requests, b.waiting = now.LastSeq, now.Msgs
+		b.requests, b.waiting, b.requestStamp = now.LastSeq, now.Msgs, stampOf(file)
 	}
 	return err
 }

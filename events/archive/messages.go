@@ -22,6 +22,9 @@ type Message struct {
 	Data    []byte              `json:"data"`
 }
 
+// ErrDamaged is returned for a line that is not a message.
+var ErrDamaged = errors.New("the line is damaged")
+
 // ReadMessages hands out the messages of a file, in order, and says where the last whole one ends.
 // A line that was cut off at the end is none. A file that is missing holds nothing.
 func ReadMessages(name string, use func(Message) error) (end int64, err error) {
@@ -41,7 +44,9 @@ func ReadMessages(name string, use func(Message) error) (end int64, err error) {
 		}
 		var m Message
 		if err == nil {
-			err = json.Unmarshal(line, &m)
+			if err = json.Unmarshal(line, &m); err != nil {
+				err = fmt.Errorf("%w: %w", ErrDamaged, err)
+			}
 		}
 		if err == nil {
 			err = use(m)
@@ -63,7 +68,13 @@ func AppendMessages(name string, end int64, messages []Message) (int64, error) {
 	if err != nil {
 		return end, err
 	}
-	err = f.Truncate(end)
+	info, err := f.Stat()
+	if err == nil && info.Size() < end { // writing would leave a hole of zero bytes
+		err = fmt.Errorf("%s has %d bytes, but %d were written to it", name, info.Size(), end)
+	}
+	if err == nil {
+		err = f.Truncate(end)
+	}
 	if err == nil {
 		_, err = f.WriteAt(text, end)
 	}

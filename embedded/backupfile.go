@@ -1,0 +1,97 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// A fileStamp identifies a file of the backup as this node left it. The zero value matches no file.
+type fileStamp struct{ info os.FileInfo }
+
+func stampOf(path string) fileStamp {
+	info, _ := os.Stat(path) // without info, the file is checked again
+	return fileStamp{info}
+}
+
+// matches reports whether the file at path is still the same, and unmodified.
+func (s fileStamp) matches(path string) bool {
+	now := stampOf(path).info
+	return s.info != nil && now != nil && os.SameFile(s.info, now) && s.info.Size() == now.Size() && s.info.ModTime().Equal(now.ModTime())
+}
+
+// checkLogFile checks an export that this node has not written itself, or not lately. It rewrites
+// a damaged one, but only if the log contains its last entry, so that nothing is lost.
+func (b *backup) checkLogFile(ctx context.Context, path string) error {
+	file, err := archive.Append(path)
+	if err != nil {
+		return fmt.Errorf("%w; move the file away, and the node writes a new one", err)
+	}
+	last := file.Last()
+	if err := file.Close(); err != nil || last.Seq == 0 {
+		return err
+	}
+	found, err := eventlog.Seen(ctx, b.log, last.Seq)
+	if errors.Is(err, eventlog.ErrUntrusted) || err == nil && found.SHA256 != last.SHA256 {
+		return b.foreignError()
+	}
+	if err != nil {
+		return err
+	}
+	line, err := archive.FindBreak(ctx, path)
+	if err != nil || line == 0 {
+		return err
+	}
+	b.logger.Warn("rewriting a damaged file of the backup", "file", path, "line", line)
+	fresh := path + ".new"
+	if err := os.RemoveAll(fresh); err != nil {
+		return err
+	}
+	if err := b.appendLog(ctx, fresh); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(fresh, path), atomicfile.Sync(filepath.Dir(path)))
+}
+
+func (b *backup) foreignError() error {
+	return fmt.Errorf("%s is of another log, or has entries that this log lacks: name an empty directory", b.dir)
+}
+
+// checkPayloadFile finds the offset and the sequence at which the file of payloads continues. It
+// truncates the file before a damaged line, after saving a copy, so that the later payloads are
+// read from the stream again.
+func (b *backup) checkPayloadFile(path string, stream jetstream.StreamState) error {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	var last archive.Message
+	end, err := archive.ReadMessages(path, func(m archive.Message) error { last = m; return nil })
+	if errors.Is(err, archive.ErrDamaged) {
+		// The stream may no longer have the payloads after the damage.
+		kept := fmt.Sprintf("%s.damaged-%d", path, time.Now().UnixNano())
+		b.logger.Warn("rewriting a damaged file of the backup", "file", path, "copy", kept, "error", err)
+		var text []byte
+		if text, err = os.ReadFile(path); err == nil {
+			err = atomicfile.Write(kept, text, 0o600)
+		}
+	}
+	if err == nil {
+		err = f.Truncate(end)
+	}
+	b.payloadEnd, b.payloadSeq = end, last.Seq
+	if stream.LastSeq < last.Seq || stream.Msgs > 0 && events.InstantOf(stream.FirstTime) > last.Time {
+		b.payloadSeq = 0 // a restore has renumbered the stream
+	}
+	return errors.Join(err, f.Close())
+}

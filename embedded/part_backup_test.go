@@ -1,0 +1,101 @@
+package embedded
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Whatever happens to the directory between two writes, the next write leaves a complete backup.
+func TestBackupRepairsItsFiles(t *testing.T) {
+	t.Parallel()
+	n, _ := leads(t, newLedger(t))
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	read := func(dir, name string) []byte {
+		t.Helper()
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		check(err)
+		return text
+	}
+	newBackup := func() *backup {
+		return &backup{dir: filepath.Join(t.TempDir(), "backup"), logger: n.logger, log: n.store.log, js: n.js}
+	}
+	sealed := 0
+	sealAndWrite := func(b *backup) {
+		t.Helper()
+		sealed++
+		check(second(n.js.Publish(t.Context(), fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed), []byte("sealed"))))
+		check(b.write(t.Context()))
+	}
+	edit := func(name string, change func([]byte) []byte) func(*backup) {
+		return func(b *backup) { // replaces the file, because timestamps may be coarse
+			path := filepath.Join(b.dir, name)
+			check(os.WriteFile(path+".edited", change(read(b.dir, name)), 0o600))
+			check(os.Rename(path+".edited", path))
+		}
+	}
+	zero := func(text []byte) []byte { clear(text[20:40]); return text }
+	halve := func(text []byte) []byte { return text[:len(text)/2] }
+
+	for name, damage := range map[string]func(*backup){
+		"directory is removed": func(b *backup) { check(os.RemoveAll(b.dir)) },
+		"directory disappears and returns": func(b *backup) {
+			check(os.Rename(b.dir, b.dir+".away"))
+			sealAndWrite(b)
+			check(os.RemoveAll(b.dir))
+			check(os.Rename(b.dir+".away", b.dir))
+		},
+		"payloads are truncated": edit(backupPayloads, halve),
+		"payloads have zeros":    edit(backupPayloads, zero),
+		"log is truncated":       edit(backupLog, halve),
+		"log has zeros":          edit(backupLog, zero),
+		"requests are replaced":  edit(backupRequests, func([]byte) []byte { return []byte("{}\n") }),
+	} {
+		b, want := newBackup(), newBackup()
+		sealAndWrite(b)
+		damage(b)
+		sealAndWrite(b)
+		check(want.write(t.Context()))
+		for _, file := range []string{backupLog, backupPayloads, backupRequests} {
+			if !bytes.Equal(read(b.dir, file), read(want.dir, file)) {
+				t.Errorf("%s: %s differs from a new backup", name, file)
+			}
+		}
+	}
+
+	b := newBackup()
+	check(b.write(t.Context()))
+	other, _ := leads(t, newLedger(t))
+	before := read(b.dir, backupRequests)
+	foreign := &backup{dir: b.dir, logger: n.logger, log: other.store.log, js: other.js}
+	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "another log") || !bytes.Equal(read(b.dir, backupRequests), before) {
+		t.Errorf("a write to another ledger's backup: %v", err)
+	}
+
+	// A restore numbers the payloads from 1 again.
+	stream, err := n.js.Stream(t.Context(), wire.PayloadStream)
+	check(err)
+	check(n.js.DeleteStream(t.Context(), wire.PayloadStream))
+	check(second(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
+	sealAndWrite(&backup{dir: b.dir, logger: n.logger, log: n.store.log, js: n.js})
+	var subjects []string
+	check(second(archive.ReadMessages(filepath.Join(b.dir, backupPayloads), func(m archive.Message) error {
+		subjects = append(subjects, m.Subject)
+		return nil
+	})))
+	if !slices.Contains(subjects, fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed)) {
+		t.Errorf("the payload that was sealed after a restore is not in %v", subjects)
+	}
+}
