@@ -70,7 +70,7 @@ func newBench(t testing.TB, contracts ...string) *bench {
 	b.anchor = func(context.Context, uint64, events.Digest) error { return nil }
 	b.fire = func(context.Context, Send, time.Time) aggregate.Result { return proven() }
 	b.cfg = Config{Self: events.Dispatcher{Node: rehearsal.Node, Incarnation: b.world.Life}, Now: b.time, Entropy: rand.Reader,
-		Adapters: map[string]Adapter{"http": b}, Retry: time.Millisecond, ShutdownBudget: patience,
+		Adapters: map[string]Adapter{"http": b}, Retry: time.Millisecond, SpoolAfter: time.Hour, ShutdownBudget: patience,
 		Secret: func(string) (string, bool) { return "", false }, CredentialKey: []byte("the key of the ledger")}
 	return b
 }

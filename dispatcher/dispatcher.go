@@ -58,8 +58,11 @@ type Config struct {
 	ShutdownBudget time.Duration
 	// Retry is how long to wait before trying again what the ledger could not
 	// take (1 s).
-	Retry  time.Duration
-	Logger *slog.Logger
+	Retry time.Duration
+	// SpoolAfter is how long a result may wait for the log before it is also written to the
+	// spool (250 ms).
+	SpoolAfter time.Duration
+	Logger     *slog.Logger
 	// Tracer makes the spans of claims and sends. Nil: none.
 	Tracer trace.Tracer
 }
@@ -67,6 +70,7 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.ShutdownBudget = cmp.Or(c.ShutdownBudget, 30*time.Second)
 	c.Retry = cmp.Or(c.Retry, time.Second)
+	c.SpoolAfter = cmp.Or(c.SpoolAfter, 250*time.Millisecond)
 	if c.Payload == nil {
 		c.Payload = func(_ context.Context, e *aggregate.Effect) (operation.Payload, error) { return e.PlainPayload() }
 	}

@@ -17,7 +17,8 @@
 //	D4  An effect that cannot be rendered is settled as no_effect before any claim. After the
 //	    claim, only the adapter's proof settles it.
 //	D5  A result that cannot be appended stays in the fsynced spool, in a slot that was reserved
-//	    before the claim, until it can be. The send is never repeated for it.
+//	    before the claim, until it can be. So does a result whose append is slow. The send is
+//	    never repeated for it.
 //	D6  Each operation has its own slots, so a slow operation delays no other. Tenants take
 //	    turns at the slots, and so do the principals of a tenant.
 //	D7  After a stop nothing is claimed. Running sends get the shutdown budget, and are then

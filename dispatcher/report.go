@@ -21,26 +21,32 @@ import (
 func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Result, room place) {
 	r = r.In(d.ledger.State().Format())
 	report := aggregate.Report{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Nonce: nonce, Result: r}
+	var record spool.Record
+	var spooled, stale bool // stale: the spool may have a copy, complete or not
+	copied := make(chan struct{})
+	// The ledger retries an append for many seconds, and a crash in that time would lose the result.
+	slow := time.AfterFunc(d.cfg.SpoolAfter, func() {
+		defer close(copied)
+		var err error
+		record, err = d.putResult(room, e, nonce, r)
+		spooled, stale = err == nil, !errors.Is(err, spool.ErrExists)
+	})
 	err := d.record(context.Background(), report)
+	if !slow.Stop() {
+		<-copied
+	}
 	if err == nil {
+		if stale {
+			d.unspool(e.ID)
+		}
 		return
 	}
 	d.cfg.Logger.Warn("the ledger does not take a result: it is spooled", "effect_id", e.ID, "error", err)
 	report.AuditIncomplete = true // from here on it waits outside of the log
 	refused := errors.Is(err, errRefused)
-	record := spool.Record{EffectID: e.ID, IntentSHA256: report.IntentSHA256, Nonce: nonce, Result: events.CanonicalOf(r)}
-	if current := d.ledger.State().Effect(e.ID); current != nil && current.Claim != nil {
-		record.Claim = current.Claim.Position
-	}
-	for {
-		err := room.Put(record)
-		if err == nil {
+	for !spooled {
+		if record, err = d.putResult(room, e, nonce, r); err == nil {
 			break
-		}
-		if errors.Is(err, spool.ErrTooLarge) && (r.Evidence.Result != nil || r.Evidence.ResultSealed != "") {
-			r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // the outcome matters more
-			record.Result = events.CanonicalOf(r)
-			continue
 		}
 		// Neither log nor spool: it is in memory, and lost only with the process.
 		d.cfg.Logger.Error("a result is in neither log nor spool: it is tried again", "effect_id", e.ID, "error", err)
@@ -49,6 +55,9 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 			return // the claim stays without a report and becomes unknown
 		}
 		if !refused && d.record(context.Background(), report) == nil {
+			if !errors.Is(err, spool.ErrExists) {
+				d.unspool(e.ID)
+			}
 			return
 		}
 	}
@@ -67,6 +76,30 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 			}
 		}
 	}()
+}
+
+// putResult writes a result to the spool, and returns the record. If the record is too large, it
+// leaves out the service's result, because the outcome matters more.
+func (d *Dispatcher) putResult(room place, e *aggregate.Effect, nonce string, r aggregate.Result) (spool.Record, error) {
+	record := spool.Record{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Nonce: nonce, Result: events.CanonicalOf(r)}
+	if current := d.ledger.State().Effect(e.ID); current != nil && current.Claim != nil {
+		record.Claim = current.Claim.Position
+	}
+	err := room.Put(record)
+	if errors.Is(err, spool.ErrTooLarge) {
+		r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
+		record.Result = events.CanonicalOf(r)
+		err = room.Put(record)
+	}
+	return record, err
+}
+
+// unspool removes the copy of a result that is in the log. A copy that stays is harmless, because
+// the ledger records a result only once.
+func (d *Dispatcher) unspool(id events.EffectID) {
+	if err := d.spool.Remove(id); err != nil {
+		d.cfg.Logger.Warn("cannot remove a recorded result from the spool", "effect_id", id, "error", err)
+	}
 }
 
 // place is where a result can be kept: a slot of the spool, or the spool.

@@ -100,7 +100,7 @@ func (x *external) outpost(id events.LedgerID) *outpost {
 // dispatches runs the dispatcher until the test ends.
 func (o *outpost) dispatches(t testing.TB) {
 	t.Helper()
-	d := dispatcher.New(dispatcher.Config{Self: o.self, Now: time.Now, Entropy: rand.Reader, Retry: 20 * time.Millisecond, Logger: logger(),
+	d := dispatcher.New(dispatcher.Config{Self: o.self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 20 * time.Millisecond, Logger: logger(),
 		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, o, o, o.spool)
 	deliveries, err := o.log.Deliveries(t.Context(), "dispatch-outpost", 1)
 	if err != nil {

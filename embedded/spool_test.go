@@ -77,7 +77,7 @@ func (b *bench) start() {
 	if b.spool, err = spool.Open(vfs.Default, b.dir, 1<<20); err != nil {
 		b.Fatal(err)
 	}
-	d := dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, Retry: 10 * time.Millisecond, Logger: logger(),
+	d := dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 10 * time.Millisecond, Logger: logger(),
 		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, countsLost{l, &b.lost}, unmarked{}, b.spool)
 	eventually(b, "the spool is replayed", func() bool { return d.Replay(b.Context()) == nil })
 	for _, id := range l.State().Orphans() {

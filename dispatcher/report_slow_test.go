@@ -1,0 +1,46 @@
+package dispatcher
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/events"
+)
+
+// stalledReports is a writer that blocks each report until resume is closed.
+type stalledReports struct {
+	*ledger.Ledger
+	resume <-chan struct{}
+}
+
+func (s stalledReports) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+	if _, ok := c.(aggregate.Report); ok {
+		<-s.resume
+	}
+	return s.Ledger.Do(ctx, who, c)
+}
+
+// A result is on disk while the ledger is still trying to append it, and leaves the spool once the
+// append succeeds (D5).
+func TestSlowResultIsSpooled(t *testing.T) {
+	b := newBench(t)
+	resumed, resume := b.gate()
+	b.decider, b.cfg.SpoolAfter = stalledReports{b.ledger, resumed}, time.Millisecond
+	b.dispatches()
+	id := b.submits("charge", "1")
+	b.eventually("the result is spooled", func() bool { return b.spool.Len() == 1 })
+	records, _, err := b.spool.All()
+	if err != nil || len(records) != 1 || records[0].EffectID != id || !strings.Contains(string(records[0].Result), `"succeeded"`) {
+		t.Fatalf("%+v %v", records, err)
+	}
+	resume()
+	if settled := b.settles(id); settled.Outcome != events.OutcomeSucceeded {
+		t.Errorf("%+v", settled)
+	}
+	b.eventually("the spool is empty", func() bool { return b.spool.Len() == 0 })
+	b.said("fired charge")
+}
