@@ -86,7 +86,28 @@ func (s *State) gapSince(from events.Instant) *Gap {
 
 // astray reports whether an effect that is open here may have been sent elsewhere.
 func (s *State) astray(e *Effect) bool {
-	return s.head.Gap != nil && (e.beforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position)
+	return s.head.Gap != nil && (e.beforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position) &&
+		!s.IsInadmissible(e)
+}
+
+// IsInadmissible reports whether an effect exceeds a budget or exposure cap even if every
+// reservation is released. Budgets never grow and spending never shrinks, so no copy of the ledger
+// can have admitted the effect, and a gap does not make it unknown. Before format 3 it is false.
+func (s *State) IsInadmissible(e *Effect) bool {
+	if s.Format() < 3 || !e.beforeAdmission() {
+		return false
+	}
+	amounts := needs(e)
+	for _, task := range s.ancestry(e.Tenant, e.TaskID()) {
+		for unit, want := range amounts {
+			// Another copy may have admitted the effect before it learned of an overrun.
+			account := task.Accounts[unit]
+			if limit, capped := task.Exposure[unit]; capped && want > limit || want > account.Max-account.Spent+account.Overrun {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Astray lists effects that are open here and may have been sent elsewhere, up to a limit.

@@ -215,7 +215,7 @@ func TestGapOutlivesTheKeys(t *testing.T) {
 
 // What effects hold behind a gap may be more than any amount, and is stored to the last unit.
 func TestGapHoldsMoreThanAnyAmount(t *testing.T) {
-	w := rehearsal.New()
+	w := rehearsal.NewInFormat(2) // a later format holds nothing for an effect that exceeds its budget
 	for i, amount := range []int64{events.MaxAmount, 2} {
 		cmd := rehearsal.Prepare(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"a","amount":%d}`, amount), "run", events.CausalID(fmt.Sprint(i)))
 		done(t, w.Do(cmd))

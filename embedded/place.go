@@ -265,7 +265,7 @@ func placed(is home.Place, apart string, said home.Confirmation, end *aggregate.
 		return r
 	}
 	end.EachEffect(func(e *aggregate.Effect) bool {
-		if !e.State.Terminal() && e.State != wire.StateUnknown {
+		if !e.State.Terminal() && e.State != wire.StateUnknown && !end.IsInadmissible(e) {
 			r.Unknown++
 		}
 		return true

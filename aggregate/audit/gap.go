@@ -11,6 +11,28 @@ func (a *Audit) strand() {
 	}
 }
 
+// isInadmissible reports whether no copy of the ledger can have admitted an effect. From format 3
+// on, such an effect stays as it is after a gap.
+func (a *Audit) isInadmissible(e *life) bool {
+	if a.head.Format < 3 || e.Admitted {
+		return false
+	}
+	for _, l := range a.bound(e) {
+		t := a.books[taskKey{e.Tenant, l.TaskID}]
+		if t == nil {
+			continue
+		}
+		var left int64
+		if c := t.Accounts[l.Unit]; c != nil {
+			left = c.Max - c.Spent + c.Overrun
+		}
+		if limit, capped := t.Exposure[l.Unit]; capped && l.Amount > limit || l.Amount > left {
+			return true
+		}
+	}
+	return false
+}
+
 // lostTrack reports whether an event makes an effect unknown because of a gap.
 func lostTrack(ev *events.Event) bool {
 	d, ok := ev.Data.(events.Unknown)

@@ -198,7 +198,7 @@ func (a *Audit) effect(ev *events.Event, s *sums) {
 
 // transition checks that an event may come where the effect stands, and only once.
 func (a *Audit) transition(ev *events.Event, e *life) {
-	a.check(ruleTransitions, !e.Astray || lostTrack(ev), IllegalTransition, "the effect may have been sent elsewhere, and goes on as if not")
+	a.check(ruleTransitions, !e.Astray || lostTrack(ev) || a.isInadmissible(e), IllegalTransition, "the effect may have been sent elsewhere, and goes on as if not")
 	rule, happened := legal[ev.Type], e.happened(ev.Type)
 	if rule.once != "" {
 		a.checkLazy(ruleUnique, !happened, rule.once,

@@ -1,0 +1,74 @@
+package aggregate_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// After a gap, an effect that no copy of the ledger can have admitted holds nothing. Each charge
+// may cost 100.
+func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
+	t.Parallel()
+	cents := func(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
+	for name, c := range map[string]struct {
+		format           int
+		budget, exposure events.Amounts
+		earlier          string // what became of an earlier charge, if there is one
+		want             wire.State
+	}{
+		"fits exactly":         {3, cents(100), nil, "", wire.StateUnknown},
+		"above the budget":     {3, cents(99), nil, "", wire.StatePermitted},
+		"above the exposure":   {3, cents(500), cents(99), "", wire.StatePermitted},
+		"budget is spent":      {3, cents(150), nil, "spent", wire.StatePermitted},
+		"budget only reserved": {3, cents(150), nil, "reserved", wire.StateUnknown},
+		"format 2":             {2, cents(99), nil, "", wire.StateUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := rehearsal.NewInFormat(c.format)
+			open := w.OpenTask(rehearsal.Operator, "small", "", c.budget, rehearsal.Producer)
+			open.Request.Exposure = c.exposure
+			done(t, w.Do(open))
+			prepare := func(causal events.CausalID) events.EffectID {
+				return done(t, w.Do(rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "small", Operation: "charge",
+					Payload: events.Raw(plain), SealedContext: rehearsal.Sealed("run", causal)}))).EffectID
+			}
+			if c.earlier != "" {
+				id := prepare("earlier")
+				done(t, w.Do(w.Admit(rehearsal.Producer, id)))
+				if c.earlier == "spent" {
+					done(t, w.Do(w.Claim(id)))
+					done(t, w.Do(w.Report(id, events.OutcomeSucceeded, nil)))
+				}
+			}
+			id := prepare("open")
+			done(t, w.Do(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere"}, HistoryMissing: true, Since: w.At}))
+			done(t, w.Do(aggregate.LoseTrack{Limit: 8}))
+			if got := w.State.Effect(id).State; got != c.want {
+				t.Errorf("the effect is %s, want %s", got, c.want)
+			}
+			if c.want == wire.StatePermitted {
+				if held := w.State.Task("main", "small").Accounts["usd_cents"].Reserved; held != 0 {
+					t.Errorf("the task holds %d", held)
+				}
+				if w.Do(w.Admit(rehearsal.Producer, id)).Refusal == nil {
+					t.Error("the effect is admitted after the gap")
+				}
+			}
+			w.Tick(48 * time.Hour)
+			done(t, w.Do(aggregate.Sweep{Limit: 8}))
+			a := audit.New()
+			for _, s := range w.Entries {
+				a.Entry(s)
+			}
+			if first := a.Report().First; first != nil {
+				t.Errorf("%+v", first)
+			}
+		})
+	}
+}
