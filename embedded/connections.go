@@ -114,6 +114,9 @@ func dialExternal(ctx context.Context, o Options, t home.TLSConfig) (*connection
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrServer, err), l.close(ctx))
 	}
+	if err := checkServerVersion(l.ledger.ConnectedServerVersion()); err != nil {
+		return nil, errors.Join(err, l.close(ctx))
+	}
 	return l, nil
 }
 

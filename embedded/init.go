@@ -124,6 +124,12 @@ func found(ctx context.Context, conns *connections, h *home.Home, cfg home.Confi
 	if err != nil {
 		return err
 	}
+	if conns.isShared() {
+		// After any other error, creating the log fails with a more specific one.
+		if err := checkAccount(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
+			return err
+		}
+	}
 	log, err := create(ctx, js, eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)})
 	if err != nil {
 		return fmt.Errorf("create the log: %w", err)

@@ -89,6 +89,9 @@ func (c *initCmd) hint(err error) error {
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, `use a cluster of at least as many servers; or, if one copy is enough, set %s; then run the same again:
       %s`, replicas, again)
+	case errors.Is(err, embedded.ErrAccountLimits):
+		return clierr.Hint(err, `%s; then run the same again:
+      %s`, embedded.AccountRemedy, again)
 	case errors.Is(err, embedded.ErrPayload):
 		return clierr.Hint(err, `then reload the servers, and run the same again:
       %s`, again)

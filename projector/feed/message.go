@@ -38,9 +38,6 @@ func newLetter() *letter {
 		l.headers = append(l.headers, header{name, []string{value}})
 		return l.headers[len(l.headers)-1].value
 	}
-	// First, and so the server looks at no further header for a trace that it should
-	// write: that would be a seventh of what an event costs.
-	put("Nats-Trace-Dest", "trace disabled")
 	l.id, l.lastSeq, l.lastID = put(nats.MsgIdHdr, ""), put(nats.ExpectedLastSeqHdr, ""), put(nats.ExpectedLastMsgIdHdr, "")
 	l.position, l.entry = put(HeaderPosition, ""), put(HeaderEntrySHA256, "")
 	l.headers = append(l.headers, header{"ce-id", l.id})
@@ -84,7 +81,10 @@ func (l *letter) message() *nats.Msg {
 // frame appends what was written as the NATS client protocol has it on the wire. No part
 // of it has a line break: ids, names and digests cannot, and a subject is escaped.
 func (l *letter) frame(b []byte) []byte {
-	const version = "NATS/1.0\r\n"
+	// The first header stops the server's search for a trace header, which saves a seventh of an
+	// event's cost. Only the embedded server receives frames. Older servers treat the value as a
+	// subject, and reject the message as a permissions violation.
+	const version = "NATS/1.0\r\nNats-Trace-Dest: trace disabled\r\n"
 	size := len(version) + len("\r\n")
 	for _, h := range l.headers {
 		if h.value[0] != "" {

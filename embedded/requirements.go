@@ -1,0 +1,98 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/heads"
+)
+
+// The oldest supported nats-server. It added batched direct gets and per-message TTLs.
+const minServerMajor, minServerMinor = 2, 11
+
+// ErrServerVersion is returned when an external server is older than effectd supports.
+var ErrServerVersion = errors.New("the NATS server is too old")
+
+// checkServerVersion returns [ErrServerVersion] for an old server. It accepts a version that it
+// cannot parse.
+func checkServerVersion(version string) error {
+	var major, minor int
+	n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor)
+	if n == 2 && (major < minServerMajor || major == minServerMajor && minor < minServerMinor) {
+		return fmt.Errorf("%w: it has version %s, and effectd needs nats-server %d.%d.0 or later; upgrade every server",
+			ErrServerVersion, version, minServerMajor, minServerMinor)
+	}
+	return nil
+}
+
+// ErrAccountLimits is returned when the JetStream limits of the ledger's account are too low.
+var ErrAccountLimits = errors.New("the JetStream limits of the ledger's NATS account are too low")
+
+const (
+	// minAckPending is the largest max_ack_pending that one of the ledger's consumers requires.
+	minAckPending = 1024
+	// minConsumers is the number of consumers that one node and the default users require.
+	minConsumers = 16
+)
+
+// streamSizes returns the maximum size of each stream, including those that a node creates later.
+func streamSizes(c home.Config) map[string]int64 {
+	return map[string]int64{
+		wire.LogStream: int64(c.Limits.LogBytes), wire.FeedStream: int64(c.FeedBytes), wire.HeadStream: heads.MaxBytes,
+		wire.RequestStream: int64(c.RequestBytes), wire.DenialStream: int64(c.DenialBytes),
+		wire.PayloadStream: int64(c.PayloadBytes), wire.ResponseStream: int64(c.ResponseBytes),
+	}
+}
+
+// checkAccount returns [ErrAccountLimits] with every limit that would stop a part of the ledger.
+func checkAccount(ctx context.Context, js jetstream.JetStream, c home.Config) error {
+	account, err := js.AccountInfo(ctx)
+	if err != nil {
+		return fmt.Errorf("read the limits of the account: %w", err)
+	}
+	// Without tiers, the account is charged for each replica.
+	tier, copies := account.Tier, int64(c.Replicas)
+	if t, ok := account.Tiers[fmt.Sprintf("R%d", c.Replicas)]; ok {
+		tier, copies = t, 1
+	} else if len(account.Tiers) > 0 {
+		return nil // creating the log fails with the server's own explanation
+	}
+	if short := shortLimits(tier.Limits, streamSizes(c), copies); len(short) > 0 {
+		return fmt.Errorf("%w: %s", ErrAccountLimits, strings.Join(short, "; "))
+	}
+	return nil
+}
+
+// shortLimits describes the limits that are too low for streams of the given sizes.
+func shortLimits(l jetstream.AccountLimits, sizes map[string]int64, copies int64) (short []string) {
+	var total int64
+	for _, size := range sizes {
+		total += size * copies
+	}
+	for _, limit := range []struct {
+		name       string
+		have, need int64
+	}{
+		{"max_file (storage in bytes)", l.MaxStore, total},
+		{"disk_max_stream_bytes", l.StoreMaxStreamBytes, slices.Max(slices.Collect(maps.Values(sizes)))},
+		{"max_streams", int64(l.MaxStreams), int64(len(sizes))},
+		{"max_consumers", int64(l.MaxConsumers), minConsumers},
+		{"max_ack_pending", int64(l.MaxAckPending), minAckPending},
+	} {
+		if limit.have > 0 && limit.have < limit.need {
+			short = append(short, fmt.Sprintf("%s is %d, and the ledger needs %d", limit.name, limit.have, limit.need))
+		}
+	}
+	return short
+}
+
+// AccountRemedy is the next step after [ErrAccountLimits].
+const AccountRemedy = "raise the limits on every server, or lower the sizes of the streams in effectd.yaml"
