@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,7 @@ type store struct {
 	logger        *slog.Logger
 	ledger        *leadership.Authority // is notified of any damage
 	monitor       *monitor.Monitor      // nil if metrics are off
+	problems      *monitor.Problems
 
 	log        *eventlog.Stream // nil if the stream is missing or misconfigured
 	anchor     *anchor.Anchor   // nil if it is missing
@@ -56,7 +58,7 @@ func (h *storeHealth) silence() time.Duration {
 // openStore opens the log, the anchor and the projection. distrust is the reason why they cannot be
 // trusted together. After a fatal error, nothing can be served. Releasing d closes the store.
 func openStore(ctx context.Context, d *directory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
-	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority}
+	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority, problems: &m.Problems}
 	if !d.opts.NoMetrics {
 		s.monitor = m
 	}
@@ -256,8 +258,11 @@ func (s *store) watch(ctx context.Context) {
 
 // scrub reads the whole log again, from the start of the node on: one that is started
 // anew every day would never get to it otherwise. It is slow, to leave the processor to
-// those who ask.
+// those who ask. In a cluster it also checks each server's copy.
 func (s *store) scrub(ctx context.Context) {
+	var replicas sync.WaitGroup
+	defer replicas.Wait()
+	replicas.Go(func() { s.watchReplicas(ctx) })
 	s.doubt(ctx, 0, s.scrubInterval, func(ctx context.Context) error {
 		return s.reread(ctx, s.ledger.State().Seq(), func(took time.Duration) { wait.For(ctx, 4*took) })
 	})

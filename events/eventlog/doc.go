@@ -31,7 +31,8 @@
 //	    skips. A server that merely does not answer is not distrusted.
 //	    Neither is one that shows less than was asked for: a direct get is cut at a
 //	    size, and answered by replicas and mirrors that are behind. That something is
-//	    not there only the leader of the stream proves.
+//	    not there only the leader of the stream proves, and only if no other replica
+//	    delivers it. [Stream.CheckReplicas] finds the server whose files are damaged.
 //	L6  Only Create makes the stream. A stream that is missing or weaker than
 //	    required is distrusted, never made or changed.
 //

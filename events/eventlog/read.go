@@ -44,10 +44,14 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 		return out, nil // whatever is behind them, the next read begins with it
 	}
 	if err != nil || from == 1 || len(msgs) == 0 || msgs[0].seq != first {
-		msgs = nil
+		return s.readAtLeader(ctx, from, nil)
 	}
-	return s.readAtLeader(ctx, from, msgs)
+	// Any further messages follow a gap in the replica that replied.
+	return s.readAtLeader(ctx, from, msgs[:1])
 }
+
+// replicaLooks is the number of reads at the leader between two reads from the other replicas.
+const replicaLooks = 8
 
 // readAtLeader reads what a direct get did not show: the entry at from, or nothing at the
 // end of the log. before is the message before from, if that was shown. What should be there
@@ -67,6 +71,11 @@ func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message
 		}
 		if s.at.Replicas <= 1 || n == beside.Looks {
 			return nil, distrust(gap, "missing")
+		}
+		if n%replicaLooks == 2 { // the leader's own files may be damaged
+			if out := s.readFromReplicas(ctx, from); len(out) > 0 {
+				return out, nil
+			}
 		}
 		if !wait.For(ctx, beside.Interval) {
 			return nil, ctx.Err()

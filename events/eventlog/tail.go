@@ -118,14 +118,7 @@ func (t *tailing) wait(ctx context.Context) error {
 // follow delivers from a consumer of its own until that breaks in any way: the
 // connection was lost, the consumer removed, a sequence left out.
 func (t *tailing) follow(ctx context.Context) error {
-	consumer, err := t.s.consume(ctx, jetstream.ConsumerConfig{
-		DeliverPolicy:     jetstream.DeliverByStartSequencePolicy,
-		OptStartSeq:       t.next,
-		AckPolicy:         jetstream.AckNonePolicy,
-		MemoryStorage:     true,
-		Replicas:          1,
-		InactiveThreshold: abandoned,
-	})
+	consumer, err := t.s.consume(ctx, transientConsumer(t.next))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
@@ -155,6 +148,18 @@ func (t *tailing) follow(ctx context.Context) error {
 		if err := t.deliver(e); err != nil {
 			return err
 		}
+	}
+}
+
+// transientConsumer returns the configuration of an unreplicated consumer that starts at from.
+func transientConsumer(from uint64) jetstream.ConsumerConfig {
+	return jetstream.ConsumerConfig{
+		DeliverPolicy:     jetstream.DeliverByStartSequencePolicy,
+		OptStartSeq:       from,
+		AckPolicy:         jetstream.AckNonePolicy,
+		MemoryStorage:     true,
+		Replicas:          1,
+		InactiveThreshold: abandoned,
 	}
 }
 

@@ -13,8 +13,12 @@ type Doctor struct {
 	Data   string
 	Config string // the configuration directory, if it is not Data
 	Anchor string // the anchor's directory, if it is not in Data
-	Now    func() time.Time
-	Getenv func(name string) string
+	// NATS and NKey are the external servers and the ledger's key there. By default they are the
+	// running node's servers and keys/ledger.nk.
+	NATS, NKey string
+	Replicas   bool // read every entry from each server, even if the log is large
+	Now        func() time.Time
+	Getenv     func(name string) string
 }
 
 // A Verdict is the severity of a diagnosis.
@@ -56,7 +60,7 @@ func (c *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all := []Diagnosis{d}
 	cfg, d := checkConfig(h)
 	if !h.HoldsFiles() {
-		return append(append(all, d, c.checkStore(h)), c.checkJoined(ctx, h, cfg)...)
+		return slices.Concat(append(all, d, c.checkStore(h)), c.checkJoined(ctx, h, cfg), c.checkServers(ctx, h))
 	}
 	all = append(all, d, checkKeys(h), checkUsers(h), c.checkStore(h), checkDisk(h, cfg))
 	all = append(all, checkTLS(h, cfg.TLS, c.Now())...)
@@ -69,5 +73,5 @@ func (c *Doctor) Examine(ctx context.Context) []Diagnosis {
 	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) { // a running node reports low disk space
 		all = slices.DeleteFunc(all, func(d Diagnosis) bool { return d.Check == "disk" && d.Verdict != OK })
 	}
-	return append(all, running...)
+	return slices.Concat(all, running, c.checkServers(ctx, h))
 }

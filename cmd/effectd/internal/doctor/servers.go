@@ -1,0 +1,62 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+)
+
+// checkServers checks the account's limits and the replicas on external servers. It needs their
+// URL and the ledger's key, and is skipped without them unless the user has asked for it.
+func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagnosis) {
+	url, key := c.NATS, cmp.Or(c.NKey, filepath.Join(h.KeysDir(), "ledger.nk"))
+	if node, err := connect.Node(h); url == "" && err == nil && node.External {
+		url = node.NATSURL
+	}
+	requested := c.Replicas || c.NATS != "" || c.NKey != ""
+	if _, err := os.Stat(key); url == "" || err != nil {
+		if requested {
+			return []Diagnosis{fault("replicas", "not compared: the URL of the NATS servers or the ledger's key is unknown", "add --nats URL --nkey FILE")}
+		}
+		return nil
+	}
+	o := embedded.Options{Data: c.Data, Config: c.Config, NATSURL: url, NKeyFile: key, Logger: slog.New(slog.DiscardHandler)}
+	report, err := embedded.CheckServers(ctx, o, c.Replicas)
+	if report.Limits != nil {
+		found = append(found, fault("account", report.Limits.Error(), embedded.AccountRemedy))
+	}
+	unchecked := warning
+	if c.Replicas { // the exit code decides whether a server may be restarted
+		unchecked = fault
+	}
+	if err != nil {
+		return append(found, unchecked("replicas", "not compared: "+err.Error(), ""))
+	}
+	var intact []string
+	for _, r := range report.Replicas {
+		switch {
+		case r.Damage != "":
+			found = append(found, fault("replicas", "the copy of the log on the NATS server "+r.Server+" "+r.Damage, embedded.ReplicaRepair))
+		case !r.Checked:
+			found = append(found, unchecked("replicas", "not compared: the NATS server "+r.Server+" is offline, is catching up, or did not respond",
+				"do not restart any other server until this check passes"))
+		default:
+			intact = append(intact, r.Server)
+		}
+	}
+	switch servers := strings.Join(intact, ", "); {
+	case servers == "":
+		return found
+	case report.Contents:
+		return append(found, ok("replicas", "every entry of the log was read from "+servers))
+	default:
+		return append(found, ok("replicas", "every entry of the log is counted by "+servers+"; --replicas also reads them"))
+	}
+}

@@ -1,0 +1,64 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// fakeReplicas is a large log on three servers, of which it reports one.
+type fakeReplicas struct {
+	replica  eventlog.Replica
+	contents bool // of the last check
+}
+
+func (f *fakeReplicas) Status(context.Context) (eventlog.Status, error) {
+	return eventlog.Status{Replicas: 3, Bytes: 2 * smallLog}, nil
+}
+
+func (f *fakeReplicas) CheckReplicas(_ context.Context, c eventlog.ReplicaCheck) ([]eventlog.Replica, error) {
+	f.contents = c.Contents
+	return []eventlog.Replica{f.replica}, nil
+}
+
+// A damaged server is reported until all of its entries have been read again.
+func TestReplicaWatcher(t *testing.T) {
+	t.Parallel()
+	log := &fakeReplicas{}
+	w := &replicaWatcher{log: log, problems: &monitor.Problems{}, scrubInterval: 24 * time.Hour}
+	intact := eventlog.Replica{Server: "s3", Checked: true}
+	for i, step := range []struct {
+		replica            eventlog.Replica
+		contents, reported bool
+	}{
+		{intact, true, false},
+		{eventlog.Replica{Server: "s3", Checked: true, Damage: "lacks entry 7"}, false, true},
+		{eventlog.Replica{Server: "s3"}, true, true},
+		{intact, true, false},
+		{intact, false, false},
+	} {
+		log.replica = step.replica
+		if err := w.check(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		problems := w.problems.Current()
+		reported := len(problems) == 1 && strings.Contains(problems[0].Says, "s3 lacks entry 7")
+		if log.contents != step.contents || reported != step.reported {
+			t.Errorf("step %d: read contents: %v, problems: %v", i, log.contents, problems)
+		}
+	}
+}
+
+func TestServerVersion(t *testing.T) {
+	t.Parallel()
+	for version, old := range map[string]bool{"1.14.1": true, "2.9.25": true, "2.10.29": true, "2.11.0": false, "2.12.0-RC.1": false, "3.0.0": false, "": false} {
+		if err := checkServerVersion(version); errors.Is(err, ErrServerVersion) != old {
+			t.Errorf("%q: %v", version, err)
+		}
+	}
+}

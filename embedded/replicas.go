@@ -1,0 +1,154 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
+)
+
+// ReplicaRepair is the next step for a server whose copy of the log is damaged.
+const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/runbook.md`
+
+const (
+	replicaProblem = "replica_content"
+	// replicaInterval is the time between two checks of the replicas.
+	replicaInterval = 30 * time.Second
+)
+
+// replicaChecker is the part of the log that a replicaWatcher uses.
+type replicaChecker interface {
+	CheckReplicas(context.Context, eventlog.ReplicaCheck) ([]eventlog.Replica, error)
+	Status(context.Context) (eventlog.Status, error)
+}
+
+// A replicaWatcher reports servers whose copy of the log is damaged. Each check compares the number
+// of entries. It also reads all entries at the start, at each scrub, while the log is small, and
+// while a server is known to be damaged.
+type replicaWatcher struct {
+	log           replicaChecker
+	problems      *monitor.Problems
+	scrubInterval time.Duration
+
+	damage   map[string]string // by server
+	unread   map[string]bool   // servers that the last complete read has skipped
+	scrubbed time.Time         // when the servers were last read completely
+}
+
+// watchReplicas checks the replicas until ctx is canceled.
+func (s *store) watchReplicas(ctx context.Context) {
+	w := &replicaWatcher{log: s.log, problems: s.problems, scrubInterval: s.scrubInterval}
+	for next := checkEvery; wait.For(ctx, next); next = replicaInterval {
+		if err := w.check(ctx); err != nil && ctx.Err() == nil {
+			s.logger.Debug("cannot check the replicas of the log", "error", err)
+		}
+	}
+}
+
+func (w *replicaWatcher) check(ctx context.Context) error {
+	status, err := w.log.Status(ctx)
+	if err != nil || status.Replicas <= 1 {
+		return err
+	}
+	began := time.Now()
+	c := eventlog.ReplicaCheck{Contents: status.Bytes <= smallLog || len(w.damage) > 0 || time.Since(w.scrubbed) >= w.scrubInterval,
+		Pace: func() { // leaves most of the processor to requests
+			wait.For(ctx, min(4*time.Since(began), time.Second))
+			began = time.Now()
+		}}
+	replicas, err := w.log.CheckReplicas(ctx, c)
+	if err != nil {
+		return err
+	}
+	if c.Contents {
+		w.scrubbed, w.unread = time.Now(), map[string]bool{}
+	}
+	damage := map[string]string{}
+	for _, r := range replicas {
+		if c.Contents {
+			w.unread[r.Server] = !r.Checked
+		} else if r.Checked && w.unread[r.Server] { // it is back, so the next check reads it
+			w.scrubbed = time.Time{}
+		}
+		if !r.Checked { // going offline does not repair a server
+			r.Damage = w.damage[r.Server]
+		}
+		if r.Damage != "" {
+			damage[r.Server] = r.Damage
+		}
+	}
+	w.damage = damage
+	w.report()
+	return nil
+}
+
+func (w *replicaWatcher) report() {
+	var all []string
+	for _, server := range slices.Sorted(maps.Keys(w.damage)) {
+		all = append(all, "the copy of the log on the NATS server "+server+" "+w.damage[server])
+	}
+	if len(all) == 0 {
+		w.problems.Clear(replicaProblem)
+		return
+	}
+	w.problems.Raise(monitor.Problem{Check: replicaProblem, Says: strings.Join(append(all, ReplicaRepair), "; ")})
+}
+
+// A ServerReport is the result of [CheckServers].
+type ServerReport struct {
+	Limits   error // why the account's limits are too low, or nil
+	Replicas []eventlog.Replica
+	// Contents is true if every entry was read from each server, and not only counted.
+	Contents bool
+}
+
+// quickLog is the size, in bytes, up to which [CheckServers] always reads every entry.
+const quickLog = 256 << 20
+
+// CheckServers checks the external servers in o.NATSURL, whether or not a node runs. It reads the
+// entries of a large log only if contents is true.
+func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport, err error) {
+	o = o.withDefaults()
+	h, err := home.Open(o.Data, o.Config)
+	if err != nil {
+		return r, err
+	}
+	cfg, err := h.LoadConfig()
+	if err != nil {
+		return r, err
+	}
+	conns, err := dialExternal(ctx, o, cfg.TLS)
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, conns.close(ctx)) }()
+	js, err := jetstream.New(conns.ledger)
+	if err != nil {
+		return r, err
+	}
+	if h.HoldsFiles() { // a joined node does not know the sizes of the streams
+		if err := checkAccount(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
+			r.Limits = err
+		}
+	}
+	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: h.LedgerID()}) // the leader may be the damaged server
+	if err != nil {
+		return r, err
+	}
+	status, err := log.Status(ctx)
+	if err != nil {
+		return r, err
+	}
+	r.Contents = contents || status.Bytes <= quickLog
+	r.Replicas, err = log.CheckReplicas(ctx, eventlog.ReplicaCheck{Contents: r.Contents})
+	return r, err
+}

@@ -1,0 +1,210 @@
+package eventlog
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events"
+)
+
+const (
+	// placementTries is the number of consumers, for each replica, after which visitReplicas gives
+	// up on a server that was never chosen.
+	placementTries = 20
+	// replicaBatch is the number of messages in one pull from a replica.
+	replicaBatch = 32
+)
+
+// A Replica is the result of checking one server's copy of the log.
+type Replica struct {
+	Server string
+	// Checked is false if the server is offline, is catching up, or did not respond.
+	Checked bool
+	// Damage describes the first damaged entry. It is empty if none was found.
+	Damage string
+}
+
+// ReplicaCheck configures [Stream.CheckReplicas].
+type ReplicaCheck struct {
+	// Contents reads every entry from every server. Otherwise a server's entries are read only if
+	// it counts fewer than the leader, which misses damage that the server has not noticed.
+	Contents bool
+	// Pace, if not nil, is called after each batch, and may sleep.
+	Pace func()
+}
+
+// CheckReplicas checks that each server stores the whole log, as an unbroken chain. NATS does not
+// compare replicas itself, and reports a server with damaged files as current. CheckReplicas
+// returns the servers sorted by name, or nothing if the log has only one. It needs the permission
+// to create consumers.
+func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, error) {
+	info, err := s.info(ctx)
+	if err != nil || info.Config.Replicas <= 1 || info.Cluster == nil {
+		return nil, err
+	}
+	if info.Cluster.Leader == "" {
+		return nil, fmt.Errorf("%w: the stream has no leader", ErrUnavailable)
+	}
+	all := []Replica{{Server: info.Cluster.Leader}}
+	for _, peer := range info.Cluster.Replicas {
+		all = append(all, Replica{Server: peer.Name})
+	}
+	slices.SortFunc(all, func(a, b Replica) int { return strings.Compare(a.Server, b.Server) })
+	err = s.visitReplicas(ctx, currentServers(info), 1, func(server string, consumer jetstream.Consumer) bool {
+		r := &all[slices.IndexFunc(all, func(r Replica) bool { return r.Server == server })]
+		var failed error
+		if c.Contents || consumer.CachedInfo().NumPending < info.State.LastSeq {
+			r.Damage, failed = s.findDamage(ctx, server, consumer, info.State.LastSeq, c.Pace)
+		}
+		r.Checked = failed == nil
+		return true
+	})
+	if err != nil && !slices.ContainsFunc(all, func(r Replica) bool { return r.Checked }) {
+		return nil, err
+	}
+	return all, ctx.Err()
+}
+
+// currentServers returns the stream's leader and the followers that have caught up with it.
+func currentServers(info *jetstream.StreamInfo) []string {
+	if info.Cluster == nil || info.Cluster.Leader == "" {
+		return nil
+	}
+	servers := []string{info.Cluster.Leader}
+	for _, peer := range info.Cluster.Replicas {
+		if peer.Current && !peer.Offline {
+			servers = append(servers, peer.Name)
+		}
+	}
+	return servers
+}
+
+// visitReplicas calls visit with a consumer on each of servers, until visit returns false. The
+// consumers start at sequence from.
+//
+// NATS has no request that addresses one replica. But it places an unreplicated consumer on a
+// random server of the stream, and that consumer reads the server's own files.
+func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint64, visit func(server string, c jetstream.Consumer) bool) error {
+	for tries := placementTries * len(servers); tries > 0 && len(servers) > 0; tries-- {
+		consumer, err := s.consume(ctx, transientConsumer(from))
+		if err != nil {
+			return s.lost(err)
+		}
+		more := true
+		if placed := consumer.CachedInfo().Cluster; placed != nil {
+			if i := slices.Index(servers, placed.Leader); i >= 0 {
+				servers = slices.Delete(servers, i, i+1)
+				more = visit(placed.Leader, consumer)
+			}
+		}
+		s.remove(consumer)
+		if !more {
+			break
+		}
+	}
+	return nil
+}
+
+// errInTransit is returned when a consumer has sent a message that did not arrive. It proves
+// nothing about the server's files.
+var errInTransit = errors.New("a message was lost in transit")
+
+// pull returns up to n messages from a consumer that has delivered the given number before.
+func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivered, n uint64) ([]message, error) {
+	batch, err := consumer.Fetch(int(min(n, replicaBatch)), jetstream.FetchMaxWait(s.cfg.AckWait))
+	if err != nil {
+		return nil, err
+	}
+	var msgs []message
+	for received := range batch.Messages() {
+		meta, err := received.Metadata()
+		if err != nil {
+			return nil, err
+		}
+		if delivered++; meta.Sequence.Consumer != delivered {
+			return nil, errInTransit
+		}
+		msgs = append(msgs, message{meta.Sequence.Stream, received.Data()})
+	}
+	return msgs, errors.Join(batch.Error(), ctx.Err())
+}
+
+// findDamage reads one server's entries up to end, and describes the first damaged one.
+func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstream.Consumer, end uint64, pace func()) (damage string, err error) {
+	last, prev := uint64(0), events.ZeroDigest
+	for empty := 0; last < end; {
+		msgs, err := s.pull(ctx, consumer, last, end-last)
+		if err != nil {
+			return "", err
+		}
+		if len(msgs) == 0 {
+			if empty++; empty == questions {
+				return s.explainStall(ctx, server, consumer, last)
+			}
+			continue
+		}
+		for _, m := range msgs {
+			switch {
+			case m.seq == last+2:
+				return fmt.Sprintf("lacks entry %d", last+1), nil
+			case m.seq != last+1:
+				return fmt.Sprintf("lacks entries %d to %d", last+1, m.seq-1), nil
+			case !bytes.Contains(m.body, []byte(prev)): // an entry contains its predecessor's digest
+				return fmt.Sprintf("has a broken chain at entry %d", m.seq), nil
+			}
+			last, prev = m.seq, events.DigestBytes(m.body)
+		}
+		if empty = 0; pace != nil {
+			pace()
+		}
+	}
+	return "", nil
+}
+
+// explainStall decides why a consumer delivers nothing after entry last. That is damage only if the
+// server responds, has sent nothing more, and is current according to the leader.
+func (s *Stream) explainStall(ctx context.Context, server string, consumer jetstream.Consumer, last uint64) (damage string, err error) {
+	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
+	defer cancel()
+	state, err := consumer.Info(within)
+	if err != nil {
+		return "", err
+	}
+	if state.Delivered.Consumer != last {
+		return "", errInTransit
+	}
+	info, err := s.info(ctx)
+	if err != nil {
+		return "", err
+	}
+	if !slices.Contains(currentServers(info), server) {
+		return "", ErrUnavailable
+	}
+	return fmt.Sprintf("cannot read entry %d", last+1), nil
+}
+
+// readFromReplicas returns entries starting at from, from any server that has them intact. It
+// returns nothing if no server does, or if this client may not create consumers.
+func (s *Stream) readFromReplicas(ctx context.Context, from uint64) (entries []events.Stored) {
+	if s.cfg.Poll > 0 || s.cfg.Copy != "" {
+		return nil
+	}
+	info, err := s.info(ctx)
+	if err != nil || info.State.LastSeq < from {
+		return nil
+	}
+	first := max(from-1, 1)
+	_ = s.visitReplicas(ctx, currentServers(info), first, func(_ string, consumer jetstream.Consumer) bool { // the caller reports the gap
+		if msgs, err := s.pull(ctx, consumer, 0, info.State.LastSeq-first+1); err == nil {
+			entries, _, _ = s.opener.unroll(from, msgs, false)
+		}
+		return len(entries) == 0
+	})
+	return entries
+}

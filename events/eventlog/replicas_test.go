@@ -1,0 +1,93 @@
+package eventlog
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A server that returns a gap in a direct get does not make the log untrusted while another server
+// has the entry, even if the damaged server leads. CheckReplicas identifies the server (L5).
+func TestDamagedReplica(t *testing.T) {
+	tiertest.Soak(t)
+	const last, damaged = 60, 30
+	c := startCluster(t)
+	cfg := Config{LedgerID: ledger, Replicas: 3}
+	log := create(t, c.urls(), cfg)
+	want := entries(last, "a", 0)
+	appendAll(t, log, want)
+	check := func() (bad []Replica) {
+		await(t, "check of all replicas", func() bool {
+			all, err := log.CheckReplicas(testContext(t), ReplicaCheck{Contents: true})
+			unchecked := err != nil || len(all) != 3 || slices.ContainsFunc(all, func(r Replica) bool { return !r.Checked })
+			bad = slices.DeleteFunc(all, func(r Replica) bool { return r.Damage == "" })
+			return !unchecked
+		})
+		return bad
+	}
+	if bad := check(); len(bad) > 0 {
+		t.Fatalf("damage in an intact cluster: %v", bad)
+	}
+
+	victim := (c.leader(t) + 1) % 3
+	name := c.options[victim].ServerName
+	stopServer(c.servers[victim])
+	file := filepath.Join(messageDir(c.options[victim].StoreDir), "1.blk")
+	block, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	block[bytes.Index(block, want[damaged-1].Body)+20] ^= 1
+	if err := os.WriteFile(file, block, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.start(t, victim)
+	if bad := check(); len(bad) != 1 || bad[0].Server != name || !bytes.HasSuffix([]byte(bad[0].Damage), fmt.Appendf(nil, " %d", damaged)) {
+		t.Fatalf("got %v, want entry %d of %s", bad, damaged, name)
+	}
+
+	js := connect(t, c.servers[victim].ClientURL())
+	readsAll := func() {
+		t.Helper()
+		var got []events.Stored
+		await(t, "complete read", func() bool {
+			reader, err := Attach(testContext(t), js, cfg)
+			if err == nil {
+				got, err = readAll(testContext(t), reader, 7)
+			}
+			if err != nil && !errors.Is(err, ErrUnavailable) {
+				t.Fatal(err)
+			}
+			return err == nil
+		})
+		sameEntries(t, got, want)
+	}
+	await(t, "direct get from the damaged server", func() bool {
+		reader, err := Attach(testContext(t), js, cfg)
+		if err != nil {
+			return false
+		}
+		msgs, err := reader.fetch(testContext(t), damaged-1, 2)
+		return err == nil && (len(msgs) < 2 || msgs[1].seq != damaged)
+	})
+	readsAll()
+
+	await(t, "lead of the damaged server", func() bool {
+		if c.servers[victim].JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, wire.LogStream) {
+			return true
+		}
+		_, _ = js.Conn().Request("$JS.API.STREAM.LEADER.STEPDOWN."+wire.LogStream, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name), defaultAckWait)
+		return false
+	})
+	readsAll()
+}
