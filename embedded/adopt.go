@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -20,22 +21,24 @@ import (
 // nothing is changed. Each node of the ledger adopts it; the first one records that, and
 // makes the streams again that were not restored with it.
 func Adopt(ctx context.Context, opts Options) (r Recovered, err error) {
-	return adopt(ctx, opts, false)
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"})
 }
 
 // AdoptWithLoss is [Adopt] for a log that lacks what was seen. Its owner confirms that before
 // anything is written, and all that was open in it becomes unknown.
 func AdoptWithLoss(ctx context.Context, opts Options) (r Recovered, err error) {
-	return adopt(ctx, opts, true)
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true})
 }
 
-func adopt(ctx context.Context, opts Options, acceptLoss bool) (r Recovered, err error) {
-	n, err := openStopped(opts)
+// adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, it first
+// writes that copy to the server.
+func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
+	n, err := openStopped(o.Options)
 	if err != nil {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	f, _, err := n.refill("restored stream", acceptLoss)
+	f, _, err := n.refill(o.From, o.AcceptLoss)
 	if err != nil {
 		return r, err
 	}
@@ -46,16 +49,30 @@ func adopt(ctx context.Context, opts Options, acceptLoss bool) (r Recovered, err
 	if err != nil {
 		return r, err
 	}
-	replicas := n.connections.replicas(n.dir.config)
-	if f.log, err = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: replicas}); err != nil {
-		return r, fmt.Errorf("recover: %w", err)
-	}
-	if !acceptLoss {
+	if !o.AcceptLoss {
 		others, err := published(ctx, js)
 		if err != nil {
 			return r, err
 		}
 		f.seen = append(f.seen, others...)
+	}
+	if o.Entries != nil {
+		last, err := f.checkCopy(ctx, o)
+		if err == nil {
+			err = f.upload(ctx, js, o, last)
+		}
+		if err != nil {
+			return r, fmt.Errorf("recover from %s: %w", f.from, err)
+		}
+		defer func() {
+			if err != nil {
+				err = fmt.Errorf("%w: %w", ErrPartlyRestored, err)
+			}
+		}()
+	}
+	replicas := n.connections.replicas(n.dir.config)
+	if f.log, err = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: replicas}); err != nil {
+		return r, fmt.Errorf("recover: %w", err)
 	}
 	last, err := f.log.Last(ctx)
 	for err == nil && f.last < last {
@@ -71,6 +88,11 @@ func adopt(ctx context.Context, opts Options, acceptLoss bool) (r Recovered, err
 	if err := f.forgetBeyond(ctx, js); err != nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
+	if f.beside = o.Beside; f.beside != "" {
+		if err := f.noteInterrupted(ctx, js); err != nil {
+			return r, fmt.Errorf("recover: %w", err)
+		}
+	}
 	if err := f.others(ctx, js, replicas); err != nil {
 		return r, err
 	}
@@ -84,12 +106,20 @@ func adopt(ctx context.Context, opts Options, acceptLoss bool) (r Recovered, err
 	if err := n.anchorAt(ctx, end); err != nil {
 		return r, err
 	}
-	return f.result(end), n.dir.home.LeaveStore(home.Moved{LedgerID: n.dir.home.LedgerID(), To: opts.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
+	if o.Entries != nil {
+		if err := n.dir.home.NoteElsewhere(); err != nil {
+			return r, err
+		}
+	}
+	return f.result(end), n.dir.home.LeaveStore(home.Moved{LedgerID: n.dir.home.LedgerID(), To: o.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
 }
 
 // published is what the streams beside the log tell of it, where they are there: this
 // node may have been away while others wrote, and sent.
 func published(ctx context.Context, js jetstream.JetStream) (seen []witness, err error) {
+	// A cluster that is electing its leader does not reply at all.
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
 	for name, newest := range map[string]func() (witness, error){
 		wire.HeadStream: func() (witness, error) {
 			note, err := heads.Newest(ctx, js)

@@ -31,7 +31,7 @@ type RecoverOptions struct {
 	// AcceptLoss has the ledger go on though something is missing that it did, or its anchor:
 	// once its owner has confirmed that, and with all that was open unknown.
 	AcceptLoss bool
-	// Entries hands out the entries from the first on, in order.
+	// Entries hands out the entries from the first on, in order. It may be called several times.
 	Entries func(ctx context.Context, use func(events.Stored) error) error
 	// Beside is the directory of a backup, for what is gone of payloads and waiting requests; empty: none.
 	Beside string
@@ -54,11 +54,16 @@ type Recovered struct {
 // Recover puts the log of a stopped node into a new store: from a copy, and behind its
 // end from what the damaged store still has. All that anchor and projection have seen
 // must be in it, unchanged, or nothing is changed. An interrupted Recover is begun again.
+//
+// If o.NATSURL is set, Recover writes the copy to that server instead, and continues as [Adopt].
 func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if o.AcceptLoss {
 		if err := restoreHome(ctx, o); err != nil {
 			return r, fmt.Errorf("recover: %w", err)
 		}
+	}
+	if o.NATSURL != "" {
+		return adopt(ctx, o)
 	}
 	n, err := openStopped(o.Options)
 	if err != nil {
@@ -110,7 +115,7 @@ func (n *stopped) refill(from string, acceptLoss bool) (*refill, anchor.Mark, er
 	if err == nil {
 		f.seen, f.anchored = n.witnesses(mark), mark.Fingerprint
 	} else if !acceptLoss {
-		return nil, mark, err
+		return nil, mark, incompleteError{err}
 	}
 	return f, mark, nil
 }
@@ -232,7 +237,7 @@ func (f *refill) add(ctx context.Context, s events.Stored) error {
 	}
 	for _, w := range f.seen {
 		if s.Seq == w.seq && s.SHA256 != w.sha256 && !f.lossy {
-			return distrust(s.Seq, "it is not the one that "+w.who+" has seen")
+			return incompleteError{distrust(s.Seq, "it is not the one that "+w.who+" has seen")}
 		}
 	}
 	f.audit.Entry(s)
@@ -296,7 +301,7 @@ func (f *refill) judge() error {
 	}
 	for _, w := range f.seen {
 		if f.last < w.seq && !f.lossy {
-			return distrust(f.last+1, fmt.Sprintf("%s ends at %d, %s has seen %d", f.from, f.last, w.who, w.seq))
+			return incompleteError{distrust(f.last+1, fmt.Sprintf("%s ends at %d, %s has seen %d", f.from, f.last, w.who, w.seq))}
 		}
 	}
 	if first := f.audit.Report().First; first != nil && (f.lossy || first.Position.Seq > f.seen[0].seq) {

@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 )
 
 // recoverCmd fills the damaged store of a stopped node again, or takes a log that was
@@ -26,7 +27,7 @@ type recoverCmd struct {
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"From a NATS server with a copy of the log, such as a mirror; needs --mirror-nkey."`
 	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed to connect there with."`
 	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"The stream that is the copy (default: ${default})."`
-	NATS         string `name:"nats" placeholder:"URL" xor:"from" help:"Take the log that its owner has restored on the ledger's own NATS server; needs --nkey."`
+	NATS         string `name:"nats" placeholder:"URL" help:"The ledger's external NATS server; needs --nkey. The copy is restored there. Without a copy, the log that is there is accepted."`
 	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed of the ledger on that server."`
 	AcceptLoss   bool   `name:"accept-loss" help:"Go on with what is left, though the ledger did more or its anchor is lost. Nothing is sent until effectd ledger confirm-place."`
 	TLSCA        string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"With --mirror: PEM file to trust the server's certificate by (default: what the system trusts)."`
@@ -43,7 +44,7 @@ func (c *recoverCmd) Run(e *env) error {
 		return clierr.Hint(err, "nothing was changed; "+clierr.NameDirectory+"; with --accept-loss a ledger goes on from its keys, its files and this copy: see \"After a total loss\" in docs/trouble.md")
 	}
 	if err != nil && !errors.As(err, &bad) {
-		return clierr.Hint(err, "nothing was changed; if there is no better copy, --accept-loss goes on from this one: see \"The ledger is not trusted\" in docs/trouble.md")
+		return clierr.Hint(err, c.nextStep(err))
 	}
 	if err != nil {
 		return err
@@ -52,22 +53,40 @@ func (c *recoverCmd) Run(e *env) error {
 	return nil
 }
 
+// nextStep returns the advice for a failed recovery. It recommends only options that can help.
+func (c *recoverCmd) nextStep(err error) string {
+	const page = `see "The ledger is not trusted" in docs/trouble.md`
+	switch {
+	case errors.Is(err, embedded.ErrPartlyRestored):
+		return "remove the cause, and run the same command again to continue"
+	case errors.Is(err, embedded.ErrReplicas):
+		return "the server is unchanged; use a cluster, or set replicas: 1 in effectd.yaml if one copy is enough"
+	case errors.Is(err, embedded.ErrIncomplete):
+		return "nothing was changed; if there is no better copy, --accept-loss goes on from this one: " + page
+	case c.NATS != "" && !c.hasCopy() && errors.Is(err, eventlog.ErrUntrusted):
+		return "nothing was changed; to restore a copy to this server, add --export, --backup or --mirror: " + page
+	}
+	return "nothing was changed; " + page
+}
+
+func (c *recoverCmd) hasCopy() bool { return c.Backup != "" || c.Export != "" || c.Mirror != "" }
+
 func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err error) {
 	if (c.Mirror == "") != (c.MirrorNKey == "") || (c.NATS == "") != (c.NKey == "") {
 		return r, clierr.Usage("--mirror and --mirror-nkey go together, and --nats and --nkey", "effectd recover --help")
 	}
-	if c.Backup == "" && c.Export == "" && c.Mirror == "" && c.NATS == "" && !c.AcceptLoss {
+	if !c.hasCopy() && c.NATS == "" && !c.AcceptLoss {
 		return r, clierr.Usage("name what to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
 	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
 	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, Logger: log, Progress: bars.step}
-	if c.NATS != "" && c.AcceptLoss {
+	if c.NATS != "" && !c.hasCopy() && c.AcceptLoss {
 		return embedded.AdoptWithLoss(e.ctx, opts)
 	}
-	if c.NATS != "" {
+	if c.NATS != "" && !c.hasCopy() {
 		return embedded.Adopt(e.ctx, opts)
 	}
-	if c.Backup == "" && c.Export == "" && c.Mirror == "" {
+	if !c.hasCopy() {
 		return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: "damaged store", AcceptLoss: true,
 			Entries: func(context.Context, func(events.Stored) error) error { return nil }})
 	}
@@ -117,6 +136,11 @@ func recoveredPage(p *page, r *embedded.Recovered, by *recoverCmd) {
 	next := "effectd serve --data " + shellWord(r.Data)
 	if by.NATS != "" {
 		next += " --nats " + shellWord(by.NATS) + " --nkey " + shellWord(by.NKey)
+	}
+	if r.Unconfirmed && by.NATS != "" {
+		p.line("The ledger may have done more than it knows. Start a node, which only reads: " + next)
+		p.line("Look at that, and have it go on: effectd ledger confirm-place --data " + shellWord(r.Data))
+		return
 	}
 	if r.Unconfirmed {
 		p.line("The ledger may have done more than it knows. Look at that, and have it go on: effectd ledger confirm-place --data " + shellWord(r.Data))

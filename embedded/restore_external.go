@@ -1,0 +1,107 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// ErrPartlyRestored is returned when [Recover] fails after it has begun to write to an external
+// server. Running it again continues the restore.
+var ErrPartlyRestored = errors.New("the restore to the NATS server is incomplete")
+
+// ErrIncomplete is returned when a copy of the log lacks entries that the ledger has seen, or when
+// the anchor cannot be read. [RecoverOptions.AcceptLoss] overrides it.
+var ErrIncomplete = errors.New("the copy is not proven to be complete")
+
+// incompleteError adds [ErrIncomplete] to an error's chain without changing its text.
+type incompleteError struct{ error }
+
+func (e incompleteError) Unwrap() []error { return []error{e.error, ErrIncomplete} }
+
+// checkCopy audits a copy of the log without writing anything, and returns its last sequence.
+func (f *refill) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
+	trial, scratch := *f, home.ScratchStore()
+	defer func() { err = errors.Join(err, scratch.Close()) }()
+	trial.audit = audit.New()
+	trial.audit.Keep(scratch, aggregate.Resident)
+	if err := o.Entries(ctx, func(s events.Stored) error { return trial.add(ctx, s) }); err != nil {
+		return 0, err
+	}
+	return trial.last, trial.judge()
+}
+
+// upload writes a copy that ends at last to the log of an external server. It creates the stream if
+// necessary, and continues one that contains a part of the same log.
+func (f *refill) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
+	cfg := f.n.dir.config
+	log, err := create(ctx, js, eventlog.Config{LedgerID: f.n.dir.home.LedgerID(), Replicas: cfg.Replicas,
+		MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)})
+	if errors.Is(err, eventlog.ErrUntrusted) {
+		return occupiedError(err)
+	}
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil && !errors.Is(err, eventlog.ErrUntrusted) && !errors.Is(err, ErrPartlyRestored) {
+			err = fmt.Errorf("%w: %w", ErrPartlyRestored, err)
+		}
+	}()
+	stored, err := log.Last(ctx)
+	if err != nil {
+		return err
+	}
+	return o.Entries(ctx, func(s events.Stored) error {
+		switch {
+		case s.Seq == min(stored, last):
+			found, err := eventlog.Seen(ctx, log, s.Seq)
+			if err == nil && found.SHA256 != s.SHA256 {
+				err = distrust(s.Seq, "it differs from the entry in the "+f.from)
+			}
+			if errors.Is(err, eventlog.ErrUntrusted) {
+				return occupiedError(err)
+			}
+			return err
+		case s.Seq > stored:
+			if err := log.Append(ctx, s); err != nil {
+				return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
+			}
+		}
+		return nil
+	})
+}
+
+func occupiedError(cause error) error {
+	return fmt.Errorf("the server has a stream %s that cannot be continued: %w; restore to servers with empty stores, and keep the old stores",
+		wire.LogStream, cause)
+}
+
+// noteInterrupted marks the auxiliary streams that an interrupted restore has created, so that they
+// are filled from the backup again.
+func (f *refill) noteInterrupted(ctx context.Context, js jetstream.JetStream) error {
+	status, err := f.log.Status(ctx)
+	if err != nil || f.audit.State().Head().Fingerprint == status.Fingerprint(f.n.dir.home.LedgerID()) {
+		return err
+	}
+	for _, name := range []string{wire.PayloadStream, wire.RequestStream} {
+		stream, err := js.Stream(ctx, name)
+		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+			return err
+		}
+		if err == nil && stream.CachedInfo().Created.After(status.Created) && !slices.Contains(f.fresh, name) {
+			f.fresh = append(f.fresh, name)
+		}
+	}
+	return nil
+}
