@@ -73,8 +73,14 @@ func (s *supervisor) feed(ctx context.Context, every time.Duration, live func(wi
 
 // live is whether the node that serves lives.
 func (s *supervisor) live(within time.Duration) error {
-	if node := s.node.Load(); node != nil {
+	node := s.node.Load()
+	if node == nil {
+		return nil
+	}
+	select {
+	case <-node.Done(): // the process exits, or starts another node as after confirm-place
+		return nil
+	default:
 		return node.Live(within)
 	}
-	return nil
 }

@@ -79,8 +79,9 @@ func unit(t *testing.T, root string) {
 	if out := run(t, exec.Command("systemd-analyze", "--root="+root, "--man=no", "verify", "effectd.service")); strings.Contains(out, "effectd.service") {
 		t.Error(out)
 	}
-	// 10 is a service without any protection. More than 2 would be one that has lost some.
-	run(t, exec.Command("systemd-analyze", "--root="+root, "--offline=true", "--threshold=20", "--no-pager", "security", "effectd.service"))
+	// 10 is a service without any protection. More than 2.7 would be one that has lost some. The score
+	// counts the missing RestrictNamespaces=, which Delegate= rules out.
+	run(t, exec.Command("systemd-analyze", "--root="+root, "--offline=true", "--threshold=27", "--no-pager", "security", "effectd.service"))
 }
 
 var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
