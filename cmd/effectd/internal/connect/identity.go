@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -65,7 +66,7 @@ type currentNodeDialer struct{ dir string }
 func (p currentNodeDialer) Dial(network, address string) (net.Conn, error) {
 	if h, err := home.Open(p.dir, ""); err == nil {
 		if node, err := Node(h); err == nil {
-			if at, err := url.Parse(node.NATSURL); err == nil && at.Port() != "" {
+			if at, err := url.Parse(node.NATSURL); err == nil && at.Port() != "" && !strings.Contains(node.NATSURL, ",") {
 				address = at.Host
 			}
 		}

@@ -1,0 +1,335 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A runbookCluster is the runbook's three servers with one node, in a directory of their own.
+type runbookCluster struct {
+	*testing.T
+	dir, data string
+	blocks    []block
+	servers   [3]*served
+	url       string
+}
+
+// startRunbookCluster starts the cluster. settings are added to effectd.yaml.
+func startRunbookCluster(t *testing.T, settings string) *runbookCluster {
+	needNATSServer(t)
+	natsClient(t)
+	port := strconv.Itoa(porttest.Free(t))
+	c := &runbookCluster{T: t, dir: t.TempDir(), url: "tls://127.0.0.1:" + port,
+		blocks: blocksOf(strings.ReplaceAll(docPage(t, "runbook.md"), "4222", port))}
+	c.data = filepath.Join(c.dir, "effectd-data")
+	c.runBlock("openssl ")
+	c.runBlock("effectd init ")
+	edit(t, filepath.Join(c.data, "effectd.yaml"), func(text string) string { return text + noFailover + strings.ReplaceAll(settings, "DIR", c.dir) })
+	for i := range c.servers {
+		c.startServer(i)
+	}
+	c.runBlock("until effectd init ")
+	return c
+}
+
+func (c *runbookCluster) runBlock(prefix string) {
+	c.Helper()
+	for _, b := range c.blocks {
+		if strings.HasPrefix(b.text, prefix) {
+			block{text: b.text}.run(c.T, c.dir)
+			return
+		}
+	}
+	c.Fatalf("no block starts with %q", prefix)
+}
+
+// blocksFor returns the blocks that the runbook leaves to the running test.
+func (c *runbookCluster) blocksFor() (own []block) {
+	for _, b := range c.blocks {
+		if mark, ok := strings.CutPrefix(b.mark, "skip "+strings.Split(c.Name(), "/")[0]+" runs it"); ok {
+			own = append(own, block{strings.TrimPrefix(mark, ": "), b.text})
+		}
+	}
+	return own
+}
+
+func (c *runbookCluster) startServer(i int) {
+	cmd := exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, needNATSServer(c.T), "-c", fmt.Sprintf("server-%d.conf", i+1))
+	cmd.Dir = c.dir
+	c.servers[i] = startUntil(c.T, cmd, "Listening for client connections")
+}
+
+func (c *runbookCluster) flags() []string {
+	return []string{"--nats", c.url, "--nkey", filepath.Join(c.data, "keys", "ledger.nk")}
+}
+
+func (c *runbookCluster) do(args ...string) ran {
+	c.Helper()
+	return effectd(c.T, append(args, "--data", c.data)...)
+}
+
+// submit asks for an effect until the ledger replies that it has succeeded.
+func (c *runbookCluster) submit(operation, causal, payload string) (e wire.Effect) {
+	c.Helper()
+	eventually(c.T, "the effect settles", func() bool { // a cluster is unavailable during an election
+		r := c.do("submit", "--json", "-t", "shop", "-o", operation, "--run-id", "r", "--causal-id", causal, "--wait", "terminal", payload)
+		if r.code == 0 {
+			e = object[wire.Effect](c.T, r)
+		}
+		return e.Outcome == events.OutcomeSucceeded
+	})
+	return e
+}
+
+// A server with a flipped bit or a truncated block is reported while the ledger keeps working, and
+// the runbook's commands repair it.
+func TestRepairReplica(t *testing.T) {
+	tiertest.Soak(t)
+	for name, damage := range map[string]func(block []byte) []byte{
+		"flipped bit": func(block []byte) []byte {
+			block[bytes.Index(block, []byte(`"step-3"`))+1] ^= 1
+			return block
+		},
+		"truncated block": func(block []byte) []byte { return block[:len(block)/2] },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := startRunbookCluster(t, "")
+			service := withCharge(t, c.data)
+			serve(t, c.data, c.flags()...)
+			c.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+			charge := func(n int) { c.submit("charge", fmt.Sprint("step-", n), `{"account":"alice","amount":1}`) }
+			for n := range 10 {
+				charge(n)
+			}
+			steps := c.blocksFor()
+			steps[len(steps)-1].run(t, c.dir) // waits until all servers have caught up
+			steps[0].run(t, c.dir)
+
+			c.servers[2].signal(t, syscall.SIGTERM)
+			edit(t, filepath.Join(c.dir, "streams-3/jetstream/EFFECTD/streams/EFFECTS/msgs/1.blk"), func(text string) string { return string(damage([]byte(text))) })
+			charge(10)
+			c.startServer(2)
+			for _, command := range [][]string{{"doctor"}, {"ledger", "status"}} {
+				eventually(t, command[0]+" reports the server", func() bool {
+					r := c.do(command...)
+					t.Log(r.out)
+					return r.code == 1 && strings.Contains(r.out, "the copy of the log on the NATS server s3")
+				})
+			}
+			charge(11)
+
+			for _, step := range steps[1:] {
+				step.run(t, c.dir)
+			}
+			c.do("verify").want(t, 0)
+			if n, again := service.Charges(); n != 12 || again != 0 {
+				t.Errorf("%d charges, %d sent again, want 12", n, again)
+			}
+		})
+	}
+}
+
+// A node's backup restores a cluster whose stores are lost, even if the backup's directory has
+// disappeared and returned.
+func TestRestoreToCluster(t *testing.T) {
+	tiertest.Soak(t)
+	for _, loss := range []string{"stores", "stores and data directory"} {
+		t.Run(loss, func(t *testing.T) {
+			c := startRunbookCluster(t, "backup: DIR/backup\nbackup_every: 50ms\n")
+			writeTo(t, c.data, "operations/hush.yaml", strings.ReplaceAll(secretNote, "ROOT", t.TempDir()))
+			node, backup := serve(t, c.data, c.flags()...), filepath.Join(c.dir, "backup")
+			c.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+			check := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			payload := func(n int) string { return fmt.Sprintf(`{"name":"n%d","text":"b"}`, n) }
+			prepare := func(n int) {
+				c.do("prepare", "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", strconv.Itoa(n), payload(n)).want(t, 0)
+				eventually(t, "the backup has all payloads", func() bool {
+					text, _ := os.ReadFile(filepath.Join(backup, "payloads.jsonl"))
+					return bytes.Count(text, []byte("\n")) == n
+				})
+			}
+			prepare(1)
+			check(os.Rename(backup, backup+".away"))
+			prepare(2)
+			eventually(t, "the directory returns", func() bool { return os.RemoveAll(backup) == nil && os.Rename(backup+".away", backup) == nil })
+			prepare(3)
+			node.signal(t, syscall.SIGTERM)
+
+			for i, s := range c.servers {
+				s.signal(t, syscall.SIGTERM)
+				check(os.RemoveAll(filepath.Join(c.dir, fmt.Sprint("streams-", i+1))))
+			}
+			for i := range c.servers {
+				c.startServer(i)
+			}
+			eventually(t, "the cluster has formed", func() bool {
+				return strings.Contains(c.do(append([]string{"recover"}, c.flags()...)...).err, "add --export")
+			})
+			steps := c.blocksFor()
+			if loss != "stores" {
+				check(os.Rename(c.data, c.data+".lost"))
+				check(os.Mkdir(c.data, 0o700))
+				for _, name := range []string{"keys", "users.yaml", "policy.cedar", "operations", "effectd.yaml"} {
+					check(os.Rename(filepath.Join(c.data+".lost", name), filepath.Join(c.data, name)))
+				}
+				steps[0].text = strings.TrimSpace(steps[0].text) + " --accept-loss"
+			}
+			for _, step := range steps {
+				step.run(t, c.dir)
+			}
+			if loss != "stores" {
+				c.do("ledger", "confirm-place", "--allow", "hush").want(t, 0)
+				awaitLeader(t, "--data", c.data)
+			}
+			if s := object[wire.UsageReply](t, c.do("ledger", "usage", "--json").want(t, 0)); s.Payloads.Count != 3 {
+				t.Errorf("payloads: %+v", s.Payloads)
+			}
+			if loss == "stores" {
+				c.submit("hush", "2", payload(2))
+			}
+			c.submit("hush", "4", payload(4))
+			c.do("verify").want(t, 0)
+		})
+	}
+}
+
+// recover restores an export to an external server, changes nothing there if the export is
+// incomplete, and recommends only options that can help.
+func TestRecoverToServer(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir := ledgerDir(t)
+	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	writeTo(t, dir, "effectd.yaml", singleReplica)
+	export := filepath.Join(t.TempDir(), "log.jsonl")
+	do("export", "--out", export).want(t, 0)
+	whole, err := os.ReadFile(export)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, url := startNATS(t, do("nats-config", "--store", t.TempDir()).want(t, 0).out)
+	server := []string{"--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk")}
+	restore := func(args ...string) ran {
+		t.Helper()
+		return do(append(append([]string{"recover"}, server...), args...)...)
+	}
+
+	first, _, _ := strings.Cut(string(whole), "\n")
+	restore("--export", writeFile(t, "short", first+"\n")).want(t, 4).says(t, "nothing was changed", "--accept-loss")
+	if r := restore("--accept-loss").want(t, 4).says(t, "is missing", "add --export"); strings.Contains(r.err, "--accept-loss") {
+		t.Error(r.err)
+	}
+	restore("--export", export).want(t, 0)
+	serve(t, dir, server...)
+	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
+	do("verify").want(t, 0)
+}
+
+// init and doctor name each limit of the account that is too low.
+func TestAccountLimits(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
+	writeTo(t, dir, "effectd.yaml", singleReplica)
+	limited := func(limits string) string {
+		_, url := startNATS(t, strings.Replace(do("nats-config", "--store", t.TempDir()).want(t, 0).out, "jetstream: enabled", "jetstream: {"+limits+"}", 1))
+		return url
+	}
+	do("init", "--nats", limited("max_file: 3GB, max_streams: 4, max_ack_pending: 100")).want(t, 1).
+		says(t, "max_file", "max_streams is 4, and the ledger needs 7", "max_ack_pending is 100, and the ledger needs 1024")
+	url := limited("max_file: 4GB, max_streams: 7, max_ack_pending: 1024")
+	do("init", "--nats", url).want(t, 0)
+	do("doctor", "--nats", url).want(t, 0)
+	writeTo(t, dir, "effectd.yaml", singleReplica+"feed_bytes: 2GiB\n")
+	if r := do("doctor", "--nats", url).want(t, 1); !strings.Contains(r.out, "max_file") {
+		t.Error(r.out)
+	}
+}
+
+// The oldest supported nats-server runs an approved payment, with the feed and a notification.
+// The test builds it from the Go module proxy.
+func TestOldestServer(t *testing.T) {
+	tiertest.Soak(t)
+	for _, version := range []string{"2.11.0", "2.12.7"} {
+		t.Run(version, func(t *testing.T) {
+			bin, dir := t.TempDir(), filepath.Join(t.TempDir(), "data")
+			install := exec.Command("go", "install", "-gcflags=github.com/nats-io/nats-server/...=-l -N -dwarf=false", "github.com/nats-io/nats-server/v2@v"+version)
+			install.Env = append(os.Environ(), "GOBIN="+bin)
+			if out, err := install.CombinedOutput(); err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			var notified atomic.Bool
+			receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				if body, _ := io.ReadAll(r.Body); bytes.Contains(body, []byte("charge")) {
+					notified.Store(true)
+				}
+			}))
+			t.Cleanup(receiver.Close)
+			do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+			url := "nats://127.0.0.1:" + strconv.Itoa(porttest.Free(t))
+			monitoring := "http://127.0.0.1:" + strconv.Itoa(porttest.Free(t))
+			do("init", "--nats", url).want(t, 1)
+			writeTo(t, dir, "effectd.yaml", singleReplica+"notify: {url: "+receiver.URL+"}\n")
+			config := writeFile(t, "server.conf", do("nats-config", "--store", t.TempDir()).want(t, 0).out+"listen: "+strings.TrimPrefix(url, "nats://")+
+				"\nhttp: "+strings.TrimPrefix(monitoring, "http://")+"\n")
+			startUntil(t, exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, filepath.Join(bin, "nats-server"), "-c", config), "Server is ready")
+			do("init", "--nats", url).want(t, 0)
+			withCharge(t, dir)
+			edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
+				return text + `
+permit (principal in Role::"producer", action == Action::"request_approval", resource);
+@id("looked-at") forbid (principal, action == Action::"commit", resource);`
+			})
+			node := serve(t, dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk"))
+			status := func() wire.Status { return object[wire.Status](t, do("ledger", "status", "--json")) }
+			fed := func() bool { s := status(); return s.Feed.Behind == 0 && s.Feed.Reason == "" }
+			eventually(t, "the feed has caught up", fed)
+			do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+			eventually(t, "the notifier follows the feed", func() bool {
+				report, err := http.Get(monitoring + "/jsz?consumers=true")
+				if err != nil {
+					return false
+				}
+				defer report.Body.Close()
+				body, _ := io.ReadAll(report.Body)
+				return bytes.Contains(body, []byte(`"name": "notify"`))
+			})
+			do("submit", "--queue", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", `{"account":"alice","amount":5}`).want(t, 0)
+			eventually(t, "the approver is notified", notified.Load)
+			id := string(object[wire.Effect](t, do("get", "--json", "--run-id", "r", "--causal-id", "c").want(t, 0)).EffectID)
+			do("approve", "--yes", id).want(t, 0)
+			if e := object[wire.Effect](t, do("get", "--json", id, "--wait", "terminal").want(t, 0)); e.Outcome != events.OutcomeSucceeded {
+				t.Errorf("%+v", e)
+			}
+			eventually(t, "the feed has every event", fed)
+			do("verify").want(t, 0)
+			do("doctor").want(t, 0)
+			if log := fmt.Sprint(node.errs); strings.Contains(log, "level=ERROR") {
+				t.Error(log)
+			}
+		})
+	}
+}
