@@ -62,13 +62,17 @@ func (m *Member) Heartbeats(ctx context.Context) {
 // takes over, so it would otherwise report an unknown outcome for as long as the last leader is gone.
 // Only the server's "no responders" counts, because a stalled leader is still subscribed (L2).
 func (m *Member) checkVacancy(ctx context.Context) {
-	if m.isTrusted() {
-		return
+	if !m.isTrusted() {
+		m.vacant.Store(m.isVacant(ctx))
+		m.roster.SetVacant(m.vacant.Load())
 	}
+}
+
+func (m *Member) isVacant(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.ProbeTimeout)
 	defer cancel()
 	_, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeAlive), nil)
-	m.roster.SetVacant(errors.Is(err, nats.ErrNoResponders))
+	return errors.Is(err, nats.ErrNoResponders)
 }
 
 // Join makes this node take its share of the requests. Call it once the node receives them.
@@ -149,7 +153,18 @@ type router struct {
 
 func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
 	r.member.roster.Hear(roster.Request{ID: roster.IDOf(reply), Command: !r.isRead(verb),
-		Act: func(d roster.Duty) { act(refusal(d, r.member.ledger)) }})
+		Act: func(d roster.Duty) {
+			if d != roster.Refuse || !r.member.vacant.Load() {
+				act(refusal(d, r.member.ledger))
+				return
+			}
+			go func() { // a leader that has connected since the last probe may commit the request
+				if !r.member.isVacant(context.Background()) {
+					d = roster.Unknown
+				}
+				act(refusal(d, r.member.ledger))
+			}()
+		}})
 }
 
 func (r router) Answered(reply string) { r.member.roster.Answered(roster.IDOf(reply)) }

@@ -34,6 +34,7 @@ type Member struct {
 	handingOver chan struct{}       // a semaphore with one slot
 
 	joined      atomic.Bool // the node serves requests and sends heartbeats
+	vacant      atomic.Bool // this node is distrusted, and its last probe found no leader
 	recorded    atomic.Bool // the log has recorded this incarnation
 	twin        atomic.Bool // another process runs as this node
 	leaderHeard atomic.Pointer[time.Time]

@@ -38,8 +38,8 @@ func (a *Appends) Forget() {
 	a.cause = nil
 }
 
-// Problems returns a problem if an append hangs, or if the last one failed and the log, which ends
-// at entry last, has not grown since.
+// Problems returns a problem if an append hangs, or if the last one failed recently and the log,
+// which ends at entry last, has not grown since.
 func (a *Appends) Problems(last uint64) []Problem {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -47,7 +47,7 @@ func (a *Appends) Problems(last uint64) []Problem {
 	switch waited := time.Since(a.pending); {
 	case !a.pending.IsZero() && waited > silence:
 		says = "an append has not been acknowledged for " + rounded(waited)
-	case a.cause != nil && last < a.seq:
+	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalMemory: // an unready node gets no requests
 		says = fmt.Sprintf("the last append failed at %s (%v)", moment(a.failed), a.cause)
 	default:
 		return nil
