@@ -88,7 +88,7 @@ func (c *customer) buys(ctx context.Context, l *client.Client) {
 		run, causal := events.RunID("r"), events.CausalID(fmt.Sprint(n))
 		for ctx.Err() == nil {
 			phase := c.phase.Load()
-			within, cancel := context.WithTimeout(ctx, longest)
+			within, cancel := context.WithTimeout(ctx, client.Patience) // a node of 0.1.0 can stop without replying
 			e, err := l.Submit(within, wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge", Payload: events.Raw(`{"account":"a","amount":1}`),
 				SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}, Wait: wire.WaitAdmitted, TimeoutMS: 15_000})
 			cancel()
