@@ -81,7 +81,7 @@ func TestNameGivenToAnother(t *testing.T) {
 			}{
 				{"admits an effect", w.Admit(rehearsal.Producer, held)},
 				{"adds to a run", rehearsal.Prepare(rehearsal.Producer, "note", `{}`, "run", "another")},
-				{"ends a run", aggregate.FinishRun{Caller: rehearsal.Producer, RunID: "run", Outcome: events.RunOutcomeCancelled}},
+				{"ends a run", aggregate.FinishRun{Caller: rehearsal.Producer, RunID: "run", Outcome: events.RunExecutionFailed}},
 			} {
 				if d := w.Do(x.cmd); (d.Refusal == nil) != c.same {
 					t.Errorf("%s: %v", x.what, d.Refusal)

@@ -15,6 +15,9 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	switch {
+	case !run.Cancelled && run.Outcome == events.RunOutcomeCancelled && t.s.hasUnclaimed(c.Tenant, c.RunID, t.in.At):
+		// Before format 3, finishing a run as cancelled did not end its admitted effects.
+		return wire.FieldError(wire.RunFinished, "run_id", "the run was finished without being cancelled, and has admitted effects that can still be sent: withdraw each of them")
 	case run.Cancelled || run.Outcome == events.RunOutcomeCancelled:
 		t.d.Repeat = true
 		return nil
@@ -28,7 +31,13 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// decide records the one immutable outcome of a run.
+// hasUnclaimed reports whether a run has an admitted effect that is not claimed yet.
+func (s *State) hasUnclaimed(tenant events.Tenant, run events.RunID, at events.Instant) bool {
+	return slices.ContainsFunc(s.endings(tenant, run, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
+}
+
+// decide records the one immutable outcome of a run. From format 3 on, the outcome "cancelled" also
+// cancels the run, so that none of its effects is claimed afterwards.
 func (c FinishRun) decide(t *draft) *wire.Error {
 	run, refusal := t.ownRun(c.Caller, c.RunID)
 	if refusal != nil {
@@ -48,7 +57,11 @@ func (c FinishRun) decide(t *draft) *wire.Error {
 	if refusal := t.disproved(c); refusal != nil {
 		return refusal
 	}
-	t.emit(subject{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}, events.RunFinished{Principal: c.Principal, Outcome: c.Outcome})
+	about := subject{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}
+	if c.Outcome == events.RunOutcomeCancelled && !run.Cancelled && t.s.Format() >= 3 {
+		t.emit(about, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal})
+	}
+	t.emit(about, events.RunFinished{Principal: c.Principal, Outcome: c.Outcome})
 	return nil
 }
 

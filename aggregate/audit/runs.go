@@ -88,6 +88,8 @@ func (a *Audit) runFinished(ev *events.Event, d events.RunFinished) {
 	}
 	a.check(ruleTransitions, r.Outcome == "" && d.Outcome != "", IllegalTransition, "the run has its outcome already, or gets none")
 	a.check(ruleTransitions, !r.Cancelled || d.Outcome == events.RunOutcomeCancelled, IllegalTransition, "a cancelled run ends as cancelled only")
+	a.check(ruleTransitions, a.head.Format < 3 || d.Outcome != events.RunOutcomeCancelled || r.Cancelled, IllegalTransition,
+		"a run that finishes as cancelled must be cancelled first")
 	if d.Outcome == events.RunSucceeded {
 		for id := range r.Open {
 			e := a.lives.get(string(id))

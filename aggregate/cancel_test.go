@@ -1,0 +1,31 @@
+package aggregate_test
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// No effect of a run is claimed after run.cancel has succeeded, even if the run was finished first.
+func TestCancelAfterFinish(t *testing.T) {
+	finish := aggregate.FinishRun{Caller: rehearsal.Producer, RunID: "run", Outcome: events.RunOutcomeCancelled}
+	cancel := aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"}
+
+	w := rehearsal.New()
+	id := done(t, w.Do(charge("1"))).EffectID
+	done(t, w.Do(finish))
+	done(t, w.Do(cancel))
+	if d := w.Do(w.Claim(id)); d.Claimed || w.State.Effect(id).Settled.Reason != events.ReasonRunCancelled {
+		t.Errorf("claimed: %v, effect: %+v", d.Claimed, w.State.Effect(id))
+	}
+
+	w = rehearsal.NewInFormat(2)
+	id = done(t, w.Do(charge("1"))).EffectID
+	done(t, w.Do(finish))
+	refused(t, w.Do(cancel), wire.RunFinished)
+	done(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
+	done(t, w.Do(cancel))
+}
