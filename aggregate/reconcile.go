@@ -59,6 +59,9 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 		return wire.NewError(wire.ReconciliationUnsupported, "the contract is not registered")
 	}
 	end := t.in.At.Add(deadline)
+	if user.ExpiresAt != 0 && t.s.Format() >= 3 {
+		end = min(end, user.ExpiresAt)
+	}
 	switch method {
 	case events.MethodQuery:
 		if !contract.Contract.Supports()["query"] {

@@ -147,7 +147,9 @@ func (a *Audit) attemptStarted(ev *events.Event, e *life, d events.ReconcileStar
 	case ev.Actor == events.SystemActor:
 		a.auto(e, d)
 	default:
-		a.overseen(ev, e, "reconcile")
+		operator, _ := a.overseen(ev, e, "reconcile")
+		a.check(ruleAuthority, a.head.Format < 3 || operator.ExpiresAt == 0 || d.Deadline <= operator.ExpiresAt, Unauthorized,
+			"the attempt outlives the operator who authorized it")
 	}
 	a.check(ruleTransitions, d.Deadline > a.now && d.Deadline <= a.now.Add(aggregate.MaxAttemptDeadline), IllegalTransition, "the attempt has no bounded deadline")
 	if c := a.rules.bound(&e.Prepared.Binding); c != nil {
