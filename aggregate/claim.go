@@ -88,10 +88,22 @@ func (c Report) decide(t *draft) *wire.Error {
 			AuditIncomplete: c.AuditIncomplete})
 		t.d.Repeat = false
 	}
-	if c.AuditIncomplete && !known {
+	if c.AuditIncomplete && (!known || t.wasUnconfirmed(e, c.Result)) {
 		t.spooled(t.s.Effect(e.ID), c.Result.Outcome, passing)
 	}
 	return nil
+}
+
+// maxUnconfirmed is how long a dispatcher may wait for the log to confirm a result before the result
+// counts as having waited outside of the log.
+const maxUnconfirmed = 5 * time.Second
+
+// wasUnconfirmed reports whether a spooled result that the log already contains got there late. An
+// entry that was decided just before an outage can be stored after it, with its earlier time, so
+// the entry cannot show the delay. A dispatcher that is still running and reports from its spool
+// has waited until now. One that has restarted may only have failed to remove its copy.
+func (t *draft) wasUnconfirmed(e *Effect, r Result) bool {
+	return t.s.Format() >= 3 && !t.s.incarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxUnconfirmed
 }
 
 // spooled marks an effect whose result has waited outside of the log, if what the result

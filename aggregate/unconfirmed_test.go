@@ -1,0 +1,30 @@
+package aggregate_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+// The entry of a result can be stored at the end of an outage, after the dispatcher has spooled the
+// result. The effect is marked then, but not for a copy that a crash has left in the spool.
+func TestResultStoredAfterOutage(t *testing.T) {
+	for _, crashed := range []bool{false, true} {
+		w := rehearsal.New()
+		id := done(t, w.Do(charge("1"))).EffectID
+		done(t, w.Do(w.Claim(id)))
+		report := w.Report(id, events.OutcomeSucceeded, nil)
+		done(t, w.Do(report))
+		w.Tick(25 * time.Second)
+		if crashed {
+			done(t, w.Restart())
+		}
+		report.AuditIncomplete = true
+		done(t, w.Do(report))
+		if marked := w.State.Effect(id).AuditIncomplete(); marked == crashed {
+			t.Errorf("crashed: %v, marked: %v", crashed, marked)
+		}
+	}
+}
