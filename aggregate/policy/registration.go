@@ -44,5 +44,9 @@ func Registered(text string, w events.WebAuthn, publicKey, origin string) (event
 		string(data[credentialAt:credentialAt+len(id)]) != string(id) {
 		return p, errors.New("webauthn.authenticator_data: of another credential")
 	}
+	key, _ := passkeyKey(p.PublicKey) // CheckPasskey has parsed it
+	if !isCOSEKey(data[credentialAt+len(id):], key) {
+		return p, errors.New("public_key: it is not the key in webauthn.authenticator_data")
+	}
 	return p, nil
 }

@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"math/big"
 	"net/url"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
@@ -126,6 +127,12 @@ func (d *Device) Register(text string) (w events.WebAuthn, publicKey string) {
 	}
 	id, _ := base64.RawURLEncoding.DecodeString(d.ID) // it was made from bytes
 	data = binary.BigEndian.AppendUint16(append(data, make([]byte, 16)...), uint16(len(id)))
-	w.AuthenticatorData, w.Signature = encoded(append(data, id...)), ""
+	point, err := d.key.PublicKey.Bytes()
+	if err != nil {
+		panic(err)
+	}
+	// The key in COSE: {1: EC2, 3: ES256, -1: P-256, -2: x, -3: y}.
+	key := slices.Concat([]byte{0xa5, 1, 2, 3, 0x26, 0x20, 1, 0x21, 0x58, 32}, point[1:33], []byte{0x22, 0x58, 32}, point[33:])
+	w.AuthenticatorData, w.Signature = encoded(slices.Concat(data, id, key)), ""
 	return w, d.Passkey().PublicKey
 }

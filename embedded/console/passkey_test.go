@@ -85,6 +85,10 @@ func TestPasskeyApproves(t *testing.T) {
 	if status, _ := b.post(link, formOf(stray, "public_key", key)); status != http.StatusBadRequest {
 		t.Errorf("a passkey of another page is registered: %d", status)
 	}
+	made, _ := phone.Register(strings.TrimPrefix(link, "/invitations/"))
+	if status, _ := b.post(link, formOf(made, "public_key", other.Passkey().PublicKey)); status != http.StatusBadRequest {
+		t.Errorf("a passkey is registered with another key than the device's: %d", status)
+	}
 	b.registers(phone, link)
 	if status, text := b.get("/approvals"); status != http.StatusOK || !strings.Contains(text, "Nothing waits for you") {
 		t.Fatalf("not signed in: %d\n%s", status, text)

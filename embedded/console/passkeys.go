@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/go-json-experiment/json"
 
@@ -39,6 +40,11 @@ type invitation struct {
 	Link      string
 	Origin    string // on which the passkey will sign
 	Unnamed   bool   // browsers register none for an IP address
+	// Handle is hashed to the user handle. A device keeps one passkey for each host name and user
+	// handle, so the handle differs between ledgers, users and origins.
+	Handle string
+	// Existing lists the user's passkeys for this origin, which a device must not replace.
+	Existing []string
 }
 
 // invited shows what a link is for (C3).
@@ -49,9 +55,12 @@ func (s *Console) invited(w http.ResponseWriter, r *http.Request) {
 		s.signedOut(w, http.StatusGone, invitationOver)
 		return
 	}
-	here := s.origin(r)
-	s.render(w, http.StatusOK, "invited", &page{Title: "Register a passkey", Body: invitation{Invited: who, Ledger: s.node.State().Head().LedgerID, Statement: link, Link: link,
-		Origin: here, Unnamed: net.ParseIP(nameOf(here)) != nil}})
+	here, state := s.origin(r), s.node.State()
+	user, _ := state.User(who.User)
+	ledger := state.Head().LedgerID
+	s.render(w, http.StatusOK, "invited", &page{Title: "Register a passkey", Body: invitation{Invited: who, Ledger: ledger, Statement: link, Link: link,
+		Origin: here, Unnamed: net.ParseIP(nameOf(here)) != nil,
+		Handle: strings.Join([]string{string(ledger), string(who.User), user.Identity(), here}, " "), Existing: passkeysOn(here, state.Passkeys(user))}})
 }
 
 // register keeps the passkey of who was invited, and signs the user in.
@@ -135,9 +144,14 @@ func (s *Console) opens(u events.User, key string) bool {
 }
 
 // Passkeys are those of the user that sign on this page.
-func (p *page) Passkeys() (ids []string) {
-	for _, k := range p.node.State().Passkeys(p.user) {
-		if k.Origin == p.origin(p.r) {
+func (p *page) Passkeys() []string {
+	return passkeysOn(p.origin(p.r), p.node.State().Passkeys(p.user))
+}
+
+// passkeysOn returns the ids of the passkeys that were registered on an origin.
+func passkeysOn(origin string, all []events.Passkey) (ids []string) {
+	for _, k := range all {
+		if k.Origin == origin {
 			ids = append(ids, k.ID)
 		}
 	}

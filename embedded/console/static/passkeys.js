@@ -3,26 +3,28 @@
 const encode = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 const decode = (text) => Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (c) => c.charCodeAt(0));
 const digest = (text) => crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
+const credentials = (form) => (form.dataset.credentials ?? "").split(" ").filter(Boolean).map((id) => ({ type: "public-key", id: decode(id) }));
 
 async function register(form) {
+  const name = `${form.dataset.user} (ledger ${form.dataset.ledger})`;
   const made = await navigator.credentials.create({
     publicKey: {
       rp: { name: "effectd" },
-      user: { id: await digest(form.dataset.user), name: form.dataset.user, displayName: form.dataset.user },
+      user: { id: await digest(form.dataset.handle), name, displayName: name },
+      excludeCredentials: credentials(form),
       challenge: await digest(form.elements.statement.value),
       pubKeyCredParams: [-7, -8, -257].map((alg) => ({ type: "public-key", alg })),
-      authenticatorSelection: { residentKey: "preferred", userVerification: "required" },
+      authenticatorSelection: { residentKey: "required", requireResidentKey: true, userVerification: "required" },
     },
   });
   return { made, authenticator_data: made.response.getAuthenticatorData(), public_key: made.response.getPublicKey() };
 }
 
 async function sign(form) {
-  const ids = (form.dataset.credentials ?? "").split(" ").filter(Boolean);
   const made = await navigator.credentials.get({
     publicKey: {
       challenge: await digest(form.elements.statement.value),
-      allowCredentials: ids.map((id) => ({ type: "public-key", id: decode(id) })),
+      allowCredentials: credentials(form),
       userVerification: "required",
     },
   });
@@ -40,6 +42,12 @@ const ways = { register, sign, "sign-in": signIn };
 const elsewhere = `Try again, with the device that has your passkey. It signs only where it was registered, and this is ${location.origin}.`;
 const hints = { register: "Try again.", sign: elsewhere, "sign-in": elsewhere };
 
+function explain(error, way) {
+  if (error.name === "NotAllowedError") return `The device has not signed, and nothing was done. ${hints[way]}`;
+  if (error.name === "InvalidStateError" && way === "register") return "This device already has your passkey for this ledger, so nothing was done. Sign in with it, or open this link on another device.";
+  return `Nothing was done: ${error.message}`;
+}
+
 async function send(event) {
   event.preventDefault();
   const form = event.target, says = form.querySelector("[role=alert]"), button = form.querySelector("button");
@@ -56,7 +64,7 @@ async function send(event) {
     }
     form.submit();
   } catch (error) {
-    says.textContent = error.name === "NotAllowedError" ? `The device has not signed, and nothing was done. ${hints[form.dataset.passkey]}` : `Nothing was done: ${error.message}`;
+    says.textContent = explain(error, form.dataset.passkey);
     says.hidden = false;
     button.disabled = false;
   }
