@@ -32,7 +32,8 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	if err != nil {
 		return nil, unreadable(err)
 	}
-	reader, _ := q.projection.State().User(c.Actor())
+	state := q.projection.State()
+	reader, _ := state.User(c.Actor())
 	out := &wire.History{Position: v.Position}
 	size := 0
 	for _, at := range positions {
@@ -47,8 +48,10 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 		if err != nil {
 			return nil, unreadable(err)
 		}
-		redacted := false
-		if !reader.ReadsLog() {
+		var redacted bool
+		if reader.ReadsLog() {
+			ev, redacted = withPermittedFields(state, c, ev)
+		} else {
 			ev, redacted = withoutPayload(ev)
 		}
 		if size += n; size > pageBytes && len(out.Items) > 0 {
@@ -58,6 +61,23 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 		out.Items = append(out.Items, wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev), Redacted: redacted})
 	}
 	return out, nil
+}
+
+// withPermittedFields replaces a plain payload by its exposed fields if the policy shows the caller
+// only those. It reports whether it did.
+func withPermittedFields(s *aggregate.State, c aggregate.Caller, ev *events.Event) (shown *events.Event, less bool) {
+	d, ok := ev.Data.(events.Prepared)
+	if !ok || d.Payload == nil {
+		return ev, false
+	}
+	fields, limited := s.ExposedOnly(c, &aggregate.Effect{ID: ev.EffectID, Tenant: ev.Tenant, Principal: d.Context.Principal, Prepared: &d})
+	if !limited {
+		return ev, false
+	}
+	one := *ev
+	d.Payload, d.Exposed = nil, fields
+	one.Data = d
+	return &one, true
 }
 
 // withoutPayload is an event as who does not read the log sees it, and whether that is less

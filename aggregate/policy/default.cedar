@@ -28,13 +28,21 @@ permit (
     resource is Operation
 );
 
-@id("auditors-and-approvers-observe")
+@id("auditors-observe")
 permit (
-    principal,
+    principal in Role::"auditor",
     action == Action::"observe",
     resource is Operation
-)
-when { principal in Role::"auditor" || principal in Role::"approver" };
+);
+
+// Without @shows, observe includes the whole payload.
+@id("approvers-observe")
+@shows("exposes")
+permit (
+    principal in Role::"approver",
+    action == Action::"observe",
+    resource is Operation
+);
 
 // To require approval, let producers ask for it, and forbid commit where it is
 // needed: always for one operation,

@@ -82,7 +82,7 @@ func TestDefaultComments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(p.named) != 6 {
+	if len(p.named) != 7 {
 		t.Errorf("%d policies", len(p.named))
 	}
 	if got := p.Decide(asked()); got.Allow || !slices.Equal(got.Determining, []string{"charges-need-approval"}) {

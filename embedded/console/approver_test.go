@@ -1,0 +1,76 @@
+package console_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Under the default policy an approver sees only exposed fields. A policy that permits observe
+// without @shows, as that of earlier versions does, shows the whole payload.
+func TestApproverSeesExposedFields(t *testing.T) {
+	t.Parallel()
+	const hidden = "not-exposed"
+	w := newWorld(t)
+	id := w.note(hidden).EffectID
+	check := func(who string, want bool) {
+		t.Helper()
+		history, err := client.Call[wire.HistoryRequest, wire.History](t.Context(), w.as(who), wire.EffectHistory, wire.HistoryRequest{EffectID: id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		status, page := w.signedIn(who).get("/effects/" + string(id))
+		inHistory, onPage := strings.Contains(string(events.CanonicalOf(history)), hidden), strings.Contains(page, hidden)
+		if status != http.StatusOK || inHistory != want || onPage != want || history.Items[0].Redacted == want {
+			t.Errorf("%s: status %d, in the history: %v, on the page: %v; want %v", who, status, inHistory, onPage, want)
+		}
+		if !want && !strings.Contains(page, "You see the fields that the operation exposes") {
+			t.Errorf("%s sees:\n%s", who, page)
+		}
+	}
+	check("approver", true)
+	w.write("policy.cedar", policy.Default)
+	if err := w.node.Reload(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	w.pay("shop", "r", "1", "alice", 1) // reads now include the new policy
+	check("approver", false)
+	check("operator", true)
+	check("auditor", true)
+}
+
+// One device keeps a passkey for each of two ledgers on the same host name, and refuses to replace one.
+func TestPasskeysOfTwoLedgers(t *testing.T) {
+	tiertest.System(t)
+	first, second := newWorld(t), newWorld(t)
+	c := chromium(first)
+	c.device()
+	register := func(w *world) {
+		c.world = w
+		c.opens(w.invite("approver"))
+		c.follows(`form[data-passkey] button:enabled`)
+		c.until("Nothing waits for you")
+	}
+	register(first)
+	register(second)
+
+	c.opens(second.invite("approver"))
+	c.does(chromedp.Click(`form[data-passkey] button:enabled`))
+	c.until("This device already has your passkey")
+
+	c.world = first
+	c.signIn("approver")
+	first.pay("shop", "r", "1", "alice", 6000)
+	c.opens("/approvals")
+	c.follows(`//a[.="Approve…"]`)
+	c.follows(`form[data-passkey] button:enabled`)
+	c.until("by a signed approval")
+}
