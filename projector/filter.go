@@ -33,7 +33,7 @@ func filterOf(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
 		if bound.text == "" {
 			continue
 		}
-		at, err := events.ParseInstant(bound.text)
+		at, err := events.ParseTime(bound.text)
 		if err != nil {
 			return f, wire.FieldError(wire.InvalidRequest, bound.field, err.Error())
 		}

@@ -37,7 +37,7 @@ func Behind(seq uint64) Point { return Point{kind: position, seq: seq, index: wh
 // AsOf is the point behind everything that was logged up to a time.
 func AsOf(at events.Instant) Point { return Point{kind: instant, at: at} }
 
-// ParsePoint reads "SEQ" (behind the whole entry), "SEQ.INDEX" or an RFC 3339
+// ParsePoint reads "SEQ" (behind the whole entry), "SEQ.INDEX", a date or an RFC 3339
 // time. The empty text is the end.
 func ParsePoint(text string) (Point, error) {
 	if text == "" {
@@ -49,9 +49,9 @@ func ParsePoint(text string) (Point, error) {
 		}
 		return At(p), nil
 	}
-	at, err := events.ParseInstant(text)
+	at, err := events.ParseTime(text)
 	if err != nil {
-		return Point{}, errors.New("want a position such as 1042 or 1042.3, or an RFC 3339 time")
+		return Point{}, errors.New("want a position such as 1042 or 1042.3, a date, or an RFC 3339 time")
 	}
 	return AsOf(at), nil
 }

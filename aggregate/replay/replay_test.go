@@ -101,7 +101,7 @@ func TestPoints(t *testing.T) {
 			t.Errorf("%q: at %s, want entry %d", text, m.Position(), want)
 		}
 	}
-	for _, text := range []string{"x", "-1", "1.", "3.x", "2026-01-01", "1e3"} {
+	for _, text := range []string{"x", "-1", "1.", "3.x", "2026-02-30", "1e3"} {
 		if _, err := replay.ParsePoint(text); err == nil {
 			t.Errorf("%q is a point", text)
 		}

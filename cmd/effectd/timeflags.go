@@ -40,8 +40,12 @@ func moment(flag, text string, now time.Time, sign time.Duration) (string, error
 		return events.InstantOf(now.Add(sign * d)).String(), nil
 	}
 	text = asShown(text)
-	if _, err := events.ParseInstant(text); err != nil {
+	at, err := events.ParseTime(text)
+	if err != nil {
 		return "", clierr.Usage("--"+flag+": "+notTime(text, err), "for example --"+flag+" 1h, or --"+flag+" "+now.UTC().Format(time.RFC3339))
+	}
+	if day.MatchString(text) {
+		return at.String(), nil // nodes of earlier versions accept no dates
 	}
 	return text, nil
 }
@@ -79,7 +83,7 @@ var (
 func notTime(text string, err error) string {
 	switch {
 	case day.MatchString(text):
-		return text + " lacks the time of day: " + text + "T00:00:00Z"
+		return text + " is not a valid date: want YEAR-MONTH-DAY, after 1970-01-01 and before 2201"
 	case noZone.MatchString(text):
 		if len(text) == len("2006-01-02T15:04") {
 			text += ":00"

@@ -27,7 +27,7 @@ func TestCommandsAsTyped(t *testing.T) {
 		"submit -t t -o o --timeout 1,5s 0":   "1,5s has a comma",
 		"submit -t t -o o --expires 2d 0":     "2d: the longest unit is the hour: 48h",
 		"submit -t t -o o --expires 5min 0":   "5min is no length of time: its units are s, m and h",
-		"task open t --expires 2030-01-31":    "2030-01-31 lacks the time of day: 2030-01-31T00:00:00Z",
+		"task open t --expires 2030-31-01":    "2030-31-01 is not a valid date: want YEAR-MONTH-DAY",
 		"list --since 2026-12-22T10:00":       "the time lacks its zone: 2026-12-22T10:00:00Z is UTC",
 		"list —json":                          "— (U+2014) stands in the place of --",
 		"watch --from 7d":                     "7d: the longest unit is the hour: 168h",

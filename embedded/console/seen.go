@@ -54,7 +54,7 @@ func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error)
 		if field == "" {
 			continue
 		}
-		if *at, err = events.ParseInstant(field); err != nil {
+		if *at, err = events.ParseTime(field); err != nil {
 			return nil, wire.NewError(wire.InvalidRequest, err.Error())
 		}
 	}

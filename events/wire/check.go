@@ -90,12 +90,12 @@ func CheckMS(field string, ms int64) *Error {
 	return nil
 }
 
-// CheckTime wants an RFC 3339 time.
+// CheckTime wants an RFC 3339 time or a date.
 func CheckTime(field, text string) *Error {
 	if text == "" {
 		return FieldError(InvalidRequest, field, "it is required")
 	}
-	if _, err := events.ParseInstant(text); err != nil {
+	if _, err := events.ParseTime(text); err != nil {
 		return FieldError(InvalidRequest, field, err.Error())
 	}
 	return nil

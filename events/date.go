@@ -1,0 +1,21 @@
+package events
+
+import (
+	"errors"
+	"regexp"
+)
+
+var dateOnly = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
+
+// ParseTime parses a time in a request, a flag or a configuration file. It accepts the same times as
+// [ParseInstant], and a date such as 2026-12-01, which means the start of that day in UTC.
+func ParseTime(s string) (Instant, error) {
+	if !dateOnly.MatchString(s) {
+		return ParseInstant(s)
+	}
+	at, err := ParseInstant(s + "T00:00:00Z")
+	if err != nil {
+		return 0, errors.New("want a valid date as YEAR-MONTH-DAY, after 1970-01-01 and before 2201")
+	}
+	return at, nil
+}
