@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/effectd/effectd/events"
 )
@@ -50,7 +52,28 @@ func secretIn(saved []byte) (string, error) {
 	if len(lines) == 0 {
 		return "", ErrNoSecret
 	}
-	return strings.TrimSuffix(strings.Join(lines, "\n"), "\r"), nil
+	secret := strings.TrimSuffix(strings.Join(lines, "\n"), "\r")
+	if secret = trimPasted(secret); secret == "" {
+		return "", ErrNoSecret
+	}
+	return secret, nil
+}
+
+// trimPasted removes the invisible characters that copying from a web page or a chat adds around a
+// secret, such as U+00A0 and U+200B. Plain spaces alone stay, because a password may contain them.
+func trimPasted(secret string) string {
+	if !utf8.ValidString(secret) {
+		return secret
+	}
+	isInvisible := func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
+	isASCII := func(s string) bool { return utf8.RuneCountInString(s) == len(s) }
+	if rest := strings.TrimRightFunc(secret, isInvisible); !isASCII(secret[len(rest):]) {
+		secret = rest
+	}
+	if rest := strings.TrimLeftFunc(secret, isInvisible); !isASCII(secret[:len(secret)-len(rest)]) {
+		secret = rest
+	}
+	return secret
 }
 
 // CredentialsEnv names the directory in which the service manager hands secrets to a process.

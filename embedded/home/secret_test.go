@@ -16,6 +16,7 @@ func TestReadSecret(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	for saved, want := range map[string]error{
 		"s3cret": nil, "s3cret\n": nil, "s3cret\r\n": nil, "\ufeffs3cret\n": nil, "s3cret\n\n": nil, "s3cret\r\n  \r\n": nil, "\ns3cret": nil,
+		"s3cret\u00a0\n": nil, "s3cret\u200b": nil, "\u200es3cret\u00a0 \r\n": nil, "\u200b\n": ErrNoSecret,
 		"": ErrNoSecret, "\n": ErrNoSecret, "\ufeff\r\n": ErrNoSecret, "\xff\xfes\x003\x00": events.ErrUTF16,
 	} {
 		if err := os.WriteFile(file, []byte(saved), 0o600); err != nil {
