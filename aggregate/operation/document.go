@@ -228,6 +228,7 @@ func (c *compiler) mapping(out *node, values []*ast.MappingValueNode, depth int)
 			c.faultAt(line, column, out.key, "a key is not text; put it in quotes (anchors, merges and complex keys are not used)")
 			continue
 		}
+		c.checkAmbiguity(out.key, name)
 		if out.get(name.Value) != nil {
 			c.faultAt(line, column, join(out.key, name.Value), "duplicate key")
 			continue
@@ -247,7 +248,20 @@ func join(key, name string) string {
 	return key + "." + name
 }
 
+// checkAmbiguity refuses an ambiguous scalar in a new contract. A registered contract keeps the
+// meaning that it had. A file mode is always octal.
+func (c *compiler) checkAmbiguity(key string, n ast.Node) {
+	if !c.proposed || key == "adapter.mode" || n.GetToken() == nil {
+		return
+	}
+	if why := Ambiguity(n.GetToken()); why != "" {
+		line, column := place(n)
+		c.faultAt(line, column, key, "%s", why)
+	}
+}
+
 func (c *compiler) scalar(out *node, n ast.Node) {
+	c.checkAmbiguity(out.key, n)
 	switch n := n.(type) {
 	case *ast.NullNode:
 		out.shape = null

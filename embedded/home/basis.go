@@ -30,6 +30,9 @@ type Basis struct {
 	Rotated map[string]string `json:"rotated,omitempty"`
 	// LostPasskeys are those that the log still has to lose.
 	LostPasskeys []LostPasskey `json:"lost_passkeys,omitempty"`
+	// Inherited has the digests of the files with ambiguous values that an earlier version left. It
+	// is nil until [Home.Inherit] has checked such a directory.
+	Inherited *[]events.Digest `json:"inherited,omitzero"`
 }
 
 // Revision is one of the log, and the file that it was loaded from. The zero value says

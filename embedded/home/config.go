@@ -104,7 +104,7 @@ func (h *Home) LoadConfig() (Config, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return Config{}, fmt.Errorf("configuration: %w", err)
 	}
-	c, err := ParseConfig(h.ConfigFile(), text)
+	c, err := parseConfig(h.ConfigFile(), text, h.parseFile)
 	for _, file := range []*string{&c.TLS.Cert, &c.TLS.Key, &c.TLS.CA, &c.Backup} {
 		if *file != "" && !filepath.IsAbs(*file) {
 			*file = filepath.Join(h.ConfigDir(), *file)
@@ -116,11 +116,15 @@ func (h *Home) LoadConfig() (Config, error) {
 // ParseConfig reads a configuration. An unknown key, or a value of the wrong
 // kind, is an error that names file, line and key. file is only a name.
 func ParseConfig(file string, text []byte) (Config, error) {
+	return parseConfig(file, text, ParseYAML)
+}
+
+func parseConfig(file string, text []byte, parse func(file string, text []byte, into any) error) (Config, error) {
 	var c Config
 	if err := wholeNumbers(file, text); err != nil {
 		return Config{}, err
 	}
-	if err := ParseYAML(file, text, &c); err != nil {
+	if err := parse(file, text, &c); err != nil {
 		return Config{}, err
 	}
 	if err := c.Validate(); err != nil {

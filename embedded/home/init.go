@@ -151,6 +151,7 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 		steps = append(steps, h.makePayloadKey, func() error { return writeOnce(h.PolicyFile(), o.Policy) })
 	}
 	return append(steps,
+		func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) },
 		func() error { return writeOnce(h.ConfigFile(), o.Settings) }, // the last file: see OpenBegun
 		func() error { return establish(h) },
 		h.settleFirst,

@@ -37,7 +37,7 @@ func (h *Home) Retired() ([]Retired, error) {
 		return nil, fmt.Errorf("retired operations: %w", err)
 	}
 	var file retiredFile
-	if err := ParseYAML(h.RetiredFile(), text, &file); err != nil {
+	if err := h.parseFile(h.RetiredFile(), text, &file); err != nil {
 		return nil, err
 	}
 	return file.Retired, nil

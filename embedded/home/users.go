@@ -76,7 +76,7 @@ func (h *Home) Users() ([]events.User, error) {
 		return nil, fmt.Errorf("users: %w", err)
 	}
 	var file usersFile
-	if err := ParseYAML(h.UsersFile(), text, &file); err != nil {
+	if err := h.parseFile(h.UsersFile(), text, &file); err != nil {
 		return nil, err
 	}
 	users := make([]events.User, len(file.Users))
@@ -87,12 +87,12 @@ func (h *Home) Users() ([]events.User, error) {
 			users[i].ID = r.ID
 		}
 		if r.ExpiresAt != "" {
-			if users[i].ExpiresAt, err = events.ParseInstant(r.ExpiresAt); err != nil {
+			if users[i].ExpiresAt, err = events.ParseTime(r.ExpiresAt); err != nil {
 				return nil, fmt.Errorf("%s: %s/%s: expires_at: %w", h.UsersFile(), r.Tenant, r.Principal, err)
 			}
 		}
 		if r.FormerUntil != "" {
-			if users[i].FormerUntil, err = events.ParseInstant(r.FormerUntil); err != nil {
+			if users[i].FormerUntil, err = events.ParseTime(r.FormerUntil); err != nil {
 				return nil, fmt.Errorf("%s: %s/%s: former_until: %w", h.UsersFile(), r.Tenant, r.Principal, err)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -17,8 +18,13 @@ import (
 )
 
 // ParseYAML reads one strict document. An error names file, line and column. In a file of a later
-// format what is not known is left out.
+// format what is not known is left out. It refuses a value that its writer may have meant otherwise,
+// such as 010 or an empty expires_at.
 func ParseYAML(file string, text []byte, into any) error {
+	return parseYAML(file, text, into, true)
+}
+
+func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 	text, err := plainText(file, text)
 	if err != nil {
 		return err
@@ -32,6 +38,10 @@ func ParseYAML(file string, text []byte, into any) error {
 	strict := []yaml.DecodeOption{yaml.Strict()}
 	if formatOf(text) > FileFormat {
 		strict = nil
+	} else if refuseAmbiguous {
+		if err := checkValues(text, reflect.TypeOf(into)); err != nil {
+			return locate(file, text, err)
+		}
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(text), strict...)
 	err = dec.Decode(into)
@@ -43,6 +53,11 @@ func ParseYAML(file string, text []byte, into any) error {
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
+	return locate(file, text, err)
+}
+
+// locate adds the file, and if possible the line and column, to an error of the YAML library.
+func locate(file string, text []byte, err error) error {
 	var at yaml.Error
 	if errors.As(err, &at) && at.GetToken() != nil && at.GetToken().Position != nil {
 		p := at.GetToken().Position

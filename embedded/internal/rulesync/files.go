@@ -30,6 +30,13 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 		}
 	}
 	add(s.cfg.Home.NewerFiles())
+	tolerated, err := s.cfg.Home.Inherit()
+	if err != nil {
+		s.cfg.Logger.Warn("cannot record which files an earlier version left", "error", err)
+	}
+	for _, warning := range tolerated {
+		s.cfg.Logger.Warn("check this value; the file keeps its meaning until it is edited", "warning", warning)
+	}
 	p.users, err = s.cfg.Home.Users()
 	if err == nil {
 		err = s.checkOperatorRemains(p.users)

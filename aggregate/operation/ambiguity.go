@@ -1,0 +1,43 @@
+package operation
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/goccy/go-yaml/token"
+)
+
+var (
+	leadingZero = regexp.MustCompile(`^[+-]?0[0-9_]`)
+	// grouped matches 20.000 and 1.500, but not 1.125, which has no other spelling as a fraction.
+	grouped = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}\.[0-9]{2}0$`)
+)
+
+// Ambiguity explains why YAML may read a scalar differently from the person who wrote it, or returns
+// "". The readers of all configuration files use it.
+func Ambiguity(t *token.Token) string {
+	switch t.Type {
+	case token.IntegerType, token.OctetIntegerType, token.FloatType:
+		if leadingZero.MatchString(t.Value) {
+			return t.Value + " may be read as another number: write it without leading zeros or separators, or in quotes if it is text"
+		}
+		if grouped.MatchString(t.Value) {
+			return t.Value + " may be read as another number: write " + strings.ReplaceAll(t.Value, ".", "") + " or " +
+				strings.TrimSuffix(strings.TrimRight(t.Value, "0"), ".")
+		}
+	case token.StringType:
+		if innerTabs(t.Origin) > strings.Count(t.Value, "\t") {
+			return "YAML drops a tab inside of text without quotes: use a space, or put the text in single quotes"
+		}
+	default:
+	}
+	return ""
+}
+
+// innerTabs counts the tabs that are neither at the start nor at the end of a line.
+func innerTabs(source string) (n int) {
+	for line := range strings.Lines(source) {
+		n += strings.Count(strings.TrimSpace(line), "\t")
+	}
+	return n
+}

@@ -1,0 +1,53 @@
+package home
+
+import (
+	"os"
+	"reflect"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
+
+// Earlier versions accepted ambiguous values in the YAML files of a data directory. Such a file must
+// not prevent a start after an upgrade, so it keeps its meaning until it is edited.
+
+// isInherited reports whether text is a file as an earlier version left it.
+func (h *Home) isInherited(text []byte) bool {
+	b, err := h.Basis()
+	return err == nil && (b.Inherited == nil || slices.Contains(*b.Inherited, events.DigestBytes(text)))
+}
+
+// parseFile is [ParseYAML] for a file of this directory, which may be inherited.
+func (h *Home) parseFile(file string, text []byte, into any) error {
+	err := ParseYAML(file, text, into)
+	if err == nil || !h.isInherited(text) {
+		return err
+	}
+	reflect.ValueOf(into).Elem().SetZero()
+	if parseYAML(file, text, into, false) != nil {
+		return err
+	}
+	return nil
+}
+
+// Inherit returns the errors that are tolerated in the files that an earlier version left. The first
+// call records those files, and from then on any other content is checked in full.
+func (h *Home) Inherit() (tolerated []error, err error) {
+	digests := []events.Digest{}
+	for _, f := range []struct {
+		name string
+		into any
+	}{{h.ConfigFile(), new(Config)}, {h.UsersFile(), new(usersFile)}, {h.RetiredFile(), new(retiredFile)}} {
+		text, err := os.ReadFile(f.name)
+		if err != nil {
+			continue // its reader reports this
+		}
+		if err := ParseYAML(f.name, text, f.into); err != nil && h.parseFile(f.name, text, f.into) == nil {
+			tolerated, digests = append(tolerated, err), append(digests, events.DigestBytes(text))
+		}
+	}
+	if b, err := h.Basis(); err != nil || b.Inherited != nil {
+		return tolerated, err
+	}
+	return tolerated, h.Rebase(func(b *Basis) { b.Inherited = &digests })
+}

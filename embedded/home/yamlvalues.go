@@ -1,0 +1,136 @@
+package home
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/parser"
+
+	"github.com/effectd/effectd/aggregate/operation"
+)
+
+var (
+	anyType         = reflect.TypeFor[any]()
+	unmarshalerType = reflect.TypeFor[yaml.NodeUnmarshaler]()
+)
+
+// checkValues returns a [yaml.Error] for the first value that is ambiguous, or that the YAML library
+// would convert or refuse when it decodes text into a t. The decoder reports syntax errors and
+// unknown keys.
+func checkValues(text []byte, t reflect.Type) error {
+	file, _ := parser.ParseBytes(text, 0)
+	if file == nil {
+		return nil
+	}
+	for _, doc := range file.Docs {
+		if err := checkValue(doc.Body, t, ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkValue checks the value of key.
+func checkValue(n ast.Node, t reflect.Type, key string) error {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	switch n := n.(type) {
+	case *ast.AnchorNode:
+		return checkValue(n.Value, t, key)
+	case *ast.TagNode:
+		return checkValue(n.Value, anyType, key)
+	case *ast.MappingNode, *ast.SequenceNode, ast.ScalarNode:
+		if _, isAlias := n.(*ast.AliasNode); isAlias {
+			return nil // checked at its anchor
+		}
+	default:
+		return nil
+	}
+	why := operation.Ambiguity(n.GetToken())
+	if why == "" {
+		why = mismatch(n, t)
+	}
+	if why != "" {
+		return valueError(n, strings.TrimPrefix(key+": "+why, ": "))
+	}
+	switch n := n.(type) {
+	case *ast.MappingNode:
+		return checkMapping(n, t)
+	case *ast.SequenceNode:
+		item := anyType
+		if t.Kind() == reflect.Slice {
+			item = t.Elem()
+		}
+		for _, v := range n.Values {
+			if err := checkValue(v, item, key); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func checkMapping(n *ast.MappingNode, t reflect.Type) error {
+	for _, pair := range n.Values {
+		key := pair.Key.GetToken().Value
+		if why := operation.Ambiguity(pair.Key.GetToken()); why != "" {
+			return valueError(pair.Key, why)
+		}
+		field, omitsEmpty := fieldOf(t, key)
+		if pair.Key.IsMergeKey() && pair.Value.Type() != ast.SequenceType {
+			field = t
+		}
+		// effectd leaves out a key with omitempty when it has no value. An empty one comes from a
+		// person or a script that meant to set it, so it must not mean "never".
+		text, isText := pair.Value.(*ast.StringNode)
+		if omitsEmpty && (pair.Value.Type() == ast.NullType || isText && text.Value == "") {
+			return valueError(pair.Key, key+" is empty: give it a value, or remove it")
+		}
+		if err := checkValue(pair.Value, field, key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fieldOf returns the type of a struct's field by its YAML key, or anyType if there is none.
+func fieldOf(t reflect.Type, key string) (field reflect.Type, omitsEmpty bool) {
+	if t.Kind() != reflect.Struct {
+		return anyType, false
+	}
+	for f := range t.Fields() {
+		if name, options, _ := strings.Cut(f.Tag.Get("yaml"), ","); name == key {
+			return f.Type, strings.Contains(options, "omitempty")
+		}
+	}
+	return anyType, false
+}
+
+// mismatch explains why n is not a value of type t, or returns "".
+func mismatch(n ast.Node, t reflect.Type) string {
+	if n.Type() == ast.NullType || reflect.PointerTo(t).Implements(unmarshalerType) {
+		return ""
+	}
+	written := n.GetToken().Value
+	_, isScalar := n.(ast.ScalarNode)
+	isText := n.Type() == ast.StringType || n.Type() == ast.LiteralType
+	switch kind := t.Kind(); {
+	case (kind == reflect.Struct || kind == reflect.Map) && n.Type() != ast.MappingType:
+		return "want a mapping of keys to values"
+	case kind == reflect.Slice && n.Type() != ast.SequenceType:
+		return "want a list"
+	case kind == reflect.Bool && n.Type() != ast.BoolType:
+		return "want true or false"
+	case (kind == reflect.Int || kind == reflect.Int64) && !(isScalar && whole.MatchString(written)):
+		return "want a whole number in digits alone, such as 20000"
+	case kind == reflect.String && !isScalar:
+		return "want text"
+	case kind == reflect.String && !isText && scalar(n) != written:
+		return fmt.Sprintf("YAML reads %s as %s: put it in quotes", written, scalar(n))
+	}
+	return ""
+}

@@ -1,0 +1,92 @@
+package home
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+)
+
+func TestAmbiguousValues(t *testing.T) {
+	type example struct {
+		Task    string         `yaml:"task"`
+		Payload map[string]any `yaml:"payload"`
+	}
+	for _, c := range []struct {
+		into       any
+		text, want string
+	}{
+		{new(Config), "limits:\n  effect_records: \"20.000\"\n", "x:2:19: effect_records: want a whole number"},
+		{new(Config), "limits: {effect_records: '020000'}\n", "want a whole number"},
+		{new(Config), "limits:\n  effect_records: y\n", "x:2:19: effect_records: want a whole number"},
+		{new(Config), "limits: 3\n", "x:1:9: limits: want a mapping"},
+		{new(Config), "node: a\nbackup:\n", ""},
+		{new(Config), "backup: /a\tb\n", "drops a tab"},
+		{new(Config), "place: 1.10\n", "YAML reads 1.10 as 1.1"},
+		{new(Config), "node: [a]\n", "node: want text"},
+		{new(Config), "limits:\n  # nothing\nplace: 12\nreplicas: '3'\nbackup: ''\n", ""},
+		{new(usersFile), "users:\n- role: producer\n  expires_at:\n", "x:3:3: expires_at is empty"},
+		{new(usersFile), "users:\n- role: producer\n  expires_at: ''\n", "x:3:3: expires_at is empty"},
+		{new(usersFile), "users:\n- log: ~\n", "log is empty"},
+		{new(usersFile), "users:\n- log: no\n", "log: want true or false"},
+		{new(usersFile), "users:\n- operations: a\n", "operations: want a list"},
+		{new(usersFile), "users:\n- principal: 007\n", "007 may be read as another number"},
+		{new(retiredFile), "retired:\n- version: 010\n", "x:2:12: version: 010 may be read"},
+		{new([]example), "- payload: {amount: 020000}\n", "x:1:21: amount: 020000 may be read"},
+		{new([]example), "- payload: {amount: 20,000}\n", "000 may be read"},
+		{new([]example), "- payload: &p {items: [20.000]}\n", "write 20000 or 20"},
+		{new([]example), "- &a {task: &t x, payload: {zip: '01234', rate: 1.5, note: null}}\n- <<: *a\n- task: *t\n- *a\n", ""},
+	} {
+		if err := ParseYAML("x", []byte(c.text), c.into); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%q: got %v, want %q", c.text, err, c.want)
+		}
+	}
+}
+
+// A file that an earlier version accepted keeps its meaning until it is edited.
+func TestInheritedFiles(t *testing.T) {
+	h := initHome(t)
+	write := func(text string) {
+		t.Helper()
+		if err := os.WriteFile(h.ConfigFile(), []byte(text), fileMode); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const ambiguous = "limits: {effect_records: '2000.000'}\n"
+	write(ambiguous)
+	if _, err := h.LoadConfig(); err == nil {
+		t.Fatal("a new ledger accepts the file")
+	}
+	if err := h.Rebase(func(b *Basis) { b.Inherited = nil }); err != nil { // as an earlier version left it
+		t.Fatal(err)
+	}
+	for range 2 {
+		c, err := h.LoadConfig()
+		if err != nil || c.Limits.EffectRecords != 2000 {
+			t.Fatal(c.Limits, err)
+		}
+		if tolerated, err := h.Inherit(); err != nil || len(tolerated) != 1 {
+			t.Fatal(tolerated, err)
+		}
+	}
+	write(ambiguous + "node: a\n")
+	if _, err := h.LoadConfig(); err == nil {
+		t.Error("the edited file is accepted")
+	}
+}
+
+// The table of users quotes every name that YAML would read as something else.
+func TestNamesThatLookLikeNumbers(t *testing.T) {
+	h := initHome(t)
+	for _, name := range []events.Principal{"007", "08", "1_000", "1e3", "0x10", "0b1", "-01", "0_1", "null", "true", "12"} {
+		if _, _, err := h.AddUser(NewUser{Principal: name, Role: events.RoleProducer}); err != nil {
+			t.Fatal(err)
+		}
+		users, err := h.Users()
+		if err != nil || !slices.ContainsFunc(users, func(u events.User) bool { return u.Principal == name }) {
+			t.Fatalf("%s: %v", name, err)
+		}
+	}
+}
