@@ -64,7 +64,7 @@ func (c *compiler) input(n *node) (*schemaGraph, events.Raw) {
 	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(raw))
 	if err == nil {
 		var schema *schemaGraph
-		if schema, err = compileSchema(doc, c.format >= 2); err == nil {
+		if schema, err = compileSchema(doc, c.format >= 2, c.textFormats()...); err == nil {
 			return schema, raw
 		}
 	}
@@ -74,7 +74,7 @@ func (c *compiler) input(n *node) (*schemaGraph, events.Raw) {
 
 // compileSchema has formats and encodings of texts checked, as logs of the first format
 // do not.
-func compileSchema(doc any, texts bool) (*schemaGraph, error) {
+func compileSchema(doc any, texts bool, formats ...*jsonschema.Format) (*schemaGraph, error) {
 	const url = "urn:effectd:input"
 	jc := jsonschema.NewCompiler()
 	if texts {
@@ -82,6 +82,9 @@ func compileSchema(doc any, texts bool) (*schemaGraph, error) {
 		jc.AssertContent()
 		jc.RegisterFormat(&jsonschema.Format{Name: "email", Validate: address})
 		jc.RegisterFormat(effectFormat)
+		for _, f := range formats {
+			jc.RegisterFormat(f)
+		}
 	}
 	jc.DefaultDraft(jsonschema.Draft2020)
 	jc.UseLoader(closed{})

@@ -1,0 +1,65 @@
+package operation
+
+import (
+	"fmt"
+	"regexp"
+	"sync"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// Character classes of RFC 3986, 3987 and 6570.
+const (
+	uriCharacters = `A-Za-z0-9\-._~:/?#\[\]@!$&'()*+,;=`
+	iriCharacters = uriCharacters + `\x{A0}-\x{D7FF}\x{E000}-\x{FDCF}\x{FDF0}-\x{FFEF}\x{10000}-\x{10FFFD}`
+	percentEscape = `|%[0-9A-Fa-f]{2})*$`
+	clockTime     = `\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$`
+)
+
+// formatSyntax has the characters of the formats that the schema library checks too leniently. It
+// accepts a sign in each number, and almost any character in a URI.
+var formatSyntax = map[string]string{
+	"ipv4":          `^[0-9.]+$`,
+	"time":          `^` + clockTime,
+	"date-time":     `^\d{4}-\d\d-\d\d[Tt]` + clockTime,
+	"uri":           `^([` + uriCharacters + `]` + percentEscape,
+	"uri-reference": `^([` + uriCharacters + `]` + percentEscape,
+	"iri":           `^([` + iriCharacters + `]` + percentEscape,
+	"iri-reference": `^([` + iriCharacters + `]` + percentEscape,
+	"uri-template":  `^([{}` + iriCharacters + `]` + percentEscape,
+}
+
+// textFormats returns the formats that replace the library's. A contract that was registered before
+// log format 3 accepts the same payloads as it did then.
+func (c *compiler) textFormats() []*jsonschema.Format {
+	if c.format < 3 {
+		return nil
+	}
+	return strictFormats()
+}
+
+// strictFormats returns formats that check formatSyntax, and then call the library's format of the
+// same name.
+var strictFormats = sync.OnceValue(func() (formats []*jsonschema.Format) {
+	for name, pattern := range formatSyntax {
+		syntax, lenient := regexp.MustCompile(pattern), libraryFormat(name)
+		formats = append(formats, &jsonschema.Format{Name: name, Validate: func(v any) error {
+			if s, ok := v.(string); ok && !syntax.MatchString(s) {
+				return fmt.Errorf("not a valid %s", name)
+			}
+			return lenient.Validate(v)
+		}})
+	}
+	return formats
+})
+
+// libraryFormat returns a built-in format, which the library exports only as a part of a schema.
+func libraryFormat(name string) *jsonschema.Format {
+	const url = "urn:effectd:format"
+	jc := jsonschema.NewCompiler()
+	jc.AssertFormat()
+	if err := jc.AddResource(url, map[string]any{"format": name}); err != nil {
+		panic(err) // the schema is a constant
+	}
+	return jc.MustCompile(url).Format
+}
