@@ -34,6 +34,9 @@ func complaint(e *jsonschema.ValidationError) string {
 	case *kind.MaxLength, *kind.MaxItems, *kind.MaxProperties:
 		return "too long"
 	case *kind.Format:
+		if k.Want == effectRef {
+			return "want an effect id (26 characters)"
+		}
 		return "want " + k.Want
 	case *kind.Pattern:
 		return "does not match the pattern"

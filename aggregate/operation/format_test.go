@@ -50,7 +50,7 @@ func TestFormats(t *testing.T) {
 				if (err == nil) != (verdict == "taken") {
 					t.Errorf("%s of format %s is not %s: %v", value, format, verdict, err)
 				}
-				if err != nil && err.Error() != "payload/v: want "+format {
+				if want := strings.Replace(format, effectRef, "an effect id (26 characters)", 1); err != nil && err.Error() != "payload/v: want "+want {
 					t.Errorf("%s: says %s", format, err)
 				}
 			}

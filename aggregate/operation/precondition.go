@@ -45,7 +45,7 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 }
 
 // CheckPrecondition reports whether a new request may carry this precondition, or none. The error
-// wraps [ErrPrecondition], or is [ErrNoPrecondition].
+// wraps [ErrPrecondition] or [ErrNoPrecondition].
 func (c *Contract) CheckPrecondition(raw events.Raw) error {
 	return c.CheckPreconditionIn(events.NewestLogFormat, raw)
 }
@@ -64,35 +64,63 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	if state == "" || format < 3 {
 		return nil
 	}
-	for _, value := range c.passedOn(state, raw) {
-		tags := entityTags(value)
-		// If-None-Match: * is not a wildcard in this sense: it forbids changing anything that exists.
-		wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
-		switch {
-		case p.Required && (len(tags) == 0 || wildcard):
-			return ErrNoPrecondition
-		case len(tags) == 0:
-			return fmt.Errorf("%w: its value is blank", ErrPrecondition)
+	value, _ := decode(raw)
+	members, _ := value.(map[string]any)
+	for _, name := range c.neededMembers() {
+		if _, ok := members[name]; !ok {
+			return incompleteError("it has no member " + name + ", which the operation sends")
+		}
+	}
+	if err := p.checkValue("its value", state); err != nil || c.send == nil || p.Header != "" {
+		return err
+	}
+	// Without a header, the service compares the members that the request reads, which need not be
+	// the ones that from reads.
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
+			if err := p.checkValue("its member "+name, text); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// passedOn returns the strings of a precondition that the service may compare. Without a header,
-// these include the members that the request reads, which need not be the ones that from reads.
-func (c *Contract) passedOn(state string, raw events.Raw) []string {
-	out := []string{state}
-	if c.send == nil || c.Precondition.Header != "" {
-		return out
+// An incompleteError is an [ErrNoPrecondition] for a precondition that is present but insufficient.
+type incompleteError string
+
+func (e incompleteError) Error() string {
+	return string(e) + ": send the version or digest that you have seen of what the operation changes"
+}
+
+func (incompleteError) Unwrap() error { return ErrNoPrecondition }
+
+// checkValue checks a string that the service may compare. The error calls it what.
+func (p *Precondition) checkValue(what, value string) error {
+	tags := entityTags(value)
+	// If-None-Match: * is not a wildcard in this sense: it forbids changing anything that exists.
+	wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
+	switch {
+	case p.Required && (len(tags) == 0 || wildcard):
+		return incompleteError(what + " is blank or *, which does not count")
+	case len(tags) == 0:
+		return fmt.Errorf("%w: %s is blank", ErrPrecondition, what)
 	}
-	value, _ := decode(raw)
-	members, _ := value.(map[string]any)
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
-			out = append(out, text)
+	return nil
+}
+
+// neededMembers returns the members of the precondition without which the request can never be
+// built. A use does not count if it is conditional, tests with has() or selects with .?.
+func (c *Contract) neededMembers() (names []string) {
+	if c.send == nil {
+		return nil
+	}
+	for _, use := range c.send.uses() {
+		if use.path[0] == "precondition" && len(use.path) > 1 && !use.optional && !use.tested && !use.conditional {
+			names = append(names, use.path[1])
 		}
 	}
-	return out
+	return names
 }
 
 // entityTags returns the non-blank items of a comma-separated list. It strips what lenient servers

@@ -36,6 +36,18 @@ func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
 			t.Errorf("%s in the body: got %v", raw, err)
 		}
 	}
+	for _, raw := range []string{`{"rv":"1"}`, `{"rv":"1","uid":"*"}`} {
+		if err := inBody.CheckPrecondition(events.Raw(raw)); !errors.Is(err, ErrNoPrecondition) || !strings.Contains(err.Error(), "member uid") {
+			t.Errorf("%s in the body: got %v", raw, err)
+		}
+	}
+	for _, uid := range []string{`has(precondition.uid) ? precondition.uid : ""`, `precondition.?uid.orValue("")`, `"uid" in precondition ? precondition.uid : ""`,
+		`precondition.rv == "2" ? precondition.uid : precondition.rv`, `precondition.?rv.orValue(precondition.uid)`, `precondition.rv == "1" || precondition.uid == "u"`} {
+		guarded := mustPropose(t, post("body: '["+uid+"]'", "precondition: {from: precondition.rv, required: true}"))
+		if err := guarded.CheckPrecondition(events.Raw(`{"rv":"1"}`)); err != nil {
+			t.Errorf("%s: %v", uid, err)
+		}
+	}
 	if err := contract("header: If-None-Match, required: true").CheckPrecondition(of("*")); err != nil {
 		t.Errorf("If-None-Match: *: %v", err)
 	}

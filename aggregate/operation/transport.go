@@ -158,7 +158,11 @@ func (c *compiler) secret(n *node, l *language, check secretCheck) string {
 		return ""
 	}
 	if !slices.Contains(l.secrets, name) {
-		c.fault(n, "want the name of a secret that is listed in secrets")
+		next := "add the name to secrets, and put the value in a file or an environment variable of that name"
+		if strings.Contains(name, "${") {
+			next = "write only the name, without ${secret.…}"
+		}
+		c.fault(n, "want the name of a secret that is listed in secrets: %s", next)
 		return ""
 	}
 	if check != nil {

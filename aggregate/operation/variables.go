@@ -10,9 +10,10 @@ import (
 
 // A variableUse is one place where an expression reads a variable, such as payload.items.
 type variableUse struct {
-	path     []string // the variable, then the member names that are selected from it
-	optional bool     // the last member is selected with .? or [?]
-	tested   bool     // the last member is only the argument of has()
+	path        []string // the variable, then the member names that are selected from it
+	optional    bool     // the last member is selected with .? or [?]
+	tested      bool     // the last member is only the argument of has()
+	conditional bool     // it is evaluated only for some inputs
 }
 
 // variableUses lists the uses of variables in a parsed expression. Variables of comprehensions are
@@ -22,7 +23,7 @@ func variableUses(tree *ast.AST) (uses []variableUse) {
 		if isLoopVariable(e) {
 			continue
 		}
-		use := variableUse{path: []string{identifier(e)}}
+		use := variableUse{path: []string{identifier(e)}, conditional: isConditional(e)}
 		for parent, ok := e.Parent(); ok; parent, ok = e.Parent() {
 			operand, name, optional := selection(parent)
 			if operand == nil || operand.ID() != e.ID() {
@@ -43,6 +44,29 @@ func variableUses(tree *ast.AST) (uses []variableUse) {
 // referenceDepth is the length of the path references.MEMBER.result. The flags of a variableUse
 // describe at most that much of its path.
 const referenceDepth = 3
+
+// isConditional reports whether e is in a branch, a loop body, a fallback or an operand of && or ||.
+func isConditional(e ast.NavigableExpr) bool {
+	for parent, ok := e.Parent(); ok; parent, ok = e.Parent() {
+		if parent.Kind() == ast.ComprehensionKind && e.ID() != parent.AsComprehension().IterRange().ID() {
+			return true
+		}
+		switch call := parent.AsCall(); call.FunctionName() {
+		case operators.LogicalAnd, operators.LogicalOr:
+			return true
+		case operators.Conditional:
+			if e.ID() != call.Args()[0].ID() {
+				return true
+			}
+		case "or", "orValue":
+			if e.ID() != call.Target().ID() {
+				return true
+			}
+		}
+		e = parent
+	}
+	return false
+}
 
 func isLoopVariable(ident ast.NavigableExpr) bool {
 	name, e := ident.AsIdent(), ident
@@ -101,4 +125,26 @@ func (t *template) reads(path ...string) bool {
 func (r *request) reads(path ...string) bool {
 	return r.url.reads(path...) || r.body.reads(path...) ||
 		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.reads(path...) })
+}
+
+// uses returns the uses of variables in the URL, the headers and the body.
+func (r *request) uses() (all []variableUse) {
+	add := func(p *program) {
+		if p != nil {
+			all = append(all, p.uses...)
+		}
+	}
+	templates := []*template{r.url}
+	for _, h := range r.headers {
+		templates = append(templates, h.value)
+	}
+	for _, t := range templates {
+		if t != nil {
+			for _, p := range t.parts {
+				add(p.program)
+			}
+		}
+	}
+	add(r.body)
+	return all
 }
