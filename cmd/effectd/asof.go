@@ -105,6 +105,6 @@ func (e *env) damaged(d *eventlog.Distrust) error {
 	if d.Seq > 0 {
 		next = "what is shown ends before entry " + number(int64(d.Seq)) + "; " + next
 	}
-	e.explain(refusal, next)
+	e.explain(refusal, true, next)
 	return code
 }

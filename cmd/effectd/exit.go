@@ -109,7 +109,9 @@ func codeOf(refusal *wire.Error) exit {
 }
 
 // explain says what went wrong, for people: code, field, message, state, what next.
-func (e *env) explain(refusal *wire.Error, next string) {
+// A local error can have several lines. A message from the ledger has one, and a line break in it
+// is escaped.
+func (e *env) explain(refusal *wire.Error, isLocal bool, next string) {
 	text := "effectd: "
 	if refusal.Code != codeFailed {
 		text += string(refusal.Code) + ": "
@@ -118,7 +120,7 @@ func (e *env) explain(refusal *wire.Error, next string) {
 		text += refusal.Field + ": "
 	}
 	lines := []string{refusal.Message}
-	if refusal.Code == codeFailed { // several faults, or lines of a file; what comes by wire has one line
+	if isLocal || refusal.Code == codeFailed {
 		lines = strings.Split(refusal.Message, "\n")
 	}
 	for i := range lines {
@@ -212,7 +214,7 @@ func adviceFor(err error, refusal *wire.Error) string {
 		if strings.Contains(refusal.Message, "effectd init") { // who starts a node may have none yet
 			return "if the ledger is elsewhere, " + clierr.NameDirectory
 		}
-		return clierr.NameDirectory + "; to make a new ledger: effectd init"
+		return clierr.NameDirectory
 	}
 	if errors.Is(err, home.ErrLocked) {
 		return "stop that process first, or ask it: effectd ledger status"

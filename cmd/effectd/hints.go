@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"reflect"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -106,7 +108,17 @@ func (n names) missing(refusal *wire.Error) *wire.Error {
 func (e *env) refuse(err error, refusal *wire.Error) {
 	n := e.named(refusal.Effect)
 	said := n.missing(refusal)
-	e.explain(said, n.in(adviceFor(err, refusal)))
+	next := adviceFor(err, refusal)
+	// A directory that the user named is mistyped, and a new ledger there would hide that.
+	if next == clierr.NameDirectory && !e.namesDirectory() {
+		next += "; to make a new ledger: effectd init"
+	}
+	e.explain(said, !errors.As(err, new(*wire.Error)), n.in(next))
+}
+
+// namesDirectory reports whether a flag or the environment specifies the data directory.
+func (e *env) namesDirectory() bool {
+	return e.getenv("EFFECTD_DATA") != "" || slices.ContainsFunc(e.given, func(f *kong.Flag) bool { return f.Name == "data" })
 }
 
 // asks remembers for hints who is about to ask.

@@ -1,0 +1,25 @@
+package main
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Each of several local errors gets a line. A line break from the ledger does not.
+func TestJoinedErrors(t *testing.T) {
+	t.Parallel()
+	for want, err := range map[string]error{
+		"\n  second":       errors.Join(eventlog.ErrUntrusted, errors.New("second")),
+		`first\u{a}second`: wire.NewError(wire.LedgerUntrusted, "first\nsecond"),
+	} {
+		var printed strings.Builder
+		e := &env{process: testProcess{}, err: &printed}
+		if e.fail(err); !strings.Contains(printed.String(), want) {
+			t.Errorf("got %q, want %q in it", &printed, want)
+		}
+	}
+}
