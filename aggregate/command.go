@@ -137,6 +137,7 @@ type (
 		Credential    Credential // that a permit binds
 		Admit         bool
 		Traceparent   string // names the span of the request; empty: none
+		Tracestate    string // accompanies Traceparent
 		// Retry creates the next attempt of the step if its latest attempt is retryable.
 		Retry bool
 		// Decided reports that this request was decided before, so it creates no further attempt.

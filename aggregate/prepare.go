@@ -225,6 +225,9 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	if t.s.Format() >= 2 {
 		prepared.Traceparent = c.Traceparent
 	}
+	if t.s.Format() >= 3 {
+		prepared.Tracestate = c.Tracestate
+	}
 	return prepared, nil
 }
 

@@ -131,11 +131,19 @@ func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
 	return x
 }
 
-// withTraceParent adds the context's trace to the call, unless the contract sets that header.
+// withTraceParent adds the context's trace to the call, unless the contract sets traceparent. A
+// tracestate in the contract replaces the context's.
 func withTraceParent(ctx context.Context, call httpcall.Call) httpcall.Call {
-	declared := func(h [2]string) bool { return strings.EqualFold(h[0], tracecontext.Header) }
-	if parent := tracecontext.Of(ctx); parent != "" && !slices.ContainsFunc(call.Header, declared) {
-		return withHeader(call, tracecontext.Header, parent)
+	isDeclared := func(name string) bool {
+		return slices.ContainsFunc(call.Header, func(h [2]string) bool { return strings.EqualFold(h[0], name) })
+	}
+	parent := tracecontext.Of(ctx)
+	if parent == "" || isDeclared(tracecontext.Header) {
+		return call
+	}
+	call = withHeader(call, tracecontext.Header, parent)
+	if state := tracecontext.StateOf(ctx); state != "" && !isDeclared(tracecontext.StateHeader) {
+		call = withHeader(call, tracecontext.StateHeader, state)
 	}
 	return call
 }

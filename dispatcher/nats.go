@@ -30,9 +30,7 @@ func (n NATS) Render(s Send) (Shot, error) {
 func (n NATS) ask(ctx context.Context, r wire.ExecRequest, deadline time.Time) Exchange {
 	r.Deadline = events.InstantOf(deadline)
 	call := natscall.Call{Subject: wire.ExecSubject(r.Context.Tenant, r.Binding.Operation), EffectID: r.EffectID, Body: events.CanonicalOf(r)}
-	if parent := tracecontext.Of(ctx); parent != "" {
-		call.Header = nats.Header{tracecontext.Header: {parent}}
-	}
+	call.Header = tracecontext.Headers(ctx)
 	a := natscall.Do(ctx, call, natscall.Options{Connect: n.Connect, Deadline: deadline, Now: n.Now, Shutdown: ErrShutdown})
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(n.Now()), Status: a.Status, Detail: a.Detail}
 	switch a.Sent {

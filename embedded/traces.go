@@ -21,11 +21,11 @@ import (
 // so that whatever becomes of it, on any node and at any time, belongs to the same trace.
 func (q *requests) trace(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		parent := r.Header.Get(tracecontext.Header)
+		parent := tracecontext.Value(r.Header, tracecontext.Header)
 		if parent != "" && q.ledger.State().Format() < 2 && (r.Verb == wire.EffectSubmit || r.Verb == wire.EffectPrepare) {
 			q.note(r, parent)
 		}
-		ctx, span := q.tracer.Start(tracecontext.With(ctx, parent), string(r.Verb), trace.WithSpanKind(trace.SpanKindServer))
+		ctx, span := q.tracer.Start(tracecontext.Extract(ctx, r.Header), string(r.Verb), trace.WithSpanKind(trace.SpanKindServer))
 		defer span.End()
 		reply, refusal := next(ctx, r)
 		if span.IsRecording() {

@@ -104,6 +104,8 @@ type Prepared struct {
 	Require []Guarantee `json:"require,omitempty"`
 	// Traceparent names the span of the request, in the form of W3C Trace Context; log format 2.
 	Traceparent string `json:"traceparent,omitzero"`
+	// Tracestate is the W3C tracestate that came with Traceparent; log format 3.
+	Tracestate string `json:"tracestate,omitzero"`
 }
 
 // Previewed says what a preview is worth: it is no part of the binding, and proves

@@ -193,6 +193,11 @@ var grownData = map[string]Data{
 		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitAdmit, Traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 	},
+	"prepared.tracestate": Prepared{
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
+		Payload: samplePayload, OnPermit: OnPermitAdmit, Traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
+		Tracestate: "vendor=1",
+	},
 	"run-cancelled.outcome":      RunCancelled{Outcome: RunOutcomeCancelled, Principal: "producer", Reason: "operator asked"},
 	"reconcile-ended.unanswered": ReconcileEnded{AttemptID: sampleAttempt, Result: AttemptInconclusive, Evidence: &sampleEvidence, Unanswered: true},
 	"ledger-recovered.confirmed": LedgerRecovered{

@@ -160,7 +160,7 @@ func expiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.
 	case at == "":
 		return 0, nil
 	}
-	end, err := events.ParseInstant(at)
+	end, err := events.ParseTime(at)
 	if err != nil {
 		return 0, wire.FieldError(wire.InvalidRequest, "expires_at", err.Error())
 	}
@@ -201,7 +201,7 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 // ledger is full, it refuses every request that is not a repeat.
 func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
 	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry,
-		Traceparent: tracecontext.Of(ctx)}
+		Traceparent: tracecontext.Of(ctx), Tracestate: tracecontext.StateOf(ctx)}
 	if refusal := e.full(cmd); refusal != nil {
 		return cmd, refusal
 	}

@@ -25,7 +25,7 @@ const (
 // effect without a trace has no spans.
 func StartSpan(ctx context.Context, t trace.Tracer, name string, e *aggregate.Effect, began time.Time, options ...trace.SpanStartOption) (context.Context, trace.Span) {
 	caller := trace.SpanContextFromContext(ctx)
-	effect := tracecontext.With(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), e.Prepared.Traceparent)
+	effect := tracecontext.WithState(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), e.Prepared.Traceparent, e.Prepared.Tracestate)
 	asked := trace.SpanContextFromContext(effect)
 	if !asked.IsValid() {
 		return effect, trace.SpanFromContext(effect)

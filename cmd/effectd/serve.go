@@ -54,11 +54,7 @@ func (c *serveCmd) Run(e *env) error {
 		return err
 	}
 	o.Listen = c.Listen
-	sent, err := e.traces(log)
-	if err != nil {
-		return err
-	}
-	if sent != nil {
+	if sent := e.traces(log); sent != nil {
 		o.Traces = sent
 		defer endTraces(sent, log)
 	}

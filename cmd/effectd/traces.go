@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"strings"
 	"time"
@@ -17,32 +16,55 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// traces sends spans where the standard variables of OpenTelemetry say; nil if they name no
-// place. The exporter and its parts read the rest of the variables by themselves.
-func (e *env) traces(log *slog.Logger) (*trace.TracerProvider, error) {
-	exporter := e.getenv("OTEL_TRACES_EXPORTER")
-	endpoint := cmp.Or(e.getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), e.getenv("OTEL_EXPORTER_OTLP_ENDPOINT"))
-	switch {
-	case strings.EqualFold(e.getenv("OTEL_SDK_DISABLED"), "true"), exporter == "none", exporter == "" && endpoint == "":
-		return nil, nil
-	case exporter != "" && exporter != "otlp":
-		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER=%s: traces go out as otlp, or none", exporter)
+// traces returns a provider that exports spans as the OpenTelemetry variables specify, or nil if
+// they specify no receiver. As OpenTelemetry requires, an unsupported value is logged and ignored:
+// the variables are often set for all programs of a machine.
+func (e *env) traces(log *slog.Logger) *trace.TracerProvider {
+	if strings.EqualFold(e.getenv("OTEL_SDK_DISABLED"), "true") || !e.wantsOTLP(log) {
+		return nil
 	}
-	if p := cmp.Or(e.getenv("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), e.getenv("OTEL_EXPORTER_OTLP_PROTOCOL")); p != "" && p != "http/protobuf" {
-		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL=%s: traces go out as http/protobuf, which collectors take on port 4318", p)
+	for _, name := range []string{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"} {
+		protocol := strings.TrimSpace(e.getenv(name))
+		if protocol == "" {
+			continue
+		}
+		if !strings.EqualFold(protocol, "http/protobuf") {
+			log.Warn("ignoring an unsupported protocol; traces are sent as http/protobuf, which collectors accept on port 4318", "variable", name, "value", protocol)
+		}
+		break
 	}
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("traces are not sent", "error", err) }))
 	out, err := otlptracehttp.New(e.ctx)
 	if err != nil {
-		return nil, fmt.Errorf("traces: %w", err)
+		log.Warn("traces are not sent", "error", err)
+		return nil
 	}
-	// What the variables say of the program comes last, and stands.
+	// The variables come last, so they override the defaults. After an error, the resource has the
+	// valid attributes.
 	about, err := resource.New(e.ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "effectd"),
 		attribute.String("service.version", embedded.Version)), resource.WithFromEnv())
 	if err != nil {
-		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
+		log.Warn("ignoring invalid attributes", "variable", "OTEL_RESOURCE_ATTRIBUTES", "error", err)
 	}
-	return trace.NewTracerProvider(trace.WithBatcher(out), trace.WithResource(about)), nil
+	return trace.NewTracerProvider(trace.WithBatcher(out), trace.WithResource(about))
+}
+
+// wantsOTLP reports whether the list of exporters has otlp. If the list has no supported value, it
+// reports whether an endpoint is set.
+func (e *env) wantsOTLP(log *slog.Logger) bool {
+	var otlp, none bool
+	for name := range strings.SplitSeq(e.getenv("OTEL_TRACES_EXPORTER"), ",") {
+		switch strings.ToLower(strings.TrimSpace(name)) {
+		case "":
+		case "otlp":
+			otlp = true
+		case "none":
+			none = true
+		default:
+			log.Warn("ignoring an unsupported exporter; use otlp or none", "variable", "OTEL_TRACES_EXPORTER", "value", name)
+		}
+	}
+	return otlp || !none && cmp.Or(e.getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), e.getenv("OTEL_EXPORTER_OTLP_ENDPOINT")) != ""
 }
 
 // endTraces sends what is left, if its receiver takes it in time.

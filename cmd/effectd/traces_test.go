@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -123,6 +124,9 @@ func TestTraces(t *testing.T) {
 	asked := make(chan string, 8) // the traceparent of each request to the service
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked <- r.Header.Get("traceparent")
+		if state := r.Header.Get("tracestate"); state != "vendor=1" {
+			t.Errorf("%s %s has the tracestate %q", r.Method, r.URL.Path, state)
+		}
 		if r.Method == http.MethodPost {
 			w.WriteHeader(http.StatusBadGateway)
 		}
@@ -167,7 +171,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	}
 	submit := func(operation, payload string) wire.Effect {
 		t.Helper()
-		m := &nats.Msg{Subject: "effects.api.main.producer.effect.submit", Header: nats.Header{"traceparent": {parent}},
+		m := &nats.Msg{Subject: "effects.api.main.producer.effect.submit", Header: nats.Header{"Traceparent": {parent}, "Tracestate": {"vendor=1"}},
 			Data: fmt.Appendf(nil, `{"task_id":"shop","operation":%q,"run_id":"r","causal_id":%q,"payload":%s,"wait":"none"}`, operation, operation, payload)}
 		reply, err := as("producer").Conn().RequestMsg(m, longest)
 		if err != nil {
@@ -239,12 +243,31 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	do("verify").want(t, 0)
 }
 
-// What traces cannot be sent as is said at the start.
+// An unsupported value of a variable is logged and ignored.
 func TestTracesElsewhere(t *testing.T) {
 	t.Parallel()
-	dir, collects := ledgerDir(t), newReceiver(t)
-	for _, c := range []struct{ variable, value, want string }{{"OTEL_TRACES_EXPORTER", "zipkin", "otlp"}, {"OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "http/protobuf"}} {
-		env := map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": collects.URL, c.variable: c.value}
-		invocation{env: env}.run(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, c.want)
+	const endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT"
+	collects := newReceiver(t)
+	for _, c := range []struct {
+		env     map[string]string
+		exports bool
+		warning string
+	}{
+		{map[string]string{"OTEL_TRACES_EXPORTER": "zipkin"}, false, "unsupported exporter"},
+		{map[string]string{"OTEL_TRACES_EXPORTER": "OTLP", endpoint: collects.URL}, true, ""},
+		{map[string]string{"OTEL_TRACES_EXPORTER": "None", endpoint: collects.URL}, false, ""},
+		{map[string]string{"OTEL_TRACES_EXPORTER": "console, otlp", endpoint: collects.URL}, true, "unsupported exporter"},
+		{map[string]string{"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc", endpoint: collects.URL}, true, "http/protobuf"},
+	} {
+		var logged strings.Builder
+		log := slog.New(slog.NewTextHandler(&logged, nil))
+		e := &env{ctx: t.Context(), process: testProcess(c.env)}
+		provider := e.traces(log)
+		if provider != nil {
+			endTraces(provider, log)
+		}
+		if (provider != nil) != c.exports || (logged.Len() == 0) != (c.warning == "") || !strings.Contains(logged.String(), c.warning) {
+			t.Errorf("%v: exports: %v, log: %s", c.env, provider != nil, &logged)
+		}
 	}
 }

@@ -88,7 +88,7 @@ func executeOne(ctx context.Context, m *nats.Msg, do func(context.Context, wire.
 	if err := json.Unmarshal(m.Data, &r); err != nil || r.V != events.Format {
 		return
 	}
-	ctx, cancel := context.WithDeadline(tracecontext.With(ctx, m.Header.Get(tracecontext.Header)), r.Deadline.Time())
+	ctx, cancel := context.WithDeadline(tracecontext.Extract(ctx, m.Header), r.Deadline.Time())
 	defer cancel()
 	if ctx.Err() != nil {
 		return

@@ -22,7 +22,7 @@ func WithTrace(ctx context.Context, traceparent string) context.Context {
 func headersOf(ctx context.Context) nats.Header {
 	parent, given := ctx.Value(traced{}).(string)
 	if !given {
-		parent = tracecontext.Of(ctx)
+		return tracecontext.Headers(ctx)
 	}
 	if parent == "" {
 		return nil

@@ -105,7 +105,7 @@ func (l *line) decide(ctx context.Context, header nats.Header, body []byte, at e
 	for n := 0; ; n++ {
 		request, refusal := wire.Decode[wire.SubmitRequest](body)
 		if refusal == nil {
-			refusal = l.ledger.Accept(tracecontext.With(ctx, header.Get(tracecontext.Header)), l.caller, request, at)
+			refusal = l.ledger.Accept(tracecontext.Extract(ctx, header), l.caller, request, at)
 		}
 		if refusal == nil {
 			return request.Operation, nil

@@ -1,0 +1,66 @@
+package tracecontext
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.opentelemetry.io/otel/trace"
+)
+
+// StateHeader carries vendor-specific data about the trace that [Header] identifies.
+const StateHeader = "tracestate"
+
+// maxState bounds a tracestate, in bytes. W3C Trace Context asks for at least this much.
+const maxState = 512
+
+// Value returns a header of a NATS message in any letter case. It joins several values with commas.
+func Value(header map[string][]string, name string) string {
+	var values []string
+	for _, key := range slices.Sorted(maps.Keys(header)) {
+		if strings.EqualFold(key, name) {
+			values = append(values, header[key]...)
+		}
+	}
+	return strings.Join(slices.Compact(values), ",")
+}
+
+// Extract returns ctx with the trace context in the headers of a NATS message, if they have one.
+func Extract(ctx context.Context, header map[string][]string) context.Context {
+	if len(header) == 0 {
+		return ctx
+	}
+	return WithState(ctx, Value(header, Header), Value(header, StateHeader))
+}
+
+// WithState is like [With], and adds a tracestate. It ignores an invalid tracestate, and removes
+// members from the end of one that is too long.
+func WithState(ctx context.Context, parent, state string) context.Context {
+	if len(state) > maxState {
+		state = state[:max(0, strings.LastIndexByte(state[:maxState+1], ','))]
+	}
+	if state == "" || !Valid(parent) {
+		return With(ctx, parent)
+	}
+	parsed, _ := trace.ParseTraceState(state) // empty after an error
+	return trace.ContextWithRemoteSpanContext(ctx, trace.SpanContextFromContext(With(ctx, parent)).WithTraceState(parsed))
+}
+
+// StateOf returns the tracestate of the span in ctx, or "".
+func StateOf(ctx context.Context) string {
+	return trace.SpanContextFromContext(ctx).TraceState().String()
+}
+
+// Headers returns the headers that carry the trace context of ctx, or nil if it has none.
+func Headers(ctx context.Context) map[string][]string {
+	parent := Of(ctx)
+	if parent == "" {
+		return nil
+	}
+	header := map[string][]string{Header: {parent}}
+	if state := StateOf(ctx); state != "" {
+		header[StateHeader] = []string{state}
+	}
+	return header
+}
