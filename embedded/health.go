@@ -96,10 +96,10 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 
 // appendFailure returns err if it shows that the log cannot store entries, and nil otherwise.
 func appendFailure(ctx context.Context, err error) error {
-	if ctx.Err() != nil || errors.Is(err, eventlog.ErrConflict) || errors.Is(err, eventlog.ErrTooLarge) {
-		return nil
+	if ctx.Err() == nil && !errors.Is(err, eventlog.ErrConflict) && !errors.Is(err, eventlog.ErrTooLarge) {
+		return err
 	}
-	return err
+	return nil
 }
 
 // observeReply returns the function that records each reply in m.

@@ -44,7 +44,7 @@ func (c *recoverCmd) Run(e *env) error {
 		return clierr.Hint(err, "nothing was changed; "+clierr.NameDirectory+"; with --accept-loss a ledger goes on from its keys, its files and this copy: see \"After a total loss\" in docs/trouble.md")
 	}
 	if err != nil && !errors.As(err, &bad) {
-		return clierr.Hint(err, c.nextStep(err))
+		return clierr.Hint(err, "%s", c.nextStep(err))
 	}
 	if err != nil {
 		return err
