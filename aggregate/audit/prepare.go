@@ -21,6 +21,9 @@ func (a *Audit) prepared(ev *events.Event, d events.Prepared, s *sums) {
 	a.bindingDigests(ev, &d, s)
 	a.asked(ev, e)
 	a.retried(e)
+	if d.Tracestate != "" {
+		a.since3("a tracestate")
+	}
 	a.contracted(e)
 	a.lives.set(string(ev.EffectID), e)
 	r := a.runOf(e)
