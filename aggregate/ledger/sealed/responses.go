@@ -250,17 +250,15 @@ func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool,
 	}
 	subject := responseSubject(e.Tenant, e.ID)
 	stream, err := r.ensureStream(ctx)
-	if err == nil {
-		err = r.publish(ctx, subject, nil, jetstream.WithMsgTTL(tombstoneTTL))
-	}
 	if err != nil {
 		// A server that cannot have the stream has no responses, and must still shred payloads.
 		if _, lastErr := r.last(ctx, subject); errors.Is(lastErr, errNoResponse) {
 			return false, nil
 		}
-		if stream == nil {
-			return false, err
-		}
+		return false, err
+	}
+	if err := r.publish(ctx, subject, nil, jetstream.WithMsgTTL(tombstoneTTL)); err != nil {
+		return false, fmt.Errorf("shred response: %w", err)
 	}
 	for next := uint64(1); ; {
 		m, err := r.get(ctx, beside.Request{Seq: next, NextFor: subject})

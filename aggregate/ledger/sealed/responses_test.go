@@ -130,6 +130,24 @@ func TestShredResponses(t *testing.T) {
 	}
 }
 
+// S8: without a tombstone another node could still store a response, so the shred must fail.
+func TestShredNeedsItsTombstone(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, Config{})
+	stream, err := b.responses.ensureStream(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := stream.CachedInfo().Config
+	config.MaxMsgSize = 1
+	if _, err := b.js.UpdateStream(t.Context(), config); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := b.Shred(t.Context(), plainEffect("E"), events.SystemActor, ""); err == nil {
+		t.Error("the shred succeeded")
+	}
+}
+
 // S7: while the store is stuck, Keep returns at once, and the waiting responses are bounded.
 func TestKeepNeverBlocks(t *testing.T) {
 	t.Parallel()
