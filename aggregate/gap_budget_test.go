@@ -19,7 +19,7 @@ func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 	for name, c := range map[string]struct {
 		format           int
 		budget, exposure events.Amounts
-		earlier          string // what became of an earlier charge, if there is one
+		earlier          string // the outcome of an earlier charge, if there is one
 		want             wire.State
 	}{
 		"fits exactly":         {3, cents(100), nil, "", wire.StateUnknown},

@@ -118,7 +118,7 @@ func afterEnd(x *wire.Effect) string {
 	case isContradicted(x):
 		return "this step may have taken effect after all, so do not submit it again; see the evidence: effectd get --run-id RUN --causal-id ID"
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
-		return "it was never sent; if it is still wanted, ask anew, under another --causal-id, with a valid task, run and operation"
+		return "it was never sent; if it is still wanted, submit it under another --causal-id, with a valid task, run and operation"
 	case x.State == wire.StateSettled:
 		return "see its outcome: effectd get EFFECT"
 	}

@@ -114,7 +114,7 @@ func OpenProjection(data string) (*projector.Stored, error) {
 	}
 	s, err := projector.ReadStored(h.ProjectionDir())
 	if errors.Is(err, projector.ErrRebuild) {
-		err = clierr.Hint(err, "a node makes it anew when it starts; or effectd rebuild")
+		err = clierr.Hint(err, "a node rebuilds it when it starts; or effectd rebuild")
 	}
 	return s, err
 }
