@@ -37,7 +37,7 @@ func wantSurvived(t *testing.T, signed chaos.Signed) chaos.Report {
 // What the manual calls the totals of a report stands in each, also where it is nothing.
 func TestTotalsOfAReport(t *testing.T) {
 	t.Parallel()
-	manual, err := os.ReadFile("../../docs/operation-files.md")
+	manual, err := os.ReadFile("../../docs/reference/operation-files.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ var responseRow = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(
 // Each contract concludes from a response what docs/contracts.md says.
 func TestContractsReadAnswers(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/contracts.md")
+	page, err := os.ReadFile("../../docs/reference/contracts.md")
 	if err != nil {
 		t.Fatal(err)
 	}

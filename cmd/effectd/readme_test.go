@@ -44,10 +44,7 @@ func blocksOf(text string) (out []block) {
 func TestDocuments(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	files, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := docPages(t)
 	for _, file := range append([]string{"../../README.md"}, files...) {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -286,10 +283,7 @@ func TestExampleInReadme(t *testing.T) {
 // Every link between the documents leads somewhere.
 func TestLinks(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := docPages(t)
 	for _, file := range append(files, "../../README.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md") {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -316,13 +310,29 @@ func anchors(page string) (out []string) {
 	return out
 }
 
+// docPages returns the paths of all pages of the manual.
+func docPages(t *testing.T) (paths []string) {
+	t.Helper()
+	for _, pattern := range []string{"../../docs/*.md", "../../docs/*/*.md"} {
+		matches, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		paths = append(paths, matches...)
+	}
+	return paths
+}
+
+// docPage returns the text of the only page whose path ends in name, such as "commands.md".
 func docPage(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/" + name)
-	if err != nil {
-		t.Fatal(err)
+	paths := slices.DeleteFunc(docPages(t), func(path string) bool {
+		return !strings.HasSuffix(path, "/"+name)
+	})
+	if len(paths) != 1 {
+		t.Fatalf("pages named %s: %v, want exactly one", name, paths)
 	}
-	return string(text)
+	return readFile(t, paths[0])
 }
 
 // fencedAs are the blocks of one language.

@@ -20,7 +20,7 @@ func TestToACluster(t *testing.T) {
 	t.Parallel()
 	needNATSServer(t)
 	natsClient(t)
-	page, err := os.ReadFile("../../docs/runbook.md")
+	page, err := os.ReadFile("../../docs/operations/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}

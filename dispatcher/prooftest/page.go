@@ -28,7 +28,7 @@ var row = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| ([^|]+) \|$`)
 // test returns what it found to be proven.
 func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "adapters.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "adapters.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -192,15 +192,15 @@ var pictures = []struct {
 // The page about the console shows pictures of it. They are made anew with EFFECTD_PICTURES=../../docs, or all
 // that EFFECTD_PAGES names as USER:PATH in another directory.
 func TestPictures(t *testing.T) {
-	text, err := os.ReadFile("../../docs/console.md")
+	text, err := os.ReadFile("../../docs/guides/console.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range pictures {
-		if !strings.Contains(string(text), "]("+p.file+")") {
+		if !strings.Contains(string(text), "](../images/"+p.file+")") {
 			t.Errorf("docs/console.md does not show %s", p.file)
 		}
-		if at, err := os.Stat("../../docs/" + p.file); err != nil || at.Size() > 100<<10 {
+		if at, err := os.Stat("../../docs/images/" + p.file); err != nil || at.Size() > 100<<10 {
 			t.Errorf("no small picture %s: %v", p.file, err)
 		}
 	}
