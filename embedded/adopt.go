@@ -15,17 +15,19 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// Adopt has a stopped node trust the log that the owner of an external server restored
-// there: it is another store than the one before. All that anchor and projection have
-// seen must be in it, unchanged, and all that other nodes have published there, or
-// nothing is changed. Each node of the ledger adopts it; the first one records that, and
-// makes the streams again that were not restored with it.
+// Adopt makes a stopped node trust a log that was restored on an external server, and that
+// therefore has a new store fingerprint. The log must contain, unchanged, every entry that the
+// anchor and the projection have seen and that other nodes have published. Otherwise Adopt changes
+// nothing.
+//
+// Each node of the ledger must adopt the log. The first node records the recovery and recreates the
+// streams that were not restored.
 func Adopt(ctx context.Context, opts Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"})
 }
 
-// AdoptWithLoss is [Adopt] for a log that lacks what was seen. Its owner confirms that before
-// anything is written, and all that was open in it becomes unknown.
+// AdoptWithLoss is like [Adopt], but accepts a log that lacks entries that the ledger has seen.
+// Nothing is written until the owner confirms the loss, and all open effects then become unknown.
 func AdoptWithLoss(ctx context.Context, opts Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true})
 }
@@ -33,12 +35,12 @@ func AdoptWithLoss(ctx context.Context, opts Options) (r Recovered, err error) {
 // adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, it first
 // writes that copy to the server.
 func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
-	n, err := openStopped(o.Options)
+	n, err := openOffline(o.Options)
 	if err != nil {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	f, _, err := n.refill(o.From, o.AcceptLoss)
+	f, _, err := n.newRecovery(o.From, o.AcceptLoss)
 	if err != nil {
 		return r, err
 	}
@@ -50,7 +52,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	if !o.AcceptLoss {
-		others, err := published(ctx, js)
+		others, err := publishedMarks(ctx, js)
 		if err != nil {
 			return r, err
 		}
@@ -76,24 +78,24 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	}
 	last, err := f.log.Last(ctx)
 	for err == nil && f.last < last {
-		err = f.more(ctx)
+		err = f.checkNextBatch(ctx)
 		n.dir.opts.Progress("recover", f.last, last)
 	}
 	if err == nil {
-		err = f.judge()
+		err = f.validate()
 	}
 	if err != nil {
 		return r, fmt.Errorf("recover from the %s: %w", f.from, err)
 	}
-	if err := f.forgetBeyond(ctx, js); err != nil {
+	if err := f.deleteStaleStreams(ctx, js); err != nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
-	if f.beside = o.Beside; f.beside != "" {
+	if f.backupDir = o.Beside; f.backupDir != "" {
 		if err := f.noteInterrupted(ctx, js); err != nil {
 			return r, fmt.Errorf("recover: %w", err)
 		}
 	}
-	if err := f.others(ctx, js, replicas); err != nil {
+	if err := f.createAuxStreams(ctx, js, replicas); err != nil {
 		return r, err
 	}
 	end, err := f.record(ctx)
@@ -103,7 +105,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err := f.noteLoss(); err != nil {
 		return r, err
 	}
-	if err := n.anchorAt(ctx, end); err != nil {
+	if err := n.resetAnchor(ctx, end); err != nil {
 		return r, err
 	}
 	if o.Entries != nil {
@@ -114,34 +116,34 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	return f.result(end), n.dir.home.LeaveStore(home.Moved{LedgerID: n.dir.home.LedgerID(), To: o.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
 }
 
-// published is what the streams beside the log tell of it, where they are there: this
-// node may have been away while others wrote, and sent.
-func published(ctx context.Context, js jetstream.JetStream) (seen []witness, err error) {
+// publishedMarks returns the latest log entries that the heads and the feed refer to, if those
+// streams exist. Other nodes may have written entries and sent effects while this node was down.
+func publishedMarks(ctx context.Context, js jetstream.JetStream) (seen []seenEntry, err error) {
 	// A cluster that is electing its leader does not reply at all.
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	for name, newest := range map[string]func() (witness, error){
-		wire.HeadStream: func() (witness, error) {
+	for name, newest := range map[string]func() (seenEntry, error){
+		wire.HeadStream: func() (seenEntry, error) {
 			note, err := heads.Newest(ctx, js)
 			if err != nil {
-				return witness{}, err
+				return seenEntry{}, err
 			}
 			h, err := heads.Read(note)
-			return witness{seq: h.Position.Seq, sha256: h.Entry}, err
+			return seenEntry{seq: h.Position.Seq, sha256: h.Entry}, err
 		},
-		wire.FeedStream: func() (witness, error) {
+		wire.FeedStream: func() (seenEntry, error) {
 			at, entry, err := feed.Newest(ctx, js)
-			return witness{seq: at.Seq, sha256: entry}, err
+			return seenEntry{seq: at.Seq, sha256: entry}, err
 		},
 	} {
 		_, err := js.Stream(ctx, name)
-		var w witness
+		var w seenEntry
 		if err == nil {
 			w, err = newest()
 		}
 		switch {
 		case err == nil:
-			w.who = "the stream " + name
+			w.source = "the stream " + name
 			seen = append(seen, w)
 		case !errors.Is(err, jetstream.ErrStreamNotFound) && !errors.Is(err, jetstream.ErrMsgNotFound):
 			return nil, fmt.Errorf("recover: %s: %w", name, err)
@@ -150,15 +152,15 @@ func published(ctx context.Context, js jetstream.JetStream) (seen []witness, err
 	return seen, nil
 }
 
-// more looks at the next entries of a log in its place.
-func (f *refill) more(ctx context.Context) error {
+// checkNextBatch audits the next entries of a log that is already in place.
+func (f *recovery) checkNextBatch(ctx context.Context) error {
 	entries, err := f.log.Read(ctx, f.last+1, 0)
 	for _, s := range entries {
 		if err := f.add(ctx, s); err != nil {
 			return err
 		}
 	}
-	if err == nil && len(entries) == 0 { // the stream counts it
+	if err == nil && len(entries) == 0 { // the stream's state includes the entry
 		_, err = eventlog.Seen(ctx, f.log, f.last+1)
 	}
 	return err

@@ -26,14 +26,14 @@ func (a *announcer) announce(last nodefile.Reload) error {
 	_, _, last.PolicyRevision = state.Policy()
 	last.UsersRevision, last.LimitsRevision = state.AccessRevision(), state.Head().LimitsRevision
 	info := nodefile.Info{NATSURL: a.connections.url, Console: a.consoleURL, LocalURL: a.localConsoleURL,
-		PID: os.Getpid(), LedgerID: string(d.home.LedgerID()), Config: d.opts.Config, Data: d.home.Dir(), Waits: d.waits,
+		PID: os.Getpid(), LedgerID: string(d.home.LedgerID()), Config: d.opts.Config, Data: d.home.Dir(), Waits: d.needsConfirmation,
 		External: a.connections.isShared(), Standby: !a.hasWriter(),
-		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeys(state), Reload: last}
+		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Reload: last}
 	if info.External {
 		info.TLSCA = d.config.TLS.CA
 	}
-	if a.connections.listener != nil {
-		own := a.connections.listener.now.Load()
+	if a.connections.cert != nil {
+		own := a.connections.cert.current.Load()
 		info.TLSCert, info.TLSName = own.PEM(), own.Name
 	}
 	return d.announce(info)

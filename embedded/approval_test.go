@@ -34,19 +34,19 @@ func approving(t testing.TB, s *service, cents int64) *rig {
 	return r
 }
 
-// answered is what a call led to.
-type answered struct {
+// annotateSpan is what a call led to.
+type annotateSpan struct {
 	wire.Effect
 	err error
 }
 
 // submitting submits a charge and waits for it elsewhere.
-func (r *rig) submitting(causal string, amount int, wait string) <-chan answered {
+func (r *rig) submitting(causal string, amount int, wait string) <-chan annotateSpan {
 	r.Helper()
-	p, out := r.another("producer"), make(chan answered, 1)
+	p, out := r.another("producer"), make(chan annotateSpan, 1)
 	go func() {
 		e, err := p.Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, amount), Wait: wait, TimeoutMS: patience.Milliseconds()})
-		out <- answered{e, err}
+		out <- annotateSpan{e, err}
 	}()
 	return out
 }
@@ -134,7 +134,7 @@ func TestApprovalAdmits(t *testing.T) {
 	s := newService(t)
 	r := approving(t, s, 100_000)
 	settledAs(t, r.submit("r", "small"), events.OutcomeSucceeded)
-	var waiting [4]<-chan answered
+	var waiting [4]<-chan annotateSpan
 	for i := range waiting {
 		waiting[i] = r.submitting("large", 1001, wire.WaitTerminal)
 	}

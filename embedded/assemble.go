@@ -27,7 +27,7 @@ import (
 // assemble creates and connects all parts of a node, without starting any. Releasing the directory
 // closes them.
 func assemble(ctx context.Context, d *directory) (*Node, error) {
-	n := &Node{dir: d, logger: d.opts.Logger, done: make(chan struct{}), resigned: make(chan struct{})}
+	n := &Node{dir: d, logger: d.opts.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
 	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(newID())}
 	n.monitor = monitor.New(n.view)
 	n.ledger = leadership.NewAuthority(now, observeDecisions(d.opts, n.monitor))
@@ -39,9 +39,9 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 		return nil, err
 	}
 	d.onRelease(func(context.Context) error { return results.Close() })
-	d.programs().EndLeft()
+	d.execAdapter().EndLeft()
 
-	bounds, replicas := d.bounds(), n.connections.replicas(d.config)
+	bounds, replicas := d.streamLimits(), n.connections.replicas(d.config)
 	denials := intake.NewDenials(ctx, n.js, intakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
 	n.payloads = sealed.New(n.js, sealedConfig(bounds, replicas), func() (*sealed.Key, error) { return payloadKey(d.home) }, n.logger)
 	var distrust error
@@ -60,7 +60,7 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 			return nil, err
 		}
 	}
-	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.store, ledger: n.ledger}
+	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.describeStore, ledger: n.ledger}
 	n.queue = &queue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
 	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter}
 	n.rules = n.newRules()
@@ -84,15 +84,15 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	commands := ledger.NewEndpoints(n.ledger, projection, n.sending.reconciler, n.payloads, n.self)
 	n.queue.intake = intake.New(ctx, n.js, intakeConfig(bounds, replicas), commands, denials, n.logger)
 	if off := n.queue.intake.Off(); off != "" {
-		n.logger.Warn("no requests are taken from a queue", "reason", off)
+		n.logger.Warn("the request queue is disabled", "reason", off)
 	}
 	n.notifier = n.newNotifier()
 	// A node that has just stepped down refuses a command at once, because no takeover is coming.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
-	n.requests = &requests{ledger: n.ledger, taken: taken, traces: traces, tracer: d.opts.tracer(),
+	n.requests = &requests{ledger: n.ledger, hasTakenOver: taken, traces: traces, tracer: d.opts.tracer(),
 		denials: denials.Noting, replied: observeReply(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), n)
-	n.answers = n.newAnswers(commands)
+	n.handlers = n.newHandlers(commands)
 	return n, nil
 }
 
@@ -100,18 +100,18 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 // process leads under this node's name.
 func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
-	if err = d.arrive(); err != nil {
+	if err = d.checkLocation(); err != nil {
 		return err
 	}
 	if n.connections, err = connect(ctx, d.opts, d.home, d.config); err != nil {
 		return err
 	}
 	d.onRelease(n.connections.close)
-	if err = n.connections.takes(leastPayload); err != nil {
+	if err = n.connections.checkMaxPayload(minMaxPayload); err != nil {
 		return err
 	}
-	if err = n.connections.takes(natsserver.MaxPayload); err != nil {
-		n.logger.Warn("a table of many users cannot be loaded", "error", err)
+	if err = n.connections.checkMaxPayload(natsserver.MaxPayload); err != nil {
+		n.logger.Warn("the NATS server's max_payload is too small for a long user list", "error", err)
 	}
 	if n.js, err = jetstream.New(n.connections.ledger); err != nil || !n.connections.isShared() {
 		return err
@@ -120,7 +120,7 @@ func (n *Node) connect(ctx context.Context) (err error) {
 	if err != nil || !found {
 		return err
 	}
-	return d.leaderKnows()
+	return d.discardLossConfirmation()
 }
 
 func (n *Node) identity() leadership.Identity {
@@ -133,10 +133,10 @@ func (n *Node) timers() leadership.Timers {
 
 func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member {
 	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store, &n.monitor.Appends}, Projection: n.store.projection,
-		Writer: ledger.Config{Read: now, Entropy: rand.Reader, Full: n.capacity.full, Capacity: n.capacity.inLog},
+		Writer: ledger.Config{Read: now, Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
 		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending,
 		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
-		FlushRequests: n.connections.answer.FlushTimeout, Timers: n.timers(), Logger: n.logger}
+		FlushRequests: n.connections.replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}
 	if n.connections.isShared() {
 		cfg.Peers = leadership.NATS(n.connections.ledger)
 	}
@@ -146,8 +146,8 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 func (n *Node) newRules() *rulesync.Syncer {
 	d := n.dir
 	cfg := rulesync.Config{Home: d.home, Settings: d.config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
-		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: secrets(d.opts.Config, n.logger), Logger: n.logger,
-		ReloadTLS:        func() error { return n.connections.listener.load(d.config.TLS) },
+		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: secretReader(d.opts.Config, n.logger), Logger: n.logger,
+		ReloadTLS:        func() error { return n.connections.cert.load(d.config.TLS) },
 		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.announce}
 	if !n.connections.isShared() {
 		cfg.Server = n.connections.server
@@ -155,10 +155,10 @@ func (n *Node) newRules() *rulesync.Syncer {
 	return rulesync.New(cfg)
 }
 
-func (n *Node) newAnswers(commands *ledger.Endpoints) answers {
+func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	reads := n.queries.Serve()
-	reads[wire.DenialsRead] = n.fresh(n.queue.denialList)
-	reads[wire.LedgerUsage] = n.fresh(n.capacity.usage)
+	reads[wire.DenialsRead] = n.afterCatchUp(n.queue.listDenials)
+	reads[wire.LedgerUsage] = n.afterCatchUp(n.capacity.usage)
 	proofs := map[wire.Verb]endpoint.Serve{
 		wire.ProofInclusion:   n.checkpoints.proveInclusion(n.queries),
 		wire.ProofConsistency: n.checkpoints.proveConsistency,
@@ -167,15 +167,15 @@ func (n *Node) newAnswers(commands *ledger.Endpoints) answers {
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
 	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {
 		for verb, serve := range handlers {
-			handlers[verb] = through(serve, n.held.annotate, reader.OpenResults)
+			handlers[verb] = chain(serve, n.held.annotate, reader.OpenResults)
 		}
 	}
 	reads[wire.LedgerStatus] = n.listNodes(reads[wire.LedgerStatus])
 	reads[wire.EffectResponse] = serveResponse
-	return answers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
+	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
 }
 
-// newestState returns the ledger's state or the projection's, whichever is further. On a standby,
+// newestState returns the ledger's state or the projection's, whichever is newer. On a standby,
 // either can lag.
 func (n *Node) newestState() *aggregate.State {
 	decided, projected := n.ledger.State(), n.store.projection.State()
@@ -185,8 +185,8 @@ func (n *Node) newestState() *aggregate.State {
 	return decided
 }
 
-// fresh makes a read wait until the projection has every acknowledged entry.
-func (n *Node) fresh(read endpoint.Serve) endpoint.Serve {
+// afterCatchUp makes a read wait until the projection has every acknowledged entry.
+func (n *Node) afterCatchUp(read endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if refusal := n.queries.Fresh(ctx); refusal != nil {
 			return nil, refusal
@@ -197,9 +197,9 @@ func (n *Node) fresh(read endpoint.Serve) endpoint.Serve {
 
 // observeDecisions returns the observer that records metrics and spans for the local writer.
 func observeDecisions(opts Options, m *monitor.Monitor) leadership.Observer {
-	spans := decisionsFor(opts)
+	spans := newDecisionTracer(opts)
 	return func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome) {
-		if !opts.NoMetrics && admits(c) {
+		if !opts.NoMetrics && isAdmission(c) {
 			m.Admitted(time.Since(began))
 		}
 		for i := range o.Events {
@@ -208,7 +208,7 @@ func observeDecisions(opts Options, m *monitor.Monitor) leadership.Observer {
 			}
 		}
 		if spans != nil {
-			spans.of(ctx, began, o)
+			spans.record(ctx, began, o)
 		}
 	}
 }

@@ -30,14 +30,14 @@ const (
 // backupScrubInterval is how often the files of a backup are checked even if they seem unmodified.
 const backupScrubInterval = 24 * time.Hour
 
-// backup keeps, in another directory, all of a ledger that cannot be made again from its keys and its
-// owner's files: the log, the sealed payloads, and the requests that wait.
+// A backup copies to another directory everything that cannot be rebuilt from the ledger's keys and
+// configuration files: the log, the sealed payloads and the queued requests.
 //
-// They are written in an order that loses nothing: what has left the queue meanwhile is in the log, and
-// the payloads are there that the log refers to.
+// It writes the requests first, then the log, then the payloads. A request that leaves the queue in
+// the meantime is therefore in the log, and every payload that the log refers to is present.
 //
-// The directory may be unmounted, replaced or edited at any time, so a file that is not as this node
-// left it is checked before it is continued.
+// The directory may be unmounted, replaced or edited at any time, so a file that has changed since
+// this node wrote it is checked before more is appended.
 type backup struct {
 	dir      string
 	interval time.Duration
@@ -50,38 +50,38 @@ type backup struct {
 	// The positions below are valid only while the stamp of their file matches.
 	logStamp, payloadStamp, requestStamp fileStamp
 
-	requests, waiting uint64 // the queue's last sequence and length when it was written
-	payloadEnd        int64  // the offset of the next payload
-	payloadSeq        uint64 // the sequence of the last payload
+	queueLastSeq, queueLength uint64 // the queue's last sequence and length when it was written
+	payloadEnd                int64  // the offset of the next payload
+	payloadSeq                uint64 // the sequence of the last payload
 
-	fault atomic.Pointer[backupFault] // nil while it is up to date
+	failure atomic.Pointer[backupFailure] // nil while the backup is up to date
 }
 
-// backupFault is why a backup cannot be written, and since when.
-type backupFault struct {
+// A backupFailure records why the backup cannot be written, and when the failures began.
+type backupFailure struct {
 	err   error
 	since time.Time
 }
 
-// run writes a backup now and again until ctx ends, and once more then.
+// run updates the backup periodically until ctx is canceled, and then one last time.
 func (b *backup) run(ctx context.Context) {
 	write := func(ctx context.Context) {
-		err, before := b.write(ctx), b.fault.Load()
+		err, before := b.write(ctx), b.failure.Load()
 		switch {
 		case err == nil:
-			b.fault.Store(nil)
-		case ctx.Err() != nil: // it is stopped
+			b.failure.Store(nil)
+		case ctx.Err() != nil: // the node is stopping
 		case before == nil:
-			b.logger.Error("the backup is not up to date", "directory", b.dir, "error", err)
-			b.fault.Store(&backupFault{err, time.Now()})
+			b.logger.Error("cannot update the backup", "directory", b.dir, "error", err)
+			b.failure.Store(&backupFailure{err, time.Now()})
 		default:
-			b.fault.Store(&backupFault{err, before.since})
+			b.failure.Store(&backupFailure{err, before.since})
 		}
 	}
 	for wait.For(ctx, b.interval) {
 		write(ctx)
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastHeadWithin)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
 	write(last)
 }
@@ -99,14 +99,14 @@ func (b *backup) write(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := b.keepRequests(ctx); err != nil {
+	if err := b.saveRequests(ctx); err != nil {
 		return err
 	}
 	if err := b.appendLog(ctx, log); err != nil {
 		return err
 	}
 	b.logStamp = stampOf(log)
-	return b.keepPayloads(ctx)
+	return b.appendPayloads(ctx)
 }
 
 // appendLog appends the entries that an export lacks.
@@ -134,9 +134,9 @@ func (b *backup) appendLog(ctx context.Context, path string) error {
 	return errors.Join(err, file.Close())
 }
 
-// keepPayloads appends the payloads that came since. They are sealed; one that is shredded later stays
-// in the backup.
-func (b *backup) keepPayloads(ctx context.Context) error {
+// appendPayloads appends the payloads that are new since the last call. They remain sealed. A
+// payload that is shredded later stays in the backup.
+func (b *backup) appendPayloads(ctx context.Context) error {
 	file := filepath.Join(b.dir, backupPayloads)
 	if !b.payloadStamp.matches(file) || b.payloadStamp.info.Size() != b.payloadEnd {
 		b.payloadStamp = fileStamp{}
@@ -153,7 +153,7 @@ func (b *backup) keepPayloads(ctx context.Context) error {
 		b.payloadStamp = stampOf(file)
 	}
 	for newest := events.InstantOf(time.Now()); ; {
-		fresh, err := b.messages(ctx, wire.PayloadStream, b.payloadSeq+1)
+		fresh, err := b.readMessages(ctx, wire.PayloadStream, b.payloadSeq+1)
 		if err != nil || len(fresh) == 0 {
 			return err
 		}
@@ -167,8 +167,8 @@ func (b *backup) keepPayloads(ctx context.Context) error {
 	}
 }
 
-// keepRequests writes the requests that wait, if they are others than before.
-func (b *backup) keepRequests(ctx context.Context) error {
+// saveRequests rewrites the file of queued requests if the queue has changed.
+func (b *backup) saveRequests(ctx context.Context) error {
 	stream, err := b.js.Stream(ctx, wire.RequestStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return nil
@@ -177,29 +177,30 @@ func (b *backup) keepRequests(ctx context.Context) error {
 		return err
 	}
 	now, file := stream.CachedInfo().State, filepath.Join(b.dir, backupRequests)
-	if now.LastSeq == b.requests && now.Msgs == b.waiting && b.requestStamp.matches(file) {
+	if now.LastSeq == b.queueLastSeq && now.Msgs == b.queueLength && b.requestStamp.matches(file) {
 		return nil
 	}
-	waiting, err := b.messages(ctx, wire.RequestStream, 1)
+	waiting, err := b.readMessages(ctx, wire.RequestStream, 1)
 	if err == nil {
 		err = archive.ReplaceMessages(file, waiting)
 	}
 	if err == nil {
-		b.requests, b.waiting, b.requestStamp = now.LastSeq, now.Msgs, stampOf(file)
+		b.queueLastSeq, b.queueLength, b.requestStamp = now.LastSeq, now.Msgs, stampOf(file)
 	}
 	return err
 }
 
-// mostKept bounds the bytes of the messages that are read before they are written.
-const mostKept = 16 << 20
+// maxBatchBytes limits how many bytes of messages are read before they are written to the backup.
+const maxBatchBytes = 16 << 20
 
-// messages are those of a stream from a sequence on, a bounded part of them.
-func (b *backup) messages(ctx context.Context, name string, from uint64) (all []archive.Message, err error) {
+// readMessages returns a batch of a stream's messages, starting at sequence from. It reads the
+// request stream in full.
+func (b *backup) readMessages(ctx context.Context, name string, from uint64) (all []archive.Message, err error) {
 	stream, err := b.js.Stream(ctx, name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil, nil // a ledger of a time without it
+		return nil, nil // the ledger predates this stream
 	}
-	for size := 0; err == nil && (size < mostKept || name == wire.RequestStream); {
+	for size := 0; err == nil && (size < maxBatchBytes || name == wire.RequestStream); {
 		var m *jetstream.RawStreamMsg
 		if m, err = stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(">")); err == nil {
 			all = append(all, archive.Message{Seq: m.Sequence, Time: events.InstantOf(m.Time), Subject: m.Subject, Header: m.Header, Data: m.Data})
@@ -212,32 +213,32 @@ func (b *backup) messages(ctx context.Context, name string, from uint64) (all []
 	return all, err
 }
 
-// restoreBeside gives a ledger what a backup has of the streams that were gone: payloads at once, and
-// requests to the next node that leads.
-func (f *refill) restoreBeside(ctx context.Context, js jetstream.JetStream) error {
+// restoreAuxStreams refills the missing streams from the backup. It publishes payloads immediately,
+// and saves requests for the next leader.
+func (f *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream) error {
 	for stream, restore := range map[string]func() (int, error){
 		wire.PayloadStream: func() (int, error) { return f.restorePayloads(ctx, js) },
 		wire.RequestStream: f.restoreRequests,
 	} {
-		if f.beside == "" || !slices.Contains(f.fresh, stream) {
+		if f.backupDir == "" || !slices.Contains(f.recreated, stream) {
 			continue
 		}
 		n, err := restore()
 		if err != nil {
 			return fmt.Errorf("recover %s: %w", stream, err)
 		}
-		if n > 0 { // it is not empty
-			f.fresh = slices.DeleteFunc(f.fresh, func(s string) bool { return s == stream })
+		if n > 0 { // the stream is no longer empty
+			f.recreated = slices.DeleteFunc(f.recreated, func(s string) bool { return s == stream })
 		}
 	}
 	return nil
 }
 
-func (f *refill) restorePayloads(ctx context.Context, js jetstream.JetStream) (n int, err error) {
-	_, err = archive.ReadMessages(filepath.Join(f.beside, backupPayloads), func(m archive.Message) error {
+func (f *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream) (n int, err error) {
+	_, err = archive.ReadMessages(filepath.Join(f.backupDir, backupPayloads), func(m archive.Message) error {
 		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 		var refused *jetstream.APIError
-		if errors.As(err, &refused) && refused.ErrorCode == alreadyThere {
+		if errors.As(err, &refused) && refused.ErrorCode == errCodeSubjectExists {
 			return nil // it was sealed again after it had been shredded
 		}
 		n++
@@ -246,34 +247,35 @@ func (f *refill) restorePayloads(ctx context.Context, js jetstream.JetStream) (n
 	return n, err
 }
 
-func (f *refill) restoreRequests() (int, error) {
+func (f *recovery) restoreRequests() (int, error) {
 	var waiting []archive.Message
-	_, err := archive.ReadMessages(filepath.Join(f.beside, backupRequests), func(m archive.Message) error { waiting = append(waiting, m); return nil })
+	_, err := archive.ReadMessages(filepath.Join(f.backupDir, backupRequests), func(m archive.Message) error { waiting = append(waiting, m); return nil })
 	if err != nil || len(waiting) == 0 {
 		return 0, err
 	}
-	return len(waiting), archive.ReplaceMessages(restoredRequests(f.n.dir.home.Dir()), waiting)
+	return len(waiting), archive.ReplaceMessages(restoredRequestsFile(f.node.dir.home.Dir()), waiting)
 }
 
-// alreadyThere is the code of a server whose stream has a message of the subject.
-const alreadyThere = 10077
+// errCodeSubjectExists is the server's error code for a subject that already has a message.
+const errCodeSubjectExists = 10077
 
-// restoredRequests is where the requests of a backup wait for a node that leads.
-func restoredRequests(dir string) string { return filepath.Join(dir, "requests.restored") }
+// restoredRequestsFile returns the file that stores restored requests until a node leads.
+func restoredRequestsFile(dir string) string { return filepath.Join(dir, "requests.restored") }
 
-// takeRestored decides the requests of a backup, before those that wait in the queue now. Each is as old
-// as it was: the ledger may have taken it since, and then its service has to recognize it.
-func (n *queue) takeRestored(ctx context.Context) {
-	file := restoredRequests(n.dir)
+// submitRestored decides the requests from a backup before those in the queue. Each request keeps
+// its original timestamp, because the ledger may have accepted it after the backup, and the service
+// must then deduplicate it.
+func (n *queue) submitRestored(ctx context.Context) {
+	file := restoredRequestsFile(n.dir)
 	if _, err := archive.ReadMessages(file, func(m archive.Message) error {
 		return n.intake.Restore(ctx, m.Subject, m.Header, m.Data, m.Time, m.Seq)
 	}); err != nil {
 		if ctx.Err() == nil {
-			n.logger.Error("requests of the backup are not decided", "file", file, "error", err)
+			n.logger.Error("cannot process the requests restored from the backup", "file", file, "error", err)
 		}
 		return
 	}
 	if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
-		n.logger.Error("requests of the backup are decided again at the next start, which changes nothing", "file", file, "error", err)
+		n.logger.Error("cannot remove the file of restored requests; the next start processes them again, which is harmless", "file", file, "error", err)
 	}
 }

@@ -30,8 +30,8 @@ func (s fileStamp) matches(path string) bool {
 	return s.info != nil && now != nil && os.SameFile(s.info, now) && s.info.Size() == now.Size() && s.info.ModTime().Equal(now.ModTime())
 }
 
-// checkLogFile checks an export that this node has not written itself, or not lately. It rewrites
-// a damaged one, but only if the log contains its last entry, so that nothing is lost.
+// checkLogFile checks an export that this node has not written recently. It rewrites a damaged
+// export, but only if the log contains the export's last entry, so that nothing is lost.
 func (b *backup) checkLogFile(ctx context.Context, path string) error {
 	file, err := archive.Append(path)
 	if err != nil {
@@ -64,7 +64,7 @@ func (b *backup) checkLogFile(ctx context.Context, path string) error {
 }
 
 func (b *backup) foreignError() error {
-	return fmt.Errorf("%s is of another log, or has entries that this log lacks: name an empty directory", b.dir)
+	return fmt.Errorf("backup directory %s belongs to a different log, or has entries that this log lacks; specify an empty directory", b.dir)
 }
 
 // checkPayloadFile finds the offset and the sequence at which the file of payloads continues. It

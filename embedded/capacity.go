@@ -46,55 +46,55 @@ type capacity struct {
 	spool      *spool.Spool
 	problems   *monitor.Problems
 
-	room    atomic.Int64 // free on the disk, in bytes; 0: not measured yet
-	left    atomic.Pointer[ledger.Capacity]
-	logSize atomic.Pointer[logSize]
-	beside  atomic.Pointer[besideLog]
+	diskFree atomic.Int64 // free disk space in bytes, or 0 before the first measurement
+	logFree  atomic.Pointer[ledger.Capacity]
+	logSize  atomic.Pointer[logSize]
+	aux      atomic.Pointer[auxStats]
 }
 
-// logSize is how large the log is, and may be, in bytes.
-type logSize struct{ used, most int64 }
+// logSize is the current and the maximum size of the log, in bytes.
+type logSize struct{ used, capacity int64 }
 
-// lookEvery is how often disk and log are measured.
-const lookEvery = time.Second
+// measureInterval is how often the free space on the disk and in the log is measured.
+const measureInterval = time.Second
 
-// ErrStore ended a node of earlier versions whose store could not be written. Nothing returns it
-// any more: a node opens its store anew when there is room again.
-var ErrStore = errors.New("the disk was full or failed; with room again, the node has to start anew")
+// ErrStore is never returned. Earlier versions stopped with it when the store could not be written.
+// A node reopens its store automatically once there is free space.
+var ErrStore = errors.New("the disk was full or failed; free some space and restart the node")
 
-// reopenRoom is what must be free for the embedded server to open its store anew, if the
-// reserve is not less.
-const reopenRoom = 32 << 20
+// minFreeToReopen is the free disk space that the embedded server needs to reopen its store. If the
+// disk reserve is smaller, it applies instead.
+const minFreeToReopen = 32 << 20
 
-// measure keeps the answers of [capacity.full] and [capacity.inLog] up to date, and has the store
-// opened anew that could not be written and can be again. It distrusts the ledger when one of the
-// places is removed or exchanged.
-func (c *capacity) measure(ctx context.Context, places []place) {
-	for wait.For(ctx, lookEvery) {
+// measure keeps the results of [capacity.fullReason] and [capacity.logCapacity] up to date, and
+// reopens a failed store once it is writable. It distrusts the ledger if a watched path is removed
+// or replaced.
+func (c *capacity) measure(ctx context.Context, places []watchedPath) {
+	for wait.For(ctx, measureInterval) {
 		c.measureOnce(ctx)
-		if path := removed(places); path != "" {
-			c.ledger.Distrust(path + " was removed or exchanged under the running node: what is written there is lost")
+		if path := firstRemoved(places); path != "" {
+			c.ledger.Distrust(path + " was removed or replaced while the node was running; data written there is lost")
 		}
 		c.reopenStore(ctx)
 	}
 }
 
-// reopenStore starts the embedded server again once there is room: it does not notice that by
-// itself. Running sends go on meanwhile, and their results wait.
+// reopenStore restarts the embedded server once there is free space, because the server does not
+// recover automatically. Sends in flight continue, and their results wait in the spool.
 func (c *capacity) reopenStore(ctx context.Context) {
-	if c.server == nil || !c.server.Stuck() || c.free() < min(reopenRoom, int64(c.config.DiskReserve)) || !c.writable() {
+	if c.server == nil || !c.server.Stuck() || c.freeDisk() < min(minFreeToReopen, int64(c.config.DiskReserve)) || !c.isWritable() {
 		return
 	}
 	if err := c.server.Reopen(ctx); err != nil {
-		c.logger.Error("the store cannot be opened anew yet", "error", err)
+		c.logger.Error("cannot reopen the store yet", "error", err)
 		return
 	}
-	c.logger.Warn("the store was opened anew: the disk was full or had failed, and takes entries again")
+	c.logger.Warn("reopened the store after the disk was full or failed; the log accepts entries again")
 }
 
 func (c *capacity) measureOnce(ctx context.Context) {
-	c.room.Store(max(c.free(), 1))
-	// What is appended while the log is measured may count twice, but never not at all.
+	c.diskFree.Store(max(c.freeDisk(), 1))
+	// Read this first, so that a concurrent append may be counted twice but is never missed.
 	appended := c.ledger.Appended()
 	status, err := c.log.Status(ctx)
 	if err != nil {
@@ -103,21 +103,22 @@ func (c *capacity) measureOnce(ctx context.Context) {
 	if status.Quorum {
 		c.health.noteResponse()
 	}
-	most := status.MaxBytes
+	maxBytes := status.MaxBytes
 	if limit := c.ledger.State().Head().Limits.LogBytes; limit > 0 {
-		most = min(most, limit)
+		maxBytes = min(maxBytes, limit)
 	}
-	c.logSize.Store(&logSize{int64(status.Bytes), most})
-	c.left.Store(&ledger.Capacity{Free: most - int64(status.Bytes), Appended: appended})
+	c.logSize.Store(&logSize{int64(status.Bytes), maxBytes})
+	c.logFree.Store(&ledger.Capacity{Free: maxBytes - int64(status.Bytes), Appended: appended})
 }
 
-// growLog gives the log the room that its owner has configured since it was made.
+// growLog raises the size limit of the log's stream to bytes, and applies the configured
+// compression.
 func (c *capacity) growLog(ctx context.Context, bytes int64) {
 	if !c.home.HoldsFiles() {
 		return
 	}
 	if err := c.log.Grow(ctx, bytes); err != nil {
-		c.logger.Warn("the log keeps its size", "err", err)
+		c.logger.Warn("cannot raise the size limit of the log", "err", err)
 	}
 	how := compression(c.config.Compression)
 	changed, err := c.log.Compress(ctx, how)
@@ -127,11 +128,11 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 		c.logger.Warn("the compression of the log has changed: restart each NATS server for it to take effect", "compression", c.config.Compression)
 	}
 	if err != nil {
-		c.logger.Warn("the log is stored as before", "err", err)
+		c.logger.Warn("cannot change the compression of the log", "err", err)
 	}
 }
 
-// compression is what the setting of that name asks of a stream.
+// compression converts the compression setting to its JetStream value.
 func compression(setting string) jetstream.StoreCompression {
 	if setting == home.CompressionS2 {
 		return jetstream.S2Compression
@@ -139,10 +140,10 @@ func compression(setting string) jetstream.StoreCompression {
 	return jetstream.NoCompression
 }
 
-// free is the room on the disk, in bytes; unbounded if it cannot be told.
-func (c *capacity) free() int64 { return freeOn(c.home.Dir()) }
+// freeDisk returns the free disk space in bytes, or [math.MaxInt64] if it cannot be determined.
+func (c *capacity) freeDisk() int64 { return freeDiskSpace(c.home.Dir()) }
 
-func freeOn(dir string) int64 {
+func freeDiskSpace(dir string) int64 {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
 		return math.MaxInt64
@@ -150,8 +151,8 @@ func freeOn(dir string) int64 {
 	return int64(disk.Bavail) * disk.Bsize
 }
 
-// writable tries to write: a disk that has failed may have room and still take nothing.
-func (c *capacity) writable() bool {
+// isWritable tries a write, because a failed disk can report free space and still reject writes.
+func (c *capacity) isWritable() bool {
 	f, err := os.CreateTemp(c.home.Dir(), "probe-")
 	if err != nil {
 		return false
@@ -160,28 +161,28 @@ func (c *capacity) writable() bool {
 	return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name())) == nil
 }
 
-// full says why no new effect is taken; empty while there is room on the disk.
-// Admitted effects go on in the reserve.
-func (c *capacity) full() string {
-	if room := c.room.Load(); 0 < room && room < int64(c.config.DiskReserve) {
+// fullReason returns why new effects are refused, or "" while the disk has enough free space.
+// Admitted effects continue, using the reserve.
+func (c *capacity) fullReason() string {
+	if room := c.diskFree.Load(); 0 < room && room < int64(c.config.DiskReserve) {
 		return "the disk is below its reserve"
 	}
 	return ""
 }
 
-// inLog is what the log still takes.
-func (c *capacity) inLog() ledger.Capacity {
-	if room := c.left.Load(); room != nil {
+// logCapacity returns the remaining capacity of the log.
+func (c *capacity) logCapacity() ledger.Capacity {
+	if room := c.logFree.Load(); room != nil {
 		return *room
 	}
 	return ledger.Capacity{Free: math.MaxInt64 / 2}
 }
 
-// held says why nothing is claimed at present; empty if nothing is in the way.
-func (c *capacity) held() string {
+// heldReason returns why no effect can be claimed, or "" if nothing blocks claims.
+func (c *capacity) heldReason() string {
 	if c.server != nil && c.server.Stuck() {
-		return fmt.Sprintf("the disk was full or failed: the log takes no entries, and nothing is sent, until %d MiB are free in %s",
-			min(reopenRoom, int64(c.config.DiskReserve))>>20, c.home.Dir())
+		return fmt.Sprintf("the disk was full or failed: the log accepts no entries, and nothing is sent, until %d MiB are free in %s",
+			min(minFreeToReopen, int64(c.config.DiskReserve))>>20, c.home.Dir())
 	}
 	if why := c.health.anchorError.Load(); why != nil && *why != "" {
 		return "nothing is sent, because the anchor cannot be written: " + *why
@@ -189,7 +190,7 @@ func (c *capacity) held() string {
 	return ""
 }
 
-// logBytes is the size of the log; 0 if it does not answer.
+// logBytes returns the size of the log, or 0 if the log does not respond.
 func (c *capacity) logBytes(ctx context.Context) int64 {
 	if c.log == nil {
 		return 0
@@ -201,15 +202,15 @@ func (c *capacity) logBytes(ctx context.Context) int64 {
 	return int64(status.Bytes)
 }
 
-// horizons are the times from now for which a report of usage says what may be collected.
+// horizons are the future offsets for which a usage report counts collectable records.
 var horizons = []time.Duration{0, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour, 365 * 24 * time.Hour}
 
-// usage answers with what the ledger holds, as the caller's tenant may see it.
+// usage serves the ledger's resource usage, as visible to the caller's tenant.
 func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	state := c.projection.State()
 	user, known := state.User(events.ActorOf(r.Tenant, r.Principal))
-	if !known || !readsDenials(user.Role) {
-		return nil, wire.NewError(wire.Forbidden, "an operator or auditor sees what the ledger holds")
+	if !known || !canReadDenials(user.Role) {
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may read the ledger's usage")
 	}
 	if _, refusal := wire.Decode[wire.EmptyRequest](r.Body); refusal != nil {
 		return nil, refusal
@@ -218,7 +219,7 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 	u := wire.UsageReply{Limits: head.Limits, Items: holdings(state, r.Tenant), LogKept: ledger.Kept(state), Payloads: c.payloads.Usage(ctx), Position: head.Last,
 		Usage:    wire.Usage{EffectRecords: int64(state.EffectCount()), LiveBytes: head.LiveBytes, LogBytes: c.logBytes(ctx)},
 		LiveKept: state.Held() - head.LiveBytes}
-	u.LogFree = max(0, min(c.inLog().Free, u.Limits.LogBytes-u.Usage.LogBytes)-u.LogKept)
+	u.LogFree = max(0, min(c.logCapacity().Free, u.Limits.LogBytes-u.Usage.LogBytes)-u.LogKept)
 	var by []events.Instant
 	for _, h := range horizons {
 		by = append(by, c.ledger.Instant().Add(h))
@@ -229,22 +230,23 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 	return u, nil
 }
 
-// holdings sums up the records of a tenant, and those of all others in one.
+// holdings totals a tenant's records by principal and operation. The records of all other tenants
+// are combined in one row.
 func holdings(s *aggregate.State, tenant events.Tenant) []wire.Holding {
-	type whose struct {
+	type owner struct {
 		principal events.Principal
 		operation events.OperationName
 	}
-	sums := map[whose]*wire.Holding{}
+	sums := map[owner]*wire.Holding{}
 	s.EachTotal(func(t *aggregate.Total) bool {
-		of := whose{}
+		key := owner{}
 		if t.Tenant == tenant {
-			of = whose{t.Principal, t.Operation}
+			key = owner{t.Principal, t.Operation}
 		}
-		h := sums[of]
+		h := sums[key]
 		if h == nil {
-			h = &wire.Holding{Principal: of.principal, Operation: of.operation}
-			sums[of] = h
+			h = &wire.Holding{Principal: key.principal, Operation: key.operation}
+			sums[key] = h
 		}
 		h.Records += t.Records()
 		h.Bytes += t.Bytes
@@ -262,12 +264,12 @@ func holdings(s *aggregate.State, tenant events.Tenant) []wire.Holding {
 	return out
 }
 
-// tidyEvery is how often protected payloads are looked through.
-const tidyEvery = 10 * time.Minute
+// payloadGCInterval is the longest time between two scans for unneeded protected payloads.
+const payloadGCInterval = 10 * time.Minute
 
-// tidyPayloads removes protected payloads that nothing needs any more, until ctx ends.
-func (c *capacity) tidyPayloads(ctx context.Context) {
-	every := min(tidyEvery, max(time.Second, time.Duration(c.config.PayloadKeep)/2))
+// collectPayloads periodically deletes unneeded protected payloads until ctx is canceled.
+func (c *capacity) collectPayloads(ctx context.Context) {
+	every := min(payloadGCInterval, max(time.Second, time.Duration(c.config.PayloadKeep)/2))
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
@@ -281,16 +283,16 @@ func (c *capacity) tidyPayloads(ctx context.Context) {
 		}
 		gone, err := c.payloads.Tidy(ctx, time.Duration(c.config.PayloadKeep), c.endOfLog)
 		if gone > 0 {
-			c.logger.Info("protected payloads that nothing needs any more are gone", "count", gone)
+			c.logger.Info("deleted protected payloads that are no longer needed", "count", gone)
 		}
 		if err != nil && ctx.Err() == nil {
-			c.logger.Warn("protected payloads cannot be looked through", "error", err)
+			c.logger.Warn("cannot scan for unneeded protected payloads", "error", err)
 		}
 	}
 }
 
-// endOfLog is the state at the end of the log, and ledger time: any command has the
-// writer confirm it.
+// endOfLog returns the state at the end of the log, and ledger time. It submits a read barrier so
+// that the writer confirms that its state is current.
 func (c *capacity) endOfLog(ctx context.Context) (*aggregate.State, events.Instant, error) {
 	o, err := c.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{})
 	return o.State, o.At, err

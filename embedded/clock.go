@@ -7,11 +7,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// started is the fixed moment of the monotonic readings.
-var started = time.Now()
+// processStart is the origin of the monotonic clock readings.
+var processStart = time.Now()
 
-// now reads the clocks of the machine.
+// now reads the wall clock and the monotonic clock.
 func now() ledger.Reading {
 	t := time.Now()
-	return ledger.Reading{Wall: events.InstantOf(t), Mono: t.Sub(started)}
+	return ledger.Reading{Wall: events.InstantOf(t), Mono: t.Sub(processStart)}
 }

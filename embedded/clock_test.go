@@ -41,7 +41,7 @@ func TestClockSteps(t *testing.T) {
 	h := newHands()
 	log := eventlog.NewMemory("", time.Now())
 	l := write(t, ledger.Config{Read: h.read}, log)
-	found(t, l, "producer")
+	bootstrap(t, l, "producer")
 	write := func(want wire.Code) {
 		t.Helper()
 		if err := tick(t, l, log); codeOf(err) != want {
@@ -87,7 +87,7 @@ func TestLastEntryInFuture(t *testing.T) {
 	log := eventlog.NewMemory("", time.Now())
 	h.step(time.Minute)
 	l, stop := writeUntil(t, ledger.Config{Read: h.read}, log)
-	found(t, l, "producer")
+	bootstrap(t, l, "producer")
 	stop()
 	h.step(-time.Minute)
 	for _, confirmed := range []bool{true, false} {

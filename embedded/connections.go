@@ -21,41 +21,41 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// ErrServer: the external server cannot be reached, does not know the ledger's key,
-// or asks nobody for one.
-var ErrServer = errors.New("the NATS server does not serve this ledger")
+// ErrServer is returned when the external server is unreachable, rejects the ledger's key, or does
+// not require authentication.
+var ErrServer = errors.New("cannot use the NATS server for this ledger")
 
-// ErrPayload: the external server does not take messages as long as a ledger needs them.
-var ErrPayload = errors.New("the NATS server takes messages that are too short")
+// ErrPayload is returned when the external server's max_payload is too small for a ledger.
+var ErrPayload = errors.New("the NATS server's message size limit is too low")
 
-// leastPayload is the longest message, in bytes, that effects lead to: an entry of theirs, or
-// a reply. Only a table of many users may need [natsserver.MaxPayload].
-const leastPayload = 1 << 20
+// minMaxPayload is the size, in bytes, of the largest entry or reply that an effect can produce.
+// Only a long user list may need [natsserver.MaxPayload].
+const minMaxPayload = 1 << 20
 
-// connections are the node's connections: one writes the log, another answers users, so
-// that no reply subject of a user can reach the log.
+// connections contains the node's NATS connections. The log and the replies to users use separate
+// connections, so that a reply subject chosen by a user cannot reach the log.
 type connections struct {
-	url      string
-	server   *natsserver.Server // nil with an external server
-	listener *listener          // nil without TLS of our own
-	ledger   *nats.Conn
-	feed     *nats.Conn // as ledger: what it carries does not hold up the log
-	answer   *nats.Conn
+	url     string
+	server  *natsserver.Server // nil if the server is external
+	cert    *serverCert        // nil unless the embedded server uses TLS
+	ledger  *nats.Conn
+	feed    *nats.Conn // same user as ledger; separate so that the feed does not delay the log
+	replies *nats.Conn
 	// dispatch opens a connection for one send to executors.
 	dispatch func(context.Context, ...nats.Option) (*nats.Conn, error)
 }
 
-// connect starts the embedded server, or reaches the external one.
+// connect starts the embedded server, or dials the external server.
 func connect(ctx context.Context, o Options, h *home.Home, cfg home.Config) (*connections, error) {
 	if o.NATSURL != "" {
 		return dialExternal(ctx, o, cfg.TLS)
 	}
-	return connectTo(ctx, o, h.NATSDir(), cfg)
+	return startEmbedded(ctx, o, h.NATSDir(), cfg)
 }
 
-// connectTo starts the embedded server on a store. It lets no user in yet.
-func connectTo(ctx context.Context, o Options, store string, cfg home.Config) (*connections, error) {
-	listens, err := listenerOf(cfg.TLS)
+// startEmbedded starts the embedded server on a store directory. No user is authorized yet.
+func startEmbedded(ctx context.Context, o Options, store string, cfg home.Config) (*connections, error) {
+	cert, err := loadServerCert(cfg.TLS)
 	if err != nil {
 		return nil, err
 	}
@@ -64,15 +64,15 @@ func connectTo(ctx context.Context, o Options, store string, cfg home.Config) (*
 		return nil, err
 	}
 	if _, err := os.Stat(filepath.Join(store, "jetstream")); err != nil {
-		// The server makes an empty store here. The caller then finds no stream, and the anchor
-		// says that there was one.
+		// The server creates an empty store. The caller then finds no stream, and the anchor shows
+		// that one existed.
 		o.Logger.Warn("the NATS store directory is missing", "error", err)
 	}
-	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: store, Host: host, Port: port, UsersLater: true, TLS: listens.config(), Logger: o.Logger})
+	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: store, Host: host, Port: port, UsersLater: true, TLS: cert.config(), Logger: o.Logger})
 	if err != nil {
 		return nil, err
 	}
-	l := &connections{url: server.ClientURL(), server: server, listener: listens}
+	l := &connections{url: server.ClientURL(), server: server, cert: cert}
 	l.dispatch = func(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
 		return server.Conn(ctx, natsserver.Dispatch, opts...)
 	}
@@ -80,7 +80,7 @@ func connectTo(ctx context.Context, o Options, store string, cfg home.Config) (*
 		l.feed, err = server.Conn(ctx, natsserver.Ledger)
 	}
 	if err == nil {
-		l.answer, err = server.Conn(ctx, natsserver.Answer)
+		l.replies, err = server.Conn(ctx, natsserver.Answer)
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.close(ctx))
@@ -109,7 +109,7 @@ func dialExternal(ctx context.Context, o Options, t home.TLSConfig) (*connection
 		l.feed, err = natsserver.Dial(ctx, o.NATSURL, natsserver.Ledger, keys[natsserver.Ledger], o.Logger, secure...)
 	}
 	if err == nil {
-		l.answer, err = natsserver.Dial(ctx, o.NATSURL, natsserver.Answer, keys[natsserver.Answer], o.Logger, secure...)
+		l.replies, err = natsserver.Dial(ctx, o.NATSURL, natsserver.Answer, keys[natsserver.Answer], o.Logger, secure...)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrServer, err), l.close(ctx))
@@ -120,8 +120,8 @@ func dialExternal(ctx context.Context, o Options, t home.TLSConfig) (*connection
 	return l, nil
 }
 
-// LetsIn asks the NATS server of a ledger whether it lets effectd in by the key of the options:
-// [ErrServer] if it does not.
+// LetsIn checks that the ledger's NATS server accepts the key in o. It returns [ErrServer] if the
+// server does not.
 func LetsIn(ctx context.Context, o Options) error {
 	o = o.withDefaults()
 	h, err := home.Open(o.Data, o.Config)
@@ -142,7 +142,7 @@ func LetsIn(ctx context.Context, o Options) error {
 // isShared reports whether the server is external, so that other nodes may share the log.
 func (l *connections) isShared() bool { return l.server == nil }
 
-// replicas is the least number of copies of the log.
+// replicas returns the minimum number of replicas of the log.
 func (l *connections) replicas(c home.Config) int {
 	if l.server != nil {
 		return 1
@@ -150,19 +150,20 @@ func (l *connections) replicas(c home.Config) int {
 	return c.Replicas
 }
 
-// store says how the log is kept.
-func (l *connections) store(s eventlog.Status) events.Store {
+// describeStore describes how the log is stored.
+func (l *connections) describeStore(s eventlog.Status) events.Store {
 	if l.server != nil {
 		return events.Store{Kind: events.StoreEmbedded, Replicas: s.Replicas, Sync: events.SyncAlways}
 	}
 	return events.Store{Kind: events.StoreExternal, Replicas: s.Replicas, Sync: events.SyncServer}
 }
 
-// takes refuses a server that takes no messages of so many bytes.
-func (l *connections) takes(bytes int64) error {
-	if most := l.ledger.MaxPayload(); most < bytes {
-		return fmt.Errorf("%w: its max_payload is %d bytes, and the ledger needs %d: set max_payload: %d in the configuration of every server of it",
-			ErrPayload, most, bytes, natsserver.MaxPayload)
+// checkMaxPayload returns [ErrPayload] if the server rejects messages of the given size.
+func (l *connections) checkMaxPayload(bytes int64) error {
+	if maxBytes := l.ledger.MaxPayload(); maxBytes < bytes {
+		return fmt.Errorf("%w: its max_payload is %d bytes, and the ledger needs %d; set max_payload: %d in the "+
+			"configuration of every server",
+			ErrPayload, maxBytes, bytes, natsserver.MaxPayload)
 	}
 	return nil
 }
@@ -174,14 +175,14 @@ func splitListen(listen string) (string, int, error) {
 	}
 	port, err := strconv.Atoi(text)
 	if err != nil || port < 0 || port > 65535 {
-		return "", 0, fmt.Errorf("listen: want a port of 0 to 65535")
+		return "", 0, fmt.Errorf("listen: the port must be between 0 and 65535")
 	}
 	return host, port, nil
 }
 
-// close ends the connections, then the server.
+// close closes the connections, and then shuts down the embedded server.
 func (l *connections) close(ctx context.Context) error {
-	for _, c := range []*nats.Conn{l.answer, l.feed, l.ledger} {
+	for _, c := range []*nats.Conn{l.replies, l.feed, l.ledger} {
 		if c != nil {
 			c.Close()
 		}
@@ -192,43 +193,43 @@ func (l *connections) close(ctx context.Context) error {
 	return l.server.Shutdown(ctx)
 }
 
-// listener is the certificate of the embedded server. A nil *listener has none.
-type listener struct {
-	now atomic.Pointer[home.Certificate]
+// A serverCert holds the certificate of the embedded server. A nil *serverCert means no TLS.
+type serverCert struct {
+	current atomic.Pointer[home.Certificate]
 }
 
-func listenerOf(t home.TLSConfig) (*listener, error) {
+func loadServerCert(t home.TLSConfig) (*serverCert, error) {
 	if t.Cert == "" {
 		return nil, nil
 	}
-	l := &listener{}
+	l := &serverCert{}
 	return l, l.load(t)
 }
 
-// load reads the certificate again; one that cannot be read changes nothing.
-func (l *listener) load(t home.TLSConfig) error {
+// load reloads the certificate. If that fails, the previous certificate stays in use.
+func (l *serverCert) load(t home.TLSConfig) error {
 	if l == nil {
 		return nil
 	}
 	c, err := t.LoadCertificate()
 	if err == nil {
-		l.now.Store(c)
+		l.current.Store(c)
 	}
 	return err
 }
 
-// config serves every new connection with the certificate of that moment.
-func (l *listener) config() *tls.Config {
+// config returns a TLS configuration that serves each new connection with the current certificate.
+func (l *serverCert) config() *tls.Config {
 	if l == nil {
 		return nil
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return &l.now.Load().Certificate, nil
+		return &l.current.Load().Certificate, nil
 	}}
 }
 
-// Exposed reports whether users of other machines can connect to a URL without
-// TLS: what they ask and are answered can be read and changed on the way.
+// Exposed reports whether other machines can connect to natsURL without TLS, so that requests and
+// replies could be read or modified in transit.
 func Exposed(natsURL string) bool {
 	u, err := url.Parse(natsURL)
 	if err != nil || u.Scheme == "tls" || u.Hostname() == "localhost" {

@@ -16,29 +16,30 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// seen is a node as its console sees it.
-type seen struct{ node *Node }
+// consoleNode adapts a [Node] to [console.Node].
+type consoleNode struct{ node *Node }
 
-// Ask implements [console.Node]. A command is the leader's to decide.
-func (s seen) Ask(r endpoint.Request) (any, *wire.Error) {
+// Ask implements [console.Node]. A standby forwards commands to the leader.
+func (s consoleNode) Ask(r endpoint.Request) (any, *wire.Error) {
 	n := s.node
-	if ledger := n.ledger; n.answers.reads[r.Verb] == nil && !ledger.HasWriter() && ledger.Distrusted() == "" {
+	if ledger := n.ledger; n.handlers.reads[r.Verb] == nil && !ledger.HasWriter() && ledger.Distrusted() == "" {
 		return s.forward(r)
 	}
-	return n.requests.ask(r)
+	return n.requests.serveLocal(r)
 }
 
 // State implements [console.Node].
-func (s seen) State() *aggregate.State { return s.node.store.projection.State() }
+func (s consoleNode) State() *aggregate.State { return s.node.store.projection.State() }
 
 // Fresh implements [console.Node].
-func (s seen) Fresh(ctx context.Context) { _ = s.node.queries.Fresh(ctx) } // it fails only where the request or the node ends
+// it fails only if the request is canceled or the node stops
+func (s consoleNode) Fresh(ctx context.Context) { _ = s.node.queries.Fresh(ctx) }
 
 // Now implements [console.Node].
-func (s seen) Now() events.Instant { return s.node.ledger.Instant() }
+func (s consoleNode) Now() events.Instant { return s.node.ledger.Instant() }
 
 // Health implements [console.Node].
-func (s seen) Health() console.Health {
+func (s consoleNode) Health() console.Health {
 	n, v := s.node, s.node.view()
 	h := console.Health{Node: n.Name(), Standby: !n.ledger.HasWriter(), Failing: monitor.Failing(v.State, v.Now)}
 	for _, f := range v.Findings() {
@@ -53,19 +54,20 @@ func (s seen) Health() console.Health {
 }
 
 // Await implements [console.Node].
-func (s seen) Await(ctx context.Context, seq uint64) error {
+func (s consoleNode) Await(ctx context.Context, seq uint64) error {
 	return s.node.store.projection.AwaitPosition(ctx, events.Position{Seq: seq})
 }
 
 // Read implements [console.Node].
-func (s seen) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
-	return s.node.store.reader().Read(ctx, from, most)
+func (s consoleNode) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
+	return s.node.store.reader().Read(ctx, from, limit)
 }
 
-// serveConsole adds the console to a server, unless that is open: reached by other machines without TLS.
-func (n *Node) serveConsole(s *web.Server, open bool) error {
-	if open {
-		n.logger.Warn("the console is not served: other machines would reach it without TLS; set tls in effectd.yaml, or listen on 127.0.0.1", "address", s.URL())
+// serveConsole adds the console to s, unless other machines could reach s without TLS.
+func (n *Node) serveConsole(s *web.Server, insecure bool) error {
+	if insecure {
+		n.logger.Warn("the console is disabled because other machines could reach it without TLS; set tls in effectd.yaml, "+
+			"or listen on 127.0.0.1", "address", s.URL())
 		return nil
 	}
 	at, err := url.Parse(s.URL())
@@ -73,10 +75,10 @@ func (n *Node) serveConsole(s *web.Server, open bool) error {
 		return err
 	}
 	names := []string{strings.ToLower(at.Hostname())}
-	if n.connections.listener != nil {
-		names = append(names, strings.ToLower(n.connections.listener.now.Load().Name))
+	if n.connections.cert != nil {
+		names = append(names, strings.ToLower(n.connections.cert.current.Load().Name))
 	}
-	c, err := console.New(console.Config{Node: seen{n}, Hosts: names, Public: n.dir.config.Console.URL, Logger: n.logger})
+	c, err := console.New(console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.config.Console.URL, Logger: n.logger})
 	if err != nil {
 		return err
 	}
@@ -84,15 +86,17 @@ func (n *Node) serveConsole(s *web.Server, open bool) error {
 	s.OnStop(c.Close)
 	if ip := net.ParseIP(at.Hostname()); ip != nil && ip.IsLoopback() {
 		name := "localhost"
-		if at.Scheme == "https" { // all addresses: people open what the certificate names
+		// the server listens on all addresses, so use the certificate's name
+		if at.Scheme == "https" {
 			name = names[len(names)-1]
 		}
 		at.Host = net.JoinHostPort(name, at.Port())
 	}
 	n.announcer.localConsoleURL = at.String()
 	n.announcer.consoleURL = cmp.Or(n.dir.config.Console.URL, n.announcer.localConsoleURL)
-	if left := signElsewhere(n.store.projection.State(), n.announcer.consoleURL); len(left) > 0 {
-		n.logger.Warn("these users have registered their passkeys at another address of the console, and cannot sign at this one: invite them again, or set console.url in effectd.yaml to that address", "address", n.announcer.consoleURL, "users", left)
+	if left := usersWithForeignPasskeys(n.store.projection.State(), n.announcer.consoleURL); len(left) > 0 {
+		n.logger.Warn("these users registered their passkeys at a different console address, and cannot sign at the current "+
+			"address; invite them again, or set console.url in effectd.yaml to the previous address", "address", n.announcer.consoleURL, "users", left)
 	}
 	return nil
 }

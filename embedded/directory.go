@@ -16,43 +16,44 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// directory is the data directory of a ledger, with its settings, while this process holds its
-// lock: no other process works on it (M1).
+// A directory is a ledger's locked data directory, together with its settings. The lock excludes
+// every other process (M1).
 type directory struct {
-	opts   Options
-	home   *home.Home
-	config home.Config
-	lock   *home.Lock
-	opened []func(context.Context) error // closes what was opened here
+	opts    Options
+	home    *home.Home
+	config  home.Config
+	lock    *home.Lock
+	closers []func(context.Context) error // called by release, in reverse order
 
-	apart   string // what shows that the directory is not where it was; empty if nothing does
-	namable bool   // a name in effectd.yaml is enough for the ledger to go on here
-	waits   bool   // the owner has to confirm first that the ledger goes on here
+	mismatch          string // why the directory appears to be moved or copied, or ""
+	canSetPlace       bool   // setting place in effectd.yaml would resolve the mismatch
+	needsConfirmation bool   // the owner must run confirm-place before anything is written
 
-	announcing sync.Mutex // guards node.json
-	gone       bool       // it is removed for good
+	announceMu sync.Mutex // guards node.json
+	released   bool       // node.json has been removed permanently
 }
 
-// openDirectory opens and locks the directory of a ledger whose log is where the options say.
+// openDirectory opens and locks a data directory. It fails if the log is on an external server and
+// the options do not specify that server.
 func openDirectory(o Options) (*directory, error) {
 	h, err := home.Open(o.Data, o.Config)
 	if err != nil {
 		return nil, err
 	}
 	if o.NATSURL == "" && h.Elsewhere() {
-		return nil, fmt.Errorf("%s: the log is on an external server: name it with --nats, and a key with --nkey", h.Dir())
+		return nil, fmt.Errorf("%s: the log is on an external NATS server; specify the server with --nats and a key with --nkey", h.Dir())
 	}
 	return lockDirectory(o, h)
 }
 
-// lockDirectory locks a directory, wherever its log is.
+// lockDirectory loads the settings and locks the directory, regardless of where the log is.
 func lockDirectory(o Options, h *home.Home) (*directory, error) {
 	c, err := h.LoadConfig()
 	if err != nil {
 		return nil, err
 	}
 	if c.Format > home.FileFormat {
-		o.Logger.Warn("the settings are written for a newer version of effectd: what this one does not know of them is left out", "file", h.ConfigFile(), "format", c.Format)
+		o.Logger.Warn("the configuration file is for a newer version of effectd; ignoring unknown settings", "file", h.ConfigFile(), "format", c.Format)
 	}
 	if o.FailoverTimeout != 0 {
 		c.FailoverTimeout = home.Duration(o.FailoverTimeout)
@@ -67,15 +68,14 @@ func lockDirectory(o Options, h *home.Home) (*directory, error) {
 	return &directory{opts: o, home: h, config: c, lock: lock}, nil
 }
 
-// Name is what the log calls the node of this directory.
+// Name returns the node's name as the log records it.
 func (d *directory) Name() string { return d.home.Node(d.config) }
 
-// openAnchor reads what is known of the log outside of it. The anchor is nil if it cannot be
-// read.
+// openAnchor opens the anchor and returns its mark. The anchor is nil if it cannot be read.
 func (d *directory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
 	a, err := anchor.Open(vfs.Default, d.opts.anchorDir(d.home))
 	if err != nil {
-		return nil, anchor.Mark{}, anchorFault(err)
+		return nil, anchor.Mark{}, anchorReadError(err)
 	}
 	mark := a.Load()
 	if mark.LedgerID != d.home.LedgerID() {
@@ -84,23 +84,25 @@ func (d *directory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
 	return a, mark, nil
 }
 
-// onRelease has what was opened in the directory closed when that is given back.
-func (d *directory) onRelease(close func(context.Context) error) { d.opened = append(d.opened, close) }
+// onRelease registers a function that [directory.release] calls.
+func (d *directory) onRelease(close func(context.Context) error) {
+	d.closers = append(d.closers, close)
+}
 
-// release closes what was opened in the directory, the last first, and gives it back.
+// release calls the registered functions in reverse order, and unlocks the directory.
 func (d *directory) release(ctx context.Context) error {
-	var faults []error
-	for _, close := range slices.Backward(d.opened) {
-		faults = append(faults, close(context.WithoutCancel(ctx)))
+	var errs []error
+	for _, close := range slices.Backward(d.closers) {
+		errs = append(errs, close(context.WithoutCancel(ctx)))
 	}
-	return errors.Join(append(faults, d.unannounce(), d.lock.Release())...)
+	return errors.Join(append(errs, d.unannounce(), d.lock.Release())...)
 }
 
 // announce writes node.json, unless the directory has been released.
 func (d *directory) announce(info nodefile.Info) error {
-	d.announcing.Lock()
-	defer d.announcing.Unlock()
-	if d.gone {
+	d.announceMu.Lock()
+	defer d.announceMu.Unlock()
+	if d.released {
 		return nil
 	}
 	return nodefile.Write(d.home.Dir(), info)
@@ -108,9 +110,9 @@ func (d *directory) announce(info nodefile.Info) error {
 
 // unannounce removes node.json. A reload that finishes later does not write it again.
 func (d *directory) unannounce() error {
-	d.announcing.Lock()
-	defer d.announcing.Unlock()
-	d.gone = true
+	d.announceMu.Lock()
+	defer d.announceMu.Unlock()
+	d.released = true
 	if err := os.Remove(filepath.Join(d.home.Dir(), nodefile.Name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

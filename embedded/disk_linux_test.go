@@ -158,7 +158,7 @@ func TestAnswersOutlastAFullDisk(t *testing.T) {
 	giveBack := fill(t, disk)
 	close(full)
 	eventually(t, "every result is kept", func() bool { return r.spooled() == sends-late })
-	const truth = "the log takes no entries"
+	const truth = "the log accepts no entries"
 	for _, command := range []string{"doctor", "ledger status"} {
 		if out, code := r.effectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, truth) {
 			t.Errorf("effectd %s does not see the full disk: exit code %d\n%s", command, code, out)

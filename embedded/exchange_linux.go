@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// exchange swaps two directories in one step; errors.ErrUnsupported where the file
-// system cannot.
-func exchange(a, b string) error {
+// swapDirs atomically swaps two directories. It returns [errors.ErrUnsupported] if the file system
+// cannot do that.
+func swapDirs(a, b string) error {
 	err := unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
 	if errors.Is(err, unix.EINVAL) {
 		return errors.ErrUnsupported

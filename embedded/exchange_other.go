@@ -4,4 +4,4 @@ package embedded
 
 import "errors"
 
-func exchange(string, string) error { return errors.ErrUnsupported }
+func swapDirs(string, string) error { return errors.ErrUnsupported }

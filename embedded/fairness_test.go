@@ -63,7 +63,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 	t.Parallel()
 	log := newGated()
 	l := write(t, ledger.Config{Read: newHands().read}, log)
-	found(t, l, "producer", "flood")
+	bootstrap(t, l, "producer", "flood")
 	flood := aggregate.Caller{Tenant: "main", Principal: "flood"}
 	log.shut(t)
 	var waiting, answered sync.WaitGroup
@@ -102,7 +102,7 @@ func TestAbandonedCommand(t *testing.T) {
 	t.Parallel()
 	log := newGated()
 	l := write(t, ledger.Config{Read: newHands().read}, log)
-	found(t, l, "producer")
+	bootstrap(t, l, "producer")
 	log.shut(t)
 	var waiting, answered sync.WaitGroup
 	ask := func(ctx context.Context, causal string, want wire.Code) {

@@ -24,7 +24,7 @@ const (
 
 // forward sends the request of a console user to the leader. It returns once this node's projection
 // shows the result.
-func (s seen) forward(r endpoint.Request) (any, *wire.Error) {
+func (s consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 	n := s.node
 	user, known := s.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known {
@@ -39,32 +39,35 @@ func (s seen) forward(r endpoint.Request) (any, *wire.Error) {
 		err = json.Unmarshal(m.Data, &reply)
 	}
 	if err != nil {
-		return nil, unserved(err)
+		return nil, forwardError(err)
 	}
 	if reply.Refusal != nil {
 		return nil, reply.Refusal
 	}
 	ctx, cancel = context.WithTimeout(context.Background(), catchUpTimeout)
 	defer cancel()
-	_ = s.Await(ctx, reply.Seq) // else the page shows it a moment later
+	_ = s.Await(ctx, reply.Seq) // after a timeout, the page shows the result a moment later
 	return reply.Reply, nil
 }
 
-// unserved says what is known of a request that the leader has not answered. Only what has left
-// this node may have been done: its connection keeps nothing to send it later.
-func unserved(err error) *wire.Error {
+// forwardError returns the refusal for a request that the leader has not replied to. A request that
+// never left this node had no effect, because the connection does not buffer messages to send
+// later.
+func forwardError(err error) *wire.Error {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		return leadership.StandbyError()
 	case errors.Is(err, nats.ErrReconnectBufExceeded), errors.Is(err, nats.ErrConnectionDraining):
-		return wire.NewError(wire.LedgerUnavailable, "this node is a standby, and has no connection to the NATS server now: nothing was done; ask again once it has")
+		return wire.NewError(wire.LedgerUnavailable, "this node is a standby and is disconnected from the NATS server, so "+
+			"nothing was done; retry after it has reconnected")
 	case errors.Is(err, nats.ErrMaxPayload):
-		return wire.NewError(wire.RecordTooLarge, "nothing was done: the request is larger than a message may be")
+		return wire.NewError(wire.RecordTooLarge, "nothing was done: the request exceeds the maximum message size")
 	}
-	return wire.NewError(wire.CommitUnknown, "this node is a standby, and the one that leads has not answered: it may have been done; see how it stands before you ask again")
+	return wire.NewError(wire.CommitUnknown, "this node is a standby and the leader has not replied; the request may have "+
+		"taken effect, so check the current status before you retry")
 }
 
-// serveStandbys serves what people ask on the consoles of standbys, while this node leads.
+// serveStandbys serves the console requests that standbys forward. Only the leader runs it.
 func (n *Node) serveStandbys(ctx context.Context) {
 	id := n.dir.home.LedgerID()
 	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(id, wire.NodeAsk), func(m *nats.Msg) {
@@ -73,21 +76,21 @@ func (n *Node) serveStandbys(ctx context.Context) {
 		}
 	})
 	if err != nil {
-		n.logger.Warn("nobody can decide on the console of a standby", "error", err)
+		n.logger.Warn("cannot serve console requests forwarded by standbys", "error", err)
 		return
 	}
 	<-ctx.Done()
-	_ = sub.Unsubscribe() // of a connection that is closed: it is gone
+	_ = sub.Unsubscribe() // it fails only on a closed connection
 }
 
-// serveStandby serves one request, in the steps of those that come by themselves.
+// serveStandby serves one forwarded request, with the same middleware as a direct request.
 func (n *Node) serveStandby(m *nats.Msg, r wire.AskRequest) {
 	var reply wire.AskReply
 	var answer any
 	if user, known := n.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Identity() != r.UserID {
 		reply.Refusal = wire.NotInTable()
 	} else {
-		answer, reply.Refusal = n.requests.ask(endpoint.Request{Caller: endpoint.Caller{Tenant: r.Tenant, Principal: r.Principal}, Verb: r.Verb,
+		answer, reply.Refusal = n.requests.serveLocal(endpoint.Request{Caller: endpoint.Caller{Tenant: r.Tenant, Principal: r.Principal}, Verb: r.Verb,
 			Subject: wire.APISubject(r.Tenant, r.Principal, r.Verb), Body: r.Body})
 	}
 	if reply.Refusal == nil {
@@ -96,9 +99,10 @@ func (n *Node) serveStandby(m *nats.Msg, r wire.AskRequest) {
 	reply.Seq = n.ledger.State().Seq()
 	err := m.Respond(events.CanonicalOf(reply))
 	if errors.Is(err, nats.ErrMaxPayload) {
-		err = m.Respond(events.CanonicalOf(wire.AskReply{Refusal: wire.NewError(wire.RecordTooLarge, "the reply is larger than a message may be: open the console of the node that leads")}))
+		err = m.Respond(events.CanonicalOf(wire.AskReply{Refusal: wire.NewError(wire.RecordTooLarge, "the reply exceeds the maximum message size; "+
+			"use the leader's console")}))
 	}
 	if err != nil {
-		n.logger.Warn("a standby does not hear what was done for somebody at its console", "verb", r.Verb, "error", err)
+		n.logger.Warn("cannot reply to a console request forwarded by a standby", "verb", r.Verb, "error", err)
 	}
 }

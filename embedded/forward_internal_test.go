@@ -35,21 +35,21 @@ func TestRequestsThatTheLeaderHasNotAnswered(t *testing.T) {
 	}
 	ask := func(ctx context.Context, subject string, size int) *wire.Error {
 		_, err := conn.RequestWithContext(ctx, subject, make([]byte, size))
-		return unserved(err)
+		return forwardError(err)
 	}
 	check := func(name string, got *wire.Error, code wire.Code, done string) {
 		t.Helper()
-		if got.Code != code || strings.Contains(got.Message, "may have been done") != (code == wire.CommitUnknown) || !strings.Contains(got.Message, done) {
+		if got.Code != code || strings.Contains(got.Message, "may have taken effect") != (code == wire.CommitUnknown) || !strings.Contains(got.Message, done) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	check("nobody leads", ask(t.Context(), "nobody", 1), wire.LedgerUnavailable, "ask again")
+	check("nobody leads", ask(t.Context(), "nobody", 1), wire.LedgerUnavailable, "retry")
 	check("too large", ask(t.Context(), "silent", 2048), wire.RecordTooLarge, "nothing was done")
 	ctx, leave := context.WithCancel(t.Context())
 	go func() { answered <- ask(ctx, "silent", 1) }()
 	<-asked
 	leave()
-	check("no answer", <-answered, wire.CommitUnknown, "may have been done")
+	check("no answer", <-answered, wire.CommitUnknown, "may have taken effect")
 	away := conn.StatusChanged(nats.RECONNECTING)
 	leader.Shutdown()
 	<-away

@@ -29,20 +29,19 @@ import (
 )
 
 const (
-	// growEvery is how often the tree takes in what is new: no reply waits for it, and the
-	// log still has the entries decoded.
-	growEvery = 100 * time.Millisecond
-	// headPause is between two heads that somebody waits for: each costs the log's
-	// disk some fsyncs.
-	headPause = 50 * time.Millisecond
-	// headTrouble is how long tree and heads are left alone after they could not go on.
-	headTrouble = time.Second
-	// lastHeadWithin bounds the last head of a node that stops.
-	lastHeadWithin = 3 * time.Second
+	// treeInterval is how often new entries are added to the tree. No reply waits for the tree, and
+	// at this interval the log still has the decoded entries cached.
+	treeInterval = 100 * time.Millisecond
+	// minHeadInterval is the minimum time between two heads that are signed on demand, because each
+	// head costs several fsyncs on the log's disk.
+	minHeadInterval = 50 * time.Millisecond
+	// headRetryDelay is the backoff after a failure to update the tree or to sign a head.
+	headRetryDelay = time.Second
+	// finalWriteTimeout limits the time that a stopping node spends on its last head or backup.
+	finalWriteTimeout = 3 * time.Second
 )
 
-// checkpoints keeps the tree of the log, and signs heads of it while the node writes
-// (SPEC 17).
+// checkpoints maintains the Merkle tree of the log, and signs heads while the node leads (SPEC 17).
 type checkpoints struct {
 	home        *home.Home
 	config      home.Config
@@ -55,15 +54,15 @@ type checkpoints struct {
 	js          jetstream.JetStream
 
 	tree   *tree.Tree
-	signer *heads.Signer // if nil, off has the reason
+	signer *heads.Signer // if nil, offReason explains why
 	stream *heads.Stream
 	wanted chan struct{} // a caller is waiting for a head
 
-	mu     sync.Mutex
-	off    string              // why no heads are signed
-	keys   []events.KeyChanged // changes that the log has not recorded yet
-	signed chan struct{}       // closed at the next head
-	at     time.Time           // when this incarnation last signed a head
+	mu          sync.Mutex
+	offReason   string              // why no heads are signed
+	pendingKeys []events.KeyChanged // changes that the log has not recorded yet
+	signed      chan struct{}       // closed at the next head
+	lastSigned  time.Time           // when this incarnation last signed a head
 }
 
 // open opens the tree and the signing key. A failure disables only the signing of heads.
@@ -75,13 +74,14 @@ func (c *checkpoints) open(d *directory, replicas int) {
 		c.signer, err = openSigner(d)
 	}
 	if err != nil {
-		c.trouble(err)
+		c.recordError(err)
 		c.logger.Warn("no heads of the log are signed here", "reason", err)
 	}
-	c.renewKeys()
+	c.reloadKeys()
 }
 
-// openSigner has the ledger's key, which the node that init made makes at its first start.
+// openSigner returns a signer with the ledger's head key. The node that init created generates the
+// key at its first start.
 func openSigner(n *directory) (*heads.Signer, error) {
 	dir := n.opts.anchorDir(n.home)
 	if err := forgetHead(n, dir); err != nil {
@@ -91,9 +91,9 @@ func openSigner(n *directory) (*heads.Signer, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		switch last, lost := anchor.LoadHead(vfs.Default, dir); {
 		case n.home.Joined():
-			return nil, fmt.Errorf("the key is missing: copy %s from the node that init made", n.home.HeadKeyFile())
+			return nil, fmt.Errorf("the signing key is missing; copy %s from the node where you ran effectd init", n.home.HeadKeyFile())
 		case last != "" || lost != nil:
-			return nil, fmt.Errorf("the key is missing, and heads were signed with it: restore %s from a backup", n.home.HeadKeyFile())
+			return nil, fmt.Errorf("the key that signed earlier heads is missing; restore %s from a backup", n.home.HeadKeyFile())
 		}
 		if err = n.home.MakeHeadKey(); err == nil {
 			key, err = n.home.HeadKey()
@@ -105,19 +105,20 @@ func openSigner(n *directory) (*heads.Signer, error) {
 	return heads.NewSigner(key, vfs.Default, dir)
 }
 
-// forgetHead drops the last head of the former key if the ledger has a new one: that head may be
-// about the part of the history that is missing. Until the log names the new key, each start does this.
+// forgetHead discards the last head of the previous key if the ledger has a new key, because that
+// head may cover the missing part of the history. Every start repeats this until the log records
+// the new key.
 func forgetHead(n *directory, dir string) error {
-	_, is, _, err := n.home.Place(n.config)
-	if err != nil || is.Confirmed == nil || is.Confirmed.HeadKey == "" {
+	_, current, _, err := n.home.Place(n.config)
+	if err != nil || current.Confirmed == nil || current.Confirmed.HeadKey == "" {
 		return err
 	}
 	return anchor.ForgetHead(vfs.Default, dir)
 }
 
-// keepHeads takes what is new into the tree, and signs when it is time.
-func (c *checkpoints) keepHeads(ctx context.Context) {
-	tick := time.NewTicker(growEvery)
+// run adds new entries to the tree and signs heads when they are due, until ctx is canceled.
+func (c *checkpoints) run(ctx context.Context) {
+	tick := time.NewTicker(treeInterval)
 	defer tick.Stop()
 	for {
 		wanted := false
@@ -128,26 +129,26 @@ func (c *checkpoints) keepHeads(ctx context.Context) {
 		case <-c.wanted:
 			wanted = true
 		}
-		if !c.tendHeads(ctx, wanted) {
-			wait.For(ctx, headTrouble)
+		if !c.update(ctx, wanted) {
+			wait.For(ctx, headRetryDelay)
 		}
-		if wanted { // who comes meanwhile is served by one more
-			wait.For(ctx, headPause)
+		if wanted { // callers that arrive during the pause share the next head
+			wait.For(ctx, minHeadInterval)
 		}
 	}
 }
 
-// tendHeads grows the tree, signs and publishes. It says a trouble once, and reports whether
-// there is none.
-func (c *checkpoints) tendHeads(ctx context.Context, wanted bool) bool {
+// update grows the tree, and signs and publishes a head if one is due. It logs each distinct error
+// once, and reports whether it succeeded.
+func (c *checkpoints) update(ctx context.Context, wanted bool) bool {
 	if c.tree == nil || c.ledger.Distrusted() != "" {
 		return true
 	}
 	err := c.growTree(ctx)
-	// Only the node that opened the ledger last signs, so that no head of a former leader is beyond
-	// those of the next one.
+	// Only the node that opened the ledger last signs, so that a former leader's heads are never
+	// ahead of its successor's.
 	if err == nil && c.ledger.IsLeader() && c.projection.State().Head().Writer().Incarnation == c.incarnation {
-		if err = c.tellKeys(ctx); err == nil && c.signer != nil {
+		if err = c.recordKeyChanges(ctx); err == nil && c.signer != nil {
 			err = c.signHead(ctx, wanted)
 		}
 	}
@@ -157,22 +158,22 @@ func (c *checkpoints) tendHeads(ctx context.Context, wanted bool) bool {
 	if errors.Is(err, heads.ErrContradicted) || errors.Is(err, eventlog.ErrUntrusted) {
 		c.ledger.Distrust(err.Error())
 	}
-	if c.trouble(err) {
-		c.logger.Warn("the heads of the log are late", "error", err)
+	if c.recordError(err) {
+		c.logger.Warn("cannot update the signed heads of the log", "error", err)
 	}
 	return err == nil
 }
 
-// growTree brings the tree to where the projection is, and no further.
+// growTree extends the tree to exactly the projection's position.
 func (c *checkpoints) growTree(ctx context.Context) error {
 	head := c.projection.State().Head()
 	return c.tree.Follow(ctx, c.log, head.Seq, head.SHA256)
 }
 
-// signHead signs and publishes the end of the tree, if it is time.
+// signHead signs and publishes the current end of the tree, if a head is due.
 func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 	if key := c.ledger.State().Head().HeadKey(); key != "" && key != c.signer.Verifier().String() {
-		return fmt.Errorf("the ledger has another key by now: copy %s from the node where it was changed, and start this one again", c.home.HeadKeyFile())
+		return fmt.Errorf("the ledger's signing key was rotated; copy %s from the node where it was rotated, and restart this node", c.home.HeadKeyFile())
 	}
 	newest, err := c.stream.Newest(ctx)
 	if err == nil {
@@ -182,14 +183,14 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 		return err
 	}
 	last := c.signer.Last()
-	if fresh := c.tree.Size() - last.Size; !c.signer.Own() || fresh != 0 && (wanted || fresh < 0 || fresh >= c.config.CheckpointEvents || c.since() >= time.Duration(c.config.CheckpointEvery)) {
+	if fresh := c.tree.Size() - last.Size; !c.signer.Own() || fresh != 0 && (wanted || fresh < 0 || fresh >= c.config.CheckpointEvents || c.sinceLastHead() >= time.Duration(c.config.CheckpointEvery)) {
 		if err := c.sign(ctx); err != nil {
 			return err
 		}
 	}
 	last = c.signer.Last()
 	if now := c.tree.Size(); now < last.Size {
-		return fmt.Errorf("the log ends with event %d, and a head of %d was signed", now, last.Size)
+		return fmt.Errorf("the log ends at event %d, but a head was signed for %d events", now, last.Size)
 	}
 	if last.Size == 0 || last.Note == newest {
 		return nil
@@ -197,12 +198,12 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 	return c.stream.Publish(ctx, last.Note)
 }
 
-// sign signs the end of the tree. A tree that contradicts what was signed is made again
-// before the log is blamed.
+// sign signs the current end of the tree. If the tree contradicts a signed head, sign rebuilds the
+// tree once before it blames the log.
 func (c *checkpoints) sign(ctx context.Context) error {
 	before := c.signer.Last().Note
 	seen := func(h checkpoint.Head) error {
-		if err := c.tellKeys(ctx); err != nil { // the key that is about to sign may have come a moment ago
+		if err := c.recordKeyChanges(ctx); err != nil { // the signing key may have just been rotated
 			return err
 		}
 		return c.mark(ctx, h.Position.Seq, h.Entry)
@@ -221,55 +222,56 @@ func (c *checkpoints) sign(ctx context.Context) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.at = time.Now()
+	c.lastSigned = time.Now()
 	close(c.signed)
 	c.signed = make(chan struct{})
 	return nil
 }
 
-// lastHead signs what a stopping node has written, if that is soon done.
-func (c *checkpoints) lastHead(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastHeadWithin)
+// signFinalHead signs the last entries of a stopping node, unless that takes too long.
+func (c *checkpoints) signFinalHead(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
-	c.tendHeads(ctx, true)
+	c.update(ctx, true)
 }
 
-func (c *checkpoints) since() time.Duration {
+func (c *checkpoints) sinceLastHead() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Since(c.at)
+	return time.Since(c.lastSigned)
 }
 
-// trouble keeps why no heads are signed; it reports whether that is new, and bad.
-func (c *checkpoints) trouble(err error) bool {
+// recordError records why no heads are signed. It reports whether err is a new error.
+func (c *checkpoints) recordError(err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.signer == nil && c.off != "" {
-		return false // for good
+	if c.signer == nil && c.offReason != "" {
+		return false // signing is permanently disabled
 	}
-	before := c.off
-	c.off = ""
+	before := c.offReason
+	c.offReason = ""
 	if err != nil {
-		c.off = err.Error()
+		c.offReason = err.Error()
 	}
-	return c.off != "" && c.off != before
+	return c.offReason != "" && c.offReason != before
 }
 
-// next is closed at the next head.
-func (c *checkpoints) next() <-chan struct{} {
+// nextHead returns a channel that is closed when the next head is signed.
+func (c *checkpoints) nextHead() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.signed
 }
 
-// reason is why no heads are signed here; empty if they are, or will be once this node leads.
+// reason returns why this node cannot sign heads, or "" if it can sign while it leads.
 func (c *checkpoints) reason() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.off
+	return c.offReason
 }
 
-// status says how the heads stand. Where this node signs none, the last one is another's.
+// status returns the status of the signed heads. If this node is not signing, it reports the latest
+// head that another node has published.
 func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
 	s := wire.Heads{Reason: c.reason()}
 	if c.signer != nil {
@@ -290,18 +292,18 @@ func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
 	return s
 }
 
-// headOver waits for a head that covers a position, and the opening of the ledger by
-// who writes: an older one may be behind what another node has shown.
-func (c *checkpoints) headOver(ctx context.Context, at events.Position, timeoutMS int64) *wire.Error {
+// awaitHead waits for a head that covers both the given position and the current leader's opening
+// of the ledger. An older head may lag behind a head that another node has served.
+func (c *checkpoints) awaitHead(ctx context.Context, at events.Position, timeoutMS int64) *wire.Error {
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(timeoutMS))
 	defer cancel()
 	for {
-		next := c.next()
+		next := c.nextHead()
 		if last := c.signer.Last(); last.Size > 0 && c.signer.Own() && !last.Position.Less(at) && last.Time >= c.ledger.State().Head().Writer().Since {
 			return nil
 		}
 		if c.ledger.Distrusted() != "" {
-			return wire.NewError(wire.LedgerUntrusted, "no signed head covers it, and none will: "+c.ledger.Distrusted())
+			return wire.NewError(wire.LedgerUntrusted, "no signed head covers this position, and none will be signed: "+c.ledger.Distrusted())
 		}
 		select {
 		case c.wanted <- struct{}{}:
@@ -310,7 +312,7 @@ func (c *checkpoints) headOver(ctx context.Context, at events.Position, timeoutM
 		select {
 		case <-next:
 		case <-ctx.Done():
-			return wire.NewError(wire.WaitTimeout, "no signed head covers it yet; ask again")
+			return wire.NewError(wire.WaitTimeout, "no signed head covers this position yet; retry the same request")
 		}
 	}
 }
@@ -324,10 +326,10 @@ func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
 		}
 		p, refusal := q.Included(ctx, aggregate.Caller{Tenant: r.Tenant, Principal: r.Principal}, request)
 		if refusal == nil {
-			refusal = c.signs()
+			refusal = c.requireSigner()
 		}
 		if refusal == nil {
-			refusal = c.headOver(ctx, p.Events[len(p.Events)-1].Position, request.TimeoutMS)
+			refusal = c.awaitHead(ctx, p.Events[len(p.Events)-1].Position, request.TimeoutMS)
 		}
 		if refusal != nil {
 			return nil, refusal
@@ -335,51 +337,52 @@ func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
 		p.Successors = c.successors(c.signer.Last().Note)
 		err := c.signer.Prove(c.tree, p)
 		if err == nil && !slices.Equal(p.Successors, c.successors(p.Head)) {
-			return nil, wire.NewError(wire.LedgerUnavailable, "the key of the ledger has just been changed; ask again")
+			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger's signing key was just rotated; retry the same request")
 		}
-		return p, c.unproven(err)
+		return p, c.proofError(err)
 	}
 }
 
-// proveConsistency proves that the log only grew since an earlier head.
+// proveConsistency proves that the log has only been appended to since an earlier head.
 func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := c.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || user.Role != events.RoleOperator && user.Role != events.RoleAuditor {
-		return nil, wire.NewError(wire.Forbidden, "an operator or auditor compares heads")
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may request a consistency proof")
 	}
 	request, refusal := wire.Decode[wire.ConsistencyRequest](r.Body)
 	if refusal == nil {
-		refusal = c.signs()
+		refusal = c.requireSigner()
 	}
 	if refusal == nil {
-		refusal = c.headOver(ctx, events.Position{}, 0)
+		refusal = c.awaitHead(ctx, events.Position{}, 0)
 	}
 	if refusal != nil {
 		return nil, refusal
 	}
 	proof, err := c.signer.Continue(c.tree, request.Size)
 	if errors.Is(err, tree.ErrAbsent) {
-		// The caller remembers a longer log than this one: the last head is the whole answer.
+		// The caller has seen a longer log, so there is no proof. Reply with only the last head.
 		proof, err = &wire.Consistency{Head: c.signer.Last().Note, Size: request.Size, Hashes: []string{}}, nil
 	}
 	if proof != nil {
 		proof.Successors = c.successors(proof.Head)
 	}
-	return proof, c.unproven(err)
+	return proof, c.proofError(err)
 }
 
-// signs refuses where there is no key: without a signed head nothing is proven.
-func (c *checkpoints) signs() *wire.Error {
+// requireSigner returns a refusal if this node has no signing key, because a proof needs a signed
+// head.
+func (c *checkpoints) requireSigner() *wire.Error {
 	if c.signer == nil {
 		return wire.NewError(wire.Unsupported, "this node signs no heads: "+c.reason())
 	}
 	return nil
 }
 
-func (c *checkpoints) unproven(err error) *wire.Error {
+func (c *checkpoints) proofError(err error) *wire.Error {
 	if err == nil {
 		return nil
 	}
-	c.logger.Warn("a proof cannot be made", "error", err)
-	return wire.NewError(wire.LedgerUnavailable, "the tree of the log is being made again; ask again")
+	c.logger.Warn("cannot build a proof", "error", err)
+	return wire.NewError(wire.LedgerUnavailable, "the log's Merkle tree is being rebuilt; retry the same request")
 }

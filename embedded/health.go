@@ -72,13 +72,13 @@ func (c *checkpoints) hasUnusedKey() bool {
 	recorded := c.ledger.State().Head().Keys
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.keys, func(k events.KeyChanged) bool {
+	return slices.ContainsFunc(c.pendingKeys, func(k events.KeyChanged) bool {
 		return k.Key == events.KeyOfHeads && !slices.Contains(recorded, k)
 	})
 }
 
-// problems returns the problems of the node. Failed appends and refusals are left out while another
-// finding of v reports their cause.
+// problems returns the problems of the node. It omits failed appends and refusals while another
+// finding in v reports their cause.
 func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	all := n.monitor.Current()
 	if err := n.store.projection.Fault(); err != nil {
@@ -121,11 +121,11 @@ func observeReply(m *monitor.Monitor) func(context.Context, endpoint.Request, *w
 	}
 }
 
-// yieldWhileUnfit hands over to a healthy standby if this leader's disk is below its reserve or cannot
-// be written. It runs until ctx is canceled.
-func (n *Node) yieldWhileUnfit(ctx context.Context) {
+// handOverIfUnhealthy hands over to a healthy standby if this leader's disk is below its reserve or
+// cannot be written. It runs until ctx is canceled.
+func (n *Node) handOverIfUnhealthy(ctx context.Context) {
 	for wait.For(ctx, healthInterval) {
-		if n.capacity.full() == "" && n.capacity.held() == "" {
+		if n.capacity.fullReason() == "" && n.capacity.heldReason() == "" {
 			continue
 		}
 		for _, standby := range n.peers.current(ctx) {

@@ -110,7 +110,7 @@ func TestUnfitLeaderHandsOver(t *testing.T) {
 	eventually(t, "the healthy node leads", func() bool { return standby.node.Writes() && !r.node.Writes() })
 	r.submit("r", "paid")
 	for _, node := range []*rig{r, standby} {
-		node.hasTrouble("node " + r.node.Name() + ": no new effect is taken")
+		node.hasTrouble("node " + r.node.Name() + ": new effects are refused")
 	}
 	eventually(t, "status lists both nodes", func() bool {
 		nodes := r.status().Nodes

@@ -46,7 +46,7 @@ type heldReasons struct {
 	logger    *slog.Logger
 }
 
-// annotate is the step that adds the reasons to effects, lists of effects and the ledger's status.
+// annotate is middleware that adds the reasons to effects, effect lists and the ledger's status.
 func (h *heldReasons) annotate(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
@@ -151,7 +151,8 @@ func (h *heldReasons) serveStandbys(ctx context.Context) {
 	sub, err := h.conn.Subscribe(h.subject, func(msg *nats.Msg) {
 		var request heldRequest
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) && json.Unmarshal(msg.Data, &request) == nil {
-			_ = msg.Respond(events.CanonicalOf(h.local(request))) // the standby replies without it
+			// if this is lost, the standby omits the leader's reasons
+			_ = msg.Respond(events.CanonicalOf(h.local(request)))
 		}
 	})
 	if err != nil {

@@ -33,7 +33,8 @@ func (n *incarnation) Open(ctx context.Context, l *ledger.Ledger, upgrade bool) 
 	return n.open(ctx, l, l.State().Head().Limits, upgrade)
 }
 
-// reopenWithLimits changes the limits in a log of format 1, which records them only in an opening.
+// reopenWithLimits changes the limits in a log of format 1, which records them only when the ledger
+// is opened.
 func (n *incarnation) reopenWithLimits(ctx context.Context, limits events.Limits) error {
 	l := n.ledger.Writer()
 	if l == nil {
@@ -53,7 +54,7 @@ func (n *incarnation) open(ctx context.Context, l *ledger.Ledger, limits events.
 	if err := leadership.AsError(l.Do(ctx, events.SystemActor, open)); err != nil {
 		return err
 	}
-	return n.settlePlace(ctx, l)
+	return n.recordConfirmation(ctx, l)
 }
 
 // upgrade continues the log in the newest format that this program writes. An operator requests it
@@ -64,7 +65,7 @@ func (n *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *wi
 	}
 	caller := aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}
 	if u, ok := n.ledger.State().User(caller.Actor()); !ok || u.Role != events.RoleOperator {
-		return nil, wire.NewError(wire.Forbidden, "an operator upgrades the ledger")
+		return nil, wire.NewError(wire.Forbidden, "only an operator may upgrade the ledger")
 	}
 	l := n.ledger.Writer()
 	if l == nil {

@@ -24,39 +24,40 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// ErrReplicas: the external server cannot keep as many copies of the log as are
-// configured.
-var ErrReplicas = errors.New("the NATS server cannot keep so many copies of the log")
+// ErrReplicas is returned when the external server cannot provide the configured number of
+// replicas.
+var ErrReplicas = errors.New("the NATS server cannot provide the configured number of log replicas")
 
-// InitOptions is where a ledger is created.
+// InitOptions configures [Init].
 type InitOptions struct {
 	Data     string
-	NATSURL  string // an external server for the log instead of the embedded one
-	NKeyFile string // the seed of the ledger's user there; default: below Data, made when it is missing
-	Profile  string // of the limits: [home.ProfileService], or local, the default
+	NATSURL  string // if set, the log is on this external server
+	NKeyFile string // seed file of the ledger's NATS user; by default it is created in Data
+	Profile  string // limits profile: [home.ProfileService], or local by default
 	Logger   *slog.Logger
 }
 
-// InitResult is what was created.
+// InitResult describes the ledger that [Init] created.
 type InitResult struct {
 	LedgerID string   `json:"ledger_id"`
 	Data     string   `json:"data"`
-	Keys     []string `json:"keys"`          // files, one per role, and the ledger's own
-	NKeyFile string   `json:"nkey,omitzero"` // the ledger's own, on an external server
+	Keys     []string `json:"keys"`          // key files: one for each role, and the ledger's key
+	NKeyFile string   `json:"nkey,omitzero"` // the ledger's key for an external server
 }
 
-// Init creates the ledger: directory, keys, streams, first entries and anchor. It is
-// the only thing that ever creates the streams (M2). A directory that has a ledger
-// is refused, and a server with the stream of another one. What an interrupted Init
-// left is gone on with, so an external server can be configured in between: until
-// then the error is [ErrServer].
+// Init creates a ledger: its directory, keys, streams, first entries and anchor. Only Init creates
+// the streams (M2). It refuses a directory that already has a ledger, and a server that has another
+// ledger's stream.
+//
+// An interrupted Init can be resumed, so an external server can be configured between two calls.
+// Until the server is configured, Init returns [ErrServer].
 func Init(ctx context.Context, o InitOptions) (InitResult, error) {
 	opts := Options{Data: o.Data, Listen: "127.0.0.1:0", NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, Logger: o.Logger}.withDefaults()
 	begin := home.InitOptions{Policy: policy.Default, Now: time.Now(), External: o.NATSURL != ""}
 	if o.Profile == home.ProfileService {
 		free := int64(0)
 		if o.NATSURL == "" {
-			free = freeOn(filepath.Dir(filepath.Clean(o.Data)))
+			free = freeDiskSpace(filepath.Dir(filepath.Clean(o.Data)))
 		}
 		begin.Settings = home.ServiceSettings(free)
 	}
@@ -66,7 +67,7 @@ func Init(ctx context.Context, o InitOptions) (InitResult, error) {
 				return err
 			}
 		}
-		return establish(ctx, opts, h)
+		return initLedger(ctx, opts, h)
 	})
 	if err != nil {
 		return InitResult{}, err
@@ -75,8 +76,8 @@ func Init(ctx context.Context, o InitOptions) (InitResult, error) {
 	return InitResult{LedgerID: string(h.LedgerID()), Data: h.Dir(), Keys: keys, NKeyFile: opts.NKeyFile}, err
 }
 
-// establish creates the stream, its first entries and the anchor.
-func establish(ctx context.Context, o Options, h *home.Home) error {
+// initLedger connects to the server, and creates the streams, the first entries and the anchor.
+func initLedger(ctx context.Context, o Options, h *home.Home) error {
 	cfg, err := h.LoadConfig()
 	if err != nil {
 		return err
@@ -85,18 +86,18 @@ func establish(ctx context.Context, o Options, h *home.Home) error {
 	if err != nil {
 		return err
 	}
-	if err = conns.takes(natsserver.MaxPayload); err == nil {
-		err = found(ctx, conns, h, cfg)
+	if err = conns.checkMaxPayload(natsserver.MaxPayload); err == nil {
+		err = bootstrap(ctx, conns, h, cfg)
 	}
 	return errors.Join(err, conns.close(ctx))
 }
 
-// create makes the stream, or attaches to the one that an interrupted init of this
-// ledger made.
-func create(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (*eventlog.Stream, error) {
+// createLog creates the log's stream, or attaches to the stream that an interrupted init of this
+// ledger left.
+func createLog(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (*eventlog.Stream, error) {
 	log, err := eventlog.Create(ctx, js, c)
 	if !errors.Is(err, eventlog.ErrExists) {
-		return log, noCopies(err, c.Replicas)
+		return log, wrapReplicasError(err, c.Replicas)
 	}
 	if of, e := eventlog.MadeFor(ctx, js); e != nil || of != c.LedgerID {
 		return nil, errors.Join(err, e)
@@ -104,8 +105,9 @@ func create(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (*ev
 	return eventlog.Attach(ctx, js, c)
 }
 
-// noCopies marks the refusal of a server that is no cluster, or one too small.
-func noCopies(err error, replicas int) error {
+// wrapReplicasError adds [ErrReplicas] to the error of a server that is not clustered, or whose
+// cluster is too small.
+func wrapReplicasError(err error, replicas int) error {
 	var refused *jetstream.APIError
 	if errors.As(err, &refused) && (refused.ErrorCode == errNotClustered || refused.ErrorCode == errNoPeers) {
 		return fmt.Errorf("%w: %d: %w", ErrReplicas, replicas, err)
@@ -113,13 +115,13 @@ func noCopies(err error, replicas int) error {
 	return err
 }
 
-// Error codes of the server that the client has no names for.
+// Server error codes for which the NATS client has no constants.
 const (
 	errNoPeers      jetstream.ErrorCode = 10005
 	errNotClustered jetstream.ErrorCode = 10074
 )
 
-func found(ctx context.Context, conns *connections, h *home.Home, cfg home.Config) error {
+func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.Config) error {
 	js, err := jetstream.New(conns.ledger)
 	if err != nil {
 		return err
@@ -130,7 +132,7 @@ func found(ctx context.Context, conns *connections, h *home.Home, cfg home.Confi
 			return err
 		}
 	}
-	log, err := create(ctx, js, eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)})
+	log, err := createLog(ctx, js, eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)})
 	if err != nil {
 		return fmt.Errorf("create the log: %w", err)
 	}
@@ -161,7 +163,7 @@ func found(ctx context.Context, conns *connections, h *home.Home, cfg home.Confi
 	defer runWriter(ctx, l)()
 	for _, c := range []aggregate.Command{
 		aggregate.OpenLedger{LedgerID: h.LedgerID(), Writer: writer, Node: h.Node(cfg), Program: Program, Limits: cfg.LedgerLimits(), Fingerprint: fingerprint,
-			Store: conns.store(status)},
+			Store: conns.describeStore(status)},
 		aggregate.ChangeAccess{Users: users},
 		aggregate.ChangePolicy{Text: policy.Default},
 	} {

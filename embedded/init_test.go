@@ -88,7 +88,7 @@ func TestInitOnAnExternalServer(t *testing.T) {
 			r.stop()
 			folded(t, readAll(t, x.log(h.LedgerID())))
 			r.opts.NATSURL = ""
-			if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "external server") {
+			if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "external NATS server") {
 				t.Fatalf("without its server: %v", err)
 			}
 		})

@@ -19,27 +19,28 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// JoinOptions is the ledger that a node joins, and where its directory is made.
+// JoinOptions configures [Join].
 type JoinOptions struct {
 	Data     string
-	NATSURL  string // the server that has the log
-	NKeyFile string // the seed of the ledger's user there
-	CA       string // file with what to trust of the server; empty: the system's
+	NATSURL  string // the server that stores the log
+	NKeyFile string // seed file of the ledger's NATS user
+	CA       string // CA file for the server's certificate; if empty, the system roots are used
 	Logger   *slog.Logger
-	// Progress is told of the check of the log.
+	// Progress is called periodically while the log is verified.
 	Progress func(what string, done, total uint64)
 }
 
-// JoinResult is what was joined.
+// JoinResult describes the ledger that [Join] joined.
 type JoinResult struct {
-	LedgerID string          `json:"ledger_id"`
-	Data     string          `json:"data"`
-	Checked  events.Position `json:"checked"` // the end of the log, which the anchor keeps
+	LedgerID string `json:"ledger_id"`
+	Data     string `json:"data"`
+	// the verified end of the log, which the anchor records
+	Checked events.Position `json:"checked"`
 }
 
-// Join makes the directory of a further node of a ledger on an external server. It
-// checks the whole log and remembers its end in the anchor; a log in which something
-// is wrong is not joined. An interrupted Join is gone on with.
+// Join creates the data directory of an additional node for a ledger on an external server. It
+// verifies the whole log and records its end in the anchor. If verification fails, Join fails. An
+// interrupted Join can be resumed.
 func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	opts := Options{Data: o.Data, NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, Logger: o.Logger, Progress: o.Progress}.withDefaults()
 	conns, err := dialExternal(ctx, opts, home.TLSConfig{CA: o.CA})
@@ -47,7 +48,7 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, conns.close(ctx)) }()
-	if err := conns.takes(natsserver.MaxPayload); err != nil {
+	if err := conns.checkMaxPayload(natsserver.MaxPayload); err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
 	js, err := jetstream.New(conns.ledger)
@@ -59,7 +60,7 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 		return r, fmt.Errorf("join: %w", err)
 	}
 	if id == "" {
-		return r, fmt.Errorf("join: the stream of the server was not made for a ledger")
+		return r, fmt.Errorf("join: the log stream on the server does not belong to any ledger")
 	}
 	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: id})
 	if err != nil {
@@ -69,7 +70,7 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
-	mark, end, err := checked(ctx, log, anchor.Mark{LedgerID: id, Fingerprint: status.Fingerprint(id), Time: events.InstantOf(time.Now())},
+	mark, end, err := auditLog(ctx, log, anchor.Mark{LedgerID: id, Fingerprint: status.Fingerprint(id), Time: events.InstantOf(time.Now())},
 		func(done uint64) { opts.Progress("check", done, max(done, status.LastSeq)) })
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
@@ -82,17 +83,17 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	return JoinResult{LedgerID: string(id), Data: h.Dir(), Checked: end}, nil
 }
 
-// joinedSettings is the effectd.yaml of a joined node.
+// joinedSettings returns the initial effectd.yaml of a joined node.
 func joinedSettings(replicas int, ca string) string {
-	text := fmt.Sprintf("# Of a further node of a ledger. Every key is optional.\n\nreplicas: %d\n", replicas)
+	text := fmt.Sprintf("# Settings of an additional node of a ledger. Every key is optional.\n\nreplicas: %d\n", replicas)
 	if ca != "" {
 		text += fmt.Sprintf("tls:\n  ca: %q\n", ca)
 	}
-	return text + "\n# What this node is called in the log, before an id of its own; default: the host's name.\n# node: node\n"
+	return text + "\n# The node's name in the log, to which a unique ID is appended. Default: the host name.\n# node: node\n"
 }
 
-// checked audits a whole log, and puts its end into the mark.
-func checked(ctx context.Context, log *eventlog.Stream, m anchor.Mark, step func(done uint64)) (anchor.Mark, events.Position, error) {
+// auditLog audits the whole log, and returns m advanced to its end.
+func auditLog(ctx context.Context, log *eventlog.Stream, m anchor.Mark, step func(done uint64)) (anchor.Mark, events.Position, error) {
 	end, a, scratch := events.Position{}, audit.New(), home.ScratchStore()
 	defer func() { _ = scratch.Close() }()
 	a.Keep(scratch, aggregate.Resident)
@@ -118,7 +119,7 @@ func checked(ctx context.Context, log *eventlog.Stream, m anchor.Mark, step func
 		return m, end, distrust(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
 	}
 	if m.Seq == 0 {
-		return m, end, errors.New("the log is empty: its init did not finish")
+		return m, end, errors.New("the log is empty because effectd init did not finish")
 	}
 	return m, end, nil
 }

@@ -9,53 +9,56 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// renewKeys signs with the key that is there now, and finds what the log has to know of it.
-func (c *checkpoints) renewKeys() {
-	key, unread := c.home.HeadKey() // read before the changes: a rotation notes its change, then writes the key
+// reloadKeys switches to the current signing key, and loads the key changes that the log must
+// record.
+func (c *checkpoints) reloadKeys() {
+	// read first, because a rotation records its change before it writes the key
+	key, keyErr := c.home.HeadKey()
 	changes, err := c.home.KeyChanges()
 	if err != nil {
-		c.logger.Error("the log is not told which keys of the ledger were changed", "error", err)
+		c.logger.Error("cannot read the ledger's key changes, so they are not recorded in the log", "error", err)
 	}
 	c.mu.Lock()
-	c.keys = slices.DeleteFunc(changes, func(k events.KeyChanged) bool { return k.Key == events.KeyOfHeads && k.Statement == "" }) // said where it was confirmed
+	// recorded by confirm-place
+	c.pendingKeys = slices.DeleteFunc(changes, func(k events.KeyChanged) bool { return k.Key == events.KeyOfHeads && k.Statement == "" })
 	c.mu.Unlock()
 	if c.signer == nil {
 		return
 	}
-	if unread != nil {
-		c.logger.Error("heads are signed with the former key", "error", unread)
+	if keyErr != nil {
+		c.logger.Error("cannot read the signing key; heads are still signed with the previous key", "error", keyErr)
 		return
 	}
 	c.signer.Renew(key)
 }
 
-// tellKeys has the log know of each changed key, once. A log of format 1 cannot.
-func (c *checkpoints) tellKeys(ctx context.Context) error {
+// recordKeyChanges records each key change in the log once. Format 1 has no event for that.
+func (c *checkpoints) recordKeyChanges(ctx context.Context) error {
 	c.mu.Lock()
-	untold := c.keys
+	pending := c.pendingKeys
 	c.mu.Unlock()
-	if len(untold) == 0 || c.ledger.State().Format() < 2 {
+	if len(pending) == 0 || c.ledger.State().Format() < 2 {
 		return nil
 	}
-	for _, k := range untold {
+	for _, k := range pending {
 		if err := c.ledger.DoSystem(ctx, aggregate.ChangeKey{KeyChanged: k}); err != nil {
 			return err
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.keys = slices.DeleteFunc(slices.Clone(c.keys), func(k events.KeyChanged) bool { return slices.Contains(untold, k) })
+	c.pendingKeys = slices.DeleteFunc(slices.Clone(c.pendingKeys), func(k events.KeyChanged) bool { return slices.Contains(pending, k) })
 	return nil
 }
 
-// successors lead from the key that heads were signed with first to the one that has signed a head, and
-// no further: a witness believes only the last key that it is led to.
+// successors returns the chain of statements from the first head key to the key that signed head.
+// The chain ends there, because a witness trusts only the last key in a chain.
 func (c *checkpoints) successors(head string) (out []string) {
 	for _, k := range c.ledger.State().Head().Keys {
 		if k.Key != events.KeyOfHeads || k.Statement == "" {
 			continue
 		}
-		if signedBy(k.Former, head) {
+		if isSignedBy(k.Former, head) {
 			break
 		}
 		out = append(out, k.Statement)
@@ -63,7 +66,7 @@ func (c *checkpoints) successors(head string) (out []string) {
 	return out
 }
 
-func signedBy(key, head string) bool {
+func isSignedBy(key, head string) bool {
 	v, err := checkpoint.ParseVerifier(key)
 	if err == nil {
 		_, err = v.Open(head)

@@ -16,31 +16,31 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// limits are the bounds of effectd.yaml at whose end something is refused. The feed and the denials
-// have none: they drop their oldest. Who has too many requests in flight has so for a moment, and is
-// counted when it is refused.
+// limits returns the usage of each limit in effectd.yaml that causes refusals when it is reached.
+// The feed and the denials are omitted because they drop their oldest messages. The limit on
+// requests in flight is omitted because it is transient, and its refusals are counted instead.
 func (c *capacity) limits() []monitor.Limit {
 	state := c.ledger.State()
 	bounds := state.Head().Limits
-	const taken = "no new effect is taken"
+	const refused = "new effects are refused"
 	all := []monitor.Limit{
-		limitOf("effect_records", int64(state.EffectCount()), bounds.EffectRecords, taken),
-		withReserve(limitOf("live_bytes", state.Held(), bounds.LiveBytes, taken), liveReserve(state)),
-		limitOf("prepared_per_principal", mostPrepared(state), bounds.PreparedPerPrincipal, "a user gets no new effect prepared"),
+		limitOf("effect_records", int64(state.EffectCount()), bounds.EffectRecords, refused),
+		withReserve(limitOf("live_bytes", state.Held(), bounds.LiveBytes, refused), liveReserve(state)),
+		limitOf("prepared_per_principal", maxPrepared(state), bounds.PreparedPerPrincipal, "a user cannot prepare new effects"),
 	}
-	if room := c.room.Load(); room > 0 {
-		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: room, Own: true, Stops: taken,
-			Says: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve keeps %d", room>>20, c.config.DiskReserve>>20)})
+	if room := c.diskFree.Load(); room > 0 {
+		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: room, Own: true, Stops: refused,
+			Says: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve is %d MiB", room>>20, c.config.DiskReserve>>20)})
 	}
 	if size := c.logSize.Load(); size != nil {
-		all = append(all, withReserve(limitOf("log_bytes", size.used+ledger.Kept(state), size.most, taken), logPerEffect))
+		all = append(all, withReserve(limitOf("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logPerEffect))
 	}
 	if c.spool != nil {
 		spool := limitOf("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node sends nothing")
 		spool.Own = true
 		all = append(all, spool)
 	}
-	if b := c.beside.Load(); b != nil {
+	if b := c.aux.Load(); b != nil {
 		all = append(all, b.limits...)
 	}
 	return all
@@ -65,7 +65,7 @@ func liveReserve(s *aggregate.State) int64 {
 func withReserve(l monitor.Limit, bytes int64) monitor.Limit {
 	if bytes > 0 {
 		l.Used += bytes
-		l.Says += fmt.Sprintf(", and a new effect needs %d to be free", bytes)
+		l.Says += fmt.Sprintf(", and a new effect needs %d free", bytes)
 	}
 	return l
 }
@@ -74,8 +74,8 @@ func limitOf(name string, used, bound int64, stops string) monitor.Limit {
 	return monitor.Limit{Name: name, Used: used, Bound: bound, Stops: stops, Says: fmt.Sprintf("%d of %d %s are used", used, bound, name)}
 }
 
-// mostPrepared is how many effects one user has that are not admitted, of the user with most of them.
-func mostPrepared(s *aggregate.State) (most int64) {
+// maxPrepared returns the largest number of unadmitted effects that any one user has.
+func maxPrepared(s *aggregate.State) (most int64) {
 	of := map[events.Actor]int64{}
 	s.EachTotal(func(t *aggregate.Total) bool {
 		who := events.ActorOf(t.Tenant, t.Principal)
@@ -86,22 +86,22 @@ func mostPrepared(s *aggregate.State) (most int64) {
 	return most
 }
 
-// besideLog is how the streams beside the log stood lately.
-type besideLog struct {
+// auxStats is the latest measurement of the auxiliary streams.
+type auxStats struct {
 	limits []monitor.Limit
-	behind uint64        // events that the feed lacks
-	late   time.Duration // for how long it has lacked one
+	behind uint64        // events that are not in the feed yet
+	late   time.Duration // how long the oldest of them has been waiting
 }
 
-// besideEvery is how often the streams beside the log are looked at.
-const besideEvery = 5 * time.Second
+// auxInterval is how often the auxiliary streams are measured.
+const auxInterval = 5 * time.Second
 
-// measureBeside looks at the streams beside the log until ctx ends.
-func (c *capacity) measureBeside(ctx context.Context, js jetstream.JetStream) {
-	var unfed lag
+// measureAux measures the auxiliary streams until ctx is canceled.
+func (c *capacity) measureAux(ctx context.Context, js jetstream.JetStream) {
+	var backlog feedLag
 	var replicas monitor.Replicas
-	for ok := true; ok; ok = wait.For(ctx, besideEvery) {
-		c.beside.Store(c.lookBeside(ctx, js, &unfed))
+	for ok := true; ok; ok = wait.For(ctx, auxInterval) {
+		c.aux.Store(c.readAuxStats(ctx, js, &backlog))
 		if c.server == nil {
 			c.checkReplicas(ctx, js, &replicas)
 		}
@@ -111,7 +111,7 @@ func (c *capacity) measureBeside(ctx context.Context, js jetstream.JetStream) {
 // checkReplicas raises a problem while a server of the cluster lacks a current copy of the log. If
 // the log does not respond, the previous result remains.
 func (c *capacity) checkReplicas(ctx context.Context, js jetstream.JetStream, replicas *monitor.Replicas) {
-	ctx, cancel := context.WithTimeout(ctx, besideEvery)
+	ctx, cancel := context.WithTimeout(ctx, auxInterval)
 	defer cancel()
 	s, err := js.Stream(ctx, wire.LogStream)
 	if err != nil {
@@ -124,18 +124,18 @@ func (c *capacity) checkReplicas(ctx context.Context, js jetstream.JetStream, re
 	}
 }
 
-// lookBeside asks each stream. One that does not answer has no limits now, and of the feed that counts
-// which was known before.
-func (c *capacity) lookBeside(ctx context.Context, js jetstream.JetStream, unfed *lag) *besideLog {
-	ctx, cancel := context.WithTimeout(ctx, besideEvery)
+// readAuxStats queries each auxiliary stream. If a stream does not respond, its limits are omitted.
+// If the feed does not respond, its previous lag is kept.
+func (c *capacity) readAuxStats(ctx context.Context, js jetstream.JetStream, backlog *feedLag) *auxStats {
+	ctx, cancel := context.WithTimeout(ctx, auxInterval)
 	defer cancel()
-	b := &besideLog{}
-	if before := c.beside.Load(); before != nil {
+	b := &auxStats{}
+	if before := c.aux.Load(); before != nil {
 		b.behind, b.late = before.behind, before.late
 	}
 	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil {
 		i := s.CachedInfo()
-		b.limits = append(b.limits, limitOf("payload_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "no new effect with a protected payload is taken"))
+		b.limits = append(b.limits, limitOf("payload_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "new effects with a protected payload are refused"))
 	}
 	if s, err := js.Stream(ctx, wire.RequestStream); err == nil {
 		b.limits = append(b.limits, queueLimit(ctx, s))
@@ -149,22 +149,23 @@ func (c *capacity) lookBeside(ctx context.Context, js jetstream.JetStream, unfed
 		last = s.CachedInfo().State.LastSeq
 	}
 	if err == nil || errors.Is(err, jetstream.ErrStreamNotFound) {
-		b.behind, b.late = max(end, last)-last, unfed.late(last, end, time.Now())
+		b.behind, b.late = max(end, last)-last, backlog.observe(last, end, time.Now())
 	}
 	return b
 }
 
-// queueLimit is how full the queue of requests is: for all, or for the user who has most in it.
+// queueLimit returns the usage of the request queue, either overall or for the user with the most
+// queued requests, whichever is closer to its limit.
 func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	i := s.CachedInfo()
-	all := limitOf("request_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "the queue takes no request")
+	all := limitOf("request_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "the queue refuses all requests")
 	if i.State.Msgs == 0 {
 		return all
 	}
 	if i, err := s.Info(ctx, jetstream.WithSubjectFilter(wire.RequestPrefix+">")); err == nil {
 		for _, waiting := range i.State.Subjects {
-			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Stops: "the queue takes no request of a user",
-				Says: fmt.Sprintf("%d requests of the user wait, and its share of request_bytes is %d", waiting, i.Config.MaxMsgsPerSubject)}
+			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Stops: "the queue refuses one user's requests",
+				Says: fmt.Sprintf("the user has %d queued requests, and the per-user share of request_bytes allows %d", waiting, i.Config.MaxMsgsPerSubject)}
 			if one.Ratio() > all.Ratio() {
 				all = one
 			}
@@ -173,24 +174,25 @@ func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	return all
 }
 
-// lag remembers how many events the log had and when, as far as the feed does not have them.
-type lag []extent
+// feedLag records when the log reached each event count that the feed has not reached yet.
+type feedLag []lagSample
 
-type extent struct {
+type lagSample struct {
 	events uint64
 	at     time.Time
 }
 
-// longestLag bounds what a feed that stands still makes the node remember.
-const longestLag = 1 << 12
+// maxLagSamples limits the memory that a stalled feed uses.
+const maxLagSamples = 1 << 12
 
-// late is for how long a feed that ends at last has lacked an event of a log that has so many.
-func (l *lag) late(last, events uint64, now time.Time) time.Duration {
+// observe records that the log has the given number of events and that the feed ends at last. It
+// returns how long the oldest unpublished event has been waiting.
+func (l *feedLag) observe(last, events uint64, now time.Time) time.Duration {
 	for len(*l) > 0 && (*l)[0].events <= last {
 		*l = (*l)[1:]
 	}
-	if n := len(*l); events > last && n < longestLag && (n == 0 || (*l)[n-1].events < events) {
-		*l = append(*l, extent{events, now})
+	if n := len(*l); events > last && n < maxLagSamples && (n == 0 || (*l)[n-1].events < events) {
+		*l = append(*l, lagSample{events, now})
 	}
 	if len(*l) == 0 {
 		return 0

@@ -16,11 +16,11 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// errPeeked ends the reading of a copy of which only the first entry was wanted.
+// errPeeked stops the iteration over a copy after its first entry.
 var errPeeked = errors.New("only the first entry was read")
 
-// restoreHome makes a data directory out of one that has only the keys and files of a lost ledger. A
-// directory that is a ledger is left as it is.
+// restoreHome recreates a data directory that has only the keys and configuration files of a lost
+// ledger. It does nothing if the directory already has a ledger.
 func restoreHome(ctx context.Context, o RecoverOptions) error {
 	_, err := home.Open(o.Data, o.Config)
 	if !errors.Is(err, home.ErrNotLedger) {
@@ -32,28 +32,28 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 		return errPeeked
 	})
 	if of == "" {
-		return errors.Join(err, fmt.Errorf("%s: there is neither a ledger nor an entry of one to recover from", o.Data))
+		return errors.Join(err, fmt.Errorf("%s is not a ledger, and the copy has no entry to recover one from", o.Data))
 	}
 	return home.Restore(o.Data, of, now().Wall)
 }
 
-// beyond are the streams that have to be made again after a loss: they were made from the log, and may
-// hold more than is left of it.
-func (f *refill) beyond() []string {
-	if !f.lossy {
+// staleStreams returns the streams that must be rebuilt after a loss. They are derived from the
+// log, and may contain more than remains of it.
+func (f *recovery) staleStreams() []string {
+	if !f.acceptLoss {
 		return nil
 	}
 	return []string{wire.FeedStream, wire.HeadStream}
 }
 
-// forgetBeyond removes these streams from the server on which the ledger goes on, unless another node
-// has done so already: then they are made from what is left.
-func (f *refill) forgetBeyond(ctx context.Context, js jetstream.JetStream) error {
+// deleteStaleStreams deletes the stale streams from the server. It does nothing if another node has
+// already recovered the log, because the streams were then rebuilt from the remaining entries.
+func (f *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStream) error {
 	status, err := f.log.Status(ctx)
-	if err != nil || f.known(status.Fingerprint(f.n.dir.home.LedgerID())) {
+	if err != nil || f.hasRecordedLoss(status.Fingerprint(f.node.dir.home.LedgerID())) {
 		return err
 	}
-	for _, name := range f.beyond() {
+	for _, name := range f.staleStreams() {
 		if err := js.DeleteStream(ctx, name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -61,39 +61,39 @@ func (f *refill) forgetBeyond(ctx context.Context, js jetstream.JetStream) error
 	return nil
 }
 
-// known reports whether the log says already that it goes on in a store without a part of its
-// history.
-func (f *refill) known(store events.Digest) bool {
+// hasRecordedLoss reports whether the log already records that it continues in store with part of
+// its history missing.
+func (f *recovery) hasRecordedLoss(store events.Digest) bool {
 	head := f.audit.State().Head()
 	return head.Fingerprint == store && head.Gap != nil && head.Gap.Store == store
 }
 
-// noteLoss makes sure that nothing is written in the directory before its owner has confirmed the loss,
-// and drops what was made from the lost part of the log.
-func (f *refill) noteLoss() error {
-	h := f.n.dir.home
-	if !f.doubt {
+// noteLoss blocks writes in the directory until the owner confirms the loss, and deletes the data
+// that was derived from the lost part of the log.
+func (f *recovery) noteLoss() error {
+	h := f.node.dir.home
+	if !f.historyMissing {
 		return nil
 	}
-	if !f.told { // else whoever confirms it does so for all nodes
-		if err := h.Lose(f.n.dir.config, f.time); err != nil {
+	if !f.lossRecorded { // otherwise one confirmation applies to all nodes
+		if err := h.Lose(f.node.dir.config, f.time); err != nil {
 			return err
 		}
 	}
-	if !f.lossy {
+	if !f.acceptLoss {
 		return nil
 	}
 	return errors.Join(projector.Reset(h.ProjectionDir(), projector.Options{}), os.RemoveAll(h.TreeDir()),
-		anchor.ForgetHead(vfs.Default, f.n.dir.opts.anchorDir(h)))
+		anchor.ForgetHead(vfs.Default, f.node.dir.opts.anchorDir(h)))
 }
 
-// anchorAt has the anchor know the new store; one that was lost is made anew.
-func (n *stopped) anchorAt(ctx context.Context, m anchor.Mark) error {
+// resetAnchor points the anchor at the new store, and recreates the anchor if it was lost.
+func (n *offlineNode) resetAnchor(ctx context.Context, m anchor.Mark) error {
 	if n.anchor != nil {
 		return errors.Join(n.anchor.Replace(ctx, m), n.dir.home.Reach(m.Seq))
 	}
 	dir := n.dir.opts.anchorDir(n.dir.home)
-	if err := os.RemoveAll(dir); err != nil { // what is there could not be read
+	if err := os.RemoveAll(dir); err != nil { // the existing anchor is unreadable
 		return err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// writerLog is the log with the writer's appends measured.
+// writerLog wraps the log to measure the writer's appends.
 type writerLog struct {
 	*eventlog.Stream
 	store   *store
@@ -35,7 +35,7 @@ func (w writerLog) Append(ctx context.Context, s events.Stored) error {
 	return err
 }
 
-// projectedLog is the log with the entries that the projection reads counted.
+// projectedLog wraps the log to count the entries that the projection reads.
 type projectedLog struct {
 	*eventlog.Stream
 	monitor *monitor.Monitor // nil if metrics are off
@@ -52,9 +52,9 @@ func (p projectedLog) Tail(ctx context.Context, from uint64, prev events.Digest,
 	})
 }
 
-// serveWeb listens for whoever asks how the node is.
+// serveWeb starts the HTTP servers for health checks, metrics and the console.
 func (n *Node) serveWeb() error {
-	d, listener := n.dir, n.connections.listener
+	d, listener := n.dir, n.connections.cert
 	for _, address := range []string{d.opts.Console, d.opts.Metrics} {
 		if address == "" {
 			continue
@@ -65,7 +65,8 @@ func (n *Node) serveWeb() error {
 		if exposed && listener != nil {
 			c.TLS = listener.config()
 		} else if exposed {
-			d.opts.Logger.Warn("health and metrics go to other machines without TLS: their token can be read on the way; set tls in effectd.yaml", "address", address)
+			d.opts.Logger.Warn("health and metrics are served to other machines without TLS, so their token can be "+
+				"intercepted; set tls in effectd.yaml", "address", address)
 		}
 		s, err := web.Start(c)
 		if err != nil {
@@ -73,7 +74,7 @@ func (n *Node) serveWeb() error {
 		}
 		d.onRelease(s.Stop)
 		n.web = append(n.web, s)
-		s.Health(n.lacks)
+		s.Health(n.unreadyReasons)
 		s.Handle("GET /metrics", s.Only(n.monitor.Handler()))
 		if address == d.opts.Console && n.announcer.consoleURL == "" {
 			if err := n.serveConsole(s, exposed && c.TLS == nil); err != nil {
@@ -84,7 +85,7 @@ func (n *Node) serveWeb() error {
 	return nil
 }
 
-// metricsURL is where Prometheus finds the metrics; empty if nothing listens.
+// metricsURL returns the URL of the Prometheus metrics, or "" if they are not served.
 func (n *Node) metricsURL() string {
 	if len(n.web) == 0 {
 		return ""
@@ -92,22 +93,22 @@ func (n *Node) metricsURL() string {
 	return n.web[len(n.web)-1].URL() + "/metrics"
 }
 
-// Live returns nil once the parts that a request passes have answered. Where one of them hangs it
-// does not return, or it fails after within: only another start helps then. Whether the node can
-// do its part now is another question, which /readyz answers.
+// Live is the liveness check. It returns nil once every part on the request path has responded. If
+// a part hangs, Live blocks or fails after within, and only a restart helps. Readiness is separate,
+// and /readyz reports it.
 func (n *Node) Live(within time.Duration) error {
-	n.lacks()
+	n.unreadyReasons()
 	if n.connections.server == nil {
-		return nil // another start brings no other server
+		return nil // a restart would not repair an external server
 	}
-	if err := n.connections.answer.FlushTimeout(within); err != nil {
-		return fmt.Errorf("the embedded server does not answer: %w", err)
+	if err := n.connections.replies.FlushTimeout(within); err != nil {
+		return fmt.Errorf("the embedded NATS server does not respond: %w", err)
 	}
 	return nil
 }
 
-// lacks says why this node does not do its part now; empty if it does.
-func (n *Node) lacks() (all []string) {
+// unreadyReasons returns why this node is not ready, or nil if it is ready.
+func (n *Node) unreadyReasons() (all []string) {
 	v := n.view()
 	for _, f := range v.Findings() {
 		if f.Unready {
@@ -117,35 +118,35 @@ func (n *Node) lacks() (all []string) {
 	return all
 }
 
-// view is how the node stands. It takes no question to a server.
+// view returns a snapshot of the node's health. It sends no request to a server.
 func (n *Node) view() monitor.View {
 	at, clock := n.ledger.Now()
 	v := monitor.View{State: n.store.projection.State(), Now: at, Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
-		Held: n.capacity.held(), Limits: n.capacity.limits()}
-	if v.Distrusted == "" { // else nobody asks the log
+		Held: n.capacity.heldReason(), Limits: n.capacity.limits()}
+	if v.Distrusted == "" { // a distrusted node does not poll the log
 		v.LogSilent = n.store.health.silence()
 		v.Dispatching = clock && v.Held == "" && n.sending.effects.Active()
 	}
 	if size := n.capacity.logSize.Load(); size != nil {
 		v.LogBytes = size.used
 	}
-	if b := n.capacity.beside.Load(); b != nil {
+	if b := n.capacity.aux.Load(); b != nil {
 		v.Feed.Behind, v.FeedLate = b.behind, b.late
 	}
 	if n.backup != nil {
-		if f := n.backup.fault.Load(); f != nil {
+		if f := n.backup.failure.Load(); f != nil {
 			v.Backup, v.BackupLate = f.err, time.Since(f.since)
 		}
 	}
-	if n.connections.listener != nil {
-		v.Certificate = n.connections.listener.now.Load().NotAfter
+	if n.connections.cert != nil {
+		v.Certificate = n.connections.cert.current.Load().NotAfter
 	}
 	v.Problems = n.problems(&v)
 	return v
 }
 
-// admits reports whether a command asks for the admission of an effect.
-func admits(c aggregate.Command) bool {
+// isAdmission reports whether c requests the admission of an effect.
+func isAdmission(c aggregate.Command) bool {
 	switch c := c.(type) {
 	case aggregate.Prepare:
 		return c.Admit

@@ -121,7 +121,7 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 		t.Errorf("the ratio of disk_reserve is %v, %v; want at least 1", ratio, err)
 	}
 	r.says(says, "trouble")
-	if out, _ := r.effectd("doctor", "--data", r.dir); strings.Count(out, "no new effect is taken") != 1 {
+	if out, _ := r.effectd("doctor", "--data", r.dir); strings.Count(out, "new effects are refused") != 1 {
 		t.Errorf("doctor says it more than once:\n%s", out)
 	}
 	r.stop()
@@ -173,7 +173,7 @@ func TestLimitsOfStreams(t *testing.T) {
 		}
 	}
 	ratio("prepared_per_principal", 1, 2)
-	r.says("a user gets no new effect prepared", "trouble")
+	r.says("a user cannot prepare new effects", "trouble")
 	for n := range 14 { // which wait
 		r.queue("producer", wire.SubmitRequest{PrepareRequest: large(fmt.Sprint("queued-", n))})
 	}

@@ -15,18 +15,18 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// MoveResult is what was moved.
+// MoveResult describes a completed [Move].
 type MoveResult struct {
 	LedgerID string `json:"ledger_id"`
 	From     string `json:"from"`
 	To       string `json:"to"`
-	Seq      uint64 `json:"seq"`    // of the log's last entry
-	Copied   bool   `json:"copied"` // the ledger is there already
+	Seq      uint64 `json:"seq"`    // the log's last entry
+	Copied   bool   `json:"copied"` // the ledger was copied to the destination
 }
 
-// Move leaves a tombstone in the directory of a stopped node: no node starts there any more.
-// With a directory it copies the ledger there, where it goes on; else its owner does, and the
-// copy knows by the tombstone that it has the whole history. An interrupted Move is gone on with.
+// Move leaves a tombstone in the directory of a stopped node, so that no node starts there again.
+// If dir is set, Move copies the ledger there. Otherwise the owner copies it, and the tombstone
+// proves that the copy has the whole history. An interrupted Move can be resumed.
 func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err error) {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {
@@ -45,22 +45,22 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 	if err != nil {
 		return r, fmt.Errorf("move: %w", err)
 	}
-	n := &stopped{dir: d}
+	n := &offlineNode{dir: d}
 	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	m, err := n.lastWord(ctx)
+	m, err := n.tombstone(ctx)
 	if err == nil {
-		err = n.atHome()
+		err = n.requireConfirmedPlace()
 	}
 	if err != nil {
 		return r, fmt.Errorf("move: %w", err)
 	}
 	m.To, m.At = to, now().Wall
 	r = MoveResult{LedgerID: string(m.LedgerID), From: n.dir.home.Dir(), To: to, Seq: m.Seq, Copied: dir != ""}
-	if dir != "" && there(dir) {
-		return r, fmt.Errorf("move: %s exists already: name a directory that does not", dir)
+	if dir != "" && pathExists(dir) {
+		return r, fmt.Errorf("move: %s already exists; specify a new directory", dir)
 	}
-	if dir != "" && inside(n.dir.home.Dir(), dir) {
-		return r, fmt.Errorf("move: %s is in the directory that is to be moved: name one outside of it", dir)
+	if dir != "" && isInside(n.dir.home.Dir(), dir) {
+		return r, fmt.Errorf("move: %s is inside the directory to be moved; specify a directory outside it", dir)
 	}
 	if err := n.dir.home.Leave(m); err != nil {
 		return r, fmt.Errorf("move: %w", err)
@@ -73,14 +73,15 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 	if err == nil {
 		err = os.Rename(next, dir)
 	}
-	if err != nil { // no node starts on what is left of the copy: it has the tombstone, and another name
+	// no node can start on a partial copy, which has the tombstone and a temporary name
+	if err != nil {
 		return r, errors.Join(fmt.Errorf("move: %w", err), os.RemoveAll(next), n.dir.home.Arrived())
 	}
-	return r, arrived(dir) // also after an error here the ledger is in the new directory, and only there
+	return r, finishMove(dir) // even if this fails, the ledger is only in the new directory
 }
 
-// inside reports whether a path leads into a directory, whatever links lie on the way.
-func inside(dir, path string) bool {
+// isInside reports whether path is inside dir, following symbolic links.
+func isInside(dir, path string) bool {
 	of, err := os.Stat(dir)
 	for up := filepath.Dir(path); err == nil; path, up = up, filepath.Dir(up) {
 		if at, err := os.Stat(up); err == nil && os.SameFile(of, at) {
@@ -93,10 +94,10 @@ func inside(dir, path string) bool {
 	return false
 }
 
-// lastWord names the end of the log.
-func (n *stopped) lastWord(ctx context.Context) (m home.Moved, err error) {
+// tombstone returns a tombstone that identifies the end of the log.
+func (n *offlineNode) tombstone(ctx context.Context) (m home.Moved, err error) {
 	m.LedgerID = n.dir.home.LedgerID()
-	if n.dir.home.Elsewhere() { // the log stays where it is
+	if n.dir.home.Elsewhere() { // an external log does not move
 		return m, nil
 	}
 	log, err := n.openLog(ctx)
@@ -119,24 +120,24 @@ func (n *stopped) lastWord(ctx context.Context) (m home.Moved, err error) {
 	return m, err
 }
 
-// atHome refuses to move a ledger whose place is not confirmed. A directory that has not noted its
-// place yet does so now, so that a copy of it can be recognized.
-func (n *stopped) atHome() error {
-	was, is, apart, err := n.dir.home.Place(n.dir.config)
+// requireConfirmedPlace refuses to move a ledger whose location is not confirmed. It records the
+// location if that has not been done yet, so that a copy can be detected.
+func (n *offlineNode) requireConfirmedPlace() error {
+	recorded, current, mismatch, err := n.dir.home.Place(n.dir.config)
 	switch {
 	case err != nil:
 		return err
-	case apart != "":
-		return fmt.Errorf("%s: %s: first confirm that it goes on there: effectd ledger confirm-place --data %s", n.dir.home.Dir(), apart, n.dir.home.Dir())
-	case was.Same(is):
+	case mismatch != "":
+		return fmt.Errorf("%s: %s; confirm its location first: effectd ledger confirm-place --data %s", n.dir.home.Dir(), mismatch, n.dir.home.Dir())
+	case recorded.Same(current):
 		return nil
 	}
-	return n.dir.home.Settle(n.dir.config, is.Confirmed)
+	return n.dir.home.Settle(n.dir.config, current.Confirmed)
 }
 
-// copyTo copies the whole directory of the ledger. The copy is noted as being at its final place, which it
-// reaches by the rename that follows.
-func (n *stopped) copyTo(next, dir string) error {
+// copyTo copies the data directory to next. It records dir as the copy's location, because the
+// caller then renames next to dir.
+func (n *offlineNode) copyTo(next, dir string) error {
 	if err := os.RemoveAll(next); err != nil {
 		return err
 	}
@@ -157,8 +158,8 @@ func (n *stopped) copyTo(next, dir string) error {
 	return errors.Join(syncTree(next), atomicfile.Sync(filepath.Dir(dir)))
 }
 
-// arrived removes the tombstone from the copy.
-func arrived(dir string) error {
+// finishMove removes the tombstone from the copy.
+func finishMove(dir string) error {
 	err := atomicfile.Sync(filepath.Dir(dir))
 	if err == nil {
 		var h *home.Home
@@ -167,12 +168,12 @@ func arrived(dir string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the ledger is in %s now, and goes on there: %w", dir, err)
+		return fmt.Errorf("the ledger was moved to %s and continues there, but the last step failed: %w", dir, err)
 	}
 	return nil
 }
 
-// copyTree copies files with their permissions, and links as they are.
+// copyTree copies a directory tree, preserving permissions and symbolic links.
 func copyTree(to, from string, without ...string) error {
 	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

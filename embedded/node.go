@@ -59,16 +59,16 @@ type Node struct {
 	feed        *feed.Feed
 	backup      *backup // nil if no backup is configured
 	queries     *projector.Queries
-	answers     answers
+	handlers    handlers
 	notifier    *notify.Notifier // nil if no notifications are configured
 	web         []*web.Server
 
-	resign   context.CancelFunc // stops the leader's tasks
-	resigned chan struct{}      // closed when they have stopped
-	stopping context.CancelFunc // stops the dispatcher and everything that follows the log
-	group    errgroup.Group
-	done     chan struct{}
-	err      error // why the node stopped without a call of Stop; valid once done is closed
+	stopLeading context.CancelFunc // stops the leader's tasks
+	leadingDone chan struct{}      // closed when they have stopped
+	cancel      context.CancelFunc // stops the dispatcher and everything that follows the log
+	group       errgroup.Group
+	done        chan struct{}
+	err         error // why the node stopped without a call to Stop; valid once done is closed
 }
 
 // Start starts a node, which runs until [Node.Stop]. An untrusted log is an error only if nothing
@@ -95,34 +95,34 @@ func newID() string { return ulid.MustNew(ulid.Now(), rand.Reader).String() }
 
 // run starts everything that runs until Stop.
 func (n *Node) run(ctx context.Context) error {
-	ctx, n.stopping = context.WithCancel(context.WithoutCancel(ctx))
+	ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	leading, resign := context.WithCancel(ctx)
-	n.resign = resign
+	n.stopLeading = resign
 	dispatching := make(chan struct{})
 	go func() {
 		<-ctx.Done()
-		<-n.resigned
+		<-n.leadingDone
 		<-dispatching // M6
 		n.payloads.Responses().Close()
 		n.member.Stop()
 		n.err = n.group.Wait()
 		n.store.markEnd(ctx) // M7
 		if n.connections.ledger.IsConnected() {
-			n.checkpoints.lastHead(ctx)
+			n.checkpoints.signFinalHead(ctx)
 		}
 		close(n.done)
 	}()
 	err := n.begin(ctx)
 	if err == nil {
 		go func() { defer close(dispatching); n.sending.dispatch(ctx) }()
-		go func() { defer close(n.resigned); n.member.Run(leading, n.leaderTasks()) }()
+		go func() { defer close(n.leadingDone); n.member.Run(leading, n.leaderTasks()) }()
 		err = n.rules.Announce()
 	} else {
 		close(dispatching)
-		close(n.resigned)
+		close(n.leadingDone)
 	}
 	if err != nil {
-		n.stopping()
+		n.cancel()
 		<-n.done
 	}
 	return err
@@ -163,10 +163,10 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 // follow starts the parts that follow the log.
 func (n *Node) follow(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
-	places := n.dir.places(!n.connections.isShared())
-	n.spawn(ctx, n.store.foldLog, n.store.keepAnchor, n.store.watch, n.store.scrub, n.checkpoints.keepHeads,
+	places := n.dir.watchedPaths(!n.connections.isShared())
+	n.spawn(ctx, n.store.foldLog, n.store.runAnchor, n.store.watch, n.store.scrub, n.checkpoints.run,
 		func(ctx context.Context) { n.capacity.measure(ctx, places) },
-		func(ctx context.Context) { n.capacity.measureBeside(ctx, n.js) })
+		func(ctx context.Context) { n.capacity.measureAux(ctx, n.js) })
 	if c := n.dir.config; c.Backup != "" {
 		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js}
 		n.spawn(ctx, n.backup.run)
@@ -185,9 +185,9 @@ func (n *Node) serve(ctx context.Context) error {
 			return err
 		}
 		n.spawn(ctx, n.member.Heartbeats)
-		router = n.member.Router(func(verb wire.Verb) bool { return n.answers.reads[verb] != nil })
+		router = n.member.Router(func(verb wire.Verb) bool { return n.handlers.reads[verb] != nil })
 	}
-	if err := n.requests.serve(ctx, n.connections.answer, n.answers, router); err != nil {
+	if err := n.requests.serve(ctx, n.connections.replies, n.handlers, router); err != nil {
 		return err
 	}
 	n.member.Join()
@@ -203,7 +203,7 @@ func (n *Node) serve(ctx context.Context) error {
 
 // leaderTasks returns the functions that run while this node leads.
 func (n *Node) leaderTasks() []func(context.Context) {
-	tasks := []func(context.Context){n.sending.reconcile, n.queue.take, n.capacity.tidyPayloads, n.servePeers}
+	tasks := []func(context.Context){n.sending.reconcile, n.queue.run, n.capacity.collectPayloads, n.servePeers}
 	if !n.dir.opts.NoFeed {
 		tasks = append(tasks, n.feed.Run)
 	}
@@ -211,7 +211,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.isShared() {
-		tasks = append(tasks, n.serveStandbys, n.held.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers, n.yieldWhileUnfit)
+		tasks = append(tasks, n.serveStandbys, n.held.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
 	}
 	return tasks
 }
@@ -227,11 +227,11 @@ func (n *Node) servePeers(ctx context.Context) {
 // another node. Stop returns when everything is on disk, or when ctx is canceled.
 func (n *Node) Stop(ctx context.Context) error {
 	n.member.HandOver(ctx)
-	n.resign()
-	<-n.resigned
+	n.stopLeading()
+	<-n.leadingDone
 	n.member.Leave()
 	err := n.requests.stop()
-	n.stopping()
+	n.cancel()
 	select {
 	case <-n.done:
 		err = errors.Join(err, n.err)
@@ -244,7 +244,8 @@ func (n *Node) Stop(ctx context.Context) error {
 // Done returns a channel that is closed when the node has stopped.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Err returns why the node stopped without a call of Stop, or nil. It is valid once Done is closed.
+// Err returns the error that stopped the node without a call to Stop, or nil. It is valid once Done
+// is closed.
 func (n *Node) Err() error { return n.err }
 
 // Reload loads changed users, operations and policy into the log, reloads the certificate, and
@@ -252,19 +253,19 @@ func (n *Node) Err() error { return n.err }
 // If a file is invalid, nothing is loaded. If the ledger accepts only some changes, the next reload
 // loads the rest.
 func (n *Node) Reload(ctx context.Context) error {
-	if n.dir.waits {
-		if err := n.dir.unsettled(); err != nil {
+	if n.dir.needsConfirmation {
+		if err := n.dir.requireConfirmation(); err != nil {
 			return err
 		}
 		n.group.Go(func() error { return ErrConfirmed }) // the caller of Start restarts the node
-		n.resign()
-		n.stopping()
+		n.stopLeading()
+		n.cancel()
 		return nil
 	}
-	n.checkpoints.renewKeys()
+	n.checkpoints.reloadKeys()
 	n.payloads.Renew()
 	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() { // the owner may have allowed more operations
-		if err := n.incarnation.settlePlace(ctx, l); err != nil {
+		if err := n.incarnation.recordConfirmation(ctx, l); err != nil {
 			return err
 		}
 	}

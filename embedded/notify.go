@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/notify"
 )
 
-// newNotifier tells people what waits for them, if the owner has said whom; else it is nil.
+// newNotifier returns the notifier, or nil if no notification URL is configured.
 func (n *Node) newNotifier() *notify.Notifier {
 	c := n.dir.config.Notify
 	if c.URL == "" {
@@ -17,7 +17,8 @@ func (n *Node) newNotifier() *notify.Notifier {
 	return notify.New(notify.Config{URL: c.URL, Format: c.Format, On: c.On.All(), MinAge: time.Duration(c.MinAge), File: filepath.Join(n.dir.home.Dir(), "notified.json"),
 		JetStream: n.js, State: n.store.projection.State, Now: n.ledger.Instant, Distrusted: n.ledger.Distrusted, Leads: n.Writes,
 		Link: func(path string) string {
-			at := cmp.Or(n.dir.config.Console.URL, n.announcer.consoleURL) // another node may serve it there
+			// another node may serve the configured URL
+			at := cmp.Or(n.dir.config.Console.URL, n.announcer.consoleURL)
 			if at == "" {
 				return ""
 			}

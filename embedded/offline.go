@@ -19,31 +19,30 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// stopped is a node that does not run: its directory is held while somebody works on its log.
-type stopped struct {
+// An offlineNode is the locked directory of a stopped node, opened for maintenance of its log.
+type offlineNode struct {
 	dir         *directory
 	connections *connections   // nil until the log is opened
-	anchor      *anchor.Anchor // nil until it is asked for, or if it cannot be read
+	anchor      *anchor.Anchor // nil until it is opened, or if it cannot be read
 }
 
-// openStopped takes the directory of a node that does not run. Nobody else reaches the server that
-// is started on its store.
-func openStopped(opts Options) (*stopped, error) {
+// openOffline locks the directory of a stopped node. A server that is later started on its store is
+// private to this process.
+func openOffline(opts Options) (*offlineNode, error) {
 	opts = opts.withDefaults()
 	opts.Listen = "127.0.0.1:0"
 	d, err := openDirectory(opts)
 	if err != nil {
 		return nil, err
 	}
-	return &stopped{dir: d}, nil
+	return &offlineNode{dir: d}, nil
 }
 
-// OpenLog reads the log of a stopped node: that of an external server, or of the
-// store, through a server of its own that nobody else can reach. Of a damaged one it
-// gives what is left, and where that ends the *eventlog.Distrust. The release gives
-// everything back.
+// OpenLog opens the log of a stopped node for reading. It connects to the external server, or
+// starts a private server on a copy of the store. A damaged log returns its remaining entries,
+// followed by a *eventlog.Distrust error. Call release to close the log and unlock the directory.
 func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
-	n, err := openStopped(opts)
+	n, err := openOffline(opts)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -58,7 +57,7 @@ func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(
 	return log, func() { _ = n.dir.release(ctx) }, nil
 }
 
-func (n *stopped) openDamaged(ctx context.Context, why *eventlog.Distrust) (eventlog.Log, error) {
+func (n *offlineNode) openDamaged(ctx context.Context, why *eventlog.Distrust) (eventlog.Log, error) {
 	js, err := jetstream.New(n.connections.ledger)
 	if err != nil {
 		return nil, err
@@ -67,25 +66,25 @@ func (n *stopped) openDamaged(ctx context.Context, why *eventlog.Distrust) (even
 	if err != nil {
 		return nil, why
 	}
-	return damaged{log, why}, nil
+	return damagedLog{log, why}, nil
 }
 
-// damaged is a log that is not to be trusted: the end of what is left is never taken
-// for its end.
-type damaged struct {
+// A damagedLog returns an error after its last readable entry, so that callers cannot mistake that
+// entry for the end of the log.
+type damagedLog struct {
 	*eventlog.Stream
-	why *eventlog.Distrust
+	cause *eventlog.Distrust
 }
 
-func (d damaged) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
-	entries, err := d.Stream.Read(ctx, from, most)
+func (d damagedLog) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
+	entries, err := d.Stream.Read(ctx, from, limit)
 	if err == nil && len(entries) == 0 {
-		err = distrust(from, d.why.Reason)
+		err = distrust(from, d.cause.Reason)
 	}
 	return entries, err
 }
 
-func (n *stopped) openLog(ctx context.Context) (_ eventlog.Log, err error) {
+func (n *offlineNode) openLog(ctx context.Context) (_ eventlog.Log, err error) {
 	if n.dir.opts.NATSURL != "" {
 		err = n.dial(ctx)
 	} else {
@@ -101,18 +100,18 @@ func (n *stopped) openLog(ctx context.Context) (_ eventlog.Log, err error) {
 	return eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: n.connections.replicas(n.dir.config)})
 }
 
-// dial reaches the external server that has the log.
-func (n *stopped) dial(ctx context.Context) (err error) {
+// dial connects to the external server that stores the log.
+func (n *offlineNode) dial(ctx context.Context) (err error) {
 	if n.connections, err = dialExternal(ctx, n.dir.opts, n.dir.config.TLS); err == nil {
 		n.dir.onRelease(n.connections.close)
 	}
 	return err
 }
 
-// connectToCopy starts the server on a copy of a store: starting on a damaged
-// one it would cut it, and with it the evidence.
-func (n *stopped) connectToCopy(ctx context.Context, store string) (*connections, error) {
-	if !there(store) {
+// connectToCopy starts a server on a copy of a store, because the server would truncate a damaged
+// store and destroy the evidence.
+func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connections, error) {
+	if !pathExists(store) {
 		return nil, distrust(0, "the store "+store+" is missing")
 	}
 	copied, err := home.NewScratch()
@@ -124,16 +123,16 @@ func (n *stopped) connectToCopy(ctx context.Context, store string) (*connections
 		return nil, fmt.Errorf("copy the store: %w", err)
 	}
 	private := n.dir.config
-	private.TLS = home.TLSConfig{} // nobody else connects
-	conns, err := connectTo(ctx, n.dir.opts, copied.Dir(), private)
+	private.TLS = home.TLSConfig{} // only this process connects
+	conns, err := startEmbedded(ctx, n.dir.opts, copied.Dir(), private)
 	if err == nil {
 		n.dir.onRelease(conns.close)
 	}
 	return conns, err
 }
 
-// withoutFeed is a store without the feed, which may be larger than the log and is of no use to
-// who reads that.
+// withoutFeed hides the feed in a store directory. The feed may be larger than the log, and is not
+// needed to read the log.
 type withoutFeed struct{ fs.FS }
 
 // ReadDir implements [fs.ReadDirFS].
@@ -148,11 +147,10 @@ func (w withoutFeed) ReadLink(name string) (string, error) { return fs.ReadLink(
 // Lstat implements [fs.ReadLinkFS].
 func (w withoutFeed) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(w.FS, name) }
 
-// Rebuild drops the projection of a stopped node and folds it again from the log,
-// if that is the log which the anchor has seen: a good projection is not given up
-// for a damaged log.
+// Rebuild deletes the projection of a stopped node and rebuilds it from the log. It first verifies
+// the log against the anchor, so that a damaged log cannot replace a good projection.
 func Rebuild(ctx context.Context, opts Options) (err error) {
-	n, err := openStopped(opts)
+	n, err := openOffline(opts)
 	if err != nil {
 		return err
 	}
@@ -175,8 +173,8 @@ func Rebuild(ctx context.Context, opts Options) (err error) {
 	return errors.Join(err, p.Close())
 }
 
-// CheckSeen is [CheckAnchor] for who only reads: without an anchor, which may lie
-// elsewhere, there is nothing to compare.
+// CheckSeen is like [CheckAnchor], but returns nil if the anchor is missing. It suits read-only
+// callers, for which the anchor may be stored elsewhere.
 func CheckSeen(ctx context.Context, opts Options, log eventlog.Log) error {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {
@@ -188,8 +186,8 @@ func CheckSeen(ctx context.Context, opts Options, log eventlog.Log) error {
 	return CheckAnchor(ctx, opts, log)
 }
 
-// CheckAnchor compares a log with the anchor of a data directory, whether a node
-// runs there or not: nil, or a *eventlog.Distrust that says what differs.
+// CheckAnchor verifies a log against the anchor of a data directory, whether or not a node is
+// running there. It returns a *eventlog.Distrust error that describes any mismatch.
 func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error {
 	opts = opts.withDefaults()
 	h, err := home.Open(opts.Data, opts.Config)
@@ -198,7 +196,7 @@ func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error {
 	}
 	mark, err := anchor.Read(vfs.Default, opts.anchorDir(h))
 	if err != nil {
-		return anchorFault(err)
+		return anchorReadError(err)
 	}
 	if mark.LedgerID != h.LedgerID() {
 		return distrust(0, "the anchor belongs to another ledger")

@@ -12,39 +12,41 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// Options is how a node is run. Zero means default.
+// Options configures a node. Zero values select the defaults.
 type Options struct {
 	Data     string // the data directory
-	Config   string // operations/, policy.cedar, secrets/, users; default: Data
-	Anchor   string // directory of the anchor; default: below Data
+	Config   string // directory of operations/, policy.cedar, secrets/ and the users; default: Data
+	Anchor   string // directory of the anchor; default: inside Data
 	Listen   string // HOST:PORT of the embedded server; default 127.0.0.1:4222, port 0 picks a free one
-	NATSURL  string // an external server instead of the embedded one
-	NKeyFile string // the seed of the ledger's user on the external server
-	// Console and Metrics are each a HOST:PORT of health and metrics, Console of the web console, too;
-	// empty for none. With ConsoleAnyPort another port will do if that of Console is taken.
+	NATSURL  string // if set, this external server replaces the embedded server
+	NKeyFile string // seed file of the ledger's user on the external server
+	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console
+	// also serves the web console. An empty address is not served. If ConsoleAnyPort is set and the
+	// port of Console is in use, another port is chosen.
 	Console        string
 	ConsoleAnyPort bool
 	Metrics        string
 	Logger         *slog.Logger
-	// Adapters replace or add adapters by kind.
+	// Adapters replaces or adds adapters by kind.
 	Adapters map[string]dispatcher.Adapter
-	// Progress is told of long work: what, and how much of it is done.
+	// Progress is called during long-running work with the name of the work and how much is done.
 	Progress func(what string, done, total uint64)
-	// NoFeed leaves the feed as it is: to measure what it costs.
+	// NoFeed disables publishing to the feed, so that benchmarks can measure its cost.
 	NoFeed bool
-	// NoMetrics counts nothing, and finds no operation that fails: to measure what that costs.
+	// NoMetrics disables metrics and the detection of failing operations, so that benchmarks can
+	// measure their cost.
 	NoMetrics bool
-	// ShutdownBudget is what running sends get on a stop; default 30 s.
+	// ShutdownBudget is how long a stopping node waits for sends in flight. The default is 30 s.
 	ShutdownBudget time.Duration
 	// FailoverTimeout overrides failover_timeout in effectd.yaml: how long the leader of several
 	// nodes may be silent before a standby takes over.
 	FailoverTimeout time.Duration
-	// Traces take the spans of what becomes of each effect. Nil: there are none, and the trace of a
-	// request is passed on as it came.
+	// Traces receives the spans of each effect. If nil, no spans are created, and a request's trace
+	// context is propagated unchanged.
 	Traces trace.TracerProvider
 }
 
-// tracer makes the spans of a node.
+// tracer returns the tracer for the node's spans.
 func (o Options) tracer() trace.Tracer {
 	if o.Traces == nil {
 		return noop.Tracer{}
@@ -62,7 +64,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// anchorDir is where the anchor lies.
+// anchorDir returns the directory of the anchor.
 func (o Options) anchorDir(h *home.Home) string {
 	if o.Anchor != "" {
 		return o.Anchor
@@ -70,16 +72,17 @@ func (o Options) anchorDir(h *home.Home) string {
 	return h.AnchorDir()
 }
 
-// Ready is what a node says when it serves.
+// Ready is the status that a node reports once it is serving.
 type Ready struct {
-	Ready      bool   `json:"ready"`
-	Trusted    bool   `json:"trusted"`
-	Reason     string `json:"reason,omitzero"`  // why the log is not trusted, and at which position
-	Newer      bool   `json:"newer,omitzero"`   // the log is not damaged: a later version of the program has written it
-	Standby    bool   `json:"standby,omitzero"` // another node writes
+	Ready   bool   `json:"ready"`
+	Trusted bool   `json:"trusted"`
+	Reason  string `json:"reason,omitzero"` // why the log is not trusted, and at which position
+	// the log is not damaged, but was written by a later version
+	Newer      bool   `json:"newer,omitzero"`
+	Standby    bool   `json:"standby,omitzero"` // another node is the leader
 	NATSURL    string `json:"nats_url"`
-	ConsoleURL string `json:"console_url"`          // empty: it serves no console
-	MetricsURL string `json:"metrics_url,omitzero"` // /readyz and /livez are beside it
+	ConsoleURL string `json:"console_url"`          // empty if the node serves no console
+	MetricsURL string `json:"metrics_url,omitzero"` // the same server has /readyz and /livez
 	LedgerID   string `json:"ledger_id"`
 	Data       string `json:"data"`
 }

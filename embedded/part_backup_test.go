@@ -36,7 +36,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	sealAndWrite := func(b *backup) {
 		t.Helper()
 		sealed++
-		check(second(n.js.Publish(t.Context(), fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed), []byte("sealed"))))
+		check(errorOnly(n.js.Publish(t.Context(), fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed), []byte("sealed"))))
 		check(b.write(t.Context()))
 	}
 	edit := func(name string, change func([]byte) []byte) func(*backup) {
@@ -80,7 +80,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	other, _ := leads(t, newLedger(t))
 	before := read(b.dir, backupRequests)
 	foreign := &backup{dir: b.dir, logger: n.logger, log: other.store.log, js: other.js}
-	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "another log") || !bytes.Equal(read(b.dir, backupRequests), before) {
+	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "different log") || !bytes.Equal(read(b.dir, backupRequests), before) {
 		t.Errorf("a write to another ledger's backup: %v", err)
 	}
 
@@ -88,10 +88,10 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	stream, err := n.js.Stream(t.Context(), wire.PayloadStream)
 	check(err)
 	check(n.js.DeleteStream(t.Context(), wire.PayloadStream))
-	check(second(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
+	check(errorOnly(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
 	sealAndWrite(&backup{dir: b.dir, logger: n.logger, log: n.store.log, js: n.js})
 	var subjects []string
-	check(second(archive.ReadMessages(filepath.Join(b.dir, backupPayloads), func(m archive.Message) error {
+	check(errorOnly(archive.ReadMessages(filepath.Join(b.dir, backupPayloads), func(m archive.Message) error {
 		subjects = append(subjects, m.Subject)
 		return nil
 	})))

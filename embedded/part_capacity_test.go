@@ -25,11 +25,11 @@ func TestReserveOfTheDisk(t *testing.T) {
 		c.config.DiskReserve = reserve
 		c.measureOnce(t.Context())
 		full := reserve != configured
-		if ratio := ratioOf(c, "disk_reserve"); (c.full() != "") != full || (ratio >= 1) != full {
-			t.Errorf("with a reserve of %d it is full: %q, with a ratio of %g", reserve, c.full(), ratio)
+		if ratio := ratioOf(c, "disk_reserve"); (c.fullReason() != "") != full || (ratio >= 1) != full {
+			t.Errorf("with a reserve of %d it is full: %q, with a ratio of %g", reserve, c.fullReason(), ratio)
 		}
 	}
-	if room := c.inLog(); room.Free <= 0 || room.Free > int64(c.config.Limits.LogBytes) {
+	if room := c.logCapacity(); room.Free <= 0 || room.Free > int64(c.config.Limits.LogBytes) {
 		t.Errorf("the log has %d bytes left, of %d", room.Free, c.config.Limits.LogBytes)
 	}
 }
@@ -94,13 +94,13 @@ func TestLimitOfTheSpool(t *testing.T) {
 
 // The feed is behind for as long as the log has had the first event that the feed does not.
 func TestLag(t *testing.T) {
-	var l lag
+	var l feedLag
 	at := time.Now()
 	for _, look := range []struct {
 		fed, events uint64
 		want        int // seconds, one after the other
 	}{{0, 0, 0}, {0, 5, 0}, {0, 5, 1}, {4, 8, 2}, {5, 8, 1}, {5, 9, 2}, {8, 9, 1}, {9, 9, 0}, {9, 9, 0}, {9, 10, 0}} {
-		if got := l.late(look.fed, look.events, at); got != time.Duration(look.want)*time.Second {
+		if got := l.observe(look.fed, look.events, at); got != time.Duration(look.want)*time.Second {
 			t.Errorf("%+v: late for %s", look, got)
 		}
 		at = at.Add(time.Second)

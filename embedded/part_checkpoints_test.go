@@ -23,7 +23,7 @@ func TestCheckpoints(t *testing.T) {
 		if err := s.store.projection.AwaitPosition(t.Context(), upTo); err != nil {
 			t.Fatal(err)
 		}
-		if !c.tendHeads(t.Context(), true) {
+		if !c.update(t.Context(), true) {
 			t.Fatal(c.status(t.Context(), true).Reason)
 		}
 		now := c.status(t.Context(), true)
@@ -61,7 +61,7 @@ func TestCheckpoints(t *testing.T) {
 	if now := c.status(t.Context(), true); now.Signing || !strings.Contains(now.Reason, "restore "+key) || now.Size != last.Size || now.Position != last.Position {
 		t.Errorf("without its key the ledger says %+v", now)
 	}
-	if refusal := c.signs(); refusal == nil || refusal.Code != wire.Unsupported {
+	if refusal := c.requireSigner(); refusal == nil || refusal.Code != wire.Unsupported {
 		t.Errorf("without its key it proves something: %v", refusal)
 	}
 }
@@ -73,17 +73,17 @@ func TestKeyChangesBetweenSteps(t *testing.T) {
 	s, _ := leads(t, newLedger(t))
 	c := s.checkpoints
 	first := c.signer.Verifier()
-	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.tendHeads(t.Context(), true) {
+	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.update(t.Context(), true) {
 		t.Fatal(err, c.reason())
 	}
 	for _, step := range []struct {
 		name string
 		do   func(context.Context) error
-	}{{"signs before it has looked for changes", c.sign}, {"has told the log, and not signed yet", c.tellKeys}} {
+	}{{"signs before it has looked for changes", c.sign}, {"has told the log, and not signed yet", c.recordKeyChanges}} {
 		if _, err := s.dir.home.RotateHeads(); err != nil {
 			t.Fatal(err)
 		}
-		c.renewKeys()
+		c.reloadKeys()
 		if err := step.do(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -33,7 +33,7 @@ func TestQueue(t *testing.T) {
 	if now := q.status(t.Context()); !now.Serving || now.Waiting != 1 {
 		t.Fatalf("before it is taken the queue says %+v", now)
 	}
-	s.spawn(t.Context(), q.take)
+	s.spawn(t.Context(), q.run)
 	if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, func() bool { return q.status(t.Context()).Waiting == 0 }) {
 		t.Fatal("the request is not taken")
 	}
@@ -42,7 +42,7 @@ func TestQueue(t *testing.T) {
 	}
 
 	ask := func(who events.Principal) wire.Code {
-		_, refusal := q.denialList(t.Context(), endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: who}})
+		_, refusal := q.listDenials(t.Context(), endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: who}})
 		if refusal != nil {
 			return refusal.Code
 		}

@@ -68,11 +68,11 @@ func TestSecretsAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said bytes.Buffer
-	if _, found := secrets(dir, slog.New(slog.NewTextHandler(&said, nil)))("WIDE"); found || !strings.Contains(said.String(), "saved as UTF-16") {
+	if _, found := secretReader(dir, slog.New(slog.NewTextHandler(&said, nil)))("WIDE"); found || !strings.Contains(said.String(), "saved as UTF-16") {
 		t.Errorf("the owner is told %q", said.String())
 	}
 	for name, want := range map[string]string{"FILE": "from the file", "BOTH": "from the environment", "EMPTY": "", "MISSING": "", "../OUTSIDE": "", ".hidden": "", "": ""} {
-		if got, found := secrets(dir, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {
+		if got, found := secretReader(dir, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {
 			t.Errorf("%q is %q, %v; want %q", name, got, found, want)
 		}
 	}

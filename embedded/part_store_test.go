@@ -33,8 +33,8 @@ func TestLogAgainstAnchor(t *testing.T) {
 		"the end":           {func(*anchor.Mark) {}, ""},
 		"an earlier entry":  {func(m *anchor.Mark) { m.Seq, m.SHA256 = 1, w.Entries[0].SHA256 }, ""},
 		"an entry too many": {func(m *anchor.Mark) { m.Seq++ }, "the anchor has seen"},
-		"another entry":     {func(m *anchor.Mark) { m.SHA256 = events.ZeroDigest }, "it is not the one that the anchor has seen"},
-		"another stream":    {func(m *anchor.Mark) { m.Fingerprint = events.ZeroDigest }, "it was made anew"},
+		"another entry":     {func(m *anchor.Mark) { m.SHA256 = events.ZeroDigest }, "it differs from the entry that the anchor has seen"},
+		"another stream":    {func(m *anchor.Mark) { m.Fingerprint = events.ZeroDigest }, "the stream was recreated"},
 	} {
 		mark := anchor.Mark{LedgerID: rehearsal.LedgerID, Fingerprint: status.Fingerprint(rehearsal.LedgerID), Seq: last.Seq, SHA256: last.SHA256}
 		c.seen(&mark)
@@ -50,8 +50,8 @@ func TestAnchorHoldsClaimsUp(t *testing.T) {
 	t.Parallel()
 	s, _ := leads(t, newLedger(t))
 	c, head := s.capacity, s.ledger.State().Head()
-	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.held() != "" {
-		t.Fatalf("%v, and claims are held up: %s", err, c.held())
+	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.heldReason() != "" {
+		t.Fatalf("%v, and claims are held up: %s", err, c.heldReason())
 	}
 	good := s.store.anchor
 	broken, _, err := s.dir.openAnchor()
@@ -62,11 +62,11 @@ func TestAnchorHoldsClaimsUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.store.anchor = broken
-	if err := s.store.Mark(t.Context(), head.Seq+1, events.ZeroDigest); err == nil || !strings.Contains(c.held(), "the anchor cannot be written") {
-		t.Errorf("%v, and claims are held up: %s", err, c.held())
+	if err := s.store.Mark(t.Context(), head.Seq+1, events.ZeroDigest); err == nil || !strings.Contains(c.heldReason(), "the anchor cannot be written") {
+		t.Errorf("%v, and claims are held up: %s", err, c.heldReason())
 	}
 	s.store.anchor = good
-	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.held() != "" {
-		t.Errorf("%v, and claims are still held up: %s", err, c.held())
+	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.heldReason() != "" {
+		t.Errorf("%v, and claims are still held up: %s", err, c.heldReason())
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Invited implements [console.Node].
-func (s seen) Invited(secret string) (console.Invited, bool) {
+func (s consoleNode) Invited(secret string) (console.Invited, bool) {
 	i, ok := s.node.dir.home.Invitation(secret, wallClock())
 	if !ok {
 		return console.Invited{}, false
@@ -22,7 +22,7 @@ func (s seen) Invited(secret string) (console.Invited, bool) {
 }
 
 // Register implements [console.Node].
-func (s seen) Register(ctx context.Context, secret string, p events.Passkey) error {
+func (s consoleNode) Register(ctx context.Context, secret string, p events.Passkey) error {
 	n := s.node
 	err := n.dir.home.UseInvitation(secret, wallClock(), func(i home.Invitation) error { return n.rules.AddPasskey(ctx, i, p) })
 	if err != nil {
@@ -34,12 +34,12 @@ func (s seen) Register(ctx context.Context, secret string, p events.Passkey) err
 	return s.Await(ctx, n.ledger.State().Seq())
 }
 
-// wallClock is when invitations end: that does not hang on the ledger.
+// wallClock returns the time against which invitations expire. It is independent of ledger time.
 func wallClock() events.Instant { return events.InstantOf(time.Now()) }
 
-// signElsewhere are the users whose passkeys were all registered on another origin.
-func signElsewhere(s *aggregate.State, origin string) (all []events.Actor) {
-	for who, has := range passkeys(s) {
+// usersWithForeignPasskeys returns the users whose passkeys were all registered at other origins.
+func usersWithForeignPasskeys(s *aggregate.State, origin string) (all []events.Actor) {
+	for who, has := range passkeysByUser(s) {
 		if !slices.ContainsFunc(has, func(p events.Passkey) bool { return p.Origin == origin }) {
 			all = append(all, who)
 		}
@@ -48,8 +48,8 @@ func signElsewhere(s *aggregate.State, origin string) (all []events.Actor) {
 	return all
 }
 
-// passkeys are those of all users, for the commands of this machine.
-func passkeys(s *aggregate.State) map[events.Actor][]events.Passkey {
+// passkeysByUser returns the passkeys of all users, which local commands read from node.json.
+func passkeysByUser(s *aggregate.State) map[events.Actor][]events.Passkey {
 	all := map[events.Actor][]events.Passkey{}
 	for _, u := range s.Users() {
 		if has := s.Passkeys(u); len(has) > 0 {

@@ -15,14 +15,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrConfirmed: the owner has said that the ledger goes on where it is, and the node has to
-// start anew to do so.
-var ErrConfirmed = errors.New("the place of the ledger was confirmed; the node has to start anew")
+// ErrConfirmed is returned by a node that stopped because the owner confirmed the ledger's
+// location. Restart the node to enable writes.
+var ErrConfirmed = errors.New("the ledger's location was confirmed; the node must restart")
 
-// arrive finds out whether the directory is where it was. A ledger that was moved elsewhere is refused. One
-// that comes from elsewhere is served, but nothing is written before its owner has confirmed the place.
-func (n *directory) arrive() error {
-	was, is, apart, err := n.home.Place(n.config)
+// checkLocation determines whether the directory has been moved or copied. It refuses a directory
+// that the ledger has moved away from. A directory that came from elsewhere is served read-only
+// until the owner confirms its location.
+func (n *directory) checkLocation() error {
+	recorded, current, mismatch, err := n.home.Place(n.config)
 	if err != nil {
 		return err
 	}
@@ -30,10 +31,10 @@ func (n *directory) arrive() error {
 	switch {
 	case err != nil:
 		return err
-	case apart != "":
-		n.apart, n.namable = apart, was.Namable(is)
+	case mismatch != "":
+		n.mismatch, n.canSetPlace = mismatch, recorded.Namable(current)
 		return nil
-	case moved != nil && is.Confirmed == nil:
+	case moved != nil && current.Confirmed == nil:
 		return fmt.Errorf("%s: %w", n.home.Dir(), moved)
 	case moved != nil:
 		if err := n.home.Arrived(); err != nil {
@@ -42,13 +43,13 @@ func (n *directory) arrive() error {
 	}
 	if n.opts.NATSURL == "" {
 		if moved, err := n.home.StoreMoved(); err != nil || moved != nil {
-			return errors.Join(err, storeMoved(n.home, moved))
+			return errors.Join(err, storeMovedError(n.home, moved))
 		}
 	}
-	if was.Same(is) {
+	if recorded.Same(current) {
 		return nil
 	}
-	return n.home.Settle(n.config, is.Confirmed)
+	return n.home.Settle(n.config, current.Confirmed)
 }
 
 // checkPlace compares the directory with the head of a trusted log. unconfirmed is the reason why
@@ -60,8 +61,8 @@ func (n *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, e
 	if err != nil {
 		return nil, err
 	}
-	unconfirmed = n.unconfirmed(head)
-	n.waits = unconfirmed != nil
+	unconfirmed = n.unconfirmedError(head)
+	n.needsConfirmation = unconfirmed != nil
 	return unconfirmed, nil
 }
 
@@ -72,38 +73,39 @@ func (n *directory) detectRollback(head aggregate.Head, shared bool) error {
 	if err != nil || reached <= head.Seq || shared {
 		return err
 	}
-	n.apart = fmt.Sprintf("an earlier state of it was copied over the directory, which has seen entry %d, and the log ends at %d", reached, head.Seq)
+	n.mismatch = fmt.Sprintf("an older copy was restored over this directory: it has seen entry %d, but the log ends at %d", reached, head.Seq)
 	if err := n.home.Lose(n.config, head.Time); err != nil {
 		return err
 	}
 	return n.home.Reach(head.Seq)
 }
 
-// leaderKnows drops the owner's confirmation that a part of the history is missing, because another node
-// leads: its log is the history, so nothing is missing in it.
-func (n *directory) leaderKnows() error {
-	_, is, apart, err := n.home.Place(n.config)
-	if err != nil || apart != "" || is.Confirmed == nil || !is.Confirmed.HistoryMissing {
+// discardLossConfirmation discards the owner's confirmation that part of the history is missing. It
+// is called when another node leads, because that node's log is the complete history.
+func (n *directory) discardLossConfirmation() error {
+	_, current, mismatch, err := n.home.Place(n.config)
+	if err != nil || mismatch != "" || current.Confirmed == nil || !current.Confirmed.HistoryMissing {
 		return err
 	}
-	if err := n.home.FormerHeadKey(is.Confirmed.HeadKey); err != nil {
+	if err := n.home.FormerHeadKey(current.Confirmed.HeadKey); err != nil {
 		return err
 	}
-	n.opts.Logger.Info("another node leads, so its log is the history: nothing becomes unknown, and the heads keep their key")
+	n.opts.Logger.Info("another node leads, so its log is the complete history; no effect becomes unknown, and the signing " +
+		"key is unchanged")
 	return n.home.Settle(n.config, nil)
 }
 
-func storeMoved(h *home.Home, m *home.Moved) error {
+func storeMovedError(h *home.Home, m *home.Moved) error {
 	if m == nil {
 		return nil
 	}
-	return fmt.Errorf("%s: the log of this ledger was moved to %s: serve it with --nats, and a key with --nkey", h.Dir(), m.To)
+	return fmt.Errorf("%s: the log of this ledger was moved to %s; specify that server with --nats and a key with --nkey", h.Dir(), m.To)
 }
 
-// unconfirmed says why nothing is written or sent until the owner has confirmed that the
-// ledger goes on here; nil if nothing is to be confirmed.
-func (n *directory) unconfirmed(head aggregate.Head) error {
-	reason := n.apart
+// unconfirmedError returns why nothing may be written or sent until the owner confirms the ledger's
+// location, or nil if no confirmation is needed.
+func (n *directory) unconfirmedError(head aggregate.Head) error {
+	reason := n.mismatch
 	if gap := head.Gap; reason == "" && gap != nil && !gap.Confirmed {
 		if _, is, _, err := n.home.Place(n.config); err != nil || is.Confirmed != nil {
 			return err
@@ -113,43 +115,46 @@ func (n *directory) unconfirmed(head aggregate.Head) error {
 	if reason == "" {
 		return nil
 	}
-	err := fmt.Errorf("%s; another ledger may have gone on since. If none has, have this one go on: effectd ledger confirm-place --data %s",
+	err := fmt.Errorf("%s; another copy of the ledger may have continued since. If none has, continue with this copy: "+
+		"effectd ledger confirm-place --data %s",
 		reason, n.home.Dir())
-	if n.namable {
-		err = fmt.Errorf("%w; if it is no copy, as in a new container, write \"place: NAME\" into %s and start again", err, n.home.ConfigFile())
+	if n.canSetPlace {
+		err = fmt.Errorf("%w; if this is not a copy, for example in a new container, set \"place: NAME\" in %s and restart", err, n.home.ConfigFile())
 	}
 	return err
 }
 
-// unsettled refuses to go on before the owner has confirmed the place.
-func (n *directory) unsettled() error {
+// requireConfirmation returns an error until the owner has confirmed the location.
+func (n *directory) requireConfirmation() error {
 	h, err := home.Open(n.opts.Data, n.opts.Config)
 	if err != nil {
 		return err
 	}
-	_, is, apart, err := h.Place(n.config)
-	if err == nil && (apart != "" || is.Confirmed == nil) {
-		err = fmt.Errorf("nothing is loaded before the place is confirmed: effectd ledger confirm-place --data %s", h.Dir())
+	_, current, mismatch, err := h.Place(n.config)
+	if err == nil && (mismatch != "" || current.Confirmed == nil) {
+		err = fmt.Errorf("cannot reload until the ledger's location is confirmed; run effectd ledger confirm-place --data %s", h.Dir())
 	}
 	return err
 }
 
-// lostAtOnce is how many effects one entry makes unknown.
-const lostAtOnce = 50
+// lostBatchSize is the number of effects that one entry marks as unknown.
+const lostBatchSize = 50
 
-// settlePlace writes the owner's confirmation of the place into the log, and makes those effects unknown
-// that may have been sent elsewhere. No request is answered before that.
-func (n *incarnation) settlePlace(ctx context.Context, l *ledger.Ledger) error {
-	_, is, _, err := n.home.Place(n.config)
+// recordConfirmation records the owner's confirmation of the location in the log, and marks the
+// effects that may have been sent elsewhere as unknown. It must finish before any request is
+// served.
+func (n *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger) error {
+	_, current, _, err := n.home.Place(n.config)
 	if err != nil {
 		return err
 	}
-	if said := is.Confirmed; said != nil {
-		if l.State().Format() < 2 && (said.HistoryMissing || len(said.Allowed) > 0) {
-			return n.Open(ctx, l, true) // format 1 cannot say it, and this comes back here
+	if confirmation := current.Confirmed; confirmation != nil {
+		if l.State().Format() < 2 && (confirmation.HistoryMissing || len(confirmation.Allowed) > 0) {
+			// format 1 cannot record this, so upgrade; Open calls this function again
+			return n.Open(ctx, l, true)
 		}
-		c := aggregate.ConfirmPlace{HistoryMissing: said.HistoryMissing, Since: said.Since,
-			Place: events.PlaceConfirmed{Allowed: said.Allowed, Node: n.self.Node, Place: is.String(), HeadKey: said.HeadKey}}
+		c := aggregate.ConfirmPlace{HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since,
+			Place: events.PlaceConfirmed{Allowed: confirmation.Allowed, Node: n.self.Node, Place: current.String(), HeadKey: confirmation.HeadKey}}
 		if err := leadership.AsError(l.Do(ctx, events.SystemActor, c)); err != nil {
 			return err
 		}
@@ -158,43 +163,45 @@ func (n *incarnation) settlePlace(ctx context.Context, l *ledger.Ledger) error {
 		}
 	}
 	for len(l.State().Astray(1)) > 0 {
-		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: lostAtOnce})); err != nil {
+		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: lostBatchSize})); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// PlaceOptions are what an owner says of the place of a ledger.
+// PlaceOptions configures [ConfirmPlace].
 type PlaceOptions struct {
 	Data, Config string
-	// External: the log is on a NATS server that all nodes of the ledger share, so no copy of
-	// this directory can have gone on with another one.
+	// External is true if the log is on a NATS server that all nodes share, so that no copy of this
+	// directory can have continued with a different log.
 	External bool
-	// Allow are operations that take new effects though a part of the history is missing and
-	// their service does not recognize a request that it has seen.
+	// Allow lists operations that accept new effects even though part of the history is missing and
+	// their service does not deduplicate requests.
 	Allow []events.OperationName
 	Show  bool // confirm nothing, only show what a confirmation would do
 }
 
-// ConfirmedPlace is what an owner has said of the place of a ledger.
+// ConfirmedPlace is the result of [ConfirmPlace].
 type ConfirmedPlace struct {
-	Place          string                 `json:"place"`
-	Reason         string                 `json:"reason,omitzero"` // why it was to be confirmed
-	HistoryMissing bool                   `json:"history_missing"`
-	Since          events.Instant         `json:"since,omitzero"`
-	Unknown        int                    `json:"unknown"`          // effects that become unknown, since they may have been sent
-	Refused        []events.OperationName `json:"refused,omitzero"` // operations that take no new effects until they are allowed by name
-	// Until is when more of them begin to refuse: their services recognize what is missing in
-	// the history for so long.
+	Place          string         `json:"place"`
+	Reason         string         `json:"reason,omitzero"` // why a confirmation was needed
+	HistoryMissing bool           `json:"history_missing"`
+	Since          events.Instant `json:"since,omitzero"`
+	// effects that become unknown because they may have been sent
+	Unknown int `json:"unknown"`
+	// operations that refuse new effects until they are explicitly allowed
+	Refused []events.OperationName `json:"refused,omitzero"`
+	// Until is the time at which each further operation starts to refuse new effects. Until then,
+	// its service still deduplicates the requests that are missing from the history.
 	Until map[events.OperationName]events.Instant `json:"until,omitempty"`
-	// HeadKey is the new public key of the ledger: the former one may have signed what is missing.
+	// HeadKey is the ledger's new public key. The previous key may have signed the missing history.
 	HeadKey string `json:"head_key,omitzero"`
 }
 
-// ConfirmPlace has the ledger of a directory go on where it is. The node that runs there, or
-// the next one, writes that into the log before anything else. The state is that at the end
-// of the log.
+// ConfirmPlace confirms that the ledger continues in this directory. The running node, or the next
+// node to start, records the confirmation in the log before anything else. end must be the state at
+// the end of the log.
 func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
 	h, err := home.Open(o.Data, o.Config)
 	if err != nil {
@@ -204,7 +211,7 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 	if err != nil {
 		return r, err
 	}
-	was, is, apart, err := h.Place(c)
+	recorded, current, mismatch, err := h.Place(c)
 	if err != nil {
 		return r, err
 	}
@@ -213,35 +220,35 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 	if err != nil {
 		return r, err
 	}
-	if moved != nil && apart == "" && is.Confirmed == nil {
+	if moved != nil && mismatch == "" && current.Confirmed == nil {
 		return r, fmt.Errorf("%s: %w", h.Dir(), moved)
 	}
-	if waits := head.Gap != nil && !head.Gap.Confirmed; apart == "" && !waits && is.Confirmed == nil && len(o.Allow) == 0 {
-		return ConfirmedPlace{Place: is.String()}, nil
+	if waits := head.Gap != nil && !head.Gap.Confirmed; mismatch == "" && !waits && current.Confirmed == nil && len(o.Allow) == 0 {
+		return ConfirmedPlace{Place: current.String()}, nil
 	}
 	for _, name := range o.Allow {
 		if end.Operation(name, 0) == nil {
 			return r, fmt.Errorf("no operation %s is registered", name)
 		}
 	}
-	said := home.Confirmation{}
-	if is.Confirmed != nil && apart == "" {
-		said = *is.Confirmed
+	confirmation := home.Confirmation{}
+	if current.Confirmed != nil && mismatch == "" {
+		confirmation = *current.Confirmed
 	}
-	said.Allowed = append(said.Allowed, o.Allow...)
+	confirmation.Allowed = append(confirmation.Allowed, o.Allow...)
 	gap, renew := head.Gap, true
 	switch whole := moved.Ends(head.Seq, head.SHA256); {
-	case was.Lost != 0:
-		said.HistoryMissing, said.Since = true, was.Lost
+	case recorded.Lost != 0:
+		confirmation.HistoryMissing, confirmation.Since = true, recorded.Lost
 	case gap != nil && !gap.Confirmed:
-		said.HistoryMissing, said.Since = true, gap.From
-	case apart != "" && !whole && !o.External:
-		said.HistoryMissing, said.Since = true, head.Time
-	case apart != "" && !whole: // the other directory may still run
+		confirmation.HistoryMissing, confirmation.Since = true, gap.From
+	case mismatch != "" && !whole && !o.External:
+		confirmation.HistoryMissing, confirmation.Since = true, head.Time
+	case mismatch != "" && !whole: // the other directory may still run
 	default:
 		renew = false
 	}
-	r = placed(is, apart, said, end)
+	r = describeConfirmation(current, mismatch, confirmation, end)
 	if o.Show {
 		return r, nil
 	}
@@ -250,18 +257,18 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 			return r, err
 		}
 	}
-	if said.HistoryMissing && said.HeadKey == "" {
-		if said.HeadKey, err = h.RenewHeadKey(now().Wall); err != nil {
+	if confirmation.HistoryMissing && confirmation.HeadKey == "" {
+		if confirmation.HeadKey, err = h.RenewHeadKey(now().Wall); err != nil {
 			return r, err
 		}
-		r.HeadKey = said.HeadKey
+		r.HeadKey = confirmation.HeadKey
 	}
-	return r, h.Settle(c, &said)
+	return r, h.Settle(c, &confirmation)
 }
 
-func placed(is home.Place, apart string, said home.Confirmation, end *aggregate.State) ConfirmedPlace {
-	r := ConfirmedPlace{Place: is.String(), Reason: apart, HistoryMissing: said.HistoryMissing, Since: said.Since}
-	if !said.HistoryMissing {
+func describeConfirmation(current home.Place, mismatch string, confirmation home.Confirmation, end *aggregate.State) ConfirmedPlace {
+	r := ConfirmedPlace{Place: current.String(), Reason: mismatch, HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since}
+	if !confirmation.HistoryMissing {
 		return r
 	}
 	end.EachEffect(func(e *aggregate.Effect) bool {
@@ -272,7 +279,7 @@ func placed(is home.Place, apart string, said home.Confirmation, end *aggregate.
 	})
 	r.Until = map[events.OperationName]events.Instant{}
 	for _, o := range end.Operations() {
-		if until := end.WouldRecognize(o.Contract, said.Since, said.Allowed); !o.Retired && until != aggregate.Never {
+		if until := end.WouldRecognize(o.Contract, confirmation.Since, confirmation.Allowed); !o.Retired && until != aggregate.Never {
 			before, known := r.Until[o.Contract.Name]
 			if !known {
 				before = until

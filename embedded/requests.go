@@ -20,73 +20,76 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// requests has every request of a user pass the same steps, in the order of [requests.path].
+// requests serves the requests of users. Each request passes through the middleware in
+// [requests.routes].
 type requests struct {
 	ledger interface {
 		State() *aggregate.State
 		Now() (at events.Instant, trusted bool)
 		Distrusted() string
 	}
-	taken   func() bool // reports whether this node has taken the ledger over
-	traces  *feed.Traces
-	tracer  trace.Tracer
-	denials step                                                 // notes what is denied and leaves nothing in the log
+	hasTakenOver func() bool // reports whether this node has completed its takeover
+	traces       *feed.Traces
+	tracer       trace.Tracer
+	// records denials that leave no entry in the log
+	denials middleware
 	replied func(context.Context, endpoint.Request, *wire.Error) // observes each reply
 	log     *slog.Logger
 
-	service  *endpoint.Service
-	served   map[wire.Verb]endpoint.Serve
-	endWaits context.CancelFunc // ends the requests that wait for an effect
+	service     *endpoint.Service
+	byVerb      map[wire.Verb]endpoint.Serve
+	cancelWaits context.CancelFunc // cancels the requests that wait for an effect
 
 	mu       sync.Mutex
-	inFlight map[endpoint.Caller]int64 // requests that are not answered yet, reads that wait among them
+	inFlight map[endpoint.Caller]int64 // requests without a reply yet, including long polls
 }
 
-// answers are what serves each verb, by what its requests need.
-type answers struct {
-	reads    map[wire.Verb]endpoint.Serve // any node answers them, at any time
-	proofs   map[wire.Verb]endpoint.Serve // the leader answers them, and decides nothing
-	commands map[wire.Verb]endpoint.Serve // the leader decides them
+// handlers contains the handler of each verb, grouped by the middleware that it needs.
+type handlers struct {
+	reads    map[wire.Verb]endpoint.Serve // served by any node, at any time
+	proofs   map[wire.Verb]endpoint.Serve // served by the leader, without a log entry
+	commands map[wire.Verb]endpoint.Serve // decided by the leader
 	upgrade  endpoint.Serve
 }
 
-// step does its part for a request, and has the next one do the rest.
-type step func(next endpoint.Serve) endpoint.Serve
+// A middleware wraps a request handler.
+type middleware func(next endpoint.Serve) endpoint.Serve
 
-// through is what serves a request after it has passed the steps, in their order.
-func through(serve endpoint.Serve, steps ...step) endpoint.Serve {
+// chain wraps serve in middleware. The first middleware runs first.
+func chain(serve endpoint.Serve, steps ...middleware) endpoint.Serve {
 	for _, s := range slices.Backward(steps) {
 		serve = s(serve)
 	}
 	return serve
 }
 
-// path is the way of the requests for each verb. Its last step decodes a request and serves it.
-func (q *requests) path(a answers) map[wire.Verb]endpoint.Serve {
+// routes returns the handler of each verb, wrapped in its middleware. The innermost handler decodes
+// the request and serves it.
+func (q *requests) routes(a handlers) map[wire.Verb]endpoint.Serve {
 	all := map[wire.Verb]endpoint.Serve{}
 	for _, verb := range wire.Verbs() {
-		all[verb] = through(unsupported, q.count, q.quota, q.user)
+		all[verb] = chain(serveUnsupported, q.observe, q.limitInFlight, q.rejectExpiredUser)
 	}
 	for verb, serve := range a.reads {
-		all[verb] = through(serve, q.count, q.quota, q.user)
+		all[verb] = chain(serve, q.observe, q.limitInFlight, q.rejectExpiredUser)
 	}
 	for verb, serve := range a.proofs {
-		all[verb] = through(serve, q.count, q.quota, q.user)
+		all[verb] = chain(serve, q.observe, q.limitInFlight, q.rejectExpiredUser)
 	}
 	for verb, serve := range a.commands {
-		all[verb] = through(serve, q.count, q.quota, q.user, q.trace, q.denials, q.fate, q.takeOver)
+		all[verb] = chain(serve, q.observe, q.limitInFlight, q.rejectExpiredUser, q.trace, q.denials, q.markCommitUnknown, q.requireTakeOver)
 	}
-	all[wire.LedgerUpgrade] = through(a.upgrade, q.count, q.quota, q.user, q.takeOver)
+	all[wire.LedgerUpgrade] = chain(a.upgrade, q.observe, q.limitInFlight, q.rejectExpiredUser, q.requireTakeOver)
 	return all
 }
 
-// unsupported answers for the verbs of the contract that this version does not serve.
-func unsupported(context.Context, endpoint.Request) (any, *wire.Error) {
+// serveUnsupported refuses the verbs that the protocol defines but this version does not serve.
+func serveUnsupported(context.Context, endpoint.Request) (any, *wire.Error) {
 	return nil, wire.NewError(wire.Unsupported, "this version of effectd does not serve this verb")
 }
 
-// count reports the outcome of each request to the monitor.
-func (q *requests) count(next endpoint.Serve) endpoint.Serve {
+// observe reports the outcome of each request to the monitor.
+func (q *requests) observe(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		q.replied(ctx, r, refusal)
@@ -94,20 +97,20 @@ func (q *requests) count(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// quota bounds the requests that a principal has in flight, so that nobody takes up what all
-// share (SPEC 12).
-func (q *requests) quota(next endpoint.Serve) endpoint.Serve {
+// limitInFlight limits the requests that each principal has in flight, so that one principal cannot
+// exhaust shared resources (SPEC 12).
+func (q *requests) limitInFlight(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if !q.begin(r.Caller) {
-			return nil, wire.NewError(wire.QuotaExceeded, "the principal has its maximum of requests in flight")
+		if !q.acquire(r.Caller) {
+			return nil, wire.NewError(wire.QuotaExceeded, "the principal has reached its limit of requests in flight")
 		}
-		defer q.end(r.Caller)
+		defer q.release(r.Caller)
 		return next(ctx, r)
 	}
 }
 
-func (q *requests) begin(who endpoint.Caller) bool {
-	limit := q.ledger.State().Head().Limits.RequestsInFlight // 0: none
+func (q *requests) acquire(who endpoint.Caller) bool {
+	limit := q.ledger.State().Head().Limits.RequestsInFlight // 0 means unlimited
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if limit > 0 && q.inFlight[who] >= limit {
@@ -120,7 +123,7 @@ func (q *requests) begin(who endpoint.Caller) bool {
 	return true
 }
 
-func (q *requests) end(who endpoint.Caller) {
+func (q *requests) release(who endpoint.Caller) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.inFlight[who]--; q.inFlight[who] == 0 {
@@ -128,8 +131,9 @@ func (q *requests) end(who endpoint.Caller) {
 	}
 }
 
-// user refuses a user whose time is over, also where a server of the owner's still lets it in.
-func (q *requests) user(next endpoint.Serve) endpoint.Serve {
+// rejectExpiredUser refuses an expired user, even if an external server still accepts the user's
+// connection.
+func (q *requests) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		at, _ := q.ledger.Now()
 		if u, known := q.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); known && u.Expired(at) {
@@ -139,27 +143,29 @@ func (q *requests) user(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// fate has a node that could not write a command speak for itself alone: where there are others,
-// one of them may lead by now, and may have decided the same request.
-func (q *requests) fate(next endpoint.Serve) endpoint.Serve {
+// markCommitUnknown turns ledger_unavailable into commit_unknown if the ledger has more than one
+// node. This node did not write the command, but every node receives every request, so a new leader
+// may have committed it.
+func (q *requests) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		if refusal != nil && refusal.Code == wire.LedgerUnavailable && len(q.ledger.State().Head().Nodes) > 1 {
-			return nil, wire.NewError(wire.CommitUnknown, "this node could not write it ("+refusal.Message+"), and another one may have: ask again with the same request")
+			return nil, wire.NewError(wire.CommitUnknown, "this node could not commit the request ("+refusal.Message+"), but another node may have; retry the same request")
 		}
 		return reply, refusal
 	}
 }
 
-// takeOverWithin is how long a command waits for a take-over that is on its way: it
-// follows about a second after the clock is trusted.
-const takeOverWithin = 10 * time.Second
+// takeOverTimeout is how long a command waits for a pending takeover, which follows about a second
+// after the clock becomes trusted.
+const takeOverTimeout = 10 * time.Second
 
-// takeOver has a command wait until this life of the node is in the log: what the node decides must
-// come after that. To confirm the clock may be what the take-over waits for.
-func (q *requests) takeOver(next endpoint.Serve) endpoint.Serve {
+// requireTakeOver delays a command until the log has recorded this incarnation, because the node's
+// decisions must follow that entry. Confirming the clock is exempt, because the takeover may be
+// waiting for it.
+func (q *requests) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if r.Verb != wire.LedgerConfirm && !q.taken() {
+		if r.Verb != wire.LedgerConfirm && !q.hasTakenOver() {
 			if refusal := q.awaitTakeOver(ctx); refusal != nil {
 				return nil, refusal
 			}
@@ -169,23 +175,24 @@ func (q *requests) takeOver(next endpoint.Serve) endpoint.Serve {
 }
 
 func (q *requests) awaitTakeOver(ctx context.Context) *wire.Error {
-	ctx, cancel := context.WithTimeout(ctx, takeOverWithin)
+	ctx, cancel := context.WithTimeout(ctx, takeOverTimeout)
 	defer cancel()
-	for !q.taken() && q.ledger.Distrusted() == "" {
+	for !q.hasTakenOver() && q.ledger.Distrusted() == "" {
 		if _, trusted := q.ledger.Now(); !trusted {
-			return wire.NewError(wire.ClockUntrusted, "the node has not taken the ledger over yet: its clock is not trusted; wait or confirm it")
+			return wire.NewError(wire.ClockUntrusted, "the node has not taken over the ledger yet because its clock is not "+
+				"trusted; wait, or confirm the clock")
 		}
 		if !wait.For(ctx, 20*time.Millisecond) {
-			return wire.NewError(wire.LedgerUnavailable, "the node has not taken the ledger over yet")
+			return wire.NewError(wire.LedgerUnavailable, "the node has not taken over the ledger yet")
 		}
 	}
 	return nil
 }
 
-// serve answers requests from now on. It returns when the server has taken in what is served. With
-// shared every node hears every request, and shared says which one answers it.
-func (q *requests) serve(ctx context.Context, conn *nats.Conn, a answers, shared endpoint.Shared) error {
-	ctx, q.endWaits = context.WithCancel(context.WithoutCancel(ctx))
+// serve starts to serve requests, and returns once the server has registered the subscriptions. If
+// shared is not nil, every node receives every request, and shared selects the node that replies.
+func (q *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, shared endpoint.Shared) error {
+	ctx, q.cancelWaits = context.WithCancel(context.WithoutCancel(ctx))
 	var err error
 	if q.service, err = endpoint.New(ctx, conn, Version, q.log); err != nil {
 		return fmt.Errorf("serve: %w", err)
@@ -193,37 +200,38 @@ func (q *requests) serve(ctx context.Context, conn *nats.Conn, a answers, shared
 	if shared != nil {
 		q.service.Share(shared)
 	}
-	q.served = q.path(a)
-	for verb, serve := range q.served {
+	q.byVerb = q.routes(a)
+	for verb, serve := range q.byVerb {
 		if err := q.service.Add(verb, serve); err != nil {
 			return err
 		}
 	}
-	if err := q.service.Listen(wire.ExecutorAuthority, wire.AuthorityPattern, q.authorityOf); err != nil {
+	if err := q.service.Listen(wire.ExecutorAuthority, wire.AuthorityPattern, q.serveAuthority); err != nil {
 		return err
 	}
-	// Only what the server has taken in is served: who is told "ready" is answered.
+	// Flush the subscriptions, so that a client that sees "ready" gets a reply.
 	if err := conn.FlushTimeout(10 * time.Second); err != nil {
-		q.log.Warn("the server has not said that it takes requests", "error", err)
+		q.log.Warn("the NATS server has not confirmed the request subscriptions", "error", err)
 	}
 	return nil
 }
 
-// ask serves a request that did not come by NATS, in the steps of those that did. Which verbs a role has,
-// the NATS server would say.
-func (q *requests) ask(r endpoint.Request) (any, *wire.Error) {
+// serveLocal serves a request that did not arrive over NATS, with the same middleware. It checks
+// the verbs of the user's role, which the NATS server enforces for other requests.
+func (q *requests) serveLocal(r endpoint.Request) (any, *wire.Error) {
 	u, known := q.ledger.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known {
 		return nil, wire.NotInTable()
 	}
 	if !slices.Contains(natsserver.Verbs(u.Role), r.Verb) {
-		return nil, wire.NewError(wire.Forbidden, "the role "+string(u.Role)+" does not have "+string(r.Verb))
+		return nil, wire.NewError(wire.Forbidden, "the role "+string(u.Role)+" may not use "+string(r.Verb))
 	}
-	return q.service.Ask(q.served[r.Verb], r)
+	return q.service.Ask(q.byVerb[r.Verb], r)
 }
 
-// authorityOf tells an executor whether the authority of what it is at work on still stands.
-func (q *requests) authorityOf(_ context.Context, r endpoint.Request) (any, *wire.Error) {
+// serveAuthority reports to an executor whether the effect that it is executing is still
+// authorized.
+func (q *requests) serveAuthority(_ context.Context, r endpoint.Request) (any, *wire.Error) {
 	tenant, operation, ok := wire.AskedOf(r.Subject)
 	if !ok {
 		return nil, wire.NoSuchEffect()
@@ -236,11 +244,10 @@ func (q *requests) authorityOf(_ context.Context, r endpoint.Request) (any, *wir
 	return q.ledger.State().Authority(tenant, operation, asked, at)
 }
 
-// stop refuses further requests, ends the waits of those that are served, and returns when all are
-// answered.
+// stop refuses new requests, cancels long polls, and returns when every request has a reply.
 func (q *requests) stop() error {
 	stopped := make(chan error, 1)
 	go func() { stopped <- q.service.Stop() }()
-	q.endWaits()
+	q.cancelWaits()
 	return <-stopped
 }

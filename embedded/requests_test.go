@@ -41,7 +41,7 @@ func TestPathOfARequest(t *testing.T) {
 		t.Fatal(d.Refusal)
 	}
 	ledger, leads, noted := &standing{state: w.State, at: w.At, trusted: true}, true, []wire.Code{}
-	q := &requests{ledger: ledger, taken: func() bool { return leads }, traces: &feed.Traces{}, tracer: noop.Tracer{}, replied: func(context.Context, endpoint.Request, *wire.Error) {}, denials: func(next endpoint.Serve) endpoint.Serve {
+	q := &requests{ledger: ledger, hasTakenOver: func() bool { return leads }, traces: &feed.Traces{}, tracer: noop.Tracer{}, replied: func(context.Context, endpoint.Request, *wire.Error) {}, denials: func(next endpoint.Serve) endpoint.Serve {
 		return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 			reply, refusal := next(ctx, r)
 			if refusal != nil {
@@ -57,7 +57,7 @@ func TestPathOfARequest(t *testing.T) {
 		}
 		return "served", nil
 	}
-	path := q.path(answers{reads: map[wire.Verb]endpoint.Serve{wire.EffectGet: serve}, commands: map[wire.Verb]endpoint.Serve{wire.EffectSubmit: serve}, upgrade: serve})
+	path := q.routes(handlers{reads: map[wire.Verb]endpoint.Serve{wire.EffectGet: serve}, commands: map[wire.Verb]endpoint.Serve{wire.EffectSubmit: serve}, upgrade: serve})
 	ask := func(verb wire.Verb) wire.Code {
 		t.Helper()
 		reply, refusal := path[verb](t.Context(), endpoint.Request{Caller: endpoint.Caller(rehearsal.Producer), Verb: verb})

@@ -15,60 +15,61 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// stores are the directories of a recovery. Whichever crash comes, the damaged store
-// is in one of them, and the next recovery begins with what is there (M10):
+// storeDirs manages the directories of a recovery. After a crash at any step, the damaged store is
+// in one of them, and the next recovery resumes from there (M10):
 //
 //	                     fill           swap             anchor           end
 //	nats/                damaged        recovered, mark  recovered, mark  recovered
 //	nats.new/            filling, mark  damaged          damaged
 //	nats.damaged-TIME/                                                    damaged
-type stores struct {
-	present string // nats/, which the node uses
-	next    string
-	aside   string // where the damaged one is; empty: there is none yet
-	again   bool   // the present one is of a recovery that did not end: nothing was logged there
+type storeDirs struct {
+	current     string // nats/, which the node uses
+	next        string
+	archived    string // where the damaged store was archived, or ""
+	interrupted bool   // the current store is from an interrupted recovery, and has no new entries
 }
 
-// unfinished is the mark of a store that is being made: a file with its fingerprint,
-// once it has one. It counts until the anchor has that fingerprint.
-const unfinished = "recovering"
+// recoveryMarker is the file that marks a store under construction. It contains the store's
+// fingerprint once there is one, and applies until the anchor has that fingerprint.
+const recoveryMarker = "recovering"
 
-// beginStores makes a next store, with all streams of the present one but the log, and what
-// else is not to be kept.
-func beginStores(h *home.Home, anchored events.Digest, without ...string) (s *stores, err error) {
-	s = &stores{present: h.NATSDir(), next: h.NATSDir() + ".new"}
-	filling := there(filepath.Join(s.next, unfinished))
+// prepareStoreDirs creates the new store as a copy of the current store, without the log and the
+// streams in without.
+func prepareStoreDirs(h *home.Home, anchored events.Digest, without ...string) (s *storeDirs, err error) {
+	s = &storeDirs{current: h.NATSDir(), next: h.NATSDir() + ".new"}
+	filling := pathExists(filepath.Join(s.next, recoveryMarker))
 	switch {
-	case !there(s.present) && filling:
-		err = os.Rename(s.next, s.present) // it has what is left of the other streams
+	case !pathExists(s.current) && filling:
+		err = os.Rename(s.next, s.current) // it has the remains of the other streams
 	case filling:
 		err = os.RemoveAll(s.next)
-	case there(s.next):
-		err = s.keep(s.next)
+	case pathExists(s.next):
+		err = s.archive(s.next)
 	}
 	if err != nil {
 		return nil, err
 	}
-	mark, err := os.ReadFile(filepath.Join(s.present, unfinished))
-	s.again = err == nil && string(mark) != string(anchored)
-	if err := errors.Join(os.MkdirAll(s.present, 0o700), os.Mkdir(s.next, 0o700), s.mark("")); err != nil {
+	mark, err := os.ReadFile(filepath.Join(s.current, recoveryMarker))
+	s.interrupted = err == nil && string(mark) != string(anchored)
+	if err := errors.Join(os.MkdirAll(s.current, 0o700), os.Mkdir(s.next, 0o700), s.writeMarker("")); err != nil {
 		return nil, err
 	}
-	return s, copyOthers(s.next, s.present, append(without, wire.LogStream))
+	return s, copyStore(s.next, s.current, append(without, wire.LogStream))
 }
 
-// mark says which store is being made.
-func (s *stores) mark(fingerprint events.Digest) error {
-	return os.WriteFile(filepath.Join(s.next, unfinished), []byte(fingerprint), 0o600)
+// writeMarker writes the marker file of the new store.
+func (s *storeDirs) writeMarker(fingerprint events.Digest) error {
+	return os.WriteFile(filepath.Join(s.next, recoveryMarker), []byte(fingerprint), 0o600)
 }
 
-func there(path string) bool {
+func pathExists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }
 
-// copyOthers copies a store without some of its streams: requests that wait, and denials.
-func copyOthers(to, from string, without []string) error {
+// copyStore copies a store, except for the streams in without. That preserves the queued requests
+// and the denials.
+func copyStore(to, from string, without []string) error {
 	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -81,7 +82,7 @@ func copyOthers(to, from string, without []string) error {
 			return filepath.SkipDir
 		case d.IsDir():
 			return os.MkdirAll(filepath.Join(to, name), 0o700)
-		case !d.Type().IsRegular() || name == unfinished:
+		case !d.Type().IsRegular() || name == recoveryMarker:
 			return nil
 		}
 		content, err := os.ReadFile(path)
@@ -92,57 +93,57 @@ func copyOthers(to, from string, without []string) error {
 	})
 }
 
-// damaged is where the damaged store is, until the swap.
-func (s *stores) damaged() string {
-	if s.again && s.aside != "" {
-		return s.aside
+// damagedDir returns the location of the damaged store before the swap.
+func (s *storeDirs) damagedDir() string {
+	if s.interrupted && s.archived != "" {
+		return s.archived
 	}
-	return s.present
+	return s.current
 }
 
-// abandon removes a next store that is not to be used.
-func (s *stores) abandon() error { return os.RemoveAll(s.next) }
+// abandon removes the new store.
+func (s *storeDirs) abandon() error { return os.RemoveAll(s.next) }
 
-// swap makes the next store durable, and the present one.
-func (s *stores) swap() error {
+// swap fsyncs the new store and makes it the current store.
+func (s *storeDirs) swap() error {
 	err := syncTree(s.next)
 	if err == nil {
-		err = exchange(s.next, s.present)
+		err = swapDirs(s.next, s.current)
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
-		if err = s.keep(s.present); err == nil {
-			err = os.Rename(s.next, s.present)
+		if err = s.archive(s.current); err == nil {
+			err = os.Rename(s.next, s.current)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("put the recovered store in its place: %w", err)
+		return fmt.Errorf("move the recovered store into place: %w", err)
 	}
-	return atomicfile.Sync(filepath.Dir(s.present))
+	return atomicfile.Sync(filepath.Dir(s.current))
 }
 
-// end tidies up once the anchor vouches for the present store.
-func (s *stores) end() error {
-	err := os.Remove(filepath.Join(s.present, unfinished))
+// finish cleans up after the anchor has recorded the current store.
+func (s *storeDirs) finish() error {
+	err := os.Remove(filepath.Join(s.current, recoveryMarker))
 	switch {
-	case err != nil || !there(s.next):
+	case err != nil || !pathExists(s.next):
 		return err
-	case s.again:
+	case s.interrupted:
 		return os.RemoveAll(s.next)
 	}
-	return s.keep(s.next)
+	return s.archive(s.next)
 }
 
-// keep puts a damaged store aside, for ever; an empty one is none.
-func (s *stores) keep(dir string) error {
+// archive moves a damaged store aside permanently. It removes an empty directory instead.
+func (s *storeDirs) archive(dir string) error {
 	if os.Remove(dir) == nil {
 		return nil
 	}
 	for at := time.Now().UTC(); ; at = at.Add(time.Millisecond) {
-		if s.aside = s.present + ".damaged-" + at.Format("20060102T150405.000Z"); !there(s.aside) {
+		if s.archived = s.current + ".damaged-" + at.Format("20060102T150405.000Z"); !pathExists(s.archived) {
 			break
 		}
 	}
-	return errors.Join(os.Rename(dir, s.aside), atomicfile.Sync(filepath.Dir(s.aside)))
+	return errors.Join(os.Rename(dir, s.archived), atomicfile.Sync(filepath.Dir(s.archived)))
 }
 
 func syncTree(dir string) error {

@@ -30,7 +30,7 @@ type incompleteError struct{ error }
 func (e incompleteError) Unwrap() []error { return []error{e.error, ErrIncomplete} }
 
 // checkCopy audits a copy of the log without writing anything, and returns its last sequence.
-func (f *refill) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
+func (f *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
 	trial, scratch := *f, home.ScratchStore()
 	defer func() { err = errors.Join(err, scratch.Close()) }()
 	trial.audit = audit.New()
@@ -38,14 +38,14 @@ func (f *refill) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, 
 	if err := o.Entries(ctx, func(s events.Stored) error { return trial.add(ctx, s) }); err != nil {
 		return 0, err
 	}
-	return trial.last, trial.judge()
+	return trial.last, trial.validate()
 }
 
 // upload writes a copy that ends at last to the log of an external server. It creates the stream if
 // necessary, and continues one that contains a part of the same log.
-func (f *refill) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
-	cfg := f.n.dir.config
-	log, err := create(ctx, js, eventlog.Config{LedgerID: f.n.dir.home.LedgerID(), Replicas: cfg.Replicas,
+func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
+	cfg := f.node.dir.config
+	log, err := createLog(ctx, js, eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), Replicas: cfg.Replicas,
 		MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)})
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return occupiedError(err)
@@ -89,9 +89,9 @@ func occupiedError(cause error) error {
 
 // noteInterrupted marks the auxiliary streams that an interrupted restore has created, so that they
 // are filled from the backup again.
-func (f *refill) noteInterrupted(ctx context.Context, js jetstream.JetStream) error {
+func (f *recovery) noteInterrupted(ctx context.Context, js jetstream.JetStream) error {
 	status, err := f.log.Status(ctx)
-	if err != nil || f.audit.State().Head().Fingerprint == status.Fingerprint(f.n.dir.home.LedgerID()) {
+	if err != nil || f.audit.State().Head().Fingerprint == status.Fingerprint(f.node.dir.home.LedgerID()) {
 		return err
 	}
 	for _, name := range []string{wire.PayloadStream, wire.RequestStream} {
@@ -99,8 +99,8 @@ func (f *refill) noteInterrupted(ctx context.Context, js jetstream.JetStream) er
 		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return err
 		}
-		if err == nil && stream.CachedInfo().Created.After(status.Created) && !slices.Contains(f.fresh, name) {
-			f.fresh = append(f.fresh, name)
+		if err == nil && stream.CachedInfo().Created.After(status.Created) && !slices.Contains(f.recreated, name) {
+			f.recreated = append(f.recreated, name)
 		}
 	}
 	return nil

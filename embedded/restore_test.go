@@ -12,14 +12,14 @@ import (
 )
 
 // steps are those of one recovery; each may be the last before a crash.
-func steps(s *stores, log string, anchored *events.Digest) []func() error {
+func steps(s *storeDirs, log string, anchored *events.Digest) []func() error {
 	fingerprint := events.DigestBytes([]byte(log))
 	return []func() error{
 		func() error { return put(s.next, "streams/EFFECTS/log", log) },
-		func() error { return s.mark(fingerprint) },
+		func() error { return s.writeMarker(fingerprint) },
 		s.swap,
 		func() error { *anchored = fingerprint; return nil },
-		func() error { return os.Remove(filepath.Join(s.present, unfinished)) },
+		func() error { return os.Remove(filepath.Join(s.current, recoveryMarker)) },
 	}
 }
 
@@ -46,7 +46,7 @@ func TestStoresSurviveCrashes(t *testing.T) {
 			}
 		}
 		anchored := events.ZeroDigest
-		s, err := beginStores(h, anchored)
+		s, err := prepareStoreDirs(h, anchored)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,11 +55,11 @@ func TestStoresSurviveCrashes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		s, err = beginStores(h, anchored)
+		s, err = prepareStoreDirs(h, anchored)
 		if err != nil {
 			t.Fatalf("after a crash at %d: %v", crash, err)
 		}
-		if text, err := os.ReadFile(filepath.Join(s.damaged(), "streams/EFFECTS/log")); crash < 4 && (err != nil || string(text) != "damaged") {
+		if text, err := os.ReadFile(filepath.Join(s.damagedDir(), "streams/EFFECTS/log")); crash < 4 && (err != nil || string(text) != "damaged") {
 			t.Errorf("after a crash at %d the damaged store is said to be %q: %v", crash, text, err)
 		}
 		for _, step := range steps(s, "second", &anchored)[:4] {
@@ -67,7 +67,7 @@ func TestStoresSurviveCrashes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := s.end(); err != nil {
+		if err := s.finish(); err != nil {
 			t.Fatal(err)
 		}
 		kept := map[string]bool{}
@@ -80,7 +80,7 @@ func TestStoresSurviveCrashes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if name == h.NATSDir() != (string(text) == "second") || strings.HasSuffix(name, ".new") || there(filepath.Join(name, unfinished)) && name == h.NATSDir() {
+			if name == h.NATSDir() != (string(text) == "second") || strings.HasSuffix(name, ".new") || pathExists(filepath.Join(name, recoveryMarker)) && name == h.NATSDir() {
 				t.Errorf("after a crash at %d: %s holds %q", crash, name, text)
 			}
 			kept[string(text)] = true

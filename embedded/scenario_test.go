@@ -92,7 +92,7 @@ func TestRescuerWithAnOldSnapshot(t *testing.T) {
 	h := newHands()
 	log := eventlog.NewMemory("", time.Now())
 	rescuer := write(t, ledger.Config{Read: h.read, Shared: true}, log)
-	found(t, rescuer, "producer")
+	bootstrap(t, rescuer, "producer")
 	o := do(t, rescuer, producer.Actor(), prepare(t, producer, charge("r", "c", 5), true))
 	intent := o.State.Effect(o.EffectID).IntentSHA256()
 	self := events.Dispatcher{Node: "test", Incarnation: rescuer.State().Head().Nodes["test"].Incarnation}

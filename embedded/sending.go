@@ -47,7 +47,7 @@ func (n *Node) newSending(results *spool.Spool) (*sending, error) {
 	if err != nil {
 		return nil, err
 	}
-	outside, secret := newServices(d, n.connections), secrets(d.opts.Config, n.logger)
+	outside, secret := newServices(d, n.connections), secretReader(d.opts.Config, n.logger)
 	budget := d.opts.ShutdownBudget
 	if budget <= 0 {
 		budget = time.Duration(d.config.ShutdownBudget)
@@ -55,7 +55,7 @@ func (n *Node) newSending(results *spool.Spool) (*sending, error) {
 	s := &sending{ledger: n.ledger, log: n.store.log, logger: n.logger, enabled: make(chan struct{})}
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
-		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.held, ShutdownBudget: budget,
+		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.heldReason, ShutdownBudget: budget,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
 		Logger: n.logger, Tracer: d.opts.tracer(),
 	}, n.ledger, n.store, results)
@@ -101,18 +101,18 @@ func (n *sending) dispatch(ctx context.Context) {
 	}
 	defer deliveries.Stop()
 	if err := n.effects.Run(ctx, deliveries); err != nil {
-		n.logger.Error("dispatch ended", "error", err)
+		n.logger.Error("the dispatcher has stopped", "error", err)
 	}
 }
 
-// deliveries opens the dispatch consumer, however long the log is away.
+// deliveries opens the dispatch consumer, and retries for as long as the log is unavailable.
 func (n *sending) deliveries(ctx context.Context) (eventlog.Deliveries, error) {
 	for {
 		d, err := n.log.Deliveries(ctx, "dispatch", max(1, n.ledger.State().Seq()))
 		if err == nil || ctx.Err() != nil || !errors.Is(err, eventlog.ErrUnavailable) {
 			return d, err
 		}
-		n.logger.Warn("nothing is dispatched yet", "error", err)
+		n.logger.Warn("cannot open the dispatch consumer yet; retrying", "error", err)
 		wait.For(ctx, time.Second)
 	}
 }
@@ -131,13 +131,13 @@ func (n *sending) Recover(ctx context.Context) bool {
 			n.ledger.Distrust(err.Error())
 			return false
 		}
-		n.logger.Warn("earlier results cannot be recorded yet", "error", err)
+		n.logger.Warn("cannot record the results of earlier incarnations yet; retrying", "error", err)
 		wait.For(ctx, time.Second)
 	}
 	return false
 }
 
-// endOrphans ends the claims and attempts of processes that have provably ended.
+// endOrphans ends the claims and attempts of processes that are proven to have exited.
 func (n *sending) endOrphans(ctx context.Context) error {
 	for _, id := range n.ledger.State().Orphans() {
 		if err := n.ledger.DoSystem(ctx, aggregate.Orphaned{EffectID: id}); err != nil {
@@ -147,7 +147,7 @@ func (n *sending) endOrphans(ctx context.Context) error {
 	return nil
 }
 
-// services are the outside world: how each kind of effect reaches it.
+// services contains the adapter for each kind of effect.
 type services struct {
 	dispatcher.HTTP
 	adapters map[string]dispatcher.Adapter
@@ -156,38 +156,38 @@ type services struct {
 func newServices(d *directory, conns *connections) services {
 	out := services{HTTP: dispatcher.NewHTTP(time.Now)}
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
-		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.programs()}
+		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.execAdapter()}
 	maps.Copy(out.adapters, d.opts.Adapters)
 	return out
 }
 
-// programs is the adapter that runs programs. Its owner is named after the data directory and the
-// node, since only one process at a time runs there.
-func (d *directory) programs() dispatcher.Exec {
+// execAdapter returns the adapter that runs programs. Its owner ID is derived from the data
+// directory and the node name, because only one process at a time uses that directory.
+func (d *directory) execAdapter() dispatcher.Exec {
 	dir, err := filepath.Abs(d.home.Dir())
 	if err != nil {
-		dir = d.home.Dir() // of a working directory that is gone
+		dir = d.home.Dir() // the working directory no longer exists
 	}
 	owner := events.DigestBytes([]byte(dir + "\x00" + d.Name()))
 	return dispatcher.Exec{Now: time.Now, Owner: string(owner[:16])}
 }
 
-// Again sends what an effect has sent, the way it was sent.
+// Again resends an effect's original request through the same adapter.
 func (s services) Again(ctx context.Context, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
 	a, ok := s.adapters[c.Kind]
 	if !ok {
-		return operation.Response{}, fmt.Errorf("no adapter of kind %s in this program", c.Kind)
+		return operation.Response{}, fmt.Errorf("this build has no adapter of kind %s", c.Kind)
 	}
 	return dispatcher.Again(ctx, a, e, p, c, secret, deadline)
 }
 
-// secrets reads a secret at send time: see [home.Secret]. Why one that is there cannot be read is for the
-// node's owner, not for the log.
-func secrets(config string, log *slog.Logger) func(name string) (string, bool) {
+// secretReader returns a function that reads a secret at send time (see [home.Secret]). Read errors
+// go to the node's logger, never to the ledger's log.
+func secretReader(config string, log *slog.Logger) func(name string) (string, bool) {
 	return func(name string) (string, bool) {
 		v, err := home.Secret(filepath.Join(config, "secrets"), name)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			log.Warn("a secret cannot be read: what needs it is not sent", "secret", name, "error", err)
+			log.Warn("cannot read a secret; effects that need it are not sent", "secret", name, "error", err)
 		}
 		return v, err == nil
 	}

@@ -13,22 +13,22 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// Ready says how the node serves.
+// Ready returns the node's serving status.
 func (n *Node) Ready() Ready {
 	reason := n.ledger.Distrusted()
 	return Ready{Ready: true, Trusted: reason == "", Reason: reason, Newer: eventlog.SaysNewer(reason), Standby: !n.ledger.HasWriter(), NATSURL: n.connections.url,
 		LedgerID: string(n.dir.home.LedgerID()), Data: n.dir.home.Dir(), ConsoleURL: n.announcer.consoleURL, MetricsURL: n.metricsURL()}
 }
 
-// Name is what the log calls the node.
+// Name returns the node's name as the log records it.
 func (n *Node) Name() string { return n.self.Node }
 
-// Writes reports whether this node leads, and so writes; else it is a standby.
+// Writes reports whether this node is the leader.
 func (n *Node) Writes() bool { return n.ledger.IsLeader() }
 
-// Acknowledged is the last entry that callers were told of, by this node or another;
-// none while the log is not trusted, since nothing new is. A log that does not answer
-// has told nobody more than this node knows, as far as it can know.
+// Acknowledged returns the last entry that any node may have acknowledged to a caller. It returns 0
+// while the log is not trusted, because nothing new is acknowledged then. If the log does not
+// respond, it returns the last entry that this node knows.
 func (n *Node) Acknowledged() uint64 {
 	ledger := n.ledger
 	if ledger.Distrusted() != "" {
@@ -38,18 +38,18 @@ func (n *Node) Acknowledged() uint64 {
 	if !n.connections.isShared() {
 		return seq
 	}
-	for range 2 { // this process may have stood still when the answer came
-		if last, err := n.store.lastWithin(time.Second); err == nil {
+	for range 2 { // retry once, in case this process stalled and missed the reply
+		if last, err := n.store.lastSeq(time.Second); err == nil {
 			return max(seq, last)
 		}
 	}
 	return seq
 }
 
-// Distrust ends all writing: a reader found the log unfit.
+// Distrust permanently stops all writing. Readers call it when they find damage in the log.
 func (n *Node) Distrust(reason string) { n.ledger.Distrust(reason) }
 
-// Standing is what the projection cannot know of its node.
+// Standing returns the parts of the ledger's status that the projection cannot provide.
 func (n *Node) Standing() projector.Standing {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -102,7 +102,7 @@ func (n *Node) reportOf(v *monitor.View) nodeReport {
 	return r
 }
 
-// listNodes is the step that adds the nodes to the ledger's status.
+// listNodes is middleware that adds the nodes to the ledger's status.
 func (n *Node) listNodes(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)

@@ -48,11 +48,11 @@ type storeHealth struct {
 	responded   atomic.Int64           // monotonic time of the log's last response
 }
 
-func (h *storeHealth) noteResponse() { h.responded.Store(int64(time.Since(started))) }
+func (h *storeHealth) noteResponse() { h.responded.Store(int64(time.Since(processStart))) }
 
 // silence returns the time since the log last responded.
 func (h *storeHealth) silence() time.Duration {
-	return time.Since(started) - time.Duration(h.responded.Load())
+	return time.Since(processStart) - time.Duration(h.responded.Load())
 }
 
 // openStore opens the log, the anchor and the projection. distrust is the reason why they cannot be
@@ -82,26 +82,26 @@ func openStore(ctx context.Context, d *directory, conns *connections, js jetstre
 		distrust = s.checkHistory(ctx, mark)
 	}
 	if s.log == nil {
-		return s, known(distrust, mark), nil
+		return s, withAnchorPosition(distrust, mark), nil
 	}
-	// What is intact is folded in any case: reads go on.
+	// Fold the intact entries even if the log is distrusted, so that reads continue.
 	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.opts.Progress("projection", done, total) }); distrust == nil {
 		distrust = err
 	}
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
-		return nil, nil, distrust // a failed check proves nothing
+		return nil, nil, distrust // a check that could not run proves no damage
 	}
 	return s, distrust, nil
 }
 
-// lastWithin asks for the end of the log.
-func (s *store) lastWithin(d time.Duration) (uint64, error) {
+// lastSeq returns the log's last sequence number, waiting at most d.
+func (s *store) lastSeq(d time.Duration) (uint64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	return s.log.Last(ctx)
 }
 
-// foldLog keeps the projection up with the log.
+// foldLog keeps the projection up to date with the log.
 func (s *store) foldLog(ctx context.Context) {
 	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor})
 	if ctx.Err() == nil {
@@ -109,12 +109,12 @@ func (s *store) foldLog(ctx context.Context) {
 	}
 }
 
-// logReader is the log as histories need it.
+// logReader is the part of the log that history queries use.
 type logReader interface {
-	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 }
 
-// noLog is read where there is no stream to read.
+// noLog replaces a missing log. All its reads fail.
 type noLog struct{}
 
 func (noLog) Read(context.Context, uint64, int) ([]events.Stored, error) {
@@ -128,34 +128,35 @@ func (s *store) reader() logReader {
 	return s.log
 }
 
-// openProjection opens the projection of a ledger; one that is damaged, of another
-// format or of another ledger is dropped, and folded again from the log.
+// openProjection opens a ledger's projection. If the projection is damaged, has a different format
+// or belongs to another ledger, it is reset so that it is rebuilt from the log.
 func openProjection(dir string, of events.LedgerID, opts projector.Options) (*projector.Projection, error) {
 	p, err := projector.Open(dir, opts)
 	if err == nil {
 		if head := p.State().Head(); head.Seq > 0 && head.LedgerID != of {
-			err = errors.Join(projector.ErrRebuild, errors.New("it is of another ledger"), p.Close())
+			err = errors.Join(projector.ErrRebuild, errors.New("it belongs to another ledger"), p.Close())
 		}
 	}
 	if !errors.Is(err, projector.ErrRebuild) {
 		return p, err
 	}
-	opts.Logger.Warn("the projection is rebuilt", "reason", err)
+	opts.Logger.Warn("rebuilding the projection", "reason", err)
 	if err := projector.Reset(dir, opts); err != nil {
 		return nil, err
 	}
 	return projector.Open(dir, opts)
 }
 
-// anchorFault is the distrust that follows from an anchor that cannot be read.
-func anchorFault(err error) error {
+// anchorReadError converts a failure to read the anchor into distrust.
+func anchorReadError(err error) error {
 	return eventlog.Unread(0, fmt.Errorf("anchor: %w", err))
 }
 
 func distrust(seq uint64, reason string) error { return &eventlog.Distrust{Reason: reason, Seq: seq} }
 
-// known adds to the distrust of a missing stream up to which entry the anchor has seen it.
-func known(err error, mark anchor.Mark) error {
+// withAnchorPosition adds the last entry that the anchor has seen to the distrust error for a
+// missing stream.
+func withAnchorPosition(err error, mark anchor.Mark) error {
 	var d *eventlog.Distrust
 	if mark.Seq == 0 || !errors.As(err, &d) {
 		return err
@@ -163,7 +164,7 @@ func known(err error, mark anchor.Mark) error {
 	return distrust(d.Seq, fmt.Sprintf("%s; the anchor has seen entry %d", d.Reason, mark.Seq))
 }
 
-// checkHistory compares the log with what anchor and projection know of it.
+// checkHistory verifies the log against the anchor and the projection.
 func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) error {
 	status, err := checkAnchor(ctx, s.log, mark)
 	if err != nil {
@@ -176,19 +177,19 @@ func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) error {
 	return s.reread(ctx, status.LastSeq, func(time.Duration) {})
 }
 
-// checkAnchor compares a log with what the anchor has seen of it.
+// checkAnchor verifies a log against the anchor's mark.
 func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (eventlog.Status, error) {
 	status, err := log.Status(ctx)
 	if err != nil {
 		return status, err
 	}
 	if status.Fingerprint(mark.LedgerID) != mark.Fingerprint {
-		return status, distrust(0, "the stream has another fingerprint than the anchor: it was made anew")
+		return status, distrust(0, "the stream's fingerprint differs from the anchor's, so the stream was recreated")
 	}
 	return status, checkMark(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256)
 }
 
-// checkMark compares a log that ends at last with what somebody remembers of it.
+// checkMark verifies that a log that ends at last contains the entry that a component has seen.
 func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, seq uint64, sha events.Digest) error {
 	if seq == 0 {
 		return nil
@@ -201,13 +202,14 @@ func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, s
 		return err
 	}
 	if found.SHA256 != sha {
-		return distrust(seq, "it is not the one that "+who+" has seen")
+		return distrust(seq, "it differs from the entry that "+who+" has seen")
 	}
 	return nil
 }
 
-// Mark has the anchor know an entry, durably: a claim before its effect is sent (M4). An anchor of
-// another log ends all trust; one that cannot be written holds claims up until it can be.
+// Mark durably records an entry in the anchor. Every claim is marked before its effect is sent
+// (M4). An anchor that belongs to another log causes distrust. An unwritable anchor blocks claims
+// until it is writable again.
 func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	err := s.anchor.Ensure(ctx, anchor.Mark{LedgerID: s.home.LedgerID(), Fingerprint: s.ledger.State().Head().Fingerprint,
 		Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
@@ -222,68 +224,69 @@ func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	return err
 }
 
-// keepAnchor marks the end of the log every second.
-func (s *store) keepAnchor(ctx context.Context) {
+// runAnchor records the end of the log in the anchor every second.
+func (s *store) runAnchor(ctx context.Context) {
 	for ctx.Err() == nil {
 		s.markEnd(ctx)
 		wait.For(ctx, time.Second)
 	}
 }
 
-// markEnd marks the end of the log that can be trusted.
+// markEnd records the end of the log in the anchor, if the log is trusted.
 func (s *store) markEnd(ctx context.Context) {
 	if s.ledger.Distrusted() != "" {
 		return
 	}
 	head := s.ledger.State().Head()
-	// Not cancelled by a stop: that would look like an anchor that cannot be written.
+	// Ignore cancellation, which would look like an unwritable anchor.
 	if err := s.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
-		s.logger.Error("the anchor cannot be written: nothing is claimed", "error", err)
-	} else if s.reached != head.Seq && s.home.Reach(head.Seq) == nil { // again next time
+		s.logger.Error("cannot write the anchor; no effects are claimed", "error", err)
+	} else if s.reached != head.Seq && s.home.Reach(head.Seq) == nil {
+		// the next call retries a failure
 		s.reached = head.Seq
 	}
 }
 
-// checkEvery is how often the stream is asked what it is and what it lost.
-const checkEvery = 10 * time.Second
+// streamCheckInterval is how often the stream is checked for configuration changes and lost
+// messages.
+const streamCheckInterval = 10 * time.Second
 
-// smallLog is a log, in bytes, that a start reads whole: it takes a moment.
+// smallLog is the size, in bytes, up to which a node quickly verifies the whole log at startup.
 const smallLog = 4 << 20
 
-// watch looks for what a store does silently: a weaker configuration, lost or
-// deleted messages. What it finds ends all trust.
+// watch distrusts the log if its stream silently gets a weaker configuration or loses messages.
 func (s *store) watch(ctx context.Context) {
-	s.doubt(ctx, checkEvery, checkEvery, s.log.Check)
+	s.pollForDamage(ctx, streamCheckInterval, streamCheckInterval, s.log.Check)
 }
 
-// scrub reads the whole log again, from the start of the node on: one that is started
-// anew every day would never get to it otherwise. It is slow, to leave the processor to
-// those who ask. In a cluster it also checks each server's copy.
+// scrub periodically rereads the whole log. The first pass begins at startup, because a node that
+// restarts daily would otherwise never scrub. It is throttled to leave CPU time for requests. In a
+// cluster it also checks each server's copy.
 func (s *store) scrub(ctx context.Context) {
 	var replicas sync.WaitGroup
 	defer replicas.Wait()
 	replicas.Go(func() { s.watchReplicas(ctx) })
-	s.doubt(ctx, 0, s.scrubInterval, func(ctx context.Context) error {
+	s.pollForDamage(ctx, 0, s.scrubInterval, func(ctx context.Context) error {
 		return s.reread(ctx, s.ledger.State().Seq(), func(took time.Duration) { wait.For(ctx, 4*took) })
 	})
 }
 
-// doubt looks for damage again and again, until ctx ends or it is found.
-func (s *store) doubt(ctx context.Context, first, every time.Duration, look func(context.Context) error) {
+// pollForDamage calls check periodically until ctx is canceled or check finds damage.
+func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, check func(context.Context) error) {
 	for next := first; wait.For(ctx, next); {
-		err := look(ctx)
+		err := check(ctx)
 		if errors.Is(err, eventlog.ErrUntrusted) {
 			s.ledger.Distrust(err.Error())
 			return
 		}
-		if next = every; err != nil { // it could not be looked at
-			next = min(every, checkEvery)
+		if next = every; err != nil { // the check could not run
+			next = min(every, streamCheckInterval)
 		}
 	}
 }
 
-// reread reads every entry up to an end: sequence, chain and form are checked by the
-// log. took is told after each part how long it took.
+// reread reads every entry up to end, which makes the log verify sequence numbers, hash chain and
+// encoding. It calls took with the duration of each batch.
 func (s *store) reread(ctx context.Context, end uint64, took func(time.Duration)) error {
 	for seq := uint64(1); seq <= end && ctx.Err() == nil; {
 		began := time.Now()
@@ -291,7 +294,7 @@ func (s *store) reread(ctx context.Context, end uint64, took func(time.Duration)
 		if err != nil {
 			return err
 		}
-		if len(entries) == 0 { // in a cluster that may be said too early
+		if len(entries) == 0 { // a lagging replica may report the end too early
 			var found events.Stored
 			if found, err = eventlog.Seen(ctx, s.log, seq); err != nil {
 				return err
@@ -304,33 +307,33 @@ func (s *store) reread(ctx context.Context, end uint64, took func(time.Duration)
 	return ctx.Err()
 }
 
-// place is a directory or file that a running node writes to.
-type place struct {
-	path  string
-	found os.FileInfo
+// A watchedPath is a file or directory that a running node writes to.
+type watchedPath struct {
+	path string
+	info os.FileInfo
 }
 
-// places are the files and directories that the node writes to. If one is removed while it is open,
-// every write still succeeds, but nothing of it is there after the end of the process.
-func (d *directory) places(withLog bool) (all []place) {
+// watchedPaths returns the files and directories that the node writes to. If one is removed while
+// it is open, writes still succeed, but the data is lost when the process exits.
+func (d *directory) watchedPaths(withLog bool) (all []watchedPath) {
 	paths := []string{d.opts.anchorDir(d.home), d.home.SpoolDir(), filepath.Join(d.home.SpoolDir(), spool.FileName)}
 	if withLog {
-		log, _ := filepath.Glob(filepath.Join(d.home.NATSDir(), "jetstream", "*", "streams", wire.LogStream, "msgs")) // the pattern is right
+		// the pattern is valid
+		log, _ := filepath.Glob(filepath.Join(d.home.NATSDir(), "jetstream", "*", "streams", wire.LogStream, "msgs"))
 		paths = append(paths, log...)
 	}
 	for _, path := range paths {
 		if found, err := os.Stat(path); err == nil {
-			all = append(all, place{path, found})
+			all = append(all, watchedPath{path, found})
 		}
 	}
 	return all
 }
 
-// removed is the first of the places that is not there any more, or is another; empty if
-// all are.
-func removed(all []place) string {
+// firstRemoved returns the first path that was removed or replaced, or "" if there is none.
+func firstRemoved(all []watchedPath) string {
 	for _, p := range all {
-		if now, err := os.Stat(p.path); os.IsNotExist(err) || err == nil && !os.SameFile(p.found, now) {
+		if now, err := os.Stat(p.path); os.IsNotExist(err) || err == nil && !os.SameFile(p.info, now) {
 			return p.path
 		}
 	}

@@ -20,9 +20,10 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// bounds are those of the streams beside the log. A node without the owner's settings
-// leaves them as they are: its own would cut what is kept.
-func (n *directory) bounds() home.Config {
+// streamLimits returns the settings with the size limits of the auxiliary streams. A node without
+// the owner's settings leaves the limits unchanged, because its defaults could truncate the
+// streams.
+func (n *directory) streamLimits() home.Config {
 	c := n.config
 	if !n.home.HoldsFiles() {
 		c.RequestBytes, c.DenialBytes, c.PayloadBytes, c.ResponseBytes = beside.AsItIs, beside.AsItIs, beside.AsItIs, beside.AsItIs
@@ -30,7 +31,7 @@ func (n *directory) bounds() home.Config {
 	return c
 }
 
-// intakeConfig is how the streams of requests and denials are bounded.
+// intakeConfig returns the configuration of the request and denial streams.
 func intakeConfig(c home.Config, replicas int) intake.Config {
 	return intake.Config{RequestBytes: int64(c.RequestBytes), RecordBytes: int64(c.Limits.RecordBytes), DenialBytes: int64(c.DenialBytes), Replicas: replicas}
 }
@@ -40,7 +41,7 @@ func sealedConfig(c home.Config, replicas int) sealed.Config {
 		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep)}
 }
 
-// payloadKey reads the key of the protected payloads of a data directory.
+// payloadKey reads the key that seals protected payloads.
 func payloadKey(h *home.Home) (*sealed.Key, error) {
 	seed, err := h.PayloadKey()
 	if err != nil {
@@ -50,7 +51,7 @@ func payloadKey(h *home.Home) (*sealed.Key, error) {
 	return sealed.ParseKey(seed)
 }
 
-// queue is what users have left in the stream of requests, and what was denied to them.
+// A queue processes the stream of queued requests, and serves the stream of denials.
 type queue struct {
 	dir        string // the data directory
 	logger     *slog.Logger
@@ -63,19 +64,19 @@ type queue struct {
 // HasDenials implements [rulesync.Queue].
 func (n *queue) HasDenials() bool { return n.denials.Off() == "" }
 
-// take decides what waits in the queue until ctx ends.
-func (n *queue) take(ctx context.Context) {
-	n.takeRestored(ctx)
+// run decides queued requests until ctx is canceled.
+func (n *queue) run(ctx context.Context) {
+	n.submitRestored(ctx)
 	n.intake.Run(ctx)
 }
 
-func readsDenials(r events.Role) bool { return r == events.RoleOperator || r == events.RoleAuditor }
+func canReadDenials(r events.Role) bool { return r == events.RoleOperator || r == events.RoleAuditor }
 
-// denialList answers with denials of the caller's tenant.
-func (n *queue) denialList(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+// listDenials serves the denials of the caller's tenant.
+func (n *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := n.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
-	if !known || !readsDenials(user.Role) {
-		return nil, wire.NewError(wire.Forbidden, "an operator or auditor reads the denials")
+	if !known || !canReadDenials(user.Role) {
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may read denials")
 	}
 	request, refusal := wire.Decode[wire.DenialListRequest](r.Body)
 	if refusal != nil {
@@ -88,34 +89,34 @@ func (n *queue) denialList(ctx context.Context, r endpoint.Request) (any, *wire.
 	defer cancel()
 	page, err := n.denials.Read(ctx, r.Tenant, request)
 	if err != nil {
-		n.logger.Warn("denials cannot be read", "error", err)
-		return nil, wire.NewError(wire.LedgerUnavailable, "the denials cannot be read now")
+		n.logger.Warn("cannot read denials", "error", err)
+		return nil, wire.NewError(wire.LedgerUnavailable, "denials are temporarily unavailable")
 	}
 	page.Position = n.projection.State().Head().Last
 	return page, nil
 }
 
-// status says how the queue stands.
+// status returns the status of the queue.
 func (n *queue) status(ctx context.Context) wire.Intake {
 	s := wire.Intake{Reason: n.intake.Off(), DenialsDropped: n.denials.Dropped()}
 	if n.ledger.Distrusted() != "" {
 		s.Reason = "the ledger is not trusted"
 	}
 	if !n.ledger.HasWriter() {
-		s.Reason = "this node is a standby: the leader takes requests"
+		s.Reason = "this node is a standby: the leader processes queued requests"
 	}
 	if s.Serving = s.Reason == ""; !s.Serving {
 		return s
 	}
 	var err error
 	if s.Waiting, err = n.intake.Waiting(ctx); err != nil {
-		s.Serving, s.Reason = false, "the stream "+wire.RequestStream+" does not answer"
+		s.Serving, s.Reason = false, "the stream "+wire.RequestStream+" does not respond"
 	}
 	return s
 }
 
-// fedLog is the log as the feed needs it.
-type fedLog interface {
+// feedSource is the part of the log that the feed uses.
+type feedSource interface {
 	logReader
 	Last(context.Context) (uint64, error)
 	Recent(events.Digest) (events.Stored, bool)
@@ -128,7 +129,7 @@ func (noLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{
 // those entries are still cached.
 func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 	s, config := n.store, n.dir.config
-	var log fedLog = noLog{}
+	var log feedSource = noLog{}
 	if s.log != nil {
 		log = s.log
 	}

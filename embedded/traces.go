@@ -17,26 +17,27 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// trace has a command be a span of the trace that its sender names. The log keeps that of an effect,
-// so that whatever becomes of it, on any node and at any time, belongs to the same trace.
+// trace wraps a command in a span of the caller's trace. The log records each effect's trace
+// context, so that all later spans of the effect join the same trace, on any node and at any time.
 func (q *requests) trace(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		parent := tracecontext.Value(r.Header, tracecontext.Header)
 		if parent != "" && q.ledger.State().Format() < 2 && (r.Verb == wire.EffectSubmit || r.Verb == wire.EffectPrepare) {
-			q.note(r, parent)
+			q.noteTraceparent(r, parent)
 		}
 		ctx, span := q.tracer.Start(tracecontext.Extract(ctx, r.Header), string(r.Verb), trace.WithSpanKind(trace.SpanKindServer))
 		defer span.End()
 		reply, refusal := next(ctx, r)
 		if span.IsRecording() {
-			answered(span, reply, refusal)
+			annotateSpan(span, reply, refusal)
 		}
 		return reply, refusal
 	}
 }
 
-// note has the events of an effect carry its trace in the feed, where the log does not hold it.
-func (q *requests) note(r endpoint.Request, parent string) {
+// noteTraceparent passes an effect's trace context to the feed, because a log of format 1 does not
+// record it.
+func (q *requests) noteTraceparent(r endpoint.Request, parent string) {
 	var asked struct {
 		RunID    events.RunID    `json:"run_id"`
 		CausalID events.CausalID `json:"causal_id"`
@@ -46,8 +47,8 @@ func (q *requests) note(r endpoint.Request, parent string) {
 	}
 }
 
-// answered has the span of a request say how that was answered.
-func answered(span trace.Span, reply any, refusal *wire.Error) {
+// annotateSpan records the outcome of a request on its span.
+func annotateSpan(span trace.Span, reply any, refusal *wire.Error) {
 	e, _ := reply.(*wire.Effect)
 	if refusal != nil {
 		e = refusal.Effect
@@ -61,19 +62,19 @@ func answered(span trace.Span, reply any, refusal *wire.Error) {
 	}
 }
 
-// decisions makes spans of what this node decides about effects. When one is made, its record is in
-// the log.
-type decisions struct{ trace.Tracer }
+// A decisionTracer creates spans for this node's decisions about effects. It creates each span
+// after the decision is in the log.
+type decisionTracer struct{ trace.Tracer }
 
-func decisionsFor(o Options) *decisions {
+func newDecisionTracer(o Options) *decisionTracer {
 	if o.Traces == nil {
 		return nil
 	}
-	return &decisions{o.tracer()}
+	return &decisionTracer{o.tracer()}
 }
 
-// of makes the spans of a command that was given to the writer at a time.
-func (d *decisions) of(ctx context.Context, began time.Time, o ledger.Outcome) {
+// record creates the spans for a command that was submitted to the writer at began.
+func (d *decisionTracer) record(ctx context.Context, began time.Time, o ledger.Outcome) {
 	for i := range o.Events {
 		ev := &o.Events[i]
 		e := o.State.Effect(ev.EffectID)
@@ -82,7 +83,7 @@ func (d *decisions) of(ctx context.Context, began time.Time, o ledger.Outcome) {
 		}
 		switch data := ev.Data.(type) {
 		case events.Permitted:
-			if e.CreatedAt < ev.Time { // somebody had to look at it
+			if e.CreatedAt < ev.Time { // the effect waited for an approver
 				d.span(ctx, "permit", e, e.CreatedAt.Time(), "", "")
 			}
 		case events.Refused:
@@ -95,12 +96,12 @@ func (d *decisions) of(ctx context.Context, began time.Time, o ledger.Outcome) {
 			d.span(ctx, "unknown", e, began, events.OutcomeUnknown, data.Reason)
 		case events.Completed:
 			d.span(ctx, "complete", e, began, data.Outcome, data.Reason)
-		default: // claims and attempts have spans of their own
+		default: // claims and attempts have separate spans
 		}
 	}
 }
 
-func (d *decisions) span(ctx context.Context, name string, e *aggregate.Effect, began time.Time, o events.Outcome, why events.Reason) {
+func (d *decisionTracer) span(ctx context.Context, name string, e *aggregate.Effect, began time.Time, o events.Outcome, why events.Reason) {
 	_, span := ledger.StartSpan(ctx, d, name, e, began)
 	ledger.Concludes(span, o, why)
 	span.End()

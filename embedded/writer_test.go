@@ -88,8 +88,8 @@ var (
 	operator = aggregate.Caller{Tenant: "main", Principal: "operator"}
 )
 
-// found writes the rules of a small ledger with these principals as producers.
-func found(t testing.TB, l *ledger.Ledger, producers ...events.Principal) {
+// bootstrap writes the rules of a small ledger with these principals as producers.
+func bootstrap(t testing.TB, l *ledger.Ledger, producers ...events.Principal) {
 	t.Helper()
 	foundFor(t, l, "http://127.0.0.1:1", producers...)
 }

@@ -37,5 +37,5 @@ func TestDoctorOfJoinedNode(t *testing.T) {
 
 	writeTo(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")
 	serve(t, second, on...)
-	doctor(1, "disk_reserve keeps")
+	doctor(1, "and disk_reserve is")
 }

@@ -69,7 +69,7 @@ func TestExternal(t *testing.T) {
 	do("serve", "--listen", "127.0.0.1:0").want(t, 1).says(t, "effectd init")
 
 	server, url := startNATS(t, config)
-	do("init", "--nats", url).want(t, 1).says(t, "so many copies", "replicas: 1 in "+dir)
+	do("init", "--nats", url).want(t, 1).says(t, "configured number of log replicas", "replicas: 1 in "+dir)
 	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func TestExternal(t *testing.T) {
 
 	auditor := []string{"verify", "--json", "--nats", url, "--nkey", filepath.Join(dir, "keys", "auditor.nk")}
 	before := effectd(t, auditor...).want(t, 0).out
-	do("verify").want(t, 1).says(t, "external server", "--nats")
+	do("verify").want(t, 1).says(t, "external NATS server", "--nats")
 	do("doctor").want(t, 0)
 	do("rebuild", "--nats", url, "--nkey", key).want(t, 0)
 
@@ -120,7 +120,7 @@ func TestExternal(t *testing.T) {
 		t.Errorf("the log was\n%s\nand is\n%s", before, after)
 	}
 	server.signal(t, syscall.SIGTERM)
-	do("serve", "--nats", url, "--nkey", key).want(t, 1).says(t, "the NATS server does not serve this ledger")
+	do("serve", "--nats", url, "--nkey", key).want(t, 1).says(t, "cannot use the NATS server for this ledger")
 }
 
 // awaitLeader waits until the ledger's status comes from a node that leads and dispatches. flags

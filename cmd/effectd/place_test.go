@@ -269,7 +269,7 @@ func TestMove(t *testing.T) {
 	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 1).says(t, "another effectd process")
 	end(t, node)
 
-	effectd(t, "move", "--data", dir, "--to", dir+"/nats/new").want(t, 1).says(t, "in the directory that is to be moved")
+	effectd(t, "move", "--data", dir, "--to", dir+"/nats/new").want(t, 1).says(t, "inside the directory to be moved")
 
 	far := duplicate(t, dir)
 	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 0)
@@ -445,7 +445,7 @@ func TestServeSaysThatItIsACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := invocation{}.start(t, "serve", "--data", moved, "--listen", "127.0.0.1:0", "--console", "off")
-	if !inOrder(node.first, "on nats://127.0.0.1:", ". It only reads: it was at", "If none has, have this one go on: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
+	if !inOrder(node.first, "on nats://127.0.0.1:", ". It only reads: it was at", "If none has, continue with this copy: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
 		t.Error(node.first)
 	}
 }

@@ -87,7 +87,7 @@ func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 func (s *Syncer) checkOperatorRemains(users []events.User) error {
 	isOperator := func(u events.User) bool { return u.Role == events.RoleOperator }
 	if slices.ContainsFunc(s.cfg.Ledger.State().Users(), isOperator) && !slices.ContainsFunc(users, isOperator) {
-		return fmt.Errorf("%s: no operator is left: keep one", s.cfg.Home.UsersFile())
+		return fmt.Errorf("%s: no operator is left; keep at least one", s.cfg.Home.UsersFile())
 	}
 	return nil
 }

@@ -14,13 +14,13 @@ import (
 
 // ErrOutdated is returned when a changed file is based on an older revision than the log has.
 // Loading it would undo another change (S3).
-var ErrOutdated = errors.New("the log has a newer revision than the one that this file was made from")
+var ErrOutdated = errors.New("the file is based on an outdated revision")
 
 // A source pairs a configuration file with its counterpart in the log.
 type source struct {
 	file     string
-	digest   events.Digest // of the file
-	logged   events.Digest // of the log's current revision
+	digest   events.Digest // digest of the file
+	logged   events.Digest // digest of the log's current revision
 	revision int64         // the log's current revision, or 0 if it has none
 	base     home.Revision // the revision that the file is based on
 	lines    func() (logged, file []string)
@@ -47,12 +47,11 @@ func (s source) checkBase() error {
 	if !s.isChanged() || s.revision == 0 || s.base.Number >= s.revision {
 		return nil
 	}
-	from := "an unknown one"
+	from := "an unknown revision"
 	if s.base.Number > 0 {
 		from = fmt.Sprintf("revision %d", s.base.Number)
 	}
-	return fmt.Errorf("%s: %w: it has revision %d, and the file was made from %s. Nothing was changed. What the file takes away (-) and adds (+):\n%s\n"+
-		"To have the log's revision in the file: %s. To replace it by the file: effectd policy apply --replace",
+	return fmt.Errorf("%s: %w: the log has revision %d, and the file is based on %s. Nothing was changed. The file removes (-) and adds (+):\n%s\n"+"To update the file from the log: %s. To overwrite the log's revision with the file: effectd policy apply --replace",
 		s.file, ErrOutdated, s.revision, from, diff(s.lines()), s.fetch)
 }
 
@@ -77,7 +76,7 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 			return strings.Split(text, "\n"), strings.Split(string(p.policy), "\n")
 		}, fetch: fetch}
 	files.limits = source{file: s.cfg.Home.ConfigFile(), digest: events.DigestOf(p.limits), logged: events.DigestOf(head.Limits), revision: max(head.LimitsRevision, 1), base: basis.Limits,
-		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "write these limits into it"}
+		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "copy the log's limits into the file"}
 	if files.limits.base.SHA256 == files.limits.logged { // a log of format 1 does not count revisions
 		files.limits.base.Number = files.limits.revision
 	}

@@ -77,7 +77,7 @@ type Syncer struct {
 	cfg Config
 
 	mu     sync.Mutex      // held while files are loaded or users are authorized
-	result nodefile.Reload // of the last load
+	result nodefile.Reload // the result of the last load
 }
 
 // New returns a Syncer. It loads nothing yet.
@@ -88,7 +88,7 @@ func (s *Syncer) isShared() bool { return s.cfg.Server == nil }
 // Reload loads the files of a running node, and announces the result.
 func (s *Syncer) Reload(ctx context.Context) error {
 	if !s.cfg.Home.HoldsFiles() {
-		return fmt.Errorf("%s: the owner's files are elsewhere: reload the node that has them", s.cfg.Home.Dir())
+		return fmt.Errorf("%s: this node has no configuration files; reload the node that has them", s.cfg.Home.Dir())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +110,7 @@ func (s *Syncer) checkWritable() error {
 		return wire.NewError(wire.LedgerUntrusted, reason)
 	}
 	if _, trusted := s.cfg.Ledger.Now(); !trusted {
-		return wire.NewError(wire.ClockUntrusted, "the clock is not trusted: wait until it is, or confirm it")
+		return wire.NewError(wire.ClockUntrusted, "the clock is not trusted; wait until it is, or confirm it")
 	}
 	return nil
 }
