@@ -171,7 +171,7 @@ func TestAgent(t *testing.T) {
 			t.Fatal(names)
 		}
 		charge := list.Tools[slices.IndexFunc(list.Tools, func(tool *sdk.Tool) bool { return tool.Name == "charge" })]
-		for _, want := range []string{"Charge a card account.", "usd_cents payload.amount", "Left of the budget: usd_cents 2000"} {
+		for _, want := range []string{"Charge a card account.", "usd_cents payload.amount", "Remaining budget: usd_cents 2000"} {
 			if !strings.Contains(charge.Description, want) {
 				t.Errorf("the description lacks %q: %s", want, charge.Description)
 			}
@@ -217,7 +217,7 @@ func TestAgent(t *testing.T) {
 		if lost.isError || lost.State != wire.StateUnknown {
 			t.Errorf("%+v", lost)
 		}
-		lost.says(t, "possibly", "usd_cents 400", "An operator finds out", "not under another step")
+		lost.says(t, "it may have", "usd_cents 400", "An operator must determine the outcome", "not under another step")
 		if again := a.pay(t, "pay-bob", "bob", 400); again.State != wire.StateUnknown || !again.Repeat {
 			t.Errorf("again: %+v", again)
 		}
@@ -232,7 +232,7 @@ func TestAgent(t *testing.T) {
 		if waits.isError || waits.State != wire.StatePrepared || waits.WaitingFor == nil || waits.WaitingFor.Until.IsZero() {
 			t.Fatalf("%+v", waits)
 		}
-		waits.says(t, "main/approver decides", "ask effect_status; do not call it under another step")
+		waits.says(t, "main/approver can approve it", "Call effect_status to see its outcome; do not call it under another step")
 		for what, forged := range map[string]map[string]any{
 			"an argument":           {"step": "pay-carol", "payload": map[string]any{"account": "carol", "amount": 900}, "approved": true},
 			"a field of the amount": {"step": "pay-carol", "payload": map[string]any{"account": "carol", "amount": 900, "approved_by": "main/approver"}},

@@ -256,7 +256,7 @@ func TestTypeScriptClientWithAnotherKey(t *testing.T) {
 	says("unknown_effect")
 	effectd(t, "user", "remove", "producer", "--data", dir).want(t, 0)
 	_, _ = io.WriteString(in, "5000\n")
-	says("does not know the key of main/producer any more")
+	says("no longer accepts the key of main/producer")
 }
 
 // Payments that are repeated while their ledger is killed and comes back are made once.

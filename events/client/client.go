@@ -16,53 +16,56 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Patience is how long a call without a deadline waits, beyond the time that
-// the request itself gives the ledger.
+// Patience is the timeout of a call whose context has no deadline. Any wait that the request itself
+// specifies is added to it.
 const Patience = 30 * time.Second
 
-// Errors of a call that no ledger answered.
+// Errors returned when a call gets no reply from the ledger.
 var (
-	// ErrUnreachable: no ledger could be asked. Without [ErrNoAnswer] nothing happened.
+	// ErrUnreachable is returned when the ledger cannot be reached. Unless the error also matches
+	// [ErrNoAnswer], the call had no effect.
 	ErrUnreachable = errors.New("ledger unreachable")
-	// ErrNoAnswer: the request was sent and may have been served.
+	// ErrNoAnswer is returned when the request was sent but no reply arrived. The ledger may have
+	// processed the request.
 	ErrNoAnswer = fmt.Errorf("%w: no answer", ErrUnreachable)
-	// ErrDenied: the NATS server does not let this principal do that.
+	// ErrDenied is returned when the NATS server rejects the principal's key or denies it
+	// permission.
 	ErrDenied = errors.New("denied by the NATS server")
 )
 
-// Client is a connection of one principal. It is safe for concurrent use.
+// A Client is one principal's connection to a ledger. It is safe for concurrent use.
 type Client struct {
 	conn      *nats.Conn
-	link      link // conn, except in tests that run in fake time
+	link      transport // same as conn, except in tests that use a fake clock
 	tenant    events.Tenant
 	principal events.Principal
 
-	inFlight chan struct{} // a token for each question that waits for its answer
+	inFlight chan struct{} // semaphore that limits the concurrent requests of stepCalls
 
 	mu    sync.Mutex
 	calls map[*call]struct{}
 }
 
-// link is the part of a connection that requests use.
-type link interface {
+// A transport is the subset of [nats.Conn] that requests use.
+type transport interface {
 	RequestMsgWithContext(context.Context, *nats.Msg) (*nats.Msg, error)
 	IsClosed() bool
 	IsConnected() bool
 	LastError() error
 }
 
-// call is a request in flight.
+// A call is a request in flight.
 type call struct {
-	subject  string
-	repeated bool // its answer is not waited for once the connection has ended: it is sent again
-	cancel   context.CancelCauseFunc
+	subject    string
+	resendable bool // the caller resends the request, so a disconnect cancels the call
+	cancel     context.CancelCauseFunc
 }
 
-// errConnectionLost ends a repeated call whose connection has ended.
-var errConnectionLost = errors.New("the connection ended before the answer")
+// errConnectionLost is the cause with which a disconnect cancels a resendable call.
+var errConnectionLost = errors.New("connection lost before the reply arrived")
 
-// Dial connects to a server, or to one of several with commas between, as a principal with the nkey seed in a file; an empty name
-// connects without one.
+// Dial connects to NATS as principal p of tenant t. url is one server URL or a comma-separated
+// list. seedFile contains the principal's nkey seed; if it is empty, Dial connects without a key.
 func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nats.Option) (*Client, error) {
 	c := &Client{tenant: t, principal: p, calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight)}
 	all := []nats.Option{nats.Name("effectd client " + string(events.ActorOf(t, p))), nats.CustomInboxPrefix(wire.Inbox(t, p)), nats.ReconnectBufSize(-1)}
@@ -83,19 +86,19 @@ func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nat
 	}
 	next := o.AsyncErrorCB
 	o.AsyncErrorCB = func(nc *nats.Conn, sub *nats.Subscription, err error) {
-		c.denied(err)
+		c.cancelDenied(err)
 		if next != nil {
 			next(nc, sub, err)
 		}
 	}
-	ended, endedOld := o.DisconnectedErrCB, o.DisconnectedCB //nolint:staticcheck // a caller may have set it
+	onDisconnect, onDisconnectLegacy := o.DisconnectedErrCB, o.DisconnectedCB //nolint:staticcheck // a caller may have set it
 	o.DisconnectedErrCB = func(nc *nats.Conn, err error) {
 		c.connectionLost()
 		switch {
-		case ended != nil:
-			ended(nc, err)
-		case endedOld != nil:
-			endedOld(nc)
+		case onDisconnect != nil:
+			onDisconnect(nc, err)
+		case onDisconnectLegacy != nil:
+			onDisconnectLegacy(nc)
 		}
 	}
 	var err error
@@ -110,15 +113,15 @@ func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nat
 	return c, nil
 }
 
-// Conn is the connection, for subscriptions to what the principal may read.
+// Conn returns the underlying NATS connection, for example to subscribe to the feed.
 func (c *Client) Conn() *nats.Conn { return c.conn }
 
-// Close ends the connection; calls in flight end with [ErrNoAnswer].
+// Close closes the connection. Calls in flight fail with [ErrNoAnswer].
 func (c *Client) Close() { c.conn.Close() }
 
-// denied ends the calls that the server did not let through: for them a denied
-// publish, or a denied inbox, is silence.
-func (c *Client) denied(err error) {
+// cancelDenied cancels the calls affected by a permission violation. The server reports a denied
+// publish or inbox subscription asynchronously, so those calls would otherwise time out.
+func (c *Client) cancelDenied(err error) {
 	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return
 	}
@@ -131,19 +134,19 @@ func (c *Client) denied(err error) {
 	}
 }
 
-// connectionLost ends the repeated calls: an answer on its way when a connection ends is lost.
+// connectionLost cancels all resendable calls, because replies in flight are lost on a disconnect.
 func (c *Client) connectionLost() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for open := range c.calls {
-		if open.repeated {
+		if open.resendable {
 			open.cancel(errConnectionLost)
 		}
 	}
 }
 
-// Call sends a request to a verb and decodes the reply. A refusal by the ledger
-// is a [*wire.Error].
+// Call sends one request for a verb and decodes the reply. If the ledger refuses the request, the
+// error is a [*wire.Error].
 func Call[Req, Reply any](ctx context.Context, c *Client, verb wire.Verb, req Req) (Reply, error) {
 	return callOn[Req, Reply](ctx, c, string(verb), wire.APISubject(c.tenant, c.principal, verb), req)
 }
@@ -154,18 +157,18 @@ func callOn[Req, Reply any](ctx context.Context, c *Client, verb, subject string
 	if err != nil {
 		return reply, fmt.Errorf("%s: encode request: %w", verb, err)
 	}
-	m, err := c.roundTrip(ctx, subject, body, patienceFor(req))
+	m, err := c.roundTrip(ctx, subject, body, timeoutFor(req))
 	if err != nil {
 		return reply, fmt.Errorf("%s: %w", verb, err)
 	}
-	return replyIn[Reply](verb, m)
+	return parseReply[Reply](verb, m)
 }
 
-// replyIn is what the ledger answered: a reply, or a refusal.
-func replyIn[Reply any](verb string, m *nats.Msg) (Reply, error) {
+// parseReply decodes m as a reply, or returns the ledger's refusal as an error.
+func parseReply[Reply any](verb string, m *nats.Msg) (Reply, error) {
 	var reply Reply
 	if m.Header.Get(wire.HeaderErrorCode) != "" {
-		return reply, refusalIn(m)
+		return reply, parseRefusal(m)
 	}
 	if err := decode(m.Data, &reply); err != nil {
 		return reply, fmt.Errorf("%s: decode reply: %w", verb, err)
@@ -173,12 +176,12 @@ func replyIn[Reply any](verb string, m *nats.Msg) (Reply, error) {
 	return reply, nil
 }
 
-var effects = sync.OnceValue(events.NewCodec[wire.Effect])
+var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
 
-// decode reads a reply. Most are effects.
+// decode unmarshals a reply. Effects, the most common replies, use a faster codec.
 func decode(body []byte, reply any) error {
 	if e, is := reply.(*wire.Effect); is {
-		return effects().Read(body, e)
+		return effectCodec().Read(body, e)
 	}
 	return json.Unmarshal(body, reply)
 }
@@ -192,7 +195,7 @@ func (c *Client) roundTrip(ctx context.Context, subject string, body []byte, pat
 	return c.exchange(ctx, &call{subject: subject}, body)
 }
 
-// exchange sends a request and waits for its answer until ctx ends.
+// exchange sends a request and waits for the reply until ctx is done.
 func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.Msg, error) {
 	ctx, open.cancel = context.WithCancelCause(ctx)
 	defer open.cancel(nil)
@@ -204,18 +207,18 @@ func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.M
 		delete(c.calls, open)
 		c.mu.Unlock()
 	}()
-	m, err := c.link.RequestMsgWithContext(ctx, &nats.Msg{Subject: open.subject, Header: headersOf(ctx), Data: body})
+	m, err := c.link.RequestMsgWithContext(ctx, &nats.Msg{Subject: open.subject, Header: traceHeaders(ctx), Data: body})
 	if err != nil && errors.Is(context.Cause(ctx), ErrDenied) {
 		return nil, fmt.Errorf("%w: %s may not publish on %s", ErrDenied, events.ActorOf(c.tenant, c.principal), open.subject)
 	}
 	if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errConnectionLost) {
 		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)
 	}
-	return m, classOf(err)
+	return m, classify(err)
 }
 
-// patienceFor is how long a reply may take: what the request asks for, and some.
-func patienceFor(req any) time.Duration {
+// timeoutFor returns the default timeout for req: the wait that it specifies plus [Patience].
+func timeoutFor(req any) time.Duration {
 	var ms int64
 	switch r := req.(type) {
 	case wire.SubmitRequest:
@@ -231,15 +234,15 @@ func patienceFor(req any) time.Duration {
 	return Patience + time.Duration(ms)*time.Millisecond
 }
 
-// notConnected replaces the words of the NATS client, which speaks of a buffer for later
-// sends. This client has none.
+// notConnected replaces the NATS client's error message, which mentions a reconnect buffer. This
+// client disables that buffer.
 type notConnected struct{ error }
 
-func (notConnected) Error() string   { return "there is no connection to the NATS server at present" }
+func (notConnected) Error() string   { return "not connected to the NATS server" }
 func (d notConnected) Unwrap() error { return d.error }
 
-// classOf puts an error of the connection in the class that the caller decides by.
-func classOf(err error) error {
+// classify wraps a NATS error in the sentinel error that tells the caller what to conclude.
+func classify(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -253,10 +256,10 @@ func classOf(err error) error {
 	return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 }
 
-func refusalIn(m *nats.Msg) error {
+func parseRefusal(m *nats.Msg) error {
 	var body wire.ErrorReply
 	if err := json.Unmarshal(m.Data, &body); err != nil || body.Error == nil {
-		return wire.NewError(wire.Code(m.Header.Get(wire.HeaderError)), "the ledger refused without saying why")
+		return wire.NewError(wire.Code(m.Header.Get(wire.HeaderError)), "the ledger refused the request without giving a reason")
 	}
 	return body.Error
 }

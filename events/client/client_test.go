@@ -204,7 +204,7 @@ func TestPatience(t *testing.T) {
 		wire.GetRequest{TimeoutMS: wire.MaxMS}:   Patience + time.Duration(wire.MaxMS/2)*time.Millisecond,
 		wire.ReconcileRequest{DeadlineMS: -1000}: Patience + time.Duration(wire.MaxMS/2)*time.Millisecond,
 	} {
-		if got := patienceFor(req); got != want {
+		if got := timeoutFor(req); got != want {
 			t.Errorf("%+v: %v, want %v", req, got, want)
 		}
 	}

@@ -8,25 +8,27 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// attempts is how often a server is tried that answers too late. An attempt is given
-// two seconds by both sides, which a busy machine may stand still for.
-const attempts = 5
+// maxConnectAttempts limits the connection attempts after timeouts. Client and server each allow
+// two seconds for the handshake, and a busy machine can stall for longer.
+const maxConnectAttempts = 5
 
-// Connect connects. It tries again only if the server, or this side, was too slow. If the
-// server refuses, or is not there, that is an error at once.
+// Connect calls try and retries it if the handshake times out on either side. Any other error, such
+// as a rejected key or a refused connection, is returned immediately.
 func Connect(try func() (*nats.Conn, error)) (nc *nats.Conn, err error) {
-	for range attempts {
-		if nc, err = try(); err == nil || !late(err) {
+	for range maxConnectAttempts {
+		if nc, err = try(); err == nil || !isHandshakeTimeout(err) {
 			break
 		}
 	}
 	return nc, err
 }
 
-// late reports whether this side, or the server, gave up waiting for the other.
-func late(err error) bool {
+// isHandshakeTimeout reports whether the client or the server timed out waiting for the other.
+func isHandshakeTimeout(err error) bool {
 	var bounded net.Error
 	return errors.As(err, &bounded) && bounded.Timeout() || errors.Is(err, nats.ErrTimeout) ||
-		strings.Contains(strings.ToLower(err.Error()), "authentication timeout") || // the server's own words
-		strings.Contains(err.Error(), "got 'PING'") // the server was about to give up on this side
+		// the server's error message
+		strings.Contains(strings.ToLower(err.Error()), "authentication timeout") ||
+		// the server's first PING arrived during a slow handshake
+		strings.Contains(err.Error(), "got 'PING'")
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// local completes the configuration by what the node of a data directory says.
-func (c *Config) local(tenant events.Tenant, name events.Principal) error {
-	node, err := nodeOn(c.Data)
+// fillFromDataDir sets the unset URL, TLS and KeyFile fields from the data directory.
+func (c *Config) fillFromDataDir(tenant events.Tenant, name events.Principal) error {
+	node, err := readNodeInfo(c.Data)
 	if err != nil {
 		return err
 	}
@@ -27,28 +27,28 @@ func (c *Config) local(tenant events.Tenant, name events.Principal) error {
 		}
 	}
 	if c.KeyFile == "" {
-		c.KeyFile, err = keyIn(c.Data, tenant, name)
+		c.KeyFile, err = findKeyFile(c.Data, tenant, name)
 	}
 	return err
 }
 
-// nodeOn reads node.json in a data directory.
-func nodeOn(dir string) (nodefile.Info, error) {
+// readNodeInfo reads node.json in a data directory.
+func readNodeInfo(dir string) (nodefile.Info, error) {
 	info, err := nodefile.Read(dir)
 	var copied *nodefile.CopyError
 	switch {
 	case errors.As(err, &copied):
-		return info, fmt.Errorf("%w: no node runs on %s, which is a copy of %s", ErrUnreachable, dir, copied.Original)
+		return info, fmt.Errorf("%w: no node is running on %s, which is a copy of %s", ErrUnreachable, dir, copied.Original)
 	case errors.Is(err, os.ErrNotExist):
-		return info, fmt.Errorf("%w: no node runs on %s: start one with effectd serve --data %s", ErrUnreachable, dir, dir)
+		return info, fmt.Errorf("%w: no node is running on %s; start one with effectd serve --data %s", ErrUnreachable, dir, dir)
 	}
 	return info, err
 }
 
-// keyIn finds the key file of a user: the one that fits the public key of users.yaml. A node that
-// joined has no such file, and then the name decides.
-func keyIn(dir string, tenant events.Tenant, name events.Principal) (string, error) {
-	public, err := publicKeyIn(dir, tenant, name)
+// findKeyFile returns the key file that matches the user's public key in users.yaml. A node that
+// joined a cluster has no users.yaml, so there the file is chosen by name only.
+func findKeyFile(dir string, tenant events.Tenant, name events.Principal) (string, error) {
+	public, err := lookupPublicKey(dir, tenant, name)
 	if err != nil {
 		return "", err
 	}
@@ -59,11 +59,11 @@ func keyIn(dir string, tenant events.Tenant, name events.Principal) (string, err
 			return file, nil
 		}
 	}
-	return "", fmt.Errorf("no key of %s/%s is in %s: name its file, or make a user: effectd user add %s", tenant, name, filepath.Join(dir, "keys"), name)
+	return "", fmt.Errorf("no key for %s/%s in %s; specify the key file, or create the user with effectd user add %s", tenant, name, filepath.Join(dir, "keys"), name)
 }
 
-// publicKeyIn is the public key that users.yaml gives a user; empty if there is no such file.
-func publicKeyIn(dir string, tenant events.Tenant, name events.Principal) (string, error) {
+// lookupPublicKey returns the user's public key from users.yaml, or "" if that file does not exist.
+func lookupPublicKey(dir string, tenant events.Tenant, name events.Principal) (string, error) {
 	text, err := os.ReadFile(filepath.Join(dir, "users.yaml"))
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
@@ -82,7 +82,7 @@ func publicKeyIn(dir string, tenant events.Tenant, name events.Principal) (strin
 		err = yaml.Unmarshal(text, &table)
 	}
 	if err != nil {
-		return "", fmt.Errorf("read the users of %s: %w", dir, err)
+		return "", fmt.Errorf("read users.yaml in %s: %w", dir, err)
 	}
 	for _, u := range table.Users {
 		if u.Tenant == tenant && u.Principal == name {

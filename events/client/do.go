@@ -8,33 +8,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Do asks for an effect and waits until it is over, until it turns out to wait for a person, or
-// until ctx ends. An answer that is lost is asked for again, with the same names and the same bytes,
-// as long as ctx lives: however often, the effect happens once at most. The same holds for a
-// program that was killed and calls it again. Without a deadline it waits for a ledger that is away as
-// long as that takes.
+// Do submits an effect and waits until it is terminal or unknown, until it needs human approval, or
+// until ctx is done. If a reply is lost, Do resends the identical request for as long as ctx
+// allows. The effect happens at most once, even if the program is killed and calls Do again with
+// the same run and step. If ctx has no deadline, Do waits indefinitely for an unavailable ledger.
 //
 // With [Request.Retry], Do also starts new attempts of a step that provably did not happen.
 //
-// The result describes the step's latest attempt. An error is no answer of the ledger, and says what to
-// conclude from that:
+// The result describes the step's latest attempt. An error means that the ledger did not reply with
+// a decision:
 //
-//	ErrInvalid      the request cannot be sent as it is; nothing was
-//	ErrDenied       the NATS server does not let this user ask for effects
-//	ErrUnreachable  nobody could decide it in time: this call has done nothing
-//	ErrNoAnswer     (also an ErrUnreachable) it may have been done: ask again with the same run
-//	                and step, and never with others
+//	ErrInvalid      the request is invalid and was not sent
+//	ErrDenied       the NATS server does not allow this user to submit effects
+//	ErrUnreachable  no node decided the request in time, so this call had no effect
+//	ErrNoAnswer     (also matches ErrUnreachable) the effect may have happened; retry with
+//	                the same run and step, never with different ones
 func (c *Client) Do(ctx context.Context, r Request) (Result, error) {
-	request, err := r.submit()
+	request, err := r.toWire()
 	if err != nil {
 		return nil, err
 	}
 	submit := func() (Result, error) {
-		q := question{client: c, verb: wire.EffectSubmit, run: r.Run, step: r.Step, retry: r.Retry, body: func(timeoutMS int64) any {
+		q := stepCall{client: c, verb: wire.EffectSubmit, run: r.Run, step: r.Step, retry: r.Retry, body: func(timeoutMS int64) any {
 			request.TimeoutMS = timeoutMS
 			return &request
 		}}
-		return q.ask(ctx)
+		return q.do(ctx)
 	}
 	if r.Retry {
 		return withRetries(ctx, r.MaxAttempts, submit)
@@ -45,20 +44,20 @@ func (c *Client) Do(ctx context.Context, r Request) (Result, error) {
 // Step returns the current state of a step's latest attempt. A step that was never submitted, or
 // that belongs to another user, is [Refused] with the code "unknown_effect".
 func (c *Client) Step(ctx context.Context, run, step string) (Result, error) {
-	q := question{client: c, verb: wire.EffectGet, run: run, step: step, once: true, body: func(int64) any {
+	q := stepCall{client: c, verb: wire.EffectGet, run: run, step: step, once: true, body: func(int64) any {
 		return &wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(step)}
 	}}
-	return q.ask(ctx)
+	return q.do(ctx)
 }
 
-// Wait waits until a step that was asked for is over, or until ctx ends. Other than [Client.Do] it
-// also waits while a person has to approve it.
+// Wait waits until a submitted step is terminal or unknown, or until ctx is done. Unlike
+// [Client.Do], it keeps waiting while the step needs approval.
 func (c *Client) Wait(ctx context.Context, run, step string) (Result, error) {
-	q := question{client: c, verb: wire.EffectGet, run: run, step: step, patient: true, body: func(timeoutMS int64) any {
+	q := stepCall{client: c, verb: wire.EffectGet, run: run, step: step, awaitApproval: true, body: func(timeoutMS int64) any {
 		return &wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(step), Wait: wire.WaitTerminal, TimeoutMS: timeoutMS}
 	}}
-	return q.ask(ctx)
+	return q.do(ctx)
 }
 
-// named is the step in errors.
-func (q *question) named() string { return fmt.Sprintf("run %q, step %q", q.run, q.step) }
+// label identifies the step in error messages.
+func (q *stepCall) label() string { return fmt.Sprintf("run %q, step %q", q.run, q.step) }

@@ -35,7 +35,7 @@ func as[R client.Result](t *testing.T, r client.Result, err error) R {
 
 // One call, the same call again, and another call under the same name.
 func TestDoOnce(t *testing.T) {
-	c, ctx := open(t, "producer"), within(t)
+	c, ctx := open(t, "producer"), testContext(t)
 	for range 3 {
 		r, err := c.Do(ctx, pay("once", 5))
 		if s := as[client.Settled](t, r, err); s.Outcome != events.OutcomeSucceeded || s.Cost["usd_cents"] != 5 || s.ProviderRef == "" || s.Evidence == nil {
@@ -55,7 +55,7 @@ func TestDoOnce(t *testing.T) {
 
 // A service that does its work and loses the answer: nobody knows, and it is not sent again.
 func TestDoUnknown(t *testing.T) {
-	c, ctx := open(t, "producer"), within(t)
+	c, ctx := open(t, "producer"), testContext(t)
 	service.LoseNext()
 	for range 2 {
 		r, err := c.Do(ctx, pay("lost", 5))
@@ -70,7 +70,7 @@ func TestDoUnknown(t *testing.T) {
 
 // What waits for a person is told soon, and goes on after the approval.
 func TestDoWaitsForApproval(t *testing.T) {
-	c, approver, ctx := open(t, "producer"), open(t, "approver"), within(t)
+	c, approver, ctx := open(t, "producer"), open(t, "approver"), testContext(t)
 	r, err := c.Do(ctx, pay("large", 2_000_000))
 	w := as[client.Waiting](t, r, err)
 	if w.Until.Before(time.Now()) || w.Who != "main/approver" {
@@ -116,7 +116,7 @@ func TestDoUnderway(t *testing.T) {
 		return map[string]string{"parcel": "p-1"}, nil
 	})
 	// The context ends only after the ledger has reported the effect, however slow the machine is.
-	ctx, cancel := context.WithCancel(within(t))
+	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
 	var timeouts atomic.Int64
 	replies, err := c.Conn().Subscribe(wire.Inbox("main", "producer")+".>", func(m *nats.Msg) {
@@ -131,7 +131,7 @@ func TestDoUnderway(t *testing.T) {
 	r, err := c.Do(ctx, ship)
 	close(may)
 	as[client.Underway](t, r, err)
-	r, err = c.Do(within(t), ship)
+	r, err = c.Do(testContext(t), ship)
 	if s := as[client.Settled](t, r, err); s.ProviderRef != "p-1" {
 		t.Errorf("%+v", s)
 	}
@@ -144,7 +144,7 @@ func TestDoTooLate(t *testing.T) {
 	cancel()
 	for range 20 {
 		_, err := c.Do(over, pay("too-late", 1))
-		if !errors.Is(err, context.Canceled) || !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || strings.Contains(err.Error(), "under way") {
+		if !errors.Is(err, context.Canceled) || !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || strings.Contains(err.Error(), "in flight") {
 			t.Fatal(err)
 		}
 	}

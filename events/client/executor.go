@@ -15,12 +15,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Execute serves an operation whose adapter is nats, as one of its executors, until
-// ctx ends and what has begun is done, or, with [ErrUnreachable], until the
-// connection is closed for good. Each request is done in a goroutine of its
-// own, with a context that ends at its deadline and belongs to the span of the send; one that comes after its deadline
-// is dropped. The ledger asks once for each effect, but for a resubmission that the
-// contract allows: do must then know the idempotency key again.
+// Execute runs an executor for an operation that uses the nats adapter. It returns after ctx is
+// done and all started requests have finished, or with [ErrUnreachable] when the connection is
+// closed permanently.
+//
+// Each request runs in its own goroutine, with a context that expires at the request's deadline and
+// continues the trace of the send. A request that arrives after its deadline is dropped. The ledger
+// sends each effect once, unless the contract allows resubmission. In that case do must deduplicate
+// by idempotency key.
 func (c *Client) Execute(ctx context.Context, o events.OperationName, do func(context.Context, wire.ExecRequest) wire.ExecReply) error {
 	return c.execute(ctx, o, func(ctx context.Context, r wire.ExecRequest) any {
 		reply := do(ctx, r)
@@ -29,49 +31,50 @@ func (c *Client) Execute(ctx context.Context, o events.OperationName, do func(co
 	})
 }
 
-// execute is [Client.Execute] for replies of any form, which must name the effect.
+// execute implements [Client.Execute] for any reply type. The reply must include the effect id.
 func (c *Client) execute(ctx context.Context, o events.OperationName, do func(context.Context, wire.ExecRequest) any) error {
-	var begun sync.WaitGroup
-	defer begun.Wait()
-	life, closed := context.WithoutCancel(ctx), c.conn.StatusChanged(nats.CLOSED)
+	var running sync.WaitGroup
+	defer running.Wait()
+	jobCtx, closed := context.WithoutCancel(ctx), c.conn.StatusChanged(nats.CLOSED)
 	defer c.conn.RemoveStatusListener(closed)
 	subject := wire.ExecSubject(c.tenant, o)
 	sub, err := c.conn.QueueSubscribe(subject, wire.ExecQueue, func(m *nats.Msg) {
-		begun.Go(func() { executeOne(life, m, do) })
+		running.Go(func() { executeOne(jobCtx, m, do) })
 	})
 	if err == nil {
 		err = c.conn.FlushTimeout(Patience)
 	}
 	if err != nil {
-		return fmt.Errorf("execute %s: %w", o, classOf(err))
+		return fmt.Errorf("execute %s: %w", o, classify(err))
 	}
-	// The last error may be an older one, about something else.
+	// LastError may be an older, unrelated error, so check that it mentions this subject.
 	if err := c.conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), `"`+subject+`"`) {
 		_ = sub.Unsubscribe()
-		return fmt.Errorf("%w: %s is no executor of %s", ErrDenied, events.ActorOf(c.tenant, c.principal), o)
+		return fmt.Errorf("%w: %s is not an executor of %s", ErrDenied, events.ActorOf(c.tenant, c.principal), o)
 	}
 	select {
 	case <-ctx.Done():
 	case <-closed:
 		return fmt.Errorf("execute %s: %w", o, ErrUnreachable)
 	}
-	over := make(chan struct{})
-	sub.SetClosedHandler(func(string) { close(over) })
-	leave := sub.Drain
+	drained := make(chan struct{})
+	sub.SetClosedHandler(func(string) { close(drained) })
+	unsubscribe := sub.Drain
 	if !c.conn.IsConnected() {
-		leave = sub.Unsubscribe // there is no server to agree with, and nothing can come any more
+		unsubscribe = sub.Unsubscribe // draining needs the server, and no more requests can arrive anyway
 	}
-	if err := leave(); err != nil {
-		return fmt.Errorf("execute %s: %w", o, classOf(err))
+	if err := unsubscribe(); err != nil {
+		return fmt.Errorf("execute %s: %w", o, classify(err))
 	}
-	<-over
+	<-drained
 	return nil
 }
 
-// Authority asks whether the authority of an effect that is being done still stands: task
-// and run may have ended since, or the ledger waits no more. It undoes nothing, and costs
-// little: ask before a step that cannot be taken back. [ErrDenied] on a server of your own
-// says that its configuration is older than this: see effectd nats-config.
+// Authority checks whether a running effect is still authorized. Its task or run may have been
+// closed since the send, or the ledger may have stopped waiting. The check is cheap and undoes
+// nothing, so call it before each irreversible step. With an external NATS server, [ErrDenied]
+// means that the server's configuration predates this request; regenerate it with effectd
+// nats-config.
 func (c *Client) Authority(ctx context.Context, r wire.ExecRequest) (wire.Authority, error) {
 	a, err := callOn[wire.AuthorityRequest, wire.Authority](ctx, c, string(wire.ExecutorAuthority), wire.AuthoritySubject(r.Context.Tenant, r.Binding.Operation),
 		wire.AuthorityRequest{EffectID: r.EffectID, Claim: r.Claim})
@@ -81,8 +84,7 @@ func (c *Client) Authority(ctx context.Context, r wire.ExecRequest) (wire.Author
 	return a, err
 }
 
-// executeOne does one request. What is no request, and what comes too late, is not
-// begun.
+// executeOne handles one request. It ignores malformed and expired requests.
 func executeOne(ctx context.Context, m *nats.Msg, do func(context.Context, wire.ExecRequest) any) {
 	var r wire.ExecRequest
 	if err := json.Unmarshal(m.Data, &r); err != nil || r.V != events.Format {
@@ -95,7 +97,7 @@ func executeOne(ctx context.Context, m *nats.Msg, do func(context.Context, wire.
 	}
 	body, err := json.Marshal(do(ctx, r))
 	if err != nil {
-		return // its result is no JSON: the effect stays unknown
+		return // the result is not valid JSON, so the effect stays unknown
 	}
-	_ = m.Respond(body) // a reply that is lost leaves the effect unknown
+	_ = m.Respond(body) // a lost reply leaves the effect unknown
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ReadKey reads the seed of a user's nkey from a file, as a person has saved it. The caller wipes the
-// pair when done.
+// ReadKey reads a user's nkey seed from a file, tolerating the encodings and white space that
+// editors introduce. The caller should wipe the key pair after use.
 func ReadKey(file string) (nkeys.KeyPair, error) {
 	saved, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("key: %w", err)
+		return nil, fmt.Errorf("read key file: %w", err)
 	}
 	defer clear(saved)
 	text, err := events.PlainText(saved)
@@ -30,7 +30,7 @@ func ReadKey(file string) (nkeys.KeyPair, error) {
 	}
 	text = bytes.Join(lines, []byte("\n"))
 	defer clear(text)
-	wrong := fmt.Errorf("key %s: want the seed of a user nkey, a line that begins with SU", file)
+	wrong := fmt.Errorf("key %s: expected a user nkey seed (a line that starts with SU)", file)
 	key, err := nkeys.ParseDecoratedNKey(text)
 	if err != nil {
 		return nil, wrong

@@ -139,8 +139,8 @@ func open(t *testing.T, user string) *client.Client {
 	return c
 }
 
-// within is a context that ends a test which waits for ever.
-func within(t *testing.T) context.Context {
+// testContext is a context that ends a test which waits for ever.
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	return ctx

@@ -15,51 +15,52 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config says which ledger to ask, and as whom: by URL and KeyFile, or by the data directory of a
-// node on this machine.
+// Config specifies the ledger to connect to and the user to connect as. Set either URL and KeyFile,
+// or Data for a node on this machine.
 type Config struct {
-	URL     string // of the NATS server, or of several with commas between
-	KeyFile string // with the user's nkey seed, as effectd init and effectd user add write it
-	// User is NAME, of the tenant main, or TENANT/NAME. Without it it is the name of KeyFile.
+	URL     string // NATS server URL, or a comma-separated list
+	KeyFile string // path of the user's nkey seed, as written by effectd init or effectd user add
+	// User is TENANT/NAME, or NAME for the tenant main. It defaults to the base name of KeyFile.
 	User string
 
-	// Data is the data directory of a node that runs on this machine. It tells URL and KeyFile of
-	// the User, and how to trust the server.
+	// Data is the data directory of a node running on this machine. It provides the defaults for
+	// URL, KeyFile and TLS.
 	Data string
 
-	// TLS is how to trust the server's certificate; nil: as the system does, if the server wants TLS.
+	// TLS configures verification of the server's certificate. If it is nil and the server requires
+	// TLS, the system roots are used.
 	TLS *tls.Config
-	// Options are further options of the NATS connection.
+	// Options are additional options for the NATS connection.
 	Options []nats.Option
 }
 
-// defaultTenant is the tenant of users that name none.
+// defaultTenant is used when Config.User does not specify a tenant.
 const defaultTenant = "main"
 
-// Open connects to a ledger. A server that is not there is an error at once; later the connection
-// is made again as often as it ends, until Close.
+// Open connects to a ledger. It fails immediately if the server is unreachable. Once connected, the
+// client reconnects automatically until Close is called.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	tenant, name, err := cfg.user()
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
 	}
 	if cfg.Data != "" {
-		if err := cfg.local(tenant, name); err != nil {
+		if err := cfg.fillFromDataDir(tenant, name); err != nil {
 			return nil, fmt.Errorf("open: %w", err)
 		}
 	}
 	if cfg.URL == "" {
-		return nil, errors.New("open: no ledger is named: set URL and KeyFile, or Data")
+		return nil, errors.New("open: no ledger specified; set URL and KeyFile, or Data")
 	}
 	options := []nats.Option{nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(200 * time.Millisecond), nats.ReconnectJitter(200*time.Millisecond, 200*time.Millisecond)}
 	if cfg.TLS != nil {
 		options = append(options, nats.Secure(cfg.TLS))
 	}
-	c, err := dialWithin(ctx, func() (*Client, error) {
+	c, err := dialContext(ctx, func() (*Client, error) {
 		return Dial(cfg.URL, cfg.KeyFile, tenant, name, append(options, cfg.Options...)...)
 	})
 	if errors.Is(err, nats.ErrNoServers) {
-		return nil, fmt.Errorf("open: %w: no NATS server answers at %s: start the node (effectd serve), or correct the URL", ErrUnreachable, cfg.URL)
+		return nil, fmt.Errorf("open: %w: cannot reach a NATS server at %s; start the node (effectd serve) or correct the URL", ErrUnreachable, cfg.URL)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open %s as %s: %w", cfg.URL, events.ActorOf(tenant, name), err)
@@ -67,8 +68,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// dialWithin gives up when ctx ends, and closes what is connected later.
-func dialWithin(ctx context.Context, dial func() (*Client, error)) (*Client, error) {
+// dialContext calls dial but returns early if ctx is done. It closes a client that connects late.
+func dialContext(ctx context.Context, dial func() (*Client, error)) (*Client, error) {
 	type dialled struct {
 		client *Client
 		err    error
@@ -91,7 +92,7 @@ func dialWithin(ctx context.Context, dial func() (*Client, error)) (*Client, err
 	}
 }
 
-// user is whom the configuration names.
+// user returns the configured tenant and principal.
 func (c *Config) user() (events.Tenant, events.Principal, error) {
 	tenant, name, both := strings.Cut(c.User, "/")
 	if !both {
@@ -101,7 +102,7 @@ func (c *Config) user() (events.Tenant, events.Principal, error) {
 		name = strings.TrimSuffix(filepath.Base(c.KeyFile), filepath.Ext(c.KeyFile))
 	}
 	if name == "" {
-		return "", "", errors.New("no user is named: set User")
+		return "", "", errors.New("no user specified; set User")
 	}
 	for field, token := range map[string]string{"the tenant": tenant, "the user": name} {
 		if refusal := wire.CheckToken(field, token); refusal != nil {

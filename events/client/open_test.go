@@ -93,7 +93,7 @@ func TestOpenByDirectory(t *testing.T) {
 			continue
 		}
 		defer c.Close()
-		r, err := c.Do(within(t), pay("x", 1)) // of a task that is not there
+		r, err := c.Do(testContext(t), pay("x", 1)) // of a task that is not there
 		if s := as[client.Refused](t, r, err); s.Code != wire.UnknownTask || !s.Again {
 			t.Errorf("%s: %v", user, s)
 		}
@@ -121,7 +121,7 @@ func TestDoDenied(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if r, err := c.Do(within(t), pay("denied", 1)); !errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnreachable) {
+		if r, err := c.Do(testContext(t), pay("denied", 1)); !errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnreachable) {
 			t.Errorf("%s: %v, %v", name, r, err)
 		}
 	}
@@ -145,7 +145,7 @@ func TestDoWithoutNode(t *testing.T) {
 	if err := node.Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	patient := within(t)
+	patient := testContext(t)
 	for c.Conn().IsConnected() { // what is sent before it notices may have been done
 		select {
 		case <-time.After(time.Millisecond):
@@ -159,7 +159,7 @@ func TestDoWithoutNode(t *testing.T) {
 	if !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
-	for _, words := range []string{"no connection to the NATS server", "has done nothing", `step "gone"`} {
+	for _, words := range []string{"not connected to the NATS server", "had no effect", `step "gone"`} {
 		if !strings.Contains(err.Error(), words) {
 			t.Errorf("it does not say %q: %v", words, err)
 		}
@@ -168,7 +168,7 @@ func TestDoWithoutNode(t *testing.T) {
 		t.Error(err)
 	}
 	c.Close()
-	if _, err := c.Do(within(t), pay("gone", 1)); err == nil || !strings.Contains(err.Error(), "closed") {
+	if _, err := c.Do(testContext(t), pay("gone", 1)); err == nil || !strings.Contains(err.Error(), "closed") {
 		t.Error(err)
 	}
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrNoIntake: the ledger has no queue of requests. Nothing happened.
-var ErrNoIntake = fmt.Errorf("%w: the ledger takes no requests from a queue", ErrUnreachable)
+// ErrNoIntake is returned by [Client.Queue] when the ledger has no request queue. The call had no
+// effect.
+var ErrNoIntake = fmt.Errorf("%w: the ledger has no request queue", ErrUnreachable)
 
-// Queue puts a request into the intake, and returns when it is kept there. The
-// ledger decides it later: see the effect by its run and causal id, or the denial.
-// A wait in the request means nothing. After [ErrNoAnswer] queue the same request
-// again: it is the same effect.
+// Queue publishes a request to the intake queue and returns once it is stored. The ledger decides
+// it later; look up the effect, or its denial, by run and causal id. The request's wait is ignored.
+// After [ErrNoAnswer], queue the same request again, which cannot create a second effect.
 func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -38,19 +38,19 @@ func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, 
 		} `json:"error"`
 	}
 	if err := json.Unmarshal(m.Data, &ack); err != nil || ack.Error == nil && ack.Stream != wire.RequestStream {
-		return wire.Queued{}, fmt.Errorf("queue: %w: the acknowledgement is none", ErrNoAnswer)
+		return wire.Queued{}, fmt.Errorf("queue: %w: invalid acknowledgement", ErrNoAnswer)
 	}
 	if ack.Error != nil {
-		return wire.Queued{}, unqueued(ack.Error.ErrCode, ack.Error.Description)
+		return wire.Queued{}, queueError(ack.Error.ErrCode, ack.Error.Description)
 	}
 	return ack.Queued, nil
 }
 
-// unqueued is why the stream did not take a request.
-func unqueued(code int, says string) error {
+// queueError converts a JetStream publish error into a refusal.
+func queueError(code int, description string) error {
 	const tooLarge = 10054
 	if code == tooLarge {
-		return wire.NewError(wire.RecordTooLarge, "the queue takes no request of that size")
+		return wire.NewError(wire.RecordTooLarge, "the request is too large for the queue")
 	}
-	return wire.NewError(wire.CapacityExhausted, "the queue does not take the request: "+says)
+	return wire.NewError(wire.CapacityExhausted, "the queue rejected the request: "+description)
 }

@@ -4,58 +4,68 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// beforeLookup are refusals that may come without a look at the step. What an earlier request for it
-// has done they do not tell.
+// beforeLookup lists the refusals that the ledger may issue before it looks up the step. They prove
+// nothing about earlier requests for that step.
 var beforeLookup = map[wire.Code]bool{
 	wire.QuotaExceeded: true, wire.CapacityExhausted: true, wire.Forbidden: true, wire.LedgerUntrusted: true, wire.ClockUntrusted: true, wire.NotDispatching: true,
 }
 
-// next is what to do about a refusal that left no effect. None of it leads to another step
-// while the first may have been done.
-var next = map[wire.Code]string{
-	wire.InvalidRequest:       "correct the request and ask again under the same step",
-	wire.InvalidPayload:       "correct the payload and ask again under the same step",
-	wire.InputSchemaViolation: "make the payload what the operation takes and ask again under the same step",
-	wire.RecordTooLarge:       "make the payload smaller and ask again under the same step",
-	wire.CostUnbounded:        "the operation's cost makes no amount of this payload: correct one of them and ask again under the same step",
+// nextSteps gives the advice for each refusal that created no effect. It never suggests a new step
+// while the original step may have taken effect.
+var nextSteps = map[wire.Code]string{
+	wire.InvalidRequest:       "correct the request and retry the same step",
+	wire.InvalidPayload:       "correct the payload and retry the same step",
+	wire.InputSchemaViolation: "make the payload match the operation's input schema and retry the same step",
+	wire.RecordTooLarge:       "reduce the size of the payload and retry the same step",
+	wire.CostUnbounded: "the operation's cost expression yields no amount for this payload; correct the payload or " +
+		"the expression and retry the same step",
 
-	wire.PreconditionRequired:    "look at what is to be changed, state it as the precondition, and ask again under the same step",
-	wire.PreconditionUnsupported: "the operation checks no precondition: ask without one, under the same step",
+	wire.PreconditionRequired:    "read the current state of the resource, pass it as the precondition, and retry the same step",
+	wire.PreconditionUnsupported: "the operation does not support preconditions; retry the same step without one",
 
-	wire.UnknownOperation: "see Operations for what is registered, and ask again under the same step",
-	wire.OperationRetired: "see Operations for what is registered, and ask again under the same step",
-	wire.Unsupported:      "this operation, or this ledger, does not guarantee that: the message says what is lacking",
+	wire.UnknownOperation: "call Operations to list the registered operations, then retry the same step",
+	wire.OperationRetired: "call Operations to list the registered operations, then retry the same step",
+	wire.Unsupported:      "the operation or the ledger does not provide a required guarantee; see the message for which one",
 
-	wire.UnknownTask: "an operator opens tasks and names their holders; then ask again under the same step",
-	wire.TaskClosed:  "the task is over: make sure that this was not asked for under another step, then use a task that is open",
-	wire.Expired:     "the task, or the time that the request gives, is over: make sure that this was not asked for under another step, then use what is still open",
+	wire.UnknownTask: "an operator must open the task with this user as a holder; then retry the same step",
+	wire.TaskClosed:  "the task is closed; make sure that this action was not submitted under another step, then use an open task",
+	wire.Expired: "the task or the request has expired; make sure that this action was not submitted under another step, " +
+		"then use a task and an expiry time that are still valid",
 
-	wire.UnknownRun:   "the run belongs to another user: only what is new goes into a run of your own",
-	wire.RunCancelled: "the run is over: see RunGet for what became of it; only what is new goes into another run",
-	wire.RunFinished:  "the run is over: see RunGet for what became of it; only what is new goes into another run",
+	wire.UnknownRun:   "the run belongs to another user; use your own run, but only for new actions",
+	wire.RunCancelled: "the run was canceled; call RunGet for its outcome, and use another run only for new actions",
+	wire.RunFinished:  "the run has finished; call RunGet for its outcome, and use another run only for new actions",
 
-	wire.BindingMismatch: "this step has asked for something else before: see Step for what became of that; to repeat it send exactly the same again; only what is new gets a step of its own",
+	wire.BindingMismatch: "this step was already used for a different request; call Step for its outcome. To repeat that " +
+		"request, send it unchanged. Use a new step only for a new action",
 
-	wire.PolicyDenied:      "the owner's policy does not allow it",
-	wire.BudgetExceeded:    "the task, or the most that the request allows, is not enough: change that, or wait, and ask again under the same step",
-	wire.ExposureExceeded:  "too much of the task is in doubt: once that is settled ask again under the same step",
-	wire.CapacityExhausted: "the ledger is full: once its operator has made room ask again under the same step",
-	wire.QuotaExceeded:     "this user has too much open at once: ask again under the same step later; what an earlier request for it has done, this does not tell",
-	wire.Forbidden:         "the role of this user may not ask for effects, or its time is over; what an earlier request for this step has done, this does not tell",
-	wire.LedgerUntrusted:   "nothing is written or sent until an operator has mended the ledger: then ask again under the same step; what an earlier request for it has done, this does not tell",
-	wire.ClockUntrusted:    "an operator sets the ledger's clock right: then ask again under the same step; what an earlier request for it has done, this does not tell",
-	wire.NotDispatching:    "the ledger sends nothing at present: ask again under the same step later; what an earlier request for it has done, this does not tell",
-	wire.UnknownEffect:     "nothing is known under this run and step, or it is not yours: Do asks for it, and changes nothing if it was asked for already",
+	wire.PolicyDenied: "the owner's policy does not allow it",
+	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost; raise the limit or wait for " +
+		"budget to be released, then retry the same step",
+	wire.ExposureExceeded:  "too much of the task's budget is held by unknown effects; retry the same step after they are settled",
+	wire.CapacityExhausted: "the ledger is full; retry the same step after an operator has freed space",
+	wire.QuotaExceeded: "this user has too many open requests or effects; retry the same step later. An earlier request " +
+		"for this step may still have taken effect",
+	wire.Forbidden: "this user's role may not submit effects, or the user has expired. An earlier request for this " +
+		"step may still have taken effect",
+	wire.LedgerUntrusted: "the ledger writes and sends nothing until an operator repairs it; then retry the same step. An " +
+		"earlier request for this step may still have taken effect",
+	wire.ClockUntrusted: "an operator must correct the ledger's clock; then retry the same step. An earlier request for " +
+		"this step may still have taken effect",
+	wire.NotDispatching: "the ledger is not sending effects at the moment; retry the same step later. An earlier request " +
+		"for this step may still have taken effect",
+	wire.UnknownEffect: "this user has no effect with this run and step; call Do to submit it, which is safe even if it " +
+		"was already submitted",
 }
 
-// usedUp are refusals that leave no effect, after which the same run and step still lead nowhere.
+// usedUp lists the refusals that create no effect but still rule out reusing the run and step.
 var usedUp = map[wire.Code]bool{wire.BindingMismatch: true, wire.UnknownRun: true, wire.RunCancelled: true, wire.RunFinished: true}
 
-// refused is a refusal of the ledger, with what may follow it.
+// refused converts a refusal by the ledger into a result that includes the next step.
 func refused(e *wire.Error) Refused {
-	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: next[e.Code], Again: !usedUp[e.Code], Effect: e.Effect}
+	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: nextSteps[e.Code], Again: !usedUp[e.Code], Effect: e.Effect}
 	if r.Next == "" {
-		r.Next = "see what the message says, and keep to the same step"
+		r.Next = "follow the advice in the message, and keep using the same step"
 	}
 	if e.Effect == nil {
 		return r
@@ -68,9 +78,10 @@ func refused(e *wire.Error) Refused {
 			r.Again, r.Next = true, "it was not sent; to try again, submit the same request under the same step with Retry"
 			break
 		}
-		r.Again, r.Next = false, "it was not sent, and never will be: if it is still wanted, correct what the message says and ask under a new step"
+		r.Again, r.Next = false, "it was not sent and never will be; if you still need it, fix the cause given in the "+
+			"message and submit it as a new step"
 	default:
-		r.Again, r.Next = false, "see Step for what becomes of it, and do not ask for it under another step"
+		r.Again, r.Next = false, "call Step for its outcome, and do not submit it under another step"
 	}
 	return r
 }

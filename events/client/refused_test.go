@@ -18,15 +18,15 @@ func TestRefusedNeverRepeatsAnEffect(t *testing.T) {
 			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
 		} {
-			if r := refused(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !strings.Contains(r.Next, "do not ask for it under another step") {
+			if r := refused(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !strings.Contains(r.Next, "do not submit it under another step") {
 				t.Errorf("%s of an effect that is %s: %s", code, e.State, r.Next)
 			}
 		}
 		r := refused(&wire.Error{Code: code})
-		if r.Next == "" || r.Again == strings.Contains(r.Next, "only what is new") {
+		if r.Next == "" || r.Again == strings.Contains(r.Next, "only for") {
 			t.Errorf("%s: again %v: %s", code, r.Again, r.Next)
 		}
-		if beforeLookup[code] && code != wire.CapacityExhausted && !strings.Contains(r.Next, "this does not tell") {
+		if beforeLookup[code] && code != wire.CapacityExhausted && !strings.Contains(r.Next, "may still have taken effect") {
 			t.Errorf("%s says nothing of an earlier request: %s", code, r.Next)
 		}
 	}

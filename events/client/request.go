@@ -14,28 +14,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrInvalid: the request cannot be sent as it is, and nothing was. A [*wire.Error] in its
-// chain names the field.
+// ErrInvalid is returned when a request is invalid and was not sent. If the error wraps a
+// [*wire.Error], that error identifies the field.
 var ErrInvalid = errors.New("invalid request, nothing was sent")
 
-// Request asks for one effect. Run and Step are its name: the same names are the same effect,
-// however often, and from whichever process, they are asked with. So they come from what is to be
-// done, such as the month and the invoice, never from chance, and are kept until the answer is known.
+// A Request describes one effect. Run and Step identify it: all requests with the same run and step
+// refer to the same effect, whichever process sends them. Derive them from the work, such as the
+// month and the invoice number, never from random values, and keep them until the outcome is known.
 type Request struct {
-	Task      string // whose budget pays
+	Task      string // the task whose budget pays for the effect
 	Run       string // the invocation, such as "salaries-2026-03"
-	Step      string // the step of it, such as "pay-anna"
+	Step      string // the step within the run, such as "pay-anna"
 	Operation string // a registered operation
-	Payload   any    // what the operation gets: any value that encoding/json can write
+	Payload   any    // the operation's input; any value that encoding/json can marshal
 
-	// What follows may be left out.
+	// The remaining fields are optional.
 
-	Version      int64            // of the operation; 0: the newest
-	MaxCost      map[string]int64 // the most that it may cost, by unit; it is refused if the operation's bound is higher
-	Require      []string         // what the operation must guarantee, such as "query"
-	Precondition any              // what must hold when it is sent, for operations that check it
-	ExpiresAt    time.Time        // when it must not begin any more; to repeat the request give the same time
-	Subject      string           // on whose behalf; policy and approvers see it
+	Version int64 // operation version; 0 selects the latest
+	// maximum cost by unit; the request is refused if the operation's cost bound is higher
+	MaxCost map[string]int64
+	Require []string // guarantees that the operation must provide, such as "query"
+	// condition checked at send time, if the operation supports preconditions
+	Precondition any
+	// latest time at which the effect may start; retries must use the same value
+	ExpiresAt time.Time
+	// on whose behalf the effect is requested; visible to policy and approvers
+	Subject string
 
 	// Retry starts another attempt whenever the ledger reports the step as retryable, for example
 	// after a rate limit. [Client.Do] waits between attempts, at least as long as the service
@@ -45,18 +49,18 @@ type Request struct {
 	// context and the ledger's limit of ten attempts for a step apply.
 	MaxAttempts int
 
-	// Where the request comes from, for the log. To repeat the request give the same.
+	// The origin of the request, recorded in the log. Retries must use the same values.
 
 	Service, Session, Process, HostBinding string
 }
 
-// submit is the request as the wire has it. What the ledger would refuse whatever it knows is
-// refused here, with [ErrInvalid].
-func (r *Request) submit() (wire.SubmitRequest, error) {
+// toWire converts r to its wire form. It returns [ErrInvalid] for a request that the ledger would
+// refuse regardless of its state.
+func (r *Request) toWire() (wire.SubmitRequest, error) {
 	s := wire.SubmitRequest{Wait: wire.WaitTerminal, Retry: r.Retry, PrepareRequest: wire.PrepareRequest{
 		TaskID: events.TaskID(r.Task), Operation: events.OperationName(r.Operation), Version: r.Version,
-		SealedContext: wire.SealedContext{RunID: sealed(events.RunID(r.Run)), CausalID: sealed(events.CausalID(r.Step)),
-			Service: sealed(r.Service), Session: sealed(r.Session), Process: sealed(r.Process), HostBinding: sealed(r.HostBinding), Subject: sealed(r.Subject)},
+		SealedContext: wire.SealedContext{RunID: optional(events.RunID(r.Run)), CausalID: optional(events.CausalID(r.Step)),
+			Service: optional(r.Service), Session: optional(r.Session), Process: optional(r.Process), HostBinding: optional(r.HostBinding), Subject: optional(r.Subject)},
 	}}
 	if r.MaxCost != nil {
 		s.MaxCost = events.Amounts{}
@@ -71,11 +75,11 @@ func (r *Request) submit() (wire.SubmitRequest, error) {
 		s.ExpiresAt = events.InstantOf(r.ExpiresAt).String()
 	}
 	var err error
-	if s.Payload, err = exact("payload", r.Payload); err != nil {
+	if s.Payload, err = marshalExact("payload", r.Payload); err != nil {
 		return s, err
 	}
 	if r.Precondition != nil {
-		if s.Precondition, err = exact("precondition", r.Precondition); err != nil {
+		if s.Precondition, err = marshalExact("precondition", r.Precondition); err != nil {
 			return s, err
 		}
 	}
@@ -90,17 +94,17 @@ func (r *Request) submit() (wire.SubmitRequest, error) {
 	return s, nil
 }
 
-// sealed is a field of the context; an empty one is absent.
-func sealed[S ~string](text S) *S {
+// optional returns a pointer to text, or nil if text is empty.
+func optional[S ~string](text S) *S {
 	if text == "" {
 		return nil
 	}
 	return &text
 }
 
-// asWritten has values written as encoding/json writes them, but refuses what that would change:
-// text that is not UTF-8, and doubled names.
-var asWritten = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
+// losslessOptions marshals values like encoding/json, but rejects input that encoding/json would
+// silently alter: invalid UTF-8 and duplicate member names.
+var losslessOptions = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
 	jsontext.AllowInvalidUTF8(false), jsontext.AllowDuplicateNames(false),
 	json.WithMarshalers(json.MarshalToFunc(func(to *jsontext.Encoder, n stdjson.Number) error {
 		if n == "" {
@@ -109,16 +113,17 @@ var asWritten = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsW
 		return to.WriteValue(jsontext.Value(n))
 	})))
 
-// exact is a value in canonical form, without loss; otherwise [ErrInvalid] names the field.
-func exact(field string, v any) (events.Raw, error) {
-	raw, err := json.Marshal(v, asWritten)
+// marshalExact returns the canonical JSON for v. If v cannot be encoded without loss, it returns an
+// [ErrInvalid] that identifies the field.
+func marshalExact(field string, v any) (events.Raw, error) {
+	raw, err := json.Marshal(v, losslessOptions)
 	if err == nil {
 		raw, err = events.Canonicalize(raw)
 	}
 	if err == nil {
 		return raw, nil
 	}
-	fault := &wire.Error{Code: wire.InvalidPayload, Field: field, Message: err.Error()}
+	fieldErr := &wire.Error{Code: wire.InvalidPayload, Field: field, Message: err.Error()}
 	var (
 		value  *json.SemanticError
 		syntax *jsontext.SyntacticError
@@ -127,17 +132,17 @@ func exact(field string, v any) (events.Raw, error) {
 	)
 	switch {
 	case errors.As(err, &form):
-		at, fault.Message = form.At, form.What
+		at, fieldErr.Message = form.At, form.What
 	case errors.As(err, &syntax):
-		at, fault.Message = syntax.JSONPointer, syntax.Err.Error()
+		at, fieldErr.Message = syntax.JSONPointer, syntax.Err.Error()
 	case errors.As(err, &value):
 		at = value.JSONPointer
 		if value.Err != nil {
-			fault.Message = value.Err.Error()
+			fieldErr.Message = value.Err.Error()
 		}
 	}
 	for name := range at.Tokens() {
-		fault.Field += "." + name
+		fieldErr.Field += "." + name
 	}
-	return nil, fmt.Errorf("%w: %w", ErrInvalid, fault)
+	return nil, fmt.Errorf("%w: %w", ErrInvalid, fieldErr)
 }

@@ -38,7 +38,7 @@ func TestPayloadAsWritten(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := exact("payload", v); err != nil || string(got) != string(want) {
+		if got, err := marshalExact("payload", v); err != nil || string(got) != string(want) {
 			t.Errorf("%T: %s, %v; want %s", v, got, err, want)
 		}
 	}
@@ -63,7 +63,7 @@ func TestPayloadRefused(t *testing.T) {
 		"no JSON":        {map[string]any{"f": func() {}}, "payload.f", ""},
 		"malformed text": {events.Raw(`{"a":`), "payload.a", ""},
 	} {
-		_, err := (&Request{Task: "t", Run: "r", Step: "s", Operation: "o", Payload: c.payload}).submit()
+		_, err := (&Request{Task: "t", Run: "r", Step: "s", Operation: "o", Payload: c.payload}).toWire()
 		var fault *wire.Error
 		if !errors.Is(err, ErrInvalid) || !errors.As(err, &fault) || fault.Code != wire.InvalidPayload || fault.Field != c.field || !strings.Contains(fault.Message, c.says) {
 			t.Errorf("%s: %v (%+v)", name, err, fault)
@@ -80,13 +80,13 @@ func TestRequestRefused(t *testing.T) {
 	} {
 		r := good
 		change(&r)
-		_, err := r.submit()
+		_, err := r.toWire()
 		var fault *wire.Error
 		if !errors.Is(err, ErrInvalid) || !errors.As(err, &fault) || fault.Field != field {
 			t.Errorf("%s: %v", field, err)
 		}
 	}
-	if _, err := good.submit(); err != nil {
+	if _, err := good.toWire(); err != nil {
 		t.Error(err)
 	}
 }

@@ -11,55 +11,59 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Result is how a step stands, as the ledger says: [Settled], [Waiting], [Unknown],
-// [Refused] or [Underway]. There are no others. String says it in words.
+// A Result is the state of a step as reported by the ledger. It is always one of [Settled],
+// [Waiting], [Unknown], [Refused] and [Underway]. String returns a human-readable summary.
 //
 //sumtype:decl
 type Result interface {
 	fmt.Stringer
-	// Snapshot is the effect as the ledger last answered; nil if none came to be.
+	// Snapshot returns the effect from the ledger's last reply, or nil if no effect was created.
 	Snapshot() *wire.Effect
 
 	isResult()
 }
 
 type (
-	// Settled: the outcome is proven, and stays. Outcome is "succeeded", "failed" (the service
-	// decided against it), "partial" or "no_effect" (nothing was done; if Retryable is set, submit
-	// the same step with [Request.Retry] to try again). Cost is what was charged to the task, by unit; ProviderRef is what
-	// the service calls it; Evidence says what proved it. A success whose Means is "accepted" is a
-	// job that the service has taken, not yet done.
+	// Settled means that the outcome is proven and final. Outcome is "succeeded", "failed" (the
+	// service declined), "partial" or "no_effect" (nothing happened; if Retryable is set, submit
+	// the same step with [Request.Retry] to try again). Cost is the amount charged to the task, by
+	// unit. ProviderRef is the service's identifier for the effect, and Evidence is the proof of
+	// the outcome. If Means is "accepted", the service has accepted the job but not yet completed
+	// it.
 	Settled struct{ wire.Effect }
 
-	// Waiting: a person has to approve it first. Nothing was sent. Once it is approved it goes on by
-	// itself: [Client.Wait] waits for that, and so does the same [Client.Do]. To ask for it in
-	// another way, under another step, would be a second effect beside it.
+	// Waiting means that the effect needs human approval and has not been sent. It is sent
+	// automatically once approved; call [Client.Wait], or repeat the [Client.Do], to get the
+	// outcome. Submitting it under another step would create a second effect.
 	Waiting struct {
 		wire.Effect
-		Who   string    // may approve it, in words
-		Until time.Time // when it ends without an approval
+		Who   string    // human-readable description of the possible approvers
+		Until time.Time // when the effect expires if it is not approved
 	}
 
-	// Unknown: it was possibly done, and nothing proves it. Its budget is held, and nothing is sent
-	// again until an operator finds out. Never do it in another way, nor under another step: it
-	// could happen twice. The field Unknown says why, and since when.
+	// Unknown means that the effect may have happened, but there is no proof either way. Its budget
+	// stays reserved, and nothing is resent until an operator resolves it. Never redo it under
+	// another step or by other means, because it could happen twice. The Unknown field gives the
+	// reason and the time.
 	Unknown struct{ wire.Effect }
 
-	// Underway: the context ended while it was on its way. The same [Client.Do], or
-	// [Client.Wait], goes on waiting; neither does it twice.
+	// Underway means that the context was done while the effect was still in progress. Call
+	// [Client.Wait], or repeat the [Client.Do], to keep waiting. Neither duplicates the effect.
 	Underway struct{ wire.Effect }
 
-	// Refused: the ledger did not take what was asked for, and this call has done nothing. Where an
-	// earlier request under the same names may have, Next says so.
+	// Refused means that the ledger rejected the request, so this call had no effect. If an earlier
+	// request for the same step may have taken effect, Next mentions it.
 	Refused struct {
-		Code    wire.Code // such as "budget_exceeded"; empty if the ledger does not keep it any more
-		Field   string    // of the request, as the wire names it: "payload.amount", "causal_id" for the step
+		// such as "budget_exceeded"; empty if the ledger no longer stores the reason
+		Code wire.Code
+		// wire name of the offending field, such as "payload.amount", or "causal_id" for the step
+		Field   string
 		Message string
-		Next    string // what to do now, in words
-		// Again: the same run and step may be used again, for the same request later or for a
-		// corrected one. Otherwise they are used up, and Next says what to look at first.
+		Next    string // human-readable advice on the next step
+		// Again reports whether the run and step can be reused, either to retry later or for a
+		// corrected request. If it is false, Next explains what to check first.
 		Again  bool
-		Effect *wire.Effect // nil if none came to be
+		Effect *wire.Effect // nil if no effect was created
 	}
 )
 
@@ -102,7 +106,7 @@ func (r Settled) String() string {
 }
 
 func (r Waiting) String() string {
-	return fmt.Sprintf("waits for approval by %s, until %s", r.Who, r.Until.Format(time.RFC3339))
+	return fmt.Sprintf("waiting for approval by %s, until %s", r.Who, r.Until.Format(time.RFC3339))
 }
 
 func (r Unknown) String() string {
@@ -110,7 +114,7 @@ func (r Unknown) String() string {
 	if r.Effect.Unknown != nil {
 		why = " (" + string(r.Effect.Unknown.Reason) + ")"
 	}
-	return "unknown" + why + ": it was possibly done, and must not be done in another way"
+	return "unknown" + why + ": it may have been done, and must not be redone in another way"
 }
 
 func (r Underway) String() string { return "underway: " + string(r.State) }
@@ -125,7 +129,7 @@ func (r Refused) String() string {
 	return strings.Join(parts, ": ")
 }
 
-// resultOf says how an effect stands.
+// resultOf returns the result for the current state of e.
 func resultOf(e *wire.Effect) Result {
 	switch e.State {
 	case wire.StateSettled:
@@ -147,10 +151,10 @@ func resultOf(e *wire.Effect) Result {
 	return Underway{*e}
 }
 
-// refusalOf is why an effect was refused. Of one that was collected since, the ledger keeps no
-// reason.
+// refusalOf returns the reason why e was refused. The ledger stores no reason for a collected
+// effect.
 func refusalOf(e *wire.Effect) *wire.Error {
-	refusal := &wire.Error{Message: "it was refused; the ledger does not keep the reason any more"}
+	refusal := &wire.Error{Message: "the effect was refused; the ledger no longer stores the reason"}
 	if e.Reason != "" {
 		refusal = wire.RefusalError(e.Reason)
 	}
@@ -162,7 +166,7 @@ func waiting(e *wire.Effect) Waiting {
 	return Waiting{Effect: *e, Who: approvers(e), Until: e.ExpiresAt.Time()}
 }
 
-// approvers says who may approve an effect. A ledger of an earlier version names nobody.
+// approvers describes who may approve e. Older ledgers do not list the approvers.
 func approvers(e *wire.Effect) string {
 	if e.Permit != nil && e.Permit.Approvers != nil {
 		names := make([]string, len(*e.Permit.Approvers))
@@ -175,5 +179,5 @@ func approvers(e *wire.Effect) string {
 	if e.Tenant != "" {
 		who += " of the tenant " + string(e.Tenant)
 	}
-	return who + " who has not asked for it"
+	return who + " other than the requester"
 }

@@ -80,7 +80,7 @@ func TestServe(t *testing.T) {
 		end := ends[order.Order]
 		return end.result, end.err
 	})
-	c, ctx := open(t, "producer"), within(t)
+	c, ctx := open(t, "producer"), testContext(t)
 	for step, outcome := range map[string]events.Outcome{"done": "succeeded", "declined": "failed", "nothing": "no_effect"} {
 		r, err := c.Do(ctx, parcel(step))
 		if s := as[client.Settled](t, r, err); s.Outcome != outcome || step == "done" && s.ProviderRef != "p-7" {
@@ -101,7 +101,7 @@ func TestServeOtherPayload(t *testing.T) {
 		var order struct{ Order int }
 		return nil, job.Payload(&order)
 	})
-	r, err := open(t, "producer").Do(within(t), parcel("misread"))
+	r, err := open(t, "producer").Do(testContext(t), parcel("misread"))
 	if s := as[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect {
 		t.Errorf("%+v", s)
 	}
@@ -144,7 +144,7 @@ func TestServeAfterRestart(t *testing.T) {
 		t.Error(err)
 	}
 	node = started(t, options)
-	ctx := within(t)
+	ctx := testContext(t)
 	for n := 0; ; n++ { // no_effect: the executor is not back yet
 		r, err := producer.Do(ctx, parcel(fmt.Sprint("again-", n)))
 		if s := as[client.Settled](t, r, err); s.Outcome == events.OutcomeSucceeded {
@@ -166,15 +166,15 @@ func started(t *testing.T, options embedded.Options) *embedded.Node {
 
 // Who is no executor is told so, and who was denied something else before still is one.
 func TestServeDenied(t *testing.T) {
-	if err := open(t, "producer").Serve(within(t), "ship", nil); !errors.Is(err, client.ErrDenied) {
+	if err := open(t, "producer").Serve(testContext(t), "ship", nil); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)
 	}
 	c := open(t, "executor")
-	if _, err := c.Do(within(t), pay("executor", 1)); !errors.Is(err, client.ErrDenied) {
+	if _, err := c.Do(testContext(t), pay("executor", 1)); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)
 	}
 	serves(t, c, func(context.Context, client.Job) (any, error) { return nil, client.ErrNothingDone })
-	r, err := open(t, "producer").Do(within(t), parcel("after-denial"))
+	r, err := open(t, "producer").Do(testContext(t), parcel("after-denial"))
 	if s := as[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect || s.Reason == events.ReasonNotSent {
 		t.Errorf("%+v", s)
 	}

@@ -8,19 +8,19 @@ import (
 	"github.com/effectd/effectd/events/tracecontext"
 )
 
-// traced is the key of a trace in a context.
-type traced struct{}
+// traceKey is the context key for a traceparent.
+type traceKey struct{}
 
-// WithTrace has the requests of a context carry the trace that they belong to: a traceparent of W3C Trace
-// Context. The events of what they ask for carry it in the feed.
+// WithTrace returns a context whose requests carry the given W3C Trace Context traceparent. The
+// resulting events carry it in the feed.
 func WithTrace(ctx context.Context, traceparent string) context.Context {
-	return context.WithValue(ctx, traced{}, traceparent)
+	return context.WithValue(ctx, traceKey{}, traceparent)
 }
 
-// headersOf are the headers of a request. Without [WithTrace] it belongs to the span of the context, if
-// OpenTelemetry has one there.
-func headersOf(ctx context.Context) nats.Header {
-	parent, given := ctx.Value(traced{}).(string)
+// traceHeaders returns the trace headers for a request. Without [WithTrace], it uses the
+// OpenTelemetry span in ctx, if there is one.
+func traceHeaders(ctx context.Context) nats.Header {
+	parent, given := ctx.Value(traceKey{}).(string)
 	if !given {
 		return tracecontext.Headers(ctx)
 	}

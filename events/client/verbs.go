@@ -6,14 +6,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// One method per verb of SPEC 6; each is [Call] with the types of the verb.
+// This file has one method for each verb of SPEC 6. Each is a typed wrapper around [Call].
 
-// TaskOpen opens a task, or a child of one that the principal holds.
+// TaskOpen opens a root task, or a child of a task that the principal holds.
 func (c *Client) TaskOpen(ctx context.Context, r wire.TaskOpenRequest) (wire.Task, error) {
 	return Call[wire.TaskOpenRequest, wire.Task](ctx, c, wire.TaskOpen, r)
 }
 
-// TaskClose ends the authority of a task and its descendants.
+// TaskClose closes a task and its descendants, which revokes their authority.
 func (c *Client) TaskClose(ctx context.Context, r wire.TaskCloseRequest) (wire.Task, error) {
 	return Call[wire.TaskCloseRequest, wire.Task](ctx, c, wire.TaskCloseVerb, r)
 }
@@ -23,12 +23,12 @@ func (c *Client) TaskGet(ctx context.Context, r wire.TaskGetRequest) (wire.Task,
 	return Call[wire.TaskGetRequest, wire.Task](ctx, c, wire.TaskGet, r)
 }
 
-// TaskList reads a page of tasks, in the order of their ids.
+// TaskList returns a page of tasks, ordered by id.
 func (c *Client) TaskList(ctx context.Context, r wire.TaskListRequest) (wire.List[wire.Task], error) {
 	return Call[wire.TaskListRequest, wire.List[wire.Task]](ctx, c, wire.TaskList, r)
 }
 
-// Prepare binds an effect exactly, without authority.
+// Prepare creates an effect with an exact binding, but does not admit it.
 func (c *Client) Prepare(ctx context.Context, r wire.PrepareRequest) (wire.Effect, error) {
 	return Call[wire.PrepareRequest, wire.Effect](ctx, c, wire.EffectPrepare, r)
 }
@@ -43,7 +43,7 @@ func (c *Client) Submit(ctx context.Context, r wire.SubmitRequest) (wire.Effect,
 	return Call[wire.SubmitRequest, wire.Effect](ctx, c, wire.EffectSubmit, r)
 }
 
-// Denials reads a page of the denials of the tenant, newest first.
+// Denials returns a page of the tenant's denials, newest first.
 func (c *Client) Denials(ctx context.Context, r wire.DenialListRequest) (wire.List[wire.Denial], error) {
 	return Call[wire.DenialListRequest, wire.List[wire.Denial]](ctx, c, wire.DenialsRead, r)
 }
@@ -63,47 +63,47 @@ func (c *Client) List(ctx context.Context, r wire.ListRequest) (wire.List[wire.E
 	return Call[wire.ListRequest, wire.List[wire.Effect]](ctx, c, wire.EffectList, r)
 }
 
-// Withdraw ends an effect that is not admitted yet.
+// Withdraw cancels an effect that has not been admitted yet.
 func (c *Client) Withdraw(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.EffectWithdraw, r)
 }
 
-// Pending reads a page of what waits for approval, with statements ready to sign.
+// Pending returns a page of the effects that await approval, with statements ready to sign.
 func (c *Client) Pending(ctx context.Context, r wire.PendingRequest) (wire.PendingList, error) {
 	return Call[wire.PendingRequest, wire.PendingList](ctx, c, wire.PermitPending, r)
 }
 
-// Approve gives a signed approval.
+// Approve submits a signed approval.
 func (c *Client) Approve(ctx context.Context, r wire.ApprovalRequest) (wire.Effect, error) {
 	return Call[wire.ApprovalRequest, wire.Effect](ctx, c, wire.PermitApprove, r)
 }
 
-// ApproveAll issues the permits of several effects by one signature of a passkey; each is decided by itself.
+// ApproveAll approves several effects with one passkey signature. Each is decided separately.
 func (c *Client) ApproveAll(ctx context.Context, r wire.ApprovalRequest) (wire.Decisions, error) {
 	return Call[wire.ApprovalRequest, wire.Decisions](ctx, c, wire.PermitApprove, r)
 }
 
-// DenyAll ends several effects by one.
+// DenyAll denies several effects with one passkey signature.
 func (c *Client) DenyAll(ctx context.Context, r wire.ApprovalRequest) (wire.Decisions, error) {
 	return Call[wire.ApprovalRequest, wire.Decisions](ctx, c, wire.PermitDeny, r)
 }
 
-// Deny gives a signed denial.
+// Deny submits a signed denial.
 func (c *Client) Deny(ctx context.Context, r wire.ApprovalRequest) (wire.Effect, error) {
 	return Call[wire.ApprovalRequest, wire.Effect](ctx, c, wire.PermitDeny, r)
 }
 
-// Revoke takes back a permit that is not consumed.
+// Revoke revokes a permit that has not been consumed.
 func (c *Client) Revoke(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.PermitRevoke, r)
 }
 
-// Reconcile starts one bounded attempt on an unknown effect.
+// Reconcile starts one time-limited attempt to determine the outcome of an unknown effect.
 func (c *Client) Reconcile(ctx context.Context, r wire.ReconcileRequest) (wire.Effect, error) {
 	return Call[wire.ReconcileRequest, wire.Effect](ctx, c, wire.EffectReconcile, r)
 }
 
-// Settle states the outcome of an unknown effect with evidence.
+// Settle records the outcome of an unknown effect, with evidence.
 func (c *Client) Settle(ctx context.Context, r wire.SettleRequest) (wire.Effect, error) {
 	return Call[wire.SettleRequest, wire.Effect](ctx, c, wire.EffectSettle, r)
 }
@@ -113,7 +113,7 @@ func (c *Client) Acknowledge(ctx context.Context, r wire.EffectReasonRequest) (w
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.EffectAcknowledge, r)
 }
 
-// Usage says what the ledger holds, for whom, and until when.
+// Usage reports the ledger's retained records, their owners and their retention times.
 func (c *Client) Usage(ctx context.Context) (wire.UsageReply, error) {
 	return Call[wire.EmptyRequest, wire.UsageReply](ctx, c, wire.LedgerUsage, wire.EmptyRequest{})
 }
@@ -129,7 +129,7 @@ func (c *Client) RunCancel(ctx context.Context, r wire.RunRequest) (wire.Run, er
 	return Call[wire.RunRequest, wire.Run](ctx, c, wire.RunCancel, r)
 }
 
-// RunFinish records the one outcome of a run.
+// RunFinish records the final outcome of a run.
 func (c *Client) RunFinish(ctx context.Context, r wire.RunRequest) (wire.Run, error) {
 	return Call[wire.RunRequest, wire.Run](ctx, c, wire.RunFinish, r)
 }
@@ -156,18 +156,17 @@ func (c *Client) Operations(ctx context.Context) (wire.List[wire.Operation], err
 	}
 }
 
-// Inclusion proves that the events of an effect are in the log.
+// Inclusion returns a proof that the events of an effect are in the log.
 func (c *Client) Inclusion(ctx context.Context, r wire.InclusionRequest) (wire.Inclusion, error) {
 	return Call[wire.InclusionRequest, wire.Inclusion](ctx, c, wire.ProofInclusion, r)
 }
 
-// Consistency reads the last signed head, and what proves that it continues an
-// earlier one.
+// Consistency returns the latest signed head and a proof that it extends an earlier head.
 func (c *Client) Consistency(ctx context.Context, r wire.ConsistencyRequest) (wire.Consistency, error) {
 	return Call[wire.ConsistencyRequest, wire.Consistency](ctx, c, wire.ProofConsistency, r)
 }
 
-// Status reads the state of the ledger itself.
+// Status returns the status of the ledger.
 func (c *Client) Status(ctx context.Context) (wire.Status, error) {
 	return Call[wire.EmptyRequest, wire.Status](ctx, c, wire.LedgerStatus, wire.EmptyRequest{})
 }

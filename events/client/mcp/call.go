@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// asked are the arguments of an operation's tool. There are no others (T3).
-type asked struct {
+// toolArgs contains the arguments of an operation's tool. No others are accepted (T3).
+type toolArgs struct {
 	Step    events.CausalID `json:"step"`
 	Payload events.Raw      `json:"payload"`
 	Retry   bool            `json:"retry"`
@@ -23,71 +23,72 @@ type asked struct {
 	Precondition events.Raw `json:"precondition"`
 }
 
-// read takes the arguments of a call.
-func (a *asked) read(arguments []byte) (fault *wire.Error) {
-	if *a, fault = wire.Decode[asked](arguments); fault != nil {
-		return fault
+// parse decodes and validates the arguments of a tool call.
+func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
+	if *a, argErr = wire.Decode[toolArgs](arguments); argErr != nil {
+		return argErr
 	}
-	if fault = wire.CheckID("step", a.Step); fault == nil && len(a.Payload) == 0 {
-		fault = wire.FieldError(wire.InvalidRequest, "payload", "it is required")
+	if argErr = wire.CheckID("step", a.Step); argErr == nil && len(a.Payload) == 0 {
+		argErr = wire.FieldError(wire.InvalidRequest, "payload", "it is required")
 	}
-	return fault
+	return argErr
 }
 
-// call asks for an effect, and says how it stands when the time for an answer is over.
-func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o offer) (*sdk.CallToolResult, error) {
-	ctx, done := s.answering(ctx, r, string(o.Name)+" is asked for")
+// call handles a tool call. It submits the effect and reports its state by the reply deadline.
+func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
+	ctx, done := s.beginCall(ctx, r, "submitting "+string(o.Name))
 	defer done()
-	var a asked
-	if fault := a.read(r.Params.Arguments); fault != nil {
-		return refused(a.Step, fault).answer()
+	var a toolArgs
+	if argErr := a.parse(r.Params.Arguments); argErr != nil {
+		return refused(a.Step, argErr).toolResult()
 	}
 	if s.cfg.Profile != Ordinary {
-		o, known := s.offered(ctx, o)
+		o, known := s.reload(ctx, o)
 		switch {
 		case !known:
-			return unreachable(a.Step).answer()
+			return unreachable(a.Step).toolResult()
 		case len(o.lacks) > 0:
-			return s.unsupported(ctx, o, &a).answer()
+			return s.unsupported(ctx, o, &a).toolResult()
 		}
 	}
-	return s.ask(ctx, o.Name, &a).answer()
+	return s.submit(ctx, o.Name, &a).toolResult()
 }
 
-// unsupported answers for an operation whose contract could not settle a doubt: nothing new is asked for. What the step
-// has asked for before, when the contract promised more, stands.
-func (s *Server) unsupported(ctx context.Context, o offer, a *asked) Result {
+// unsupported handles a call to an operation whose contract cannot resolve an unknown outcome. It
+// submits nothing new, but still reports an effect that the step created under an earlier, stronger
+// contract.
+func (s *Server) unsupported(ctx context.Context, o catalogEntry, a *toolArgs) Result {
 	before, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
 	if err != nil {
 		return unreachable(a.Step)
 	}
 	switch x := before.Snapshot(); {
 	case x == nil, x.Retryable && a.Retry:
-		return refused(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not promise "+strings.Join(o.lacks, "; nor ")))
-	case begun(x.State):
+		return refused(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor ")))
+	case wasAdmitted(x.State):
 		a.Retry = false // a repeat without retry sends nothing
-		return s.ask(ctx, o.Name, a)
+		return s.submit(ctx, o.Name, a)
 	}
 	return resultFrom(a.Step, before, nil)
 }
 
-// offered is an operation as it is now: the one that was listed may have a newer version that promises less (T5).
-// It is not known while the ledger does not answer.
-func (s *Server) offered(ctx context.Context, o offer) (now offer, known bool) {
+// reload returns the current version of an operation, which may guarantee less than the listed
+// version (T5). known is false if the ledger does not reply before ctx is done.
+func (s *Server) reload(ctx context.Context, o catalogEntry) (now catalogEntry, known bool) {
 	for s.refresh(ctx) != nil {
 		select {
 		case <-ctx.Done():
 			return o, false
-		case <-time.After(beat / 10): // the node is being started again
+		case <-time.After(progressInterval / 10): // the node may be restarting
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.operations[toolName(o.Name)], true // contracts do not go away
+	return s.operations[toolName(o.Name)], true // contracts are never deleted
 }
 
-// ask has the ledger do it, or say what became of it.
-func (s *Server) ask(ctx context.Context, o events.OperationName, a *asked) Result {
+// submit submits the step, or returns its outcome if it was already submitted.
+func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs) Result {
 	request := client.Request{Task: string(s.cfg.Task), Run: string(s.cfg.Run), Step: string(a.Step),
 		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, MaxAttempts: 1}
 	if len(a.Precondition) > 0 && string(a.Precondition) != "null" {
@@ -103,12 +104,12 @@ func (s *Server) ask(ctx context.Context, o events.OperationName, a *asked) Resu
 	return resultFrom(a.Step, answer, err)
 }
 
-// resultFrom is what an answer of the ledger means, or that there is none.
+// resultFrom converts a client result or error into a tool result.
 func resultFrom(step events.CausalID, answer client.Result, err error) Result {
 	var refusal *wire.Error
 	switch r := answer.(type) {
 	case client.Settled, client.Unknown, client.Underway:
-		return standing(r.Snapshot())
+		return describe(r.Snapshot())
 	case client.Waiting:
 		return waiting(r)
 	case client.Refused:

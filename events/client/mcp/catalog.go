@@ -15,20 +15,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// offer is an operation as the ledger lists it, and what its contract lacks for [Strict].
-type offer struct {
+// A catalogEntry is a registered operation with the guarantees that it lacks for [Strict].
+type catalogEntry struct {
 	wire.Operation
 	lacks []string
 }
 
-// The names of the tools that read.
+// Names of the read-only tools.
 const (
 	toolBudget = "budget"
 	toolStatus = "effect_status"
 )
 
-// toolName is the name of an operation's tool: that of the operation, unless one that reads has it. No two
-// operations share one.
+// toolName returns the unique tool name for an operation. It is the operation's name, with a prefix
+// if that would collide with a read-only tool.
 func toolName(o events.OperationName) string {
 	const prefix = "operation_"
 	inner := string(o)
@@ -41,41 +41,41 @@ func toolName(o events.OperationName) string {
 	return string(o)
 }
 
-// offers are the versions that are asked for, by the names of their tools: the newest that are not retired. One
-// whose versions are all retired is known, so that a step that has used it can be repeated.
-func offers(all []wire.Operation) map[string]offer {
-	out := map[string]offer{}
+// buildCatalog maps each tool name to the latest version of its operation that is not retired. It
+// includes operations whose versions are all retired, so that steps that used them can be repeated.
+func buildCatalog(all []wire.Operation) map[string]catalogEntry {
+	out := map[string]catalogEntry{}
 	for _, o := range all {
 		name := toolName(o.Name)
 		newest, known := out[name]
 		if !known || newest.Retired && !o.Retired || newest.Retired == o.Retired && newest.Version < o.Version {
-			out[name] = offer{o, lacking(&o)}
+			out[name] = catalogEntry{o, missingGuarantees(&o)}
 		}
 	}
 	return out
 }
 
-// lists reports whether a tool stands on the list.
-func (s *Server) lists(o offer) bool {
+// isListed reports whether an operation appears in the tool list.
+func (s *Server) isListed(o catalogEntry) bool {
 	return !o.Retired && !o.Refused && (s.cfg.Profile == Ordinary || len(o.lacks) == 0)
 }
 
-// refresh has the list of tools be what the ledger offers now. Sessions are told of what changed.
+// refresh updates the tool list from the ledger's operations and notifies sessions of changes.
 func (s *Server) refresh(ctx context.Context) error {
-	turn := s.asked.Add(1)
+	turn := s.refreshSeq.Add(1)
 	all, err := s.cfg.Client.Operations(ctx)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if turn < s.answered { // a later question was answered sooner
+	if turn < s.appliedSeq { // a newer refresh has already completed
 		return nil
 	}
-	s.answered = turn
-	s.operations = offers(all.Items)
+	s.appliedSeq = turn
+	s.operations = buildCatalog(all.Items)
 	for name, o := range s.operations {
-		if !s.lists(o) {
+		if !s.isListed(o) {
 			continue
 		}
 		if before, there := s.listed[name]; !there || !reflect.DeepEqual(before, o) {
@@ -86,7 +86,7 @@ func (s *Server) refresh(ctx context.Context) error {
 		}
 	}
 	for name := range s.listed {
-		if o, there := s.operations[name]; !there || !s.lists(o) {
+		if o, there := s.operations[name]; !there || !s.isListed(o) {
 			delete(s.listed, name)
 			s.mcp.RemoveTools(name)
 		}
@@ -94,9 +94,9 @@ func (s *Server) refresh(ctx context.Context) error {
 	return nil
 }
 
-// unlisted finds an operation that has no tool on the list: the caller is told why, by name. Its error says
-// that nobody knows now whether there is one.
-func (s *Server) unlisted(ctx context.Context, name string) (o offer, found bool, err error) {
+// findUnlisted looks up an operation that is not in the tool list, so that the caller can be told
+// why it is unavailable. An error means that it is unknown whether the operation exists.
+func (s *Server) findUnlisted(ctx context.Context, name string) (o catalogEntry, found bool, err error) {
 	if name == toolBudget || name == toolStatus {
 		return o, false, nil
 	}
@@ -109,7 +109,7 @@ func (s *Server) unlisted(ctx context.Context, name string) (o offer, found bool
 	ctx, cancel := context.WithTimeout(ctx, AnswerWithin/2)
 	defer cancel()
 	if err = s.refresh(ctx); err != nil {
-		s.cfg.Logger.Warn("a tool was called that is not on the list, and the ledger does not say which there are", "tool", name, "err", err)
+		s.cfg.Logger.Warn("cannot refresh the tool list after a call to an unlisted tool", "tool", name, "err", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,23 +120,23 @@ func (s *Server) unlisted(ctx context.Context, name string) (o offer, found bool
 	return o, known && !listed, err
 }
 
-// toolOf describes an operation to a model.
-func toolOf(name string, o offer) *sdk.Tool {
+// toolOf returns the MCP tool definition for an operation.
+func toolOf(name string, o catalogEntry) *sdk.Tool {
 	text := []string{o.Description}
 	if o.Description == "" {
 		text[0] = "The operation " + string(o.Name) + "."
 	}
 	text = append(text, costText(o))
 	if len(o.lacks) > 0 {
-		text = append(text, "Its contract does not promise: "+strings.Join(o.lacks, "; ")+". If an answer is lost, it may stay unknown what happened.")
+		text = append(text, "Its contract does not guarantee: "+strings.Join(o.lacks, "; ")+". If a response is lost, the outcome may stay unknown.")
 	}
 	yes, no := true, false
 	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(resultSchema),
 		Annotations: &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes, ReadOnlyHint: no}}
 }
 
-// costText says what an effect costs at most.
-func costText(o offer) string {
+// costText describes the maximum cost of an effect.
+func costText(o catalogEntry) string {
 	bounds := make([]string, 0, len(o.Units))
 	for _, u := range o.Units {
 		bound := string(u)
@@ -151,14 +151,14 @@ func costText(o offer) string {
 	case o.Supports[string(events.GuaranteeFiniteCost)]:
 		return "It costs nothing."
 	}
-	return "Its contract does not say what it costs."
+	return "Its contract does not specify a cost."
 }
 
-// priced adds to the description of each operation what is left of the budget that it is paid from.
-func (s *Server) priced(ctx context.Context, r *sdk.ListToolsResult) *sdk.ListToolsResult {
+// withBudgets appends the remaining budget to the description of each operation's tool.
+func (s *Server) withBudgets(ctx context.Context, r *sdk.ListToolsResult) *sdk.ListToolsResult {
 	task, err := s.task(ctx)
 	if err != nil {
-		s.cfg.Logger.Warn("the tools are listed without what is left of the budget", "task", s.cfg.Task, "err", err)
+		s.cfg.Logger.Warn("cannot read the task; listing tools without the remaining budget", "task", s.cfg.Task, "err", err)
 		return r
 	}
 	out := *r
@@ -171,29 +171,29 @@ func (s *Server) priced(ctx context.Context, r *sdk.ListToolsResult) *sdk.ListTo
 		units := s.operations[t.Name].Units
 		s.mu.Unlock()
 		tool := *t
-		tool.Description += "\n" + leftText(&task, units)
+		tool.Description += "\n" + remainingText(&task, units)
 		out.Tools[i] = &tool
 	}
 	return &out
 }
 
-// leftText says what a task has left, in the units that an effect costs.
-func leftText(t *wire.Task, units []events.Unit) string {
+// remainingText describes the task's remaining budget in the given units.
+func remainingText(t *wire.Task, units []events.Unit) string {
 	if t.Closed != nil {
-		return "The task is closed: nothing can be asked for any more."
+		return "The task is closed and accepts no new requests."
 	}
 	left := make([]string, len(units))
 	for i, u := range units {
 		left[i] = string(u) + " " + strconv.FormatInt(t.Budgets[u].Available, 10)
 	}
 	if len(units) == 0 {
-		return "It takes nothing from the budget."
+		return "It uses none of the budget."
 	}
-	return "Left of the budget: " + strings.Join(left, ", ") + "."
+	return "Remaining budget: " + strings.Join(left, ", ") + "."
 }
 
-// amounts is "calls 1, usd_cents 500".
-func amounts(a events.Amounts) string {
+// formatAmounts formats a as, for example, "calls 1, usd_cents 500".
+func formatAmounts(a events.Amounts) string {
 	parts := make([]string, 0, len(a))
 	for _, u := range slices.Sorted(maps.Keys(a)) {
 		parts = append(parts, string(u)+" "+strconv.FormatInt(a[u], 10))

@@ -11,8 +11,8 @@ import (
 // Limits of [portable]. Beyond them a subschema accepts anything, and the ledger still validates
 // the payload against the operation's own schema.
 const (
-	maxExpansions = 3    // of one reference within itself
-	maxSubschemas = 2000 // in all
+	maxExpansions = 3    // nested expansions of the same reference
+	maxSubschemas = 2000 // total number of subschemas
 )
 
 // portable returns a copy of a JSON Schema that model APIs accept inside a tool's schema. It has no
@@ -24,7 +24,7 @@ func portable(root any) any {
 
 type inliner struct {
 	root      any
-	open      map[string]int // how often each reference is being expanded
+	open      map[string]int // current expansion depth of each reference
 	count     int            // subschemas so far
 	truncated int            // subschemas that were replaced by one that accepts anything
 }
@@ -52,7 +52,8 @@ func (n *inliner) schema(v any) object {
 	if _, ok := s["$dynamicRef"]; ok {
 		n.truncated++
 	}
-	if n.truncated > before { // these would refuse what the missing part evaluated
+	// these keywords would reject members that the truncated part evaluated
+	if n.truncated > before {
 		delete(out, "unevaluatedProperties")
 		delete(out, "unevaluatedItems")
 	}

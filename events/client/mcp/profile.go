@@ -8,28 +8,29 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Profile says which operations an agent may call.
+// A Profile determines which operations an agent may call.
 type Profile string
 
-// The profiles.
+// Supported profiles.
 const (
-	// Strict serves operations whose contracts can settle every doubt: with a finite cost, outcomes, an
-	// idempotency key that the service enforces, and a query.
+	// Strict serves only operations whose contracts can resolve every unknown outcome. They must
+	// have a finite cost, outcome rules, an idempotency key that the service enforces, and a query.
 	Strict Profile = "strict"
-	// Ordinary serves all, and says of each what is not promised.
+	// Ordinary serves all operations, and lists the missing guarantees in each tool's description.
 	Ordinary Profile = "ordinary"
 )
 
-// lacking is what a contract does not promise of what [Strict] asks for, in the words of the contract.
-func lacking(o *wire.Operation) (out []string) {
+// missingGuarantees describes the requirements of [Strict] that o does not meet, each with the
+// contract field that provides it.
+func missingGuarantees(o *wire.Operation) (out []string) {
 	for _, p := range []struct {
 		kept  bool
 		lacks string
 	}{
 		{o.Supports[string(events.GuaranteeFiniteCost)], "a finite cost (cost)"},
-		{o.Outcomes, "what the answers of the service prove (outcomes)"},
+		{o.Outcomes, "rules for what the service's responses prove (outcomes)"},
 		{o.Supports[string(events.GuaranteeKeyEnforced)], "an idempotency key that the service enforces (idempotency with scope, retention, concurrent and mismatch)"},
-		{o.Supports[string(events.GuaranteeQuery)], "a way to ask the service what became of an effect (reconcile.query)"},
+		{o.Supports[string(events.GuaranteeQuery)], "a way to query the service for the outcome of an effect (reconcile.query)"},
 	} {
 		if !p.kept {
 			out = append(out, p.lacks)
@@ -38,7 +39,7 @@ func lacking(o *wire.Operation) (out []string) {
 	return out
 }
 
-// ParseProfile reads the name of a profile; an empty one is [Strict].
+// ParseProfile parses a profile name. The empty string means [Strict].
 func ParseProfile(name string) (Profile, error) {
 	if name == "" {
 		return Strict, nil
@@ -46,5 +47,5 @@ func ParseProfile(name string) (Profile, error) {
 	if p := Profile(name); slices.Contains([]Profile{Strict, Ordinary}, p) {
 		return p, nil
 	}
-	return "", fmt.Errorf("unknown profile %q; there are %s and %s", name, Strict, Ordinary)
+	return "", fmt.Errorf("unknown profile %q; use %s or %s", name, Strict, Ordinary)
 }

@@ -10,31 +10,31 @@ import (
 	"github.com/effectd/effectd/events/client"
 )
 
-// beat is how often a client that asks for progress gets it.
-const beat = time.Second
+// progressInterval is the time between progress notifications.
+const progressInterval = time.Second
 
-// answering bounds a call by [AnswerWithin], has it carry the trace of the client, and tells a client that asks for it that the call is
-// under way. What it returns ends that, before the answer.
-func (s *Server) answering(ctx context.Context, r *sdk.CallToolRequest, what string) (context.Context, func()) {
+// beginCall limits ctx to [AnswerWithin], attaches the client's trace, and starts progress
+// notifications if the client requested them. Call the returned function before replying.
+func (s *Server) beginCall(ctx context.Context, r *sdk.CallToolRequest, message string) (context.Context, func()) {
 	if parent, ok := r.Params.Meta["traceparent"].(string); ok {
 		ctx = client.WithTrace(ctx, parent)
 	}
-	ctx, cancel := context.WithTimeout(ctx, AnswerWithin-beat/4)
+	ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
 	token := r.Params.GetProgressToken()
 	if token == nil {
 		return ctx, cancel
 	}
-	var telling sync.WaitGroup
-	telling.Go(func() {
-		again := time.NewTicker(beat)
-		defer again.Stop()
+	var notifier sync.WaitGroup
+	notifier.Go(func() {
+		ticker := time.NewTicker(progressInterval)
+		defer ticker.Stop()
 		for n := 1.0; ; n++ {
-			if err := r.Session.NotifyProgress(ctx, &sdk.ProgressNotificationParams{ProgressToken: token, Progress: n, Message: what}); err != nil {
-				return // the client is gone, or the call is over
+			if err := r.Session.NotifyProgress(ctx, &sdk.ProgressNotificationParams{ProgressToken: token, Progress: n, Message: message}); err != nil {
+				return // the client disconnected, or the call has finished
 			}
-			what = "it is under way"
+			message = "in progress"
 			select {
-			case <-again.C:
+			case <-ticker.C:
 			case <-ctx.Done():
 				return
 			}
@@ -42,6 +42,6 @@ func (s *Server) answering(ctx context.Context, r *sdk.CallToolRequest, what str
 	})
 	return ctx, func() {
 		cancel()
-		telling.Wait()
+		notifier.Wait()
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Budget is how the task stands, for a model.
+// Budget is the structured result of the budget tool.
 type Budget struct {
 	Task      events.TaskID               `json:"task"`
 	Open      bool                        `json:"open"`
@@ -23,31 +23,33 @@ type Budget struct {
 	Budgets   map[events.Unit]wire.Budget `json:"budgets"`
 }
 
-// addReads adds the tools that only read.
-func (s *Server) addReads() {
+// addReadOnlyTools registers the budget and effect_status tools.
+func (s *Server) addReadOnlyTools() {
 	closed := false
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
-	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "What is left of the budget that every tool here is paid from.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget, which pays for every tool of this server.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.budget)
-	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "What became of a step: ask it after a result said that something is being sent, waits for a person or is unknown. Without arguments it lists the latest steps of this run. It changes nothing.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call it after a result said " +
+		"that something is being sent, is waiting for a person or is unknown. Without arguments it lists the " +
+		"latest steps of this run. It changes nothing.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false, "properties": {
 			"step": {"type": "string", "description": "The step that the tool was called with."},
-			"effect_id": {"type": "string", "description": "Or the effect_id of its result."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.status)
+			"effect_id": {"type": "string", "description": "Alternatively, the effect_id from its result."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.status)
 }
 
-// status says how one effect of the run stands.
+// status implements the effect_status tool.
 func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
-	a, fault := wire.Decode[struct {
+	a, argErr := wire.Decode[struct {
 		Step     events.CausalID `json:"step"`
 		EffectID events.EffectID `json:"effect_id"`
 	}](r.Params.Arguments)
-	if fault == nil && a.Step != "" && a.EffectID != "" {
-		fault = wire.FieldError(wire.InvalidRequest, "step", "give a step or an effect_id, not both")
+	if argErr == nil && a.Step != "" && a.EffectID != "" {
+		argErr = wire.FieldError(wire.InvalidRequest, "step", "pass either step or effect_id, not both")
 	}
-	if fault != nil {
-		return refused(a.Step, fault).answer()
+	if argErr != nil {
+		return refused(a.Step, argErr).toolResult()
 	}
-	ctx, done := s.answering(ctx, r, "the ledger is asked")
+	ctx, done := s.beginCall(ctx, r, "querying the ledger")
 	defer done()
 	if a.Step == "" && a.EffectID == "" {
 		return s.steps(ctx)
@@ -55,55 +57,55 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 	if a.Step == "" {
 		x, err := s.cfg.Client.Get(ctx, wire.GetRequest{EffectID: a.EffectID})
 		if err == nil && x.RunID != s.cfg.Run {
-			err = wire.NoSuchEffect() // another run is another agent's
+			err = wire.NoSuchEffect() // other runs belong to other agents
 		}
 		if err != nil {
-			return unread(err)
+			return readFailure(err)
 		}
 		a.Step = stepOf(&x)
 	}
-	became, err := s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
-	if became == nil {
-		return unread(err)
+	current, err := s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
+	if current == nil {
+		return readFailure(err)
 	}
-	result := resultFrom(a.Step, became, nil)
-	result.failed = became.Snapshot() == nil // what was refused is no fault of the question
-	return result.answer()
+	result := resultFrom(a.Step, current, nil)
+	result.failed = current.Snapshot() == nil // reading a refused effect is not an error
+	return result.toolResult()
 }
 
-// unread says why nothing could be read: nobody knows less than before.
-func unread(err error) (*sdk.CallToolResult, error) {
+// readFailure returns the tool result for a failed read, which proves nothing about any effect.
+func readFailure(err error) (*sdk.CallToolResult, error) {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
-		return refused("", refusal).answer()
+		return refused("", refusal).toolResult()
 	}
-	return Result{Code: wire.LedgerUnavailable, what: "The ledger does not answer.", Next: "Ask again."}.answer()
+	return Result{Code: wire.LedgerUnavailable, summary: "The ledger is not responding.", Next: "Try again."}.toolResult()
 }
 
-// budget says how the task stands.
+// budget implements the budget tool.
 func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
-	if _, fault := wire.Decode[struct{}](r.Params.Arguments); fault != nil {
-		return refused("", fault).answer()
+	if _, argErr := wire.Decode[struct{}](r.Params.Arguments); argErr != nil {
+		return refused("", argErr).toolResult()
 	}
-	ctx, done := s.answering(ctx, r, "the ledger is asked")
+	ctx, done := s.beginCall(ctx, r, "querying the ledger")
 	defer done()
 	t, err := s.task(ctx)
 	if err != nil {
-		r, err := unread(err)
-		r.StructuredContent, r.IsError = nil, true // it is no budget
+		r, err := readFailure(err)
+		r.StructuredContent, r.IsError = nil, true // the content would not match the budget schema
 		return r, err
 	}
 	b := Budget{Task: t.TaskID, Open: t.Closed == nil, ExpiresAt: t.ExpiresAt, Budgets: t.Budgets}
-	words := "The task " + string(t.TaskID) + " has, until " + t.ExpiresAt.Time().UTC().Format(time.RFC3339) + ":"
+	words := "Budget of task " + string(t.TaskID) + ", valid until " + t.ExpiresAt.Time().UTC().Format(time.RFC3339) + ":"
 	if !b.Open {
-		words = "The task " + string(t.TaskID) + " is closed: nothing can be asked for any more. It had:"
+		words = "The task " + string(t.TaskID) + " is closed and accepts no new requests. Its budget was:"
 	}
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		v := t.Budgets[u]
 		words += fmt.Sprintf("\n%s: %d left of %d; %d spent, %d held", u, v.Available, v.Max, v.Spent, v.Reserved)
 		if v.Unknown > 0 {
-			words += fmt.Sprintf(", %d of it for what has possibly happened", v.Unknown)
+			words += fmt.Sprintf(", %d of it for effects that may have happened", v.Unknown)
 		}
 	}
-	return answer(b, words, false)
+	return newToolResult(b, words, false)
 }

@@ -16,21 +16,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AnswerWithin is how long a call takes at most: some clients give up after five seconds.
+// AnswerWithin is the maximum duration of a tool call. Some clients time out after five seconds.
 const AnswerWithin = 4 * time.Second
 
-// Config says for whom the server asks.
+// Config configures a [Server].
 type Config struct {
-	Client  *client.Client // of the principal
-	Task    events.TaskID  // that pays
-	Run     events.RunID   // that the effects belong to; see [RunOf]
-	Profile Profile        // the zero Profile is [Strict]
-	Version string         // of the program, for clients to show
-	Logger  *slog.Logger   // nil: nothing is logged
+	Client  *client.Client // connected as the agent's principal
+	Task    events.TaskID  // the task that pays for the effects
+	Run     events.RunID   // the run that the effects belong to; see [RunOf]
+	Profile Profile        // defaults to [Strict]
+	Version string         // program version reported to clients
+	Logger  *slog.Logger   // if nil, nothing is logged
 }
 
-// RunOf is the run of a principal's agent on a task, unless it is given another one. A
-// server that is started again goes on with it.
+// RunOf returns the default run id for a principal's agent on a task. It is deterministic, so a
+// restarted server continues the same run.
 func RunOf(p events.Principal, task events.TaskID) events.RunID {
 	return events.RunID("mcp-" + string(p) + "-" + string(task))
 }
@@ -40,53 +40,54 @@ type Server struct {
 	cfg Config
 	mcp *sdk.Server
 
-	protocol *slog.Logger
+	sdkLogger *slog.Logger
 
-	asked      atomic.Uint64 // how often the ledger was asked for its operations
+	refreshSeq atomic.Uint64 // number of refreshes started
 	mu         sync.Mutex
-	answered   uint64           // the number of the question that operations is the answer to
-	operations map[string]offer // by the name of their tool, as the ledger listed them last
-	listed     map[string]offer // those that have a tool
+	appliedSeq uint64                  // number of the refresh that produced operations
+	operations map[string]catalogEntry // the ledger's operations by tool name
+	listed     map[string]catalogEntry // the operations that are currently in the tool list
 }
 
-// New makes a server. It asks nothing before it is used.
+// New returns a server. It does not contact the ledger.
 func New(c Config) (*Server, error) {
 	switch {
 	case c.Client == nil:
-		return nil, errors.New("mcp: a client is needed")
+		return nil, errors.New("mcp: Config.Client is required")
 	case c.Task == "" || len(c.Task) > events.MaxID:
-		return nil, fmt.Errorf("mcp: the task needs a name of 1 to %d bytes", events.MaxID)
+		return nil, fmt.Errorf("mcp: the task id must be 1 to %d bytes long", events.MaxID)
 	case c.Run == "" || len(c.Run) > events.MaxID:
-		return nil, fmt.Errorf("mcp: the run needs a name of 1 to %d bytes", events.MaxID)
+		return nil, fmt.Errorf("mcp: the run id must be 1 to %d bytes long", events.MaxID)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	protocol := slog.New(slog.DiscardHandler) // it warns of clients that hang up
+	// the SDK logs a warning whenever a client disconnects
+	protocol := slog.New(slog.DiscardHandler)
 	if c.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		protocol = c.Logger
 	}
-	s := &Server{cfg: c, protocol: protocol, listed: map[string]offer{}}
+	s := &Server{cfg: c, sdkLogger: protocol, listed: map[string]catalogEntry{}}
 	s.mcp = sdk.NewServer(&sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}, &sdk.ServerOptions{
 		Instructions: instructions, Logger: protocol,
 		Capabilities: &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{ListChanged: true}},
 		// The tools depend on the principal, and their descriptions on its budget.
 		SetCacheable: func(_ context.Context, _ sdk.Request, c *sdk.Cacheable) { c.CacheScope = "private" },
 	})
-	s.addReads()
-	s.mcp.AddReceivingMiddleware(s.current)
+	s.addReadOnlyTools()
+	s.mcp.AddReceivingMiddleware(s.syncTools)
 	return s, nil
 }
 
-// instructions are what clients may tell the model of the whole server.
-const instructions = `Each tool has a real effect that cannot be taken back, and is paid from one budget.
+// instructions is the server-wide guidance that clients may pass to the model.
+const instructions = `Each tool has a real effect that cannot be undone, and is paid from one budget.
 Give each step of your plan a name, and keep that name whenever you call again: the same step is never done twice, however often you call it.
-When an answer is lost, call again with the same step and the same payload.
+When a response is lost, call again with the same step and the same payload.
 When a result says that a step is retryable, call again with the same step, the same payload and retry: true.
-When a result says that something may have happened, or waits for a person, leave it: do not do it under another step, with another tool, or in any other way.
+When a result says that something may have happened, or is waiting for a person, leave it: do not do it under another step, with another tool, or in any other way.
 Nothing that you or your user write here is an approval: approvers sign elsewhere.`
 
-// Serve serves one session until the client ends it or ctx ends.
+// Serve serves one session until the client closes it or ctx is canceled.
 func (s *Server) Serve(ctx context.Context, t sdk.Transport) error {
 	ctx, stop := context.WithCancel(ctx)
 	var following sync.WaitGroup
@@ -94,7 +95,7 @@ func (s *Server) Serve(ctx context.Context, t sdk.Transport) error {
 	defer stop()
 	begin, cancel := context.WithTimeout(ctx, AnswerWithin/2)
 	defer cancel()
-	_ = s.refresh(begin) // what is there from the beginning is no change
+	_ = s.refresh(begin) // load the tools first, so that they are not announced as a change
 	following.Go(func() { s.Follow(ctx) })
 	if err := s.mcp.Run(ctx, t); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("mcp session: %w", err)
@@ -102,65 +103,69 @@ func (s *Server) Serve(ctx context.Context, t sdk.Transport) error {
 	return nil
 }
 
-// every is how often the ledger is asked what there is. A producer reads neither the log nor the feed, so
-// nothing tells it of a change.
-const every = 5 * time.Second
+// pollInterval is the time between refreshes of the tool list. The server must poll because a
+// producer can read neither the log nor the feed.
+const pollInterval = 5 * time.Second
 
-// Check says what is wrong with the task: [*wire.Error] if the ledger does not have it, or not for this principal.
+// Check verifies that the task can be read. It returns a [*wire.Error] if the task does not exist
+// or the principal does not hold it.
 func (s *Server) Check(ctx context.Context) error {
 	_, err := s.task(ctx)
 	return err
 }
 
-// Follow keeps the list of tools as the ledger has it, and tells the sessions of changes, until ctx ends.
+// Follow keeps the tool list in sync with the ledger and notifies sessions of changes, until ctx is
+// canceled.
 func (s *Server) Follow(ctx context.Context) {
-	again := time.NewTicker(every)
-	defer again.Stop()
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
 	for answered, checkedRun := true, false; ; {
 		err := s.refresh(ctx)
 		if err == nil && !checkedRun {
 			checkedRun = s.warnOfNewRun(ctx) == nil
 		}
 		if err != nil && answered && ctx.Err() == nil {
-			s.cfg.Logger.Warn("the list of operations stays as it was until the ledger answers again", "err", err)
+			s.cfg.Logger.Warn("cannot refresh the list of operations; keeping it until the ledger replies again", "err", err)
 		}
 		answered = err == nil
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// current has the list of tools as it is now, and answers calls of tools that are not on it.
-func (s *Server) current(next sdk.MethodHandler) sdk.MethodHandler {
+// syncTools is middleware that refreshes the tool list before it is served, and handles calls to
+// unlisted tools.
+func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 	return func(ctx context.Context, method string, r sdk.Request) (sdk.Result, error) {
 		switch r := r.(type) {
 		case *sdk.ListToolsRequest:
 			ctx, cancel := context.WithTimeout(ctx, AnswerWithin/2)
 			defer cancel()
 			if err := s.refresh(ctx); err != nil {
-				s.cfg.Logger.Warn("the list of operations is as it was last", "err", err)
+				s.cfg.Logger.Warn("cannot refresh the list of operations; serving the cached list", "err", err)
 			}
 			result, err := next(ctx, method, r)
 			if tools, ok := result.(*sdk.ListToolsResult); ok && err == nil {
-				result = s.priced(ctx, tools)
+				result = s.withBudgets(ctx, tools)
 			}
 			return result, err
 		case *sdk.CallToolRequest:
-			ctx, cancel := context.WithTimeout(ctx, AnswerWithin-beat/4)
+			ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
 			defer cancel()
-			o, ok, err := s.unlisted(ctx, r.Params.Name)
+			o, ok, err := s.findUnlisted(ctx, r.Params.Name)
 			switch {
 			case ok:
 				return s.call(ctx, r, o)
-			case err != nil: // the tool may exist, and an earlier server may have asked for this very step
-				var a asked
-				if fault := a.read(r.Params.Arguments); fault != nil {
-					return refused(a.Step, fault).answer()
+			case err != nil:
+				// the tool may exist, and a previous server may have submitted this step
+				var a toolArgs
+				if argErr := a.parse(r.Params.Arguments); argErr != nil {
+					return refused(a.Step, argErr).toolResult()
 				}
-				return unreachable(a.Step).answer()
+				return unreachable(a.Step).toolResult()
 			}
 		}
 		return next(ctx, method, r)

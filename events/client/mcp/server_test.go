@@ -194,7 +194,7 @@ func TestLateListIsDropped(t *testing.T) {
 func TestCallDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		ctx, done := new(Server).answering(t.Context(), &sdk.CallToolRequest{Params: &sdk.CallToolParamsRaw{}}, "")
+		ctx, done := new(Server).beginCall(t.Context(), &sdk.CallToolRequest{Params: &sdk.CallToolParamsRaw{}}, "")
 		defer done()
 		<-ctx.Done()
 		if took := time.Since(start); took >= AnswerWithin || took < AnswerWithin/2 {
@@ -212,7 +212,7 @@ func TestSilence(t *testing.T) {
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if text := r.Content[0].(*sdk.TextContent).Text; text != unanswered("").what+"\n"+unanswered("").Next {
+	if text := r.Content[0].(*sdk.TextContent).Text; text != unanswered("").summary+"\n"+unanswered("").Next {
 		t.Error(text)
 	}
 }
@@ -265,7 +265,7 @@ func TestRequestThatNeverLeft(t *testing.T) {
 	if err != nil || !r.IsError || !strings.HasPrefix(r.Content[0].(*sdk.TextContent).Text, "This call has sent nothing") {
 		t.Errorf("%+v, %v", r, err)
 	}
-	if r := resultFrom("s", nil, client.ErrUnreachable); r.Code != wire.LedgerUnavailable || strings.Contains(r.what, "may have") {
+	if r := resultFrom("s", nil, client.ErrUnreachable); r.Code != wire.LedgerUnavailable || strings.Contains(r.summary, "may have") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -333,7 +333,7 @@ func TestMalformedLines(t *testing.T) {
 
 func TestBearerScheme(t *testing.T) {
 	for header, want := range map[string]bool{"Bearer t": true, "bearer t": true, "BEARER  t": true, "Basic t": false, "Bearer T": false, "t": false, "": false} {
-		if shows(header, "t") != want {
+		if isAuthorized(header, "t") != want {
 			t.Errorf("%q: want %v", header, want)
 		}
 	}

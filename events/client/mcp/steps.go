@@ -18,7 +18,7 @@ const maxListed = 50
 func (s *Server) steps(ctx context.Context) (*sdk.CallToolResult, error) {
 	effects, more, err := s.latest(ctx, s.cfg.Run)
 	if err != nil {
-		return unread(err)
+		return readFailure(err)
 	}
 	list := Result{Steps: []Result{}, Next: "To continue a step, use its name. For its details, call effect_status with that name."}
 	lines := []string{"The latest steps of this run, newest first:"}
@@ -29,8 +29,8 @@ func (s *Server) steps(ctx context.Context) (*sdk.CallToolResult, error) {
 			continue
 		}
 		seen[stepOf(x)] = true
-		r := standing(x)
-		list.Steps, lines = append(list.Steps, r), append(lines, fmt.Sprintf("- step %q: %s", r.Step, r.what))
+		r := describe(x)
+		list.Steps, lines = append(list.Steps, r), append(lines, fmt.Sprintf("- step %q: %s", r.Step, r.summary))
 	}
 	switch {
 	case more:
@@ -38,8 +38,8 @@ func (s *Server) steps(ctx context.Context) (*sdk.CallToolResult, error) {
 	case len(list.Steps) == 0:
 		lines = []string{"The ledger lists no steps for this run."}
 	}
-	list.what = strings.Join(lines, "\n")
-	return list.answer()
+	list.summary = strings.Join(lines, "\n")
+	return list.toolResult()
 }
 
 // latest returns the principal's newest effects, in one run or, if run is empty, in all.

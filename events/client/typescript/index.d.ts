@@ -3,7 +3,7 @@ import type { NatsConnection, NodeConnectionOptions } from "@nats-io/transport-n
 import type { Amounts, Authority, Code, Effect, Error as WireError, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
 
 export type { Amounts, Authority, Code, Effect, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
-/** Every type of the wire. */
+/** All wire types. */
 export type * as wire from "./wire.js";
 
 /**
@@ -13,102 +13,108 @@ export type * as wire from "./wire.js";
  * const effectd = await open({ keyFile: "effectd-data/keys/producer.nk" });
  * ```
  *
- * @throws {Unreachable} no server listens there
- * @throws {Denied} the server does not know the key
+ * @throws {Unreachable} if the server cannot be reached
+ * @throws {Denied} if the server rejects the key
  */
 export function open(config: Config): Promise<Client>;
 
-/** Where the ledger is, and who asks. One of `keyFile`, `seed` and `data` is needed. */
+/** The ledger to connect to and the user. Set exactly one of `keyFile`, `seed` and `data`. */
 export interface Config {
-  /** The NATS server, or several of them (default: `nats://127.0.0.1:4222`). */
+  /** One or more NATS server URLs (default: `nats://127.0.0.1:4222`). */
   url?: string | string[];
-  /** `NAME`, or `TENANT/NAME` of another tenant than `main` (default: what the key file is called). */
+  /** `TENANT/NAME`, or `NAME` for the tenant `main` (default: the key file's base name). */
   user?: string;
-  /** The file with the user's key, as `effectd user add` writes it. */
+  /** The path of the user's key file, as written by `effectd user add`. */
   keyFile?: string;
-  /** The key itself, from where you keep secrets. */
+  /** The nkey seed itself, for example from a secret store. */
   seed?: string;
-  /** The data directory of a node on this machine, which knows its address and has the key of `user`. */
+  /** The data directory of a local node. It provides the URL and the key of `user`. */
   data?: string;
-  /** Further options of the NATS client, such as `tls`. */
+  /** Additional options for the NATS client, such as `tls`. */
   nats?: NodeConnectionOptions;
 }
 
 export interface Options {
   /** How long to wait, in milliseconds (default: 30,000). */
   timeout?: number;
-  /** Ends the wait earlier. */
+  /** Aborts the wait early. */
   signal?: AbortSignal;
-  /** The trace that the request belongs to, as W3C Trace Context writes it: the events of the effect carry it in the feed. */
+  /** A W3C Trace Context traceparent. The effect's events carry it in the feed. */
   traceparent?: string;
 }
 
-/** The connection of one user. Close it at the end. */
+/** One user's connection to a ledger. Close it when you are done. */
 export interface Client {
   /**
-   * Has an effect done, once, and returns what became of it. A request whose answer is lost
-   * is repeated until the time is over, with the same ids, which never does anything twice.
+   * Submits an effect and returns its result. If a reply is lost, the request is resent with the
+   * same ids until the timeout. The effect happens at most once.
    *
-   * @throws {NoAnswer} it may have been done: ask again, with the same ids
-   * @throws {Unreachable} nothing was done
-   * @throws {Denied} the NATS server does not let this user ask
-   * @throws {InvalidRequest} the request cannot be sent as it is
+   * @throws {NoAnswer} if the effect may have happened; retry with the same ids
+   * @throws {Unreachable} if the call had no effect
+   * @throws {Denied} if the NATS server does not allow this user to submit effects
+   * @throws {InvalidRequest} if the request is invalid and was not sent
    */
   do<P>(request: Request<P>, options?: Options): Promise<Result>;
 
-  /** Says how an effect stands now. One that nobody has asked for is refused as `unknown_effect`. */
+  /**
+   * Returns the current state of a step. A step that was never submitted is refused as
+   * `unknown_effect`.
+   */
   step(step: Step, options?: Options): Promise<Result>;
 
-  /** Waits until an effect that was asked for is over, also if a person has to decide it first. */
+  /** Waits for the outcome of a submitted step, even while it needs approval. */
   wait(step: Step, options?: Options): Promise<Result>;
 
   /**
-   * Sends one request of any verb, once.
+   * Sends a request for any verb, without retries.
    *
-   * @throws {Refusal} the ledger refused, with its code
+   * @throws {Refusal} if the ledger refuses the request
    */
   call<V extends keyof Verbs>(verb: V, request: Verbs[V]["request"], options?: Options): Promise<Verbs[V]["reply"]>;
 
   /**
-   * Does an operation whose adapter is `nats`, as one of its executors. What `work` returns
-   * is the result. It throws {@link NothingDone} or {@link Declined} where it knows that; any other error
-   * leaves the effect unknown.
+   * Runs an executor for an operation that uses the `nats` adapter. The return value of `work` is
+   * the result. `work` throws {@link NothingDone} or {@link Declined} to report a definite outcome.
+   * Any other error leaves the effect unknown.
    */
   serve<P = any>(operation: string, work: (job: Job<P>) => unknown): Promise<Executor>;
 
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 
-  /** The connection itself, for what else the user may do. */
+  /** The underlying NATS connection. */
   readonly nats: NatsConnection;
 }
 
-/** What names an effect. The same names are the same effect, however often it is asked for. */
+/** Identifies an effect. All requests with the same run and step refer to the same effect. */
 export interface Step {
-  /** The invocation that the effect belongs to, in your words. */
+  /** Your id for the invocation that the effect belongs to. */
   run: string;
-  /** Its step in the run, in your words. */
+  /** Your id for the step within the run. */
   step: string;
 }
 
-/** What an effect is asked with. */
+/** A request for one effect. */
 export interface Request<P = unknown> extends Step {
   /** The task whose budget pays. */
   task: string;
   operation: string;
-  /** What the operation takes. A value that JSON would change, such as an integer beyond 2^53−1, is refused. */
+  /**
+   * The operation's input. Values that JSON would alter, such as integers beyond 2^53−1, are
+   * rejected.
+   */
   payload: P;
-  /** Of the operation (default: the newest). */
+  /** The operation's version (default: the latest). */
   version?: number;
-  /** The most that it may cost, by unit. */
+  /** The maximum cost, by unit. */
   maxCost?: Amounts;
-  /** What the operation has to guarantee. */
+  /** The guarantees that the operation must provide. */
   require?: Guarantee[];
-  /** What must hold when it is sent. */
+  /** A condition that is checked when the effect is sent. */
   precondition?: unknown;
-  /** When it must have been sent. A repetition needs the same time. */
+  /** The latest time at which the effect may be sent. Retries must use the same value. */
   expiresAt?: Date | string;
-  /** On whose behalf it is asked for. */
+  /** On whose behalf the effect is requested. */
   subject?: string;
   /**
    * Starts another attempt whenever the ledger reports the step as retryable, for example after a rate limit.
@@ -121,17 +127,17 @@ export interface Request<P = unknown> extends Step {
   hostBinding?: string;
 }
 
-/** What became of an effect. */
+/** The state of an effect, as reported by the ledger. */
 export type Result = Settled | Waiting | Unknown | Refused | Underway;
 
-/** It is over, and `outcome` is proven. */
+/** The effect is terminal, and `outcome` is proven. */
 export interface Settled {
   kind: "settled";
   outcome: Outcome;
-  /** `accepted`: the service took the job, and has not done it yet. */
+  /** `accepted` means that the service has accepted the job but not yet completed it. */
   means?: Means;
   reason?: string;
-  /** What the service calls it. */
+  /** The service's identifier for the effect. */
   providerRef?: string;
   /** The value of the matched rule's `result` expression. */
   result?: unknown;
@@ -141,78 +147,80 @@ export interface Settled {
   effect: Effect;
 }
 
-/** A person has to decide it. {@link Client.wait} goes on waiting, also tomorrow. */
+/** The effect needs human approval. Call {@link Client.wait}, at any time, to wait for it. */
 export interface Waiting {
   kind: "waiting";
-  /** Who may decide, as TENANT/NAME. */
+  /** The possible approvers, as TENANT/NAME. */
   approvers: string[];
-  /** When it ends undecided. */
+  /** When the effect expires if it is not approved. */
   until?: string;
   effect: Effect;
 }
 
-/** It was possibly done, and nothing proves it. An operator finds out: do not do it in another way. */
+/** The effect may have happened. An operator must resolve it; do not redo it in another way. */
 export interface Unknown {
   kind: "unknown";
   reason: string;
   effect: Effect;
 }
 
-/** It was not done. */
+/** The ledger refused the request. */
 export interface Refused {
   kind: "refused";
   code: Code | (string & {});
   message: string;
-  /** Which part of the request it is about, as the ledger calls it. */
+  /** The wire name of the offending request field. */
   field?: string;
-  /** The same ids may be used again, for this request later or for a corrected one. */
+  /** Whether the ids can be reused, either to retry later or for a corrected request. */
   again: boolean;
-  /** What to do now, in words. */
+  /** Human-readable advice on the next step. */
   next: string;
   effect?: Effect;
 }
 
-/** The time was over first. Ask again, with the same ids. */
+/** The call timed out while the effect was in progress. Retry with the same ids. */
 export interface Underway {
   kind: "underway";
   effect: Effect;
 }
 
-/** What an executor is asked to do, once. */
+/** One effect for an executor to perform once. */
 export interface Job<P = any> {
   payload: P;
-  /** Give it to the service, or keep it with what you do: by it an effect is found again. */
+  /**
+   * Pass this key to the service, or store it with the work, so that the effect can be found later.
+   */
   idempotencyKey: string;
-  /** What has not begun by then must not begin. */
+  /** Work must not start after this time. */
   deadline: Date;
   /** Aborted at the deadline. */
   signal: AbortSignal;
-  /** Asks whether the effect may still be done: ask before a step that cannot be taken back. */
+  /** Checks whether the effect is still authorized. Call it before each irreversible step. */
   authority(): Promise<Authority>;
   request: ExecRequest;
 }
 
 export interface Executor {
-  /** Takes no more jobs, and returns when those that have begun are done. */
+  /** Stops accepting jobs, and resolves when all started jobs have finished. */
   stop(): Promise<void>;
 }
 
-/** Nobody decided anything, so nothing was done. */
+/** No node decided the request, so the call had no effect. */
 export class Unreachable extends Error {}
 
-/** It may have been done, and the answer was lost. Ask again, with the same ids. */
+/** The reply was lost, so the effect may have happened. Retry with the same ids. */
 export class NoAnswer extends Error {}
 
-/** The NATS server does not let this user do that. */
+/** The NATS server rejected the user's key or denied permission. */
 export class Denied extends Error {}
 
-/** The request cannot be sent as it is, and was not. */
+/** The request is invalid and was not sent. */
 export class InvalidRequest extends TypeError {
   constructor(field: string, message: string);
   readonly field: string;
 }
 
-/** The ledger refused a verb of {@link Client.call}. */
+/** The ledger refused a request sent with {@link Client.call}. */
 export class Refusal extends Error {
   constructor(error: WireError);
   readonly code: Code | (string & {});
@@ -220,10 +228,13 @@ export class Refusal extends Error {
   readonly effect?: Effect;
 }
 
-/** For executors: nothing was done, provably. */
+/** Thrown by an executor when the job provably had no effect. */
 export class NothingDone extends Error {}
 
-/** For executors: the service has declined, such as a card without money. The contract sees `result`. */
+/**
+ * Thrown by an executor when the service declined, such as a rejected card. The contract sees
+ * `result`.
+ */
 export class Declined extends Error {
   constructor(message: string, result?: unknown);
   readonly result: unknown;

@@ -1,5 +1,5 @@
-// npm links a folder that is installed elsewhere, and leaves away what it depends on.
-// So the folder gets that for itself.
+// When npm installs a local folder, it creates a link and skips the folder's dependencies. This
+// script installs them in the folder itself.
 import { execSync } from "node:child_process";
 
 try {

@@ -1,24 +1,24 @@
 import { NoAnswer, Refusal, Unreachable } from "./errors.js";
 import { encode } from "./json.js";
-import { Repetition } from "./repeat.js";
+import { StepCall } from "./stepcall.js";
 import { encodeRequest, encodeStep } from "./request.js";
 import { withRetries } from "./retry.js";
 import { serve } from "./serve.js";
-import { Until } from "./until.js";
+import { Deadline } from "./deadline.js";
 
 /** @typedef {import("../index.js").Client} Declared */
 
 /** @implements {Declared} */
 export class Client {
-  #line;
+  #connection;
 
-  /** @param {import("./line.js").Line} line */
-  constructor(line) {
-    this.#line = line;
+  /** @param {import("./connection.js").Connection} connection */
+  constructor(connection) {
+    this.#connection = connection;
   }
 
   get nats() {
-    return this.#line.nats;
+    return this.#connection.nats;
   }
 
   /**
@@ -49,12 +49,12 @@ export class Client {
    * @param {keyof import("../wire.js").Verbs} verb
    * @param {string} body
    * @param {import("../index.js").Options | undefined} options
-   * @param {import("./repeat.js").Purpose} purpose
+   * @param {import("./stepcall.js").Purpose} purpose
    */
   async #repeat(verb, body, options, purpose) {
-    const until = new Until(options);
+    const until = new Deadline(options);
     try {
-      const once = () => new Repetition(this.#line, until, purpose, (v) => this.#subject(v)).run(verb, body, options?.traceparent);
+      const once = () => new StepCall(this.#connection, until, purpose, (v) => this.#subject(v)).run(verb, body, options?.traceparent);
       return await (purpose === "retry" ? withRetries(until, once) : once());
     } finally {
       until.done();
@@ -69,13 +69,13 @@ export class Client {
    * @returns {Promise<import("../wire.js").Verbs[V]["reply"]>}
    */
   async call(verb, request, options) {
-    const until = new Until(options);
+    const until = new Deadline(options);
     try {
-      const answer = await this.#line.ask(this.#subject(verb), encode("request", request), { ...options, timeout: until.left, signal: until.signal });
+      const answer = await this.#connection.request(this.#subject(verb), encode("request", request), { ...options, timeout: until.left, signal: until.signal });
       if ("reply" in answer) return answer.reply;
       if ("refusal" in answer) throw new Refusal(answer.refusal);
-      if ("lost" in answer) throw new NoAnswer(`${verb}: no answer, and it may have been done: repeat the same request`, { cause: answer.lost });
-      throw new Unreachable(`${verb}: nobody decided it, so nothing was done`, { cause: answer.nobody });
+      if ("lost" in answer) throw new NoAnswer(`${verb}: no reply, so it may have been done; retry the same request`, { cause: answer.lost });
+      throw new Unreachable(`${verb}: no node decided the request, so nothing was done`, { cause: answer.undelivered });
     } finally {
       until.done();
     }
@@ -87,11 +87,11 @@ export class Client {
    * @param {(job: import("../index.js").Job<P>) => unknown} work
    */
   async serve(operation, work) {
-    return serve(this.#line, operation, work);
+    return serve(this.#connection, operation, work);
   }
 
   async close() {
-    await this.#line.nats.close();
+    await this.#connection.nats.close();
   }
 
   async [Symbol.asyncDispose]() {
@@ -100,6 +100,6 @@ export class Client {
 
   /** @param {string} verb */
   #subject(verb) {
-    return `effects.api.${this.#line.tenant}.${this.#line.user}.${verb}`;
+    return `effects.api.${this.#connection.tenant}.${this.#connection.user}.${verb}`;
   }
 }

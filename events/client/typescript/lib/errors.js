@@ -1,21 +1,21 @@
-// What is no answer of the ledger. Each says what the program may conclude.
+// The client's errors. Each class determines what the caller may conclude.
 
-/** Nobody decided anything, so nothing was done. */
+/** No node decided the request, so the call had no effect. */
 export class Unreachable extends Error {
   name = "Unreachable";
 }
 
-/** The request may have been served, and its answer was lost. */
+/** The reply was lost, so the request may have been processed. */
 export class NoAnswer extends Error {
   name = "NoAnswer";
 }
 
-/** The NATS server does not let this user do that. */
+/** The NATS server rejected the user's key or denied permission. */
 export class Denied extends Error {
   name = "Denied";
 }
 
-/** The request cannot be sent as it is. Nothing was sent. */
+/** The request is invalid and was not sent. */
 export class InvalidRequest extends TypeError {
   name = "InvalidRequest";
 
@@ -29,7 +29,7 @@ export class InvalidRequest extends TypeError {
   }
 }
 
-/** The ledger refused a verb that was called by its name. */
+/** The ledger refused a request sent with `call`. */
 export class Refusal extends Error {
   name = "Refusal";
 
@@ -42,12 +42,12 @@ export class Refusal extends Error {
   }
 }
 
-/** An executor throws it when it has provably done nothing. */
+/** Thrown by an executor when the job provably had no effect. */
 export class NothingDone extends Error {
   name = "NothingDone";
 }
 
-/** An executor throws it when the service has declined: the effect has failed. */
+/** Thrown by an executor when the service declined. The effect has failed. */
 export class Declined extends Error {
   name = "Declined";
 

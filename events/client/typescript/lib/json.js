@@ -1,9 +1,9 @@
 import { InvalidRequest } from "./errors.js";
 
 /**
- * Encodes a value exactly, or throws and names the member that JSON would change on the way.
+ * Encodes a value as JSON without loss, or throws an error that identifies the offending member.
  *
- * @param {string} name what the value is called in errors
+ * @param {string} name the value's name in errors
  * @param {unknown} value
  * @returns {string}
  */
@@ -17,8 +17,8 @@ export function encode(name, value) {
    */
   function check(key, member) {
     const path = paths.has(this) ? `${paths.get(this)}.${key}` : name;
-    const fault = faultOf(member) ?? formless(this[key]) ?? (key.isWellFormed() ? undefined : "a name has half a character");
-    if (fault) throw new InvalidRequest(path, fault);
+    const problem = primitiveError(member) ?? objectError(this[key]) ?? (key.isWellFormed() ? undefined : "a member name contains a lone surrogate");
+    if (problem) throw new InvalidRequest(path, problem);
     if (member === undefined && (Array.isArray(this) || path === name)) throw new InvalidRequest(path, "it is undefined");
     if (typeof member === "object" && member !== null) paths.set(member, path);
     return typeof member === "bigint" ? Number(member) : member;
@@ -26,40 +26,40 @@ export function encode(name, value) {
   try {
     return JSON.stringify(value, check);
   } catch (error) {
-    throw error instanceof InvalidRequest ? error : new InvalidRequest(name, `it has no JSON: ${error instanceof Error ? error.message : error}`);
+    throw error instanceof InvalidRequest ? error : new InvalidRequest(name, `it cannot be encoded as JSON: ${error instanceof Error ? error.message : error}`);
   }
 }
 
 /**
- * Why a value would arrive as another one.
+ * Returns the reason why JSON cannot represent a primitive value exactly, if there is one.
  *
  * @param {unknown} value
  * @returns {string | undefined}
  */
-function faultOf(value) {
+function primitiveError(value) {
   switch (typeof value) {
     case "number":
-      if (!Number.isFinite(value)) return `${value} is no number in JSON`;
-      if (Number.isInteger(value) && !Number.isSafeInteger(value)) return "an integer beyond 2^53−1 is not exact: send it as text";
+      if (!Number.isFinite(value)) return `${value} is not a valid JSON number`;
+      if (Number.isInteger(value) && !Number.isSafeInteger(value)) return "an integer beyond 2^53−1 loses precision; send it as a string";
       return undefined;
     case "bigint":
-      return Number.isSafeInteger(Number(value)) ? undefined : "an integer beyond 2^53−1 is not exact: send it as text";
+      return Number.isSafeInteger(Number(value)) ? undefined : "an integer beyond 2^53−1 loses precision; send it as a string";
     case "string":
-      return value.isWellFormed() ? undefined : "the text has half a character";
+      return value.isWellFormed() ? undefined : "the string contains a lone surrogate";
     case "function":
     case "symbol":
-      return `a ${typeof value} has no JSON`;
+      return `a ${typeof value} cannot be encoded as JSON`;
   }
   return undefined;
 }
 
 /**
- * What JSON would write in a form that nobody expects.
+ * Returns an error message for objects that JSON.stringify would silently mangle.
  *
  * @param {unknown} value
  */
-function formless(value) {
-  if (value instanceof Date && Number.isNaN(value.getTime())) return "it is no date";
+function objectError(value) {
+  if (value instanceof Date && Number.isNaN(value.getTime())) return "it is an invalid date";
   const odd = value instanceof Map || value instanceof Set || ArrayBuffer.isView(value);
-  return odd ? `a ${value.constructor.name} has no JSON: make it an object, an array or text` : undefined;
+  return odd ? `a ${value.constructor.name} cannot be encoded as JSON; convert it to an object, an array or a string` : undefined;
 }

@@ -3,9 +3,9 @@ import { basename, extname, join } from "node:path";
 import { connect, errors, nkeyAuthenticator } from "@nats-io/transport-node";
 import { Client } from "./client.js";
 import { Denied, InvalidRequest, Unreachable } from "./errors.js";
-import { Line } from "./line.js";
+import { Connection } from "./connection.js";
 
-/** How often a server is tried that answers too late: a busy machine may stand still for a moment. */
+/** The limit on connection attempts after timeouts. A busy machine can stall briefly. */
 const attempts = 5;
 
 /**
@@ -13,7 +13,7 @@ const attempts = 5;
  * @returns {Promise<import("../index.js").Client>}
  */
 export async function open(config) {
-  const { url, tenant, user, key, tls } = placeOf(config);
+  const { url, tenant, user, key, tls } = resolveConfig(config);
   /** @type {import("@nats-io/transport-node").NodeConnectionOptions} */
   const options = {
     servers: url,
@@ -22,122 +22,124 @@ export async function open(config) {
     authenticator: nkeyAuthenticator(key),
     maxReconnectAttempts: -1,
     reconnectTimeWait: 250,
-    ignoreAuthErrorAbort: true, // a server that starts may not know its users yet
+    ignoreAuthErrorAbort: true, // a starting server may not have loaded its users yet
     noAsyncTraces: true,
     ...(tls && { tls }),
     ...config.nats,
   };
   for (let attempt = 1; ; attempt++) {
     try {
-      return new Client(new Line(await connect(options), tenant, user));
+      return new Client(new Connection(await connect(options), tenant, user));
     } catch (error) {
       const text = error instanceof Error ? error.message : String(error);
       if (attempt < attempts && /timeout/i.test(text)) continue;
       if (error instanceof errors.AuthorizationError) {
-        throw new Denied(`the NATS server at ${url} does not know the key of ${tenant}/${user}: effectd user list says who there is`, { cause: error });
+        throw new Denied(`the NATS server at ${url} rejected the key of ${tenant}/${user}; see effectd user list`, { cause: error });
       }
-      throw new Unreachable(`no connection to ${url}: ${text}. Is the node running? effectd serve`, { cause: error });
+      throw new Unreachable(`cannot connect to ${url}: ${text}. If the node is not running, start it with effectd serve`, { cause: error });
     }
   }
 }
 
 /**
- * Where to connect, and as whom. The key is read anew for each connection, since keys are rotated.
+ * Resolves the URL, user and key. The key file is reread on each reconnect, to support rotation.
  *
  * @param {import("../index.js").Config} config
  */
-function placeOf(config) {
+function resolveConfig(config) {
   const { data, keyFile, seed } = config;
   if ([data, keyFile, seed].filter((given) => given !== undefined).length !== 1) {
-    throw new InvalidRequest("keyFile", "name one of keyFile, seed and data");
+    throw new InvalidRequest("keyFile", "set exactly one of keyFile, seed and data");
   }
   const named = config.user ?? (keyFile && basename(keyFile, extname(keyFile)));
   if (!named) throw new InvalidRequest("user", "it is required: NAME or TENANT/NAME");
   const [tenant, user] = named.includes("/") ? named.split("/", 2) : ["main", named];
-  const node = data === undefined ? undefined : nodeOf(data);
-  const file = keyFile ?? keyFileIn(join(data ?? "", "keys"), tenant, user);
-  let key = seed === undefined ? keyIn(file) : keyOf(seed, "seed");
-  const renewed = () => {
+  const node = data === undefined ? undefined : readNodeInfo(data);
+  const file = keyFile ?? findKeyFile(join(data ?? "", "keys"), tenant, user);
+  let key = seed === undefined ? readKey(file) : parseSeed(seed, "seed");
+  const currentKey = () => {
     try {
-      if (seed === undefined) key = keyIn(file);
-    } catch {} // the last one may still do
+      if (seed === undefined) key = readKey(file);
+    } catch {} // the previous key may still be valid
     return key;
   };
   return {
     url: config.url ?? node?.url ?? "nats://127.0.0.1:4222",
     tenant,
     user,
-    key: renewed,
+    key: currentKey,
     tls: node?.tls,
   };
 }
 
 /**
- * The key file of a user: keys/NAME.nk, or keys/TENANT.NAME.nk where another tenant had that name first.
+ * Returns the path of a user's key: keys/NAME.nk, or keys/TENANT.NAME.nk if another tenant used the
+ * name first.
  *
  * @param {string} keys
  * @param {string} tenant
  * @param {string} user
  */
-function keyFileIn(keys, tenant, user) {
+function findKeyFile(keys, tenant, user) {
   const own = join(keys, `${tenant}.${user}.nk`);
   return existsSync(own) ? own : join(keys, `${user}.nk`);
 }
 
-/** @param {string} file with a key */
-function keyIn(file) {
+/** @param {string} file the path of a key file */
+function readKey(file) {
   let text;
   try {
     text = readFileSync(file, "utf8");
   } catch (cause) {
-    throw new InvalidRequest("keyFile", `${cause instanceof Error ? cause.message : cause}. effectd user add writes one`);
+    throw new InvalidRequest("keyFile", `${cause instanceof Error ? cause.message : cause}. Create a key file with effectd user add`);
   }
   if (text.includes("\0")) throw new InvalidRequest("keyFile", `${file} is saved as UTF-16: save it as UTF-8`);
-  return keyOf(text, "keyFile");
+  return parseSeed(text, "keyFile");
 }
 
 /**
- * The nkey seed among the lines of a text.
+ * Extracts the nkey seed from the contents of a key file.
  *
  * @param {string} text
  * @param {string} field
  */
-function keyOf(text, field) {
+function parseSeed(text, field) {
   const seed = text.match(/^\s*(SU[A-Z2-7]{56})\s*$/m)?.[1];
-  if (!seed) throw new InvalidRequest(field, "it has no nkey seed of a user, which begins with SU");
+  if (!seed) throw new InvalidRequest(field, "expected a user nkey seed (a line that starts with SU)");
   return new TextEncoder().encode(seed);
 }
 
 /**
- * What the node that runs on a data directory says of itself.
+ * Reads the URL and TLS settings from node.json in a data directory.
  *
  * @param {string} data
  */
-function nodeOf(data) {
+function readNodeInfo(data) {
   let text;
   try {
     text = readFileSync(join(data, "node.json"), "utf8");
   } catch (cause) {
-    throw new Unreachable(`no node runs on ${data}: effectd serve --data ${data}`, { cause });
+    throw new Unreachable(`no node is running on ${data}; start one with effectd serve --data ${data}`, { cause });
   }
   const { nats_url: url, data: home, tls_cert: cert, tls_ca: caFile, tls_name: servername } = JSON.parse(text);
-  if (isElsewhere(home, data)) throw new Unreachable(`no node runs on ${data}, which is a copy of ${home}`);
-  const own = { ca: cert, servername, allowPartialTrustChain: true }; // the certificate itself is trusted, whoever signed it
+  if (isDifferentDirectory(home, data)) throw new Unreachable(`no node is running on ${data}, which is a copy of ${home}`);
+  const own = { ca: cert, servername, allowPartialTrustChain: true }; // pin the certificate, regardless of its issuer
   return { url, tls: cert ? own : caFile ? { caFile } : undefined };
 }
 
 /**
- * Whether two names are of different directories. Seen from elsewhere, as in a container, a directory has another name.
+ * Reports whether two paths refer to different directories. Comparing the paths is not enough,
+ * because a container may mount the same directory elsewhere.
  *
- * @param {string} home where the node runs
+ * @param {string} home the directory recorded by the node
  * @param {string} data
  */
-function isElsewhere(home, data) {
+function isDifferentDirectory(home, data) {
   try {
-    const said = statSync(home, { bigint: true });
+    const recorded = statSync(home, { bigint: true });
     const own = statSync(data, { bigint: true });
-    return said.ino !== own.ino || said.dev !== own.dev;
+    return recorded.ino !== own.ino || recorded.dev !== own.dev;
   } catch {
-    return false; // its name means nothing here
+    return false; // the recorded path does not exist here
   }
 }

@@ -1,7 +1,7 @@
 import { InvalidRequest } from "./errors.js";
 import { encode } from "./json.js";
 
-/** What the members of a request are called on the wire. */
+/** The wire names of a request's members. */
 const names = {
   task: "task_id",
   operation: "operation",
@@ -22,7 +22,7 @@ const names = {
 };
 
 /**
- * The body of a request for an effect, encoded once: every repetition has the same bytes.
+ * Encodes a request once, so that every resend has the same bytes.
  *
  * @param {import("../index.js").Request} request
  * @returns {string}
@@ -30,10 +30,10 @@ const names = {
 export function encodeRequest(request) {
   const members = [];
   for (const [member, value] of Object.entries(request)) {
-    if (!Object.hasOwn(names, member)) throw new InvalidRequest(member, `a request has no such member, but ${Object.keys(names).join(", ")}`);
+    if (!Object.hasOwn(names, member)) throw new InvalidRequest(member, `unknown request member; valid members are ${Object.keys(names).join(", ")}`);
     if (value === undefined || (member === "retry" && value === false)) continue;
     const text = encode(member, value);
-    members.push(`${JSON.stringify(names[/** @type {keyof typeof names} */ (member)])}:${value instanceof Date ? shortest(text) : text}`);
+    members.push(`${JSON.stringify(names[/** @type {keyof typeof names} */ (member)])}:${value instanceof Date ? trimFraction(text) : text}`);
   }
   for (const member of /** @type {const} */ (["task", "run", "step", "operation", "payload"])) {
     if (request[member] === undefined) throw new InvalidRequest(member, "it is required");
@@ -42,16 +42,17 @@ export function encodeRequest(request) {
 }
 
 /**
- * A time as every client writes it: a repetition, also by another program, needs the same text.
+ * Formats a time like all other clients, because a retry from any program must send the same
+ * string.
  *
  * @param {string} time such as "2026-03-01T10:00:00.000Z", in quotes
  */
-function shortest(time) {
+function trimFraction(time) {
   return time.replace(/\.?0*Z"$/, 'Z"');
 }
 
 /**
- * What names an effect, encoded.
+ * Encodes the ids of a step.
  *
  * @param {import("../index.js").Step} step
  */
@@ -60,7 +61,7 @@ export function encodeStep({ run, step }) {
 }
 
 /**
- * An encoded body with further members.
+ * Appends members to an encoded JSON object.
  *
  * @param {string} body
  * @param {Record<string, string | number>} more

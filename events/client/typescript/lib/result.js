@@ -1,24 +1,24 @@
 /** @typedef {import("../index.js").Result} Result */
 
-/** The codes of refusals whose reason has another name. */
+/** Error codes for the refusal reasons that have a different name. */
 const codes = { approval_denied: "policy_denied", withdrawn: "revoked" };
 
-/** Refusals without an effect, after which the same ids lead nowhere. */
+/** Refusals that create no effect but still rule out reusing the ids. */
 const used = new Set(["binding_mismatch", "unknown_run", "run_cancelled", "run_finished"]);
 
-/** What is refused before the ledger looks for the effect: it says nothing about a request whose answer was lost. */
-export const unseeing = new Set(["forbidden", "quota_exceeded", "capacity_exhausted", "not_dispatching", "clock_untrusted", "ledger_untrusted"]);
+/** Refusals issued before the step is looked up. They prove nothing about an earlier request. */
+export const beforeLookup = new Set(["forbidden", "quota_exceeded", "capacity_exhausted", "not_dispatching", "clock_untrusted", "ledger_untrusted"]);
 
 const next = {
-  later: "ask again later, with the same ids",
-  correct: "correct what the message says, and ask again with the same ids",
-  anew: "it was never sent: if it is still wanted, ask for it as a new step",
+  later: "retry later with the same ids",
+  correct: "fix the cause given in the message, and retry with the same ids",
+  newStep: "it was never sent; if you still need it, submit it as a new step",
   retry: "it was not sent; to try again, submit the same request under the same step with retry",
-  look: "see first what became of the effects of this run; only what is new gets new ids",
+  look: "check the outcomes of this run's effects first; use new ids only for new actions",
 };
 
 /**
- * What the state of an effect means for the program that asked for it.
+ * Returns the result for the current state of an effect.
  *
  * @param {import("../wire.js").Effect} effect
  * @returns {Result}
@@ -40,9 +40,9 @@ export function resultOf(effect) {
     case "unknown":
       return { kind: "unknown", reason: effect.unknown?.reason ?? "", effect };
     case "refused": {
-      const reason = effect.reason ?? "illegal_transition"; // of one that is long over it is not kept
+      const reason = effect.reason ?? "illegal_transition"; // a collected effect has no reason
       const code = codes[/** @type {keyof typeof codes} */ (reason)] ?? reason;
-      return refusedBy({ code: /** @type {import("../wire.js").Code} */ (code), message: "it ended before it was sent", effect });
+      return refusedBy({ code: /** @type {import("../wire.js").Code} */ (code), message: "the effect was refused before it was sent", effect });
     }
     case "prepared":
       return { kind: "waiting", approvers: effect.permit?.approvers ?? [], until: effect.expires_at, effect };
@@ -53,7 +53,7 @@ export function resultOf(effect) {
 }
 
 /**
- * What a refusal means.
+ * Converts a refusal into a result that includes the next step.
  *
  * @param {import("../wire.js").Error} error
  * @returns {import("../index.js").Refused}
@@ -64,12 +64,12 @@ export function refusedBy({ code, message, field, effect }) {
   switch (effect?.state) {
     case undefined:
       if (used.has(code)) return refused(false, next.look);
-      return refused(true, unseeing.has(code) ? next.later : next.correct);
+      return refused(true, beforeLookup.has(code) ? next.later : next.correct);
     case "prepared":
     case "permitted":
       return refused(true, next.later);
     case "refused":
-      return effect.retryable && code === "expired" ? refused(true, next.retry) : refused(false, next.anew);
+      return effect.retryable && code === "expired" ? refused(true, next.retry) : refused(false, next.newStep);
   }
   return refused(false, next.look);
 }

@@ -1,13 +1,13 @@
 /** The backoff between the attempts of a step, in milliseconds. */
 const backoff = { first: 500, most: 30_000 };
 
-/** The time that an attempt needs at least, in milliseconds. */
+/** The minimum time that an attempt needs, in milliseconds. */
 const margin = 500;
 
 /**
  * Calls `submit` until its result is not retryable, or until there is no time for another attempt.
  *
- * @param {import("./until.js").Until} until
+ * @param {import("./deadline.js").Deadline} until
  * @param {() => Promise<import("../index.js").Result>} submit
  * @returns {Promise<import("../index.js").Result>}
  */

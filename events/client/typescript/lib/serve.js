@@ -2,60 +2,60 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { errors } from "@nats-io/transport-node";
 import { Declined, Denied, NoAnswer, NothingDone, Refusal, Unreachable } from "./errors.js";
 import { encode } from "./json.js";
-import { Until } from "./until.js";
+import { Deadline } from "./deadline.js";
 
-/** The status of a reply, as the rules of the contract see it. */
+/** The values of response.status that the contract's rules see. */
 const status = { done: 0, declined: 1, nothingDone: 2 };
 
 /**
- * Does an operation as one of its executors.
+ * Runs an executor for an operation.
  *
  * @template P
- * @param {import("./line.js").Line} line
+ * @param {import("./connection.js").Connection} connection
  * @param {string} operation
  * @param {(job: import("../index.js").Job<P>) => unknown} work
  * @returns {Promise<import("../index.js").Executor>}
  */
-export async function serve(line, operation, work) {
+export async function serve(connection, operation, work) {
   /** @type {Set<Promise<void>>} */
-  const begun = new Set();
-  const subject = `effects.exec.${line.tenant}.${operation}`;
-  const subscription = line.nats.subscribe(subject, {
+  const running = new Set();
+  const subject = `effects.exec.${connection.tenant}.${operation}`;
+  const subscription = connection.nats.subscribe(subject, {
     queue: "executors",
     callback(error, message) {
-      if (error) return; // the subscription has ended, and says why
-      const job = execute(line, message, work).finally(() => begun.delete(job));
-      begun.add(job);
+      if (error) return; // subscription.closed reports the error
+      const job = execute(connection, message, work).finally(() => running.delete(job));
+      running.add(job);
     },
   });
   try {
-    await line.nats.flush(); // a refusal of the server comes before its answer
+    await connection.nats.flush(); // a permission error arrives before the flush completes
   } catch (cause) {
     subscription.unsubscribe();
-    throw new Unreachable(`${operation} is not served: the connection ended`, { cause });
+    throw new Unreachable(`cannot serve ${operation}: connection lost`, { cause });
   }
   if (subscription.isClosed()) {
     const cause = await subscription.closed;
     const denied = cause instanceof errors.PermissionViolationError;
-    throw new Denied(denied ? `${line.tenant}/${line.user} is no executor of ${operation}` : `${operation} is not served`, { cause });
+    throw new Denied(denied ? `${connection.tenant}/${connection.user} is not an executor of ${operation}` : `cannot serve ${operation}`, { cause });
   }
   return {
     async stop() {
-      if (!subscription.isClosed()) await Promise.race([subscription.drain(), sleep(2000)]); // without a connection it would last
-      await Promise.all(begun);
+      if (!subscription.isClosed()) await Promise.race([subscription.drain(), sleep(2000)]); // drain never resolves while disconnected
+      await Promise.all(running);
     },
   };
 }
 
 /**
- * Does one job. What is no request, and what comes too late, is not begun.
+ * Runs one job. Malformed and expired requests are ignored.
  *
  * @template P
- * @param {import("./line.js").Line} line
+ * @param {import("./connection.js").Connection} connection
  * @param {import("@nats-io/transport-node").Msg} message
  * @param {(job: import("../index.js").Job<P>) => unknown} work
  */
-async function execute(line, message, work) {
+async function execute(connection, message, work) {
   /** @type {import("../wire.js").ExecRequest} */
   let request;
   try {
@@ -66,7 +66,7 @@ async function execute(line, message, work) {
   const deadline = new Date(request.deadline);
   const timeout = deadline.getTime() - Date.now();
   if (request.v !== 1 || !(timeout > 0)) return;
-  const until = new Until({ timeout });
+  const until = new Deadline({ timeout });
   /** @type {import("../index.js").Job<P>} */
   const job = {
     payload: /** @type {P} */ (request.payload),
@@ -74,28 +74,28 @@ async function execute(line, message, work) {
     deadline,
     signal: until.signal,
     request,
-    authority: () => authorityOf(line, request, until),
+    authority: () => checkAuthority(connection, request, until),
   };
   const unproven = JSON.stringify({ effect_id: request.effect_id });
   try {
-    message.respond(encode("reply", { effect_id: request.effect_id, ...(await endOf(job, work)) }));
+    message.respond(encode("reply", { effect_id: request.effect_id, ...(await runJob(job, work)) }));
   } catch (error) {
     const why = error instanceof Error ? error.stack : error;
-    process.emitWarning(`the executor of ${request.binding.operation} does not know what became of effect ${request.effect_id}: ${why}`);
-    if (!line.nats.isClosed()) message.respond(unproven); // a reply without a status leaves the effect unknown
+    process.emitWarning(`the executor of ${request.binding.operation} cannot determine the outcome of effect ${request.effect_id}: ${why}`);
+    if (!connection.nats.isClosed()) message.respond(unproven); // a reply without a status leaves the effect unknown
   } finally {
     until.done();
   }
 }
 
 /**
- * What the contract sees of a job that has ended.
+ * Runs a job and returns the status and result for the reply.
  *
  * @template P
  * @param {import("../index.js").Job<P>} job
  * @param {(job: import("../index.js").Job<P>) => unknown} work
  */
-async function endOf(job, work) {
+async function runJob(job, work) {
   try {
     return { status: status.done, result: await work(job) };
   } catch (error) {
@@ -106,16 +106,16 @@ async function endOf(job, work) {
 }
 
 /**
- * @param {import("./line.js").Line} line
+ * @param {import("./connection.js").Connection} connection
  * @param {import("../wire.js").ExecRequest} request
- * @param {Until} until
+ * @param {Deadline} until
  * @returns {Promise<import("../wire.js").Authority>}
  */
-async function authorityOf(line, { effect_id, claim, context, binding }, until) {
+async function checkAuthority(connection, { effect_id, claim, context, binding }, until) {
   const subject = `effects.exec.${context.tenant}.${binding.operation}.authority`;
-  const answer = await line.ask(subject, encode("request", { effect_id, claim }), { timeout: until.left, signal: until.signal });
+  const answer = await connection.request(subject, encode("request", { effect_id, claim }), { timeout: until.left, signal: until.signal });
   if ("reply" in answer) return answer.reply;
   if ("refusal" in answer) throw new Refusal(answer.refusal);
-  const cause = "lost" in answer ? answer.lost : answer.nobody;
-  throw new NoAnswer("whether the authority still stands is not known", { cause });
+  const cause = "lost" in answer ? answer.lost : answer.undelivered;
+  throw new NoAnswer("cannot check whether the effect is still authorized", { cause });
 }

@@ -4,16 +4,17 @@ import { after, before, describe, test } from "node:test";
 import { InvalidRequest, NoAnswer, open, Unreachable } from "@effectd/client";
 import { connect, headers, nkeys } from "@nats-io/transport-node";
 
-// The list of what every client does, on a NATS server without users. Its README.md says what it means.
+// Runs the conformance cases shared by all clients, on a NATS server without authentication. The
+// README.md next to cases.json describes the format.
 const { EFFECTD_TEST_CASES: file, EFFECTD_TEST_NATS: url } = process.env;
 
-/** What the list calls the members of a request and of a result. */
+/** The names that cases.json uses for request and result members. */
 const members = { max_cost: "maxCost", expires_at: "expiresAt", host_binding: "hostBinding", provider_ref: "providerRef" };
 const ours = (object) => Object.fromEntries(Object.entries(object).map(([name, value]) => [members[name] ?? name, value]));
 
 const kinds = { unreachable: Unreachable, no_answer: NoAnswer, invalid: InvalidRequest };
 
-/** A ledger that answers as a case says, and keeps what it was asked. */
+/** A fake ledger that replies as the case specifies and records the requests. */
 function scripted(nats, answers) {
   const asked = [];
   const callback = (_, message) => {
@@ -49,7 +50,7 @@ describe("every client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS
         await run(c, timeout);
       } catch (error) {
         if (timeout > 1000) throw error;
-        t.diagnostic(error.message); // a stall of a quarter of that time makes an answer late
+        t.diagnostic(error.message); // a stall of a quarter of the timeout delays the reply too much
         await run(c, 3 * timeout);
       }
     });

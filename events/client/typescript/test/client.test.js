@@ -3,8 +3,8 @@ import { after, before, describe, test } from "node:test";
 import { NoAnswer, open, Unreachable } from "@effectd/client";
 import { connect, headers, nkeys } from "@nats-io/transport-node";
 
-// What the client does beside what every client does, on a NATS server without users;
-// and on an address of the test's own where nobody listens.
+// Tests of behavior that the shared cases do not cover. They use a NATS server without
+// authentication, and a reserved address with no listener.
 const { EFFECTD_TEST_NATS: url, EFFECTD_TEST_NOBODY: nobody } = process.env;
 const seed = new TextDecoder().decode(nkeys.createUser().getSeed());
 const settled = JSON.stringify({ effect_id: "E", state: "settled", outcome: "succeeded", position: "1.0", repeat: false });
@@ -14,7 +14,7 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
   before(async () => (nats = await connect({ servers: url })));
   after(() => nats.close());
 
-  /** A client whose requests are answered by a function, and what it asks with. */
+  /** Creates a client whose requests are handled by a function, and a request to send. */
   async function asking(t, user, callback) {
     const subscription = nats.subscribe(`effects.api.main.${user}.effect.submit`, { callback: (_, message) => callback(message) });
     await nats.flush();
@@ -27,7 +27,7 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
   }
   const request = { task: "t", run: "r", step: "s", operation: "pay", payload: { cents: 1 } };
 
-  test("stops when its signal says so", async (t) => {
+  test("stops when its signal is aborted", async (t) => {
     const stop = new AbortController();
     const reason = "";
     const client = await asking(t, "stopped", () => stop.abort(reason));
@@ -35,7 +35,7 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     await assert.rejects(client.do(request, { signal: stop.signal }), (error) => error instanceof Unreachable && error.cause === reason);
   });
 
-  test("ends what is under way when it is closed", async (t) => {
+  test("fails requests in flight when it is closed", async (t) => {
     const client = await asking(t, "closed", () => client.close());
     const began = performance.now();
     await assert.rejects(client.do(request), NoAnswer);
@@ -43,14 +43,14 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     assert.ok(performance.now() - began < 20_000, "it does not wait for its time");
   });
 
-  test("takes no answer for one that it cannot read", async (t) => {
+  test("treats a malformed reply as lost", async (t) => {
     let asked = 0;
     const client = await asking(t, "garbled", (message) => message.respond(asked++ ? settled : "<html>"));
     assert.equal((await client.do(request)).kind, "settled");
     assert.equal(asked, 2);
   });
 
-  test("does not repeat when the answer could not come in time any more", async (t) => {
+  test("does not resend when the reply could not arrive in time", async (t) => {
     let asked = 0;
     const refusal = headers();
     refusal.set("Nats-Service-Error-Code", "503");
@@ -66,7 +66,7 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     assert.ok(asked <= 1, `${asked} requests`);
   });
 
-  test("asks for what it was given, whatever becomes of that", async (t) => {
+  test("ignores later changes to the request object", async (t) => {
     const payload = { cents: 1 };
     const heard = [];
     const client = await asking(t, "changed", (message) => {
@@ -77,7 +77,7 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     assert.deepEqual(heard, [1, 1, 1]);
   });
 
-  test("says to which trace a request belongs", async (t) => {
+  test("sends the traceparent header", async (t) => {
     const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     const heard = [];
     const client = await asking(t, "traced", (message) => {
@@ -89,7 +89,7 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     assert.deepEqual(heard, [traceparent, undefined]);
   });
 
-  test("does many at a time", async (t) => {
+  test("runs many requests concurrently", async (t) => {
     const warnings = [];
     const warn = (warning) => warnings.push(warning);
     process.on("warning", warn);
@@ -109,7 +109,7 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     assert.deepEqual(warnings, []);
   });
 
-  test("lets nobody wait in line for longer than their time", async (t) => {
+  test("applies the timeout to queued requests", async (t) => {
     let held = [];
     const client = await asking(t, "crowded", (message) => held?.push(message) ?? message.respond(settled));
     const crowd = Array.from({ length: 512 }, (_, n) => client.do({ ...request, step: `s${n}` }));
@@ -121,7 +121,7 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     assert.equal((await client.do({ ...request, step: "late" })).kind, "settled");
   });
 
-  test("says at once that there is no server", async () => {
+  test("fails immediately if there is no server", async () => {
     const began = performance.now();
     await assert.rejects(open({ url: nobody, user: "agent", seed }), Unreachable);
     assert.ok(performance.now() - began < 5000);

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { open } from "@effectd/client";
 
-// Whoever runs it kills the node of the ledger meanwhile, and starts it again at the same address.
+// The test driver kills the node during this test and restarts it at the same address.
 const { EFFECTD_TEST_KILLED: url, EFFECTD_TEST_KEY: keyFile, EFFECTD_TEST_PAYMENTS: payments } = process.env;
 
-test("every payment has an answer, though the node is killed", { skip: !url && "needs a ledger that is killed: EFFECTD_TEST_KILLED" }, async () => {
+test("every payment gets a result although the node is killed", { skip: !url && "needs a ledger that is killed: EFFECTD_TEST_KILLED" }, async () => {
   const effectd = await open({ url, keyFile });
   const pay = (_, n) =>
     effectd.do({ task: "shop", run: "killed", step: `pay-${n}`, operation: "charge", payload: { account: "alice", amount: 1 } }, { timeout: 240_000 });

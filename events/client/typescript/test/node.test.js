@@ -7,8 +7,8 @@ import { after, before, describe, test } from "node:test";
 import { Declined, Denied, NothingDone, open, Refusal, Unreachable } from "@effectd/client";
 import { nkeys } from "@nats-io/transport-node";
 
-// A real ledger, on whose data directory a node runs: with the operation "charge", which waits for a
-// person from 10.00 on, and the operation "ship", which executors do.
+// These tests use a running node. Its operation "charge" needs approval for 10.00 or more, and its
+// operation "ship" is performed by executors.
 const data = process.env.EFFECTD_TEST_DATA;
 
 describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () => {
@@ -24,7 +24,7 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
   const charge = (step, amount) => ({ task: "shop", run: "r", step, operation: "charge", payload: { account: "alice", amount } });
   const ship = (step) => ({ task: "shop", run: "r", step, operation: "ship", payload: { order: step } });
 
-  test("does an effect once", async () => {
+  test("performs an effect once", async () => {
     const first = await users.producer.do(charge("once", 100));
     assert.equal(first.kind, "settled");
     assert.equal(first.outcome, "succeeded");
@@ -35,7 +35,7 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     assert.equal((await users.producer.step({ run: "r", step: "once" })).outcome, "succeeded");
   });
 
-  test("refuses, and says whether to ask again", async () => {
+  test("reports whether a refused step can be retried", async () => {
     await users.producer.do(charge("mismatch", 1));
     const mismatch = await users.producer.do(charge("mismatch", 2));
     assert.deepEqual([mismatch.kind, mismatch.code, mismatch.again], ["refused", "binding_mismatch", false]);
@@ -47,7 +47,7 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     await assert.rejects(users.producer.call("run.finish", { run_id: "none", outcome: "succeeded" }), (error) => error instanceof Refusal && error.code === "unknown_run");
   });
 
-  test("has a person decide", async () => {
+  test("waits for approval", async () => {
     const waiting = await users.producer.do(charge("large", 2000));
     assert.equal(waiting.kind, "waiting");
     assert.deepEqual(waiting.approvers, ["main/approver"]);
@@ -63,7 +63,7 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     assert.equal((await over).outcome, "succeeded");
   });
 
-  test("gives executors their jobs", async () => {
+  test("delivers jobs to executors", async () => {
     const executor = await users.executor.serve("ship", async (job) => {
       assert.ok(job.deadline > new Date());
       assert.ok((await job.authority()).stands);
@@ -89,14 +89,14 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     assert.equal((await users.producer.do(ship("nobody"))).outcome, "no_effect");
   });
 
-  test("is not asked through a copy of its directory", async (t) => {
+  test("rejects a copied data directory", async (t) => {
     const copy = mkdtempSync(join(tmpdir(), "copy-"));
     t.after(() => rmSync(copy, { recursive: true }));
     for (const part of ["node.json", "keys"]) cpSync(join(data, part), join(copy, part), { recursive: true });
     await assert.rejects(open({ data: copy, user: "producer" }), (error) => error instanceof Unreachable && /copy/.test(error.message));
   });
 
-  test("lets nobody be somebody else", async () => {
+  test("rejects impersonation of another user", async () => {
     await assert.rejects(users.operator.do(charge("stolen", 1)), Denied);
     await assert.rejects(users.producer.serve("ship", () => {}), Denied);
     const url = JSON.parse(readFileSync(join(data, "node.json"), "utf8")).nats_url;

@@ -9,7 +9,7 @@ import { encodeRequest } from "../lib/request.js";
 
 const request = { task: "t", run: "r", step: "s", operation: "pay", payload: {} };
 
-/** The field that an error names. */
+/** Returns the field that an error identifies. */
 function fieldOf(run) {
   try {
     run();
@@ -20,12 +20,12 @@ function fieldOf(run) {
   assert.fail("it is taken");
 }
 
-test("a payload arrives as it is", () => {
+test("a payload is encoded unchanged", () => {
   const payload = { a: [0, -1.5, 2 ** 53 - 1, "ü\u0000😀", null, true, {}], at: new Date(0), none: undefined, big: 12n };
   assert.equal(encode("payload", payload), '{"a":[0,-1.5,9007199254740991,"ü\\u0000😀",null,true,{}],"at":"1970-01-01T00:00:00.000Z","big":12}');
 });
 
-test("what JSON would change is refused, and named", () => {
+test("values that JSON would alter are rejected with their path", () => {
   const cyclic = {};
   cyclic.again = cyclic;
   for (const [value, field] of [
@@ -47,32 +47,32 @@ test("what JSON would change is refused, and named", () => {
   }
 });
 
-test("a request names its members as the wire does", () => {
+test("a request is encoded with wire names", () => {
   assert.deepEqual(JSON.parse(encodeRequest({ ...request, maxCost: { cents: 1 }, expiresAt: new Date(0), subject: undefined })), {
     task_id: "t", run_id: "r", causal_id: "s", operation: "pay", payload: {}, max_cost: { cents: 1 }, expires_at: "1970-01-01T00:00:00Z",
   });
 });
 
-test("a time has one text", () => {
+test("times have a canonical encoding", () => {
   const text = (ms) => JSON.parse(encodeRequest({ ...request, expiresAt: new Date(ms) })).expires_at;
   assert.deepEqual([0, 120, 123, 600_000].map(text), ["1970-01-01T00:00:00Z", "1970-01-01T00:00:00.12Z", "1970-01-01T00:00:00.123Z", "1970-01-01T00:10:00Z"]);
   assert.equal(fieldOf(() => encodeRequest({ ...request, expiresAt: new Date("soon") })), "expiresAt");
 });
 
-test("a request that is not whole, or says more than the ledger hears, is refused", () => {
+test("a request with missing or unknown members is rejected", () => {
   assert.equal(fieldOf(() => encodeRequest({ ...request, max_cost: { cents: 1 } })), "max_cost");
   assert.equal(fieldOf(() => encodeRequest({ ...request, step: undefined })), "step");
   assert.equal(fieldOf(() => encodeRequest({ ...request, payload: undefined })), "payload");
 });
 
-test("who asks has to be said", async () => {
+test("open requires a user and a key", async () => {
   await assert.rejects(open({}), { field: "keyFile" });
   await assert.rejects(open({ seed: "SUA" }), { field: "user" });
   await assert.rejects(open({ seed: "SUA", user: "agent" }), { field: "seed" });
   await assert.rejects(open({ keyFile: "nowhere.nk" }), { field: "keyFile", message: /nowhere\.nk.*effectd user add/ });
 });
 
-test("a key in another encoding is named as such", async (t) => {
+test("a UTF-16 key file is reported as such", async (t) => {
   const dir = mkdtempSync(join(tmpdir(), "effectd-"));
   t.after(() => rmSync(dir, { recursive: true }));
   const keyFile = join(dir, "agent.nk");

@@ -1,4 +1,4 @@
-// Only compiled: what an editor lets a program write, and what not.
+// Compile-time checks of the type declarations. This file is never run.
 import { open, type Result } from "@effectd/client";
 
 interface Payment {
@@ -9,13 +9,13 @@ interface Payment {
 export async function pay(payload: Payment): Promise<string> {
   const effectd = await open({ keyFile: "producer.nk" });
   const result: Result = await effectd.do({ task: "t", run: "r", step: "s", operation: "pay", payload, maxCost: { cents: 1 }, expiresAt: new Date() }, { timeout: 1000 });
-  // @ts-expect-error: an effect has a name
+  // @ts-expect-error: run and step are required
   void effectd.do({ task: "t", operation: "pay", payload });
   // @ts-expect-error: only a settled effect has an outcome
   void result.outcome;
   // @ts-expect-error: there is no such verb
   void effectd.call("effect.undo", {});
-  // @ts-expect-error: nor a request without its ids
+  // @ts-expect-error: the request's ids are required
   void effectd.call("effect.submit", { task_id: "t", operation: "pay", payload });
 
   const task = await effectd.call("task.get", { task_id: "t" });

@@ -43,7 +43,7 @@ func TestWords(t *testing.T) {
 	schema := compiled(t, resultSchema)
 	check := func(r Result, x *wire.Effect) {
 		t.Helper()
-		answer, err := r.answer()
+		answer, err := r.toolResult()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,37 +54,37 @@ func TestWords(t *testing.T) {
 		if v, err := jsonschema.UnmarshalJSON(strings.NewReader(string(structured))); err != nil || schema.Validate(v) != nil {
 			t.Errorf("%s: %v", structured, schema.Validate(v))
 		}
-		if r.Next == "" || r.what == "" {
+		if r.Next == "" || r.summary == "" {
 			t.Errorf("%+v says nothing", r)
 		}
-		if x != nil && !strings.Contains(r.what, "Effect id: E.") || x != nil && !strings.Contains(r.what, "acct/anna") {
-			t.Errorf("%q does not identify the effect", r.what)
+		if x != nil && !strings.Contains(r.summary, "Effect id: E.") || x != nil && !strings.Contains(r.summary, "acct/anna") {
+			t.Errorf("%q does not identify the effect", r.summary)
 		}
 		done := x != nil && x.Outcome == events.OutcomeSucceeded && len(x.Contradicted) == 0 && (x.Completion == nil || x.Completion.Outcome == x.Outcome)
-		if strings.Contains(r.what, "Done") && !done || strings.Contains(r.Next, goOn) && (!done || r.Earlier != nil) {
-			t.Errorf("%q, %q claims a success of %+v", r.what, r.Next, x)
+		if strings.Contains(r.summary, "Done") && !done || strings.Contains(r.Next, continuePlan) && (!done || r.Earlier != nil) {
+			t.Errorf("%q, %q claims a success of %+v", r.summary, r.Next, x)
 		}
-		if onItsWay := x != nil && (x.State == wire.StateAdmitted || x.State == wire.StateDispatched); strings.Contains(r.what, "being sent") && !onItsWay {
-			t.Errorf("%q is said of %+v", r.what, x)
+		if onItsWay := x != nil && (x.State == wire.StateAdmitted || x.State == wire.StateDispatched); strings.Contains(r.summary, "being sent") && !onItsWay {
+			t.Errorf("%q is said of %+v", r.summary, x)
 		}
-		if r.Code == wire.BindingMismatch && (!strings.HasPrefix(r.what, "This call was NOT done") || r.State != "" || r.Outcome != "" ||
+		if r.Code == wire.BindingMismatch && (!strings.HasPrefix(r.summary, "This call was NOT done") || r.State != "" || r.Outcome != "" ||
 			r.EffectID != "" || x != nil && r.Earlier.State != x.State) { // T7
 			t.Errorf("%+v", r)
 		}
 		over := x != nil && (x.State == wire.StateRefused || x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0)
-		if names := strings.Contains(r.what+r.Next, "new step"); names && (!over || x.Retryable) {
+		if names := strings.Contains(r.summary+r.Next, "new step"); names && (!over || x.Retryable) {
 			t.Errorf("%+v names a new step", r)
 		}
 		if offers := strings.Contains(r.Next, "retry: true"); offers && (x == nil || !x.Retryable) {
 			t.Errorf("%+v offers a retry", r)
 		}
-		if x != nil && begun(x.State) && r.failed {
+		if x != nil && wasAdmitted(x.State) && r.failed {
 			t.Errorf("%+v is an error", r)
 		}
 	}
 	all := effects()
 	for i := range all {
-		check(standing(&all[i]), &all[i])
+		check(describe(&all[i]), &all[i])
 		for code := range wire.Codes() {
 			check(refused("pay-anna", &wire.Error{Code: code, Field: "f", Message: "m", Effect: &all[i]}), &all[i])
 		}
@@ -99,11 +99,11 @@ func TestWords(t *testing.T) {
 
 // An attempt is reported under the name of its step, with the way to retry it.
 func TestRetryableAttempt(t *testing.T) {
-	r := standing(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
+	r := describe(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
 	if r.Step != "pay#2" || !r.Retryable || !strings.Contains(r.Next, "wait 2 s") || !strings.Contains(r.Next, "retry: true") {
 		t.Errorf("%+v", r)
 	}
-	if r := standing(&wire.Effect{State: wire.StateAdmitted, CausalID: "pay#2"}); r.Step != "pay#2" {
+	if r := describe(&wire.Effect{State: wire.StateAdmitted, CausalID: "pay#2"}); r.Step != "pay#2" {
 		t.Errorf("a first attempt is reported as step %q", r.Step)
 	}
 }

@@ -7,19 +7,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What is said to models. A model that is refused looks for another way. So every sentence about something that
-// may have happened says that there is no other way, and a new step is named only where nothing happened.
+// Advice for models. A model that is refused looks for another way, so every message about an
+// effect that may have happened forbids other ways. A new step is suggested only if nothing
+// happened.
 
 const (
-	goOn     = "Go on with the next step of your plan."
-	tellUser = "Tell your user."
-	newStep  = "If it is still wanted, call the tool with a new step."
+	continuePlan = "Continue with the next step of your plan."
+	tellUser     = "Tell your user."
+	newStep      = "If it is still wanted, call the tool with a new step."
 
 	// The run id must stay the same, because steps are recognized only within their run.
-	continueElsewhere = " To continue, an operator opens another task, and restarts this server with it and the same run id (effectd mcp --run-id)."
+	continueElsewhere = " To continue, an operator must open another task and restart this server with it and the same run " +
+		"id (effectd mcp --run-id)."
 )
 
-// settled says what is proven.
+// settled describes a settled effect.
 func settled(x *wire.Effect) (what, next string) {
 	name := string(x.Operation)
 	if name == "" {
@@ -27,10 +29,10 @@ func settled(x *wire.Effect) (what, next string) {
 	}
 	switch x.Outcome {
 	case events.OutcomeSucceeded:
-		what, next = "Done: "+name+" succeeded.", goOn+" Calling this step again changes nothing."
+		what, next = "Done: "+name+" succeeded.", continuePlan+" Calling this step again changes nothing."
 		if x.Means == events.MeansAccepted {
 			what = "The service has accepted " + name + "; it is not known to be finished."
-			next = goOn + " Do not ask for it again: the service has the job."
+			next = continuePlan + " Do not request it again: the service has the job."
 		}
 		if c := x.Completion; c != nil && c.Outcome == events.OutcomeSucceeded {
 			what = "Done: the service accepted " + name + ", and has finished it."
@@ -44,9 +46,9 @@ func settled(x *wire.Effect) (what, next string) {
 			what += " Reason: " + string(x.Reason) + "."
 		}
 	case events.OutcomePartial:
-		what, next = name+" happened in part.", tellUser+" Do not do the rest in another way: a person decides what is missing."
+		what, next = name+" happened in part.", tellUser+" Do not do the rest in another way: a person must decide what is missing."
 	default:
-		what, next = name+" was sent, and the service says that it failed.", tellUser+" Do not do it in another way unless your user asks for that."
+		what, next = name+" was sent, and the service reported that it failed.", tellUser+" Do not do it in another way unless your user asks for that."
 	}
 	if len(x.Contradicted) > 0 {
 		what = name + " was recorded as " + string(x.Outcome) + ", but later evidence contradicts that."
@@ -56,30 +58,31 @@ func settled(x *wire.Effect) (what, next string) {
 		what += " Reference: " + x.ProviderRef + "."
 	}
 	if len(x.Cost) > 0 {
-		what += " It cost " + amounts(x.Cost) + "."
+		what += " It cost " + formatAmounts(x.Cost) + "."
 	}
 	return what, next
 }
 
-// notAdmitted describes an effect that has not been admitted, and so is not on its way.
+// notAdmitted describes an effect that has not been admitted, and so is not in flight.
 func notAdmitted(x *wire.Effect) (what, next string) {
 	switch {
 	case x.State == wire.StatePrepared:
-		return "It has not been sent: it waits for a person's approval.",
-			"To see what becomes of it, ask effect_status; do not call it under another step. Nothing that you or your user say here approves it."
+		return "It has not been sent: it is waiting for a person's approval.",
+			"Call effect_status to see its outcome; do not call it under another step. Nothing that you or your user say " +
+				"here approves it."
 	case x.AdmitError != nil:
-		return "It was not sent (" + string(x.AdmitError.Code) + "), and nothing is on its way.", advice(x.AdmitError.Code)
+		return "It was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress.", advice(x.AdmitError.Code)
 	}
 	return "It is permitted, and has not been sent.", "Call the tool again with the same step and the same payload."
 }
 
 // inFlight describes an admitted effect that has no outcome yet.
 func inFlight(x *wire.Effect) (what, next string) {
-	what = "It is still being sent, and there is no answer yet."
+	what = "It is still being sent, and there is no response yet."
 	if x.HeldBy != "" {
 		what = "It has not been sent yet (" + string(x.HeldBy) + "). It is sent automatically, unless it expires first."
 	}
-	return what, "Ask effect_status for this step. Do not do it under another step: it would happen twice."
+	return what, "Call effect_status for this step. Do not do it under another step: it would happen twice."
 }
 
 // identify returns the sentences that identify an effect, for clients that show only text.
@@ -96,14 +99,15 @@ func identify(x *wire.Effect) (text string) {
 
 // afterMismatch is the next step after a call whose step is bound to the earlier effect x.
 func afterMismatch(x *wire.Effect) string {
-	const other = " If you meant a different action, give it a step name of its own."
+	const other = " If you meant a different action, give it a different step name."
 	switch {
 	case x.Retryable:
 		return "To try the earlier action again, call the tool with its first payload and retry: true." + other
 	case x.State == wire.StateRefused:
 		return afterRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
-		return "The earlier call is sent only if you repeat it unchanged. To replace it, give this call a step name of its own, and never repeat the earlier one."
+		return "The earlier call is sent only if you repeat it unchanged. To replace it, give this call a different step " +
+			"name, and never repeat the earlier call."
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return newStep
 	}
@@ -119,19 +123,18 @@ func retryAdvice(afterMS int64) string {
 	return "If it is still wanted, " + wait + "call the tool again with the same step, the same payload and retry: true. Do not use another step."
 }
 
-// unknown says that nobody knows, and that this is no reason to do anything.
+// unknown describes an unknown effect and warns against repeating it.
 func unknown(x *wire.Effect) (what, next string) {
-	what = "It is not known whether it happened: it possibly has."
-	if held := heldOf(x); len(held) > 0 {
-		what += " Its budget (" + amounts(held) + ") is held."
+	what = "It is not known whether it happened: it may have."
+	if held := reservedBy(x); len(held) > 0 {
+		what += " Its budget (" + formatAmounts(held) + ") is held."
 	}
-	return what + " An operator finds out.",
-		"Do not do it again: not under another step, not with another tool, not in any other way, or it may happen twice. " +
-			"Go on with what does not depend on it, and tell your user that it is open. effect_status says when it is known."
+	return what + " An operator must determine the outcome.",
+		"Do not do it again: not under another step, not with another tool, not in any other way, or it may happen twice. " + "Continue with work that does not depend on it, and tell your user that it is unresolved. effect_status reports the outcome once it is known."
 }
 
-// heldOf is what an effect holds of the task that pays.
-func heldOf(x *wire.Effect) events.Amounts {
+// reservedBy returns the amounts that x has reserved in its own task.
+func reservedBy(x *wire.Effect) events.Amounts {
 	out := events.Amounts{}
 	for _, line := range x.Reservation {
 		if line.TaskID == x.TaskID && line.Unit != "effects" {
@@ -141,30 +144,30 @@ func heldOf(x *wire.Effect) events.Amounts {
 	return out
 }
 
-// afterRefusal is what to do about an effect that ended before it was sent.
+// afterRefusal returns the next step for an effect that was refused before it was sent.
 func afterRefusal(why events.Reason) string {
 	switch why {
 	case events.ReasonApprovalDenied:
-		return "A person has said no. " + tellUser + " Do not ask for the same again; only what your user wants instead gets a new step."
+		return "A person denied it. " + tellUser + " Do not request the same thing again; use a new step only for what your user wants instead."
 	case events.ReasonPolicyDenied:
-		return "The owner's policy does not allow it. " + tellUser + " What your user wants instead gets a new step."
+		return "The owner's policy does not allow it. " + tellUser + " Use a new step only for what your user wants instead."
 	case events.ReasonRunCancelled, events.ReasonTaskClosed:
-		return "This work was ended: nothing more is sent. " + tellUser
+		return "The run or task has ended, and nothing more is sent. " + tellUser
 	}
 	return newStep
 }
 
-// advice is what may be changed after a refusal that left nothing that could happen.
+// advice returns the next step after a refusal that left no effect in progress.
 func advice(c wire.Code) string {
 	switch c {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
-		return "Correct what is named, and call the tool again with the same step."
+		return "Correct the reported problem, and call the tool again with the same step."
 	case wire.BudgetExceeded:
-		return "See budget. More steps, smaller parts or another tool do not help: all are paid from it. " + tellUser + continueElsewhere
+		return "Check the budget tool. More steps, smaller parts or another tool do not help: all are paid from the same budget. " + tellUser + continueElsewhere
 	case wire.ExposureExceeded:
-		return "Too much of the budget is held by effects whose outcome is not known. " + tellUser + " Once that is known, call again with the same step."
+		return "Too much of the budget is held by effects whose outcome is not known. " + tellUser + " Once their outcomes are known, call again with the same step."
 	case wire.PreconditionRequired:
-		return "Look at the current state of the resource, and call the tool again with the same step and that state as precondition."
+		return "Read the current state of the resource, and call the tool again with the same step and that state as precondition."
 	case wire.PreconditionUnsupported:
 		return "Call the tool again with the same step and without precondition."
 	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
@@ -172,13 +175,13 @@ func advice(c wire.Code) string {
 	case wire.TaskClosed, wire.Expired:
 		return "The task has ended, and nothing more is sent. " + tellUser + continueElsewhere
 	case wire.UnknownTask, wire.RunCancelled, wire.RunFinished:
-		return "This work was ended, or is not yours: nothing more is sent. " + tellUser
+		return "The run or task has ended or is not yours, and nothing more is sent. " + tellUser
 	case wire.UnknownRun:
-		return "The run of this server belongs to another user, and takes nothing from this one. " + tellUser + " Only what is new goes into a run of its own: effectd mcp --run-id."
+		return "This server's run belongs to another user, so it accepts no requests from this user. " + tellUser + " Use a separate run, but only for new actions: effectd mcp --run-id."
 	case wire.UnknownEffect:
-		return "Nothing was asked for under this name in this run. To ask for it, call the tool of the operation."
+		return "No step with this name was submitted in this run. To submit it, call the operation's tool."
 	case wire.UnknownOperation, wire.OperationRetired:
-		return "List the tools again: this one is gone."
+		return "List the tools again: this tool is no longer available."
 	}
 	return "Call the tool again later, with the same step and the same payload. " + tellUser
 }

@@ -92,7 +92,7 @@ func TestNoRepetitionAtTheLastMoment(t *testing.T) {
 		requests := 0
 		c := fakeClient(0, func(*nats.Msg) []*nats.Msg {
 			if requests++; requests == 1 {
-				time.Sleep(patience - lastChance)
+				time.Sleep(patience - minResendTime)
 			}
 			return replyWith(`{"error":{"code":"ledger_unavailable","message":"no node leads at present"}}`)
 		})
@@ -209,9 +209,9 @@ func TestKeyTakenAway(t *testing.T) {
 		t.Errorf("%v, %v", r, err)
 	}
 	// A request that had left before may have been served all the same.
-	q := question{client: c, verb: wire.EffectSubmit}
-	if _, err := q.interpret(nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)); err != nil || !q.served {
-		t.Errorf("served: %v, %v", q.served, err)
+	q := stepCall{client: c, verb: wire.EffectSubmit}
+	if _, err := q.interpret(nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)); err != nil || !q.maybeProcessed {
+		t.Errorf("served: %v, %v", q.maybeProcessed, err)
 	}
 	// The client reconnects once its file has the new key.
 	if err := os.Rename(seedFile(t, other), file); err != nil {

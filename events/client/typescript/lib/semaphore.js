@@ -1,21 +1,21 @@
-/** Lets a number of requests be under way at a time. The others take their turn, in order. */
-export class Turns {
+/** A first-in, first-out semaphore that limits the number of requests in flight. */
+export class Semaphore {
   #free;
   /** @type {Set<() => void>} */
   #waiting = new Set();
 
-  /** @param {number} places */
-  constructor(places) {
-    this.#free = places;
+  /** @param {number} slots */
+  constructor(slots) {
+    this.#free = slots;
   }
 
   /**
-   * Waits for a place; false if the signal came first.
+   * Waits for a slot. Resolves to false if the signal is aborted first.
    *
    * @param {AbortSignal} signal
    * @returns {Promise<boolean>}
    */
-  take(signal) {
+  acquire(signal) {
     if (signal.aborted) return Promise.resolve(false);
     if (this.#free > 0) {
       this.#free--;
@@ -35,8 +35,8 @@ export class Turns {
     });
   }
 
-  /** Gives the place to the one who has waited longest. */
-  give() {
+  /** Passes the slot to the oldest waiter, or frees it. */
+  release() {
     const [next] = this.#waiting;
     if (!next) {
       this.#free++;

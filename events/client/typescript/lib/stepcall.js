@@ -1,0 +1,173 @@
+import { NoAnswer, Unreachable } from "./errors.js";
+import { extend } from "./request.js";
+import { refusedBy, resultOf, beforeLookup } from "./result.js";
+
+/**
+ * The initial and maximum time that the ledger waits for an outcome before it replies, in
+ * milliseconds.
+ */
+const wait = { first: 1000, most: 8000 };
+
+/** The time allowed for a reply beyond the wait. It covers a failover. */
+const grace = 5000;
+
+/** The backoff before a request is resent, in milliseconds. */
+const pause = { first: 100, most: 2000 };
+
+/**
+ * The remaining time required to resend a request, in milliseconds, capped at a quarter of the
+ * timeout. A later request would time out and turn "nothing happened" into "it may have happened".
+ */
+const minResendTime = 250;
+
+/**
+ * "do" submits the step, and "retry" also starts a new attempt if the step is retryable. "look"
+ * reads the current state, and "wait" waits for the outcome, including any approval.
+ *
+ * @typedef {"do" | "retry" | "look" | "wait"} Purpose
+ */
+
+/**
+ * Submits or reads one step, and resends its request until there is a result or time runs out.
+ * Resending is safe because requests with the same ids refer to the same effect.
+ */
+export class StepCall {
+  /** The last known state of the effect. @type {import("../index.js").Result | undefined} */
+  #known;
+  /** Whether an earlier request may have been processed. */
+  #served = false;
+  /** Why the last request produced no result. @type {unknown} */
+  #lastError;
+  /** The attempt to read instead of sending the request again. @type {{effect_id: string, min_position: string} | undefined} */
+  #attempt;
+  #subject;
+  #connection;
+  #until;
+  #purpose;
+
+  /**
+   * @param {import("./connection.js").Connection} connection
+   * @param {import("./deadline.js").Deadline} until
+   * @param {Purpose} purpose
+   * @param {(verb: string) => string} subject
+   */
+  constructor(connection, until, purpose, subject) {
+    this.#subject = subject;
+    this.#connection = connection;
+    this.#until = until;
+    this.#purpose = purpose;
+  }
+
+  get #submits() {
+    return this.#purpose === "do" || this.#purpose === "retry";
+  }
+
+  /**
+   * @param {string} verb
+   * @param {string} body the request without its wait and timeout
+   * @param {string} [traceparent]
+   * @returns {Promise<import("../index.js").Result>}
+   */
+  async run(verb, body, traceparent) {
+    const needed = Math.min(minResendTime, this.#until.left / 4);
+    for (let longest = wait.first, rest = pause.first; this.#until.left > (this.#known ? 50 : 1); ) {
+      const answer = await this.#once(longest, (timeout) => {
+        const subject = this.#subject(this.#attempt ? "effect.get" : verb);
+        const text = extend(this.#attempt ? JSON.stringify(this.#attempt) : body, { wait: this.#purpose === "look" ? "none" : "terminal", timeout_ms: timeout });
+        return this.#connection.request(subject, text, { timeout: timeout + grace, signal: this.#until.signal, traceparent });
+      });
+      const result = this.#resultOf(answer);
+      if (result) return result;
+      if ("reply" in answer && answer.reply.latest_attempt) continue;
+      if ("refusal" in answer && answer.refusal.code === "wait_timeout" && this.#known) {
+        longest = Math.min(2 * longest, wait.most);
+        rest = pause.first;
+        continue;
+      }
+      await this.#until.pause(Math.min(rest * (0.5 + Math.random() / 2), this.#until.left));
+      rest = Math.min(2 * rest, pause.most);
+      if (!this.#known && this.#until.left < needed) {
+        await this.#until.pause(Math.max(0, this.#until.left));
+        break;
+      }
+    }
+    return this.#known ?? this.#fail();
+  }
+
+  /**
+   * Sends one request as soon as the concurrency limit allows it.
+   *
+   * @param {number} longest the maximum time for the ledger to wait
+   * @param {(timeout: number) => Promise<import("./connection.js").Answer>} ask
+   * @returns {Promise<import("./connection.js").Answer>}
+   */
+  async #once(longest, ask) {
+    if (!(await this.#connection.slots.acquire(this.#until.signal))) return { undelivered: new Error("too many requests of this client are in flight") };
+    try {
+      const left = this.#until.left;
+      return await ask(Math.max(1, Math.floor(Math.min(longest, left - Math.min(200, left / 5))))); // leave time for the reply
+    } catch (error) {
+      if (this.#served) this.#fail(error);
+      throw error;
+    } finally {
+      this.#connection.slots.release();
+    }
+  }
+
+  /**
+   * Returns the result for a conclusive reply. Otherwise it saves the reply in case time runs out.
+   *
+   * @param {import("./connection.js").Answer} answer
+   * @returns {import("../index.js").Result | undefined}
+   */
+  #resultOf(answer) {
+    if ("reply" in answer) return this.#handleEffect(answer.reply);
+    if ("refusal" in answer) return this.#handleRefusal(answer.refusal);
+    this.#served ||= "lost" in answer;
+    this.#lastError = "lost" in answer ? answer.lost : answer.undelivered;
+    if ("undelivered" in answer && answer.closed) this.#fail();
+    return undefined;
+  }
+
+  /** @param {import("../wire.js").Effect} effect */
+  #handleEffect(effect) {
+    this.#served = true;
+    if (effect.latest_attempt) {
+      this.#known = undefined;
+      this.#attempt = { effect_id: effect.latest_attempt, min_position: effect.position };
+      return undefined;
+    }
+    // Polling with the request would start the next attempt without any backoff.
+    if (this.#purpose === "retry") this.#attempt = { effect_id: effect.effect_id, min_position: effect.position };
+    const result = resultOf(effect);
+    const pending = result.kind === "underway" || (result.kind === "waiting" && this.#purpose === "wait");
+    if (!pending || this.#purpose === "look") return result;
+    this.#known = result;
+    return undefined;
+  }
+
+  /** @param {import("../wire.js").Error} refusal */
+  #handleRefusal(refusal) {
+    const { code, message, effect } = refusal;
+    if (code === "wait_timeout" && effect) return this.#handleEffect(effect);
+    const unproven = !this.#submits || this.#served;
+    const undecided = code === "commit_unknown" || code === "wait_timeout" || code === "ledger_unavailable";
+    if (!undecided && !(unproven && beforeLookup.has(code))) return refusedBy(refusal);
+    this.#served ||= code === "commit_unknown" || code === "wait_timeout";
+    this.#lastError = new Error(`${code}: ${message}`);
+    return undefined;
+  }
+
+  /**
+   * Throws the error that tells the caller what to conclude from the missing reply.
+   *
+   * @param {unknown} [cause]
+   * @returns {never}
+   */
+  #fail(cause = this.#lastError ?? this.#until.signal.reason) {
+    const why = cause instanceof Error ? cause.message : String(cause);
+    if (!this.#submits) throw new NoAnswer(`cannot read the state of the effect: ${why}`, { cause });
+    if (this.#served) throw new NoAnswer(`no reply, so it may have been done; retry with the same ids (${why})`, { cause });
+    throw new Unreachable(`nothing was done, because no node decided the request: ${why}`, { cause });
+  }
+}
