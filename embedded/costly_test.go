@@ -72,6 +72,7 @@ func newSearchRig(t testing.TB) *rig {
 	s := newService(t)
 	r := newRig(t, s)
 	r.write("operations/search.yaml", strings.Replace(searchContract, "URL", s.URL, 1))
+	r.write("effectd.yaml", "limits: {profile: service}\n")
 	r.addUser("greedy", events.RoleProducer)
 	r.start()
 	task := taskRequest("shop", 1_000_000_000)

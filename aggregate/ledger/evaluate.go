@@ -10,37 +10,85 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxEvaluationWait is how long a request may wait for its principal's earlier evaluations.
-const maxEvaluationWait = 3 * time.Second
+const (
+	// maxEvaluationWait is how long a request may wait for its principal's earlier evaluations.
+	maxEvaluationWait = 3 * time.Second
+	// costlyEvaluation is the duration above which an evaluation uses up the principal's share of the
+	// processor. An ordinary payload takes a tenth of it.
+	costlyEvaluation = 200 * time.Microsecond
+	// contentionWindow is how long a principal counts as active after its last evaluation.
+	contentionWindow = time.Minute
+	// evaluationShare is the inverse of the share of time that costly evaluations may take.
+	evaluationShare = 4
+	// evaluationBurst is the debt that a principal may have before its evaluations are delayed. It
+	// absorbs an ordinary evaluation that the scheduler interrupted.
+	evaluationBurst = 50 * time.Millisecond
+)
 
-// evaluations lets each principal evaluate one payload at a time, so that its requests occupy at
-// most one processor (W11).
+// evaluations lets each principal evaluate one payload at a time (W11). While another principal is
+// active, a principal may spend only a quarter of the time on costly evaluations. A goroutine that
+// computes without pause would delay other requests by the scheduler's time slice, which is twenty
+// times their usual latency.
 type evaluations struct {
-	locks sync.Map // of events.Actor to *sync.Mutex
+	turns sync.Map // of events.Actor to *evaluationTurn
+
+	mu       sync.Mutex
+	latest   events.Actor // the principal of the latest request
+	latestAt time.Time
+	otherAt  time.Time // of the latest request by any other principal
 }
 
-// run calls evaluate when no other call for the principal is running. If that took longer than
-// maxWait, run returns false instead, so a backlog drains at once.
+// arrive records a request, and reports whether another principal is active.
+func (e *evaluations) arrive(who events.Actor, at time.Time) (contended bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if who != e.latest {
+		e.latest, e.otherAt = who, e.latestAt
+	}
+	e.latestAt = at
+	return at.Sub(e.otherAt) < contentionWindow
+}
+
+type evaluationTurn struct {
+	sync.Mutex
+	paidAt time.Time // when the principal's costly evaluations are back within its share
+}
+
+// run calls evaluate when it is the principal's turn. If that would take longer than maxWait, run
+// returns false instead, so a backlog drains at once.
+//
+//nolint:forbidigo // The clock paces work here, and decides nothing that is logged.
 func (e *evaluations) run(who events.Actor, maxWait time.Duration, evaluate func()) bool {
-	known, ok := e.locks.Load(who)
+	known, ok := e.turns.Load(who)
 	if !ok {
-		known, _ = e.locks.LoadOrStore(who, new(sync.Mutex))
+		known, _ = e.turns.LoadOrStore(who, new(evaluationTurn))
 	}
-	lock := known.(*sync.Mutex)
-	if !lock.TryLock() {
-		timeout := time.NewTimer(maxWait)
-		defer timeout.Stop()
-		lock.Lock()
-		select {
-		case <-timeout.C:
-			lock.Unlock()
-			return false
-		default:
-		}
+	turn, arrived := known.(*evaluationTurn), time.Now()
+	contended := e.arrive(who, arrived)
+	turn.Lock()
+	defer turn.Unlock()
+	start := time.Now()
+	delay := max(0, turn.paidAt.Add(-evaluationBurst).Sub(start))
+	if start.Sub(arrived)+delay > maxWait {
+		return false
 	}
-	defer lock.Unlock()
+	if delay > 0 {
+		time.Sleep(delay)
+		start = time.Now()
+	}
 	evaluate()
+	if took := time.Since(start); contended && took > costlyEvaluation {
+		// The cap keeps a stalled machine from locking a principal out.
+		turn.paidAt = later(turn.paidAt, start).Add(min(evaluationShare*took, took+maxEvaluationWait/3))
+	}
 	return true
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 // evaluate parses and evaluates the payload of cmd, so that the writer does not have to.

@@ -79,7 +79,7 @@ func TestEvaluationsTakeTurns(t *testing.T) {
 				}
 			})
 		}()
-		if !e.run(other, 0, func() { time.Sleep(10 * time.Millisecond) }) {
+		if !e.run(other, time.Hour, func() { time.Sleep(10 * time.Millisecond) }) {
 			t.Error("another principal had to wait")
 		}
 		running = false
