@@ -40,6 +40,8 @@ type requests struct {
 	byVerb      map[wire.Verb]endpoint.Serve
 	cancelWaits context.CancelFunc // cancels the requests that wait for an effect
 
+	bandwidth bandwidth
+
 	mu       sync.Mutex
 	inFlight map[endpoint.Caller]int64 // requests without a reply yet, including long polls
 }
@@ -68,18 +70,18 @@ func chain(serve endpoint.Serve, steps ...middleware) endpoint.Serve {
 func (q *requests) routes(a handlers) map[wire.Verb]endpoint.Serve {
 	all := map[wire.Verb]endpoint.Serve{}
 	for _, verb := range wire.Verbs() {
-		all[verb] = chain(serveUnsupported, q.observe, q.limitInFlight, q.rejectExpiredUser)
+		all[verb] = chain(serveUnsupported, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser)
 	}
 	for verb, serve := range a.reads {
-		all[verb] = chain(serve, q.observe, q.limitInFlight, q.rejectExpiredUser)
+		all[verb] = chain(serve, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser)
 	}
 	for verb, serve := range a.proofs {
-		all[verb] = chain(serve, q.observe, q.limitInFlight, q.rejectExpiredUser)
+		all[verb] = chain(serve, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser)
 	}
 	for verb, serve := range a.commands {
-		all[verb] = chain(serve, q.observe, q.limitInFlight, q.rejectExpiredUser, q.trace, q.denials, q.markCommitUnknown, q.requireTakeOver)
+		all[verb] = chain(serve, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser, q.trace, q.denials, q.markCommitUnknown, q.requireTakeOver)
 	}
-	all[wire.LedgerUpgrade] = chain(a.upgrade, q.observe, q.limitInFlight, q.rejectExpiredUser, q.requireTakeOver)
+	all[wire.LedgerUpgrade] = chain(a.upgrade, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser, q.requireTakeOver)
 	return all
 }
 
