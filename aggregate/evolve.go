@@ -262,6 +262,7 @@ func (s *State) reindex(was, is *Effect) {
 		s.holding++
 		s.resultSpace += is.resultSpace()
 	}
+	s.countBacklog(was, is)
 	if from, to := was.beforeAdmission(), is.beforeAdmission(); from && !to {
 		s.countPrepared(was, -1)
 	} else if to && !from {

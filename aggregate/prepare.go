@@ -312,7 +312,7 @@ func (t *draft) roomFor(e *Effect, prepared, permitted int64, asks *policy.Reque
 		return wire.FieldError(wire.RecordTooLarge, "payload", "the encoded record exceeds the limit of the ledger")
 	case limits.EffectRecords > 0 && t.s.records >= limits.EffectRecords:
 		return wire.NewError(wire.CapacityExhausted, "the ledger holds its maximum of effect records")
-	case limits.LiveBytes > 0 && live > limits.LiveBytes:
+	case limits.LiveBytes > 0 && live > limits.LiveBytes-t.s.backlogReserve(e.Actor()):
 		return noLiveRoom()
 	}
 	held, _ := t.s.prepared.Get(string(e.Actor()))

@@ -24,6 +24,7 @@ type State struct {
 	auto        *btree.Map[string, events.EffectID] // (instant, effect): when the ledger asks by itself about an unknown effect
 	open        *btree.Map[string, events.EffectID] // effects before their claim or with a running attempt: what a change of the rules can end
 	prepared    *btree.Map[string, int64]           // live prepared effects per principal
+	backlog     *btree.Map[string, int64]           // unsettled effects per principal
 	since       *btree.Map[string, events.EffectID] // (state, instant, effect) of those that are not over: which have been there longest
 	totals      *btree.Map[string, *Total]
 	tallies     *btree.Map[string, *Tally]
@@ -140,6 +141,7 @@ func New() *State {
 		auto:     btree.NewMap[string, events.EffectID](degree),
 		open:     btree.NewMap[string, events.EffectID](degree),
 		prepared: btree.NewMap[string, int64](degree),
+		backlog:  btree.NewMap[string, int64](degree),
 		since:    btree.NewMap[string, events.EffectID](degree),
 		totals:   btree.NewMap[string, *Total](degree),
 		tallies:  btree.NewMap[string, *Tally](degree),
@@ -160,6 +162,7 @@ func (s *State) Branch() *State {
 	b.tasks, b.effects, b.causal, b.runs = s.tasks.Copy(), s.effects.Copy(), s.causal.Copy(), s.runs.Copy()
 	b.due, b.over, b.auto, b.open, b.prepared = s.due.Copy(), s.over.Copy(), s.auto.Copy(), s.open.Copy(), s.prepared.Copy()
 	b.since, b.totals, b.tallies = s.since.Copy(), s.totals.Copy(), s.tallies.Copy()
+	b.backlog = s.backlog.Copy()
 	b.touched, b.unread = map[Key]struct{}{}, new(unread)
 	return &b
 }

@@ -58,7 +58,7 @@ func liveReserve(s *aggregate.State) int64 {
 	if s.Format() < 2 {
 		return 0
 	}
-	return s.Head().Limits.LiveBytes/16 + livePerEffect
+	return max(s.Head().Limits.LiveBytes/16, s.BacklogReserve()) + livePerEffect
 }
 
 // withReserve counts bytes that must stay free as used, so that the ratio is 1 when refusals begin.

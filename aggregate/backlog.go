@@ -1,0 +1,45 @@
+package aggregate
+
+import "github.com/effectd/effectd/events"
+
+// smallBacklog is the number of unsettled effects up to which a principal may use the part of
+// live_bytes that [State.BacklogReserve] keeps free.
+const smallBacklog = 32
+
+// countBacklog updates the number of unsettled effects of the principal of an effect that changes
+// from was to is. Either may be nil.
+func (s *State) countBacklog(was, is *Effect) {
+	before, after := was.beforeAdmission() || was.holds(), is.beforeAdmission() || is.holds()
+	if before == after {
+		return
+	}
+	e, change := is, int64(1)
+	if before {
+		e, change = was, -1
+	}
+	key := string(e.Actor())
+	if count, _ := s.backlog.Get(key); count+change == 0 {
+		s.backlog.Delete(key)
+	} else {
+		s.backlog.Set(key, count+change)
+	}
+}
+
+// backlogReserve returns the part of live_bytes that a principal's new effects must leave free for
+// other principals. Without it, one producer whose service is slow would fill the ledger for all.
+func (s *State) backlogReserve(principal events.Actor) int64 {
+	if count, _ := s.backlog.Get(string(principal)); count <= smallBacklog || s.Format() < 3 {
+		return 0
+	}
+	return s.head.Limits.LiveBytes / 8
+}
+
+// BacklogReserve returns the part of live_bytes that the principal with the most unsettled effects
+// must leave free. It is 0 if every principal has only a few.
+func (s *State) BacklogReserve() (bytes int64) {
+	s.backlog.Scan(func(principal string, _ int64) bool {
+		bytes = s.backlogReserve(events.Actor(principal))
+		return bytes == 0
+	})
+	return bytes
+}
