@@ -40,7 +40,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	f, _, err := n.newRecovery(o.From, o.AcceptLoss)
+	f, anchored, err := n.newRecovery(o.From, o.AcceptLoss)
 	if err != nil {
 		return r, err
 	}
@@ -60,6 +60,9 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	}
 	if o.Entries != nil {
 		last, err := f.checkCopy(ctx, o)
+		if errors.Is(err, ErrIncomplete) && hasAnchoredEntry(ctx, js, n, anchored) {
+			return r, ErrAlreadyRestored
+		}
 		if err == nil {
 			err = f.upload(ctx, js, o, last)
 		}

@@ -14,11 +14,26 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/anchor"
 )
 
 // ErrPartlyRestored is returned when [Recover] fails after it has begun to write to an external
 // server. Running it again continues the restore.
 var ErrPartlyRestored = errors.New("the restore to the NATS server is incomplete")
+
+// ErrAlreadyRestored is returned when an external server has more of the log than the copy, as it
+// does after a restore that has finished.
+var ErrAlreadyRestored = errors.New("recover: the NATS server already has this ledger's log, with newer entries than the copy")
+
+// hasAnchoredEntry reports whether the log on the server contains the entry that the anchor records.
+func hasAnchoredEntry(ctx context.Context, js jetstream.JetStream, n *offlineNode, anchored anchor.Mark) bool {
+	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID()})
+	if err != nil || anchored.Seq == 0 {
+		return false
+	}
+	entries, err := log.Read(ctx, anchored.Seq, 1)
+	return err == nil && len(entries) > 0 && entries[0].SHA256 == anchored.SHA256
+}
 
 // ErrIncomplete is returned when a copy of the log lacks entries that the ledger has seen, or when
 // the anchor cannot be read. [RecoverOptions.AcceptLoss] overrides it.

@@ -59,6 +59,8 @@ func (c *recoverCmd) nextStep(err error) string {
 	switch {
 	case errors.Is(err, embedded.ErrPartlyRestored):
 		return "remove the cause, and run the same command again to continue"
+	case errors.Is(err, embedded.ErrAlreadyRestored):
+		return "nothing was changed; start the node with effectd serve and the same --nats and --nkey"
 	case errors.Is(err, embedded.ErrReplicas):
 		return "the server is unchanged; use a cluster, or set replicas: 1 in effectd.yaml if one copy is enough"
 	case errors.Is(err, embedded.ErrIncomplete):

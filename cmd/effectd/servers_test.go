@@ -241,6 +241,9 @@ func TestRecoverToServer(t *testing.T) {
 		t.Error(r.err)
 	}
 	restore("--export", export).want(t, 0)
+	if r := restore("--export", export); !strings.Contains(r.err, "already has") || strings.Contains(r.err, "--accept-loss") {
+		t.Errorf("a repeated restore: %s", r.err)
+	}
 	serve(t, dir, server...)
 	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
 	do("verify").want(t, 0)
