@@ -1,11 +1,14 @@
 package main
 
 import (
+	"errors"
 	"log/slog"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/client/mcp"
 )
 
@@ -25,10 +28,12 @@ func (c *mcpCmd) Run(e *env) error {
 		return err
 	}
 	who, err := c.identity(events.RoleProducer)
-	if err != nil {
+	if err != nil && !errors.Is(err, connect.ErrNotRunning) {
 		return err
 	}
-	ledger, err := who.Dial(who.ReconnectOptions()...)
+	ledger, err := who.DialPersistently(func(err error) {
+		e.note("effectd: waiting for the ledger (%v); if no node is running, start one with effectd serve", err)
+	})
 	if err != nil {
 		return err
 	}
@@ -46,7 +51,7 @@ func (c *mcpCmd) Run(e *env) error {
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")
 	}
-	if err := server.Check(e.ctx); err != nil { // it may be opened yet
+	if err := server.Check(e.ctx); err != nil && !errors.Is(err, client.ErrUnreachable) { // it may be opened yet
 		refusal, _ := classify(err)
 		e.refuse(err, refusal)
 	}

@@ -106,7 +106,7 @@ func (c *mcpCmd) certificate(who connect.Identity) (*home.Certificate, error) {
 	if err == nil {
 		h, err = home.Open(who.Dir, node.Config)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, connect.ErrNotRunning) {
 		return nil, err
 	}
 	config, err := h.LoadConfig()

@@ -239,7 +239,7 @@ func TestAgentFlags(t *testing.T) {
 	} {
 		effectd(t, append([]string{"mcp", "--data", dir, "--task", "bills"}, strings.Fields(flags)...)...).want(t, 2).says(t, says)
 	}
-	effectd(t, "mcp", "--data", dir, "--task", "bills").want(t, 4).says(t, "effectd serve")
+	effectd(t, "mcp", "--data", dir, "--task", "bills").want(t, 0).says(t, "effectd serve")
 	serve(t, dir)
 	effectd(t, "mcp", "--data", dir, "--task", "bills", "--http", "0.0.0.0:0", "--token-file", filepath.Join(dir, "token")).want(t, 1).says(t, "TLS")
 }

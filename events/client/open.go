@@ -44,6 +44,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
 	}
+	follow, trust := cfg.Data != "" && cfg.URL == "", cfg.TLS == nil
 	if cfg.Data != "" {
 		if err := cfg.fillFromDataDir(tenant, name); err != nil {
 			return nil, fmt.Errorf("open: %w", err)
@@ -55,6 +56,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	options := []nats.Option{nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(200 * time.Millisecond), nats.ReconnectJitter(200*time.Millisecond, 200*time.Millisecond)}
 	if cfg.TLS != nil {
 		options = append(options, nats.Secure(cfg.TLS))
+	}
+	if follow {
+		options = append(options, FollowNode(cfg.Data, trust))
 	}
 	c, err := dialContext(ctx, func() (*Client, error) {
 		return Dial(cfg.URL, cfg.KeyFile, tenant, name, append(options, cfg.Options...)...)

@@ -7,7 +7,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tracecontext"
 )
 
 // progressInterval is the time between progress notifications.
@@ -17,7 +17,8 @@ const progressInterval = time.Second
 // notifications if the client requested them. Call the returned function before replying.
 func (s *Server) beginCall(ctx context.Context, r *sdk.CallToolRequest, message string) (context.Context, func()) {
 	if parent, ok := r.Params.Meta["traceparent"].(string); ok {
-		ctx = client.WithTrace(ctx, parent)
+		state, _ := r.Params.Meta["tracestate"].(string)
+		ctx = tracecontext.WithState(ctx, parent, state)
 	}
 	ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
 	token := r.Params.GetProgressToken()

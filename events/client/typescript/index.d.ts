@@ -41,6 +41,8 @@ export interface Options {
   signal?: AbortSignal;
   /** A W3C Trace Context traceparent. The effect's events carry it in the feed. */
   traceparent?: string;
+  /** The W3C tracestate that belongs to `traceparent`. */
+  tracestate?: string;
 }
 
 /** One user's connection to a ledger. Close it when you are done. */

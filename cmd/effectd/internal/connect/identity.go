@@ -3,11 +3,9 @@ package connect
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
-	"net/url"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -29,13 +27,14 @@ type Identity struct {
 	Principal events.Principal
 	Dir       string      // the data directory that supplied URL, if any
 	Trust     *tls.Config // if nil, the system's roots are used
+	TrustFile string      // the file that Trust was read from, if the user specified one
 }
 
 // Dial connects to the ledger. The error matches [ErrNotRunning] if the connection fails and no
 // process has locked the data directory. The lock is reliable where a process id is not, because
 // the kernel releases it when a node is killed.
-func (i Identity) Dial(more ...nats.Option) (*client.Client, error) {
-	options := more
+func (i Identity) Dial() (*client.Client, error) {
+	var options []nats.Option
 	if i.Trust != nil {
 		options = append(options, nats.Secure(i.Trust))
 	}
@@ -49,29 +48,36 @@ func (i Identity) Dial(more ...nats.Option) (*client.Client, error) {
 	return nil, fmt.Errorf("%s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }
 
-// ReconnectOptions returns options that make a connection reconnect indefinitely, to the address on
-// which the data directory's node listens at that time.
-func (i Identity) ReconnectOptions() []nats.Option {
-	options := []nats.Option{nats.MaxReconnects(-1), nats.ReconnectWait(100 * time.Millisecond), nats.IgnoreAuthErrorAbort()}
-	if i.Dir != "" {
-		options = append(options, nats.SetCustomDialer(currentNodeDialer{i.Dir}))
+// DialPersistently is like [Identity.Dial] for a command that runs until it is stopped. The
+// connection is restored indefinitely, with the address, certificate and key that the files contain
+// at that time. If no node is reachable yet, it calls onUnreachable and keeps trying.
+func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, error) {
+	var options []nats.Option
+	if i.Trust != nil {
+		options = append(options, nats.Secure(i.Trust))
 	}
-	return options
-}
-
-// A currentNodeDialer dials the node that currently runs on a data directory.
-type currentNodeDialer struct{ dir string }
-
-// Dial implements [nats.CustomDialer].
-func (p currentNodeDialer) Dial(network, address string) (net.Conn, error) {
-	if h, err := home.Open(p.dir, ""); err == nil {
-		if node, err := Node(h); err == nil {
-			if at, err := url.Parse(node.NATSURL); err == nil && at.Port() != "" && !strings.Contains(node.NATSURL, ",") {
-				address = at.Host
+	if i.TrustFile != "" {
+		options = append(options, nats.ClientTLSConfig(nil, func() (*x509.CertPool, error) {
+			trust, err := home.TrustFile(i.TrustFile)
+			if err != nil {
+				return nil, err
 			}
-		}
+			return trust.RootCAs, nil
+		}))
 	}
-	return net.DialTimeout(network, address, nats.DefaultTimeout)
+	if i.Dir != "" {
+		options = append(options, client.FollowNode(i.Dir, i.TrustFile == ""))
+	}
+	options = append(options, nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond), nats.IgnoreAuthErrorAbort())
+	c, err := client.Dial(i.URL, i.SeedFile, i.Tenant, i.Principal, options...)
+	if errors.Is(err, client.ErrUnreachable) && !errors.Is(err, nats.ErrTLS) {
+		onUnreachable(err)
+		c, err = client.Dial(i.URL, i.SeedFile, i.Tenant, i.Principal, append(options, nats.RetryOnFailedConnect(true))...)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
+	}
+	return c, nil
 }
 
 // Sign signs a statement with the user's key.

@@ -43,7 +43,8 @@ func (t Target) Tenant() events.Tenant {
 }
 
 // Identity resolves the target. If it specifies no user, role selects one. The error matches
-// [ErrNotRunning] if no node has announced itself in the data directory.
+// [ErrNotRunning] if no node has announced itself in the data directory. The identity then lacks
+// only the node's address and certificate.
 func (t Target) Identity(role events.Role) (who Identity, err error) {
 	switch {
 	case t.NATS == "" && t.NKey == "":
@@ -55,8 +56,12 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 		name = cmp.Or(name, strings.TrimSuffix(filepath.Base(t.NKey), filepath.Ext(t.NKey)))
 		who = Identity{URL: t.NATS, SeedFile: t.NKey, Tenant: t.Tenant(), Principal: events.Principal(name)}
 	}
-	if err == nil && t.TLSCA != "" {
-		who.Trust, err = home.TrustFile(t.TLSCA)
+	if (err == nil || errors.Is(err, ErrNotRunning)) && t.TLSCA != "" {
+		trust, err := home.TrustFile(t.TLSCA)
+		if err != nil {
+			return Identity{}, err
+		}
+		who.Trust, who.TrustFile = trust, t.TLSCA
 	}
 	return who, err
 }
@@ -76,12 +81,14 @@ func (t Target) local(role events.Role) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
+	who := Identity{SeedFile: file, Tenant: u.Tenant, Principal: u.Principal, Dir: h.Dir()}
 	node, err := Node(h)
 	if err != nil {
-		return Identity{}, err
+		return who, err
 	}
-	trust, err := node.TLS()
-	return Identity{URL: node.NATSURL, SeedFile: file, Tenant: u.Tenant, Principal: u.Principal, Dir: h.Dir(), Trust: trust}, err
+	who.URL = node.NATSURL
+	who.Trust, err = node.TLS()
+	return who, err
 }
 
 // ExplainDenial adds a hint to err if the NATS server denied a request that needs role to a user

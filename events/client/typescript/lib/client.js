@@ -54,7 +54,7 @@ export class Client {
   async #repeat(verb, body, options, purpose) {
     const until = new Deadline(options);
     try {
-      const once = () => new StepCall(this.#connection, until, purpose, (v) => this.#subject(v)).run(verb, body, options?.traceparent);
+      const once = () => new StepCall(this.#connection, until, purpose, (v) => this.#subject(v)).run(verb, body, options);
       return await (purpose === "retry" ? withRetries(until, once) : once());
     } finally {
       until.done();

@@ -9,7 +9,7 @@ import { Semaphore } from "./semaphore.js";
  * @typedef {{ reply: any } | { refusal: import("../wire.js").Error } | { undelivered: unknown, closed?: boolean } | { lost: unknown }} Answer
  */
 
-/** @typedef {{ timeout: number, signal: AbortSignal, traceparent?: string }} Options */
+/** @typedef {{ timeout: number, signal: AbortSignal, traceparent?: string, tracestate?: string }} Options */
 
 /** One user's connection. A request is sent immediately or not at all, and is never buffered. */
 export class Connection {
@@ -83,9 +83,10 @@ export class Connection {
    * @param {Options} options
    * @returns {Promise<import("@nats-io/transport-node").Msg>}
    */
-  #reply(subject, body, { timeout, signal, traceparent }) {
+  #reply(subject, body, { timeout, signal, traceparent, tracestate }) {
     const trace = traceparent ? headers() : undefined;
     trace?.set("traceparent", traceparent ?? "");
+    if (tracestate) trace?.set("tracestate", tracestate);
     return new Promise((resolve, reject) => {
       const stop = () => reject(signal.reason);
       const cleanup = () => {

@@ -16,7 +16,7 @@ export async function open(config) {
   const { url, tenant, user, key, tls } = resolveConfig(config);
   /** @type {import("@nats-io/transport-node").NodeConnectionOptions} */
   const options = {
-    servers: url,
+    servers: url.split(","),
     name: `effectd client ${tenant}/${user}`,
     inboxPrefix: `_INBOX.${tenant}.${user}`,
     authenticator: nkeyAuthenticator(key),
@@ -29,7 +29,9 @@ export async function open(config) {
   };
   for (let attempt = 1; ; attempt++) {
     try {
-      return new Client(new Connection(await connect(options), tenant, user));
+      const nats = await connect(options);
+      if (config.data !== undefined && config.url === undefined && !config.nats?.servers) void follow(nats, config.data, url, tls);
+      return new Client(new Connection(nats, tenant, user));
     } catch (error) {
       const text = error instanceof Error ? error.message : String(error);
       if (attempt < attempts && /timeout/i.test(text)) continue;
@@ -38,6 +40,26 @@ export async function open(config) {
       }
       throw new Unreachable(`cannot connect to ${url}: ${text}. If the node is not running, start it with effectd serve`, { cause: error });
     }
+  }
+}
+
+/**
+ * Reads node.json again while the client is disconnected, because the node may have restarted with another port or
+ * certificate.
+ *
+ * @param {import("@nats-io/transport-node").NatsConnection} nats
+ * @param {string} data
+ * @param {string} url
+ * @param {object} [tls] the options that the library reads for each handshake
+ */
+async function follow(nats, data, url, tls) {
+  for await (const status of nats.status()) {
+    if (status.type !== "disconnect" && status.type !== "reconnecting") continue;
+    try {
+      const node = nodeOf(data);
+      if (node.url !== url) nats.setServers((url = node.url).split(","));
+      if (tls) Object.assign(tls, node.tls);
+    } catch {} // the node has not restarted yet
   }
 }
 

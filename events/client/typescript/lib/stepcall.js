@@ -65,16 +65,16 @@ export class StepCall {
   /**
    * @param {string} verb
    * @param {string} body the request without its wait and timeout
-   * @param {string} [traceparent]
+   * @param {{ traceparent?: string, tracestate?: string }} [trace]
    * @returns {Promise<import("../index.js").Result>}
    */
-  async run(verb, body, traceparent) {
+  async run(verb, body, { traceparent, tracestate } = {}) {
     const needed = Math.min(minResendTime, this.#until.left / 4);
     for (let longest = wait.first, rest = pause.first; this.#until.left > (this.#known ? 50 : 1); ) {
       const answer = await this.#once(longest, (timeout) => {
         const subject = this.#subject(this.#attempt ? "effect.get" : verb);
         const text = extend(this.#attempt ? JSON.stringify(this.#attempt) : body, { wait: this.#purpose === "look" ? "none" : "terminal", timeout_ms: timeout });
-        return this.#connection.request(subject, text, { timeout: timeout + grace, signal: this.#until.signal, traceparent });
+        return this.#connection.request(subject, text, { timeout: timeout + grace, signal: this.#until.signal, traceparent, tracestate });
       });
       const result = this.#resultOf(answer);
       if (result) return result;

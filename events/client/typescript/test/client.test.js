@@ -81,12 +81,12 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
     const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     const heard = [];
     const client = await asking(t, "traced", (message) => {
-      heard.push(message.headers?.get("traceparent"));
+      heard.push(message.headers?.get("traceparent"), message.headers?.get("tracestate"));
       message.respond(settled);
     });
-    await client.do(request, { traceparent });
+    await client.do(request, { traceparent, tracestate: "vendor=1" });
     await client.do(request);
-    assert.deepEqual(heard, [traceparent, undefined]);
+    assert.deepEqual(heard, [traceparent, "vendor=1", undefined, undefined]);
   });
 
   test("runs many requests concurrently", async (t) => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createConnection, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -94,6 +95,29 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     t.after(() => rmSync(copy, { recursive: true }));
     for (const part of ["node.json", "keys"]) cpSync(join(data, part), join(copy, part), { recursive: true });
     await assert.rejects(open({ data: copy, user: "producer" }), (error) => error instanceof Unreachable && /copy/.test(error.message));
+  });
+
+  test("follows a node to another port", async (t) => {
+    const { nats_url, tls_cert, tls_name } = JSON.parse(readFileSync(join(data, "node.json"), "utf8"));
+    const dir = mkdtempSync(join(tmpdir(), "moved-"));
+    t.after(() => rmSync(dir, { recursive: true }));
+    cpSync(join(data, "keys"), join(dir, "keys"), { recursive: true });
+    const announce = (url) => writeFileSync(join(dir, "node.json"), JSON.stringify({ nats_url: url, data: dir, tls_cert, tls_name }));
+    const { hostname, port } = new URL(nats_url);
+    const sockets = [];
+    const former = createServer((socket) => {
+      const upstream = createConnection(Number(port), hostname);
+      sockets.push(socket, upstream);
+      socket.pipe(upstream).pipe(socket);
+    }).listen(0, "127.0.0.1");
+    await once(former, "listening");
+    announce(`nats://127.0.0.1:${former.address().port}`);
+    const client = await open({ data: dir, user: "producer" });
+    t.after(() => client.close());
+    announce(nats_url);
+    former.close();
+    for (const socket of sockets) socket.destroy();
+    assert.equal((await client.do(charge("moved", 1))).outcome, "succeeded");
   });
 
   test("rejects impersonation of another user", async () => {

@@ -1,0 +1,74 @@
+package client
+
+import (
+	"cmp"
+	"crypto/tls"
+	"net"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+)
+
+// FollowNode returns an option that reads node.json in a data directory before each connection
+// attempt, so that the client finds a node that has restarted on another port. If trust is true,
+// the client also trusts the certificate that the file specifies at that time. With this option the
+// URL may be empty, for a node that has not started yet.
+func FollowNode(dir string, trust bool) nats.Option {
+	return func(o *nats.Options) error {
+		dialer := &nodeDialer{dir: dir, firstURL: strings.Join(o.Servers, ","), Dialer: net.Dialer{Timeout: o.Timeout}}
+		if trust {
+			dialer.tls = &tls.Config{MinVersion: tls.VersionTLS12}
+			o.TLSConfig = dialer.tls
+		}
+		o.CustomDialer = dialer
+		return nil
+	}
+}
+
+// A nodeDialer dials the node that currently runs on a data directory.
+type nodeDialer struct {
+	net.Dialer
+	dir      string
+	firstURL string
+	attempts int
+	// tls is nil if the caller has its own configuration. nats.go locks the connection while it dials,
+	// and then clones tls for the handshake, so Dial may change it.
+	tls *tls.Config
+}
+
+// Dial implements [nats.CustomDialer].
+func (d *nodeDialer) Dial(network, address string) (net.Conn, error) {
+	node, err := readNodeInfo(d.dir)
+	switch {
+	case err != nil && d.firstURL == "":
+		return nil, err
+	case err != nil: // an external server runs without this node
+		return d.Dialer.Dial(network, address)
+	}
+	host := ""
+	if node.NATSURL != d.firstURL { // otherwise the library has chosen among the cluster's servers
+		servers := strings.Split(node.NATSURL, ",")
+		d.attempts++
+		server := strings.TrimSpace(servers[d.attempts%len(servers)])
+		if !strings.Contains(server, "://") {
+			server = "nats://" + server
+		}
+		at, err := url.Parse(server)
+		if err != nil {
+			return nil, err
+		}
+		host = at.Hostname()
+		address = net.JoinHostPort(host, cmp.Or(at.Port(), strconv.Itoa(nats.DefaultPort)))
+	}
+	if d.tls != nil {
+		current, err := node.TLS()
+		if err != nil {
+			return nil, err
+		}
+		current = cmp.Or(current, new(tls.Config))
+		d.tls.RootCAs, d.tls.ServerName = current.RootCAs, cmp.Or(current.ServerName, host)
+	}
+	return d.Dialer.Dial(network, address)
+}
