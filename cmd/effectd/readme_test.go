@@ -33,6 +33,12 @@ type block struct{ mark, text string }
 
 var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
+// continuesMark matches the mark of a page whose commands follow those of another page.
+var continuesMark = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -->$`)
+
+// tutorialService is the address of the tutorial's HTTP service. Tests use a free port instead.
+const tutorialService = "127.0.0.1:8099"
+
 func blocksOf(text string) (out []block) {
 	for _, m := range fenced.FindAllStringSubmatch(text, -1) {
 		out = append(out, block{m[1], m[2]})
@@ -52,6 +58,13 @@ func TestDocuments(t *testing.T) {
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
+			if m := continuesMark.FindSubmatch(text); m != nil {
+				text = append([]byte(docPage(t, string(m[1]))), text...)
+			}
+			if bytes.Contains(text, []byte(tutorialService)) {
+				free := "127.0.0.1:" + strconv.Itoa(porttest.Free(t))
+				text = bytes.ReplaceAll(text, []byte(tutorialService), []byte(free))
+			}
 			if strings.Contains(string(text), "\nnats-server ") {
 				needNATSServer(t) // beside the binary
 			}
@@ -68,7 +81,7 @@ func TestDocuments(t *testing.T) {
 			for _, heard := range listeners {
 				heard()
 			}
-			if filepath.Base(file) == "README.md" {
+			if filepath.Base(file) == "quickstart.md" {
 				stockClient(t, dir, string(text))
 			}
 		})
@@ -98,7 +111,8 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 		path += ":" + filepath.Dir(found)
 	}
 	cmd := exec.Command("sh", "-eu", "-c", b.text)
-	background := strings.TrimSpace(kind) == "background"
+	helper := strings.TrimSpace(kind) == "helper"
+	background := helper || strings.TrimSpace(kind) == "background"
 	if background {
 		cmd = exec.Command("sh", "-eu", "-c", "exec "+b.text)
 	}
@@ -119,7 +133,7 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 			return func() { s.hears(t, dir) }
 		}
 		t.Cleanup(func() {
-			if code := s.signal(t, syscall.SIGTERM); code != 0 {
+			if code := s.signal(t, syscall.SIGTERM); code != 0 && !helper {
 				t.Errorf("%s: exit code %d\n%s", b.text, code, s.errs)
 			}
 		})
@@ -131,8 +145,12 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	defer stopped()
 	out, err := cmd.CombinedOutput()
 	t.Logf("$ %s%s", b.text, out)
-	if err != nil {
-		t.Fatalf("%v:\n%s\n%s", err, b.text, out)
+	want := "0"
+	if code, ok := strings.CutPrefix(b.mark, "exit "); ok {
+		want = code
+	}
+	if got := strconv.Itoa(cmd.ProcessState.ExitCode()); got != want {
+		t.Fatalf("exit code %s, want %s: %v\n%s\n%s", got, want, err, b.text, out)
 	}
 	return nil
 }
@@ -268,15 +286,12 @@ func TestProgramOfClients(t *testing.T) {
 	}
 }
 
-// The README shows the operation that "init --example" makes.
+// The quick start shows the operation that "init --example" creates.
 func TestExampleInReadme(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := strings.Replace(noteContract, "ROOT", "/…/effectd-data/notes", 1); !slices.Contains(fencedAs(string(text), "yaml"), want) {
-		t.Errorf("the README does not show\n%s", want)
+	text := docPage(t, "quickstart.md")
+	if want := strings.Replace(noteContract, "ROOT", "/…/effectd-data/notes", 1); !slices.Contains(fencedAs(text, "yaml"), want) {
+		t.Errorf("the quick start does not show\n%s", want)
 	}
 }
 

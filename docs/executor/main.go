@@ -1,4 +1,4 @@
-// An executor: it does the operation "ship" for a ledger.
+// Executor is an example executor for the operation "ship".
 package main
 
 import (
@@ -18,7 +18,7 @@ func main() {
 	}
 }
 
-// serve does what it is asked to until it is stopped.
+// serve executes jobs until the process receives SIGINT or SIGTERM.
 func serve(url, keyFile string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -30,8 +30,9 @@ func serve(url, keyFile string) error {
 	return c.Serve(ctx, "ship", ship)
 }
 
-// ship does one order, by ctx's deadline. Whoever does the work should keep job.Key, to
-// answer what became of it. An error says what is known: see client.ErrNothingDone.
+// ship ships one order before ctx's deadline. The system that does the work should store job.Key,
+// so that it can report the outcome later. An error leaves the effect unknown unless it proves an
+// outcome; see client.ErrNothingDone.
 func ship(ctx context.Context, job client.Job) (any, error) {
 	var payload struct{ Order string }
 	if err := job.Payload(&payload); err != nil {

@@ -1,4 +1,4 @@
-// Payroll pays the salaries of March, each once, however often it is started.
+// Payroll pays the March salaries. Running it again does not pay anyone twice.
 package main
 
 import (
@@ -35,19 +35,19 @@ func pay(c *client.Client, o Order) error {
 	defer cancel()
 	result, err := c.Do(ctx, client.Request{Task: "march", Run: "salaries-march", Step: o.Invoice, Operation: "pay", Payload: o})
 	if err != nil {
-		return err // no answer: start the program again
+		return err // no reply; run the program again
 	}
 	switch r := result.(type) {
 	case client.Settled:
 		fmt.Println(o.To, r.Outcome)
 	case client.Waiting:
-		fmt.Println(o.To, "waits for approval; start the program again later")
+		fmt.Println(o.To, "is waiting for approval; run the program again later")
 	case client.Unknown:
-		fmt.Println(o.To, "may have been paid: an operator finds out, nobody pays it in another way")
+		fmt.Println(o.To, "may have been paid; do not pay in another way before an operator has checked")
 	case client.Refused:
 		fmt.Println(o.To, r.Message+":", r.Next)
 	case client.Underway:
-		fmt.Println(o.To, "is on its way; start the program again")
+		fmt.Println(o.To, "is still in flight; run the program again")
 	}
 	return nil
 }

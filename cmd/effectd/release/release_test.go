@@ -89,7 +89,7 @@ var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:
 // fiveMinutes is what the README has its reader do, by an ordinary user who has the program on the
 // path.
 func fiveMinutes(t *testing.T, path string) {
-	readme := string(read(t, "../../..", "README.md"))
+	readme := string(read(t, "../../../docs/start", "quickstart.md"))
 	script := "set -eux\neffectd demo\n"
 	for _, m := range fenced.FindAllStringSubmatch(readme, -1) {
 		switch mark, commands := m[1], m[2]; {
