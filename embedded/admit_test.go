@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Of any number of concurrent admissions of one effect exactly one wins (SPEC 7).
+// Exactly one of many concurrent admissions of an effect succeeds (SPEC 7).
 func TestConcurrentAdmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -59,7 +59,7 @@ func TestConcurrentAdmits(t *testing.T) {
 	r.account(0, 5, 0)
 }
 
-// The same request, submitted at once on several connections, is one effect.
+// The same request, submitted concurrently on several connections, creates one effect.
 func TestConcurrentSubmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -87,13 +87,13 @@ func TestConcurrentSubmits(t *testing.T) {
 		}
 	}
 	if created.Load() != 1 {
-		t.Fatalf("%d answers say that they created it", created.Load())
+		t.Fatalf("%d replies report a new effect, want 1", created.Load())
 	}
 	s.served(t, 1)
 }
 
-// Many effects at once share a budget that suffices for some of them: none beyond
-// it is admitted, and the accounts say so (SPEC 10).
+// Concurrent effects share a budget that covers only some of them. None is admitted beyond the
+// budget, and the accounts match (SPEC 10).
 func TestConcurrentBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

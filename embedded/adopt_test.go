@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// restores makes the log anew on a server, as who puts a backup back: another store.
+// restoreLog recreates the log on a server with a new store fingerprint, as restoring a backup
+// does.
 func restores(t testing.TB, js jetstream.JetStream, id events.LedgerID, entries []events.Stored) {
 	t.Helper()
 	log, err := eventlog.Create(t.Context(), js, eventlog.Config{LedgerID: id})
@@ -28,8 +29,8 @@ func restores(t testing.TB, js jetstream.JetStream, id events.LedgerID, entries 
 	}
 }
 
-// On a server that has the log alone, the streams beside it come back: the queue is
-// served, protected payloads are taken, and what was signed is continued.
+// Adopting a server that has only the log recreates the auxiliary streams. The queue is served,
+// protected payloads are accepted, and new heads are consistent with earlier heads.
 func TestAdoptOnAnEmptyServer(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -55,18 +56,18 @@ func TestAdoptOnAnEmptyServer(t *testing.T) {
 	restores(t, x.connect(), r.home().LedgerID(), entries)
 	done, err := embedded.Adopt(t.Context(), r.opts)
 	if want := []string{wire.DenialStream, wire.PayloadStream, wire.RequestStream}; err != nil || !slices.Equal(done.Fresh, want) {
-		t.Fatalf("%v: made %v, want %v", err, done.Fresh, want)
+		t.Fatalf("%v: recreated %v, want %v", err, done.Fresh, want)
 	}
 	if m, err := r.home().StoreMoved(); err != nil || m == nil || m.To != r.opts.NATSURL {
-		t.Errorf("the store that was left says %v, %v", m, err)
+		t.Errorf("tombstone of the old store = %v, %v", m, err)
 	}
 	alone := r.opts
 	alone.NATSURL, alone.NKeyFile = "", ""
 	if n, err := embedded.Start(t.Context(), alone); err == nil || !strings.Contains(err.Error(), "--nats") {
-		t.Errorf("the log that was left is served: %v, %v", n, err)
+		t.Errorf("the old store is still served: %v, %v", n, err)
 	}
 	r.start()
-	t.Cleanup(r.stop) // while the server is there
+	t.Cleanup(r.stop) // before the server stops
 	if again, err := r.submitSecretly("run", "1"); err != nil || !again.Repeat || again.EffectID != before.EffectID {
 		t.Fatal(err, show(again))
 	}
@@ -82,8 +83,8 @@ func TestAdoptOnAnEmptyServer(t *testing.T) {
 	}
 }
 
-// A node that was away while others wrote does not take a log that lacks what they did:
-// it would be done again.
+// A node that was down while others wrote refuses a log that lacks their entries, because those
+// effects could be sent again.
 func TestAdoptByWhoWasAway(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

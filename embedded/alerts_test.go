@@ -21,8 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// watches has a real Prometheus judge a node by the rules that effectd ships. An hour and a minute last a
-// second there.
+// startPrometheus runs a real Prometheus that evaluates effectd's alert rules against a node.
+// Thresholds of a minute or more are shortened to one second.
 func watches(t testing.TB, r *rig) *alerttest.Prometheus {
 	t.Helper()
 	return watchesAll(t, r.node.Ready().MetricsURL)
@@ -37,7 +37,7 @@ func watchesAll(t testing.TB, metricsURLs ...string) *alerttest.Prometheus {
 	return alerttest.Watch(t, strings.NewReplacer("> 3600", "> 1", "> 300", "> 1", "> 60\n", "> 1\n").Replace(string(rules)), metricsURLs...)
 }
 
-// draws checks that every graph of the dashboard asks for metrics that there are.
+// checkDashboard checks that every dashboard panel queries metrics that exist.
 func draws(p *alerttest.Prometheus, node *rig) {
 	p.Helper()
 	text, err := os.ReadFile("../cmd/effectd/monitoring/dashboard.json")
@@ -75,7 +75,7 @@ func draws(p *alerttest.Prometheus, node *rig) {
 	}
 }
 
-// Each failure makes its own alert fire, and no other; once it is mended none does.
+// Each failure fires exactly its alert, and no alert fires once the failure is resolved.
 func TestAlerts(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
@@ -86,7 +86,7 @@ func TestAlerts(t *testing.T) {
 	r.start()
 	r.openTask("shop", 1_000_000)
 	p := watches(t, r)
-	p.Fires("all is well")
+	p.Fires("the node is healthy")
 
 	pay := func(task events.TaskID, causal string, cents int) wire.Effect {
 		t.Helper()
@@ -108,11 +108,11 @@ func TestAlerts(t *testing.T) {
 
 	s.answers(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	lost := []wire.Effect{pay("shop", "lost", 1)}
-	p.Fires("nobody knows what became of a payment", "EffectdUnknownForLong")
+	p.Fires("a payment's outcome is unknown", "EffectdUnknownForLong")
 	lost = append(lost, pay("shop", "lost too", 1), pay("shop", "lost as well", 1))
 	p.Fires("the service is down", "EffectdOperationFails", "EffectdUnknownForLong")
 	if _, err := r.as("producer").TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "none"}); err == nil {
-		t.Error("a task that is not there was read")
+		t.Error("reading a missing task succeeded")
 	}
 	draws(p, r)
 	s.answers(nil)
@@ -123,7 +123,7 @@ func TestAlerts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.Fires("the service was asked")
+	p.Fires("the effects are reconciled")
 
 	arrived, let := s.holds()
 	for _, causal := range []string{"sent", "waits"} {
@@ -131,8 +131,8 @@ func TestAlerts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	take(t, "one is sent", arrived)
-	p.Fires("the other one is not", "EffectdNothingSent")
+	take(t, "the first send arrives", arrived)
+	p.Fires("the second effect is not sent", "EffectdNothingSent")
 	close(let)
 	p.Fires("both are sent")
 	s.answers(nil)
@@ -144,11 +144,11 @@ func TestAlerts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Fires("a person is waited for", "EffectdApprovalWaits")
+	p.Fires("an approval is pending", "EffectdApprovalWaits")
 	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID}); err != nil {
 		t.Fatal(err)
 	}
-	p.Fires("nobody waits any more")
+	p.Fires("no approval is pending")
 
 	records := r.status().Usage.EffectRecords
 	r.write("effectd.yaml", fmt.Sprintf("limits: {effect_records: %d}\n", records+1))
@@ -159,9 +159,9 @@ func TestAlerts(t *testing.T) {
 	p.Fires("the ledger is full", "EffectdLimitReached")
 	r.write("effectd.yaml", "limits: {effect_records: 100}\n")
 	r.reload()
-	p.Fires("there is room")
+	p.Fires("the ledger has capacity again")
 
-	r.node.Distrust("a test says so")
+	r.node.Distrust("distrusted by the test")
 	p.Fires("the log is not trusted", "EffectdNotTrusted")
 	r.stop()
 	p.Fires("the node is down", "EffectdDown")
@@ -170,12 +170,12 @@ func TestAlerts(t *testing.T) {
 	}
 	r.start()
 	p = watches(t, r)
-	p.Fires("from its start a node does not trust the log", "EffectdNotTrusted")
-	eventually(t, "it has not asked the log for long", func() bool { return time.Since(began) > 10*time.Second })
-	p.Fires("nobody asks a log that is not trusted", "EffectdNotTrusted")
+	p.Fires("the node starts with an untrusted log", "EffectdNotTrusted")
+	eventually(t, "the log has been idle for 10 seconds", func() bool { return time.Since(began) > 10*time.Second })
+	p.Fires("an untrusted log is not reported as silent", "EffectdNotTrusted")
 }
 
-// A server of the owner's that is away, and a certificate that ends, have alerts of their own.
+// An unavailable external server and an expiring certificate each have a dedicated alert.
 func TestAlertsOfServers(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
@@ -187,9 +187,9 @@ func TestAlertsOfServers(t *testing.T) {
 	r.start()
 	t.Cleanup(r.stop)
 	p := watches(t, r)
-	p.Fires("all is well")
+	p.Fires("the node is healthy")
 	x.stop()
-	p.Fires("the log is away", "EffectdLogSilent")
+	p.Fires("the log is unavailable", "EffectdLogSilent")
 	if status, says := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(says, "the log has not answered") {
 		t.Errorf("%d: %s", status, says)
 	}
@@ -204,7 +204,7 @@ func TestAlertsOfServers(t *testing.T) {
 		}
 		return err == nil
 	})
-	p.Fires("the feed cannot go on", "EffectdFeedBehind")
+	p.Fires("the feed is stalled", "EffectdFeedBehind")
 	r.says("events behind: the stream EFFECT_FEED was not made by effectd", "warning")
 	if err := js.DeleteStream(t.Context(), wire.FeedStream); err != nil {
 		t.Fatal(err)
@@ -212,7 +212,7 @@ func TestAlertsOfServers(t *testing.T) {
 	p.Fires("the feed has every event")
 
 	r.stop()
-	away := filepath.Join(t.TempDir(), "away") // a file is where a disk should be
+	away := filepath.Join(t.TempDir(), "away") // a file blocks the backup directory
 	if err := os.WriteFile(away, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -223,18 +223,18 @@ func TestAlertsOfServers(t *testing.T) {
 	if err := os.Remove(away); err != nil {
 		t.Fatal(err)
 	}
-	p.Fires("it can")
+	p.Fires("the backup is writable again")
 
 	other := newRig(t, s)
 	certtest.New(t).Issue(t, other.dir, "ledger.test", time.Now().Add(72*time.Hour))
 	other.write("effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	other.opts.Console = "127.0.0.1:0"
 	other.start()
-	watches(t, other).Fires("the certificate has three days", "EffectdCertificateEnds")
+	watches(t, other).Fires("the certificate expires in three days", "EffectdCertificateEnds")
 	other.says("the certificate of this node ends at", "warning")
 }
 
-// While a leader that was killed has no successor, nobody leads, and that is said.
+// An alert fires while a killed leader has no successor.
 func TestAlertOfLeader(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
@@ -250,14 +250,15 @@ func TestAlertOfLeader(t *testing.T) {
 	if standby.node.Writes() {
 		t.Fatal("the standby leads")
 	}
-	x.stop() // without the log nobody can succeed it before Prometheus has looked
+	x.stop() // without the log, no standby can take over before Prometheus scrapes
 	leader.kill()
-	p.Fired("it is killed", "EffectdNoLeader")
+	p.Fired("the leader is killed", "EffectdNoLeader")
 	x.start()
 	p.Fires("the standby leads", "EffectdDown")
 }
 
-// says checks that status and doctor tell of something that is wrong, as loudly as they should.
+// checkReported checks that status and doctor report a problem, with the exit code for its
+// severity.
 func (r *rig) says(words, as string) {
 	r.Helper()
 	exit := map[string]int{"trouble": 1, "warning": 0}[as]

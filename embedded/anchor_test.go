@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// looking sends like the HTTP adapter, and looks at the anchor on the disk first.
+// anchorSpy is an HTTP adapter that reads the anchor from disk before each send.
 type looking struct {
 	dispatcher.HTTP
 	dir  string
@@ -45,7 +45,7 @@ func (l lookingShot) Fire(ctx context.Context, deadline time.Time) aggregate.Res
 	return l.Shot.Fire(ctx, deadline)
 }
 
-// At each send the anchor knows the claim's entry (M4).
+// The anchor covers the claim's entry before each send (M4).
 func TestAnchorKnowsEveryClaim(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// largePolicy lets anybody commit up to 10.00 and ask for approval above it.
+// largePolicy lets any user commit up to 10.00, and request approval for more.
 const largePolicy = `
 permit (principal, action in [Action::"commit", Action::"request_approval"], resource);
 @id("large") @reason("more than 10.00")
@@ -23,8 +23,8 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 permit (principal, action in [Action::"observe", Action::"reconcile"], resource);
 `
 
-// approving is a ledger on which charges above 10.00 need an approval, with the
-// task "shop" of so many cents.
+// newApprovalRig returns a running ledger on which charges above 10.00 need approval. Its task
+// "shop" has a budget of cents.
 func approving(t testing.TB, s *service, cents int64) *rig {
 	t.Helper()
 	r := newRig(t, s)
@@ -40,7 +40,7 @@ type annotateSpan struct {
 	err error
 }
 
-// submitting submits a charge and waits for it elsewhere.
+// submitAsync submits a charge in a goroutine, and returns a channel for the result.
 func (r *rig) submitting(causal string, amount int, wait string) <-chan annotateSpan {
 	r.Helper()
 	p, out := r.another("producer"), make(chan annotateSpan, 1)
@@ -51,7 +51,7 @@ func (r *rig) submitting(causal string, amount int, wait string) <-chan annotate
 	return out
 }
 
-// ask submits a charge that needs an approval, and does not wait.
+// submitForApproval submits a charge that needs approval, and does not wait.
 func (r *rig) ask(causal string, amount int) wire.Effect {
 	r.Helper()
 	e, err := r.submits(charge("r", causal, amount), wire.WaitNone)
@@ -70,7 +70,7 @@ func (r *rig) pending(who string) []wire.Pending {
 	return l.Pending
 }
 
-// waits waits until exactly one effect waits for approval.
+// awaitPending waits until exactly one effect is pending approval, and returns it.
 func (r *rig) waits() (p wire.Pending) {
 	r.Helper()
 	eventually(r, "one effect waits for approval", func() bool {
@@ -83,7 +83,7 @@ func (r *rig) waits() (p wire.Pending) {
 	return p
 }
 
-// sign signs a text with the key of a user.
+// sign signs text with a user's key.
 func (r *rig) sign(who, text string) policy.Signed {
 	r.Helper()
 	seed, err := os.ReadFile(filepath.Join(r.dir, "keys", who+".nk"))
@@ -97,7 +97,7 @@ func (r *rig) sign(who, text string) policy.Signed {
 	return signed
 }
 
-// decision is the request that a signed statement goes with.
+// decision returns an approval request with text signed by the given user.
 func (r *rig) decision(who string, id events.EffectID, text string) wire.ApprovalRequest {
 	r.Helper()
 	s := r.sign(who, text)
@@ -114,8 +114,8 @@ func (r *rig) deny(p wire.Pending) (wire.Effect, error) {
 	return r.as("approver").Deny(r.Context(), r.decision("approver", p.EffectID, p.DenyStatement))
 }
 
-// recorded checks how many permits the log has for an effect, and that verify
-// finds nothing wrong with any of it.
+// checkPermits checks the number of permits that the log has for an effect, and that the log passes
+// verification.
 func (r *rig) recorded(id events.EffectID, permits int) {
 	r.Helper()
 	entries := readAll(r, r.log())
@@ -126,9 +126,8 @@ func (r *rig) recorded(id events.EffectID, permits int) {
 	r.verify(entries)
 }
 
-// Below the limit nobody is asked. Above it a submit waits for a person and is
-// admitted by the approval itself, in one entry; an agent that retries waits for
-// the same effect (SPEC 11).
+// A charge below the limit needs no approval. A submit above the limit waits, and the approval
+// admits it in the same entry. An agent that retries waits for the same effect (SPEC 11).
 func TestApprovalAdmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -175,15 +174,15 @@ func TestApprovalAdmits(t *testing.T) {
 		}
 	}
 	if len(r.pending("approver")) != 0 {
-		t.Error("it still waits")
+		t.Error("the effect is still pending")
 	}
 	r.recorded(p.EffectID, 1)
 	s.served(t, 2)
 }
 
-// An approval whose admission lacks budget issues the permit all the same. Who
-// approved and who waits are told why; so is who asks later, until the producer
-// admits (SPEC 7, 11).
+// An approval issues the permit even if admission fails for lack of budget. The approver, the
+// waiting producer and later readers all see the reason until the producer admits the effect (SPEC
+// 7, 11).
 func TestApprovalThatDoesNotAdmit(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -199,7 +198,7 @@ func TestApprovalThatDoesNotAdmit(t *testing.T) {
 		}
 		w.WriteHeader(http.StatusPaymentRequired)
 	})
-	held := r.submitting("small", 600, wire.WaitTerminal) // the budget is held meanwhile
+	held := r.submitting("small", 600, wire.WaitTerminal) // reserves part of the budget
 	take(t, "the other send", arrived)
 	if b := r.waits().Budget["usd_cents"]; b != (wire.BudgetChange{Before: 1400, After: -100}) {
 		t.Errorf("budget %+v", b)
@@ -216,7 +215,7 @@ func TestApprovalThatDoesNotAdmit(t *testing.T) {
 	lacks(got.Effect, got.err)
 	get := wire.GetRequest{EffectID: p.EffectID, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()}
 	lacks(r.as("producer").Get(t.Context(), get))
-	lacks(r.approve(p)) // the same approval; it admits nothing later
+	lacks(r.approve(p)) // repeating the approval does not retry the admission
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1500)})
 	refusedWith(t, err, wire.BudgetExceeded)
 
@@ -225,7 +224,8 @@ func TestApprovalThatDoesNotAdmit(t *testing.T) {
 		t.Fatal(h.err, show(h.Effect))
 	}
 	r.restart()
-	lacks(r.as("producer").Get(t.Context(), get)) // nothing admits it by itself, though it could be now
+	// it is not admitted automatically, although the budget now allows it
+	lacks(r.as("producer").Get(t.Context(), get))
 	e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1500), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
 	if err != nil || e.AdmitError != nil || e.State != wire.StateSettled {
 		t.Fatal(err, show(e))
@@ -234,8 +234,8 @@ func TestApprovalThatDoesNotAdmit(t *testing.T) {
 	s.served(t, 2)
 }
 
-// What was prepared to hold is not admitted by its approval, but by the submit
-// that waits for it.
+// An effect that was only prepared is admitted by the submit that waits for it, not by its
+// approval.
 func TestSubmitOfHeldWaitsForApproval(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -244,7 +244,7 @@ func TestSubmitOfHeldWaitsForApproval(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := r.waits()
-	eventually(t, "all is answered", func() bool { return r.inFlight() == 0 })
+	eventually(t, "no request is in flight", func() bool { return r.inFlight() == 0 })
 	waiting := r.submitting("c", 2000, wire.WaitTerminal)
 	eventually(t, "the submit waits", func() bool { return r.inFlight() == 1 })
 	e, err := r.approve(p)
@@ -260,8 +260,7 @@ func TestSubmitOfHeldWaitsForApproval(t *testing.T) {
 	s.served(t, 1)
 }
 
-// What waits for a person outlives the node, however it ends; a statement that
-// was read before is still the one to sign.
+// A pending approval survives a stop or a crash of the node, and its statement stays valid.
 func TestPendingSurvivesRestart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -290,8 +289,7 @@ func TestPendingSurvivesRestart(t *testing.T) {
 	s.served(t, 1)
 }
 
-// Of many approvals at once, by two approvers, one is recorded and the others
-// are the same one.
+// When two approvers approve concurrently, one approval is recorded and the others are repeats.
 func TestTwoApprovers(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -320,14 +318,14 @@ func TestTwoApprovers(t *testing.T) {
 	close(begin)
 	group.Wait()
 	if first.Load() != 1 {
-		t.Errorf("%d approvals say that they are the first", first.Load())
+		t.Errorf("%d approvals were not repeats, want 1", first.Load())
 	}
 	settledAs(t, r.ended(e.EffectID), events.OutcomeSucceeded)
 	r.recorded(e.EffectID, 1)
 	s.served(t, 1)
 }
 
-// known adds a user that the running node knows.
+// addUserAndReload adds a user and reloads the running node.
 func (r *rig) known(name events.Principal, role events.Role) {
 	r.Helper()
 	r.addUser(name, role)
@@ -336,8 +334,8 @@ func (r *rig) known(name events.Principal, role events.Role) {
 	}
 }
 
-// expiring asks for a charge that ends soon, and is what an approver is shown of it before
-// that. A slow machine may be late with either.
+// submitExpiring submits a charge that expires soon, and returns it with its pending approval. On a
+// slow machine it retries with a longer lifetime.
 func (r *rig) expiring(causal string) (e wire.Effect, p wire.Pending) {
 	r.Helper()
 	for life := 1500 * time.Millisecond; ; life *= 2 {

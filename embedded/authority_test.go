@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Authority that ends before the claim prevents the send, however it ends, and
-// frees everything; after the claim it is too late (SPEC 8, 11).
+// Losing authority before the claim, for any reason, prevents the send and releases the budget.
+// After the claim it is too late (SPEC 8, 11).
 func TestAuthorityEndsBeforeClaim(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -64,7 +64,7 @@ func TestAuthorityEndsBeforeClaim(t *testing.T) {
 				refusedWith(t, err, wire.TooLate)
 			}
 			close(let)
-			settledAs(t, r.ended(first.EffectID), events.OutcomeSucceeded) // its claim stands
+			settledAs(t, r.ended(first.EffectID), events.OutcomeSucceeded) // it was already claimed
 			r.account(0, 5, 0)
 			s.served(t, 1)
 			entries := readAll(t, r.log())
@@ -76,7 +76,7 @@ func TestAuthorityEndsBeforeClaim(t *testing.T) {
 	}
 }
 
-// Expiry shows at once, and the ledger records it by itself within seconds.
+// Reads show an expiry immediately, and the ledger records it automatically within seconds.
 func TestExpiry(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -84,7 +84,8 @@ func TestExpiry(t *testing.T) {
 	request := charge("r", "c", 5)
 	var e wire.Effect
 	err := error(wire.NewError(wire.Expired, ""))
-	for life := 500 * time.Millisecond; codeOf(err) == wire.Expired; life *= 2 { // a slow machine may be late with its request
+	// on a slow machine the request may arrive after its expiry
+	for life := 500 * time.Millisecond; codeOf(err) == wire.Expired; life *= 2 {
 		request.ExpiresAt = time.Now().Add(life).UTC().Format(time.RFC3339Nano)
 		e, err = r.as("producer").Prepare(t.Context(), request)
 	}
@@ -101,8 +102,8 @@ func TestExpiry(t *testing.T) {
 	s.served(t, 0)
 }
 
-// An attempt ends by its deadline, and one whose process is killed ends as
-// inconclusive at the next start; both leave the effect as it was (SPEC 9).
+// A reconciliation attempt ends at its deadline. If its process is killed, it ends as inconclusive
+// at the next start. Neither changes the effect (SPEC 9).
 func TestAttemptsEnd(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -121,7 +122,7 @@ func TestAttemptsEnd(t *testing.T) {
 		select {
 		case <-asked:
 			heard = true
-		default: // a slow machine may have come to no question
+		default: // on a slow machine the deadline may pass before the query
 		}
 	}
 	r.stop()
@@ -129,21 +130,21 @@ func TestAttemptsEnd(t *testing.T) {
 	p := r.serve()
 	o := p.as(t, r, "operator")
 	go func() { _, _ = o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}) }()
-	take(t, "the service is asked", asked)
+	take(t, "the service is queried", asked)
 	_, err := o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
 	refusedWith(t, err, wire.AttemptInProgress)
 	p.kill()
 
 	r.start()
 	var after wire.Effect
-	eventually(t, "the attempt is over", func() bool { after = r.get(e.EffectID); return after.Attempts[n].Result != "" })
+	eventually(t, "the attempt has ended", func() bool { after = r.get(e.EffectID); return after.Attempts[n].Result != "" })
 	if len(after.Attempts) != n+1 || after.Attempts[n].Result != events.AttemptInconclusive || after.State != wire.StateUnknown {
 		t.Fatal(show(after))
 	}
-	// A graceful stop ends one too.
+	// A graceful stop also ends an attempt.
 	o = r.another("operator")
 	go func() { _, _ = o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}) }()
-	take(t, "the service is asked", asked)
+	take(t, "the service is queried", asked)
 	r.restart()
 	if after = r.get(e.EffectID); len(after.Attempts) != n+2 || after.Attempts[n+1].Result != events.AttemptInconclusive {
 		t.Fatal(show(after))

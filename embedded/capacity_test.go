@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Below the disk reserve no new effect is taken; what was prepared goes on.
+// Below the disk reserve, new effects are refused and prepared effects continue.
 func TestDiskReserve(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -31,8 +31,7 @@ func TestDiskReserve(t *testing.T) {
 	settledAs(t, again, events.OutcomeSucceeded)
 }
 
-// A repeat with another context advances nothing, and does not wait for what
-// will not come.
+// A repeat with a different context does not advance the effect, and returns without waiting.
 func TestRepeatWithAnotherContext(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// tick has something written, or says why it cannot be.
+// tryWrite submits a command that appends one entry, and returns its error.
 func tick(t testing.TB, l *ledger.Ledger, log eventlog.Log) error {
 	t.Helper()
 	before, err := log.Last(t.Context())
@@ -34,8 +34,8 @@ func tick(t testing.TB, l *ledger.Ledger, log eventlog.Log) error {
 	return refused
 }
 
-// A step of the wall clock stops writes until it passes, or an operator confirms
-// it; ledger time never goes back (SPEC 4).
+// A wall clock step blocks writes until the clock is corrected or an operator confirms it. Ledger
+// time never decreases (SPEC 4).
 func TestClockSteps(t *testing.T) {
 	t.Parallel()
 	h := newHands()
@@ -48,7 +48,7 @@ func TestClockSteps(t *testing.T) {
 			t.Fatalf("%v, want %q", err, want)
 		}
 	}
-	for range 100 { // drift is no step
+	for range 100 { // drift is not a step
 		h.move(10*time.Second, 10*time.Second+40*time.Millisecond)
 		write("")
 	}
@@ -59,9 +59,9 @@ func TestClockSteps(t *testing.T) {
 	for _, step := range []time.Duration{5001 * time.Millisecond, -5001 * time.Millisecond, 24 * time.Hour, -24 * time.Hour} {
 		h.step(step)
 		write(wire.ClockUntrusted)
-		h.pass(time.Minute) // time alone does not make it right
+		h.pass(time.Minute) // waiting does not restore trust
 		write(wire.ClockUntrusted)
-		h.step(-step) // the right time does
+		h.step(-step) // correcting the clock does
 		write("")
 		h.step(step)
 		write(wire.ClockUntrusted)
@@ -73,13 +73,13 @@ func TestClockSteps(t *testing.T) {
 	var last events.Instant
 	for _, entry := range readAll(t, log) {
 		if entry.Time < last {
-			t.Fatalf("entry %d is of %s, the one before of %s", entry.Seq, entry.Time, last)
+			t.Fatalf("entry %d has time %s, and the previous entry has %s", entry.Seq, entry.Time, last)
 		}
 		last = entry.Time
 	}
 }
 
-// A last entry in the future stops writes at start, until the wall clock is there
+// If the last entry is in the future at startup, writes are blocked until the wall clock catches up
 // or an operator confirms it.
 func TestLastEntryInFuture(t *testing.T) {
 	t.Parallel()
@@ -112,8 +112,8 @@ func TestLastEntryInFuture(t *testing.T) {
 	folded(t, readAll(t, log))
 }
 
-// A node whose log ends in the future serves reads and writes nothing, not even
-// that it is there, until an operator confirms the clock.
+// A node whose log ends in the future serves reads. It writes nothing, not even its opening entry,
+// until an operator confirms the clock.
 func TestNodeWithUntrustedClock(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -149,12 +149,12 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 		return client.Call[wire.EmptyRequest, wire.ClockReply](t.Context(), r.as(who), wire.LedgerConfirm, wire.EmptyRequest{})
 	}
 	if _, err := confirm("producer"); err == nil {
-		t.Fatal("a producer confirms the clock")
+		t.Fatal("a producer was allowed to confirm the clock")
 	}
 	if reply, err := confirm("operator"); err != nil || !reply.ClockTrusted {
 		t.Fatal(reply, err)
 	}
-	// Whoever asks at once comes after the take-over all the same.
+	// An immediate request is still decided after the takeover.
 	after, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
@@ -166,6 +166,6 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	s.served(t, 2)
 	entries := readAll(t, r.log())
 	if opened := entries[before].Events[0].Type; opened != events.TypeLedgerOpened {
-		t.Fatalf("the first thing written is %s", opened)
+		t.Fatalf("the first new event is %s", opened)
 	}
 }

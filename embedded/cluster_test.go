@@ -23,16 +23,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// cluster is three NATS servers, each a process of its own, whose routes go through
-// wires that can be cut.
+// A cluster is three NATS server processes whose routes pass through proxies that can be cut.
 type cluster struct {
 	testing.TB
 	members [3]*member
-	wires   [3][3]*wireTo // from, to
+	wires   [3][3]*wireTo // indexed by source, then destination
 	keyFile string
 }
 
-// member is one server.
+// A member is one server of a cluster.
 type member struct {
 	config       string
 	client, peer int // ports
@@ -52,7 +51,7 @@ var stockServer = sync.OnceValues(func() (string, error) {
 	return file, nil
 })
 
-// newCluster runs three servers that know the keys of a ledger whose init has begun.
+// newCluster starts three servers that accept the keys of a partly initialized ledger.
 func newCluster(t testing.TB, h *home.Home) *cluster {
 	t.Helper()
 	c := &cluster{TB: t}
@@ -63,7 +62,8 @@ func newCluster(t testing.TB, h *home.Home) *cluster {
 	for i := range c.members {
 		c.members[i] = &member{client: porttest.Free(t), peer: porttest.Free(t)}
 	}
-	nowhere := porttest.Free(t) // gossip leads there: only the wires connect
+	// gossip advertises this unused port, so servers connect only through the proxies
+	nowhere := porttest.Free(t)
 	for i, m := range c.members {
 		var routes []string
 		for j, other := range c.members {
@@ -114,7 +114,7 @@ func (c *cluster) kill(i int) {
 	<-c.members[i].over
 }
 
-// url names all servers, the i-th first.
+// url returns the URLs of all servers, starting with server i.
 func (c *cluster) url(i int) string {
 	var urls []string
 	for n := range c.members {
@@ -123,10 +123,10 @@ func (c *cluster) url(i int) string {
 	return strings.Join(urls, ",")
 }
 
-// part cuts one server off from the two others.
+// partition disconnects server i from the other two.
 func (c *cluster) part(i int) { c.eachWireOf(i, (*wireTo).cut) }
 
-// heal connects it again.
+// heal reconnects server i.
 func (c *cluster) heal(i int) { c.eachWireOf(i, (*wireTo).mend) }
 
 func (c *cluster) eachWireOf(i int, do func(*wireTo)) {
@@ -138,13 +138,13 @@ func (c *cluster) eachWireOf(i int, do func(*wireTo)) {
 	}
 }
 
-// streams reaches the streams as the ledger does, through the i-th server first.
+// streams connects to JetStream as the ledger's user, preferring server i.
 func (c *cluster) streams(i int) jetstream.JetStream {
 	c.Helper()
 	return c.streamsBy(c.url(i))
 }
 
-// without reaches them through another server than the i-th.
+// streamsAvoiding connects to JetStream through a server other than i.
 func (c *cluster) without(i int) jetstream.JetStream {
 	c.Helper()
 	return c.streamsBy(fmt.Sprintf("nats://127.0.0.1:%d", c.members[(i+1)%len(c.members)].client))
@@ -168,7 +168,7 @@ func (c *cluster) streamsBy(url string) jetstream.JetStream {
 	return js
 }
 
-// leader is the server that leads the log, as those say that answer.
+// leader returns the server that leads the log's stream, according to the reachable servers.
 func (c *cluster) leader(js jetstream.JetStream) int {
 	c.Helper()
 	found := -1
@@ -183,8 +183,8 @@ func (c *cluster) leader(js jetstream.JetStream) int {
 	return found
 }
 
-// loses waits until the others notice that they have lost the i-th server: it leads the log no more, and
-// does not follow it either.
+// awaitLoss waits until the other servers no longer count server i as the log's leader or as a
+// current replica.
 func (c *cluster) loses(i int) {
 	c.Helper()
 	js := c.without(i)
@@ -198,7 +198,7 @@ func (c *cluster) loses(i int) {
 	})
 }
 
-// stepDown has the log's leader hand over to another server, with entries on their way.
+// stepDown makes the stream's leader hand over to another server while appends are in flight.
 func (c *cluster) stepDown(js jetstream.JetStream) {
 	c.Helper()
 	eventually(c, "the log's leader steps down", func() bool {
@@ -207,7 +207,7 @@ func (c *cluster) stepDown(js jetstream.JetStream) {
 	})
 }
 
-// ledgerOn makes a ledger whose log the cluster keeps three times.
+// newClusterRig creates a ledger whose log has three replicas on a new cluster.
 func ledgerOn(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -221,7 +221,7 @@ func ledgerOn(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
 	}
 	c := newCluster(t, h)
 	begin.NATSURL, begin.NKeyFile = c.url(0), c.keyFile
-	eventually(t, "the cluster takes the ledger", func() bool {
+	eventually(t, "init succeeds on the cluster", func() bool {
 		_, err = embedded.Init(t.Context(), begin)
 		return err == nil
 	})
@@ -231,7 +231,7 @@ func ledgerOn(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
 	return r, c
 }
 
-// wireTo passes connections on to an address, unless it is cut.
+// A tcpProxy forwards connections to an address until it is cut.
 type wireTo struct {
 	listener net.Listener
 	to       string
@@ -292,7 +292,7 @@ func (w *wireTo) pass(from net.Conn) {
 	<-back
 }
 
-// enter counts a connection in; false while the wire is cut.
+// track registers a connection. It returns false while the proxy is cut.
 func (w *wireTo) enter(c net.Conn) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -302,7 +302,7 @@ func (w *wireTo) enter(c net.Conn) bool {
 	return !w.broken
 }
 
-// cut ends every connection, and lets none through.
+// cut closes every connection and rejects new connections.
 func (w *wireTo) cut() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,12 +11,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// forgetful is the charge of a service that forgets a key after a second.
+// shortRetention returns contract edits for a service that retains idempotency keys for one second.
 func forgetful(timeout time.Duration) []string {
 	return []string{"retention: 24h", "retention: 1s", "timeout: 60s", "timeout: " + timeout.String()}
 }
 
-// openBrief opens a task that ends soon.
+// openShortTask opens a task that expires soon.
 func (r *rig) openBrief(id events.TaskID, life time.Duration) (expires time.Time) {
 	r.Helper()
 	expires = time.Now().Add(life).UTC().Truncate(time.Second)
@@ -34,7 +34,7 @@ func chargeIn(task events.TaskID, run, causal string) wire.SubmitRequest {
 	return wire.SubmitRequest{PrepareRequest: c, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()}
 }
 
-// shrinks waits until so many effect records are left.
+// awaitRecordCount waits until at most the given number of effect records remain.
 func (r *rig) shrinks(to int64) (s wire.Status) {
 	r.Helper()
 	eventually(r, fmt.Sprintf("%d records are left", to), func() bool {
@@ -44,24 +44,24 @@ func (r *rig) shrinks(to int64) (s wire.Status) {
 	return s
 }
 
-// A crowded ledger collects by itself what nothing can refer to any more, and
-// takes new effects again; what was collected is known by its name, as long as the
-// log, and is never done again (SPEC 6, 14).
+// A full ledger automatically collects records that nothing can refer to, and then accepts new
+// effects. A collected effect is still recognized by its step for the lifetime of the log, and is
+// never sent again (SPEC 6, 14).
 func TestCollectedByItself(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	inTime(t, 3*time.Second, func(within time.Duration) bool { return collectsByItself(t, within) })
 }
 
-// collectsByItself is its story. Each claim ends before the task does, so that all of its
-// effects are collected at once.
+// testAutomaticCollection runs the scenario once. Each claim expires before the task does, so that
+// all of the task's effects are collected together.
 func collectsByItself(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
 	r := newRig(t, s, forgetful(within)...)
 	r.write("effectd.yaml", "limits: {effect_records: 8}\n")
 	r.start()
 	r.openTask("shop", 1_000_000)
-	kept := r.submit("kept", "1") // in a task that lives on
+	kept := r.submit("kept", "1") // in a task that stays open
 	expires := r.openBrief("brief", 2*within+aggregate.Grace+time.Second)
 	p := r.as("producer")
 	var done []wire.Effect
@@ -76,7 +76,7 @@ func collectsByItself(t *testing.T, within time.Duration) (slow bool) {
 		done = append(done, e)
 	}
 	if time.Now().Add(within + aggregate.Grace).After(expires) {
-		return true // a claim outlives the task: not all of it would go at once
+		return true // a claim outlives the task, so the effects would not be collected together
 	}
 	full := r.status()
 	_, err := p.Submit(t.Context(), chargeIn("shop", "more", "1"))

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A node that has lost its anchor is confirmed while another one leads. When it leads itself,
-// much later, nothing that is open then is taken for lost, and the heads have the same key.
+// A node that lost its anchor is confirmed while another node leads. When it later takes over, open
+// effects do not become unknown, and the head key is unchanged.
 func TestConfirmedBesideALeader(t *testing.T) {
 	t.Parallel()
 	x, first, second := pair(t, newService(t))
@@ -35,7 +35,7 @@ func TestConfirmedBesideALeader(t *testing.T) {
 	}
 	second.start()
 	if now, _ := os.ReadFile(second.home().HeadKeyFile()); string(now) != string(key) {
-		t.Error("the standby has another key for the heads than the leader")
+		t.Error("the standby's head key differs from the leader's")
 	}
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
 	held, err := producer.Prepare(t.Context(), charge("r", "held", 1))
@@ -47,6 +47,6 @@ func TestConfirmedBesideALeader(t *testing.T) {
 		return producer.Get(ctx, wire.GetRequest{EffectID: held.EffectID})
 	})
 	if e.State != wire.StatePermitted {
-		t.Errorf("what was prepared long after is %s: %+v", e.State, e.Unknown)
+		t.Errorf("an effect prepared after the confirmation is %s: %+v", e.State, e.Unknown)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A server that takes too short messages is named when a ledger is made, joined or served
-// there, not when the first long entry comes.
+// A max_payload that is too small is reported by init, join and serve, not when the first large
+// entry is appended.
 func TestServerWithShortMessages(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -35,7 +35,7 @@ func TestServerWithShortMessages(t *testing.T) {
 		}
 	}
 	url, dir := x.server.ClientURL(), t.TempDir()
-	takes(1 << 20) // what a server takes that is not told otherwise
+	takes(1 << 20) // the server's default
 	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(dir, "new"), NATSURL: url, NKeyFile: x.keyFile, Logger: logger()})
 	refused("init", err)
 	_, err = embedded.Join(t.Context(), embedded.JoinOptions{Data: filepath.Join(dir, "second"), NATSURL: url, NKeyFile: x.keyFile, Logger: logger()})

@@ -24,7 +24,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// surfer is somebody with a browser at the console of a node.
+// A browser is an HTTP client with a session on a node's console.
 type surfer struct {
 	testing.TB
 	at string
@@ -40,7 +40,7 @@ func surf(r *rig) *surfer {
 	return &surfer{TB: r, at: r.node.Ready().ConsoleURL, Client: http.Client{Jar: jar}}
 }
 
-// sends asks for a page, with a form if there is one, and returns what is shown in the end.
+// fetch requests a page, posting form if it is not nil, and returns the body after redirects.
 func (s *surfer) sends(path string, form url.Values) string {
 	s.Helper()
 	method := http.MethodGet
@@ -67,7 +67,7 @@ func (s *surfer) sends(path string, form url.Values) string {
 	return string(text)
 }
 
-// fields are the hidden ones that a page has under some names, each the first of its name.
+// hiddenFields returns the first value of each named hidden field in page.
 func fields(t testing.TB, page string, names ...string) url.Values {
 	t.Helper()
 	form := url.Values{}
@@ -82,7 +82,7 @@ func fields(t testing.TB, page string, names ...string) url.Values {
 	return form
 }
 
-// signed adds what a device answers.
+// withAssertion adds a device's WebAuthn response to form.
 func signed(form url.Values, w *events.WebAuthn) url.Values {
 	for name, value := range map[string]string{"authenticator_data": w.AuthenticatorData, "client_data_json": w.ClientDataJSON, "credential_id": w.CredentialID, "signature": w.Signature} {
 		form.Set(name, value)
@@ -90,17 +90,18 @@ func signed(form url.Values, w *events.WebAuthn) url.Values {
 	return form
 }
 
-// says checks what a page has.
+// checkContains checks that page contains each of the words.
 func says(t testing.TB, page string, words ...string) {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(page, w) {
-			t.Errorf("it does not say %q:\n%s", w, page)
+			t.Errorf("the page does not contain %q:\n%s", w, page)
 		}
 	}
 }
 
-// At the console of a standby people see the ledger, register, sign in and decide: the leader does what they ask.
+// Users can view the ledger, register, sign in and approve on a standby's console. The leader
+// executes their commands.
 func TestConsoleOfAStandby(t *testing.T) {
 	t.Parallel()
 	x, writer, standby := pair(t, newService(t))
@@ -136,7 +137,7 @@ func TestConsoleOfAStandby(t *testing.T) {
 	form := signed(url.Values{"public_key": {key}}, &made)
 	says(t, approver.sends("/invitations/"+secret, form), "Nothing waits for you")
 	waits := writer.ask("large", 2000)
-	eventually(t, "the standby shows what waits", func() bool {
+	eventually(t, "the standby shows the pending approval", func() bool {
 		return strings.Contains(approver.sends("/approvals", nil), string(waits.EffectID))
 	})
 	page = approver.sends("/approvals/sign?do=approve&effect="+string(waits.EffectID), nil)
@@ -157,7 +158,7 @@ func TestConsoleOfAStandby(t *testing.T) {
 	says(t, operator.sends("/act", revoke), "too_late")
 }
 
-// A node whose console has moved says at its start whose passkeys do not sign there any more.
+// A node whose console address has changed logs at startup which users' passkeys no longer work.
 func TestConsoleMoves(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -177,7 +178,7 @@ func TestConsoleMoves(t *testing.T) {
 	}
 }
 
-// invites lets a user of the ledger register a passkey at the console of this node.
+// invite creates an invitation for a user to register a passkey on this node's console.
 func (r *rig) invites(owner *rig, who events.Principal) (secret string) {
 	r.Helper()
 	users, err := owner.home().Users()

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// consumers lists those of a stream that are of users, and "mine".
+// consumers lists the users' consumers of a stream, and the foreign consumer "mine".
 func (x *external) consumers(stream string) (names []string) {
 	x.Helper()
 	s, err := x.connect().Stream(x.Context(), stream)
@@ -21,7 +21,8 @@ func (x *external) consumers(stream string) (names []string) {
 	}
 	list := s.ConsumerNames(x.Context())
 	for name := range list.Name() {
-		if name == "mine" || strings.Contains(name, "-") { // neither what a node tails the log with, nor what it dispatches by
+		// skip the node's tail and dispatch consumers
+		if name == "mine" || strings.Contains(name, "-") {
 			names = append(names, name)
 		}
 	}
@@ -32,8 +33,8 @@ func (x *external) consumers(stream string) (names []string) {
 	return names
 }
 
-// Who reads a stream has a consumer as long as it is a user who may, and nobody
-// else's consumer is touched (SPEC 12).
+// A user has a consumer for as long as the user may read the stream. Foreign consumers are left
+// untouched (SPEC 12).
 func TestConsumersOfUsers(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -71,7 +72,7 @@ func TestConsumersOfUsers(t *testing.T) {
 	}
 	r.reload()
 	are([]string{"audit-main-auditor", "audit-other=one-auditor"}, []string{"denials-main-auditor", "denials-main-operator", "denials-other=one-auditor"})
-	// Who comes back as somebody else, while no node runs.
+	// The name is reused with a different role while the node is stopped.
 	r.stop()
 	if err := h.RemoveUser("main", "auditor"); err != nil {
 		t.Fatal(err)
@@ -81,8 +82,8 @@ func TestConsumersOfUsers(t *testing.T) {
 	are([]string{"audit-other=one-auditor"}, []string{"denials-main-auditor", "denials-main-operator", "denials-other=one-auditor"})
 }
 
-// The next auditor of a name begins at the beginning, not where the former one had come to;
-// the same one with another key goes on. Who does not read the log has no consumer of it.
+// A new auditor with a reused name starts at the beginning of the log. An auditor whose key was
+// rotated keeps its position. An auditor without log access has no consumer for the log.
 func TestConsumerOfNextUser(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -91,7 +92,7 @@ func TestConsumerOfNextUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.reload()
-	left := func() (n uint64) { // what the auditor reads next, from a stopped node
+	left := func() (n uint64) { // reads the auditor's next message from the stopped node
 		r.store(func(js jetstream.JetStream) {
 			c, err := js.Consumer(t.Context(), wire.LogStream, "audit-main-auditor")
 			if err != nil {
@@ -121,7 +122,7 @@ func TestConsumerOfNextUser(t *testing.T) {
 	}
 	r.stop()
 	if first, second := left(), left(); first != 1 || second != 2 {
-		t.Fatalf("it reads %d, then %d", first, second)
+		t.Fatalf("read sequence %d, then %d, want 1 and 2", first, second)
 	}
 	rotated, err := h.Rotate("main", "auditor", "")
 	if err == nil {
@@ -133,7 +134,7 @@ func TestConsumerOfNextUser(t *testing.T) {
 	r.start()
 	r.stop()
 	if got := left(); got != 3 {
-		t.Errorf("with another key it goes on at %d", got)
+		t.Errorf("after the key rotation the consumer resumes at %d, want 3", got)
 	}
 	if err := h.RemoveUser("main", "auditor"); err != nil {
 		t.Fatal(err)

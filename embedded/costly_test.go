@@ -92,12 +92,13 @@ func (in costlyInput) submit(ctx context.Context, c *client.Client, step string)
 	return ""
 }
 
-// Every costly payload gets its own answer, and the ledger keeps serving.
+// Every costly payload gets the expected reply, and the ledger keeps serving.
 func TestCostlyPayloads(t *testing.T) {
 	t.Parallel()
 	r := newSearchRig(t)
 	for _, in := range costlyInputs() {
-		if in.name == "pattern_under_limit" { // it takes the whole limit, and is for the benchmark
+		// it uses the whole limit, so only the benchmark submits it
+		if in.name == "pattern_under_limit" {
 			continue
 		}
 		if got := in.submit(t.Context(), r.as("greedy"), "s"); got != in.refusal {

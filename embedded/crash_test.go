@@ -18,11 +18,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// chapter is what users do, and do again in the next life if they got no answer.
+// A userStep is one action of a user. If it gets no reply, it is repeated in the next incarnation.
 type chapter func(context.Context, *mortal) error
 
-// chapters of every kind: sent and answered, sent and not answered, reconciled,
-// withdrawn, approved by a person, rate-limited and retried.
+// allSteps returns a scenario that covers a normal send, a lost response, reconciliation,
+// withdrawal, approval, and a retry after rate limiting.
 func chapters() []chapter {
 	return []chapter{
 		submits("charge", "a", "alice"), ends("a"),
@@ -45,7 +45,7 @@ func submits(operation events.OperationName, causal events.CausalID, account str
 	}
 }
 
-// retries submits a step to a busy account with the retry flag until it is no longer retryable.
+// retryStep submits a charge to a busy account with the retry flag until it is no longer retryable.
 func retries(causal events.CausalID) chapter {
 	return func(ctx context.Context, l *mortal) error {
 		for {
@@ -69,7 +69,7 @@ func retries(causal events.CausalID) chapter {
 	}
 }
 
-// ends waits until nothing follows by itself.
+// awaitStep waits until the effect is terminal or unknown.
 func ends(causal events.CausalID) chapter {
 	return func(ctx context.Context, l *mortal) error {
 		tick := time.NewTicker(time.Millisecond)
@@ -85,7 +85,7 @@ func ends(causal events.CausalID) chapter {
 			case <-l.dead:
 				return errDead
 			case <-ctx.Done():
-				l.Fatalf("life %d: %s comes to no end: %s", l.lives, causal, e.State)
+				l.Fatalf("incarnation %d: %s did not finish: %s", l.lives, causal, e.State)
 			}
 		}
 	}
@@ -139,14 +139,14 @@ func approves(causal events.CausalID) chapter {
 	}
 }
 
-// through leads users through all chapters, in as many lives as it takes: the first die
-// where they are told to. It says how many did.
+// runScenario runs all steps, using as many incarnations as necessary. The first incarnations crash
+// at the given points. It returns the number of crashes.
 func (w *world) through(all []chapter, deaths ...death) (died int) {
 	w.Helper()
 	next := 0
 	for n := 0; next < len(all); n++ {
 		if n > len(deaths)+1 {
-			w.Fatalf("no end after %d lives", n)
+			w.Fatalf("the scenario did not finish after %d incarnations", n)
 		}
 		until := death{}
 		if n < len(deaths) {
@@ -157,7 +157,7 @@ func (w *world) through(all []chapter, deaths ...death) (died int) {
 	return died
 }
 
-// live is one life, from the chapter that is next.
+// runIncarnation runs one incarnation, starting at step *next. It returns 1 if it crashed.
 func (w *world) live(until death, all []chapter, next *int) (died int) {
 	w.Helper()
 	ctx, cancel := context.WithTimeout(w.Context(), patience)
@@ -177,25 +177,25 @@ func (w *world) live(until death, all []chapter, next *int) (died int) {
 		l.balances(ctx)
 	}
 	if !l.gone() && err != nil {
-		w.Fatalf("%s: life %d did not die: %v", until, w.lives, err)
+		w.Fatalf("%s: incarnation %d failed without crashing: %v", until, w.lives, err)
 	}
 	return oneIf(l.gone())
 }
 
-// remembers checks that what users were told in earlier lives is still so.
+// checkReplies checks that the replies of earlier incarnations are still true.
 func (l *mortal) remembers() {
 	l.Helper()
 	for id, state := range l.known {
 		e := l.ledger.State().Effect(id)
 		if e == nil || rank(e.State) < rank(state) || state.Terminal() && e.State != state {
-			l.Fatalf("life %d: a user was told %s of %s, now it is %v", l.lives, state, id, e)
+			l.Fatalf("incarnation %d: a user saw state %s for %s, but it is now %v", l.lives, state, id, e)
 		}
 	}
 }
 
-// balances checks the books when nothing is in flight: each effect has an end that
-// agrees with the service, each account holds what is unknown and no more, and the
-// projection is the fold.
+// checkAccounts checks the final state once nothing is in flight. Each outcome agrees with the
+// service, each account reserves exactly its unknown effects, and the projection matches the
+// writer's state.
 func (l *mortal) balances(ctx context.Context) {
 	l.Helper()
 	s := l.ledger.State()
@@ -212,28 +212,28 @@ func (l *mortal) balances(ctx context.Context) {
 			spent += cost
 		case e.State == wire.StateSettled && e.Settled.Outcome == events.OutcomeNoEffect && !done:
 		default:
-			l.Errorf("life %d: %s is %s, and done: %t", l.lives, e.ID, e.State, done)
+			l.Errorf("incarnation %d: %s is %s, accepted by the service: %t", l.lives, e.ID, e.State, done)
 		}
 		return true
 	})
 	if a := s.Task("main", "t").Accounts["usd_cents"]; a.Reserved != held || a.Unknown != held || a.Spent != spent {
-		l.Errorf("life %d: %+v, want %d held and %d spent", l.lives, a, held, spent)
+		l.Errorf("incarnation %d: %+v, want %d held and %d spent", l.lives, a, held, spent)
 	}
 	if err := l.projection.AwaitPosition(ctx, events.Position{Seq: s.Seq()}); err != nil {
 		l.Fatal(err)
 	}
 	if got, want := l.projection.State().Digest(), l.ledger.State().Digest(); got != want {
-		l.Errorf("life %d: the projection is not the fold", l.lives)
+		l.Errorf("incarnation %d: the projection differs from the writer's state", l.lives)
 	}
 }
 
-// seams lists every seam; those of files are crossed before a change only.
+// seams lists every seam. File seams have a crash point only before each write.
 var seams = []seam{appending, sending, asking, spooling, anchoring, projecting}
 
 func (s seam) files() bool { return s == spooling || s == anchoring || s == projecting }
 
-// deathsAt are the deaths at one crossing: before and after it, with nothing, half and
-// all of what was not synced.
+// crashPointsAt returns the crash points for one call through a seam: before and after the call,
+// with none, half or all of the unsynced data preserved.
 func deathsAt(s seam, n int64) (all []death) {
 	for _, unsynced := range []int{0, 50, 100} {
 		all = append(all, death{s, n, false, unsynced})
@@ -244,8 +244,8 @@ func deathsAt(s seam, n int64) (all []death) {
 	return all
 }
 
-// Death at every crossing of every seam, and a life after it: every invariant holds
-// (SPEC 7, 8, 9, 10, 18).
+// Every invariant holds after a crash at any call through any seam, followed by a restart (SPEC 7,
+// 8, 9, 10, 18).
 func TestCrashPoints(t *testing.T) {
 	t.Parallel()
 	points := 0
@@ -267,11 +267,11 @@ func TestCrashPoints(t *testing.T) {
 					points++
 				}
 				if t.Failed() {
-					t.Fatalf("after death %s", d)
+					t.Fatalf("after the crash %s", d)
 				}
 			}
 		}
-		t.Logf("%s: %d crossings", s, n-1)
+		t.Logf("%s: %d calls", s, n-1)
 	}
 	t.Logf("%d crash points", points)
 	if points < tiertest.Pick(50, 180, 250) {
@@ -279,8 +279,7 @@ func TestCrashPoints(t *testing.T) {
 	}
 }
 
-// Death in the middle of a life, and again at every crossing of what the next life does
-// about it.
+// The node crashes during the scenario, and again at each step of the recovery that follows.
 func TestCrashesInRecovery(t *testing.T) {
 	t.Parallel()
 	points := 0
@@ -298,7 +297,7 @@ func TestCrashesInRecovery(t *testing.T) {
 					points++
 				}
 				if t.Failed() {
-					t.Fatalf("after deaths %v", deaths)
+					t.Fatalf("after the crashes %v", deaths)
 				}
 			}
 		}
@@ -309,8 +308,8 @@ func TestCrashesInRecovery(t *testing.T) {
 	}
 }
 
-// Many lives, each with a death of its own, over one log: users go on meanwhile.
-// EFFECTD_CRASHES overrides the number of crashes.
+// Many incarnations share one log and crash at random points while users continue. EFFECTD_CRASHES
+// overrides the number of crashes.
 func TestCrashesAtRandom(t *testing.T) {
 	t.Parallel()
 	crashes, seed := tiertest.Pick(25, 100, 500), tiertest.Seed(t)
@@ -320,20 +319,20 @@ func TestCrashesAtRandom(t *testing.T) {
 			t.Fatalf("EFFECTD_CRASHES: %v", err)
 		}
 	}
-	for ; crashes > 0; seed++ { // the budget of a world ends
+	for ; crashes > 0; seed++ { // start a new simulation before the task's budget runs out
 		crashes -= crashAtRandom(t, min(crashes, 500), seed)
 	}
 }
 
-// crashAtRandom goes on with a world until it has seen so many crashes.
+// crashAtRandom runs one simulation until it has crashed the given number of times.
 func crashAtRandom(t *testing.T, crashes int, seed uint64) (died int) {
 	random := mathrand.New(mathrand.NewPCG(seed, 3))
 	w, all, next := newWorld(t, seed), []chapter{}, 0
 	for n := 0; died < crashes; n++ {
 		if t.Failed() || n > 20*crashes {
-			t.Fatalf("%d of %d crashes in %d lives", died, crashes, n)
+			t.Fatalf("%d of %d crashes in %d incarnations", died, crashes, n)
 		}
-		if next == len(all) { // an effect of any kind is asked for
+		if next == len(all) { // add an effect of a random kind
 			name := events.CausalID(fmt.Sprint(len(all)))
 			switch random.IntN(6) {
 			case 5:
@@ -353,10 +352,10 @@ func crashAtRandom(t *testing.T, crashes int, seed uint64) (died int) {
 		}
 		died += w.live(until, all, &next)
 	}
-	for range 2 { // and one that does not die
+	for range 2 { // finish without crashing
 		w.live(death{}, all, &next)
 	}
-	t.Logf("seed %d: %d crashes in %d lives, %d entries", seed, died, w.lives, w.audited)
+	t.Logf("seed %d: %d crashes in %d incarnations, %d entries", seed, died, w.lives, w.audited)
 	return died
 }
 
@@ -390,7 +389,7 @@ func TestRetriesAcrossARestore(t *testing.T) {
 	}
 }
 
-// A dead life is fenced: nothing of it reaches log or service any more.
+// A crashed incarnation is fenced, so it can reach neither the log nor the service.
 func TestTheDeadAreFenced(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
@@ -401,13 +400,13 @@ func TestTheDeadAreFenced(t *testing.T) {
 	if err := submits("charge", "a", "alice")(t.Context(), l); err != nil {
 		t.Fatal(err)
 	}
-	take(t, "it dies", l.dead)
+	take(t, "the node crashes", l.dead)
 	last, _ := w.log.Last(t.Context())
 	if err := submits("charge", "b", "bob")(t.Context(), l); err == nil || errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "not take entries") {
-		t.Errorf("the dead are answered: %v", err)
+		t.Errorf("a submit after the crash returned %v", err)
 	}
 	l.ends()
 	if now, _ := w.log.Last(t.Context()); now != last || len(w.service.sends) != 0 {
-		t.Errorf("the dead wrote %d entries, sent %v", now-last, w.service.sends)
+		t.Errorf("the crashed node wrote %d entries and sent %v", now-last, w.service.sends)
 	}
 }

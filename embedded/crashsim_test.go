@@ -30,25 +30,25 @@ import (
 	"github.com/effectd/effectd/reconciler"
 )
 
-// A seam is where a life of a node meets what outlives it.
+// A seam is a boundary between a node and something that survives its crash.
 type seam string
 
 const (
-	appending  seam = "append"     // to the log
-	sending    seam = "send"       // by the adapter
-	asking     seam = "question"   // to the service
-	spooling   seam = "spool"      // a change of its files
+	appending  seam = "append"     // an append to the log
+	sending    seam = "send"       // a send by the adapter
+	asking     seam = "question"   // a query to the service
+	spooling   seam = "spool"      // a write to the spool's files
 	anchoring  seam = "anchor"     //
 	projecting seam = "projection" //
 )
 
-// death is a place to die: before or after the n-th crossing of a seam. Changes of
-// files have no after: that is before the next.
+// A crashPoint is the moment before or after the n-th call through a seam. File writes have no
+// point after the call, because it equals the point before the next write.
 type death struct {
 	seam  seam
 	n     int64
 	after bool
-	// unsynced is how much of what was not synced is on the disk all the same, in percent.
+	// unsynced is the percentage of unsynced data that survives the crash.
 	unsynced int
 }
 
@@ -57,10 +57,10 @@ func (d death) String() string {
 	if d.after {
 		when = "after"
 	}
-	return fmt.Sprintf("%s %s %d, %d %% of the unsynced kept", when, d.seam, d.n, d.unsynced)
+	return fmt.Sprintf("%s %s %d, %d%% of unsynced data kept", when, d.seam, d.n, d.unsynced)
 }
 
-// world is what outlives a life: the log, the disk and the service.
+// A simulation is the state that survives a crash: the log, the disk and the service.
 type world struct {
 	testing.TB
 	log     *eventlog.Memory
@@ -68,9 +68,9 @@ type world struct {
 	service *outside
 	audit   *audit.Audit
 	audited uint64
-	known   map[events.EffectID]wire.State // that users were told
+	known   map[events.EffectID]wire.State // the states that users have seen
 	random  *mathrand.Rand
-	began   time.Time // its clocks go on between the lives
+	began   time.Time // the clocks keep running between incarnations
 	lives   int
 
 	restored       bool // the log has lost entries
@@ -130,7 +130,7 @@ func syncDir(fs vfs.FS, dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// An attempt identifies one effect of a step, as the service can tell them apart.
+// An attempt identifies one effect of a step, as the service sees it.
 type attempt struct {
 	key    events.IdempotencyKey
 	number int // 0 for the first
@@ -143,13 +143,13 @@ func attemptOf(b *events.Binding) attempt {
 	return attempt{b.IdempotencyKey, b.Retry.Number}
 }
 
-// outside is the service. It rate-limits the first two requests for an account that starts with
-// "busy". Each such account belongs to one step.
+// simService is the simulated service. It rate-limits the first two requests for an account that
+// starts with "busy". Each such account belongs to one step.
 type outside struct {
 	mu       sync.Mutex
 	sends    map[attempt]int                  // since the last restore
 	accepted map[attempt]bool                 // since the last restore
-	keys     map[string]events.IdempotencyKey // of each busy account
+	keys     map[string]events.IdempotencyKey // by busy account
 	rejected map[events.IdempotencyKey]int
 	done     map[events.IdempotencyKey]bool
 	replays  int      // requests for a key that was charged already
@@ -188,15 +188,15 @@ func (o *outside) has(key events.IdempotencyKey) bool {
 	return o.done[key]
 }
 
-// mortal is one life of a node, assembled from its parts with every seam wrapped.
+// A simNode is one incarnation of a node, assembled from its parts with every seam instrumented.
 type mortal struct {
 	*world
-	until  death // zero: it does not die
+	until  death // if zero, the node does not crash
 	disk   *vfs.MemFS
 	counts map[seam]*atomic.Int64
 	dying  sync.Mutex
 	dead   chan struct{}
-	left   *vfs.MemFS // the disk as the death left it
+	left   *vfs.MemFS // the disk as of the crash
 
 	self       events.Dispatcher
 	anchor     *anchor.Anchor
@@ -206,7 +206,7 @@ type mortal struct {
 	parts      []*part
 }
 
-// part is a part at work.
+// A part is a running goroutine of a simNode.
 type part struct {
 	end  context.CancelFunc
 	over chan struct{}
@@ -219,7 +219,7 @@ func (l *mortal) runs(work func(context.Context)) {
 	l.parts = append(l.parts, r)
 }
 
-// begins starts a life on what the last one left.
+// newNode creates an incarnation on the state that the previous incarnation left.
 func (w *world) begins(until death) *mortal {
 	w.Helper()
 	w.lives++
@@ -231,7 +231,7 @@ func (w *world) begins(until death) *mortal {
 	return l
 }
 
-// crosses counts a crossing; false if the life has ended before it.
+// crossSeam counts a call through a seam. It returns false if the node has crashed.
 func (l *mortal) crosses(s seam, after bool) bool {
 	n := l.counts[s].Load()
 	if !after {
@@ -243,7 +243,7 @@ func (l *mortal) crosses(s seam, after bool) bool {
 	return !l.gone()
 }
 
-// dies ends the life: what is on the disk now, and not synced, may be lost.
+// crash crashes the node. Unsynced data on the disk may be lost.
 func (l *mortal) dies() {
 	l.dying.Lock()
 	defer l.dying.Unlock()
@@ -263,9 +263,9 @@ func (l *mortal) gone() bool {
 	}
 }
 
-var errDead = errors.New("this life has ended")
+var errDead = errors.New("the node has crashed")
 
-// files is the disk behind a seam. After the death it is a disk that nobody reads.
+// files returns the disk, instrumented as seam s. Writes after the crash are discarded.
 func (l *mortal) files(s seam) vfs.FS {
 	return errorfs.Wrap(l.disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
@@ -275,7 +275,7 @@ func (l *mortal) files(s seam) vfs.FS {
 	}))
 }
 
-// Append is the log behind its seam; the dead are fenced.
+// Append appends to the log, unless the node has crashed.
 func (l *mortal) Append(ctx context.Context, e events.Stored) error {
 	if !l.crosses(appending, false) {
 		return fmt.Errorf("%w: %w", eventlog.ErrClosed, errDead)
@@ -296,13 +296,13 @@ func (l *mortal) Read(ctx context.Context, from uint64, most int) ([]events.Stor
 
 func (l *mortal) Last(ctx context.Context) (uint64, error) { return l.log.Last(ctx) }
 
-// Mark is the anchor.
+// Mark records an entry in the anchor.
 func (l *mortal) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	head := l.ledger.State().Head()
 	return l.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha})
 }
 
-// Render is the adapter.
+// Render implements [dispatcher.Adapter].
 func (l *mortal) Render(s dispatcher.Send) (dispatcher.Shot, error) { return shot{l, s}, nil }
 
 type shot struct {
@@ -310,7 +310,7 @@ type shot struct {
 	send dispatcher.Send
 }
 
-// Fire charges, and loses the answer to the accounts that say so.
+// Fire charges the account. It loses the response if the account's name contains "deaf".
 func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 	lost := aggregate.Result{Outcome: events.OutcomeUnknown, Reason: events.ReasonResponseLost, Evidence: events.Evidence{Source: "adapter"}}
 	if !s.crosses(sending, false) {
@@ -327,7 +327,7 @@ func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 	return aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Status: 200}}
 }
 
-// Ask is the question to the service.
+// Ask queries the simulated service.
 func (l *mortal) Ask(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
 	if !l.crosses(asking, false) {
 		return operation.Response{}, errDead
@@ -343,14 +343,14 @@ func (l *mortal) Ask(_ context.Context, call operation.Call, _ time.Time) (opera
 	return answer, nil
 }
 
-// Again is not part of this story.
+// Again always fails, because the simulation never resubmits.
 func (l *mortal) Again(context.Context, *aggregate.Effect, operation.Payload, *operation.Contract, func(string) (string, bool), time.Time) (operation.Response, error) {
 	return operation.Response{}, errors.New("nothing is resubmitted here")
 }
 
 func noSecret(string) (string, bool) { return "", false }
 
-// starts takes the ledger over as a node does. An error is the end of this life.
+// start takes over the ledger as a real node does. An error ends this incarnation.
 func (l *mortal) starts(ctx context.Context) (err error) {
 	if l.projection, err = l.project(); err != nil {
 		return err
@@ -360,7 +360,7 @@ func (l *mortal) starts(ctx context.Context) (err error) {
 	}
 	last, _ := l.log.Last(ctx)
 	if mark := l.anchor.Load(); mark.Seq > last {
-		l.Fatalf("life %d: the anchor has seen entry %d, the log ends at %d", l.lives, mark.Seq, last)
+		l.Fatalf("incarnation %d: the anchor has seen entry %d, but the log ends at %d", l.lives, mark.Seq, last)
 	}
 	if err := l.projection.CatchUp(ctx, l.log, nil); err != nil {
 		return err
@@ -385,7 +385,7 @@ func (l *mortal) starts(ctx context.Context) (err error) {
 	return l.dispatches(ctx)
 }
 
-// recordsGap records that history is missing and makes open effects unknown, as a node does after
+// recordGap records that history is missing and makes open effects unknown, as a node does after
 // "ledger confirm-place".
 func (l *mortal) recordsGap(ctx context.Context) (err error) {
 	if head := l.ledger.State().Head(); head.Gap == nil {
@@ -398,7 +398,7 @@ func (l *mortal) recordsGap(ctx context.Context) (err error) {
 	return err
 }
 
-// project opens the projection, or makes it anew if it says so.
+// openProjection opens the projection, and resets it if it needs a rebuild.
 func (l *mortal) project() (*projector.Projection, error) {
 	opts := projector.Options{FS: l.files(projecting), Now: func() events.Instant { return rehearsal.Start }}
 	p, err := projector.Open("projection", opts)
@@ -411,7 +411,7 @@ func (l *mortal) project() (*projector.Projection, error) {
 	return projector.Open("projection", opts)
 }
 
-// dispatches starts the dispatcher, once what earlier lives left is settled.
+// startDispatcher settles the claims of earlier incarnations, and then starts the dispatcher.
 func (l *mortal) dispatches(ctx context.Context) error {
 	sp, err := spool.Open(l.files(spooling), "spool", 1<<20)
 	if err != nil {
@@ -439,7 +439,7 @@ func (l *mortal) dispatches(ctx context.Context) error {
 	return nil
 }
 
-// does has a command decided.
+// do submits a command, and returns a refusal as an error.
 func (l *mortal) does(ctx context.Context, who events.Actor, c aggregate.Command) error {
 	_, err := l.decides(ctx, who, c)
 	return err
@@ -453,7 +453,8 @@ func (l *mortal) decides(ctx context.Context, who events.Actor, c aggregate.Comm
 	return o, err
 }
 
-// ends closes the life, dead or not, and leaves the next one what is durable.
+// stop shuts down the incarnation, whether or not it crashed, and leaves the durable state to its
+// successor.
 func (l *mortal) ends() {
 	l.Helper()
 	for i := len(l.parts) - 1; i >= 0; i-- { // dispatcher, projection, writer
@@ -472,8 +473,8 @@ func (l *mortal) ends() {
 	l.holds()
 }
 
-// holds checks what must be true at any time: the log is in order, nothing was sent
-// twice or without a claim, and what users were told is still so.
+// checkInvariants checks that the log passes the audit, that nothing was sent twice, and that no
+// step was sent with two keys.
 func (w *world) holds() {
 	w.Helper()
 	for {
@@ -490,27 +491,27 @@ func (w *world) holds() {
 		}
 	}
 	if first := w.audit.Report().First; first != nil {
-		w.Fatalf("life %d: the log: %+v", w.lives, first)
+		w.Fatalf("incarnation %d: audit finding: %+v", w.lives, first)
 	}
 	w.service.mu.Lock()
 	defer w.service.mu.Unlock()
 	for a, n := range w.service.sends {
 		if n > 1 {
-			w.Fatalf("life %d: %v was sent %d times", w.lives, a, n)
+			w.Fatalf("incarnation %d: %v was sent %d times", w.lives, a, n)
 		}
 	}
 	if len(w.service.rekeyed) > 0 {
-		w.Fatalf("life %d: the steps for %v were sent with more than one key", w.lives, w.service.rekeyed)
+		w.Fatalf("incarnation %d: the steps for %v were sent with more than one key", w.lives, w.service.rekeyed)
 	}
 	if w.service.replays > 0 && !w.restored {
-		w.Fatalf("life %d: a step was sent again after the service had charged it", w.lives)
+		w.Fatalf("incarnation %d: a step was sent again after the service had charged it", w.lives)
 	}
 }
 
-// tell remembers what a user was told.
+// recordReply records the state that a user has seen.
 func (w *world) tell(e *aggregate.Effect) { w.known[e.ID] = e.State }
 
-// rank orders the states of an effect that users may be told of.
+// rank returns the position of a state in an effect's lifecycle.
 func rank(s wire.State) int {
 	for i, known := range wire.States() {
 		if s == known {

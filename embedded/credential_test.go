@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A secret that is changed after the permit sends nothing: the service may take it for
-// another account. What is asked for again goes with the new one, and nobody can try
-// secrets against the log.
+// An effect is not sent if its secret changed after the permit, because the new secret may belong
+// to a different account. A new request uses the new secret. The log cannot be used to guess
+// secrets.
 func TestSecretChangedAfterPermit(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -31,7 +31,7 @@ func TestSecretChangedAfterPermit(t *testing.T) {
 		t.Fatal(err)
 	}
 	var after wire.Effect
-	eventually(t, "it is over", func() bool { after = r.get(held.EffectID); return after.State.Terminal() })
+	eventually(t, "the effect is terminal", func() bool { after = r.get(held.EffectID); return after.State.Terminal() })
 	settledAs(t, after, events.OutcomeNoEffect)
 	if after.Reason != events.ReasonCredentialChanged || !strings.Contains(after.Evidence.Detail, "a secret of the operation was changed") {
 		t.Fatal(show(after))
@@ -55,7 +55,7 @@ func TestSecretChangedAfterPermit(t *testing.T) {
 	guess := contract.Credential(func(string) (string, bool) { return "second", true })
 	for _, e := range entries {
 		if strings.Contains(string(e.Body), string(guess)) {
-			t.Errorf("entry %d tells who guesses the secret that it is right", e.Seq)
+			t.Errorf("entry %d lets a reader confirm a guess of the secret", e.Seq)
 		}
 	}
 }

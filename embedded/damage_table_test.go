@@ -18,9 +18,9 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// TestDamage is the table of silent damages, and of lost and wrong witnesses. A
-// node that cannot trust its store serves reads, says why and where, and leaves
-// everything as it is (SPEC 16, 18).
+// TestDamage covers silent damage to the store, and missing or wrong anchors and projections. A
+// node that cannot trust its store serves reads, reports the reason and the position, and changes
+// nothing (SPEC 16, 18).
 func TestDamage(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -33,12 +33,12 @@ func TestDamage(t *testing.T) {
 	weaken := func(change func(*jetstream.StreamConfig)) func(*rig) { return func(r *rig) { r.weaken(change) } }
 	for name, c := range map[string]struct {
 		damage   func(*rig)
-		readable int // effects
+		readable int // number of effects that can still be read
 		foreign  uint64
 		says     string
 	}{
 		"flipped bit at the end":                  {func(r *rig) { r.flip(last) }, all, 0, at(last.Seq)},
-		"flipped bit behind the projection":       {func(r *rig) { r.flip(middle); r.remove("projection") }, sc.before(middle.Seq), 0, at(middle.Seq)},
+		"flipped bit without projection":          {func(r *rig) { r.flip(middle); r.remove("projection") }, sc.before(middle.Seq), 0, at(middle.Seq)},
 		"flipped bit without index":               {func(r *rig) { r.flip(middle); r.remove(index) }, all, 0, at(middle.Seq)},
 		"flipped bit, index and projection gone":  {func(r *rig) { r.flip(middle); r.remove(index, "projection") }, sc.before(middle.Seq), 0, at(middle.Seq)},
 		"torn tail":                               {func(r *rig) { r.tear(last) }, all, 0, "entry"},
@@ -57,16 +57,16 @@ func TestDamage(t *testing.T) {
 		"anchor of another ledger":                {swap("anchor", sc.other), all, 0, "another ledger"},
 		"anchor of another store":                 {mark(func(m *anchor.Mark) { m.Fingerprint = events.ZeroDigest }), all, 0, "fingerprint"},
 		"anchor ahead of the log":                 {mark(func(m *anchor.Mark) { m.Seq += 5 }), all, 0, at(last.Seq + 1)},
-		"another entry at the anchor's place":     {mark(func(m *anchor.Mark) { m.SHA256 = events.ZeroDigest }), all, 0, at(last.Seq)},
+		"anchor with a different digest":          {mark(func(m *anchor.Mark) { m.SHA256 = events.ZeroDigest }), all, 0, at(last.Seq)},
 		"stream of another ledger":                {swap("nats", sc.other), all, 0, "fingerprint"},
 		"stream of another ledger, no projection": {func(r *rig) { swap("nats", sc.other)(r); r.remove("projection") }, 0, 0, "fingerprint"},
 		"stream rolled back":                      {swap("nats", sc.earlier), all, 0, "entry"},
 		"stream and projection rolled back":       {func(r *rig) { swap("nats", sc.earlier)(r); swap("projection", sc.earlier)(r) }, 4, 0, "entry"},
 		"a foreign message":                       {func(r *rig) { r.publish(`{"forged":true}`) }, all, 1, at(last.Seq + 1)},
 		"the last entry twice":                    {func(r *rig) { r.publish(string(last.Body)) }, all, 1, at(last.Seq + 1)},
-		"a limit of messages":                     {weaken(func(c *jetstream.StreamConfig) { c.MaxMsgs = 1_000_000 }), all, 0, "limits the number of messages"},
-		"a limit of age":                          {weaken(func(c *jetstream.StreamConfig) { c.MaxAge = 1000 * time.Hour }), all, 0, "limits the age"},
-		"a limit of age, no projection": {func(r *rig) {
+		"message limit":                           {weaken(func(c *jetstream.StreamConfig) { c.MaxMsgs = 1_000_000 }), all, 0, "limits the number of messages"},
+		"age limit":                               {weaken(func(c *jetstream.StreamConfig) { c.MaxAge = 1000 * time.Hour }), all, 0, "limits the age"},
+		"age limit, no projection": {func(r *rig) {
 			weaken(func(c *jetstream.StreamConfig) { c.MaxAge = time.Hour })(r)
 			r.remove("projection")
 		}, 0, 0, "limits the age"},
@@ -80,11 +80,11 @@ func TestDamage(t *testing.T) {
 	}
 	t.Run("repaired", func(t *testing.T) { sc.repairs(t) })
 	t.Run("forked", func(t *testing.T) { sc.forked(t) })
-	t.Run("far behind", func(t *testing.T) { sc.farBehind(t) })
+	t.Run("old damage", func(t *testing.T) { sc.farBehind(t) })
 }
 
-// repairs is what can be made again, and is: the projection alone, and one of the
-// anchor's two slots.
+// testRepairs covers damage that a node repairs automatically: the projection, the stream's index,
+// and one of the anchor's two slots.
 func (sc *scene) repairs(t *testing.T) {
 	garble := func(pattern string) func(*rig) {
 		return func(r *rig) {
@@ -141,7 +141,7 @@ func (r *rig) removeAll(pattern string) {
 	}
 }
 
-// slot damages one of the two slots of the anchor.
+// corruptAnchorSlot damages one of the anchor's two slots.
 func (r *rig) slot(n int) {
 	r.Helper()
 	file := filepath.Join(r.dir, "anchor", "anchor")
@@ -155,8 +155,8 @@ func (r *rig) slot(n int) {
 	}
 }
 
-// forked: a copy of the ledger from earlier went on by itself. The anchor of the
-// true one tells, however long the other has become.
+// testFork continues an earlier copy of the ledger separately. The original's anchor detects the
+// fork, however long the fork has grown.
 func (sc *scene) forked(t *testing.T) {
 	r := sc.copy(t)
 	dir := filepath.Join(t.TempDir(), "fork")
@@ -182,8 +182,8 @@ func (sc *scene) forked(t *testing.T) {
 	}
 }
 
-// farBehind: a bit that flipped long ago, where no start of a long log looks, is named
-// by whoever reads the log; and the node does, from its start on.
+// testOldDamage flips a bit in an old entry that startup does not check in a long log. A reader of
+// the log reports it, and so does the node's scrub.
 func (sc *scene) farBehind(t *testing.T) {
 	r := sc.copy(t)
 	r.flip(sc.middle())
@@ -194,10 +194,10 @@ func (sc *scene) farBehind(t *testing.T) {
 		t.Fatalf("%v, want entry %d", err, sc.middle().Seq)
 	}
 	says := fmt.Sprintf("entry %d", sc.middle().Seq)
-	eventually(t, "the node finds it itself", func() bool { return strings.Contains(r.status().Reason, says) })
+	eventually(t, "the scrub finds the damage", func() bool { return strings.Contains(r.status().Reason, says) })
 }
 
-// A short log is read whole before it is served.
+// A short log is verified completely before it is served.
 func TestDamageInAShortLog(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))

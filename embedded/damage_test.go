@@ -19,14 +19,14 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// scene is a stopped ledger with more than one block of log, and what else a
-// damage can be made of. It is copied, never changed.
+// A damageFixture is a stopped ledger whose log has several blocks, together with other directories
+// that tests swap in. Tests copy it and never modify it.
 type scene struct {
 	dir     string
-	earlier string // the same ledger, some effects before
+	earlier string // the same ledger, a few effects earlier
 	other   string // another ledger
 	entries []events.Stored
-	created time.Time // of the stream
+	created time.Time // creation time of the stream
 	effects []events.EffectID
 	service *service
 }
@@ -69,7 +69,7 @@ func newScene(t *testing.T) *scene {
 	return sc
 }
 
-// copy is a data directory like the one of the scene.
+// copy returns a rig on a copy of the fixture's data directory.
 func (sc *scene) copy(t *testing.T) *rig {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -84,16 +84,16 @@ func copyDir(t testing.TB, from, to string) {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		t.Fatal(err)
 	}
-	// A ledger that has never said where it is takes a copy's place unasked.
+	// Without place.json, the copy starts without a confirmation.
 	if err := os.Remove(filepath.Join(to, "place.json")); err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
 }
 
-// seq is the last entry.
+// seq returns the sequence number of the last entry.
 func (sc *scene) seq() uint64 { return uint64(len(sc.entries)) }
 
-// middle is an entry that no index and no anchor knows by itself.
+// middle returns an entry that neither the index nor the anchor refers to.
 func (sc *scene) middle() events.Stored { return sc.entries[len(sc.entries)-8] }
 
 func (r *rig) streamDir() string {
@@ -114,14 +114,14 @@ func (r *rig) remove(names ...string) {
 	}
 }
 
-// replace puts a copy of another directory in the place of one.
+// replace replaces a subdirectory with a copy of another directory.
 func (r *rig) replace(name, by string) {
 	r.Helper()
 	r.remove(name)
 	copyDir(r, by, filepath.Join(r.dir, name))
 }
 
-// block rewrites the block file that holds an entry, of more than one.
+// editBlock rewrites the block file that contains an entry. The log must have several blocks.
 func (r *rig) block(e events.Stored, change func(file []byte, at int) []byte) {
 	r.Helper()
 	r.blockOf(2, e, change)
@@ -157,7 +157,7 @@ func (r *rig) flip(e events.Stored) {
 	})
 }
 
-// tear cuts the block off in the middle of an entry.
+// tear truncates the block in the middle of an entry.
 func (r *rig) tear(e events.Stored) {
 	r.Helper()
 	r.block(e, func(file []byte, at int) []byte { return file[:at+len(e.Body)/2] })
@@ -169,7 +169,7 @@ const (
 	stream     = "nats/jetstream/EFFECTD/streams/EFFECTS"
 )
 
-// mark writes an anchor that a change of the true one makes.
+// editAnchor replaces the anchor with a modified copy.
 func (r *rig) mark(change func(*anchor.Mark)) {
 	r.Helper()
 	a, err := anchor.Open(vfs.Default, r.home().AnchorDir())
@@ -185,7 +185,7 @@ func (r *rig) mark(change func(*anchor.Mark)) {
 	}
 }
 
-// before counts the effects that the log settles before an entry.
+// settledBefore counts the effects that are settled before entry seq.
 func (sc *scene) before(seq uint64) (n int) {
 	for _, id := range sc.effects {
 		n += count(sc.entries[:seq-1], events.TypeSettled, id)
@@ -193,9 +193,8 @@ func (sc *scene) before(seq uint64) (n int) {
 	return n
 }
 
-// untrusted checks a node that serves reads only, and that it changed nothing:
-// neither now nor at the next start (SPEC 16). foreign is how many messages the
-// damage itself added.
+// checkUntrusted checks that the node serves only reads and changes nothing, on two consecutive
+// starts (SPEC 16). foreign is the number of messages that the damage added.
 func (sc *scene) untrusted(t *testing.T, r *rig, readable int, foreign uint64, says ...string) {
 	t.Helper()
 	for range 2 {
@@ -207,7 +206,7 @@ func (sc *scene) untrusted(t *testing.T, r *rig, readable int, foreign uint64, s
 		t.Log(ready.Reason)
 		for _, want := range says {
 			if !strings.Contains(ready.Reason, want) {
-				t.Errorf("reason %q does not say %q", ready.Reason, want)
+				t.Errorf("reason %q does not contain %q", ready.Reason, want)
 			}
 		}
 		sc.readsGoOn(t, r, ready, readable)
@@ -223,7 +222,7 @@ func (sc *scene) untrusted(t *testing.T, r *rig, readable int, foreign uint64, s
 
 func (sc *scene) readsGoOn(t *testing.T, r *rig, ready embedded.Ready, readable int) {
 	t.Helper()
-	if readable == 0 { // nothing is known any more, users included
+	if readable == 0 { // the state is empty, so there are no users either
 		return
 	}
 	status := r.status()
@@ -257,7 +256,7 @@ func (sc *scene) openTask(t *testing.T, r *rig) error {
 	return err
 }
 
-// nothingNew compares what the stream holds, if there is one, with what it held.
+// checkUnchanged checks that the stream, if it exists, has no new or rewritten entries.
 func (sc *scene) nothingNew(t *testing.T, r *rig, foreign uint64) {
 	t.Helper()
 	r.store(func(js jetstream.JetStream) {
@@ -270,7 +269,7 @@ func (sc *scene) nothingNew(t *testing.T, r *rig, foreign uint64) {
 		}
 		last := st.CachedInfo().State.LastSeq
 		if last > sc.seq()+foreign {
-			t.Fatalf("the stream went on to entry %d", last)
+			t.Fatalf("the stream grew to entry %d", last)
 		}
 		if st.CachedInfo().Created.UTC() != sc.created {
 			return // a stream of another ledger
@@ -278,7 +277,7 @@ func (sc *scene) nothingNew(t *testing.T, r *rig, foreign uint64) {
 		for seq := uint64(1); seq <= min(last, sc.seq()); seq++ {
 			m, err := st.GetMsg(t.Context(), seq)
 			if err == nil && !bytes.Equal(m.Data, sc.entries[seq-1].Body) {
-				t.Fatalf("entry %d was written anew", seq)
+				t.Fatalf("entry %d was rewritten", seq)
 			}
 		}
 	})
@@ -287,7 +286,7 @@ func (sc *scene) nothingNew(t *testing.T, r *rig, foreign uint64) {
 	}
 }
 
-// publish stores a message in the log, as nobody may.
+// publish stores a message in the log, bypassing the writer.
 func (r *rig) publish(body string) {
 	r.Helper()
 	r.store(func(js jetstream.JetStream) {
@@ -297,7 +296,7 @@ func (r *rig) publish(body string) {
 	})
 }
 
-// weaken changes the configuration of the stream.
+// editStreamConfig changes the configuration of the log's stream.
 func (r *rig) weaken(change func(*jetstream.StreamConfig)) {
 	r.Helper()
 	r.store(func(js jetstream.JetStream) {
@@ -313,7 +312,7 @@ func (r *rig) weaken(change func(*jetstream.StreamConfig)) {
 	})
 }
 
-// trusted checks a node that found nothing wrong, or what it may repair itself.
+// checkTrusted checks that the node finds no damage, or repairs it automatically.
 func (sc *scene) trusted(t *testing.T, r *rig) {
 	t.Helper()
 	r.start()

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// open opens a task as somebody.
+// open opens a task as the given user.
 func (r *rig) open(who string, change func(*wire.TaskOpenRequest)) (wire.Task, error) {
 	r.Helper()
 	request := wire.TaskOpenRequest{TaskID: "part", Parent: "shop", Budgets: events.Amounts{"usd_cents": 60, "effects": 10},
@@ -30,7 +30,7 @@ func (r *rig) mustOpen(who string, change func(*wire.TaskOpenRequest)) wire.Task
 	return task
 }
 
-// chargeIn charges in a task and waits for the end.
+// chargeIn submits a charge in a task and waits for its outcome.
 func (r *rig) chargeIn(who string, task events.TaskID, causal string, amount int) (wire.Effect, error) {
 	r.Helper()
 	request := charge(who, causal, amount)
@@ -38,7 +38,7 @@ func (r *rig) chargeIn(who string, task events.TaskID, causal string, amount int
 	return r.as(who).Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
 }
 
-// delegating is a node whose task "shop" has 100 cents and two holders.
+// newDelegationRig returns a running node whose task "shop" has 100 cents and two holders.
 func delegating(t testing.TB, s *service, change func(*wire.TaskOpenRequest)) *rig {
 	t.Helper()
 	r := newRig(t, s)
@@ -55,8 +55,8 @@ func delegating(t testing.TB, s *service, change func(*wire.TaskOpenRequest)) *r
 
 func same(*wire.TaskOpenRequest) {}
 
-// A producer hands on no more than it holds: not to others, not in other units,
-// not for longer (SPEC 10).
+// A producer cannot delegate more than it holds: no additional holders, units, budget or time (SPEC
+// 10).
 func TestChildTaskIsNoWider(t *testing.T) {
 	t.Parallel()
 	r := delegating(t, newService(t), same)
@@ -68,18 +68,18 @@ func TestChildTaskIsNoWider(t *testing.T) {
 		code   wire.Code
 		field  string
 	}{
-		"more than the parent":      {"producer", func(q *wire.TaskOpenRequest) { q.Budgets["usd_cents"] = 101 }, wire.BudgetExceeded, "budgets.usd_cents"},
-		"another unit":              {"producer", func(q *wire.TaskOpenRequest) { q.Budgets["calls"] = 1 }, wire.BudgetExceeded, "budgets.calls"},
-		"more effects":              {"producer", func(q *wire.TaskOpenRequest) { q.Budgets["effects"] = 51 }, wire.BudgetExceeded, "budgets.effects"},
-		"somebody else":             {"producer", func(q *wire.TaskOpenRequest) { q.Holders = append(q.Holders, "main/third") }, wire.InvalidRequest, "holders"},
-		"of another tenant":         {"producer", func(q *wire.TaskOpenRequest) { q.Holders = []events.Actor{"other/second"} }, wire.InvalidRequest, "holders"},
-		"a root":                    {"producer", func(q *wire.TaskOpenRequest) { q.Parent = "" }, wire.Forbidden, "parent"},
-		"below another's":           {"third", same, wire.UnknownTask, "parent"},
-		"below none":                {"producer", func(q *wire.TaskOpenRequest) { q.Parent = "none" }, wire.UnknownTask, "parent"},
-		"below itself":              {"producer", func(q *wire.TaskOpenRequest) { q.Parent = q.TaskID }, wire.UnknownTask, "parent"},
-		"another shop":              {"producer", func(q *wire.TaskOpenRequest) { q.TaskID = "shop" }, wire.TaskExists, "task_id"},
-		"no time":                   {"producer", func(q *wire.TaskOpenRequest) { q.ExpiresAt = "2020-01-01T00:00:00Z" }, wire.Expired, "expires_at"},
-		"the operator's is no more": {"operator", func(q *wire.TaskOpenRequest) { q.Budgets["usd_cents"] = 101 }, wire.BudgetExceeded, "budgets.usd_cents"},
+		"more than the parent":        {"producer", func(q *wire.TaskOpenRequest) { q.Budgets["usd_cents"] = 101 }, wire.BudgetExceeded, "budgets.usd_cents"},
+		"another unit":                {"producer", func(q *wire.TaskOpenRequest) { q.Budgets["calls"] = 1 }, wire.BudgetExceeded, "budgets.calls"},
+		"more effects":                {"producer", func(q *wire.TaskOpenRequest) { q.Budgets["effects"] = 51 }, wire.BudgetExceeded, "budgets.effects"},
+		"additional holder":           {"producer", func(q *wire.TaskOpenRequest) { q.Holders = append(q.Holders, "main/third") }, wire.InvalidRequest, "holders"},
+		"holder of another tenant":    {"producer", func(q *wire.TaskOpenRequest) { q.Holders = []events.Actor{"other/second"} }, wire.InvalidRequest, "holders"},
+		"root task":                   {"producer", func(q *wire.TaskOpenRequest) { q.Parent = "" }, wire.Forbidden, "parent"},
+		"parent held by another user": {"third", same, wire.UnknownTask, "parent"},
+		"missing parent":              {"producer", func(q *wire.TaskOpenRequest) { q.Parent = "none" }, wire.UnknownTask, "parent"},
+		"own parent":                  {"producer", func(q *wire.TaskOpenRequest) { q.Parent = q.TaskID }, wire.UnknownTask, "parent"},
+		"existing ID":                 {"producer", func(q *wire.TaskOpenRequest) { q.TaskID = "shop" }, wire.TaskExists, "task_id"},
+		"already expired":             {"producer", func(q *wire.TaskOpenRequest) { q.ExpiresAt = "2020-01-01T00:00:00Z" }, wire.Expired, "expires_at"},
+		"operator exceeds the parent": {"operator", func(q *wire.TaskOpenRequest) { q.Budgets["usd_cents"] = 101 }, wire.BudgetExceeded, "budgets.usd_cents"},
 	} {
 		_, err := r.open(c.who, c.change)
 		var refusal *wire.Error
@@ -112,8 +112,8 @@ func TestChildTaskIsNoWider(t *testing.T) {
 	refusedWith(t, err, wire.InvalidRequest)
 }
 
-// Children share what their parent has, whatever they were promised: every
-// admission is checked at every level, and every cost charged there.
+// Children share their parent's budget, regardless of their own budgets. Every admission is
+// checked, and every cost is charged, at each level.
 func TestChildrenShareTheParent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -128,9 +128,9 @@ func TestChildrenShareTheParent(t *testing.T) {
 		t.Fatal(err)
 	}
 	settledAs(t, e, events.OutcomeSucceeded)
-	_, err = r.chargeIn("second", "part", "2", 11) // 10 are left of its own 60
+	_, err = r.chargeIn("second", "part", "2", 11) // 10 of its 60 remain
 	refusedWith(t, err, wire.BudgetExceeded)
-	_, err = r.chargeIn("producer", "rest", "3", 51) // 60 of its own, and 50 of the parent's
+	_, err = r.chargeIn("producer", "rest", "3", 51) // it has 60, but the parent has only 50 left
 	refusedWith(t, err, wire.BudgetExceeded)
 	if e, err = r.chargeIn("producer", "rest", "4", 50); err != nil {
 		t.Fatal(err)
@@ -149,8 +149,8 @@ func TestChildrenShareTheParent(t *testing.T) {
 	folded(t, readAll(t, r.log()))
 }
 
-// A child ends with its parent. What is unknown under it stays held at every level,
-// and evidence settles it as before.
+// Closing a parent closes its children. Unknown effects stay reserved at every level, and evidence
+// can still settle them.
 func TestChildEndsWithParent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -169,7 +169,7 @@ func TestChildEndsWithParent(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = r.as("producer").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"})
-	refusedWith(t, err, wire.Forbidden) // a root is the operator's
+	refusedWith(t, err, wire.Forbidden) // only an operator closes a root task
 	_, err = r.as("third").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "part"})
 	refusedWith(t, err, wire.UnknownTask)
 	for _, repeat := range []bool{false, true} {
@@ -199,14 +199,15 @@ func TestChildEndsWithParent(t *testing.T) {
 	s.served(t, 1)
 }
 
-// A child does not outlive a parent whose time has passed.
+// A child task expires with its parent.
 func TestChildDoesNotOutlive(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := delegating(t, s, same)
 	var held wire.Effect
 	err := error(wire.NewError(wire.Expired, ""))
-	for life := time.Second; codeOf(err) == wire.Expired; life *= 2 { // a slow machine may be late with its requests
+	// on a slow machine the requests may arrive after the expiry
+	for life := time.Second; codeOf(err) == wire.Expired; life *= 2 {
 		short, child := events.TaskID("short-"+life.String()), events.TaskID("child-"+life.String())
 		if _, err = r.open("producer", func(q *wire.TaskOpenRequest) {
 			q.TaskID, q.Holders, q.ExpiresAt = short, nil, time.Now().Add(life).UTC().Format(time.RFC3339Nano)
@@ -234,8 +235,8 @@ func TestChildDoesNotOutlive(t *testing.T) {
 	s.served(t, 0)
 }
 
-// A service that loses its answers stops new effects once what is in doubt reaches
-// the cap of a task, whichever of its children asks; evidence makes room again.
+// When a service loses its responses, new effects are refused once the unknown cost reaches the
+// task's exposure cap, in any child task. Evidence frees the exposure again.
 func TestExposure(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -270,7 +271,8 @@ func TestExposure(t *testing.T) {
 
 	s.answers(nil)
 	_, err := r.chargeIn("second", "part", "next", 5)
-	refusedWith(t, err, wire.ExposureExceeded) // it works again, and what is in doubt still is
+	// the service works again, but the unknown effects remain
+	refusedWith(t, err, wire.ExposureExceeded)
 	if e, err := r.as("second").Get(t.Context(), wire.GetRequest{RunID: "second", CausalID: "next"}); err != nil || e.State != wire.StatePermitted {
 		t.Fatal(err, show(e))
 	}

@@ -34,8 +34,8 @@ reconcile:
     - {when: response.status == 200, outcome: succeeded, audit: {receipt: response.json.receipt}, cleanup: {hold: response.json.hold == "released"}}
 `
 
-// A success that leaves something behind is unknown until the service says that it is
-// over; the service gets a key in its own form, and a DELETE without a body.
+// A success with unfinished cleanup is unknown until the service reports that the cleanup is done.
+// The service receives the key in its required format, and a DELETE without a body.
 func TestSuccessLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	var hold, sent, asked atomic.Value
@@ -85,9 +85,9 @@ func TestSuccessLeavesNothingBehind(t *testing.T) {
 	}
 	settledAs(t, e, events.OutcomeSucceeded)
 	if found, err := r.as("operator").Get(t.Context(), wire.GetRequest{IdempotencyKey: e.KeySent}); err != nil || found.EffectID != e.EffectID {
-		t.Errorf("by what the service knows of it: %v %s", err, found.EffectID)
+		t.Errorf("lookup by the key that was sent: %v %s", err, found.EffectID)
 	}
 	if asked.Load() != e.KeySent || !strings.Contains(string(e.Evidence.Named), `"audit":{"receipt":"er-7"}`) {
-		t.Errorf("asked for %s: %s", asked.Load(), show(e))
+		t.Errorf("queried key %s: %s", asked.Load(), show(e))
 	}
 }

@@ -23,8 +23,8 @@ func (r *rig) denials() []wire.Denial {
 	return page.Items
 }
 
-// What cannot be accepted is denied with its code, tells no value, and holds up
-// nothing behind it (I4, I5).
+// An unacceptable request is denied with its error code. The denial reveals no payload value, and
+// later requests are not blocked (I4, I5).
 func TestIntakePoison(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -67,7 +67,7 @@ func TestIntakePoison(t *testing.T) {
 			t.Errorf("%+v", d)
 		}
 		if text := string(events.CanonicalOf(d)); strings.Contains(text, secret) && d.Code != wire.InputSchemaViolation {
-			t.Errorf("it tells a value: %s", text)
+			t.Errorf("the denial reveals a value: %s", text)
 		}
 	}
 	if !slices.Equal(got, want) {
@@ -76,8 +76,7 @@ func TestIntakePoison(t *testing.T) {
 	s.served(t, 2)
 }
 
-// Denials of endpoints that leave nothing in the log are kept; those that the log
-// tells of are not (SPEC 7, 12).
+// A refusal is stored as a denial only if it leaves no entry in the log (SPEC 7, 12).
 func TestDenialsOfEndpoints(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -111,7 +110,7 @@ func TestDenialsOfEndpoints(t *testing.T) {
 	if want := []string{"effect.submit binding_mismatch r c", "effect.submit unknown_task r d", "effect.withdraw unknown_effect"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
-	// By pages, and by the consumers that effectd made.
+	// Read the denials in pages, and through the consumers that effectd created.
 	page, err := r.as("auditor").Denials(t.Context(), wire.DenialListRequest{Limit: 2})
 	if err != nil || len(page.Items) != 2 || page.Cursor == "" {
 		t.Fatalf("%v %+v", err, page)
@@ -138,7 +137,7 @@ func TestDenialsOfEndpoints(t *testing.T) {
 	}
 }
 
-// waiting reads what a consumer of denials has at once.
+// drainDenials reads the pending messages of a denial consumer, and returns their number.
 func waiting(t testing.TB, c *client.Client, consumer string) (n int) {
 	t.Helper()
 	js, err := jetstream.New(c.Conn())

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// A directory closes what was opened in it, the last first, and is another's only after that. Whatever
-// fails on the way, the rest is given back, and node.json is gone.
+// Releasing a directory runs the closers in reverse order, and unlocks it last. Even if a closer
+// fails, the others run and node.json is removed.
 func TestDirectoryRelease(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	if _, err := Init(t.Context(), InitOptions{Data: data}); err != nil {
@@ -26,19 +26,19 @@ func TestDirectoryRelease(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(data, nodefile.Name), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	broken := errors.New("it does not close")
+	broken := errors.New("close failed")
 	var closed []int
 	for i := range 3 {
 		d.onRelease(func(context.Context) error {
 			closed = append(closed, i)
 			if _, err := openDirectory(opts); err == nil {
-				t.Error("it is given back before all is closed")
+				t.Error("the directory was unlocked before all closers ran")
 			}
 			return broken
 		})
 	}
 	if err := d.release(t.Context()); !errors.Is(err, broken) {
-		t.Errorf("what did not close is not said: %v", err)
+		t.Errorf("release did not return the closer's error: %v", err)
 	}
 	if !slices.Equal(closed, []int{2, 1, 0}) {
 		t.Errorf("closed in the order %v", closed)

@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// smallDisk is a disk of its own; the test is skipped where it may not mount one. It has
-// the file system of most machines, where that can be made.
+// smallDisk mounts a small file system, ext4 if possible. It skips the test if mounting is not
+// permitted.
 func smallDisk(t *testing.T, megabytes int64) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "disk")
@@ -49,7 +49,7 @@ func smallDisk(t *testing.T, megabytes int64) (dir string) {
 	return dir
 }
 
-// fill takes all room that a disk has, to the last byte, until it is given back.
+// fillDisk fills a disk completely, and returns a function that frees the space.
 func fill(t testing.TB, dir string) (giveBack func()) {
 	t.Helper()
 	name := filepath.Join(dir, "filler")
@@ -73,9 +73,8 @@ func fill(t testing.TB, dir string) (giveBack func()) {
 	}
 }
 
-// The disk of a node that is at work becomes full, without any reserve: whatever then
-// fails, nothing acknowledged is lost and nothing is sent twice. With room again the same
-// process goes on, or the next one (SPEC 18).
+// The disk of a busy node fills up completely. Nothing acknowledged is lost, and nothing is sent
+// twice. Once there is space, the same process or its successor continues (SPEC 18).
 func TestFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -104,7 +103,7 @@ func TestFullDisk(t *testing.T) {
 		if !kill {
 			giveBack()
 			end()
-			end = l.uses(l.rig, p) // who was not answered asks again
+			end = l.uses(l.rig, p) // producers retry requests that got no reply
 			works("again")
 		}
 		p.kill()
@@ -113,12 +112,12 @@ func TestFullDisk(t *testing.T) {
 			giveBack()
 		}
 	}
-	l.comesToRest(3) // the process that went on was killed too
+	l.comesToRest(3) // the process that recovered was killed too
 }
 
-// The disk is filled to the last byte while 100 effects are on their way, and the service
-// answers most of them then: every answer is settled once there is room. The process goes
-// on, and so does what is on its way still (SPEC 18).
+// The disk fills up while 100 effects are in flight, and the service then responds to most of them.
+// Every response is settled once there is space. The process and its remaining sends continue (SPEC
+// 18).
 func TestAnswersOutlastAFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -157,7 +156,7 @@ func TestAnswersOutlastAFullDisk(t *testing.T) {
 	}
 	giveBack := fill(t, disk)
 	close(full)
-	eventually(t, "every result is kept", func() bool { return r.spooled() == sends-late })
+	eventually(t, "every result is spooled", func() bool { return r.spooled() == sends-late })
 	const truth = "the log accepts no entries"
 	for _, command := range []string{"doctor", "ledger status"} {
 		if out, code := r.effectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, truth) {
@@ -166,14 +165,14 @@ func TestAnswersOutlastAFullDisk(t *testing.T) {
 	}
 	giveBack()
 	s.answers(nil)
-	eventually(t, "it takes effects again", func() bool {
+	eventually(t, "the node accepts effects again", func() bool {
 		e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal})
 		return err == nil && e.Outcome == events.OutcomeSucceeded
 	})
 	close(room)
 	for _, id := range ids {
 		var e wire.Effect
-		eventually(t, "every answer is recorded", func() bool { // the connection may be new, too
+		eventually(t, "every response is recorded", func() bool { // the client may have to reconnect
 			var err error
 			e, err = operator.Get(t.Context(), wire.GetRequest{EffectID: id})
 			return err == nil && e.State.Terminal()
@@ -181,7 +180,7 @@ func TestAnswersOutlastAFullDisk(t *testing.T) {
 		settledAs(t, e, events.OutcomeSucceeded)
 	}
 	s.served(t, sends+1)
-	eventually(t, "nothing is wrong any more", func() bool {
+	eventually(t, "the node is healthy again", func() bool {
 		now, err := operator.Status(t.Context())
 		return err == nil && now.Dispatching && !strings.Contains(strings.Join(now.Troubles, "\n"), truth)
 	})

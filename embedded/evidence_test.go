@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// saying answers every request with a status and a body.
+// respondWith returns a handler that responds with the given status and body.
 func saying(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(status)
@@ -25,7 +25,7 @@ func (s *service) answersQueries(f http.HandlerFunc) {
 	s.query = f
 }
 
-// types are the types of the events of an effect, in order.
+// eventTypes returns the types of an effect's events, in order.
 func (r *rig) types(id events.EffectID) string {
 	r.Helper()
 	h, err := client.Call[wire.HistoryRequest, wire.History](r.Context(), r.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: id})
@@ -43,8 +43,8 @@ func (r *rig) types(id events.EffectID) string {
 	return strings.Join(types, " ")
 }
 
-// A refused card in an answer of success is no success: the rule names a reference that
-// is not there (SPEC 13).
+// A declined card in a 200 response is not a success, because the provider reference that the rule
+// requires is missing (SPEC 13).
 func TestNoReferenceNoSuccess(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -56,7 +56,8 @@ func TestNoReferenceNoSuccess(t *testing.T) {
 		t.Errorf("evidence %+v", e.Evidence)
 	}
 	r.account(5, 0, 5)
-	s.answersQueries(saying(200, `{"items":[{"id":0,"amount":5}]}`)) // nor is it found, nor not found
+	// proves neither presence nor absence
+	s.answersQueries(saying(200, `{"items":[{"id":0,"amount":5}]}`))
 	unknownFor(t, r.reconcile(e.EffectID), events.ReasonUnclassified)
 	s.answersQueries(saying(200, `{"items":[{"id":4711,"amount":5}]}`))
 	if e = r.reconcile(e.EffectID); e.ProviderRef != "4711" {
@@ -65,8 +66,8 @@ func TestNoReferenceNoSuccess(t *testing.T) {
 	settledAs(t, e, events.OutcomeSucceeded)
 }
 
-// What a service has only accepted fails later: that stands beside the outcome, in every
-// place that shows the effect, and survives a restart (SPEC 9).
+// An effect that the service only accepted can fail later. The completion appears next to the
+// outcome in every view, and survives a restart (SPEC 9).
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -86,7 +87,7 @@ func TestCompletion(t *testing.T) {
 	if c := e.Completion; c == nil || c.Outcome != events.OutcomeFailed || c.Cost["usd_cents"] != 2 || c.At.IsZero() || c.Evidence.Status != 200 {
 		t.Fatal(show(e))
 	}
-	r.account(0, 12, 0) // 5 each, and 2 that it cost beyond that
+	r.account(0, 12, 0) // 5 each, plus an extra cost of 2
 
 	evidence := events.Raw(`{"reference":"statement 7","source":"the bank"}`)
 	e, err := r.as("operator").Settle(t.Context(), wire.SettleRequest{EffectID: second.EffectID, Outcome: events.OutcomeFailed, Evidence: evidence})
@@ -116,8 +117,8 @@ func TestCompletion(t *testing.T) {
 	sameProjection(t, r)
 }
 
-// Why an effect was not admitted can be seen when it has ended otherwise, by whom it was
-// asked and in the denials; asking again writes nothing more.
+// The reason for a refused admission stays visible to the producer and in the denials after the
+// effect has ended. Retries append nothing.
 func TestNotAdmittedIsTold(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -143,7 +144,7 @@ func TestNotAdmittedIsTold(t *testing.T) {
 	if e.State != wire.StateRefused || e.AdmitError == nil || e.AdmitError.Code != wire.BudgetExceeded || e.AdmitError.At.IsZero() {
 		t.Fatal(show(e))
 	}
-	eventually(t, "its end is recorded", func() bool { return strings.HasSuffix(r.types(e.EffectID), " refused") })
+	eventually(t, "the refusal is recorded", func() bool { return strings.HasSuffix(r.types(e.EffectID), " refused") })
 	if got, want := r.types(e.EffectID), "prepared permitted admission-refused refused"; got != want {
 		t.Fatal(got)
 	}
@@ -159,8 +160,8 @@ func TestNotAdmittedIsTold(t *testing.T) {
 	}
 }
 
-// A question that the service does not answer says so at once, and may be asked as often
-// as it takes; answers count.
+// A query without a usable response is reported as unanswered, and does not count against the limit
+// on attempts.
 func TestUnansweredQuestion(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

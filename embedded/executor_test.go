@@ -28,7 +28,8 @@ outcomes:
   - {when: response.status == 2, outcome: no_effect}
 `
 
-// ships is a node with an operation that executors do. Edits replace text of its contract.
+// newExecutorRig returns a running node with an operation that executors perform. Each pair of
+// edits replaces text in its contract.
 func ships(t *testing.T, edits ...string) *rig {
 	t.Helper()
 	r := newRig(t, newService(t))
@@ -51,7 +52,7 @@ func (r *rig) ship(causal string) wire.Effect {
 	return e
 }
 
-// executes serves the operation until the test, or the returned function, ends it.
+// startExecutor serves the operation until the test ends or stop is called.
 func (r *rig) executes(c *client.Client, do func(context.Context, wire.ExecRequest) wire.ExecReply) (stop func()) {
 	ctx, cancel := context.WithCancel(r.Context())
 	ended := make(chan error, 1)
@@ -68,7 +69,7 @@ func (r *rig) executes(c *client.Client, do func(context.Context, wire.ExecReque
 	}
 }
 
-// What an executor is asked, and what becomes of each of its answers.
+// An executor receives the expected request, and each kind of reply leads to the right outcome.
 func TestExecutorAnswers(t *testing.T) {
 	t.Parallel()
 	r := ships(t)
@@ -99,11 +100,11 @@ func TestExecutorAnswers(t *testing.T) {
 	unknownFor(t, r.ship("no rule"), events.ReasonUnclassified)
 	stop()
 	if n := len(asked); n != 2 {
-		t.Fatalf("asked %d times more, want 2", n)
+		t.Fatalf("got %d more requests, want 2", n)
 	}
 }
 
-// An executor that does not answer by its deadline has proven nothing.
+// If an executor does not reply by its deadline, the effect is unknown.
 func TestExecutorIsLate(t *testing.T) {
 	t.Parallel()
 	inTime(t, time.Second, func(within time.Duration) bool {
@@ -111,25 +112,26 @@ func TestExecutorIsLate(t *testing.T) {
 		asked, release := make(chan struct{}, 4), make(chan struct{})
 		stop := r.executes(r.as("executor"), func(ctx context.Context, _ wire.ExecRequest) wire.ExecReply {
 			asked <- struct{}{}
-			<-ctx.Done() // its deadline ends it, and it still does not answer
+			<-ctx.Done() // the deadline passes without a reply
 			<-release
 			return wire.ExecReply{}
 		})
 		late := r.ship("late")
 		close(release)
 		stop()
-		if unsent(late) || len(asked) == 0 { // or it came too late to be begun
+		// the deadline may have passed before the request arrived
+		if unsent(late) || len(asked) == 0 {
 			return true
 		}
 		unknownFor(t, late, events.ReasonTimeout)
 		if n := len(asked); n != 1 {
-			t.Fatalf("asked %d times", n)
+			t.Fatalf("got %d requests, want 1", n)
 		}
 		return false
 	})
 }
 
-// An executor whose connection is gone for good is told so.
+// Execute returns an error when its connection is permanently closed.
 func TestExecutorWithoutConnection(t *testing.T) {
 	t.Parallel()
 	r := ships(t)
@@ -143,14 +145,14 @@ func TestExecutorWithoutConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close()
-	if err := take(t, "it ends", ended); !errors.Is(err, client.ErrUnreachable) {
+	if err := take(t, "Execute returns", ended); !errors.Is(err, client.ErrUnreachable) {
 		t.Fatal(err)
 	}
 	settledAs(t, r.ship("nobody"), events.OutcomeNoEffect)
 }
 
-// An executor at work learns whether its authority still stands, by the secret of its claim;
-// nobody learns anything by the id of an effect.
+// An executor can check its authority with the secret of its claim. An effect's ID alone reveals
+// nothing.
 func TestExecutorAsksForAuthority(t *testing.T) {
 	t.Parallel()
 	r := ships(t)
@@ -194,7 +196,7 @@ func TestExecutorAsksForAuthority(t *testing.T) {
 	_, err := executor.Authority(t.Context(), nothing)
 	refusedWith(t, err, wire.InvalidRequest)
 	if _, err := r.as("producer").Authority(t.Context(), q); !errors.Is(err, client.ErrDenied) {
-		t.Errorf("a producer asks: %v", err)
+		t.Errorf("a producer's authority request returned %v", err)
 	}
 	if _, err := r.as("producer").RunCancel(t.Context(), wire.RunRequest{RunID: "r"}); err != nil {
 		t.Fatal(err)
@@ -221,7 +223,8 @@ func TestExecutorAsksForAuthority(t *testing.T) {
 	}
 }
 
-// Of several nodes the one that has decided the claim answers, whoever sends.
+// With several nodes, the node that decided the claim replies to authority requests, regardless of
+// which node sent the effect.
 func TestExecutorAsksSeveralNodes(t *testing.T) {
 	t.Parallel()
 	r := ships(t)
@@ -253,8 +256,8 @@ func TestExecutorAsksSeveralNodes(t *testing.T) {
 	}
 }
 
-// On a server that was configured before executors could ask, all else works, and who asks
-// is told.
+// On a server whose configuration predates authority requests, everything else works and those
+// requests are denied.
 func TestServerWithoutAuthority(t *testing.T) {
 	t.Parallel()
 	r := ships(t)
@@ -264,7 +267,7 @@ func TestServerWithoutAuthority(t *testing.T) {
 	r.external(func(config string) string {
 		before := listed.ReplaceAllString(service.ReplaceAllString(config, ""), "")
 		if len(service.FindAllString(config, -1)) != 2 || strings.Contains(before, "authority") {
-			t.Fatalf("not the configuration from before:\n%s", before)
+			t.Fatalf("the edit did not produce the old configuration:\n%s", before)
 		}
 		return before
 	})
@@ -282,7 +285,7 @@ func TestServerWithoutAuthority(t *testing.T) {
 	stop()
 }
 
-// An executor of other operations is told that this is none of its.
+// A user who may not execute an operation is denied.
 func TestExecutorOfAnother(t *testing.T) {
 	t.Parallel()
 	r := ships(t)
@@ -290,7 +293,7 @@ func TestExecutorOfAnother(t *testing.T) {
 	defer cancel()
 	do := func(context.Context, wire.ExecRequest) wire.ExecReply { return wire.ExecReply{} }
 	if err := r.as("producer").Execute(ctx, "ship", do); !errors.Is(err, client.ErrDenied) {
-		t.Fatalf("a producer executes: %v", err)
+		t.Fatalf("Execute as a producer returned %v", err)
 	}
 	settledAs(t, r.ship("nobody"), events.OutcomeNoEffect)
 }

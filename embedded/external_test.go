@@ -26,8 +26,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// external is a NATS server in its own right on the store of a ledger, configured
-// by the text that effectd prints for it.
+// An externalServer is a standalone NATS server that uses the configuration that effectd generates.
 type external struct {
 	testing.TB
 	options *server.Options
@@ -35,8 +34,8 @@ type external struct {
 	keyFile string
 }
 
-// external moves the streams of a stopped node to a server of their own, and the
-// node to that server.
+// moveToExternal starts an external server on the store of a stopped node, and points the node at
+// it.
 func (r *rig) external(edits ...func(string) string) *external {
 	r.Helper()
 	x := newExternal(r, r.home(), r.home().NATSDir(), edits...)
@@ -45,7 +44,7 @@ func (r *rig) external(edits ...func(string) string) *external {
 	return x
 }
 
-// newExternal runs a server that knows the keys of a ledger, until the test ends.
+// newExternalServer runs a server that accepts a ledger's keys, until the test ends.
 func newExternal(t testing.TB, h *home.Home, store string, edits ...func(string) string) *external {
 	t.Helper()
 	x := &external{TB: t, options: &server.Options{}}
@@ -91,7 +90,7 @@ func (x *external) stop() {
 	}
 }
 
-// connect reaches the streams as the ledger does.
+// connect connects to JetStream as the ledger's user.
 func (x *external) connect() jetstream.JetStream {
 	x.Helper()
 	keys, err := home.LoadServiceKeys(x.keyFile)
@@ -110,7 +109,7 @@ func (x *external) connect() jetstream.JetStream {
 	return js
 }
 
-// log attaches to the log on a connection of its own.
+// log attaches to the log on a new connection.
 func (x *external) log(id events.LedgerID) *eventlog.Stream {
 	x.Helper()
 	log, err := eventlog.Attach(x.Context(), x.connect(), eventlog.Config{LedgerID: id})
@@ -120,7 +119,7 @@ func (x *external) log(id events.LedgerID) *eventlog.Stream {
 	return log
 }
 
-// party is one writer with a dispatcher of its own, on a shared log.
+// A sharedWriter is one of several writers on a log, each with a separate dispatcher.
 type party struct {
 	*ledger.Ledger
 	log  *eventlog.Stream
@@ -134,7 +133,7 @@ func systemClock() ledger.Reading {
 
 var began = time.Now()
 
-// party joins the log.
+// newWriter starts a writer on the log.
 func (x *external) party(id events.LedgerID, name string) *party {
 	x.Helper()
 	p := &party{log: x.log(id), self: events.Dispatcher{Node: name, Incarnation: newIncarnation()}}
@@ -142,7 +141,7 @@ func (x *external) party(id events.LedgerID, name string) *party {
 	return p
 }
 
-// dispatches runs a dispatcher until the test ends.
+// startDispatcher runs a dispatcher until the test ends.
 func (p *party) dispatches(t testing.TB, name string) {
 	t.Helper()
 	sp, err := spool.Open(vfs.Default, filepath.Join(t.TempDir(), "spool"), 1<<20)
@@ -167,14 +166,13 @@ func (p *party) dispatches(t testing.TB, name string) {
 	})
 }
 
-// unmarked has no anchor.
+// noAnchor is an anchor that records nothing.
 type unmarked struct{}
 
 func (unmarked) Mark(context.Context, uint64, events.Digest) error { return nil }
 
-// Two writers on one log can slow each other, never disagree: one effect that is
-// admitted through both at once is admitted once, claimed once and sent once; many
-// effects through both are all there (SPEC 2, 7, 19).
+// Two writers on one log can delay each other but never disagree. An effect that is admitted
+// through both is admitted, claimed and sent once, and no other effect is lost (SPEC 2, 7, 19).
 func TestTwoWriters(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -202,7 +200,7 @@ func TestTwoWriters(t *testing.T) {
 			if err != nil || o.Refusal != nil {
 				t.Error(err, o.Refusal)
 			} else if e := o.State.Effect(held.EffectID); e.Admission == nil {
-				t.Error("answered with a state before the admission")
+				t.Error("the outcome's state predates the admission")
 			} else if !o.Repeat {
 				won.Add(1)
 			}
@@ -252,7 +250,7 @@ func TestTwoWriters(t *testing.T) {
 		}
 	}
 	t.Logf("entries per writer: %v; claims: %v", writers, claims)
-	// Whatever each of them knows is what the log says.
+	// Each writer's state matches the log.
 	for _, p := range parties {
 		do(t, p.Ledger, producer.Actor(), prepare(t, producer, charge("r", "0", 5), true))
 		if got := p.State().Digest(); got != state.Digest() {
@@ -261,7 +259,7 @@ func TestTwoWriters(t *testing.T) {
 	}
 }
 
-// Two dispatchers that ask for one claim at once: one gets it.
+// When two dispatchers claim an effect concurrently, exactly one succeeds.
 func TestTwoClaims(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -284,7 +282,7 @@ func TestTwoClaims(t *testing.T) {
 					t.Error(err)
 				case c.Claimed:
 					won.Add(1)
-				case c.Refusal != nil: // a refusal is decided on the end of the log
+				case c.Refusal != nil: // refusals are decided on the latest state
 					t.Error(c.Refusal)
 				default:
 					known.Add(1)
@@ -303,7 +301,7 @@ func TestTwoClaims(t *testing.T) {
 	folded(t, entries)
 }
 
-// A whole node on an external server.
+// A complete node works on an external server.
 func TestExternalServer(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -318,9 +316,9 @@ func TestExternalServer(t *testing.T) {
 	second := r.submit("r", "external")
 	settledAs(t, second, events.OutcomeSucceeded)
 	if second.Receipt.StoreFingerprint != first.Receipt.StoreFingerprint {
-		t.Error("another fingerprint")
+		t.Error("the store fingerprint changed")
 	}
-	// The server goes and comes back; the node goes on.
+	// The node survives a restart of the server.
 	x.stop()
 	x.start()
 	eventually(t, "the node is back", func() bool {
@@ -332,7 +330,7 @@ func TestExternalServer(t *testing.T) {
 	folded(t, readAll(t, r.log()))
 	r.stop()
 	x.stop()
-	r.opts.NATSURL, r.opts.NKeyFile = "", "" // and home again
+	r.opts.NATSURL, r.opts.NKeyFile = "", "" // back to the embedded server
 	r.start()
 	settledAs(t, r.submit("r", "home"), events.OutcomeSucceeded)
 	s.served(t, 4)

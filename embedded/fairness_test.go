@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// gated is a log whose appends wait to be let, one by one.
+// A gatedLog blocks each append until the test releases it.
 type gated struct {
 	*eventlog.Memory
 	offered chan events.Stored
@@ -28,8 +28,7 @@ func newGated() *gated {
 	return g
 }
 
-// shut makes every append from now on wait; at the end of the test none does any
-// more, so that a failure does not hang.
+// closeGate blocks all further appends until the test ends, so that a failing test does not hang.
 func (g *gated) shut(t testing.TB) {
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
@@ -47,7 +46,7 @@ func (g *gated) shut(t testing.TB) {
 	}
 }
 
-// actors lists who is behind the first event of each decision in an entry.
+// actors returns the actor of each prepared event in an entry.
 func actors(e events.Stored) (out []events.Actor) {
 	for i := range e.Events {
 		if e.Events[i].Type == events.TypePrepared {
@@ -57,7 +56,7 @@ func actors(e events.Stored) (out []events.Actor) {
 	return out
 }
 
-// However many requests a principal has waiting, another's is in the next entry
+// However many requests one principal has queued, another principal's request is in the next entry
 // (SPEC 12).
 func TestFloodStarvesNobody(t *testing.T) {
 	t.Parallel()
@@ -77,7 +76,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 		})
 	}
 	ask(flood, 0)
-	take(t, "the first entry is offered", log.offered) // and the writer is busy with it
+	take(t, "the first entry is offered", log.offered) // the writer is now blocked
 	for n := range 500 {
 		ask(flood, n+1)
 	}
@@ -87,7 +86,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 	log.let <- struct{}{}
 	entry := take(t, "the next entry is offered", log.offered)
 	if who := actors(entry); !slices.Contains(who, producer.Actor()) {
-		t.Errorf("the next turn is of %d commands, and none of them the other's", len(who))
+		t.Errorf("none of the %d commands in the next entry is from the other principal", len(who))
 	}
 	log.Memory.Before = nil
 	log.let <- struct{}{}
@@ -97,7 +96,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 	}
 }
 
-// A command whose caller stopped waiting before it was taken up is never decided.
+// A command is never decided if its caller gives up while it is still queued.
 func TestAbandonedCommand(t *testing.T) {
 	t.Parallel()
 	log := newGated()
@@ -128,7 +127,7 @@ func TestAbandonedCommand(t *testing.T) {
 	answered.Wait()
 	s := folded(t, readAll(t, log))
 	if s.Causal("main", "r", "taken") == nil || s.Causal("main", "r", "gone") != nil {
-		t.Fatal("what was taken must be decided, what was left must not")
+		t.Fatal("want the dequeued command decided, and the abandoned command dropped")
 	}
 }
 
@@ -158,9 +157,9 @@ func TestRequestsInFlight(t *testing.T) {
 	_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "more", 5)})
 	refusedWith(t, err, wire.QuotaExceeded)
 	_, err = p.Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0", Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
-	refusedWith(t, err, wire.QuotaExceeded) // who waits for a read takes room too
+	refusedWith(t, err, wire.QuotaExceeded) // a long poll counts too
 	_, err = r.as("second").Prepare(t.Context(), charge("other", "c", 5))
-	refusedWith(t, err, wire.UnknownTask) // heard, and not a holder
+	refusedWith(t, err, wire.UnknownTask) // within its quota, but not a holder of the task
 	close(let)
 	group.Wait()
 	settledAs(t, r.submit("r", "more"), events.OutcomeSucceeded)
@@ -174,8 +173,8 @@ func (r *rig) addUser(name events.Principal, role events.Role) {
 	}
 }
 
-// A principal at its maximum of prepared effects is refused until one of them
-// ends; at the maximum of records everybody is.
+// A principal at its limit of prepared effects is refused until one of them ends. At the limit of
+// records, all principals are refused.
 func TestPreparedQuota(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -197,7 +196,7 @@ func TestPreparedQuota(t *testing.T) {
 		}
 	}
 	refusedWith(t, prepare("more"), wire.QuotaExceeded)
-	if err := prepare("0"); err != nil { // a repeat needs no room
+	if err := prepare("0"); err != nil { // a repeat needs no capacity
 		t.Fatal(err)
 	}
 	if _, err := p.Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: first.EffectID, Reason: "test"}); err != nil {
@@ -212,5 +211,6 @@ func TestPreparedQuota(t *testing.T) {
 	}
 	settledAs(t, r.submit("r", "1"), events.OutcomeSucceeded)
 	refusedWith(t, prepare("too many"), wire.CapacityExhausted)
-	settledAs(t, r.submit("r", "last"), events.OutcomeSucceeded) // what is bound can always be settled
+	// a prepared effect can always be settled
+	settledAs(t, r.submit("r", "last"), events.OutcomeSucceeded)
 }

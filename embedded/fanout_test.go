@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A closed task and a changed policy end thousands of effects: that is decided
-// alone and holds at once, and is recorded a few at a time, so that no entry holds
-// up the others (SPEC 5).
+// Closing a task or changing the policy can end thousands of effects. The change applies
+// immediately, but the ends are recorded in small batches, so that no entry delays other commands
+// (SPEC 5).
 func TestFanOutEnds(t *testing.T) {
 	t.Parallel()
 	held, admitted := tiertest.Pick(180, 900, 4500), tiertest.Pick(20, 100, 500)
@@ -71,10 +71,11 @@ func TestFanOutEnds(t *testing.T) {
 					t.Fatalf("%d show as refused, the first %s", len(refused), show(refused[0]))
 				}
 			}
-			if c.forGood { // what could be undone shows when it is recorded
+			if c.forGood { // a reversible cause shows only once it is recorded
 				asRefused()
 			}
-			for _, i := range []int{0, held / 2, held - 1} { // and is over at once in any case
+			// admission is refused immediately in either case
+			for _, i := range []int{0, held / 2, held - 1} {
 				e, err := r.as("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: events.CausalID(fmt.Sprint(i))})
 				if err == nil {
 					_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", fmt.Sprint(i))})
@@ -104,17 +105,17 @@ func TestFanOutEnds(t *testing.T) {
 				}
 				most, ends = max(most, n), ends+n
 			}
-			// With the one that was sent. Beside a sweep's share an entry may hold the one
-			// effect that the admission asked for above has ended.
+			// The total includes the effect that was sent. In addition to a sweep's batch, an entry
+			// may contain the effect that one of the admissions above ended.
 			const share = 32
 			if ends != held+admitted+1 || most > share+1 || company > share+1 {
-				t.Errorf("%d ends, up to %d in an entry; %d with what ends them", ends, most, company)
+				t.Errorf("%d ends, up to %d in an entry; %d in the entry of their cause", ends, most, company)
 			}
 		})
 	}
 }
 
-// many calls f for 0 … n−1, some at a time.
+// inParallel calls f for 0 to n-1, with limited concurrency.
 func (r *rig) many(n int, f func(i int) error) {
 	r.Helper()
 	var group errgroup.Group
@@ -127,7 +128,7 @@ func (r *rig) many(n int, f func(i int) error) {
 	}
 }
 
-// listed reads every effect that shows in a state.
+// listByState returns every effect in the given state.
 func (r *rig) listed(state wire.State) (all []wire.Effect) {
 	r.Helper()
 	request := wire.ListRequest{State: string(state), Limit: 500}

@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// fed waits until the feed has every event of the log, and compares them one by one
-// (SPEC 4). It returns the epoch.
+// checkFeed waits until the feed has every event of the log, and compares them (SPEC 4). It returns
+// the feed's epoch.
 func (r *rig) fed() string {
 	r.Helper()
 	known := followed(r, r.as("auditor"), readAll(r, r.log()))
@@ -43,8 +43,8 @@ func (r *rig) fed() string {
 	return known.Epoch
 }
 
-// followed waits until the feed has every event that the node knows of, and those of
-// the entries, and returns how it stands.
+// awaitFeed waits until the feed has caught up with the node and with entries, and returns the
+// feed's status.
 func followed(t testing.TB, c *client.Client, entries []events.Stored) wire.Feed {
 	t.Helper()
 	var s wire.Status
@@ -60,13 +60,13 @@ func followed(t testing.TB, c *client.Client, entries []events.Stored) wire.Feed
 	return s.Feed
 }
 
-// fed is a message of the feed.
+// feedMessage is a message of the feed.
 type fed struct {
 	header nats.Header
 	body   []byte
 }
 
-// readFeed reads a whole feed as the ledger may.
+// readFeed reads the whole feed.
 func readFeed(t testing.TB, js jetstream.JetStream) (have []fed) {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), wire.FeedStream)
@@ -96,8 +96,8 @@ func readFeed(t testing.TB, js jetstream.JetStream) (have []fed) {
 	return have
 }
 
-// sameFeed compares a whole feed with the events of a log, which was read after it and
-// may have gone on. The feed has at least what was known of it.
+// compareFeed compares a feed with a log that was read later, and may therefore be longer. The feed
+// must reach at least known.Last.
 func sameFeed(t testing.TB, entries []events.Stored, have []fed, known wire.Feed) {
 	t.Helper()
 	if uint64(len(have)) < known.Last {
@@ -124,8 +124,8 @@ func sameFeed(t testing.TB, entries []events.Stored, have []fed, known wire.Feed
 	}
 }
 
-// F1, F2, F3: the feed is the log's events in order, whatever happens to it, to its node
-// and to its consumers.
+// The feed contains the log's events in order, despite restarts, deletion and foreign messages (F1,
+// F2, F3).
 func TestFeed(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -161,7 +161,7 @@ func TestFeed(t *testing.T) {
 	r.restart()
 	r.submit("r", "c2")
 	if again := r.fed(); again != epoch {
-		t.Errorf("after a restart the feed was made anew: %s, %s", epoch, again)
+		t.Errorf("the feed was rebuilt after a restart: epoch %s, then %s", epoch, again)
 	}
 	for what, harm := range map[string]func(jetstream.JetStream) error{
 		"deleted": func(js jetstream.JetStream) error { return js.DeleteStream(t.Context(), wire.FeedStream) },
@@ -186,8 +186,8 @@ func TestFeed(t *testing.T) {
 	}
 }
 
-// An auditor with a stock client hears the events as they come, and reads those that
-// came before through the consumer that he has (SPEC 12).
+// An auditor with a stock client receives live events, and reads earlier events through the
+// auditor's consumer (SPEC 12).
 func TestStockClientFollowsTheFeed(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -202,7 +202,7 @@ func TestStockClientFollowsTheFeed(t *testing.T) {
 		}
 		heard <- out
 	}()
-	// Nine events in a row hold the five of one effect, whenever it began to listen.
+	// Any nine consecutive events include all five events of one effect.
 	live := ""
 	for n := 0; live == ""; n++ {
 		r.submit("r", fmt.Sprint(n))
@@ -213,7 +213,7 @@ func TestStockClientFollowsTheFeed(t *testing.T) {
 	}
 	for _, typ := range []events.Type{events.TypePrepared, events.TypePermitted, events.TypeAdmitted, events.TypeDispatched, events.TypeSettled} {
 		if !strings.Contains(live, `"type":"`+string(typ)+`"`) {
-			t.Errorf("the auditor did not hear of %s: %s", typ, live)
+			t.Errorf("the auditor did not receive %s: %s", typ, live)
 		}
 	}
 	r.fed()

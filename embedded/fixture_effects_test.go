@@ -39,13 +39,13 @@ func charge(run, causal string, amount int) wire.PrepareRequest {
 		SealedContext: sealed(run, causal)}
 }
 
-// submits submits a request as the producer. It does not retry.
+// trySubmit submits a request as the producer. It does not retry.
 func (r *rig) submits(request wire.PrepareRequest, wait string) (wire.Effect, error) {
 	r.Helper()
 	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: patience.Milliseconds()})
 }
 
-// submit charges 5 and waits for the end.
+// submit charges 5 cents and waits for the outcome.
 func (r *rig) submit(run, causal string) wire.Effect {
 	r.Helper()
 	e, err := r.submits(charge(run, causal, 5), wire.WaitTerminal)
@@ -55,7 +55,7 @@ func (r *rig) submit(run, causal string) wire.Effect {
 	return e
 }
 
-// submitAndGo charges 5 and does not wait.
+// submitNoWait charges 5 cents and does not wait.
 func (r *rig) submitAndGo(run, causal string) wire.Effect {
 	r.Helper()
 	e, err := r.submits(charge(run, causal, 5), wire.WaitNone)
@@ -74,7 +74,7 @@ func (r *rig) get(id events.EffectID) wire.Effect {
 	return e
 }
 
-// ended waits until nothing follows by itself.
+// awaitOutcome waits until the effect is terminal or unknown.
 func (r *rig) ended(id events.EffectID) wire.Effect {
 	r.Helper()
 	e, err := r.as("operator").Get(r.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
@@ -84,7 +84,7 @@ func (r *rig) ended(id events.EffectID) wire.Effect {
 	return e
 }
 
-// unknownFor checks that nothing was proven, and why.
+// wantUnknown checks that e is unknown for the given reason.
 func unknownFor(t testing.TB, e wire.Effect, reason events.Reason) {
 	t.Helper()
 	if e.State != wire.StateUnknown || e.Unknown == nil || e.Unknown.Reason != reason {
@@ -92,7 +92,7 @@ func unknownFor(t testing.TB, e wire.Effect, reason events.Reason) {
 	}
 }
 
-// settledAs checks what was proven.
+// wantSettled checks that e is settled with the given outcome.
 func settledAs(t testing.TB, e wire.Effect, outcome events.Outcome) {
 	t.Helper()
 	if e.State != wire.StateSettled || e.Outcome != outcome {
@@ -102,7 +102,7 @@ func settledAs(t testing.TB, e wire.Effect, outcome events.Outcome) {
 
 func show(e wire.Effect) string { return string(events.CanonicalOf(e)) }
 
-// account checks the budget of usd_cents of the task "shop".
+// checkBudget checks the usd_cents budget of the task "shop".
 func (r *rig) account(reserved, spent, unknown int64) {
 	r.Helper()
 	b := r.task("shop").Budgets["usd_cents"]
@@ -130,7 +130,7 @@ func (r *rig) status() wire.Status {
 	return s
 }
 
-// codeOf is the code of a refusal; empty if it is none.
+// codeOf returns the code of a refusal, or "" if err is not a refusal.
 func codeOf(err error) wire.Code {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
@@ -139,7 +139,7 @@ func codeOf(err error) wire.Code {
 	return ""
 }
 
-// refusedWith checks the code of a refusal.
+// wantRefusal checks that err is a refusal with the given code.
 func refusedWith(t testing.TB, err error, code wire.Code) {
 	t.Helper()
 	if codeOf(err) != code {
@@ -147,8 +147,8 @@ func refusedWith(t testing.TB, err error, code wire.Code) {
 	}
 }
 
-// unsent reports whether an effect ended before its send, because claim and anchor took
-// all of its time, or was given up before the result of its send was heard.
+// isUnsent reports whether an effect timed out before its send, or was abandoned before its result
+// was recorded. Both happen on a slow machine.
 func unsent(e wire.Effect) bool {
 	return e.Outcome == events.OutcomeNoEffect && e.Reason == events.ReasonNotSent || e.Unknown != nil && e.Unknown.Reason == events.ReasonDispatcherLost
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// log reads the log of the running node as its auditor may.
+// log attaches to the running node's log as the auditor.
 func (r *rig) log() *eventlog.Stream {
 	r.Helper()
 	js, err := jetstream.New(r.as("auditor").Conn())
@@ -37,7 +37,7 @@ func (r *rig) last() uint64 {
 	return last
 }
 
-// store runs a server on the streams of a stopped node, for f.
+// withStore starts a server on the store of a stopped node, and calls f with it.
 func (r *rig) store(f func(js jetstream.JetStream)) {
 	r.Helper()
 	server, err := natsserver.Start(r.Context(), natsserver.Options{StoreDir: r.home().NATSDir(), Logger: logger()})
@@ -57,7 +57,7 @@ func (r *rig) store(f func(js jetstream.JetStream)) {
 	f(js)
 }
 
-// stored reads the whole log of a stopped node.
+// readStored reads the whole log of a stopped node.
 func (r *rig) stored() (entries []events.Stored) {
 	r.Helper()
 	r.store(func(js jetstream.JetStream) {
@@ -83,7 +83,7 @@ func readAll(t testing.TB, log eventlog.Log) []events.Stored {
 	return entries
 }
 
-// readTo reads a log up to an entry.
+// readTo reads a log up to and including entry last.
 func readTo(ctx context.Context, log eventlog.Log, last uint64) (entries []events.Stored, err error) {
 	for uint64(len(entries)) < last && err == nil {
 		var more []events.Stored
@@ -93,8 +93,8 @@ func readTo(ctx context.Context, log eventlog.Log, last uint64) (entries []event
 	return entries, err
 }
 
-// sameProjection checks that the projection of a stopped node, with what it had not come
-// to, is the fold of its log, by digest.
+// checkProjection brings the projection of a stopped node up to date, and checks that its digest
+// matches a fresh fold of the log.
 func sameProjection(t testing.TB, r *rig) {
 	t.Helper()
 	entries := r.stored()
@@ -140,7 +140,7 @@ func digest(t testing.TB, p *projector.Projection) events.Digest {
 	return d
 }
 
-// folded folds a log and checks chain and budgets.
+// foldAndCheck folds a log, and checks its hash chain and budgets.
 func folded(t testing.TB, entries []events.Stored) *aggregate.State {
 	t.Helper()
 	s := aggregate.New()
@@ -156,8 +156,7 @@ func folded(t testing.TB, entries []events.Stored) *aggregate.State {
 	return s
 }
 
-// count is how many events of a type the log has about an effect; of all effects
-// if none is named.
+// countEvents counts the events of a type for one effect, or for all effects if id is empty.
 func count(entries []events.Stored, typ events.Type, id events.EffectID) (n int) {
 	for _, entry := range entries {
 		for i := range entry.Events {

@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events/client"
 )
 
-// patience is what any wait may take before it is a failure.
+// waitTimeout is how long any wait may take before the test fails.
 const patience = 3 * time.Minute
 
 // noFailover is the failover timeout of nodes on an external server. It is long enough that a stall
@@ -51,7 +51,7 @@ reconcile:
     - {when: response.status == 200, not_found: true}
 `
 
-// rig is a data directory, and the node that runs on it, if one does.
+// A rig is a data directory, and the node that is running on it, if any.
 type rig struct {
 	testing.TB
 	dir  string
@@ -62,8 +62,8 @@ type rig struct {
 	clients map[string]*client.Client
 }
 
-// newRig is a fresh ledger with the charge contract for a service. Edits replace
-// text of the contract, in pairs.
+// newRig creates a ledger with the charge contract for s. Each pair of edits replaces text in the
+// contract.
 func newRig(t testing.TB, s *service, edits ...string) *rig {
 	t.Helper()
 	return newRigIn(t, filepath.Join(t.TempDir(), "data"), s, edits...)
@@ -80,7 +80,7 @@ func newRigIn(t testing.TB, dir string, s *service, edits ...string) *rig {
 	return r
 }
 
-// running is a fresh ledger with a node that serves, and the task "shop".
+// startRig creates a ledger, starts its node, and opens the task "shop".
 func running(t testing.TB, s *service, edits ...string) *rig {
 	t.Helper()
 	r := newRig(t, s, edits...)
@@ -96,7 +96,7 @@ func logger() *slog.Logger {
 	return slog.New(slog.DiscardHandler)
 }
 
-// write puts a file into the data directory.
+// write writes a file in the data directory.
 func (r *rig) write(name, text string) {
 	r.Helper()
 	file := filepath.Join(r.dir, name)
@@ -116,7 +116,7 @@ func (r *rig) start() {
 	}
 }
 
-// stop ends the node; without one it does nothing.
+// stop stops the node, if it is running.
 func (r *rig) stop() {
 	r.Helper()
 	if r.node == nil {
@@ -137,7 +137,7 @@ func (r *rig) restart() {
 	r.start()
 }
 
-// as connects as a user of the tenant main; once per life of the node.
+// as returns a cached client for a user of the tenant main.
 func (r *rig) as(who string) *client.Client {
 	r.Helper()
 	url := r.node.Ready().NATSURL
@@ -153,13 +153,13 @@ func (r *rig) as(who string) *client.Client {
 	return r.clients[url+who]
 }
 
-// another is a connection of its own.
+// newClient returns a client on a new connection.
 func (r *rig) another(who string) *client.Client {
 	r.Helper()
 	return dial(r, r.node.Ready().NATSURL, r.dir, who)
 }
 
-// hangUp ends the connections of as.
+// closeClients closes the cached clients.
 func (r *rig) hangUp() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -189,7 +189,7 @@ func (r *rig) home() *home.Home {
 	return h
 }
 
-// eventually waits until a condition holds.
+// eventually waits until cond returns true.
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -201,20 +201,19 @@ func eventually(t testing.TB, what string, holds func() bool) {
 	}
 }
 
-// inTime tells a story that has little time with ever more of it, until the machine was
-// fast enough: story reports whether it was too slow to say anything. It makes all that it
-// needs anew.
+// retryIfSlow runs a time-sensitive scenario with growing timeouts. The scenario reports whether
+// the machine was too slow for a valid result. It must create all its state on each run.
 func inTime(t *testing.T, within time.Duration, story func(within time.Duration) (slow bool)) {
 	t.Helper()
 	for ; story(within); within *= 3 {
 		if within > patience {
-			t.Fatalf("not even with %s", within)
+			t.Fatalf("the machine was too slow even for %s", within)
 		}
 		t.Logf("the machine was too slow for %s", within)
 	}
 }
 
-// take waits for a value.
+// receive waits for a value from a channel.
 func take[T any](t testing.TB, what string, from <-chan T) T {
 	t.Helper()
 	select {

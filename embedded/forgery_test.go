@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// altered is a statement with one member changed; nil takes it away.
+// alterStatement returns a statement with one member changed, or removed if value is nil.
 func altered(t testing.TB, text, member string, value any) string {
 	t.Helper()
 	var m map[string]any
@@ -34,8 +34,8 @@ func altered(t testing.TB, text, member string, value any) string {
 	return changed
 }
 
-// Nothing but the signature of a registered approver over exactly this binding
-// is an approval (SPEC 11). Every forgery is refused and leaves no trace.
+// Only a registered approver's signature over exactly this binding is an approval (SPEC 11). Every
+// forgery is refused and leaves no entry in the log.
 func TestForgedApprovals(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -51,25 +51,25 @@ func TestForgedApprovals(t *testing.T) {
 	with := func(change func(*wire.ApprovalRequest)) wire.ApprovalRequest { f := good; change(&f); return f }
 
 	forged := map[string]wire.ApprovalRequest{
-		"signed by the producer":              r.decision("producer", id, p.Statement),
-		"signed by the producer, approver's":  with(func(f *wire.ApprovalRequest) { f.Signature = r.sign("producer", p.Statement).Signature }),
-		"signed by the operator":              r.decision("operator", id, p.Statement),
-		"signed by another approver":          r.decision("second", id, p.Statement),
-		"another effect's statement":          r.decision("approver", id, items[decoy.EffectID].Statement),
-		"for another effect":                  with(func(f *wire.ApprovalRequest) { f.EffectID = decoy.EffectID }),
-		"the statement of a denial":           r.decision("approver", id, p.DenyStatement),
-		"the signature of the denial":         with(func(f *wire.ApprovalRequest) { f.Signature = r.sign("approver", p.DenyStatement).Signature }),
-		"no signature":                        with(func(f *wire.ApprovalRequest) { f.Signature = "" }),
-		"a signature of zeros":                with(func(f *wire.ApprovalRequest) { f.Signature = base64.StdEncoding.EncodeToString(make([]byte, 64)) }),
-		"another spelling of the signature":   with(func(f *wire.ApprovalRequest) { f.Signature = strings.TrimRight(f.Signature, "=") }),
-		"no statement":                        with(func(f *wire.ApprovalRequest) { f.Statement = "" }),
-		"no key":                              with(func(f *wire.ApprovalRequest) { f.PublicKey = "" }),
-		"the binding's digest as a statement": r.decision("approver", id, string(victim.BindingDigest)),
-		"not canonical":                       r.decision("approver", id, " "+p.Statement),
+		"signed by the producer":                       r.decision("producer", id, p.Statement),
+		"producer's signature with the approver's key": with(func(f *wire.ApprovalRequest) { f.Signature = r.sign("producer", p.Statement).Signature }),
+		"signed by the operator":                       r.decision("operator", id, p.Statement),
+		"signed by another approver":                   r.decision("second", id, p.Statement),
+		"another effect's statement":                   r.decision("approver", id, items[decoy.EffectID].Statement),
+		"for another effect":                           with(func(f *wire.ApprovalRequest) { f.EffectID = decoy.EffectID }),
+		"the statement of a denial":                    r.decision("approver", id, p.DenyStatement),
+		"the signature of the denial":                  with(func(f *wire.ApprovalRequest) { f.Signature = r.sign("approver", p.DenyStatement).Signature }),
+		"no signature":                                 with(func(f *wire.ApprovalRequest) { f.Signature = "" }),
+		"a signature of zeros":                         with(func(f *wire.ApprovalRequest) { f.Signature = base64.StdEncoding.EncodeToString(make([]byte, 64)) }),
+		"another spelling of the signature":            with(func(f *wire.ApprovalRequest) { f.Signature = strings.TrimRight(f.Signature, "=") }),
+		"no statement":                                 with(func(f *wire.ApprovalRequest) { f.Statement = "" }),
+		"no key":                                       with(func(f *wire.ApprovalRequest) { f.PublicKey = "" }),
+		"the binding's digest as a statement":          r.decision("approver", id, string(victim.BindingDigest)),
+		"not canonical":                                r.decision("approver", id, " "+p.Statement),
 		"altered after it was signed": with(func(f *wire.ApprovalRequest) {
 			f.Statement = altered(t, p.Statement, "max_cost", map[string]int{"usd_cents": 1})
 		}),
-		"altered to more": r.decision("approver", id, altered(t, p.Statement, "note", "and more")),
+		"additional member": r.decision("approver", id, altered(t, p.Statement, "note", "and more")),
 	}
 	later := events.InstantOf(time.Now().Add(time.Hour))
 	for member, value := range map[string]any{
@@ -82,7 +82,7 @@ func TestForgedApprovals(t *testing.T) {
 	for name, at := range map[string]time.Time{"dated before the effect": victim.CreatedAt.Time().Add(-2 * time.Minute), "dated 1970": time.Unix(1, 0)} {
 		forged[name] = r.decision("approver", id, altered(t, p.Statement, "issued_at", events.InstantOf(at)))
 	}
-	other := running(t, s) // whose approver has a key of that name, too
+	other := running(t, s) // its approver has the same name but a different key
 	forged["signed by the approver of another ledger"] = other.decision("approver", id, p.Statement)
 	seq := r.last()
 	for name, f := range forged {
@@ -115,8 +115,8 @@ func TestForgedApprovals(t *testing.T) {
 	s.served(t, 1)
 }
 
-// What a producer says about an approval, within the payload or beside it, is
-// not one.
+// An approval that a producer includes in its request, inside or outside the payload, has no
+// effect.
 func TestApprovalInTheRequest(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -137,7 +137,7 @@ func TestApprovalInTheRequest(t *testing.T) {
 	_, err = client.Call[claiming, wire.Effect](t.Context(), r.as("producer"), wire.EffectSubmit,
 		claiming{wire.SubmitRequest{PrepareRequest: charge("r", "third", 2000), Wait: wire.WaitNone}, p.Statement})
 	refusedWith(t, err, wire.InvalidRequest)
-	// Nor does an approval of the first say anything about its double.
+	// Approving the first effect does not approve its duplicate.
 	if _, err := r.approve(p); err != nil {
 		t.Fatal(err)
 	}
@@ -148,8 +148,8 @@ func TestApprovalInTheRequest(t *testing.T) {
 	s.served(t, 1)
 }
 
-// An approval of what is denied, withdrawn, revoked or expired answers with what
-// became of it, and so does a replay of one that was given before.
+// Approving a denied, withdrawn, revoked or expired effect returns the effect's outcome. So does
+// replaying an earlier approval.
 func TestApprovalComesTooLate(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -190,20 +190,20 @@ func TestApprovalComesTooLate(t *testing.T) {
 	eventually(t, "it shows as expired", func() bool { return r.get(e.EffectID).State == wire.StateRefused })
 	r.over(string(e.CausalID), p, wire.Expired, events.ReasonExpired, wire.PermitExpired)
 	if l := r.pending("approver"); len(l) != 0 {
-		t.Errorf("%d still wait", len(l))
+		t.Errorf("%d effects are still pending", len(l))
 	}
-	// Who waits for the person is told too.
+	// A producer that is waiting for the approval gets the refusal too.
 	waiting := r.submitting("said no", 2000, wire.WaitTerminal)
 	if _, err := r.deny(r.waits()); err != nil {
 		t.Fatal(err)
 	}
 	got := take(t, "the waiting submit", waiting)
 	refusedWith(t, got.err, wire.PolicyDenied)
-	r.recorded("", 1) // of the one that was withdrawn after it
+	r.recorded("", 1) // the effect that was approved and then withdrawn
 	s.served(t, 0)
 }
 
-// over checks what an effect that ended answers to its approval.
+// checkEnded checks the replies to approving, reading, admitting and denying a refused effect.
 func (r *rig) over(name string, p wire.Pending, code wire.Code, reason events.Reason, permit wire.PermitState) {
 	r.Helper()
 	_, err := r.approve(p)
@@ -227,7 +227,7 @@ func (r *rig) over(name string, p wire.Pending, code wire.Code, reason events.Re
 	}
 }
 
-// digestIn is the binding digest that a statement is about.
+// bindingDigestOf returns the binding digest in a pending approval's statement.
 func digestIn(t testing.TB, p wire.Pending) events.Digest {
 	t.Helper()
 	s, err := policy.ParseStatement(p.Statement)
@@ -243,7 +243,7 @@ func (r *rig) withdraw(p wire.Pending) error {
 	return err
 }
 
-// waitsFor is what the approver is shown of one effect.
+// pendingFor returns the pending approval of one effect.
 func (r *rig) waitsFor(e wire.Effect) wire.Pending {
 	r.Helper()
 	l, err := r.as("approver").Pending(r.Context(), wire.PendingRequest{EffectID: e.EffectID})
@@ -253,8 +253,8 @@ func (r *rig) waitsFor(e wire.Effect) wire.Pending {
 	return l.Pending[0]
 }
 
-// Nobody approves an effect of their own, not even as an approver by now; and an
-// approver of another tenant knows nothing of it.
+// A user cannot approve their own effect, even after becoming an approver. An approver of another
+// tenant cannot see the effect.
 func TestWhoMayApprove(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -285,7 +285,7 @@ func TestWhoMayApprove(t *testing.T) {
 	_, err = r.another("producer").Deny(t.Context(), r.decision("producer", p.EffectID, altered(t, p.DenyStatement, "approver", "main/producer")))
 	refusedWith(t, err, wire.SelfApproval)
 	if l := r.pending("producer"); len(l) != 0 {
-		t.Errorf("shown its own: %+v", l)
+		t.Errorf("the user's own effect is listed: %+v", l)
 	}
 	judge, err := client.Dial(r.node.Ready().NATSURL, key, "other", "judge")
 	if err != nil {
@@ -304,7 +304,7 @@ func TestWhoMayApprove(t *testing.T) {
 	s.served(t, 1)
 }
 
-// Thousands that wait are read page by page, each once.
+// Paging through many pending approvals returns all of them.
 func TestManyPending(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// firstLedger is a ledger that version 0.1.0 made, on a server of its own.
+// newFormat1Rig returns a ledger that version 0.1.0 created, on an external server.
 func firstLedger(t *testing.T) (*external, *rig) {
 	t.Helper()
 	dir := t.TempDir()
@@ -28,15 +28,15 @@ func firstLedger(t *testing.T) (*external, *rig) {
 	return x, r
 }
 
-// Nodes of version 0.1.0 can lead again until an operator upgrades the ledger: neither a
-// start, nor to take over, nor new limits make entries that they cannot read.
+// Nodes of version 0.1.0 can lead again until an operator upgrades the ledger. Starts, takeovers
+// and limit changes write only entries that they can read.
 func TestSeveralNodesStayInFormat1(t *testing.T) {
 	t.Parallel()
 	x, first := firstLedger(t)
 	first.start()
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
 	first.stop()
-	first.start() // leads, so it can say what the limits are
+	first.start() // as the leader, it can set the limits
 	second := x.join(first)
 	if err := os.CopyFS(filepath.Join(second.dir, "keys"), os.DirFS(filepath.Join(first.dir, "keys"))); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestSeveralNodesStayInFormat1(t *testing.T) {
 	x.succeeds(t, first, second)
 	stays("the second leads", second)
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
-	first.start() // a standby: it waits with the limits
+	first.start() // as a standby, it postpones the new limits
 	stays("the first is back", first)
 	x.succeeds(t, second, first)
 	stays("the first leads again", first)

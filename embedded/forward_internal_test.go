@@ -12,8 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Who asks at the console of a standby is told that it may have been done only where the request has left
-// the node (SPEC 20).
+// A standby's console reports a possible effect only if the request has left the node (SPEC 20).
 func TestRequestsThatTheLeaderHasNotAnswered(t *testing.T) {
 	leader, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, MaxPayload: 1024, NoSigs: true, NoLog: true})
 	if err != nil {
@@ -43,13 +42,13 @@ func TestRequestsThatTheLeaderHasNotAnswered(t *testing.T) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	check("nobody leads", ask(t.Context(), "nobody", 1), wire.LedgerUnavailable, "retry")
+	check("no leader", ask(t.Context(), "nobody", 1), wire.LedgerUnavailable, "retry")
 	check("too large", ask(t.Context(), "silent", 2048), wire.RecordTooLarge, "nothing was done")
 	ctx, leave := context.WithCancel(t.Context())
 	go func() { answered <- ask(ctx, "silent", 1) }()
 	<-asked
 	leave()
-	check("no answer", <-answered, wire.CommitUnknown, "may have taken effect")
+	check("no reply", <-answered, wire.CommitUnknown, "may have taken effect")
 	away := conn.StatusChanged(nats.RECONNECTING)
 	leader.Shutdown()
 	<-away

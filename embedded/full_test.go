@@ -20,8 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A log at its maximum refuses what is new, however fast it came; what was
-// admitted can be settled, and the node can be started again (SPEC 14).
+// A full log refuses new effects, however fast they arrive. Admitted effects can still be settled,
+// and the node can restart (SPEC 14).
 func TestFullLog(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -65,7 +65,7 @@ func TestFullLog(t *testing.T) {
 	s.served(t, len(admitted))
 	r.restart()
 	p = r.as("producer")
-	for n := 0; ; n++ { // what was kept for them is free again, for some more
+	for n := 0; ; n++ { // the space reserved for them is free again
 		e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
 		if codeOf(err) == wire.CapacityExhausted {
 			t.Logf("%d more", n)
@@ -76,7 +76,7 @@ func TestFullLog(t *testing.T) {
 		}
 		settledAs(t, e, events.OutcomeSucceeded)
 	}
-	for n := 0; ; n++ { // tasks do not fill it up either
+	for n := 0; ; n++ { // tasks cannot use the reserve either
 		_, err := r.as("operator").TaskOpen(t.Context(), taskRequest(events.TaskID(fmt.Sprint("more-", n)), 1))
 		if codeOf(err) == wire.CapacityExhausted {
 			break
@@ -85,10 +85,11 @@ func TestFullLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if again := r.submit("r", "0"); !again.Repeat { // a repeat needs no room
+	if again := r.submit("r", "0"); !again.Repeat { // a repeat needs no space
 		t.Fatal(show(again))
 	}
-	r.write("effectd.yaml", "limits: {log_bytes: 8MiB}\ncompression: s2\n") // its owner gives it more room
+	// the owner raises the limit
+	r.write("effectd.yaml", "limits: {log_bytes: 8MiB}\ncompression: s2\n")
 	r.restart()
 	settledAs(t, r.get(admitted[0]), events.OutcomeSucceeded)
 	settledAs(t, r.submit("r", "more"), events.OutcomeSucceeded)
@@ -96,13 +97,13 @@ func TestFullLog(t *testing.T) {
 	r.stop()
 	r.weaken(func(c *jetstream.StreamConfig) {
 		if c.Compression != jetstream.S2Compression || c.MaxBytes != 8<<20 {
-			t.Errorf("the log is kept with %v and %d bytes", c.Compression, c.MaxBytes)
+			t.Errorf("the log has compression %v and a limit of %d bytes", c.Compression, c.MaxBytes)
 		}
 	})
 }
 
-// An approval that would admit needs the room of an admission: without it nothing
-// is recorded and the effect waits on; what was admitted can be settled.
+// An approval that would admit an effect needs space for the admission. Without it, nothing is
+// recorded and the effect stays pending. Admitted effects can still be settled.
 func TestFullLogOfPending(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -140,7 +141,7 @@ func TestFullLogOfPending(t *testing.T) {
 	}
 	t.Logf("%d admitted, %d wait", len(admitted), len(waiting))
 	if len(waiting) == 0 {
-		t.Fatal("there is room for every approval")
+		t.Fatal("every approval fit in the log")
 	}
 	close(let)
 	for _, id := range admitted {
@@ -152,13 +153,13 @@ func TestFullLogOfPending(t *testing.T) {
 		}
 	}
 	if len(r.pending("approver")) != len(waiting) {
-		t.Error("not all of them are shown")
+		t.Error("some pending effects are not listed")
 	}
 	s.served(t, len(admitted))
 }
 
-// Compression takes effect on the disk with the first start that has it configured, and in a log
-// that is recovered.
+// Compression takes effect at the first start after it is configured, and also applies to a
+// recovered log.
 func TestCompression(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// handsOver sends a handover request to a node, as a leader does, and waits for the reply.
+// sendHandOver sends a handover request to a node, as a leader does, and waits for the reply.
 func handsOver(t *testing.T, conn *nats.Conn, id events.LedgerID, to events.Incarnation) {
 	t.Helper()
 	request := events.CanonicalOf(wire.HandOver{From: "01OTHER", To: to})
@@ -19,7 +19,7 @@ func handsOver(t *testing.T, conn *nats.Conn, id events.LedgerID, to events.Inca
 	}
 }
 
-// leader is the life that has opened the ledger last.
+// leader returns the incarnation that opened the ledger last.
 func (x *external) leader(t *testing.T, id events.LedgerID) events.Incarnation {
 	t.Helper()
 	return folded(t, readAll(t, x.log(id))).Head().Writer().Incarnation
@@ -55,8 +55,8 @@ func (r *rig) takeOver() {
 	}
 }
 
-// A hand-over that reaches a node which leads already is done with: the node does not act on it
-// after it has given way to another.
+// A node that already leads discards a handover request. It does not act on the request after
+// another node has taken over.
 func TestLateHandOverIsForgotten(t *testing.T) {
 	t.Parallel()
 	x, first, second := pair(t, newService(t))
@@ -72,7 +72,8 @@ func TestLateHandOverIsForgotten(t *testing.T) {
 	}
 }
 
-// A node that is to lead again before it has stepped down says so only when it does.
+// A superseded leader that takes over again before stepping down reports success only once it
+// leads.
 func TestLeadsAgainBeforeSteppingDown(t *testing.T) {
 	t.Parallel()
 	for name, handed := range map[string]bool{"handed back": true, "taken back": false} {

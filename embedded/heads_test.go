@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newest is the last head that the stream shows an auditor, checked with the key.
+// latestHead returns the last published head, read as an auditor and verified with v.
 func (r *rig) newest(v checkpoint.Verifier) checkpoint.Head {
 	r.Helper()
 	js, err := jetstream.New(r.as("auditor").Conn())
@@ -62,7 +62,7 @@ func hashesOf(t testing.TB, texts []string) (out []tlog.Hash) {
 	return out
 }
 
-// continues asks the node to prove that its log continues a head.
+// checkConsistency requests and verifies a proof that the log extends an earlier head.
 func (r *rig) continues(v checkpoint.Verifier, earlier checkpoint.Head) (checkpoint.Head, error) {
 	r.Helper()
 	var c wire.Consistency
@@ -81,8 +81,8 @@ func (r *rig) continues(v checkpoint.Verifier, earlier checkpoint.Head) (checkpo
 	return h, err
 }
 
-// A head is signed for whoever waits for a proof, and every head continues the ones
-// before it, whatever derived was lost meanwhile (SPEC 17).
+// A head is signed on demand for a proof. Every head is consistent with earlier heads, even after
+// derived data is lost (SPEC 17).
 func TestHeads(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -110,9 +110,9 @@ func TestHeads(t *testing.T) {
 	}
 
 	for name, lose := range map[string]func(){
-		"nothing":       func() {},
-		"the tree":      func() { remove(t, filepath.Join(r.dir, "tree")) },
-		"the published": func() { remove(t, streamDir(t, r.dir, wire.HeadStream)) },
+		"nothing":          func() {},
+		"the tree":         func() { remove(t, filepath.Join(r.dir, "tree")) },
+		"the heads stream": func() { remove(t, streamDir(t, r.dir, wire.HeadStream)) },
 	} {
 		r.stop()
 		lose()
@@ -125,10 +125,10 @@ func TestHeads(t *testing.T) {
 		if err != nil || next.Size <= h.Size {
 			t.Fatalf("without %s: %+v after %+v: %v", name, next, h, err)
 		}
-		eventually(t, "what is published goes on without "+name, func() bool { return r.newest(v).Size >= h.Size })
+		eventually(t, "heads are published without "+name, func() bool { return r.newest(v).Size >= h.Size })
 		h = next
 	}
-	eventually(t, "it signs", func() bool { return r.status().Heads.Signing })
+	eventually(t, "the node signs heads", func() bool { return r.status().Heads.Signing })
 	if s := r.status(); s.Heads.Key != v.String() || s.Heads.Size < h.Size {
 		t.Errorf("%+v", s.Heads)
 	}
@@ -138,7 +138,7 @@ func TestHeads(t *testing.T) {
 	remove(t, key)
 	r.start()
 	if _, err := os.Stat(key); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a second key is made: %v", err)
+		t.Errorf("a second key was generated: %v", err)
 	}
 	_, err = r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: patience.Milliseconds()})
 	refusedWith(t, err, wire.Unsupported)
@@ -147,7 +147,7 @@ func TestHeads(t *testing.T) {
 	}
 }
 
-// Who sees no effect gets no proof of it, and who was not admitted has no receipt.
+// A user who cannot see an effect gets no proof for it, and an unadmitted effect has no receipt.
 func TestWhoGetsProofs(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -177,7 +177,7 @@ func remove(t *testing.T, path string) {
 	}
 }
 
-// streamDir is where the embedded server keeps a stream.
+// streamDir returns the embedded server's directory for a stream.
 func streamDir(t *testing.T, dir, stream string) string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(dir, "nats", "jetstream", "*", "streams", stream))
@@ -187,8 +187,8 @@ func streamDir(t *testing.T, dir, stream string) string {
 	return found[0]
 }
 
-// Whichever node writes signs, if it has the key, and what it signs continues what the
-// others did.
+// Any leader that has the key signs heads, and they are consistent with the heads of earlier
+// leaders.
 func TestHeadsOfSeveralNodes(t *testing.T) {
 	t.Parallel()
 	x, first, second := pair(t, newService(t))

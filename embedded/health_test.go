@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// hasTrouble waits until the node reports a trouble that contains text.
+// awaitTrouble waits until the node reports a problem that contains text.
 func (r *rig) hasTrouble(text string) {
 	r.Helper()
 	eventually(r, "status reports "+text, func() bool { return strings.Contains(r.node.Standing().Troubles, text) })

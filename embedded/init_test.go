@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// begunOn is a ledger whose init waits for its server, which runs.
+// newUninitializedRig returns a partly initialized ledger and a running server for it.
 func begunOn(t *testing.T) (*rig, *external) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -40,18 +40,18 @@ func (r *rig) init() (embedded.InitResult, error) {
 	return embedded.Init(r.Context(), embedded.InitOptions{Data: r.dir, NATSURL: r.opts.NATSURL, Logger: logger()})
 }
 
-// Whatever cuts an init on an external server, the next one goes on with the same
-// ledger: its stream, keys and entries.
+// After any interruption of init on an external server, the next init resumes with the same ledger,
+// stream, keys and entries.
 func TestInitOnAnExternalServer(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]func(*rig, *external, events.LedgerID){
 		"nothing": func(*rig, *external, events.LedgerID) {},
-		"the answer of the server": func(_ *rig, x *external, id events.LedgerID) {
+		"after creating the stream": func(_ *rig, x *external, id events.LedgerID) {
 			if _, err := eventlog.Create(x.Context(), x.connect(), eventlog.Config{LedgerID: id, Replicas: 1}); err != nil {
 				x.Fatal(err)
 			}
 		},
-		"all but the end": func(r *rig, _ *external, _ events.LedgerID) {
+		"before the last step": func(r *rig, _ *external, _ events.LedgerID) {
 			if _, err := r.init(); err != nil {
 				r.Fatal(err)
 			}
@@ -124,7 +124,7 @@ func TestInitWhereAnotherLedgerIs(t *testing.T) {
 	}
 }
 
-// A server that asks nobody for a key enforces nothing.
+// Init refuses a server without authentication, because it would enforce no permissions.
 func TestInitOnAnOpenServer(t *testing.T) {
 	t.Parallel()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true})

@@ -12,8 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ask sends the bytes of a request as they are, and returns the refusal; nil if
-// it was answered.
+// sendRaw sends body unchanged, and returns the refusal, or nil on success.
 func ask(t testing.TB, c *client.Client, verb wire.Verb, body string) *wire.Error {
 	t.Helper()
 	m, err := c.Conn().Request(wire.APISubject("main", "producer", verb), []byte(body), patience)
@@ -29,25 +28,25 @@ func ask(t testing.TB, c *client.Client, verb wire.Verb, body string) *wire.Erro
 		t.Fatalf("%s: %v", m.Data, err)
 	}
 	if number != strconv.Itoa(reply.Error.Code.Status()) || m.Header.Get(wire.HeaderError) != string(reply.Error.Code) {
-		t.Errorf("headers %v do not say %s", m.Header, reply.Error.Code)
+		t.Errorf("headers %v do not contain %s", m.Header, reply.Error.Code)
 	}
 	return reply.Error
 }
 
-// with is a good request with one payload.
+// withPayload returns a valid request with the given payload.
 func with(payload string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":` + payload + `}`
 }
 
-// also is a good request with more members.
+// withMembers returns a valid request with additional members.
 func also(members string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":{"account":"a","amount":5},` + members + `}`
 }
 
 const good = `{"account":"a","amount":5}`
 
-// What cannot be accepted is refused with its code and its field, on every verb
-// that takes it, and leaves no trace in the log (SPEC 3, 6, 21).
+// Invalid input is refused with its code and field on every verb that accepts it, and leaves no
+// entry in the log (SPEC 3, 6, 21).
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -64,7 +63,7 @@ func TestBadInput(t *testing.T) {
 		{"an array", `[]`, wire.InvalidRequest, ""},
 		{"duplicate names", with(`{"account":"a","amount":5,"amount":6}`), wire.InvalidPayload, "payload.amount"},
 		{"duplicate names outside", also(`"task_id":"shop"`), wire.InvalidPayload, "task_id"},
-		{"duplicate names in disguise", with(`{"account":"a","amount":5,"\u0061mount":6}`), wire.InvalidPayload, "payload.amount"},
+		{"duplicate names with escapes", with(`{"account":"a","amount":5,"\u0061mount":6}`), wire.InvalidPayload, "payload.amount"},
 		{"2^53", with(`{"account":"a","amount":9007199254740992}`), wire.InvalidPayload, "payload.amount"},
 		{"2^53+1", with(`{"account":"a","amount":9007199254740993}`), wire.InvalidPayload, "payload.amount"},
 		{"-2^53", with(`{"account":"a","amount":-9007199254740992}`), wire.InvalidPayload, "payload.amount"},
@@ -73,18 +72,18 @@ func TestBadInput(t *testing.T) {
 		{"invalid UTF-8", with("{\"account\":\"\xff\",\"amount\":5}"), wire.InvalidPayload, "payload.account"},
 		{"lone surrogate", with(`{"account":"\ud800","amount":5}`), wire.InvalidPayload, "payload.account"},
 		{"too deep", with(`{"account":` + strings.Repeat("[", 63) + strings.Repeat("]", 63) + `,"amount":5}`), wire.InvalidPayload, ""},
-		{"an amount that is none", with(`{"account":"a","amount":0}`), wire.InputSchemaViolation, "payload"},
+		{"zero amount", with(`{"account":"a","amount":0}`), wire.InputSchemaViolation, "payload"},
 		{"a fraction", with(`{"account":"a","amount":1.5}`), wire.InputSchemaViolation, "payload"},
 		{"a field missing", with(`{"amount":5}`), wire.InputSchemaViolation, "payload"},
-		{"a field more", with(`{"account":"a","amount":5,"tip":1}`), wire.InputSchemaViolation, "payload"},
+		{"an extra field", with(`{"account":"a","amount":5,"tip":1}`), wire.InputSchemaViolation, "payload"},
 		{"no object", with(`"charge"`), wire.InputSchemaViolation, "payload"},
 		{"no payload", `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c"}`, wire.InvalidRequest, "payload"},
 		{"an unknown field", also(`"tenant":"other"`), wire.InvalidRequest, "tenant"},
 		{"a field of another case", also(`"Version":1`), wire.InvalidRequest, "Version"},
 		{"a number as text", also(`"version":"1"`), wire.InvalidRequest, "version"},
 		{"an empty time", also(`"expires_at":""`), wire.InvalidRequest, "expires_at"},
-		{"no time", also(`"expires_at":"tomorrow"`), wire.InvalidRequest, "expires_at"},
-		{"a time that is over", also(`"expires_at":"2001-01-01T00:00:00Z"`), wire.Expired, "expires_at"},
+		{"an invalid time", also(`"expires_at":"tomorrow"`), wire.InvalidRequest, "expires_at"},
+		{"a time in the past", also(`"expires_at":"2001-01-01T00:00:00Z"`), wire.Expired, "expires_at"},
 		{"a negative cost", also(`"max_cost":{"usd_cents":-1}`), wire.InvalidRequest, "max_cost.usd_cents"},
 		{"a cost below the bound", also(`"max_cost":{"usd_cents":4}`), wire.BudgetExceeded, "max_cost.usd_cents"},
 		{"no run", `{"task_id":"shop","operation":"charge","causal_id":"c","payload":` + good + `}`, wire.InvalidRequest, "run_id"},
@@ -95,7 +94,7 @@ func TestBadInput(t *testing.T) {
 		{"a precondition", also(`"precondition":{"etag":"x"}`), wire.PreconditionUnsupported, "precondition"},
 		{"a record too large, and a resource", with(`{"account":"` + strings.Repeat("a", 65<<10) + `","amount":5}`), wire.RecordTooLarge, "payload"},
 		{"a record too large", with(`{"account":"a","amount":5,"note":"` + strings.Repeat("a", 65<<10) + `"}`), wire.RecordTooLarge, "payload"},
-		{"nested as deep as may be", with(`{"account":` + strings.Repeat("[", 62) + strings.Repeat("]", 62) + `,"amount":5}`), wire.InputSchemaViolation, "payload"},
+		{"maximum nesting", with(`{"account":` + strings.Repeat("[", 62) + strings.Repeat("]", 62) + `,"amount":5}`), wire.InputSchemaViolation, "payload"},
 	} {
 		for _, verb := range []wire.Verb{wire.EffectPrepare, wire.EffectSubmit} {
 			t.Run(bad.name+" "+string(verb), func(t *testing.T) {
@@ -113,7 +112,7 @@ func TestBadInput(t *testing.T) {
 		t.Fatalf("the log went from entry %d to %d", before, last)
 	}
 	s.served(t, 0)
-	// And what is at the edge is accepted.
+	// Boundary values are accepted.
 	for i, payload := range []string{good, `{"account":"a","amount":9007199254740991}`, `{"account":"\u00e9\ud83d\ude00","amount":5.0}`, " {\n\"amount\" : 5e0 , \"account\":\"b\"} "} {
 		if refusal := ask(t, c, wire.EffectPrepare, strings.Replace(with(payload), `"c"`, fmt.Sprintf(`"c%d"`, i), 1)); refusal != nil {
 			t.Errorf("%s: %v", payload, refusal)

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Nobody puts requests where another's go, not by a reply subject either, and
-// nobody reads them or makes a consumer (I6; SPEC 12).
+// A user cannot publish to another user's queue, even through a reply subject. No user can read the
+// queue or create a consumer on it (I6; SPEC 12).
 func TestIntakeIsOnesOwn(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -50,7 +50,7 @@ func TestIntakeIsOnesOwn(t *testing.T) {
 				t.Errorf("%s on %s: %v", who, subject, err)
 			}
 		}
-		// An answer is no request of whom its subject names.
+		// A reply must not be stored as a request of the user in its subject.
 		question := "effects.api.main." + who + ".ledger.status"
 		if err := conn.PublishRequest(question, "effects.requests.main.producer", nil); err != nil {
 			t.Fatal(err)
@@ -66,7 +66,7 @@ func TestIntakeIsOnesOwn(t *testing.T) {
 		}
 	}
 	r.put("second", "poison")
-	eventually(t, "what it may do is done", func() bool { return len(r.denials()) >= 4 })
+	eventually(t, "the user's own requests are processed", func() bool { return len(r.denials()) >= 4 })
 	r.drained()
 	for _, d := range r.denials() {
 		if d.Principal != "second" {
@@ -79,8 +79,8 @@ func TestIntakeIsOnesOwn(t *testing.T) {
 	s.served(t, 0)
 }
 
-// A ledger that has no queue, made by an earlier program, is served without, and
-// says so.
+// A ledger from an earlier version that has no queue is served without it, and its status reports
+// that.
 func TestLedgerWithoutIntake(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -123,7 +123,7 @@ func TestLedgerWithoutIntake(t *testing.T) {
 	p.terminate(t)
 	r.store(func(js jetstream.JetStream) {
 		if _, err := js.Stream(t.Context(), wire.RequestStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
-			t.Errorf("serve made the stream: %v", err)
+			t.Errorf("serve created the stream: %v", err)
 		}
 	})
 }

@@ -23,7 +23,7 @@ func queuedCharge(run string, n int) wire.SubmitRequest {
 	return wire.SubmitRequest{PrepareRequest: charge(run, fmt.Sprint(n), 1+n%9)}
 }
 
-// queue puts a request into the intake.
+// queue adds a request to the queue.
 func (r *rig) queue(who string, request wire.SubmitRequest) wire.Queued {
 	r.Helper()
 	q, err := r.as(who).Queue(r.Context(), request)
@@ -33,7 +33,7 @@ func (r *rig) queue(who string, request wire.SubmitRequest) wire.Queued {
 	return q
 }
 
-// put puts any text where a producer's requests go, and waits until it is kept.
+// queueRaw publishes body to a producer's queue, and waits until it is stored.
 func (r *rig) put(who, body string) {
 	r.Helper()
 	m, err := r.as(who).Conn().Request(wire.RequestsSubject("main", events.Principal(who)), []byte(body), patience)
@@ -42,25 +42,26 @@ func (r *rig) put(who, body string) {
 	}
 }
 
-// drained waits until no request waits any more.
+// awaitEmptyQueue waits until the queue is empty.
 func (r *rig) drained() {
 	r.Helper()
 	eventually(r, "the intake is empty", func() bool { return drained(r.status()) })
 }
 
-// drained reports whether no request waits; a queue that does not answer shows none either.
+// isQueueEmpty reports whether the queue is serving and empty. An unresponsive queue also reports a
+// length of zero.
 func drained(s wire.Status) bool { return s.Intake.Serving && s.Intake.Waiting == 0 }
 
-// atRest waits until nothing is being sent, or is about to be.
+// awaitIdle waits until no effect is admitted or dispatched.
 func (r *rig) atRest() {
 	r.Helper()
-	eventually(r, "nothing is on its way", func() bool {
+	eventually(r, "no effect is in flight", func() bool {
 		states := r.status().Effects
 		return states[wire.StateAdmitted] == 0 && states[wire.StateDispatched] == 0
 	})
 }
 
-// endOf waits for the end of an effect that was asked for in the intake.
+// awaitQueued waits for the outcome of a queued request.
 func (r *rig) endOf(run, causal string) (e wire.Effect) {
 	r.Helper()
 	eventually(r, "effect "+run+"/"+causal+" ends", func() bool {
@@ -71,7 +72,7 @@ func (r *rig) endOf(run, causal string) (e wire.Effect) {
 	return e
 }
 
-// prepared lists the causal ids of a run in the order of the log.
+// preparedSteps returns the causal IDs of a run in log order.
 func prepared(entries []events.Stored, run string) (ids []string) {
 	for _, entry := range entries {
 		for i := range entry.Events {
@@ -90,8 +91,8 @@ func numbers(n int) (ids []string) {
 	return ids
 }
 
-// Requests of the intake are decided once each and in order, though every one is
-// published twice and the node is killed again and again (I1, I2; SPEC 6).
+// Queued requests are decided once each and in order, although each is published twice and the node
+// is killed repeatedly (I1, I2; SPEC 6).
 func TestIntakeKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -172,15 +173,15 @@ func TestIntakeKilled(t *testing.T) {
 	}
 }
 
-// A line that waits for room keeps its order, loses nothing, and holds up nobody
-// else; a producer that floods fills its own part of the queue alone (I3, I4).
+// A producer's queue that is blocked by a quota keeps its order, loses nothing, and does not block
+// other producers. A flooding producer fills only its own share (I3, I4).
 func TestIntakeWaits(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
 	r.write("effectd.yaml", "request_bytes: 16MiB\nlimits: {prepared_per_principal: 1}\n")
-	r.store(func(js jetstream.JetStream) { // what a stream may hold of one producer never shrinks by itself
+	r.store(func(js jetstream.JetStream) { // the per-producer limit is never lowered automatically
 		c := intake.Config{RequestBytes: 16 << 20}.RequestStream()
 		if _, err := js.UpdateStream(t.Context(), c); err != nil {
 			t.Fatal(err)
@@ -211,17 +212,17 @@ func TestIntakeWaits(t *testing.T) {
 			break
 		}
 		if err != nil || kept > 2000 {
-			t.Fatalf("the queue took %d requests of one producer: %v", kept, err)
+			t.Fatalf("the queue accepted %d requests from one producer: %v", kept, err)
 		}
 	}
 	r.queue("second", queuedCharge("second", 5))
 	settledAs(t, r.endOf("second", "5"), events.OutcomeSucceeded)
-	eventually(t, fmt.Sprintf("all %d wait, and nothing else", kept), func() bool { return r.status().Intake.Waiting == uint64(kept) })
+	eventually(t, fmt.Sprintf("exactly %d requests are queued", kept), func() bool { return r.status().Intake.Waiting == uint64(kept) })
 	if n := len(r.denials()); n > 0 {
 		t.Fatalf("%d denials", n)
 	}
 	s.served(t, 6)
-	r.restart() // what waits is still there, and nothing of it was decided
+	r.restart() // the queued requests survive, and none was decided
 	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}); err != nil {
 		t.Fatal(err)
 	}
@@ -234,8 +235,8 @@ func TestIntakeWaits(t *testing.T) {
 	s.served(t, 6+kept)
 }
 
-// An admission that is refused for its budget leaves the effect permitted; the
-// intake does not try again by itself (SPEC 7).
+// An admission that is refused for lack of budget leaves the effect permitted. The queue does not
+// retry it (SPEC 7).
 func TestIntakeBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -255,11 +256,11 @@ func TestIntakeBudget(t *testing.T) {
 	s.served(t, 1)
 }
 
-// Requests of a producer that is none any more are denied, and gone, also where another user
-// has got its name.
+// The queued requests of a removed producer are denied and deleted, even if a new user has the same
+// name.
 func TestIntakeOfRemovedUser(t *testing.T) {
 	t.Parallel()
-	for name, again := range map[string]bool{"removed": false, "another one": true} {
+	for name, again := range map[string]bool{"removed": false, "name reused": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			queuedByRemoved(t, again)

@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	producers   = 8 // requests at a time
-	concurrency = 6 // sends at a time
+	producers   = 8 // concurrent requests
+	concurrency = 6 // concurrent sends
 
-	answerDue = 10 * time.Second // or asked again
+	answerDue = 10 * time.Second // after this, the request is retried
 )
 
-// lives hands the present life of the node to the producers.
+// A sessionSource gives producers a client for the node's current incarnation.
 type lives struct {
 	mu      sync.Mutex
 	changed *sync.Cond
@@ -36,7 +36,7 @@ type lives struct {
 	over    bool
 }
 
-// life is a node that serves until it is killed.
+// A session is a client of one incarnation. Its context is canceled when the node is killed.
 type life struct {
 	context.Context
 	client *client.Client
@@ -55,7 +55,7 @@ func (l *lives) set(present *life, over bool) {
 	l.changed.Broadcast()
 }
 
-// next waits for a life; nil when it is over.
+// next waits for a session. It returns nil when the test is finished.
 func (l *lives) next() *life {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,10 +68,10 @@ func (l *lives) next() *life {
 	return l.present
 }
 
-// acknowledged are the effects that a producer was told of.
+// acknowledged is the set of effects that producers got a reply for.
 type acknowledged struct {
 	mu      sync.Mutex
-	effects map[events.EffectID]bool // admitted, as told
+	effects map[events.EffectID]bool // true if the reply had a receipt
 }
 
 func (a *acknowledged) add(e *wire.Effect) {
@@ -80,8 +80,8 @@ func (a *acknowledged) add(e *wire.Effect) {
 	a.effects[e.EffectID] = a.effects[e.EffectID] || e.Receipt != nil
 }
 
-// produce submits effects one after the other, each until it is answered for,
-// whatever becomes of the node meanwhile.
+// produce submits effects sequentially, and retries each until it gets a reply, across restarts of
+// the node.
 func produce(t testing.TB, l *lives, known *acknowledged, run string, random *rand.Rand) {
 	for n := 0; ; n++ {
 		request := wire.SubmitRequest{PrepareRequest: charge(run, strconv.Itoa(n), 1+random.IntN(9)), TimeoutMS: 5000}
@@ -100,7 +100,7 @@ func produce(t testing.TB, l *lives, known *acknowledged, run string, random *ra
 			case "":
 				if over = err == nil; over {
 					known.add(&e)
-				} // else it was not answered
+				} // otherwise there was no reply
 			case wire.LedgerUnavailable, wire.CommitUnknown, wire.WaitTimeout:
 			case wire.CapacityExhausted: // the disk was full a moment ago
 				<-time.After(50 * time.Millisecond)
@@ -112,9 +112,8 @@ func produce(t testing.TB, l *lives, known *acknowledged, run string, random *ra
 	}
 }
 
-// A node that is killed again and again, under load, sends nothing twice, loses
-// nothing that it acknowledged, leaks no budget, and knows what it does not know
-// (SPEC 18).
+// A node that is repeatedly killed under load sends nothing twice, loses nothing that it
+// acknowledged, leaks no budget, and marks unproven outcomes as unknown (SPEC 18).
 func TestKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -127,27 +126,28 @@ func TestKilled(t *testing.T) {
 	}
 	load.comesToRest(kills)
 	if load.epochs[0] != load.epochs[1] {
-		t.Errorf("the feed was made anew: %q", load.epochs)
+		t.Errorf("the feed was rebuilt: epochs %q", load.epochs)
 	}
 }
 
-// load is a ledger that producers use, whatever becomes of its node, and what they
-// were told.
+// A load is a ledger with producers that keep submitting across restarts, and the replies that they
+// got.
 type load struct {
 	*rig
 	*lives
 	service *service
 	known   *acknowledged
 	using   sync.WaitGroup
-	epochs  []string // of the feed, at the beginning and in the end
+	epochs  []string // the feed's epoch at the start and at the end
 }
 
-// underLoad makes the ledger, without a node. Settings are added to its configuration.
+// newLoad creates the ledger and the producers, but starts no node. settings is appended to the
+// configuration.
 func underLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 	t.Helper()
 	s := newService(t)
 	s.answers(func(w http.ResponseWriter, r *http.Request) {
-		select { // a service has its time
+		select { // simulate the service's latency
 		case <-time.After(time.Duration(rand.IntN(4000)) * time.Microsecond):
 			s.done(w, r)
 		case <-r.Context().Done():
@@ -168,14 +168,14 @@ func underLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 	return l
 }
 
-// comesToRest lets a last life settle what the others left, and checks all of it:
-// nothing acknowledged is lost, nothing was sent twice, the books agree.
+// finishAndCheck starts a final incarnation to settle the remaining effects. It checks that nothing
+// acknowledged was lost, nothing was sent twice, and the accounts match.
 func (l *load) comesToRest(faults int) {
 	l.Helper()
 	s, p := l.service, l.serve()
 	before, _ := s.total()
 	l.set(&life{l.Context(), p.as(l, l.rig, "producer")}, false)
-	eventually(l, "the last life works", func() bool { n, _ := s.total(); return n > before })
+	eventually(l, "the final incarnation sends effects", func() bool { n, _ := s.total(); return n > before })
 	l.set(nil, true)
 	l.using.Wait()
 
@@ -204,8 +204,8 @@ func (l *load) comesToRest(faults int) {
 	}
 }
 
-// oneLife is one life of the node, ended by SIGKILL: while it starts, or at a
-// random moment under load.
+// runAndKill starts the node and kills it with SIGKILL, either during startup or at a random moment
+// under load.
 func (r *rig) oneLife(l *lives, random *rand.Rand) {
 	r.Helper()
 	moment := time.Duration(random.IntN(200)) * time.Millisecond
@@ -225,7 +225,7 @@ func (r *rig) oneLife(l *lives, random *rand.Rand) {
 	end()
 }
 
-// uses has the producers use a process, until end.
+// attach directs the producers to p until end is called.
 func (l *lives) uses(r *rig, p *process) (end func()) {
 	r.Helper()
 	ctx, cancel := context.WithCancel(r.Context())
@@ -238,11 +238,11 @@ func (l *lives) uses(r *rig, p *process) (end func()) {
 	}
 }
 
-// afterwards waits until nothing moves any more, and compares what the ledger says
-// of each effect with what the service saw. It returns the unknown effects.
+// compareWithService waits until no effect is in flight, and compares each effect with the requests
+// that the service received. It returns the unknown effects.
 func afterwards(t testing.TB, o *client.Client, s *service, known *acknowledged, kills int) (unknown []events.EffectID) {
 	t.Helper()
-	eventually(t, "nothing is on its way", func() bool {
+	eventually(t, "no effect is in flight", func() bool {
 		st, err := o.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -286,7 +286,7 @@ func afterwards(t testing.TB, o *client.Client, s *service, known *acknowledged,
 		}
 	}
 	if len(served) > 0 {
-		t.Errorf("the service saw what the ledger does not know: %v", served)
+		t.Errorf("the service received requests that are not in the ledger: %v", served)
 	}
 	if len(unknown) > kills*concurrency {
 		t.Errorf("%d unknown after %d kills", len(unknown), kills)
@@ -294,7 +294,8 @@ func afterwards(t testing.TB, o *client.Client, s *service, known *acknowledged,
 	return unknown
 }
 
-// books compares log, projection, accounts and service of a stopped node.
+// checkAccounting compares the log, the projection and the accounts of a stopped node with the
+// service.
 func (r *rig) books(s *service, task wire.Task) {
 	r.Helper()
 	entries := r.stored()
@@ -302,10 +303,10 @@ func (r *rig) books(s *service, task wire.Task) {
 	for unit, a := range state.Task("main", "shop").Accounts {
 		b := task.Budgets[unit]
 		if a.Max != b.Max || a.Reserved != b.Reserved || a.Spent != b.Spent || a.Unknown != b.Unknown || a.Overrun != 0 {
-			r.Errorf("%s: task.get says %+v, a fresh fold %+v", unit, b, a)
+			r.Errorf("%s: task.get returned %+v, a fresh fold has %+v", unit, b, a)
 		}
 		if a.Reserved != 0 {
-			r.Errorf("%s: %+v is held though all is settled", unit, a)
+			r.Errorf("%s: %+v is reserved although every effect is settled", unit, a)
 		}
 	}
 	if spent := task.Budgets["usd_cents"].Spent; spent != s.sum() {
@@ -321,7 +322,7 @@ func (r *rig) books(s *service, task wire.Task) {
 	})
 }
 
-// unique checks that nothing that may happen once to an effect happened twice.
+// checkNoDuplicates checks that no once-only event appears twice for an effect.
 func (r *rig) unique(entries []events.Stored) {
 	r.Helper()
 	type fact struct {
@@ -337,7 +338,7 @@ func (r *rig) unique(entries []events.Stored) {
 			case events.TypePrepared:
 				cause := string(ev.Tenant) + "\x00" + string(ev.RunID) + "\x00" + string(ev.CausalID)
 				if other, ok := causes[cause]; ok {
-					r.Errorf("effects %s and %s are of one cause", other, ev.EffectID)
+					r.Errorf("effects %s and %s have the same step", other, ev.EffectID)
 				}
 				causes[cause] = ev.EffectID
 				fallthrough

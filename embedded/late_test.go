@@ -20,9 +20,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A standby asks for a claim, and then hears neither an answer nor the log for a while. The leader
-// gives the claim up, and an operator settles the effect. When the standby hears again it finds
-// its claim, and sends nothing.
+// A standby requests a claim, and then receives neither the reply nor the log for a while. The
+// leader abandons the claim, and an operator settles the effect. When the standby reconnects and
+// finds its claim, it sends nothing.
 func TestClaimThatWasGivenUp(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -57,7 +57,7 @@ func TestClaimThatWasGivenUp(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan error, 2)
 	go func() { over <- standby.Run(ctx, deliveries) }()
-	eventually(t, "the claim is given up", func() bool {
+	eventually(t, "the claim is abandoned", func() bool {
 		do(t, d.Ledger, events.SystemActor, aggregate.Sweep{Limit: 10})
 		return d.State().Effect(e.ID).State == wire.StateUnknown
 	})
@@ -65,12 +65,13 @@ func TestClaimThatWasGivenUp(t *testing.T) {
 	go func() { over <- remote.Run(ctx) }()
 	deaf.Store(false)
 	next := d.admitted("next").ID
-	eventually(t, "the next one is over", func() bool { // on a slow machine its one second runs out
+	// on a slow machine its one-second timeout expires
+	eventually(t, "the next effect has an outcome", func() bool {
 		state := d.State().Effect(next).State
 		return state == wire.StateSettled || state == wire.StateUnknown
 	})
 	if n := s.times(e.Prepared.Binding.IdempotencyKey); n != 0 {
-		t.Errorf("what was settled is sent %d times", n)
+		t.Errorf("the settled effect was sent %d times", n)
 	}
 	cancel()
 	for range 2 {

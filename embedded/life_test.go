@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// Start and Stop leave nothing behind, whatever happened between.
+// Start and Stop leak no goroutines.
 func TestNothingLeaks(t *testing.T) {
 	s := newService(t)
 	s.answers(lose)
@@ -40,7 +40,7 @@ func TestNothingLeaks(t *testing.T) {
 	}
 }
 
-// A start that is refused leaves nothing behind either, and nothing changed.
+// A refused start leaks no goroutines and changes nothing.
 func TestRefusedStart(t *testing.T) {
 	s := newService(t)
 	r := running(t, s)
@@ -52,9 +52,9 @@ func TestRefusedStart(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	for name, c := range map[string]struct{ file, text, says string }{
 		"a registered version changed": {"operations/charge.yaml", strings.Replace(string(good), "timeout: 60s", "timeout: 59s", 1), "charge"},
-		"a contract that is none":      {"operations/other.yaml", "name: other\nversion: 1\nretries: 5\n", "other.yaml:3:1"},
-		"a policy that is none":        {"policy.cedar", "permit (principal);", "policy.cedar"},
-		"a setting that is none":       {"effectd.yaml", "retries: 5\n", "retries"},
+		"invalid contract":             {"operations/other.yaml", "name: other\nversion: 1\nretries: 5\n", "other.yaml:3:1"},
+		"invalid policy":               {"policy.cedar", "permit (principal);", "policy.cedar"},
+		"unknown setting":              {"effectd.yaml", "retries: 5\n", "retries"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(r.dir, c.file)
@@ -78,7 +78,7 @@ func TestRefusedStart(t *testing.T) {
 	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded)
 }
 
-// One process per directory, and only on one that init made.
+// A node needs an initialized directory that no other process uses, and a free port.
 func TestWhereToStart(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -86,16 +86,16 @@ func TestWhereToStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := embedded.Init(t.Context(), embedded.InitOptions{Data: r.dir}); err == nil {
-		t.Fatal("a second init")
+		t.Fatal("a second init succeeded")
 	}
-	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded) // the first one goes on
+	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded) // the first node keeps running
 	empty := filepath.Join(t.TempDir(), "empty")
 	_, err := embedded.Start(t.Context(), embedded.Options{Data: empty, Listen: "127.0.0.1:0"})
 	if !errors.Is(err, home.ErrNotLedger) || !strings.Contains(err.Error(), "effectd init --data "+empty) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(empty); !errors.Is(err, os.ErrNotExist) {
-		t.Fatal("a refused start made the directory")
+		t.Fatal("a refused start created the directory")
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -105,13 +105,13 @@ func TestWhereToStart(t *testing.T) {
 	taken := newRig(t, newService(t))
 	taken.opts.Listen = l.Addr().String()
 	if _, err := embedded.Start(t.Context(), taken.opts); err == nil {
-		t.Fatal("started on a port that is taken")
+		t.Fatal("started on a port that is in use")
 	}
 	taken.opts.Listen = "127.0.0.1:0"
-	taken.start() // the refused start gave the lock back
+	taken.start() // the refused start released the lock
 }
 
-// A stop answers whoever waits for an effect, and does not wait for it.
+// Stop replies to long polls instead of waiting for them.
 func TestStopEndsWaits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -121,7 +121,7 @@ func TestStopEndsWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "all is answered", func() bool { return r.inFlight() == 0 })
+	eventually(t, "no request is in flight", func() bool { return r.inFlight() == 0 })
 	waited := make(chan error, 1)
 	go func() {
 		_, err := o.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID, Wait: wire.WaitTerminal, TimeoutMS: 600_000})
@@ -129,13 +129,13 @@ func TestStopEndsWaits(t *testing.T) {
 	}()
 	eventually(t, "the request is in flight", func() bool { return r.inFlight() == 1 })
 	r.stop()
-	if err := take(t, "the wait is answered", waited); codeOf(err) != wire.LedgerUnavailable && codeOf(err) != wire.WaitTimeout {
+	if err := take(t, "the long poll returns", waited); codeOf(err) != wire.LedgerUnavailable && codeOf(err) != wire.WaitTimeout {
 		t.Fatal(err)
 	}
 }
 
-// A stop leaves the anchor at the end of the log, whatever is recorded while it
-// waits (M7).
+// Stop leaves the anchor at the end of the log, including entries that are appended during the stop
+// (M7).
 func TestStopMarksTheEnd(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -150,7 +150,7 @@ func TestStopMarksTheEnd(t *testing.T) {
 	entries := r.stored()
 	last := entries[len(entries)-1]
 	if u, ok := last.Events[0].Data.(events.Unknown); !ok || u.Reason != events.ReasonShutdown {
-		t.Fatalf("effect %s: the last entry is not what the stop recorded: %s", e.EffectID, last.Body)
+		t.Fatalf("effect %s: the last entry does not record the shutdown: %s", e.EffectID, last.Body)
 	}
 	a, err := anchor.Open(vfs.Default, r.home().AnchorDir())
 	if err != nil {
@@ -162,8 +162,7 @@ func TestStopMarksTheEnd(t *testing.T) {
 	}
 }
 
-// inFlight is how many requests the service says that it serves, the one that
-// asks not among them.
+// inFlight returns the number of requests that the node is serving, excluding this query.
 func (r *rig) inFlight() (n int64) {
 	r.Helper()
 	m, err := r.as("auditor").Conn().Request("$SRV.STATS.effectd", nil, patience)
@@ -183,8 +182,7 @@ func (r *rig) inFlight() (n int64) {
 	return stats.Endpoints[0].Data.InFlight
 }
 
-// What the owner adds while the node runs is known after a reload; what is wrong
-// changes nothing.
+// A reload applies valid changes to a running node. An invalid file changes nothing.
 func TestReload(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -246,9 +244,9 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	reload()
-	eventually(t, "who was removed is disconnected", func() bool { return !second.Conn().IsConnected() })
+	eventually(t, "the removed user is disconnected", func() bool { return !second.Conn().IsConnected() })
 	if _, err := second.Status(t.Context()); err == nil || codeOf(err) != "" {
-		t.Fatalf("who was removed is answered: %v", err)
+		t.Fatalf("the removed user got a reply: %v", err)
 	}
 	s.served(t, 3)
 }

@@ -32,33 +32,33 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Each task of a history has a budget for some of the effects that are asked for.
+// Each task's budget covers only some of the effects that users submit.
 const (
-	perTask  = 6 // effects that are asked for
-	budgeted = 4 // that its budget allows
-	askers   = 6 // that ask at a time
+	perTask  = 6 // effects that users submit
+	budgeted = 4 // effects that the budget allows
+	askers   = 6 // concurrent users
 )
 
-// asked is one operation of a history.
+// opInput is the input of one operation in a history.
 type asked struct {
 	task   int
-	effect int // of the task; −1: read its account
+	effect int // index within the task; -1 reads the task's account
 	submit bool
 }
 
-// got is its answer.
+// opOutput is the result of one operation.
 type got struct {
-	none    bool // the ledger says that nothing was written
+	none    bool // the ledger reported that nothing was written
 	why     string
-	open    bool // no answer that says what became of it
+	open    bool // the outcome is unknown
 	refused bool // budget_exceeded
-	taken   bool // a read: it is admitted
-	used    int  // a read of the account
+	taken   bool // for a read, the effect is admitted
+	used    int  // for an account read, the number of admitted effects
 }
 
-// books are the rules that every history must be explained by: an effect is admitted
-// once and for good, if the budget then allows it; every answer comes somewhere between
-// its beginning and its end (SPEC 7, 10, 19). The state is the set of admitted effects.
+// budgetModel is the sequential specification. An effect is admitted once and permanently, if the
+// budget allows it, at some point between the call and its reply (SPEC 7, 10, 19). The state is the
+// set of admitted effects.
 var books = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byTask := map[int][]porcupine.Operation{}
@@ -95,30 +95,30 @@ var books = porcupine.NondeterministicModel{
 	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v → %+v", input, output) },
 }
 
-// history records what users asked, and what they were told.
+// A history records the users' calls and their results.
 type history struct {
 	unexpected atomic.Pointer[wire.Error] // a refusal that no fault explains
 
 	began time.Time
-	seen  atomic.Pointer[events.Position] // the latest that anybody was told of
-	done  atomic.Int64                    // calls that were answered,
-	lost  atomic.Int64                    // and that were not, or by nobody who could have decided
+	seen  atomic.Pointer[events.Position] // the latest position in any reply
+	done  atomic.Int64                    // calls with a definite result
+	lost  atomic.Int64                    // calls without a reply, or refused as unavailable
 	mu    sync.Mutex
 	all   []porcupine.Operation
 	reads []readAt
 }
 
-// readAt is a read that names the position it was answered from.
+// readAt is a read, with the position at which it was served.
 type readAt struct {
 	asked
 	got
 	min, at events.Position
 }
 
-// record makes one call. What was not answered may still happen at any later time. A
-// read that names the latest position that anybody was told of must show all that was
-// answered before it began; one that names none is held against the log alone, at the
-// position that it says: a cluster whose leader has changed may answer from before.
+// record performs one call. A call without a reply may take effect at any later time. A read that
+// specifies the latest known position must reflect every earlier reply. Other reads are checked
+// only against the log at the position that they report, because a cluster may serve stale reads
+// after a leader change.
 func (h *history) record(who int, in asked, named bool, call func(at string) (got, events.Position, error)) {
 	begin := time.Since(h.began).Nanoseconds()
 	least, at := events.Position{}, ""
@@ -133,14 +133,14 @@ func (h *history) record(who int, in asked, named bool, call func(at string) (go
 	for seen := h.seen.Load(); (seen == nil || seen.Less(pos)) && !h.seen.CompareAndSwap(seen, &pos); {
 		seen = h.seen.Load()
 	}
-	end := time.Since(h.began).Nanoseconds() // whoever begins later knows of pos
+	end := time.Since(h.began).Nanoseconds() // any later call sees pos
 	switch {
 	case errors.As(err, &refusal) && refusal.Code == wire.BudgetExceeded:
 		out = got{refused: true}
 	case errors.As(err, &refusal) && refusal.Code == wire.LedgerUnavailable, errors.Is(err, client.ErrUnreachable) && !errors.Is(err, client.ErrNoAnswer):
 		out = got{none: true, why: err.Error()}
 	case errors.As(err, &refusal) && refusal.Code == wire.UnknownEffect && !in.submit:
-		out = got{} // a read of one that was never prepared
+		out = got{} // the effect was never prepared
 	case err != nil:
 		out, end = got{open: true}, math.MaxInt64
 		if code := codeOf(err); code != "" && code != wire.CommitUnknown && code != wire.WaitTimeout {
@@ -162,7 +162,7 @@ func (h *history) record(who int, in asked, named bool, call func(at string) (go
 	}
 }
 
-// user asks at random, around one task after another, until ctx ends.
+// runUser sends random requests for the current task until ctx is canceled.
 func (h *history) user(ctx context.Context, who int, producer, operator *client.Client, task func() int) {
 	random := rand.New(rand.NewPCG(uint64(who), 1))
 	for ctx.Err() == nil {
@@ -191,10 +191,9 @@ func (h *history) user(ctx context.Context, who int, producer, operator *client.
 	}
 }
 
-// A ledger on three servers, with two nodes, whose servers and nodes are killed, frozen
-// and cut off one after another while users go on: the answers to commands, and to
-// reads that name a position, are explained by one order in which things happened, no
-// effect is sent twice, no budget leaks (SPEC 2, 7, 8, 10, 19).
+// Two nodes share a ledger on three servers. Servers and nodes are killed, frozen and partitioned
+// in turn while users continue. Commands, and reads that specify a position, are linearizable. No
+// effect is sent twice, and no budget leaks (SPEC 2, 7, 8, 10, 19).
 func TestClusterIsLinearizable(t *testing.T) {
 	tiertest.System(t)
 	s := newService(t)
@@ -209,7 +208,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 	rigs, argss := []*rig{r, second}, [][]string{serving, {"--nats", c.url(1), "--nkey", c.keyFile}}
 	nodes = append(nodes, second.serve(argss[1]...))
 	if nodes[0].ready.Standby || !nodes[1].ready.Standby {
-		t.Fatal("the node that joined is no standby")
+		t.Fatal("the joined node is not a standby")
 	}
 	js := c.streams(2)
 	operator := dial(t, c.url(2), r.dir, "operator")
@@ -220,7 +219,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 		opens(t, operator, open)
 	}
 	h := &history{began: time.Now()}
-	var others []*client.Client // whom a fault of one server leaves connected to another
+	var others []*client.Client // one per server, so that some stay connected during a fault
 	for i := range c.members {
 		others = append(others, dial(t, c.url(i), r.dir, "operator"))
 	}
@@ -242,7 +241,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 		{"the log's leader is killed", func() { i := c.leader(js); c.kill(i); goesOn(); c.start(i) }},
 		{"the log's leader is frozen", func() { i := c.leader(js); frozen(c.members[i].cmd.Process, func() { c.loses(i) }) }},
 		{"the log's leader is cut off", func() { i := c.leader(js); c.part(i); c.loses(i); c.heal(i) }},
-		{"the log's leader steps down, again and again", func() {
+		{"the log's leader steps down repeatedly", func() {
 			for range 8 {
 				c.stepDown(js)
 				c.leader(js)
@@ -250,12 +249,12 @@ func TestClusterIsLinearizable(t *testing.T) {
 			}
 		}},
 		{"another server is cut off", func() { i := (c.leader(js) + 1) % 3; c.part(i); c.loses(i); c.heal(i) }},
-		{"the node that writes is killed", func() {
+		{"the ledger's leader is killed", func() {
 			nodes[0].kill()
 			goesOn()
 			nodes[0] = rigs[0].serve(argss[0]...)
 		}},
-		{"the node that writes now is frozen", func() { frozen(nodes[1].Process, goesOn) }},
+		{"the new ledger leader is frozen", func() { frozen(nodes[1].Process, goesOn) }},
 		{"all servers but one are killed", func() {
 			i := c.leader(js)
 			c.kill((i + 1) % 3)
@@ -270,7 +269,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var group sync.WaitGroup
-	var turn atomic.Int64 // each task has its time, so that no search is long
+	var turn atomic.Int64 // rotate through the tasks to keep each search short
 	for who := range askers {
 		p, o := dial(t, c.url(who), r.dir, "producer"), dial(t, c.url(who), r.dir, "operator")
 		group.Go(func() { h.user(ctx, who, p, o, func() int { return int(turn.Load()) % tasks }) })
@@ -304,22 +303,22 @@ func TestClusterIsLinearizable(t *testing.T) {
 	}
 	for _, part := range books.Partition(telling(h.all)) {
 		if result := porcupine.CheckOperationsTimeout(books.ToModel(), part, time.Minute); result != porcupine.Ok {
-			t.Errorf("an order of %d operations on one task: %s%s%s", len(part), result, shortest(part), denied(h.all, part[0].Input.(asked).task))
+			t.Errorf("linearizability of %d operations on one task: %s%s%s", len(part), result, shortest(part), denied(h.all, part[0].Input.(asked).task))
 		}
 	}
 	c.afterwards(t, r, s, h)
 }
 
-// well waits until the log has all its servers again and a node writes to it.
+// awaitHealthy waits until all replicas of the log are current and a node accepts writes.
 func (c *cluster) well(js jetstream.JetStream, operator *client.Client) {
 	c.Helper()
 	n, lacks := 0, ""
 	defer func() {
 		if c.Failed() {
-			c.Logf("what it lacked last: %s", lacks)
+			c.Logf("last unmet condition: %s", lacks)
 		}
 	}()
-	eventually(c, "all is well again", func() bool {
+	eventually(c, "the cluster is healthy again", func() bool {
 		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 		defer cancel()
 		s, err := js.Stream(ctx, wire.LogStream)
@@ -335,14 +334,13 @@ func (c *cluster) well(js jetstream.JetStream, operator *client.Client) {
 		}
 		n++
 		_, err = operator.TaskOpen(ctx, taskRequest(events.TaskID(fmt.Sprintf("well-%d-%d", n, time.Now().UnixNano())), 1))
-		lacks = fmt.Sprint("a node that writes: ", err)
+		lacks = fmt.Sprint("the leader: ", err)
 		return err == nil
 	})
 }
 
-// telling leaves out of a history what fits into every order, which would only make the
-// search longer: a call that did nothing, a read without an answer, and a submit without
-// one when an earlier one of the same effect could have done all that it could.
+// pruneHistory removes operations that fit any order and would only slow the search: calls without
+// effect, reads without a reply, and all but the first unanswered submit of each effect.
 func telling(all []porcupine.Operation) (kept []porcupine.Operation) {
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
@@ -358,8 +356,8 @@ func telling(all []porcupine.Operation) (kept []porcupine.Operation) {
 	return kept
 }
 
-// shortest shows the end of the shortest beginning of a history that has no order, as
-// far as that is found soon.
+// shortestFailure formats the end of the shortest prefix that is not linearizable, using a
+// time-limited search.
 func shortest(part []porcupine.Operation) string {
 	n := sort.Search(len(part), func(n int) bool {
 		return porcupine.CheckOperationsTimeout(books.ToModel(), part[:n], 5*time.Second) != porcupine.Ok
@@ -371,7 +369,7 @@ func shortest(part []porcupine.Operation) string {
 	return b.String()
 }
 
-// denied shows what was said not to have been written of a task.
+// formatUnwritten formats the submits of a task that were reported as not written.
 func denied(all []porcupine.Operation, task int) string {
 	var b strings.Builder
 	for _, o := range all {
@@ -382,18 +380,19 @@ func denied(all []porcupine.Operation, task int) string {
 	return b.String()
 }
 
-// awaits waits until so many more calls have ended in one way.
+// awaitCalls waits until the counter has increased by more.
 func (h *history) awaits(t testing.TB, ended *atomic.Int64, more int64) {
 	t.Helper()
 	from := ended.Load()
-	eventually(t, "calls end as they must", func() bool { return ended.Load() >= from+more })
+	eventually(t, "enough calls complete", func() bool { return ended.Load() >= from+more })
 }
 
-// goesOn waits until what is left of a cluster writes, and users have used it for a while.
+// awaitProgress waits until the rest of the cluster accepts writes and has served a number of
+// calls.
 func (c *cluster) goesOn(others []*client.Client, h *history) {
 	c.Helper()
 	n := 0
-	eventually(c, "the others go on", func() bool {
+	eventually(c, "the remaining servers accept writes", func() bool {
 		n++
 		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 		defer cancel()
@@ -403,7 +402,7 @@ func (c *cluster) goesOn(others []*client.Client, h *history) {
 	h.awaits(c, &h.done, 200)
 }
 
-// afterwards checks what is left when nothing is in flight any more.
+// checkFinalState checks the log against the service and the reads, once nothing is in flight.
 func (c *cluster) afterwards(t *testing.T, r *rig, s *service, h *history) {
 	t.Helper()
 	operator := dial(t, c.url(0), r.dir, "operator")
@@ -449,10 +448,10 @@ func (c *cluster) afterwards(t *testing.T, r *rig, s *service, h *history) {
 		}
 		at, ever := admitted[asked{task: read.task, effect: read.effect}]
 		if read.at.Less(read.min) || read.effect < 0 && read.used != used || read.effect >= 0 && read.taken != (ever && !read.at.Less(at)) {
-			t.Fatalf("a read is not what the log says at its position: %+v", read)
+			t.Fatalf("a read does not match the log at its position: %+v", read)
 		}
 	}
-	t.Logf("%d admitted, %d sent, %d succeeded, %d unknown; %d reads are what the log says", len(admitted), n, succeeded, unknown, len(h.reads))
+	t.Logf("%d admitted, %d sent, %d succeeded, %d unknown; %d reads match the log", len(admitted), n, succeeded, unknown, len(h.reads))
 }
 
 func oneIf(yes bool) int {

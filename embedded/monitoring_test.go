@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// page reads what a node serves beside its metrics.
+// httpGet fetches a path from the node's metrics server.
 func (r *rig) page(path string) (status int, text string) {
 	r.Helper()
 	answer, err := http.Get(strings.TrimSuffix(r.node.Ready().MetricsURL, "/metrics") + path)
@@ -29,7 +29,7 @@ func (r *rig) page(path string) (status int, text string) {
 	return answer.StatusCode, string(body)
 }
 
-// metric is one series of a scrape; empty if it is not there.
+// metric returns the value of one series, or "" if the scrape does not have it.
 func (r *rig) metric(series string) string {
 	r.Helper()
 	status, text := r.page("/metrics")
@@ -44,8 +44,7 @@ func (r *rig) metric(series string) string {
 	return ""
 }
 
-// Health and metrics tell what status tells: that a service answers nothing useful, and that it
-// does again.
+// Health checks, metrics and status agree when a service starts failing, and when it recovers.
 func TestHealthTellsTheTruth(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -72,7 +71,7 @@ func TestHealthTellsTheTruth(t *testing.T) {
 	for _, causal := range []string{"a", "b", "c"} {
 		pay(causal)
 	}
-	eventually(t, "status says what does not work", func() bool {
+	eventually(t, "status reports the failing operation", func() bool {
 		troubles := strings.Join(r.status().Troubles, "\n")
 		return strings.Contains(troubles, "charge: the last 3 sends have failed") && strings.Contains(troubles, "401 Unauthorized")
 	})
@@ -83,29 +82,29 @@ func TestHealthTellsTheTruth(t *testing.T) {
 		t.Errorf("%s effects are unknown, want 3", got)
 	}
 	if status, says := r.page("/readyz"); status != http.StatusOK {
-		t.Errorf("a service that refuses is no fault of the node: %d %s", status, says)
+		t.Errorf("a failing service made the node unready: %d %s", status, says)
 	}
 	before := r.status().Troubles
 	r.restart()
 	if got := r.metric(`effectd_failing_sends{operation="charge"}`); got != "3" || !slices.Equal(r.status().Troubles, before) {
-		t.Errorf("after a restart %s sends fail, and status says %q, not %q", got, r.status().Troubles, before)
+		t.Errorf("after a restart %s sends fail, and status reports %q, want %q", got, r.status().Troubles, before)
 	}
 	s.answers(nil)
 	pay("works")
 	eventually(t, "it works again", func() bool {
 		return len(r.status().Troubles) == 0 && r.metric(`effectd_failing_sends{operation="charge"}`) == ""
 	})
-	r.node.Distrust("a test says so")
-	if status, says := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(says, "a test says so") {
+	r.node.Distrust("distrusted by the test")
+	if status, says := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(says, "distrusted by the test") {
 		t.Errorf("%d: %s", status, says)
 	}
 	if status, _ := r.page("/livez"); status != http.StatusOK {
-		t.Errorf("it lives, and says %d", status)
+		t.Errorf("/livez returned %d, want 200", status)
 	}
 }
 
-// A node whose disk is below its reserve takes no new effect, and says so wherever somebody looks: a
-// load balancer sends requests to another one.
+// A node below its disk reserve refuses new effects and reports that everywhere, so that a load
+// balancer routes requests to another node.
 func TestNotReadyBelowTheReserve(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -113,7 +112,7 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 	r.write("effectd.yaml", "disk_reserve: 1048576GiB\n")
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
-	const says = "disk_reserve keeps 1073741824"
+	const says = "disk_reserve is 1073741824"
 	if status, text := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(text, says) || r.metric("effectd_ready") != "0" {
 		t.Errorf("%d: %s", status, text)
 	}
@@ -122,7 +121,7 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 	}
 	r.says(says, "trouble")
 	if out, _ := r.effectd("doctor", "--data", r.dir); strings.Count(out, "new effects are refused") != 1 {
-		t.Errorf("doctor says it more than once:\n%s", out)
+		t.Errorf("doctor does not report it exactly once:\n%s", out)
 	}
 	r.stop()
 	r.write("effectd.yaml", "")
@@ -132,7 +131,7 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 	}
 }
 
-// What is refused at a bound of effectd.yaml is said before that, and when it is reached.
+// Each limit in effectd.yaml is reported when it is nearly reached, and when it is reached.
 func TestLimitsOfStreams(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -174,14 +173,15 @@ func TestLimitsOfStreams(t *testing.T) {
 	}
 	ratio("prepared_per_principal", 1, 2)
 	r.says("a user cannot prepare new effects", "trouble")
-	for n := range 14 { // which wait
+	for n := range 14 { // these stay queued
 		r.queue("producer", wire.SubmitRequest{PrepareRequest: large(fmt.Sprint("queued-", n))})
 	}
 	ratio("request_bytes", .8, 1)
 	r.says("of 1048576 request_bytes are used", "trouble")
 }
 
-// A server that is left alone answers, but the log takes nothing: the node is not ready.
+// A server without a quorum still responds, but the log accepts no entries, so the node is not
+// ready.
 func TestNotReadyWithoutQuorum(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -192,11 +192,11 @@ func TestNotReadyWithoutQuorum(t *testing.T) {
 	eventually(t, "the node is ready", ready)
 	c.kill(1)
 	c.kill(2)
-	eventually(t, "it misses the other servers", func() bool { return !ready() })
+	eventually(t, "the node is not ready", func() bool { return !ready() })
 	if _, says := r.page("/readyz"); !strings.Contains(says, "the log has not answered") {
 		t.Error(says)
 	}
 	r.says("the log has not answered", "trouble")
 	c.start(1)
-	eventually(t, "two of three are enough", ready)
+	eventually(t, "the node is ready with two of three servers", ready)
 }

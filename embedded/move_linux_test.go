@@ -37,8 +37,8 @@ func withFilePermissions(t *testing.T, f func()) {
 	f()
 }
 
-// Whatever fails while a ledger is moved, only one of the two directories goes on: here the
-// parent of the new one cannot be synced.
+// After a failed move, only one of the two directories can write. Here the destination's parent
+// cannot be synced.
 func TestMoveThatFails(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"", "place: prod\n"} {
@@ -78,7 +78,7 @@ func TestMoveThatFails(t *testing.T) {
 				continue
 			}
 			if n.Ready().Trusted {
-				t.Errorf("%s goes on beside the original", d.Name())
+				t.Errorf("%s is writable in addition to the original", d.Name())
 			}
 			_ = n.Stop(t.Context())
 		}
@@ -86,12 +86,12 @@ func TestMoveThatFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), dir) {
-			t.Errorf("the directory that was left starts: %v", err)
+			t.Errorf("the old directory starts: %v", err)
 		}
 		r.dir, r.opts.Data = dir, dir
 		r.start()
 		if !r.node.Ready().Trusted {
-			t.Errorf("the moved ledger does not go on: %+v", r.node.Ready())
+			t.Errorf("the moved ledger is not trusted: %+v", r.node.Ready())
 		}
 		r.ended(r.submitAndGo("r", "c").EffectID)
 		r.stop()

@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// A name in effectd.yaml stands for machine and path, but not for where a ledger has gone.
+// The place setting replaces the machine and path checks, but does not override the tombstone of a
+// move.
 func TestMoveOfANamedPlace(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -24,13 +25,13 @@ func TestMoveOfANamedPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "newhost") {
-		t.Errorf("the directory that was left starts: %v", err)
+		t.Errorf("the old directory starts: %v", err)
 	}
 	state := folded(t, r.stored())
 	r.opts.Data, r.dir = dir, dir
 	r.start()
 	if r.node.Ready().Trusted {
-		t.Error("the copy goes on before its owner says so")
+		t.Error("the copy is trusted before the owner confirms it")
 	}
 	r.stop()
 	said, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, state)

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The way of one effect, and that a repeat after a restart does nothing again.
+// A charge settles, and repeating it after a restart sends nothing.
 func TestChargeSettles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// told are the messages that people got.
+// A notifyReceiver records the notifications that it receives.
 type told struct {
 	*httptest.Server
 	mu      sync.Mutex
@@ -50,7 +50,7 @@ func (n *told) refuse(yes bool) {
 	n.refuses = yes
 }
 
-// times is how often people were told something of a kind whose text or id has a part.
+// count returns the number of notifications of a kind that contain part.
 func (n *told) times(on, part string) (times int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -62,8 +62,8 @@ func (n *told) times(on, part string) (times int) {
 	return times
 }
 
-// People are told once of what waits for them, also when the receiver was down or the node
-// began anew meanwhile, and never what was asked for.
+// Each pending item is notified once, even across a receiver outage or a node restart.
+// Notifications never include the payload.
 func TestNotify(t *testing.T) {
 	t.Parallel()
 	people, s := newTold(t), newService(t)
@@ -81,7 +81,8 @@ func TestNotify(t *testing.T) {
 		return e.EffectID
 	}
 	n, asked := 0, time.Time{}
-	eventually(t, "somebody is told", func() bool { // of what comes once there is somebody to tell
+	// only events after the notifier starts are notified
+	eventually(t, "a notification arrives", func() bool {
 		if told := people.times("approval", "") > 0; told || time.Since(asked) < 200*time.Millisecond {
 			return told
 		}
@@ -97,15 +98,15 @@ func TestNotify(t *testing.T) {
 	}
 	r.restart()
 	people.refuse(false)
-	eventually(t, "it is told after the restart", func() bool { return people.times("approval", string(waits)) == 1 })
+	eventually(t, "the notification arrives after the restart", func() bool { return people.times("approval", string(waits)) == 1 })
 	s.mu.Lock()
 	s.answer = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	s.mu.Unlock()
 	for _, causal := range []string{"lost-1", "lost-2", "lost-3"} {
 		lost := asks(causal, 1000)
-		eventually(t, "the unknown effect is told", func() bool { return people.times("unknown", string(lost)) == 1 })
+		eventually(t, "the unknown effect is notified", func() bool { return people.times("unknown", string(lost)) == 1 })
 	}
-	eventually(t, "what they hold is told", func() bool { return people.times("budget", "main/shop") == 1 })
+	eventually(t, "the reserved budget is notified", func() bool { return people.times("budget", "main/shop") == 1 })
 	if people.times("approval", string(waits)) != 1 || people.times("approval", string(withdrawn)) != 0 || people.times("approval", "a-1") != 0 {
 		t.Errorf("%+v", people.all)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reconcile makes one attempt by query.
+// reconcile runs one reconciliation attempt by query.
 func (r *rig) reconcile(id events.EffectID) wire.Effect {
 	r.Helper()
 	e, err := r.as("operator").Reconcile(r.Context(), wire.ReconcileRequest{EffectID: id})
@@ -29,8 +29,8 @@ func (r *rig) reconcile(id events.EffectID) wire.Effect {
 	return e
 }
 
-// A lost answer proves nothing; a restart changes nothing of that; only evidence
-// settles, and nothing is ever sent again.
+// A lost response leaves the effect unknown, even after a restart. Only evidence settles it, and it
+// is never sent again.
 func TestLostResponse(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -55,8 +55,8 @@ func TestLostResponse(t *testing.T) {
 	s.served(t, 1)
 }
 
-// Not found proves nothing unless the contract says so, and then not before the
-// settling window has passed (SPEC 9).
+// "Not found" is conclusive only if the contract declares it, and only after the settling window
+// (SPEC 9).
 func TestNotFound(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -93,8 +93,8 @@ func TestNotFound(t *testing.T) {
 	}
 }
 
-// A service that shows what it did only later says "not found" before. However often
-// it does, that settles nothing, by whomever it was asked (SPEC 9).
+// An eventually consistent service may report "not found" for a completed effect. No number of such
+// responses settles the effect (SPEC 9).
 func TestNotFoundYet(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -113,8 +113,8 @@ func TestNotFoundYet(t *testing.T) {
 	s.served(t, 1)
 }
 
-// A service whose "not found" is conclusive proves by it only what its window
-// allows: before it nothing, after it that nothing happened.
+// A conclusive "not found" proves nothing within the settling window, and proves no_effect after
+// it.
 func TestNotFoundAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	inTime(t, 2*time.Second, func(window time.Duration) bool {
@@ -133,14 +133,14 @@ func TestNotFoundAfterTheWindow(t *testing.T) {
 			return true
 		}
 		unknownFor(t, before, events.ReasonResponseLost)
-		eventually(t, "the window is over", func() bool { return r.status().Time > over })
+		eventually(t, "the window has passed", func() bool { return r.status().Time > over })
 		settledAs(t, r.reconcile(e.EffectID), events.OutcomeNoEffect)
 		r.account(0, 0, 0)
 		return false
 	})
 }
 
-// Answers that no rule understands, and answers that do not come, prove nothing.
+// A response that matches no rule, or a missing response, leaves the effect unknown.
 func TestUnprovenAnswers(t *testing.T) {
 	t.Parallel()
 	never := make(chan struct{})
@@ -161,15 +161,15 @@ func TestUnprovenAnswers(t *testing.T) {
 		answer http.HandlerFunc
 		reason events.Reason
 	}{
-		"server error":           {say(500, "sorry"), events.ReasonUnclassified},
-		"a gateway that gave up": {say(504, "upstream timed out"), events.ReasonUnclassified},
-		"an error with 200":      {say(200, `{"error":"try again later"}`), events.ReasonUnclassified},
-		"a redirect":             {func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) }, events.ReasonUnclassified},
-		"a conflict":             {say(409, `{"id":"x","amount":5}`), events.ReasonUnclassified},
-		"no JSON":                {say(201, "<html>done</html>"), events.ReasonUnclassified},
-		"JSON that is other":     {say(201, `{"id":{"deep":1}}`), events.ReasonUnclassified},
-		"duplicate names":        {say(201, `{"id":"a","id":"b","amount":5}`), events.ReasonUnclassified},
-		"silence":                {silent, events.ReasonTimeout},
+		"server error":      {say(500, "sorry"), events.ReasonUnclassified},
+		"gateway timeout":   {say(504, "upstream timed out"), events.ReasonUnclassified},
+		"an error with 200": {say(200, `{"error":"try again later"}`), events.ReasonUnclassified},
+		"a redirect":        {func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) }, events.ReasonUnclassified},
+		"a conflict":        {say(409, `{"id":"x","amount":5}`), events.ReasonUnclassified},
+		"no JSON":           {say(201, "<html>done</html>"), events.ReasonUnclassified},
+		"unexpected JSON":   {say(201, `{"id":{"deep":1}}`), events.ReasonUnclassified},
+		"duplicate names":   {say(201, `{"id":"a","id":"b","amount":5}`), events.ReasonUnclassified},
+		"silence":           {silent, events.ReasonTimeout},
 		"half a body": {func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Length", "1000")
 			w.WriteHeader(201)
@@ -184,7 +184,7 @@ func TestUnprovenAnswers(t *testing.T) {
 			w.(http.Flusher).Flush()
 			lose(w, r)
 		}, events.ReasonResponseLost},
-		"two answers": {speaks(func(w *bufio.Writer) error {
+		"two responses": {speaks(func(w *bufio.Writer) error {
 			_, err := w.WriteString(answeredDone + "HTTP/1.1 402 Payment Required\r\nContent-Length: 0\r\n\r\n")
 			return err
 		}), events.ReasonAdapterError},
@@ -198,7 +198,7 @@ func TestUnprovenAnswers(t *testing.T) {
 			t.Parallel()
 			within := patience
 			if c.reason == events.ReasonTimeout {
-				within = 2 * time.Second // which claim and anchor are a part of
+				within = 2 * time.Second // includes the claim and the anchor write
 			}
 			inTime(t, within, func(within time.Duration) bool {
 				s := newService(t)
@@ -221,8 +221,8 @@ func TestUnprovenAnswers(t *testing.T) {
 	}
 }
 
-// A cost that a service states wrongly is charged as the maximum, one above the
-// reservation truthfully (SPEC 10).
+// An invalid cost from the service is charged as the maximum. A cost above the reservation is
+// charged in full (SPEC 10).
 func TestCosts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -255,7 +255,7 @@ func TestCosts(t *testing.T) {
 	}
 }
 
-// What provably was never sent frees everything.
+// An effect that was provably never sent releases its whole reservation.
 func TestNothingSent(t *testing.T) {
 	t.Parallel()
 	t.Run("connection refused", func(t *testing.T) {
@@ -289,7 +289,7 @@ adapter: {headers: {Authorization: "Bearer ${secret.TEST_CHARGE_TOKEN}"}, `)
 		r.account(0, 0, 0)
 		s.served(t, 0)
 
-		// It is read at send time, and never stored.
+		// The secret is read at send time, and never stored.
 		r.write("secrets/TEST_CHARGE_TOKEN", "very-secret-value\n")
 		e = r.submit("r", "with")
 		settledAs(t, e, events.OutcomeSucceeded)
@@ -305,8 +305,8 @@ adapter: {headers: {Authorization: "Bearer ${secret.TEST_CHARGE_TOKEN}"}, `)
 	})
 }
 
-// stubborn sends like the HTTP adapter, but however late, and tells what it proved
-// when it is let.
+// lateAdapter is an HTTP adapter that ignores the deadline, and withholds its result until it is
+// released.
 type stubborn struct {
 	dispatcher.HTTP
 	let chan struct{}
@@ -328,8 +328,7 @@ func (l lateShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result
 	return result
 }
 
-// A result that comes after unknown, with the claim's nonce, settles it, marked
-// late (SPEC 8).
+// A result that has the claim's nonce settles an unknown effect, and is marked late (SPEC 8).
 func TestLateResult(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -353,8 +352,8 @@ func TestLateResult(t *testing.T) {
 	s.served(t, 1)
 }
 
-// A graceful stop gives running sends the shutdown budget, then they are unknown
-// (SPEC 8); nothing new is claimed.
+// A graceful stop claims nothing new. Sends that outlast the shutdown budget become unknown (SPEC
+// 8).
 func TestStopDuringSend(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -376,8 +375,7 @@ func TestStopDuringSend(t *testing.T) {
 	s.served(t, 2)
 }
 
-// A send that ends within the shutdown budget is settled before the node ends,
-// and somebody who waits for it is answered.
+// A send that finishes within the shutdown budget is settled before the node stops.
 func TestStopWaitsForSend(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

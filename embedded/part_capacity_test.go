@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Below the reserve of the disk no new effect is taken, and the limit says so, until there is room
-// again (SPEC 14).
+// Below the disk reserve, new effects are refused and the limit reports it, until there is free
+// space again (SPEC 14).
 func TestReserveOfTheDisk(t *testing.T) {
 	t.Parallel()
 	s, _ := leads(t, newLedger(t))
@@ -26,7 +26,7 @@ func TestReserveOfTheDisk(t *testing.T) {
 		c.measureOnce(t.Context())
 		full := reserve != configured
 		if ratio := ratioOf(c, "disk_reserve"); (c.fullReason() != "") != full || (ratio >= 1) != full {
-			t.Errorf("with a reserve of %d it is full: %q, with a ratio of %g", reserve, c.fullReason(), ratio)
+			t.Errorf("with a reserve of %d: reason %q, ratio %g", reserve, c.fullReason(), ratio)
 		}
 	}
 	if room := c.logCapacity(); room.Free <= 0 || room.Free > int64(c.config.Limits.LogBytes) {
@@ -34,7 +34,7 @@ func TestReserveOfTheDisk(t *testing.T) {
 	}
 }
 
-// ratioOf is how much of a limit is used; -1 if there is none of that name.
+// ratioOf returns the used fraction of a limit, or -1 if there is no such limit.
 func ratioOf(c *capacity, name string) float64 {
 	for _, l := range c.limits() {
 		if l.Name == name {
@@ -44,8 +44,8 @@ func ratioOf(c *capacity, name string) float64 {
 	return -1
 }
 
-// A report of usage names the records of its reader's tenant, the largest first, and sums up those of
-// all others without a name.
+// A usage report itemizes the caller's tenant, largest first, and combines all other tenants in one
+// anonymous row.
 func TestHoldings(t *testing.T) {
 	w := rehearsal.New()
 	for i, payload := range []string{`{"account":"a","amount":1}`, `{"account":"a","amount":2}`} {
@@ -58,7 +58,7 @@ func TestHoldings(t *testing.T) {
 	}
 	own := holdings(w.State, "main")
 	if len(own) != 2 || own[0].Principal != "producer" || own[0].Operation != "charge" || own[0].Records != 2 || own[0].Open != 2 || own[1].Principal != "other" {
-		t.Errorf("the own tenant reads %+v", own)
+		t.Errorf("holdings of the same tenant = %+v", own)
 	}
 	foreign := holdings(w.State, "side")
 	if want := (wire.Holding{Records: 3, Open: 3, Bytes: own[0].Bytes + own[1].Bytes}); len(foreign) != 1 || foreign[0] != want {
@@ -66,7 +66,7 @@ func TestHoldings(t *testing.T) {
 	}
 }
 
-// Results that wait for the ledger count against their bound, and what they leave is free again.
+// Spooled results count against spool_bytes.
 func TestLimitOfTheSpool(t *testing.T) {
 	t.Parallel()
 	s, _ := leads(t, newLedger(t))
@@ -78,7 +78,7 @@ func TestLimitOfTheSpool(t *testing.T) {
 	c.spool, c.config.SpoolBytes = results, 1<<20
 	for n := range 26 {
 		if ratio := ratioOf(c, "spool_bytes"); ratio != float64(n)/32 {
-			t.Fatalf("%d results take %g of it", n, ratio)
+			t.Fatalf("ratio with %d results = %g", n, ratio)
 		}
 		id := events.EffectID(newID())
 		if err := results.Put(spool.Record{EffectID: id, Result: events.Raw("{}")}); err != nil {
@@ -92,13 +92,13 @@ func TestLimitOfTheSpool(t *testing.T) {
 	}
 }
 
-// The feed is behind for as long as the log has had the first event that the feed does not.
+// The feed's lag is the age of the oldest event that it lacks.
 func TestLag(t *testing.T) {
 	var l feedLag
 	at := time.Now()
 	for _, look := range []struct {
 		fed, events uint64
-		want        int // seconds, one after the other
+		want        int // lag in seconds; samples are one second apart
 	}{{0, 0, 0}, {0, 5, 0}, {0, 5, 1}, {4, 8, 2}, {5, 8, 1}, {5, 9, 2}, {8, 9, 1}, {9, 9, 0}, {9, 9, 0}, {9, 10, 0}} {
 		if got := l.observe(look.fed, look.events, at); got != time.Duration(look.want)*time.Second {
 			t.Errorf("%+v: late for %s", look, got)

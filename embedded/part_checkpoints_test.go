@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// The leader signs the end of the log when somebody waits for that, and the next life goes on from there. A
-// key that was lost is never made again, since heads were signed with it (SPEC 17).
+// The leader signs the end of the log on demand, and the next incarnation continues from that head.
+// A lost key is never regenerated, because heads were signed with it (SPEC 17).
 func TestCheckpoints(t *testing.T) {
 	t.Parallel()
 	data := newLedger(t)
@@ -28,18 +28,18 @@ func TestCheckpoints(t *testing.T) {
 		}
 		now := c.status(t.Context(), true)
 		if !now.Signing || now.Position != upTo || uint64(now.Size) != s.ledger.State().Head().Events {
-			t.Fatalf("signed is %+v, the log ends at %s", now, upTo)
+			t.Fatalf("signed %+v, but the log ends at %s", now, upTo)
 		}
 		return now
 	}
 	first := signs()
 	asksForNotes(t, s, 1)
 	if second := signs(); second.Size <= first.Size || second.Key != first.Key {
-		t.Errorf("after %+v comes %+v", first, second)
+		t.Errorf("head %+v is followed by %+v", first, second)
 	}
 	_, refusal := c.proveConsistency(t.Context(), endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: "producer"}})
 	if refusal == nil || refusal.Code != wire.Forbidden {
-		t.Errorf("a producer compares heads: %v", refusal)
+		t.Errorf("a producer's consistency request returned %v", refusal)
 	}
 	last := c.status(t.Context(), true)
 	end()
@@ -47,7 +47,7 @@ func TestCheckpoints(t *testing.T) {
 	s, end = leads(t, data)
 	c = s.checkpoints
 	if now := c.status(t.Context(), true); now.Size != last.Size || now.Key != last.Key {
-		t.Errorf("the next life begins with %+v, signed was %+v", now, last)
+		t.Errorf("the next incarnation starts with %+v, want %+v", now, last)
 	}
 	last = signs()
 	key := s.dir.home.HeadKeyFile()
@@ -59,15 +59,15 @@ func TestCheckpoints(t *testing.T) {
 	s, _ = leads(t, data)
 	c = s.checkpoints
 	if now := c.status(t.Context(), true); now.Signing || !strings.Contains(now.Reason, "restore "+key) || now.Size != last.Size || now.Position != last.Position {
-		t.Errorf("without its key the ledger says %+v", now)
+		t.Errorf("status without the key = %+v", now)
 	}
 	if refusal := c.requireSigner(); refusal == nil || refusal.Code != wire.Unsupported {
-		t.Errorf("without its key it proves something: %v", refusal)
+		t.Errorf("requireSigner without the key = %v", refusal)
 	}
 }
 
-// Wherever a change of the key falls, a witness that knows the first key is led to the one that has signed the last
-// head. Else it would say that the ledger contradicts itself.
+// Whenever the key is rotated, the chain of successors leads from the first key to the key that
+// signed the last head. Otherwise a witness would report a contradiction.
 func TestKeyChangesBetweenSteps(t *testing.T) {
 	t.Parallel()
 	s, _ := leads(t, newLedger(t))
@@ -79,7 +79,7 @@ func TestKeyChangesBetweenSteps(t *testing.T) {
 	for _, step := range []struct {
 		name string
 		do   func(context.Context) error
-	}{{"signs before it has looked for changes", c.sign}, {"has told the log, and not signed yet", c.recordKeyChanges}} {
+	}{{"signs before recording the change", c.sign}, {"has recorded the change but not signed", c.recordKeyChanges}} {
 		if _, err := s.dir.home.RotateHeads(); err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func TestKeyChangesBetweenSteps(t *testing.T) {
 		head := c.signer.Last().Note
 		keys := first.Follow(c.successors(head))
 		if _, err := keys[len(keys)-1].Open(head); err != nil || len(keys) != 2 {
-			t.Errorf("a node that %s leads to key %d: %v", step.name, len(keys), err)
+			t.Errorf("a node that %s serves a chain of %d keys: %v", step.name, len(keys), err)
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// A request that was left in the queue becomes its effect, and the queue says how it stands. Its denials
-// are for operators and auditors.
+// A queued request becomes an effect, and the queue reports its status. Only operators and auditors
+// may read denials.
 func TestQueue(t *testing.T) {
 	t.Parallel()
 	s, _ := leads(t, newLedger(t))
@@ -31,14 +31,14 @@ func TestQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	if now := q.status(t.Context()); !now.Serving || now.Waiting != 1 {
-		t.Fatalf("before it is taken the queue says %+v", now)
+		t.Fatalf("status before processing = %+v", now)
 	}
 	s.spawn(t.Context(), q.run)
 	if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, func() bool { return q.status(t.Context()).Waiting == 0 }) {
-		t.Fatal("the request is not taken")
+		t.Fatal("the request was not processed")
 	}
 	if e := s.ledger.State().EffectCount(); e != 1 {
-		t.Errorf("%d effects came of one request", e)
+		t.Errorf("one request created %d effects", e)
 	}
 
 	ask := func(who events.Principal) wire.Code {
@@ -55,6 +55,6 @@ func TestQueue(t *testing.T) {
 	}
 	s.ledger.Distrust("test")
 	if now := q.status(t.Context()); now.Serving || !strings.Contains(now.Reason, "not trusted") {
-		t.Errorf("without trust the queue says %+v", now)
+		t.Errorf("status of a distrusted queue = %+v", now)
 	}
 }

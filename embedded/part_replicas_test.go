@@ -14,7 +14,7 @@ import (
 // fakeReplicas is a large log on three servers, of which it reports one.
 type fakeReplicas struct {
 	replica  eventlog.Replica
-	contents bool // of the last check
+	contents bool // whether the last check read the contents
 }
 
 func (f *fakeReplicas) Status(context.Context) (eventlog.Status, error) {

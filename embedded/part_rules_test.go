@@ -19,8 +19,8 @@ resource: notes
 adapter: {kind: nats}
 `
 
-// The owner's files are loaded whole or not at all, and a changed file undoes no revision that its author has
-// not seen (M8).
+// Configuration files are loaded atomically, and a changed file never undoes a revision that it is
+// not based on (M8).
 func TestOwnerFiles(t *testing.T) {
 	t.Parallel()
 	s, _ := leads(t, newLedger(t))
@@ -59,14 +59,14 @@ func TestOwnerFiles(t *testing.T) {
 	operation("second")
 	policy(func(text string) string { return text + "\npermit(" })
 	if err := s.rules.Reload(t.Context()); err == nil || registered("second") || !strings.Contains(announced().Refused, s.dir.home.PolicyFile()) {
-		t.Errorf("with a fault in the policy the operation is registered: %v; it says %v", registered("second"), err)
+		t.Errorf("with an invalid policy: registered = %v, error = %v", registered("second"), err)
 	}
 	policy(func(text string) string { return strings.TrimSuffix(text, "\npermit(") })
 	if err := s.rules.Reload(t.Context()); err != nil || !registered("second") || announced().Refused != "" || announced().Reloads != 3 {
-		t.Errorf("the operation is registered: %v, %v; it keeps %+v", registered("second"), err, announced())
+		t.Errorf("registered = %v, error = %v, node.json = %+v", registered("second"), err, announced())
 	}
 
-	// An editor of Windows makes no other policy, nor does a log that took its line ends.
+	// Windows line endings, in the file or in the log, do not create a new policy revision.
 	revised := func(is string, want int64) {
 		t.Helper()
 		if err := s.rules.Reload(t.Context()); err != nil {
@@ -81,13 +81,13 @@ func TestOwnerFiles(t *testing.T) {
 	policy(func(text string) string { return "\ufeff" + windows(text) + "\r\n  " })
 	revised("saved on Windows", revision)
 	policy(func(string) string { return strings.TrimRight(text, "\n") })
-	revised("saved without its last line end", revision)
+	revised("saved without a final newline", revision)
 	policy(func(string) string { return text })
 	if err := s.ledger.DoSystem(t.Context(), aggregate.ChangePolicy{Text: windows(text) + "// first version\r\n", Replaces: revision}); err != nil {
 		t.Fatal(err)
 	}
 	policy(func(text string) string { return windows(text) + "// first version\r\n" })
-	revised("taken into the log by an earlier version", revision+1)
+	revised("loaded by an earlier version", revision+1)
 	policy(func(string) string { return text + "// first version\n" })
 	revised("saved elsewhere", revision+1)
 
@@ -97,7 +97,7 @@ func TestOwnerFiles(t *testing.T) {
 	}
 	policy(func(text string) string { return text + "\n// by this one" })
 	if err := s.rules.Reload(t.Context()); !errors.Is(err, ErrOutdated) {
-		t.Errorf("a file made from an older revision is loaded: %v", err)
+		t.Errorf("reload of an outdated file returned %v", err)
 	}
 	if now, _, _ := s.ledger.State().Policy(); !strings.HasSuffix(now, "by another node") {
 		t.Errorf("the policy is now\n%s", now)

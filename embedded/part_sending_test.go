@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What an earlier life of the node has claimed is settled by the result that waits in the spool;
-// without one nothing is proven, and the effect is unknown (M5).
+// A claim of an earlier incarnation is settled by its spooled result. Without a result, the effect
+// becomes unknown (M5).
 func TestEarlierLives(t *testing.T) {
 	t.Parallel()
 	data := newLedger(t)
@@ -41,7 +41,7 @@ func TestEarlierLives(t *testing.T) {
 	s, _ = leads(t, data)
 	results = s.capacity.spool
 	if !s.sending.Recover(t.Context()) {
-		t.Fatal("it gave up")
+		t.Fatal("Recover returned false")
 	}
 	state := s.ledger.State()
 	if e := state.Effect(admitted[0].ID); e.State != wire.StateSettled || e.Settled.Outcome != events.OutcomeSucceeded || !e.Settled.AuditIncomplete {
@@ -55,7 +55,8 @@ func TestEarlierLives(t *testing.T) {
 	}
 }
 
-// A secret comes from the environment, or else from its file; no name leads out of the directory.
+// A secret is read from the environment, or else from its file. No name can escape the secrets
+// directory.
 func TestSecretsAreFound(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"secrets/FILE": "from the file\n", "secrets/BOTH": "from the file", "secrets/EMPTY": "", "OUTSIDE": "x", "secrets/.hidden": "x"} {
@@ -69,7 +70,7 @@ func TestSecretsAreFound(t *testing.T) {
 	}
 	var said bytes.Buffer
 	if _, found := secretReader(dir, slog.New(slog.NewTextHandler(&said, nil)))("WIDE"); found || !strings.Contains(said.String(), "saved as UTF-16") {
-		t.Errorf("the owner is told %q", said.String())
+		t.Errorf("logged %q", said.String())
 	}
 	for name, want := range map[string]string{"FILE": "from the file", "BOTH": "from the environment", "EMPTY": "", "MISSING": "", "../OUTSIDE": "", ".hidden": "", "": ""} {
 		if got, found := secretReader(dir, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// What the anchor has seen has to be in the log, unchanged. Any other log is distrusted, with the
-// reason and the position (SPEC 16).
+// The log must contain the anchor's entry unchanged. Any other log is distrusted, with the reason
+// and the position (SPEC 16).
 func TestLogAgainstAnchor(t *testing.T) {
 	w, log := rehearsal.New(), eventlog.NewMemory(rehearsal.LedgerID, time.Unix(0, 0))
 	for _, e := range w.Entries {
@@ -30,11 +30,11 @@ func TestLogAgainstAnchor(t *testing.T) {
 		seen func(*anchor.Mark)
 		says string
 	}{
-		"the end":           {func(*anchor.Mark) {}, ""},
-		"an earlier entry":  {func(m *anchor.Mark) { m.Seq, m.SHA256 = 1, w.Entries[0].SHA256 }, ""},
-		"an entry too many": {func(m *anchor.Mark) { m.Seq++ }, "the anchor has seen"},
-		"another entry":     {func(m *anchor.Mark) { m.SHA256 = events.ZeroDigest }, "it differs from the entry that the anchor has seen"},
-		"another stream":    {func(m *anchor.Mark) { m.Fingerprint = events.ZeroDigest }, "the stream was recreated"},
+		"the end":          {func(*anchor.Mark) {}, ""},
+		"an earlier entry": {func(m *anchor.Mark) { m.Seq, m.SHA256 = 1, w.Entries[0].SHA256 }, ""},
+		"beyond the end":   {func(m *anchor.Mark) { m.Seq++ }, "the anchor has seen"},
+		"another entry":    {func(m *anchor.Mark) { m.SHA256 = events.ZeroDigest }, "it differs from the entry that the anchor has seen"},
+		"another stream":   {func(m *anchor.Mark) { m.Fingerprint = events.ZeroDigest }, "the stream was recreated"},
 	} {
 		mark := anchor.Mark{LedgerID: rehearsal.LedgerID, Fingerprint: status.Fingerprint(rehearsal.LedgerID), Seq: last.Seq, SHA256: last.SHA256}
 		c.seen(&mark)
@@ -45,7 +45,7 @@ func TestLogAgainstAnchor(t *testing.T) {
 	}
 }
 
-// While the anchor cannot be written nothing is claimed; once it can, all goes on (M4).
+// Claims are blocked while the anchor is unwritable, and resume afterwards (M4).
 func TestAnchorHoldsClaimsUp(t *testing.T) {
 	t.Parallel()
 	s, _ := leads(t, newLedger(t))

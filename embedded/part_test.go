@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The tests of single parts use a node whose writer and projection run, and nothing else.
+// Tests of individual parts use a node in which only the writer and the projection run.
 
-// newLedger makes a ledger, and returns its data directory.
+// newLedger creates a ledger, and returns its data directory.
 func newLedger(t *testing.T) string {
 	t.Helper()
 	data := filepath.Join(t.TempDir(), "data")
@@ -27,7 +27,7 @@ func newLedger(t *testing.T) string {
 	return data
 }
 
-// leads assembles a node that has taken over. end stops it, as the end of the test does.
+// startLeader assembles a node and takes over. The node stops when end is called or the test ends.
 func leads(t *testing.T, data string) (n *Node, end func()) {
 	t.Helper()
 	d, err := openDirectory(Options{Data: data, Listen: "127.0.0.1:0"}.withDefaults())
@@ -53,7 +53,7 @@ func leads(t *testing.T, data string) (n *Node, end func()) {
 	return n, end
 }
 
-// decides has a command decided, and returns the effect that it is about.
+// mustDecide submits a command that must be accepted, and returns its effect.
 func decides(t *testing.T, s *Node, who aggregate.Caller, c aggregate.Command) *aggregate.Effect {
 	t.Helper()
 	o, err := s.ledger.Do(t.Context(), who.Actor(), c)
@@ -63,7 +63,7 @@ func decides(t *testing.T, s *Node, who aggregate.Caller, c aggregate.Command) *
 	return o.State.Effect(o.EffectID)
 }
 
-// asksForNotes gives the ledger the operation "note" and the task "t", and admits effects of it.
+// admitNotes registers the operation "note", opens the task "t", and admits n effects.
 func asksForNotes(t *testing.T, s *Node, n int) (admitted []*aggregate.Effect) {
 	t.Helper()
 	for _, c := range rehearsal.Contracts() {

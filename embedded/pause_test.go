@@ -18,14 +18,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A process that stands still for longer than its claim lasts, in the middle of a
-// send, sends nothing again when it goes on: the effect is unknown, or settled by
-// the answer that waited for it (SPEC 8, 22).
+// A process that is paused during a send for longer than its claim lasts does not send again when
+// it resumes. The effect is unknown, or is settled by the buffered response (SPEC 8, 22).
 func TestPausedProcess(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	const timeout = 2 * time.Second // which claim and anchor are a part of
-	for name, answered := range map[string]bool{"answered meanwhile": true, "never answered": false} {
+	const timeout = 2 * time.Second // includes the claim and the anchor write
+	for name, answered := range map[string]bool{"response during the pause": true, "no response": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
@@ -44,7 +43,7 @@ func TestPausedProcess(t *testing.T) {
 			if answered {
 				close(let)
 			}
-			<-time.After(timeout + aggregate.Grace + timeout) // longer than the claim can live
+			<-time.After(timeout + aggregate.Grace + timeout) // longer than the claim lasts
 			if err := p.Process.Signal(syscall.SIGCONT); err != nil {
 				t.Fatal(err)
 			}
@@ -81,8 +80,8 @@ func TestPausedProcess(t *testing.T) {
 	}
 }
 
-// underWay submits a charge that has little time for its send, and returns when the
-// service has it: on a slow machine it takes some.
+// submitUntilSent submits charges with a short timeout until one reaches the service. A slow
+// machine may need several.
 func underWay(t testing.TB, producer *client.Client, arrived <-chan string) (e wire.Effect) {
 	t.Helper()
 	over := true
@@ -102,15 +101,15 @@ func underWay(t testing.TB, producer *client.Client, arrived <-chan string) (e w
 	return e
 }
 
-// stall is a way to the server on which what the log is told, or what it answers,
-// stands still once the ledger has said a word, until it is let go.
+// A stallProxy is a proxy to the server. Once the client has sent a trigger string, it blocks
+// either that request or the server's replies until it is released.
 type stall struct {
 	listener net.Listener
 	word     []byte
-	answers  bool          // they stand still; false: the word itself
-	reached  chan struct{} // closed when it is said
+	answers  bool          // if true, block the replies instead of the request
+	reached  chan struct{} // closed when the trigger is seen
 	let      chan struct{}
-	free     func() // closes let, once
+	free     func() // closes release once
 	wg       sync.WaitGroup
 	mu       sync.Mutex
 }
@@ -140,12 +139,12 @@ func newStall(t *testing.T, server, word string, answers bool) *stall {
 	t.Cleanup(func() {
 		l.Close()
 		s.free()
-		s.wg.Wait() // who connected has ended
+		s.wg.Wait() // until every connection has closed
 	})
 	return s
 }
 
-// pass connects; the word is said once.
+// forward forwards one connection. The trigger fires only once.
 func (s *stall) pass(ledger, server net.Conn) {
 	said := false
 	var mu sync.Mutex
@@ -175,7 +174,7 @@ func (s *stall) pass(ledger, server net.Conn) {
 	})
 }
 
-// says reports whether the word is said for the first time.
+// fire reports whether this is the first occurrence of the trigger.
 func (s *stall) says() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -190,7 +189,7 @@ func (s *stall) says() bool {
 
 func (s *stall) url() string { return "nats://" + s.listener.Addr().String() }
 
-// signal tells a process to stand still, or to go on.
+// signal sends a signal to the process.
 func (p *process) signal(t testing.TB, what syscall.Signal) {
 	t.Helper()
 	if err := p.Process.Signal(what); err != nil {
@@ -198,11 +197,12 @@ func (p *process) signal(t testing.TB, what syscall.Signal) {
 	}
 }
 
-// comesTo waits until an effect is in a state, whichever node says so.
+// awaitState waits until any node reports the effect in the given state.
 func comesTo(t testing.TB, c *client.Client, id events.EffectID, want wire.State) (e wire.Effect) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("it is %s", want), func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // who stands still may be asked
+	eventually(t, fmt.Sprintf("the effect is %s", want), func() bool {
+		// the request may go to the paused node
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var err error
 		e, err = c.Get(ctx, wire.GetRequest{EffectID: id})
@@ -211,11 +211,11 @@ func comesTo(t testing.TB, c *client.Client, id events.EffectID, want wire.State
 	return e
 }
 
-// asks makes attempts on an effect until one is answered, or enough is closed. A request
-// may be given to the node that stands still.
+// reconcileUntilReply retries a reconciliation until it gets a reply or enough is closed. A request
+// may go to the paused node.
 func asks(t testing.TB, c *client.Client, id events.EffectID, enough <-chan struct{}) (e wire.Effect) {
 	t.Helper()
-	eventually(t, "an attempt is answered", func() bool {
+	eventually(t, "a reconciliation gets a reply", func() bool {
 		select {
 		case <-enough:
 			return true
@@ -230,12 +230,12 @@ func asks(t testing.TB, c *client.Client, id events.EffectID, enough <-chan stru
 	return e
 }
 
-// conclusive is an edit: "not found" is, as far as the contract goes, and at once.
+// notFoundIsConclusive is a contract edit that makes "not found" conclusive immediately.
 const conclusive = "reconcile:\n  not_found_is_conclusive: true\n"
 
-// A process stands still between its claim and the first byte. Another node finds the
-// claim lost, and the service says that it knows nothing: that proves nothing while the
-// process may go on. When it does it sends nothing, and proves that (SPEC 8, 9, 22).
+// A process is paused between its claim and the first byte. Another node marks the claim as lost.
+// The service's "not found" proves nothing while the process may resume. When it resumes, it sends
+// nothing and reports that (SPEC 8, 9, 22).
 func TestPausedBeforeTheSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -246,7 +246,7 @@ func TestPausedBeforeTheSend(t *testing.T) {
 	r.opts.FailoverTimeout = 0
 	way := newStall(t, x.server.Addr().String(), `"type":"dispatched"`, true)
 	p := r.serve("--nats", way.url(), "--nkey", x.keyFile)
-	t.Cleanup(p.kill) // before who waits for its connections
+	t.Cleanup(p.kill) // before the proxy waits for its connections
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
 	e := acrossFailover(t, submitting(producer, "c"))
 	log := x.log(r.home().LedgerID())
@@ -267,17 +267,16 @@ func TestPausedBeforeTheSend(t *testing.T) {
 	folded(t, readAll(t, log))
 }
 
-// A process stands still with the answer of the service in its hands. Whatever an
-// operator is told meanwhile, its result settles when it comes, marked late, and ends
-// the attempt that runs; nothing is sent again (SPEC 5, 8, 9).
+// A process is paused after it has received the service's response. Its result later settles the
+// effect, is marked late, and supersedes the running attempt. Nothing is sent again (SPEC 5, 8, 9).
 func TestPausedWithTheAnswer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	inTime(t, 2*time.Second, func(within time.Duration) bool { return pausesWithTheAnswer(t, within) })
 }
 
-// pausesWithTheAnswer has a process stand still when its send has succeeded, unless that
-// took longer than it may.
+// testPausedWithResponse pauses a process after a successful send. It reports true if the send
+// timed out first.
 func pausesWithTheAnswer(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
 	r := running(t, s, "timeout: 60s", "timeout: "+within.String(), "reconcile:\n", conclusive)
@@ -311,7 +310,7 @@ func pausesWithTheAnswer(t *testing.T, within time.Duration) (slow bool) {
 	heard := s.deaf()
 	asked, enough := make(chan struct{}), make(chan struct{})
 	go func() { defer close(asked); asks(t, operator, e.EffectID, enough) }()
-	take(t, "the service is asked again", heard)
+	take(t, "the service is queried again", heard)
 	close(enough)
 	way.free()
 	p.signal(t, syscall.SIGCONT)
@@ -320,7 +319,7 @@ func pausesWithTheAnswer(t *testing.T, within time.Duration) (slow bool) {
 	if last := after.Attempts[len(after.Attempts)-1]; !after.Late || last.Result != events.AttemptSuperseded {
 		t.Error(show(after))
 	}
-	s.CloseClientConnections() // who was asked says nothing any more
+	s.CloseClientConnections() // abort the pending query
 	<-asked
 	if again := comesTo(t, operator, e.EffectID, wire.StateSettled); again.Outcome != events.OutcomeSucceeded || len(again.Contradicted) > 0 {
 		t.Error(show(again))

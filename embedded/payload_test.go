@@ -17,12 +17,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// protect edits the charge contract: the account is seen, the note is not.
+// protectedEdits changes the charge contract to expose the account and protect the note.
 var protect = []string{"exposes: [account, amount]", "exposes: [account]\npayload: protected"}
 
 const hidden = "pay the ransom quietly"
 
-// secretly is a charge with a note that nobody may read.
+// protectedCharge returns a charge with a note that must stay hidden.
 func secretly(run, causal string) wire.PrepareRequest {
 	r := charge(run, causal, 5)
 	r.Payload = events.Raw(`{"account":"a-1","amount":5,"note":"` + hidden + `"}`)
@@ -34,7 +34,7 @@ func (r *rig) submitSecretly(run, causal string) (wire.Effect, error) {
 	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: secretly(run, causal), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
 }
 
-// traces lists the files below a directory that hold a text.
+// filesContaining lists the files under dir that contain text.
 func traces(t testing.TB, dir, text string) (found []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -53,7 +53,7 @@ func traces(t testing.TB, dir, text string) (found []string) {
 	return found
 }
 
-// auditOf checks a log as verify does.
+// mustAudit audits a log as verify does, and fails the test on any finding.
 func auditOf(t testing.TB, entries []events.Stored) audit.Report {
 	t.Helper()
 	a := audit.New()
@@ -67,7 +67,7 @@ func auditOf(t testing.TB, entries []events.Stored) audit.Report {
 	return r
 }
 
-// A protected payload reaches the service, and nothing that the node writes.
+// A protected payload reaches the service, but appears in no file that the node writes.
 func TestProtectedPayload(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -99,8 +99,8 @@ func TestProtectedPayload(t *testing.T) {
 	})
 }
 
-// What is not exactly what was asked for is not sent: the effect ends as no_effect,
-// and says why.
+// A payload that differs from the submitted payload is not sent. The effect is settled as
+// no_effect, with the reason.
 func TestDamagedPayloads(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -169,7 +169,7 @@ func TestDamagedPayloads(t *testing.T) {
 	}
 	r.start()
 	if _, err := r.submitSecretly("run", "new"); codeOf(err) != wire.Unsupported {
-		t.Errorf("%v: a payload was taken without a key", err)
+		t.Errorf("%v: a payload was accepted without a key", err)
 	}
 	e := admitted(len(damages))
 	settledAs(t, e, events.OutcomeNoEffect)
@@ -197,7 +197,8 @@ func payloadAt(t testing.TB, js jetstream.JetStream, ref string) []byte {
 	return m.Data
 }
 
-// replace puts another payload under a reference, or none.
+// replacePayload replaces the payload stored under ref. If body is nil, it only deletes the
+// payload.
 func replace(t testing.TB, js jetstream.JetStream, ref string, body []byte) error {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), wire.PayloadStream)
@@ -215,8 +216,8 @@ func replace(t testing.TB, js jetstream.JetStream, ref string, body []byte) erro
 	return err
 }
 
-// A shredded payload is gone; the log can be verified, and a repeated request still
-// finds its effect.
+// Shredding deletes a payload. The log still verifies, and a repeated request still finds its
+// effect.
 func TestShred(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -252,7 +253,7 @@ func TestShred(t *testing.T) {
 	})
 }
 
-// What was submitted through the queue leaves nothing there either.
+// A protected payload that was submitted through the queue leaves no plaintext there either.
 func TestProtectedPayloadFromTheQueue(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -275,8 +276,8 @@ func TestProtectedPayloadFromTheQueue(t *testing.T) {
 	}
 }
 
-// A node that takes over knows the requests of the one before it, and opens their
-// payloads, with a copy of the key.
+// With a copy of the key, a node that takes over recognizes its predecessor's requests and decrypts
+// their payloads.
 func TestPayloadsOfAnotherNode(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -309,7 +310,7 @@ func TestPayloadsOfAnotherNode(t *testing.T) {
 	s.sends(t, e.IdempotencyKey, 2)
 }
 
-// A payload goes by itself once its effect has been over for long enough.
+// A payload is deleted automatically once its effect has been terminal for payload_keep.
 func TestPayloadIsNotKept(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -327,7 +328,7 @@ func TestPayloadIsNotKept(t *testing.T) {
 	if e, err := r.submitSecretly("run", "1"); err != nil || e.State != wire.StateSettled {
 		t.Fatal(err, show(e))
 	}
-	eventually(t, "the one of the settled effect is gone", func() bool {
+	eventually(t, "the settled effect's payload is deleted", func() bool {
 		u, err := r.as("operator").Usage(t.Context())
 		return err == nil && u.Payloads.Count == 1
 	})

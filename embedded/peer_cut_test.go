@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// fragile is a way to the server that is deaf once the client has said a word: the
-// server hears it, and its answer is lost. A cut makes it whole, and keeps it shut
-// until it is opened.
+// A lossyProxy is a proxy to the server that drops all replies once the client has sent a trigger
+// string. The server still receives the request. cut ends that mode, and rejects connections until
+// open is called.
 type fragile struct {
 	listener net.Listener
 	server   string
@@ -110,7 +110,7 @@ func (f *fragile) heard(b []byte) []byte {
 	return b
 }
 
-// cut ends the connections.
+// cut closes all connections.
 func (f *fragile) cut() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -126,7 +126,7 @@ func (f *fragile) open() {
 	f.shut = false
 }
 
-// dial connects by it as the ledger does.
+// dial connects through the proxy as the ledger's user.
 func (f *fragile) dial(x *external) *nats.Conn {
 	x.Helper()
 	keys, err := home.LoadServiceKeys(x.keyFile)
@@ -141,15 +141,15 @@ func (f *fragile) dial(x *external) *nats.Conn {
 	return conn
 }
 
-// The connection takes a claim to the writer, loses the answer and breaks. The claim
-// is in the log, where its winner finds it on the new connection, and sends once.
+// A claim reaches the writer, but its reply is lost and the connection breaks. After reconnecting,
+// the claimant finds its claim in the log and sends once.
 func TestCutBeforeTheAnswer(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
 	o := d.x.outpost(d.id)
 	f := newFragile(t, d.x.server.Addr().String(), wire.NodeSubject(d.id, wire.NodeClaim))
-	// Only the lost requests time out. The outpost keeps watching the log for its claim and retries
-	// the result, so a stall delays the test but cannot change the outcome.
+	// Only the lost requests time out. The dispatcher keeps watching the log for its claim and
+	// retries the result, so a stall delays the test but cannot change the outcome.
 	o.line.Conn, o.line.timeout = f.dial(d.x), 500*time.Millisecond
 	e := d.admitted("cut").ID
 	o.dispatches(t)
@@ -163,7 +163,7 @@ func TestCutBeforeTheAnswer(t *testing.T) {
 	d.service.served(t, 1)
 	eventually(t, "the connection is restored", func() bool { return o.line.Stats().Reconnects > 0 && o.line.IsConnected() })
 	after := d.admitted("after").ID
-	eventually(t, "the next one settles", func() bool { return d.State().Effect(after).Settled != nil })
+	eventually(t, "the next effect settles", func() bool { return d.State().Effect(after).Settled != nil })
 	if got := d.State().Effect(after).Settled; got.Outcome != events.OutcomeSucceeded {
 		t.Fatalf("%+v", got)
 	}
@@ -175,12 +175,12 @@ func TestCutBeforeTheAnswer(t *testing.T) {
 	folded(t, entries)
 }
 
-// What cannot be asked at once is never asked later: the writer is there all the
-// while, and the way to it breaks and comes back.
+// A request that cannot be sent immediately is never sent later. The writer stays up while the
+// connection breaks and recovers.
 func TestPeersAskNothingLate(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	e := d.admitted("c") // before the remote, which does not read on
+	e := d.admitted("c") // before creating the remote, which does not follow the log
 	f := newFragile(t, d.x.server.Addr().String(), "no word")
 	conn := f.dial(d.x)
 	remote := peer.NewRemote(peer.Config{Timeout: 2 * time.Second, Logger: logger()}, conn, d.log, d.State())
@@ -190,20 +190,20 @@ func TestPeersAskNothingLate(t *testing.T) {
 	_, err := remote.Do(t.Context(), events.SystemActor, claimOf(e, "n"))
 	refusedWith(t, err, wire.CommitUnknown)
 	f.open()
-	d.answered(remote) // on the connection that would have kept the claim, and sent it first
+	d.answered(remote) // a buffered claim would have been sent before this request
 	if n := count(readAll(t, d.log), events.TypeDispatched, ""); n != 0 {
-		t.Fatalf("%d claims were asked late", n)
+		t.Fatalf("%d claims were sent after the reconnect", n)
 	}
 }
 
-// A claim that is asked for again, with the same nonce, is won once. The other
-// answers show it as the asker's own, who can then prove that it sent nothing.
+// A claim that is retried with the same nonce is granted once. The other replies show that the
+// claim is the caller's, so the caller can prove that it sent nothing.
 func TestClaimAskedAgain(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
 	o := d.x.outpost(d.id)
 	e := d.admitted("c")
-	eventually(t, "the outpost sees it", func() bool { return o.State().Effect(e.ID) != nil })
+	eventually(t, "the remote dispatcher sees the effect", func() bool { return o.State().Effect(e.ID) != nil })
 	c := claimOf(e, "n")
 	var won atomic.Int64
 	var group sync.WaitGroup

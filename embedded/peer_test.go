@@ -26,12 +26,13 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// line is a connection to the writer on which a test meddles with the answers.
+// An interceptConn is a connection to the writer on which a test can modify replies.
 type line struct {
 	*nats.Conn
-	timeout time.Duration // of one request; if zero, patience
+	timeout time.Duration // per request; if zero, waitTimeout
 	mu      sync.Mutex
-	meddle  func(subject string, reply *nats.Msg) (*nats.Msg, error) // nil: not at all
+	// if nil, replies are unchanged
+	meddle func(subject string, reply *nats.Msg) (*nats.Msg, error)
 }
 
 func (l *line) RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
@@ -46,7 +47,7 @@ func (l *line) RequestWithContext(ctx context.Context, subject string, body []by
 	return l.meddle(subject, m)
 }
 
-// outpost is a dispatcher in its own right, that asks the node for its claims.
+// A remoteDispatcher is a standalone dispatcher that requests its claims from the node.
 type outpost struct {
 	*peer.Remote
 	line   *line
@@ -56,13 +57,13 @@ type outpost struct {
 	anchor *anchor.Anchor
 }
 
-// Mark implements what a dispatcher wants of an anchor.
+// Mark records an entry in the dispatcher's anchor.
 func (o *outpost) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	head := o.State().Head()
 	return o.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
 }
 
-// outpost connects to the server and folds the log until the test ends.
+// newRemoteDispatcher connects to the server and folds the log until the test ends.
 func (x *external) outpost(id events.LedgerID) *outpost {
 	x.Helper()
 	js := x.connect()
@@ -97,7 +98,7 @@ func (x *external) outpost(id events.LedgerID) *outpost {
 	return o
 }
 
-// dispatches runs the dispatcher until the test ends.
+// start runs the dispatcher until the test ends.
 func (o *outpost) dispatches(t testing.TB) {
 	t.Helper()
 	d := dispatcher.New(dispatcher.Config{Self: o.self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 20 * time.Millisecond, Logger: logger(),
@@ -118,14 +119,14 @@ func (o *outpost) dispatches(t testing.TB) {
 	})
 }
 
-// beside is a node on a server of its own, with eight slots, and an outpost beside it.
+// newNodeAndRemote starts a node with eight slots on an external server, and a remote dispatcher.
 func beside(t *testing.T, s *service) (*rig, *external, *outpost) {
 	r := running(t, s, "concurrency: 32", "concurrency: 8")
 	r.stop()
 	x := r.external()
 	r.opts.ShutdownBudget = patience
 	r.start()
-	t.Cleanup(r.stop) // while the server is there
+	t.Cleanup(r.stop) // before the server stops
 	o := x.outpost(r.home().LedgerID())
 	eventually(t, "the node answers peers", func() bool {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
@@ -147,8 +148,8 @@ func claimsOf(entries []events.Stored) map[string]int {
 	return claims
 }
 
-// A dispatcher in another process than the writer's claims over effects.node.>, and
-// reports there: of many effects each is sent once, by one of both (SPEC 6, 8).
+// A dispatcher in another process claims and reports over effects.node.>. Each effect is sent once,
+// by one of the two dispatchers (SPEC 6, 8).
 func TestDispatchFromAnotherProcess(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -165,9 +166,9 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	for i := range 64 {
 		r.submitAndGo("r", fmt.Sprint(i))
 	}
-	// The node has slots for eight: whatever is sent beyond is the outpost's.
+	// The node has eight slots, so any further send is the remote dispatcher's.
 	for range 16 {
-		take(t, "both have their slots full", arrived)
+		take(t, "both dispatchers fill their slots", arrived)
 	}
 	close(let)
 	log := x.log(r.home().LedgerID())
@@ -188,7 +189,7 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	}
 	eventually(t, "each result came over the wire", func() bool {
 		n, _, err := results.Pending()
-		return err == nil && n >= won // one that was not answered in time is told again
+		return err == nil && n >= won // a result without a timely reply is reported again
 	})
 	eventually(t, "the spool is empty", func() bool { return o.spool.Len() == 0 })
 	if o.Distrusted() != "" || o.anchor.Load().Seq == 0 {
@@ -197,7 +198,7 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	r.account(0, 64*5, 0)
 }
 
-// Claims whose answers are lost are won in the log: their winner finds them there, and sends.
+// If the reply to a claim is lost, the claimant finds its claim in the log and sends.
 func TestLostAnswerToAClaim(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -214,7 +215,7 @@ func TestLostAnswerToAClaim(t *testing.T) {
 		r.submitAndGo("r", fmt.Sprint(i))
 	}
 	for range 16 {
-		take(t, "both have their slots full", arrived)
+		take(t, "both dispatchers fill their slots", arrived)
 	}
 	close(let)
 	log := x.log(r.home().LedgerID())
@@ -222,7 +223,7 @@ func TestLostAnswerToAClaim(t *testing.T) {
 	s.served(t, 32)
 	entries := readAll(t, log)
 	if won := claimsOf(entries)[o.self.Node]; won < 8 || count(entries, events.TypeDispatched, "") != 32 {
-		t.Fatalf("the outpost has won %d claims", won)
+		t.Fatalf("the remote dispatcher won %d claims", won)
 	}
 	folded(t, entries).EachEffect(func(e *aggregate.Effect) bool {
 		if e.Settled.Outcome != events.OutcomeSucceeded {
@@ -233,7 +234,7 @@ func TestLostAnswerToAClaim(t *testing.T) {
 	r.account(0, 32*5, 0)
 }
 
-// answers serves peers until the test ends, or it does not trust the log.
+// servePeers serves peers until the test ends or the log is distrusted.
 func (p *party) answers(x *external) (over chan struct{}) {
 	conn := x.connect().Conn()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -248,8 +249,8 @@ func (p *party) answers(x *external) (over chan struct{}) {
 	return over
 }
 
-// A writer that does not trust the log says so, and is asked no more. What it says
-// is no distrust of the one that asks.
+// A writer that distrusts the log reports that and stops serving peers. Its distrust does not
+// spread to the caller.
 func TestDistrustedWriter(t *testing.T) {
 	t.Parallel()
 	r, x, o := beside(t, newService(t))
@@ -261,18 +262,17 @@ func TestDistrustedWriter(t *testing.T) {
 		return codeOf(err)
 	}
 	eventually(t, "the writer answers", func() bool { return ask() == "" })
-	p.Distrust("a test says so")
+	p.Distrust("distrusted by the test")
 	if code := ask(); code != wire.LedgerUntrusted {
 		t.Fatal(code)
 	}
-	take(t, "it serves no more", over)
+	take(t, "the writer stops serving", over)
 	if code := ask(); code != wire.LedgerUnavailable || o.Distrusted() != "" {
 		t.Fatal(code, o.Distrusted())
 	}
 }
 
-// The writer's process may go and come back: a result waits in the spool of the one
-// that sent, and the send is not repeated.
+// While the writer restarts, a result waits in the sender's spool, and the send is not repeated.
 func TestWriterComesBack(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -283,7 +283,7 @@ func TestWriterComesBack(t *testing.T) {
 		r.submitAndGo("r", fmt.Sprint(i))
 	}
 	for range 16 {
-		take(t, "both have their slots full", arrived)
+		take(t, "both dispatchers fill their slots", arrived)
 	}
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); r.stop() }()
@@ -310,8 +310,7 @@ func TestWriterComesBack(t *testing.T) {
 	eventually(t, "the spool is empty", func() bool { return o.spool.Len() == 0 })
 }
 
-// A decision that the log does not show as the writer told it is distrusted, and
-// nothing is sent for it.
+// If the log contradicts the writer's reply, the dispatcher distrusts it and sends nothing.
 func TestLyingWriter(t *testing.T) {
 	t.Parallel()
 	for name, lie := range map[string]func(*wire.DecisionReply){
@@ -321,7 +320,7 @@ func TestLyingWriter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r, x, o := beside(t, newService(t))
-			r.stop() // no dispatcher takes it
+			r.stop() // so that no dispatcher claims the effect
 			p := x.party(r.home().LedgerID(), "writer")
 			p.answers(x)
 			e := do(t, p.Ledger, producer.Actor(), prepare(t, producer, charge("r", "c", 5), true)).EffectID
@@ -355,8 +354,8 @@ func TestLyingWriter(t *testing.T) {
 	}
 }
 
-// What is malformed, of another ledger, or not for peers is refused, and nothing is
-// written.
+// A peer request that is malformed, for another ledger, or not allowed for peers is refused, and
+// nothing is written.
 func TestRefusedPeers(t *testing.T) {
 	t.Parallel()
 	r, x, o := beside(t, newService(t))
@@ -399,31 +398,31 @@ func TestRefusedPeers(t *testing.T) {
 			t.Errorf("%s %s: %v, want %s about %q", ask.verb, ask.body, reply.Error, ask.code, ask.field)
 		}
 	}
-	// On the subject of another ledger nobody listens, and nobody answers into the log.
+	// Another ledger's subject has no responders, and no reply is sent to the log's subject.
 	if _, err := conn.Request(wire.NodeSubject("01ANOTHER", wire.NodeClaim), []byte(claim+`}`), patience); !errors.Is(err, nats.ErrNoResponders) {
 		t.Error(err)
 	}
 	if err := conn.PublishRequest(wire.NodeSubject(id, wire.NodeClaim), wire.LogSubject, []byte(claim+`}`)); err != nil {
 		t.Fatal(err)
 	}
-	for range 8 { // what it had set off would be over
+	for range 8 { // wait for any side effect of that request
 		if m, err := conn.Request(wire.NodeSubject(id, wire.NodeClaim), []byte(claim+`}`), patience); err != nil || m.Header.Get(wire.HeaderError) != "" {
 			t.Error(m, err)
 		}
 	}
-	// The rules refuse who guesses a nonce, and answer a claim that is taken.
+	// A report with a guessed nonce is refused.
 	o2, err := o.Do(t.Context(), events.SystemActor, aggregate.Report{EffectID: e.EffectID, IntentSHA256: e.IntentSHA256, Nonce: "guessed",
 		Result: aggregate.Result{Outcome: events.OutcomeFailed, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter"}}})
 	if err != nil || o2.Refusal == nil || o2.Refusal.Code != wire.Forbidden {
 		t.Error(o2.Refusal, err)
 	}
-	// Commands of others cannot be asked at all.
+	// Other commands cannot be submitted remotely.
 	for who, c := range map[events.Actor]aggregate.Command{
 		producer.Actor():   aggregate.Abandon{EffectID: e.EffectID, IntentSHA256: e.IntentSHA256},
 		events.SystemActor: aggregate.Orphaned{EffectID: e.EffectID},
 	} {
 		if _, err := o.Do(t.Context(), who, c); err == nil {
-			t.Errorf("%T of %s was asked", c, who)
+			t.Errorf("%T of %s was accepted", c, who)
 		}
 	}
 	if after := r.last(); after != before {

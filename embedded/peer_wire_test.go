@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// desk is a writer that answers peers and dispatches nothing: what a test does not
-// claim stays admitted.
+// A peerServer is a writer that serves peers and dispatches nothing, so an effect stays admitted
+// until the test claims it.
 type desk struct {
 	*party
 	x       *external
@@ -38,28 +38,28 @@ func newDesk(t *testing.T) *desk {
 	return d
 }
 
-// remote asks the desk, on a connection of its own.
+// remote returns a client of the server on a new connection.
 func (d *desk) remote() *peer.Remote {
 	return peer.NewRemote(peer.Config{Logger: logger()}, d.x.connect().Conn(), d.log, d.State())
 }
 
-// answered returns once peers are.
+// awaitServing waits until the server replies to peers.
 func (d *desk) answered(r *peer.Remote) {
 	d.x.Helper()
-	eventually(d.x, "peers are answered", func() bool {
+	eventually(d.x, "the writer replies to peers", func() bool {
 		_, err := r.Do(d.x.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return err == nil
 	})
 }
 
-// admitted is a new effect that waits for its claim.
+// admit admits a new effect.
 func (d *desk) admitted(causal string) *aggregate.Effect {
 	d.x.Helper()
 	o := do(d.x, d.Ledger, producer.Actor(), prepare(d.x, producer, charge("r", causal, 5), true))
 	return o.State.Effect(o.EffectID)
 }
 
-// claimOf is a claim that would be won.
+// claimOf returns a valid claim for e.
 func claimOf(e *aggregate.Effect, nonce string) aggregate.ClaimEffect {
 	return aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Dispatcher: events.Dispatcher{Node: "n", Incarnation: "i"},
 		NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: 60_000}
@@ -69,14 +69,14 @@ func (d *desk) about(e *aggregate.Effect) wire.NodeEffect {
 	return wire.NodeEffect{V: events.Format, LedgerID: d.id, EffectID: e.ID, IntentSHA256: e.IntentSHA256()}
 }
 
-// wireClaim is claimOf as it stands on the wire.
+// wireClaim returns the wire encoding of claimOf.
 func (d *desk) wireClaim(e *aggregate.Effect, nonce string) string {
 	c := claimOf(e, nonce)
 	return string(events.CanonicalOf(wire.ClaimRequest{NodeEffect: d.about(e), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, DeadlineMS: c.DeadlineMS}))
 }
 
-// A request with one thing wrong is refused and leaves nothing, also about an effect
-// that is there to be claimed or settled, and by who knows the nonce.
+// A request with one invalid field is refused and writes nothing, even for an existing effect and
+// with the right nonce.
 func TestMalformedPeers(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
@@ -97,12 +97,12 @@ func TestMalformedPeers(t *testing.T) {
 		"a long node":          {wire.NodeClaim, claim, `"node":"n"`, `"node":"` + strings.Repeat("n", events.MaxID+1) + `"`},
 		"no digest of a nonce": {wire.NodeClaim, claim, string(aggregate.DigestNonce("mine")), "mine"},
 		"no deadline":          {wire.NodeClaim, claim, `"deadline_ms":60000`, `"deadline_ms":0`},
-		"a deadline before":    {wire.NodeClaim, claim, `"deadline_ms":60000`, `"deadline_ms":-1`},
-		"a deadline never":     {wire.NodeClaim, claim, `"deadline_ms":60000`, `"deadline_ms":9007199254740991`},
+		"negative deadline":    {wire.NodeClaim, claim, `"deadline_ms":60000`, `"deadline_ms":-1`},
+		"huge deadline":        {wire.NodeClaim, claim, `"deadline_ms":60000`, `"deadline_ms":9007199254740991`},
 		"a credential":         {wire.NodeClaim, claim, `{`, `{"credential_sha256":"hunter2",`},
 		"no intent":            {wire.NodeClaim, claim, string(open.IntentSHA256()), "x"},
-		"no known outcome":     {wire.NodeResult, result, `"outcome":"failed"`, `"outcome":"won"`},
-		"no known means":       {wire.NodeResult, result, `"outcome":"failed"`, `"means":"magic","outcome":"succeeded"`},
+		"invalid outcome":      {wire.NodeResult, result, `"outcome":"failed"`, `"outcome":"won"`},
+		"invalid means":        {wire.NodeResult, result, `"outcome":"failed"`, `"means":"magic","outcome":"succeeded"`},
 		"no reason":            {wire.NodeResult, result, `"reason":"classified"`, `"reason":""`},
 		"no source":            {wire.NodeResult, result, `"source":"adapter"`, `"source":""`},
 		"no nonce":             {wire.NodeResult, result, `"nonce":"secret"`, `"nonce":""`},
@@ -123,14 +123,14 @@ func TestMalformedPeers(t *testing.T) {
 			t.Errorf("%s: %.200s", name, m.Data)
 		}
 		if strings.Contains(string(m.Data), "secret") || strings.Contains(string(m.Data), "hunter2") {
-			t.Errorf("%s: the answer repeats a value: %.200s", name, m.Data)
+			t.Errorf("%s: the reply repeats a value: %.200s", name, m.Data)
 		}
 		if seq := d.State().Seq(); seq != before {
 			t.Errorf("%s: %d entries were written", name, seq-before)
 			before = seq
 		}
 	}
-	// What they were all made from is taken, however it is spelled.
+	// The unmodified requests are accepted, even in non-canonical JSON.
 	spelled := strings.Replace(result, `"detail":"d"`, ` "named" : { "b":1.0, "a":"é" } , "detail":"d"`, 1)
 	for verb, body := range map[wire.NodeVerb]string{wire.NodeClaim: claim, wire.NodeResult: spelled} {
 		if m, err := conn.Request(wire.NodeSubject(d.id, verb), []byte(body), patience); err != nil || m.Header.Get(wire.HeaderError) != "" {
@@ -139,11 +139,11 @@ func TestMalformedPeers(t *testing.T) {
 	}
 	state := folded(t, readAll(t, d.log))
 	if state.Effect(open.ID).Claim == nil || state.Effect(claimed.ID).Settled == nil {
-		t.Error("a good request was not taken")
+		t.Error("a valid request was not accepted")
 	}
 }
 
-// stranger is of the users' account, and no permission holds it back.
+// dialUnrestricted connects to the users' account without any permission limits.
 func (x *external) stranger() *nats.Conn {
 	x.Helper()
 	i := slices.IndexFunc(x.options.Nkeys, func(u *server.NkeyUser) bool { return u.Account.Name == natsserver.UsersAccount })
@@ -158,8 +158,8 @@ func (x *external) stranger() *nats.Conn {
 	return conn
 }
 
-// The two accounts alone keep users and peers apart: nothing of effects.node.> is
-// exported, whatever a user's permissions were.
+// The two accounts isolate users from peers, regardless of permissions, because effects.node.> is
+// not exported.
 func TestPeersInAnotherAccount(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
@@ -178,7 +178,7 @@ func TestPeersInAnotherAccount(t *testing.T) {
 	if n, _, err := seen.Pending(); n != 0 || err != nil {
 		t.Errorf("the users' account saw %d requests of peers: %v", n, err)
 	}
-	if err := seen.Unsubscribe(); err != nil { // or it would be who is asked
+	if err := seen.Unsubscribe(); err != nil { // otherwise it would count as a responder
 		t.Fatal(err)
 	}
 	e := d.admitted("c")

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// previews adds a preview to the charge contract.
+// previewEdit adds a preview to the charge contract.
 const previews = `secrets: [TOKEN]
 preview:
   query: {url: "URL/${resource}", headers: {Authorization: "Bearer ${secret.TOKEN}"}}
@@ -24,8 +24,7 @@ outcomes:
 
 const previewPolicy = largePolicy + `permit (principal, action == Action::"preview", resource);`
 
-// previewing is a ledger on which charges show a balance before commitment, read by
-// the handler.
+// newPreviewRig returns a ledger whose charges preview a balance, which read serves.
 func previewing(t *testing.T, policy string, read http.HandlerFunc) (*service, *rig) {
 	t.Helper()
 	s := newService(t)
@@ -38,8 +37,8 @@ func previewing(t *testing.T, policy string, read http.HandlerFunc) (*service, *
 	return s, r
 }
 
-// What the service shows before commitment is shown to the producer and to the approver,
-// with what it is worth, and stays in the log; no secret does (SPEC 13).
+// The producer and the approver see the service's preview together with its guarantees. The log
+// records the preview, but no secret (SPEC 13).
 func TestPreview(t *testing.T) {
 	t.Parallel()
 	asked := make(chan string, 64)
@@ -49,7 +48,7 @@ func TestPreview(t *testing.T) {
 	})
 	settledAs(t, r.submit("r", "small"), events.OutcomeSucceeded)
 	if len(asked) > 0 {
-		t.Error("the service is asked though nobody looks")
+		t.Error("the service was queried for an effect that needs no preview")
 	}
 	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 7))
 	if err != nil {
@@ -67,7 +66,7 @@ func TestPreview(t *testing.T) {
 	e := r.ask("large", 2000)
 	again := r.ask("large", 2000)
 	if first := take(t, "a preview", asked); first != "/account/a-1" || len(asked) != 1 || !again.Repeat {
-		t.Errorf("%s, and %d more: a repeat asks nobody", first, len(asked))
+		t.Errorf("%s, and %d more queries; a repeat must not query the service", first, len(asked))
 	}
 	p := r.pending("approver")
 	if len(p) != 1 {
@@ -92,8 +91,7 @@ func TestPreview(t *testing.T) {
 	sameProjection(t, r)
 }
 
-// A service that does not answer holds up nobody but who asked; that it showed nothing
-// is told to whoever decides.
+// A hanging preview delays only its own request, and the approver sees that the preview failed.
 func TestPreviewFails(t *testing.T) {
 	t.Parallel()
 	heard, let := make(chan struct{}, 64), make(chan struct{})
@@ -119,10 +117,10 @@ func TestPreviewFails(t *testing.T) {
 	r.recorded(got.EffectID, 0)
 }
 
-// Without leave of the policy the service is not asked.
+// The service is not queried unless the policy permits previews.
 func TestPreviewIsForbidden(t *testing.T) {
 	t.Parallel()
-	_, r := previewing(t, largePolicy, func(http.ResponseWriter, *http.Request) { t.Error("the service is asked") })
+	_, r := previewing(t, largePolicy, func(http.ResponseWriter, *http.Request) { t.Error("the service was queried") })
 	if e := r.ask("large", 2000); e.Preview != nil || e.Previewed == nil || e.Previewed.Failed != aggregate.NotPreviewed {
 		t.Error(show(e))
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// built is the directory of the program under test; empty until a test needs it.
+// binDir is the directory of the built programs, or "" until a test needs one.
 var built string
 
 func TestMain(m *testing.M) {
@@ -32,10 +32,10 @@ func TestMain(m *testing.M) {
 	cleanup()
 	if code == 0 {
 		if err := leaks(
-			// What Pebble leaves behind when it could not open a store.
+			// Pebble leaks these when it fails to open a store.
 			goleak.IgnoreAnyFunction("github.com/cockroachdb/pebble/v2.(*ConcurrencyLimitScheduler).periodicGranter"),
 			goleak.IgnoreAnyFunction("github.com/cockroachdb/pebble/v2.(*cleanupManager).mainLoop"),
-			// What a NATS server leaves of a stream that is made while it shuts down.
+			// A NATS server leaks these if a stream is created during its shutdown.
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*fileStore).flushStreamStateLoop"),
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*msgBlock).flushLoop"),
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*consumerFileStore).flushLoop"),
@@ -47,7 +47,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// leaks lists the goroutines that do not end: on a busy machine some take their time.
+// findLeaks reports leaked goroutines. It retries, because goroutines exit slowly on a busy
+// machine.
 func leaks(ignored ...goleak.Option) (err error) {
 	for over := time.Now().Add(patience / 4); ; {
 		if err = goleak.Find(ignored...); err == nil || time.Now().After(over) {
@@ -72,12 +73,12 @@ var program = sync.OnceValues(func() (string, error) {
 	return file, nil
 })
 
-// process is one life of "effectd serve".
+// A process is one run of "effectd serve".
 type process struct {
 	*exec.Cmd
-	first chan string // its first line, closed after it or at the end
+	first chan string // receives the first line of output, then is closed
 	over  chan struct{}
-	errs  *bytes.Buffer // complete when it is over
+	errs  *bytes.Buffer // complete once the process has exited
 	ready embedded.Ready
 }
 
@@ -120,7 +121,7 @@ func (r *rig) serve(args ...string) *process {
 	line := take(r, "the program serves", p.first)
 	if line == "" {
 		<-p.over
-		r.Fatalf("it ended before it served\n%s", p.errs)
+		r.Fatalf("the process exited before it was ready\n%s", p.errs)
 	}
 	if err := json.Unmarshal([]byte(line), &p.ready); err != nil || !p.ready.Ready {
 		r.Fatalf("%s: %v", line, err)
@@ -128,13 +129,13 @@ func (r *rig) serve(args ...string) *process {
 	return p
 }
 
-// kill ends it without a chance to clean up.
+// kill kills the process with SIGKILL.
 func (p *process) kill() {
 	_ = p.Process.Kill()
 	<-p.over
 }
 
-// terminate ends it gracefully.
+// terminate stops the process gracefully.
 func (p *process) terminate(t testing.TB) {
 	t.Helper()
 	if err := p.Process.Signal(syscall.SIGTERM); err != nil {
@@ -143,7 +144,7 @@ func (p *process) terminate(t testing.TB) {
 	select {
 	case <-p.over:
 	case <-time.After(patience):
-		t.Fatal("it does not stop")
+		t.Fatal("the process did not stop")
 	}
 	if code := p.ProcessState.ExitCode(); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, p.errs)
@@ -156,7 +157,7 @@ func (p *process) as(t testing.TB, r *rig, who string) *client.Client {
 	return dial(t, p.ready.NATSURL, r.dir, who)
 }
 
-// effectd runs another command of the program to its end.
+// effectd runs an effectd command to completion.
 func (r *rig) effectd(args ...string) (out string, code int) {
 	r.Helper()
 	file, err := program()

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// grantProgram knows what to do by its input.
+// grantProgram is a script whose behavior depends on its input.
 const grantProgram = `#!/bin/sh
 case "$(cat)" in
 *ok*) echo "{\"id\": \"g-$EFFECTD_EFFECT_ID\"}" ;;
@@ -38,8 +38,8 @@ outcomes:
   - {when: 'response.status == 3 && response.headers["stderr"].contains("not allowed")', outcome: no_effect}
 `
 
-// grants is a node with an operation that a program does; running is where that
-// says who it is, if it takes long.
+// newExecRig returns a node with an operation that runs grantProgram. A long-running program writes
+// its PID to the file running.
 func grants(t *testing.T) (r *rig, program, running string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -66,7 +66,7 @@ func (r *rig) grant(to string, wait string) wire.Effect {
 	return e
 }
 
-// What a program's end proves is what the contract says of its exit code.
+// The contract's rules for the exit code determine a program's outcome.
 func TestProgramAnswers(t *testing.T) {
 	t.Parallel()
 	r, program, _ := grants(t)
@@ -92,8 +92,8 @@ func TestProgramAnswers(t *testing.T) {
 	}
 }
 
-// A program whose exit code proves nothing more has taken the job; a query tells what became of
-// it. Nobody whom it has started acts after its answer, and the log says so.
+// By default, a successful exit means only "accepted". The program's child processes are killed
+// when it exits, and the evidence records that.
 func TestProgramsAnswerIsAccepted(t *testing.T) {
 	t.Parallel()
 	r, _, running := grants(t)
@@ -107,7 +107,7 @@ func TestProgramsAnswerIsAccepted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if stat, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat"); err == nil && !strings.Contains(string(stat), ") Z ") {
-		t.Fatalf("it lives: %s", stat)
+		t.Fatalf("the child process is still running: %s", stat)
 	}
 	if c := r.grant("ok", wire.WaitTerminal).Evidence.Cleanup; c == nil || !c.Over || c.Killed != 0 {
 		t.Fatal(c)
@@ -116,7 +116,7 @@ func TestProgramsAnswerIsAccepted(t *testing.T) {
 	r.verify(r.stored())
 }
 
-// A node that stops ends the programs that it runs.
+// A stopping node kills the programs that it is running.
 func TestStopEndsPrograms(t *testing.T) {
 	t.Parallel()
 	r, _, running := grants(t)
@@ -125,14 +125,13 @@ func TestStopEndsPrograms(t *testing.T) {
 	eventually(t, "the program runs", func() bool { pid, _ = os.ReadFile(running); return len(pid) > 0 })
 	r.restart()
 	unknownFor(t, r.ended(e.EffectID), events.ReasonShutdown)
-	eventually(t, "it is dead", func() bool {
+	eventually(t, "the process has exited", func() bool {
 		_, err := os.Stat("/proc/" + strings.TrimSpace(string(pid)))
 		return os.IsNotExist(err)
 	})
 }
 
-// What a program has started in another session ends with a killed node, or when that
-// starts again.
+// A child process in a separate session is killed with the node, or at the node's next start.
 func TestNothingIsLeftOfKilledNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -144,16 +143,16 @@ func TestNothingIsLeftOfKilledNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	var pid []byte
-	eventually(t, "it runs", func() bool { pid, _ = os.ReadFile(running); return len(pid) > 0 })
+	eventually(t, "the child process runs", func() bool { pid, _ = os.ReadFile(running); return len(pid) > 0 })
 	p.kill()
 	r.start()
-	eventually(t, "it is dead", func() bool {
+	eventually(t, "the process has exited", func() bool {
 		stat, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat")
 		return err != nil || strings.Contains(string(stat), ") Z ")
 	})
 }
 
-// A node that is killed takes the program with it, and nothing runs it again.
+// Killing a node kills its program, which is never run again.
 func TestKilledNodeEndsPrograms(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -168,9 +167,10 @@ func TestKilledNodeEndsPrograms(t *testing.T) {
 	var pid []byte
 	eventually(t, "the program runs", func() bool { pid, _ = os.ReadFile(running); return len(pid) > 0 })
 	p.kill()
-	eventually(t, "it is dead", func() bool {
+	eventually(t, "the process has exited", func() bool {
 		stat, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat")
-		return err != nil || strings.Contains(string(stat), ") Z ") // its new parent has not looked yet
+		// a zombie that has not been reaped yet
+		return err != nil || strings.Contains(string(stat), ") Z ")
 	})
 	if err := os.Remove(running); err != nil {
 		t.Fatal(err)
@@ -178,6 +178,6 @@ func TestKilledNodeEndsPrograms(t *testing.T) {
 	r.start()
 	unknownFor(t, r.ended(e.EffectID), events.ReasonDispatcherLost)
 	if _, err := os.Stat(running); !os.IsNotExist(err) {
-		t.Fatal("it ran again")
+		t.Fatal("the program ran again")
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// owners is a pair of nodes that both have the owner's files.
+// newPairWithFiles returns two nodes that both have the configuration files.
 func owners(t *testing.T, s *service) (x *external, first, second *rig) {
 	t.Helper()
 	x, first, second = pair(t, s)
@@ -27,23 +27,24 @@ func owners(t *testing.T, s *service) (x *external, first, second *rig) {
 	return x, first, second
 }
 
-// succeeds stops the leader, and waits until next has taken over.
+// failOver stops the leader, and waits until next has taken over.
 func (x *external) succeeds(t *testing.T, gone, next *rig) {
 	t.Helper()
 	gone.stop()
 	eventually(t, "the other node takes over", next.node.Writes)
-	heard(t, x.connect().Conn(), next.home().LedgerID()) // a node that starts before that takes the lead
+	// a node that started earlier would take over
+	heard(t, x.connect().Conn(), next.home().LedgerID())
 }
 
-// Whoever takes over has files that may be older than the rules: it loads none. Nor does a
-// restart, of a leader or a standby, undo what was loaded elsewhere.
+// A node that takes over loads no files, because they may be outdated. Restarting a leader or a
+// standby does not undo rules that another node loaded.
 func TestTakingOverKeepsTheRules(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	x, first, second := owners(t, s)
 	second.addUser("leaves", events.RoleProducer)
 	second.write("policy.cedar", forbidCharges)
-	second.reload() // a standby, which it stays
+	second.reload() // it remains a standby
 	if second.node.Writes() {
 		t.Fatal("a node took over to load its files")
 	}
@@ -66,7 +67,7 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 		refusedWith(t, err, wire.PolicyDenied)
 	}
 	x.succeeds(t, first, second)
-	first.start() // with its older files, standing by
+	first.start() // as a standby with older files
 	forbidden("the second leads")
 	x.succeeds(t, second, first)
 	forbidden("the first leads, with older files")
@@ -76,14 +77,14 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 	s.served(t, 0)
 }
 
-// A change of a file that is older than the log is refused, with what it would undo;
-// until its author has taken the log's revision, or insists.
+// A change to an outdated file is refused with a diff, until its author fetches the log's revision
+// or forces the change.
 func TestOutdatedFiles(t *testing.T) {
 	t.Parallel()
 	_, first, second := owners(t, newService(t))
 	second.write("policy.cedar", forbidCharges)
 	second.reload()
-	first.reload() // unchanged: it proposes nothing
+	first.reload() // an unchanged file proposes nothing
 	permits := "permit (principal, action, resource);\n// mine"
 	first.write("policy.cedar", permits)
 	err := first.node.Reload(t.Context())
@@ -96,17 +97,17 @@ func TestOutdatedFiles(t *testing.T) {
 		}
 	}
 	first.stop()
-	first.start() // a start proposes it again, and serves all the same
-	eventually(t, "the rules are the log's", func() bool { return first.status().PolicyRevision == 2 })
+	first.start() // a start proposes the change again, and serves anyway
+	eventually(t, "the log's policy applies", func() bool { return first.status().PolicyRevision == 2 })
 	if err := first.home().Rebase(func(b *home.Basis) { b.Policy.Number = 2 }); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "it is loaded", func() bool { return first.node.Reload(t.Context()) == nil })
-	eventually(t, "the rules are the file's", func() bool { return second.status().PolicyRevision == 3 })
+	eventually(t, "the file's policy applies", func() bool { return second.status().PolicyRevision == 3 })
 }
 
-// A directory of the first version has no record of what its files were made from: the log
-// says it.
+// A directory of the first version does not record the base revisions of its files, so they are
+// found in the log.
 func TestFilesWithoutARecord(t *testing.T) {
 	t.Parallel()
 	_, first, second := owners(t, newService(t))
@@ -125,12 +126,12 @@ func TestFilesWithoutARecord(t *testing.T) {
 	forget(first)
 	first.write("policy.cedar", "permit (principal, action, resource);\n// mine")
 	if err := first.node.Reload(t.Context()); !errors.Is(err, embedded.ErrOutdated) {
-		t.Errorf("a file that nobody knows replaces another node's: %v", err)
+		t.Errorf("a file with an unknown base replaced another node's policy: %v", err)
 	}
 }
 
-// Limits change when the node that has the owner's files proposes changed ones, and by
-// nothing else: whoever takes over, or starts with an older effectd.yaml, leaves them.
+// Limits change only when a node proposes changed limits from its files. A takeover, or a start
+// with an older effectd.yaml, leaves them unchanged.
 func TestTakingOverKeepsTheLimits(t *testing.T) {
 	t.Parallel()
 	x, first, second := owners(t, newService(t))
@@ -139,8 +140,8 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 		t.Fatalf("a file without limits has changed them to %d", got)
 	}
 	second.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
-	second.reload() // a standby, which it stays
-	eventually(t, "the limits are those of the changed file", func() bool { return records(first) == 700 })
+	second.reload() // it remains a standby
+	eventually(t, "the changed limits apply", func() bool { return records(first) == 700 })
 	keeps := func(when string, r *rig) {
 		t.Helper()
 		if got := records(r); got != 700 {
@@ -159,7 +160,7 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
 	err := first.node.Reload(t.Context())
 	if !errors.Is(err, embedded.ErrOutdated) || !strings.Contains(err.Error(), "- effect_records: 700\n+ effect_records: 900") {
-		t.Fatalf("it undoes what its author has not seen: %v", err)
+		t.Fatalf("reload of outdated limits returned %v", err)
 	}
 	if err := first.home().Rebase(func(b *home.Basis) { b.Limits.Number = 2 }); err != nil {
 		t.Fatal(err)
@@ -172,8 +173,8 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 	}
 }
 
-// A user whose key was changed on one node stays who it is, whichever node leads and however
-// old the files of that are.
+// A user whose key was rotated on one node keeps their identity, even when a node with older files
+// leads.
 func TestRotatedUserOnTwoNodes(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -204,25 +205,25 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 	first.start()
 	x.succeeds(t, second, first)
 	is("the first leads again, with older files")
-	// Its server still lets the former key in.
+	// The server still accepts the previous key.
 	e, err := producer.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")})
 	if err != nil || e.EffectID != held.EffectID {
 		t.Fatalf("%+v %v", e, err)
 	}
 	first.addUser("late", events.RoleProducer)
 	if err := first.node.Reload(t.Context()); !errors.Is(err, embedded.ErrOutdated) {
-		t.Fatalf("older files give the user its former key back: %v", err)
+		t.Fatalf("reload of files with the previous key returned %v", err)
 	}
 }
 
-// A configuration directory that is another one than before may be a copy of any age: what is
-// there word for word as it was once proposes nothing, and what is new there is a change.
+// A different configuration directory may be a copy of any age. A file that matches an earlier
+// revision proposes nothing, and a new file is a change.
 func TestAnotherConfigurationDirectory(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
 	r.stop()
 	other := filepath.Join(t.TempDir(), "config")
-	if err := os.CopyFS(other, os.DirFS(r.dir)); err != nil { // more than what is read there
+	if err := os.CopyFS(other, os.DirFS(r.dir)); err != nil { // copies more than the configuration
 		t.Fatal(err)
 	}
 	r.start()
@@ -248,7 +249,7 @@ func TestAnotherConfigurationDirectory(t *testing.T) {
 	r.start()
 	change(other)
 	if err := r.node.Reload(t.Context()); !errors.Is(err, embedded.ErrOutdated) {
-		t.Errorf("a change of an older policy undoes what its author has not seen: %v", err)
+		t.Errorf("reload of a change to an older policy returned %v", err)
 	}
 	r.stop()
 	fresh := filepath.Join(t.TempDir(), "config")

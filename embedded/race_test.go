@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A revocation races the claim: whichever is first in the log holds, the state says
-// which it was, and the service agrees (SPEC 11).
+// When a revocation races the claim, the first in the log wins. The effect's state and the service
+// agree on the winner (SPEC 11).
 func TestRevocationRacesClaim(t *testing.T) {
 	t.Parallel()
 	rounds := tiertest.Pick(96, 1000, 1000)
@@ -58,8 +58,7 @@ func TestRevocationRacesClaim(t *testing.T) {
 	folded(t, entries)
 }
 
-// race admits an effect and takes it back at once, as its operator or its producer;
-// in some rounds one of the two is first for certain.
+// race admits an effect and concurrently revokes or withdraws it. Some rounds force one order.
 func (r *rig) race(e wire.Effect, round int) (end wire.Effect, admission, revocation error) {
 	admit := func() error {
 		_, admission = r.as("producer").Admit(r.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest,
@@ -82,18 +81,18 @@ func (r *rig) race(e wire.Effect, round int) (end wire.Effect, admission, revoca
 		_ = admit()
 		r.ended(e.EffectID)
 		_ = revoke()
-	case 2, 3: // both at once: the admission is raced as well
+	case 2, 3: // concurrently, so that the admission is raced too
 		var both errgroup.Group
 		both.Go(admit)
 		both.Go(revoke)
 		_ = both.Wait()
-	default: // the claim is on its way when the admission is answered
+	default: // the claim is in flight when the admission returns
 		_, _ = admit(), revoke()
 	}
 	return r.ended(e.EffectID), admission, revocation
 }
 
-// times is how often the service was sent a key.
+// requestCount returns how often the service received a key.
 func (s *service) times(key events.IdempotencyKey) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

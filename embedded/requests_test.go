@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// standing is a ledger as requests see it.
+// fakeLedger is the ledger that the request middleware uses.
 type standing struct {
 	state   *aggregate.State
 	at      events.Instant
@@ -28,8 +28,8 @@ func (s *standing) State() *aggregate.State     { return s.state }
 func (s *standing) Now() (events.Instant, bool) { return s.at, s.trusted }
 func (s *standing) Distrusted() string          { return s.fault }
 
-// A request meets quota, user, denials and leadership in this order, and is served after them; a read
-// meets the first two alone.
+// A command passes the quota, user, denial and takeover middleware in that order. A read passes
+// only the first two.
 func TestPathOfARequest(t *testing.T) {
 	limits := rehearsal.Limits
 	limits.RequestsInFlight = 1
@@ -72,10 +72,10 @@ func TestPathOfARequest(t *testing.T) {
 	both := func(when string, command, read wire.Code) {
 		t.Helper()
 		if got := ask(wire.EffectSubmit); got != command {
-			t.Errorf("%s a command is answered with %q, want %q", when, got, command)
+			t.Errorf("%s: a command returned %q, want %q", when, got, command)
 		}
 		if got := ask(wire.EffectGet); got != read {
-			t.Errorf("%s a read is answered with %q, want %q", when, got, read)
+			t.Errorf("%s: a read returned %q, want %q", when, got, read)
 		}
 	}
 	both("at first", "", "")
@@ -85,15 +85,15 @@ func TestPathOfARequest(t *testing.T) {
 		t.Errorf("noted: %v", noted)
 	}
 	ledger.at = w.At.Add(2 * time.Hour)
-	both("after the user's time", wire.Forbidden, wire.Forbidden)
+	both("after the user has expired", wire.Forbidden, wire.Forbidden)
 	ledger.at, ledger.trusted, leads = w.At, true, true
 	inside = func() {
 		inside = nil
 		ledger.at = w.At.Add(2 * time.Hour)
-		both("beside another one", wire.QuotaExceeded, wire.QuotaExceeded)
+		both("with another request in flight", wire.QuotaExceeded, wire.QuotaExceeded)
 	}
 	if got := ask(wire.EffectSubmit); got != "" || inside != nil {
-		t.Errorf("the first of two is answered with %q", got)
+		t.Errorf("the first of two requests returned %q", got)
 	}
 	if len(noted) != 1 {
 		t.Errorf("noted: %v", noted)

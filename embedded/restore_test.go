@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// steps are those of one recovery; each may be the last before a crash.
+// recoverySteps returns the steps of one recovery. A crash may follow any of them.
 func steps(s *storeDirs, log string, anchored *events.Digest) []func() error {
 	fingerprint := events.DigestBytes([]byte(log))
 	return []func() error{
@@ -31,8 +31,8 @@ func put(dir, name, text string) error {
 	return os.WriteFile(path, []byte(text), 0o600)
 }
 
-// M10: whichever crash comes, the next recovery ends with its own log, with what waited
-// in the queue, and with the damaged store aside.
+// After a crash at any step, the next recovery installs its log, keeps the queued requests, and
+// archives the damaged store (M10).
 func TestStoresSurviveCrashes(t *testing.T) {
 	for crash := range 6 {
 		dir := t.TempDir()
@@ -60,7 +60,7 @@ func TestStoresSurviveCrashes(t *testing.T) {
 			t.Fatalf("after a crash at %d: %v", crash, err)
 		}
 		if text, err := os.ReadFile(filepath.Join(s.damagedDir(), "streams/EFFECTS/log")); crash < 4 && (err != nil || string(text) != "damaged") {
-			t.Errorf("after a crash at %d the damaged store is said to be %q: %v", crash, text, err)
+			t.Errorf("after a crash at %d the damaged store contains %q: %v", crash, text, err)
 		}
 		for _, step := range steps(s, "second", &anchored)[:4] {
 			if err := step(); err != nil {

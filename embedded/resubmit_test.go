@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// again is an edit of the contract: the same key may be sent again.
+// allowResubmit is a contract edit that allows resending with the same key.
 const again = "reconcile:\n  resubmit_same_key: true\n"
 
-// resubmit makes one attempt with the same key.
+// resubmit runs one reconciliation attempt that resends with the same key.
 func (r *rig) resubmit(id events.EffectID) (wire.Effect, error) {
 	return r.as("operator").Reconcile(r.Context(), wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey})
 }
 
-// sends are the sends of one key, as the service saw them.
+// wantSendsOfKey checks how often the service received a key.
 func (s *service) sends(t testing.TB, key events.IdempotencyKey, want int) {
 	t.Helper()
 	s.mu.Lock()
@@ -30,8 +30,8 @@ func (s *service) sends(t testing.TB, key events.IdempotencyKey, want int) {
 	}
 }
 
-// The same request goes out again, under the same key, because the contract says
-// that this is safe; the service does it once, and its answer settles.
+// If the contract declares it safe, the request is resent with the same key. The service executes
+// it once, and its response settles the effect.
 func TestResubmitSameKey(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -40,7 +40,7 @@ func TestResubmitSameKey(t *testing.T) {
 	e := r.submit("r", "c")
 	unknownFor(t, e, events.ReasonResponseLost)
 	if left := e.IdempotencyUntil.Sub(e.UpdatedAt); left < 23*time.Hour || left > 24*time.Hour {
-		t.Fatalf("the key is good for %s", left)
+		t.Fatalf("the key is retained for %s", left)
 	}
 	lostAgain, err := r.resubmit(e.EffectID)
 	if err != nil || lostAgain.State != wire.StateUnknown || lostAgain.Attempts[0].Result != events.AttemptInconclusive {
@@ -59,7 +59,7 @@ func TestResubmitSameKey(t *testing.T) {
 	s.sends(t, e.IdempotencyKey, 3)
 	for i := range s.headers {
 		if s.headers[i].Get("Idempotency-Key") != string(e.IdempotencyKey) {
-			t.Fatal("another key")
+			t.Fatal("a request had a different key")
 		}
 	}
 	if total := s.sum(); total != 5 {
@@ -67,8 +67,8 @@ func TestResubmitSameKey(t *testing.T) {
 	}
 }
 
-// A refusal of the second request proves nothing about the first, unless the owner
-// has a rule for just that.
+// A rejection of the resubmission proves nothing about the first request, unless the contract has a
+// rule for it.
 func TestResubmitRefused(t *testing.T) {
 	t.Parallel()
 	for edit, outcome := range map[string]events.Outcome{
@@ -87,8 +87,8 @@ func TestResubmitRefused(t *testing.T) {
 	}
 }
 
-// Nothing goes out where it is not declared, when the service may have forgotten the
-// key, or with another credential than the claim's.
+// Nothing is resent if the contract does not allow it, if the service may have forgotten the key,
+// or if the credential has changed since the claim.
 func TestResubmitHeldBack(t *testing.T) {
 	t.Parallel()
 	secret := func(r *rig, value string) { r.write("secrets/CHARGE_KEY", value) }
@@ -125,8 +125,8 @@ func TestResubmitHeldBack(t *testing.T) {
 	}
 }
 
-// A process that is killed in a resubmission leaves an attempt that ends as
-// inconclusive, and no restart sends again.
+// If the process is killed during a resubmission, the attempt ends as inconclusive, and a restart
+// does not resend.
 func TestKilledInResubmission(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -146,7 +146,7 @@ func TestKilledInResubmission(t *testing.T) {
 	s.answers(nil)
 	r.start()
 	var after wire.Effect
-	eventually(t, "the attempt is over", func() bool { after = r.get(e.EffectID); return after.Attempts[0].Result != "" })
+	eventually(t, "the attempt has ended", func() bool { after = r.get(e.EffectID); return after.Attempts[0].Result != "" })
 	if after.State != wire.StateUnknown || after.Attempts[0].Result != events.AttemptInconclusive {
 		t.Fatal(show(after))
 	}
@@ -155,7 +155,7 @@ func TestKilledInResubmission(t *testing.T) {
 	s.sends(t, e.IdempotencyKey, 2)
 }
 
-// A program and an executor may be asked again too, if their contract says so.
+// A program can also be run again with the same key, if its contract allows it.
 func TestProgramAgain(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -181,7 +181,8 @@ func TestProgramAgain(t *testing.T) {
 	}
 }
 
-// With auto the ledger asks by itself, and says so; verify agrees.
+// With auto, the ledger reconciles automatically and records the system as the actor. The log
+// verifies.
 func TestAutoReconciles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

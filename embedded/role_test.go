@@ -15,11 +15,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// everyRole is a user of each role; init makes them by these names.
+// everyRole lists all roles. Init creates a user named after each.
 var everyRole = []events.Role{events.RoleProducer, events.RoleOperator, events.RoleApprover, events.RoleAuditor, events.RoleExecutor}
 
-// questions are a request that each verb takes, about the effect that waits, the one
-// that is held and the one that is unknown.
+// requestsByVerb returns a valid request for each verb, using a pending, a prepared and an unknown
+// effect.
 func (r *rig) questions(waits, held, lost wire.Effect) map[wire.Verb]any {
 	r.Helper()
 	named := wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}
@@ -49,7 +49,7 @@ func (r *rig) questions(waits, held, lost wire.Effect) map[wire.Verb]any {
 	}
 }
 
-// served lists the verbs that the running node answers.
+// servedVerbs lists the verbs that the running node serves.
 func (r *rig) served() (verbs []wire.Verb) {
 	r.Helper()
 	m, err := r.as("auditor").Conn().Request("$SRV.INFO.effectd", nil, patience)
@@ -74,9 +74,8 @@ func (r *rig) served() (verbs []wire.Verb) {
 	return verbs
 }
 
-// Who asks what its role does not have is refused, for every verb that a node
-// serves: by the NATS server, and by the ledger itself on one that lets everybody
-// publish everything. What a role has is answered (SPEC 6, 12).
+// For every served verb, a role without that verb is refused by the NATS server, and by the ledger
+// if the server allows everything. A role with the verb gets a reply (SPEC 6, 12).
 func TestEveryVerbOfEveryRole(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -97,11 +96,11 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	verbs := r.served()
 	for _, verb := range verbs {
 		if questions[verb] == nil {
-			t.Errorf("no row about %s, which the node serves", verb)
+			t.Errorf("no test request for the served verb %s", verb)
 		}
 	}
 	if len(verbs) != len(questions) {
-		t.Fatalf("%d verbs are served, there are rows about %d", len(verbs), len(questions))
+		t.Fatalf("%d verbs are served, but there are %d test requests", len(verbs), len(questions))
 	}
 
 	before := r.last()
@@ -120,7 +119,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	}
 	refusedTo(func(who string, verb wire.Verb, _ map[string]any, err error) {
 		if !errors.Is(err, client.ErrDenied) {
-			t.Errorf("%s asks %s: %v", who, verb, err)
+			t.Errorf("%s calls %s: %v", who, verb, err)
 		}
 	})
 	if r.last() != before {
@@ -144,14 +143,14 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 		case code == wire.Forbidden, code == wire.UnknownEffect, code == wire.UnknownTask, code == wire.UnknownRun:
 		case err == nil && len(shown(answer)) == 0 && (answer["items"] != nil || answer["pending"] != nil):
 		default:
-			t.Errorf("%s asks %s of an open server: %v %v", who, verb, answer, err)
+			t.Errorf("%s calls %s on an open server: %v %v", who, verb, answer, err)
 		}
 	})
 	if r.last() != before {
 		t.Error("something was written")
 	}
 
-	// And what a role has, it has: the last ones end what the others are about.
+	// Each role can use its verbs. Verbs that end an effect, task or run go last.
 	order := slices.Clone(verbs)
 	last := func(v wire.Verb) int {
 		return slices.Index([]wire.Verb{wire.PermitDeny, wire.PermitRevoke, wire.EffectWithdraw, wire.TaskCloseVerb, wire.EffectSettle, wire.RunCancel, wire.RunFinish}, v)
@@ -165,13 +164,13 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 			_, err := client.Call[any, map[string]any](t.Context(), r.as(string(role)), verb, questions[verb])
 			if code := codeOf(err); err != nil && code != wire.IllegalTransition && code != wire.TooLate && code != wire.Revoked &&
 				(verb != wire.EffectResponse || code != wire.NoResponse && code != wire.Forbidden) {
-				t.Errorf("%s asks %s: %v", role, verb, err)
+				t.Errorf("%s calls %s: %v", role, verb, err)
 			}
 		}
 	}
 }
 
-// shown is what a list holds.
+// listItems returns the items of a list reply.
 func shown(answer map[string]any) (items []any) {
 	for _, member := range []string{"items", "pending"} {
 		list, _ := answer[member].([]any)

@@ -22,13 +22,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// rolling is how long TestRollingRestarts goes on; zero for one round, about a minute.
+// rolling is the duration of TestRollingRestarts. Zero runs one round, which takes about a minute.
 var rolling = flag.Duration("rolling", 0, "how long servers and nodes are restarted under load")
 
-// answeredWithin is what a request may take, whatever happens to one node or server.
+// maxReplyTime is how long a request may take while one node or server fails.
 const answeredWithin = 5 * time.Second
 
-// fleet is two nodes, each a process, on three servers, with users that go on.
+// A fleet is two node processes on three servers, under continuous load.
 type fleet struct {
 	testing.TB
 	*cluster
@@ -38,11 +38,11 @@ type fleet struct {
 
 	mu         sync.Mutex
 	accepted   map[events.EffectID]time.Time
-	unanswered []time.Time // when they were asked
-	kills      []time.Time // of servers
+	unanswered []time.Time // when each unanswered request was sent
+	kills      []time.Time // when servers were killed
 	refused    map[wire.Code]int
 	slowest    time.Duration
-	outages    [][2]time.Time // of the log
+	outages    [][2]time.Time // periods in which the log was unavailable
 	downtimes  []downtime
 }
 
@@ -75,7 +75,7 @@ func newFleet(t testing.TB, s *service, edits ...string) *fleet {
 
 func (f *fleet) serve(i int) { f.nodes[i] = f.rigs[i].serve("--nats", f.url(i), "--nkey", f.keyFile) }
 
-// name is what the log calls a node.
+// name returns the name of node i in the log.
 func (f *fleet) name(i int) string {
 	f.Helper()
 	h := f.rigs[i].home()
@@ -86,7 +86,7 @@ func (f *fleet) name(i int) string {
 	return h.Node(config)
 }
 
-// entries are those of the log, as soon as it answers.
+// entries reads the log, retrying until it responds.
 func (f *fleet) entries() (all []events.Stored) {
 	eventually(f, "the log is read", func() bool {
 		last, err := f.log.Last(f.Context())
@@ -105,7 +105,7 @@ func (f *fleet) leading() int {
 	return 1
 }
 
-// pays asks for one payment until it is accepted, as a patient user does.
+// pay retries one payment until it is accepted.
 func (f *fleet) pays(ctx context.Context, producer *client.Client, causal string) {
 	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
@@ -118,7 +118,7 @@ func (f *fleet) pays(ctx context.Context, producer *client.Client, causal string
 	}
 }
 
-// accepts asks for one payment once, and notes what became of that.
+// tryPay submits one payment once, and records the result.
 func (f *fleet) accepts(ctx context.Context, producer *client.Client, causal string) bool {
 	conn := producer.Conn()
 	connected, reconnects, began := conn.IsConnected(), conn.Stats().Reconnects, time.Now()
@@ -126,7 +126,8 @@ func (f *fleet) accepts(ctx context.Context, producer *client.Client, causal str
 	defer cancel()
 	e, err := producer.Submit(within, wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitAdmitted})
 	took := time.Since(began)
-	same := connected && conn.IsConnected() && conn.Stats().Reconnects == reconnects // else the answer was lost with the server
+	// otherwise the reply was lost with the server
+	same := connected && conn.IsConnected() && conn.Stats().Reconnects == reconnects
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var refusal *wire.Error
@@ -138,20 +139,20 @@ func (f *fleet) accepts(ctx context.Context, producer *client.Client, causal str
 		f.refused[refusal.Code]++
 		f.slowest = max(f.slowest, took)
 	case same && ctx.Err() == nil && errors.Is(err, client.ErrNoAnswer):
-		f.Logf("%s has no answer since %s", causal, began.UTC().Format("15:04:05.000"))
+		f.Logf("%s, sent at %s, got no reply", causal, began.UTC().Format("15:04:05.000"))
 		f.unanswered = append(f.unanswered, began)
 	}
 	return err == nil
 }
 
-// says what happens next, and how users fared until now.
+// logStep logs the next step, and the results so far.
 func (f *fleet) says(what string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Logf("%s %d accepted, %v refused, %d not answered; now %s", time.Now().UTC().Format("15:04:05.000"), len(f.accepted), f.refused, len(f.unanswered), fmt.Sprintf(what, args...))
 }
 
-// outage notes that the log takes no entries while something is done to its servers.
+// outage calls do, waits for the log to recover, and records that period as an outage.
 func (f *fleet) outage(do func()) {
 	began := time.Now()
 	do()
@@ -161,7 +162,7 @@ func (f *fleet) outage(do func()) {
 	f.outages = append(f.outages, [2]time.Time{began, time.Now()})
 }
 
-// whole waits until every server has all of the log.
+// awaitReplicas waits until every server has the whole log.
 func (f *fleet) whole() {
 	f.Helper()
 	js := f.streams(0)
@@ -182,11 +183,11 @@ func (f *fleet) whole() {
 	})
 }
 
-// sends waits until a node has claimed something in its present life.
+// awaitClaim waits until node i has claimed an effect after entry since.
 func (f *fleet) sends(i int, since uint64) {
 	f.Helper()
 	name := f.name(i)
-	eventually(f, "the node that came back sends", func() bool {
+	eventually(f, "the restarted node sends", func() bool {
 		for _, entry := range f.entries()[since:] {
 			for _, ev := range entry.Events {
 				if d, ok := ev.Data.(events.Dispatched); ok && d.Dispatcher.Node == name {
@@ -198,9 +199,9 @@ func (f *fleet) sends(i int, since uint64) {
 	})
 }
 
-// Two nodes on three servers with fifty payments a second, while all of them are restarted,
-// killed and frozen. Every request is answered, everything that is accepted is sent once,
-// and nothing but what was under way ends in doubt or unsent (SPEC 8, 18, 19).
+// Two nodes on three servers handle fifty payments a second while they are restarted, killed and
+// frozen. Every request gets a reply, and every accepted payment is sent once. Only effects that
+// were in flight during a fault end as unknown or unsent (SPEC 8, 18, 19).
 func TestRollingRestarts(t *testing.T) {
 	tiertest.System(t)
 	s := newService(t)
@@ -240,8 +241,8 @@ func TestRollingRestarts(t *testing.T) {
 	f.judge(s, settled, int(asked.Load()))
 }
 
-// round restarts every server and every node, kills and freezes the one that leads, and
-// takes the log away. The system tier restarts only one server and stops after the kill.
+// round restarts every server and node, kills and freezes the leader, and breaks the log's quorum.
+// The system tier restarts only one server and stops after the kill.
 func (f *fleet) round(pause, frozen time.Duration) {
 	for i := range tiertest.Pick(0, 1, len(f.members)) {
 		f.says("server %d is restarted", i)
@@ -306,7 +307,7 @@ func (f *fleet) wasInterrupted(e *aggregate.Effect) bool {
 	})
 }
 
-// judge compares log, service and users.
+// checkResults compares the log with the service and the users' replies.
 func (f *fleet) judge(s *service, settled, asked int) {
 	f.Helper()
 	var entries []events.Stored
@@ -337,7 +338,7 @@ func (f *fleet) judge(s *service, settled, asked int) {
 	for id := range f.accepted {
 		e := state.Effect(id)
 		if e == nil {
-			f.Errorf("effect %s was accepted and is not there", id)
+			f.Errorf("effect %s was accepted but is not in the log", id)
 			continue
 		}
 		n := s.times(e.Prepared.Binding.IdempotencyKey)
@@ -362,7 +363,7 @@ func (f *fleet) judge(s *service, settled, asked int) {
 			f.Errorf("effect %s, sent %d times: %s, %+v, claimed %+v", id, n, e.State, e.Settled, e.Claim)
 		}
 	}
-	f.Logf("%d asked, %d accepted: %v; refused meanwhile: %v; the slowest answer took %s", asked, len(f.accepted), ends, f.refused, f.slowest)
+	f.Logf("%d submitted, %d accepted: %v; refusals: %v; the slowest reply took %s", asked, len(f.accepted), ends, f.refused, f.slowest)
 	if succeeded := ends["settled succeeded"]; succeeded < asked/2 {
 		f.Errorf("only %d of %d payments succeeded", succeeded, asked)
 	}
@@ -370,7 +371,7 @@ func (f *fleet) judge(s *service, settled, asked int) {
 		f.Errorf("%d of %d are accepted", len(f.accepted), asked)
 	}
 	if missed := slices.DeleteFunc(f.unanswered, f.lost); len(missed) > 0 {
-		f.Errorf("%d requests had no answer within %s: %.2000v", len(missed), answeredWithin, missed)
+		f.Errorf("%d requests had no reply within %s: %.2000v", len(missed), answeredWithin, missed)
 	}
 }
 
@@ -382,16 +383,16 @@ func (f *fleet) kill(i int) {
 	f.cluster.kill(i)
 }
 
-// lost reports whether a request may have been on its way through a server that was killed, or
-// its answer.
+// mayBeLost reports whether a request or its reply may have been in flight on a server that was
+// killed.
 func (f *fleet) lost(asked time.Time) bool {
 	return slices.ContainsFunc(f.kills, func(at time.Time) bool {
 		return at.After(asked.Add(-time.Second)) && at.Before(asked.Add(answeredWithin))
 	})
 }
 
-// underWay reports whether an effect was being claimed when the log failed, or by a node
-// that then stood still.
+// wasClaimedInOutage reports whether an effect was claimed while the log was failing, or just
+// before its node was frozen.
 func (f *fleet) underWay(e *aggregate.Effect) bool {
 	for _, o := range f.outages {
 		if e.Claim != nil && e.Claim.At.Time().After(o[0].Add(-time.Second)) && e.Claim.At.Time().Before(o[1]) {

@@ -30,7 +30,7 @@ func (r *rig) reload() {
 	}
 }
 
-// refusesReload checks that a reload is refused with all the words, and writes
+// wantReloadError checks that a reload fails with an error that contains all the words, and writes
 // nothing.
 func (r *rig) refusesReload(words ...string) {
 	r.Helper()
@@ -49,8 +49,8 @@ func (r *rig) refusesReload(words ...string) {
 	}
 }
 
-// A policy that forbids between the permit and the admission ends the effect: it
-// is refused, and nothing was reserved or sent (SPEC 7, 11).
+// If the policy changes to forbid an effect between its permit and its admission, the effect is
+// refused. Nothing is reserved or sent (SPEC 7, 11).
 func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -67,7 +67,7 @@ func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	if after.State != wire.StateRefused || after.Reason != events.ReasonPolicyDenied || after.Permit.State != wire.PermitRevoked {
 		t.Fatal(show(after))
 	}
-	// Another policy does not bring it back, and permits a new one.
+	// A permissive policy does not revive the effect, but permits a new effect.
 	r.write("policy.cedar", `permit (principal, action, resource);`)
 	r.reload()
 	_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "c")})
@@ -78,8 +78,8 @@ func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	folded(t, readAll(t, r.log()))
 }
 
-// Each changed text is one revision, an unchanged one writes nothing, and a
-// restart loads nothing again (SPEC 4, 11).
+// Each policy change is one revision. An unchanged policy writes nothing, on a reload or a restart
+// (SPEC 4, 11).
 func TestPolicyRevisions(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -88,7 +88,7 @@ func TestPolicyRevisions(t *testing.T) {
 		if n := count(readAll(t, r.log()), events.TypePolicyChanged, ""); n != want {
 			t.Fatalf("%d events, want %d", n, want)
 		}
-		eventually(t, "the status says so", func() bool { return r.status().PolicyRevision == int64(want) })
+		eventually(t, "status reports the revision", func() bool { return r.status().PolicyRevision == int64(want) })
 	}
 	check(1)
 	r.reload()
@@ -111,8 +111,8 @@ func TestPolicyRevisions(t *testing.T) {
 	check(3)
 }
 
-// M8: a set of files with a fault changes nothing, whichever file has it, and every fault is
-// named with file and line.
+// If any file is invalid, a reload changes nothing, and reports every error with its file and line
+// (M8).
 func TestReloadIsWhole(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -124,7 +124,8 @@ func TestReloadIsWhole(t *testing.T) {
 when { context.payload.amuont > 1 && context.amount > 2 };`)
 	r.refusesReload("policy.cedar:2: unknown operation \"refnd\"", "policy.cedar:3: unknown attribute amuont of context.payload", "policy.cedar:3: unknown attribute amount of context")
 
-	for _, emptied := range []string{"", "// @id(\"gone\")\n"} { // as an editor leaves it for a moment
+	// as an editor briefly leaves it while saving
+	for _, emptied := range []string{"", "// @id(\"gone\")\n"} {
 		r.write("policy.cedar", emptied)
 		r.refusesReload("no policy at all")
 	}
@@ -134,11 +135,11 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	r.refusesReload("operations/charge.yaml: operation charge version 1 is registered with another contract")
 	r.write("operations/charge.yaml", first)
 	r.write("operations/twice.yaml", strings.Replace(refund, "timeout: 60s", "timeout: 59s", 1))
-	r.refusesReload("operations/twice.yaml: operation refund version 1: two files", "operations/refund.yaml")
+	r.refusesReload("operations/twice.yaml: operation refund version 1 is also defined", "operations/refund.yaml")
 	r.write("operations/twice.yaml", "name: [")
 	r.write("policy.cedar", "permit (")
 	r.refusesReload("twice.yaml:1", "policy.cedar:1")
-	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded) // the rules are what they were
+	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded) // the rules are unchanged
 
 	r.write("operations/twice.yaml", refund)
 	r.write("policy.cedar", observeOnly)
@@ -170,8 +171,8 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	}
 }
 
-// A table of users that the log cannot hold is refused by its file, and is no reason not to
-// serve those whom the log has.
+// A user list that is too large for the log is refused with its file name. The users already in the
+// log are still served.
 func TestTooManyUsers(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A cancelled run admits nothing further: what is not sent ends, what is sent goes
-// on, and the run ends as cancelled only (SPEC 15).
+// A canceled run admits nothing further. Unsent effects end, sent effects continue, and the run can
+// finish only as canceled (SPEC 15).
 func TestRunCancelled(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -61,8 +61,7 @@ func TestRunCancelled(t *testing.T) {
 	}
 }
 
-// A run has one outcome, for good, and does not succeed while something of it is
-// not proven.
+// A run's outcome is final, and a run cannot succeed while one of its effects is unknown.
 func TestRunFinished(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -94,7 +93,7 @@ func TestRunFinished(t *testing.T) {
 	refusedWith(t, err, wire.UnknownRun)
 	_, err = r.as("operator").RunCancel(t.Context(), wire.RunRequest{RunID: "r"})
 	if err == nil {
-		t.Fatal("an operator is no producer")
+		t.Fatal("an operator canceled a producer's run")
 	}
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: "fine"})
 	refusedWith(t, err, wire.InvalidRequest)

@@ -19,12 +19,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What users of other systems report, each with its right outcome. docs/guarantees.md
-// lists all of them; those that are not here have their test elsewhere.
+// These tests reproduce failures that users of other systems have reported. docs/guarantees.md
+// lists all scenarios, including those that are tested elsewhere.
 
-// A worker is slower than its queue waits, its acks are late or lost, and the consumer
-// is gone with all that it knew: every entry is delivered again while its effect is
-// being sent, and after. Nothing is sent again, and what comes later still is.
+// The dispatch consumer is deleted, so every entry is redelivered during and after its send, as
+// with late or lost acks. Nothing is sent twice, and later effects are still sent.
 func TestDeliveredAgainWhileSending(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -32,7 +31,7 @@ func TestDeliveredAgainWhileSending(t *testing.T) {
 	r.stop()
 	x := r.external()
 	r.start()
-	t.Cleanup(r.stop) // while the server is there
+	t.Cleanup(r.stop) // before the server stops
 	js := x.connect()
 	arrived, let := s.holds()
 	var sent []events.EffectID
@@ -45,7 +44,7 @@ func TestDeliveredAgainWhileSending(t *testing.T) {
 		if err := js.DeleteConsumer(t.Context(), wire.LogStream, "dispatch"); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "it is made again, and has given all", func() bool {
+		eventually(t, "the consumer is recreated and has caught up", func() bool {
 			c, err := js.Consumer(t.Context(), wire.LogStream, "dispatch")
 			return err == nil && c.CachedInfo().NumPending == 0 && c.CachedInfo().AckFloor.Stream > 0
 		})
@@ -58,8 +57,8 @@ func TestDeliveredAgainWhileSending(t *testing.T) {
 	s.served(t, len(sent))
 }
 
-// A consumer with a limit of redeliveries would leave out entries in silence: the node
-// says so and dispatches nothing, rather than some.
+// A consumer with a redelivery limit would silently skip entries. The node reports that, and
+// dispatches nothing.
 func TestRedeliveryLimit(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -69,7 +68,7 @@ func TestRedeliveryLimit(t *testing.T) {
 	js := x.connect()
 	limited := eventlog.ConsumerConfig("dispatch", 1)
 	limited.MaxDeliver = 5
-	// The node may have stopped before it made one.
+	// The node may have stopped before it created the consumer.
 	if err := js.DeleteConsumer(t.Context(), wire.LogStream, "dispatch"); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		t.Fatal(err)
 	}
@@ -85,8 +84,8 @@ func TestRedeliveryLimit(t *testing.T) {
 	s.served(t, 0)
 }
 
-// Somebody who looks for lost work does so from an old snapshot: in it a claim is over
-// its deadline, in the log it has long been settled. The log decides.
+// A sweep runs on a stale snapshot in which a claim is overdue, although the log has already
+// settled it. The log wins.
 func TestRescuerWithAnOldSnapshot(t *testing.T) {
 	t.Parallel()
 	h := newHands()
@@ -103,7 +102,7 @@ func TestRescuerWithAnOldSnapshot(t *testing.T) {
 		Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified}})
 	h.pass(time.Minute)
 	if e := rescuer.State().Effect(o.EffectID); e.State != wire.StateDispatched {
-		t.Fatalf("the snapshot is not old: %s", e.State)
+		t.Fatalf("the snapshot is not stale: %s", e.State)
 	}
 	do(t, rescuer, events.SystemActor, aggregate.Sweep{Limit: 10})
 	if e := rescuer.State().Effect(o.EffectID); e.State != wire.StateSettled || e.Settled.Outcome != events.OutcomeSucceeded {
@@ -116,8 +115,8 @@ func TestRescuerWithAnOldSnapshot(t *testing.T) {
 	folded(t, entries)
 }
 
-// The answer to a payment is lost; asked again under its key, the service says that
-// the key was used. That is no outcome: neither "failed" nor "done". Its books are.
+// A payment's response is lost, and the service rejects the resubmission because the key was
+// already used. That proves neither failure nor success. Only a query does.
 func TestKeyAlreadyUsed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -141,8 +140,8 @@ func TestKeyAlreadyUsed(t *testing.T) {
 	r.account(0, 5, 0)
 }
 
-// A task ends while what one of its effects did is not known. Whoever tidies up gives
-// nothing back: the confirmation that comes later is charged to what was held.
+// A task expires while one of its effects is unknown. The reservation is not released, and the
+// later confirmation is charged against it.
 func TestHoldOutlivesItsTask(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -151,7 +150,8 @@ func TestHoldOutlivesItsTask(t *testing.T) {
 	var e wire.Effect
 	var task wire.Task
 	err := error(wire.NewError(wire.Expired, ""))
-	for life := 2 * time.Second; codeOf(err) == wire.Expired; life *= 2 { // a slow machine may be late with its requests
+	// on a slow machine the requests may arrive after the expiry
+	for life := 2 * time.Second; codeOf(err) == wire.Expired; life *= 2 {
 		open := taskRequest(events.TaskID("short-"+life.String()), 100)
 		open.ExpiresAt = time.Now().Add(life).UTC().Format(time.RFC3339Nano)
 		if task, err = r.as("operator").TaskOpen(t.Context(), open); err != nil {
@@ -168,8 +168,8 @@ func TestHoldOutlivesItsTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	sends, _ := s.total()
-	eventually(t, "the task is over", func() bool { return r.status().Time > task.ExpiresAt })
-	r.submit("r", "another") // the ledger has looked at what is due meanwhile
+	eventually(t, "the task has expired", func() bool { return r.status().Time > task.ExpiresAt })
+	r.submit("r", "another") // makes the ledger process expiries
 	if b := r.task(task.TaskID).Budgets["usd_cents"]; b.Reserved != 5 || b.Unknown != 5 || b.Spent != 0 {
 		t.Fatalf("%+v", b)
 	}
@@ -180,7 +180,7 @@ func TestHoldOutlivesItsTask(t *testing.T) {
 	s.served(t, sends+1)
 }
 
-// A service answers slowly, byte by byte, and in time: its answer counts.
+// A response that arrives byte by byte before the deadline is accepted.
 func TestAnswerByteByByte(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -199,7 +199,7 @@ func TestAnswerByteByByte(t *testing.T) {
 
 const answeredDone = "HTTP/1.1 201 Created\r\nContent-Length: 21\r\n\r\n{\"id\":\"a\",\"amount\":5}"
 
-// speaks answers with bytes of its own.
+// rawResponse returns a handler that writes raw bytes to the connection.
 func speaks(say func(*bufio.Writer) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		conn, out, err := w.(http.Hijacker).Hijack()

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What is another's is the same as what does not exist, for every verb that names
-// an effect, a run or a task; nothing is written, and nothing of it changes (SPEC 12).
+// For every verb that refers to an effect, a run or a task, another user's object is
+// indistinguishable from a missing object. Nothing is written or changed (SPEC 12).
 func TestWhatIsAnothers(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -120,7 +120,8 @@ func TestWhatIsAnothers(t *testing.T) {
 			alike(t, "another tenant's operator: "+verb, func(e wire.Effect, _ events.RunID, _ events.TaskID) error { _, err := ask(o, e); return err }, e, none)
 		}
 	}
-	for _, causal := range []string{"held", "mine"} { // a run has one principal, also for equal requests
+	// a run belongs to one principal, even for identical requests
+	for _, causal := range []string{"held", "mine"} {
 		_, err := r.as("second").Submit(ctx, wire.SubmitRequest{PrepareRequest: charge("r", causal, 5)})
 		refusedWith(t, err, wire.UnknownRun)
 	}
@@ -142,13 +143,13 @@ func TestWhatIsAnothers(t *testing.T) {
 	s.served(t, 2)
 }
 
-// alike checks that a request about what is another's is refused exactly as one
-// about what does not exist.
+// wantSameAsMissing checks that a request for another user's object is refused exactly like a
+// request for a missing object.
 func alike(t testing.TB, what string, ask func(wire.Effect, events.RunID, events.TaskID) error, theirs, none wire.Effect) {
 	t.Helper()
 	var got, want *wire.Error
 	if !errors.As(ask(theirs, "r", "shop"), &got) || !errors.As(ask(none, "none", "none"), &want) {
-		t.Errorf("%s: %v, and of none %v", what, got, want)
+		t.Errorf("%s: %v; for a missing object: %v", what, got, want)
 		return
 	}
 	switch want.Code {
@@ -157,12 +158,12 @@ func alike(t testing.TB, what string, ask func(wire.Effect, events.RunID, events
 		t.Errorf("%s: %v", what, want)
 	}
 	if *got != *want {
-		t.Errorf("%s: %v, of none %v", what, got, want)
+		t.Errorf("%s: %v; for a missing object: %v", what, got, want)
 	}
 }
 
-// Who prepares ten thousand effects holds its thousand and takes nothing from the
-// others.
+// A producer that prepares ten times its quota gets only its quota, and does not affect other
+// producers.
 func TestTenThousandHeld(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -181,7 +182,7 @@ func TestTenThousandHeld(t *testing.T) {
 	}
 	var held, refused, during atomic.Int64
 	r.many(10*quota, func(i int) error {
-		if i%quota == quota-1 { // the other one works on
+		if i%quota == quota-1 { // the other producer keeps working
 			during.Add(1)
 			settledAs(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
 			return nil

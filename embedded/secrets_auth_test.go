@@ -151,7 +151,8 @@ func (h *hush) submitTo(operation, causal string) wire.Effect {
 	return e
 }
 
-// tellEffect records a reply about an effect, whose decrypted result may contain the protected text.
+// recordEffect records a reply about an effect, whose decrypted result may contain the protected
+// text.
 func (h *hush) tellEffect(e wire.Effect) {
 	e.Result = bytes.ReplaceAll(e.Result, []byte(hushText), nil)
 	h.tell(e, nil)

@@ -22,7 +22,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Operations of every adapter, whose services tell all that they hear.
+// Operations for every adapter, whose services echo everything that they receive.
 const (
 	hushHTTP = `
 name: %s
@@ -81,8 +81,8 @@ adapter: {kind: file, root: ROOT, path: "${payload.to}.json"}
 	hushProgram = "#!/bin/sh\ntee /dev/stderr\n"
 )
 
-// What must never be seen: the values of secrets, and of protected payloads all that
-// is not exposed, nor what would tell whether a guess is right.
+// These values must never appear: secrets, and the unexposed fields of protected payloads. Neither
+// may any digest that would confirm a guess.
 const (
 	hushToken = "tok-5f0c1e77-never-shown"
 	hushOther = "tok-another-also-never-shown"
@@ -90,7 +90,7 @@ const (
 	hushCard  = "4929123412341234"
 )
 
-// hush is a ledger and all that anybody was told of it.
+// A leakRig is a ledger that records every reply, so that a test can search them for secrets.
 type hush struct {
 	*rig
 	p    *process
@@ -98,7 +98,7 @@ type hush struct {
 	told strings.Builder
 }
 
-// tell keeps what was answered.
+// record records a reply.
 func (h *hush) tell(answer any, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -115,7 +115,7 @@ func (h *hush) request(operation, causal string) wire.SubmitRequest {
 		Operation: events.OperationName(operation), Payload: events.Raw(payload), SealedContext: sealed("hush", operation+causal)}}
 }
 
-// submit has an effect done, and checks how it ended.
+// submit submits an effect, and checks its outcome.
 func (h *hush) submit(operation, causal string, want wire.State, outcome events.Outcome) wire.Effect {
 	h.Helper()
 	e, err := h.p.as(h, h.rig, "producer").Submit(h.Context(), h.request(operation, causal))
@@ -126,7 +126,7 @@ func (h *hush) submit(operation, causal string, want wire.State, outcome events.
 	return e
 }
 
-// echo answers with all that it was asked.
+// echo returns a handler that echoes the request's credential and body.
 func echo(status int) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(status)
@@ -134,7 +134,7 @@ func echo(status int) http.HandlerFunc {
 	}
 }
 
-// newHush serves operations of every adapter in a process of its own.
+// newLeakRig serves operations of every adapter in a separate process.
 func newHush(t *testing.T, s *service) *hush {
 	t.Helper()
 	h := &hush{rig: newRig(t, s)}
@@ -160,8 +160,8 @@ forbid (principal, action == Action::"commit", resource == Operation::"asked");
 	return h
 }
 
-// Whatever becomes of an effect, and whoever asks: secrets and protected payloads are
-// nowhere that the node writes or answers (SPEC 12, 13, 14).
+// Secrets and protected payloads appear in no file or reply of the node, for any outcome and any
+// caller (SPEC 12, 13, 14).
 func TestSecretsNeverShow(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -169,7 +169,7 @@ func TestSecretsNeverShow(t *testing.T) {
 	h := newHush(t, s)
 	operator, producer, approver := h.p.as(t, h.rig, "operator"), h.p.as(t, h.rig, "producer"), h.p.as(t, h.rig, "approver")
 
-	// Without the secret; with it; with another one; and every end that a service gives.
+	// Send without the secret, with it, and with a changed secret, covering every kind of response.
 	h.submit("hush", "no-secret", wire.StateSettled, events.OutcomeNoEffect)
 	h.write("secrets/HUSH_TOKEN", hushToken+"\n")
 	s.answers(echo(http.StatusCreated))
@@ -215,7 +215,7 @@ func TestSecretsNeverShow(t *testing.T) {
 		t.Error(err)
 	}
 
-	// What is refused, and what people look at.
+	// Refusals, and the views that people read.
 	_, err := producer.Submit(t.Context(), h.request("denied", "x"))
 	h.tell(nil, err)
 	refusedWith(t, err, wire.PolicyDenied)
@@ -264,14 +264,14 @@ func TestSecretsNeverShow(t *testing.T) {
 	h.searchAll()
 }
 
-// raw is a request as a client may write it: also one that the library would not.
+// encodeRaw encodes a request without validating its payload, which the client library would do.
 func raw(r wire.SubmitRequest) []byte {
 	payload := r.Payload
 	r.Payload = events.Raw(`"PAYLOAD"`)
 	return bytes.Replace(events.CanonicalOf(r), []byte(`"PAYLOAD"`), payload, 1)
 }
 
-// searchAll looks for what must not be seen in everything that the node wrote and said.
+// searchAll searches everything that the node wrote or replied for the secret values.
 func (h *hush) searchAll() {
 	h.Helper()
 	canonical, err := events.Canonicalize(h.request("hush-exec", "done").Payload)
@@ -295,7 +295,7 @@ func (h *hush) search(output []byte, never []string) {
 			}
 		}
 	}
-	search("the answers", []byte(h.told.String()))
+	search("the replies", []byte(h.told.String()))
 	search("the node's output", output)
 	for _, text := range never {
 		if found := traces(h, h.dir, text); found != nil {

@@ -11,16 +11,16 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// service is a real HTTP service with a book of what it was asked to do. It does
-// the work of a key once, whatever it then answers.
+// A service is a real HTTP service that records its requests. It charges each idempotency key once,
+// regardless of how it responds.
 type service struct {
 	*httptest.Server
 	mu       sync.Mutex
 	requests map[string]int   // per idempotency key
 	amounts  map[string]int64 // charged per idempotency key
-	headers  []http.Header    // of the sends, in order
-	answer   http.HandlerFunc // after the work; nil: it says that it is done
-	query    http.HandlerFunc // of a reconciliation; nil: it looks the key up
+	headers  []http.Header    // request headers of the sends, in order
+	answer   http.HandlerFunc // runs after the charge; if nil, respondOK is used
+	query    http.HandlerFunc // handles reconciliation queries; if nil, the key is looked up
 }
 
 func newService(t testing.TB) *service {
@@ -41,7 +41,7 @@ func (s *service) serve(w http.ResponseWriter, r *http.Request) {
 		Amount int64 `json:"amount"`
 	}
 	_ = json.Unmarshal(body, &charge)
-	r.Header.Set("Test-Body", string(body)) // for who answers
+	r.Header.Set("Test-Body", string(body)) // for the response handler
 	s.mu.Lock()
 	s.requests[key]++
 	s.amounts[key] = charge.Amount
@@ -54,7 +54,7 @@ func (s *service) serve(w http.ResponseWriter, r *http.Request) {
 	answer(w, r)
 }
 
-// done answers as a service that did the work.
+// respondOK responds that the charge succeeded.
 func (s *service) done(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get("Idempotency-Key")
 	s.mu.Lock()
@@ -75,7 +75,8 @@ func (s *service) asked(w http.ResponseWriter, r *http.Request) {
 	s.lookUp(w, r.URL.Query().Get("key"))
 }
 
-// deaf makes the service hear queries, which it tells, and never answer them.
+// hangQueries makes the service receive queries but never respond. Each query is signaled on the
+// returned channel.
 func (s *service) deaf() (heard chan struct{}) {
 	heard = make(chan struct{}, 64)
 	s.mu.Lock()
@@ -87,14 +88,14 @@ func (s *service) deaf() (heard chan struct{}) {
 	return heard
 }
 
-// hides makes the service say "not found" to every query.
+// hideCharges makes the service respond "not found" to every query.
 func (s *service) hides() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.query = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"items":[]}`) }
 }
 
-// lookUp answers the query of a reconciliation.
+// lookUp responds to a reconciliation query.
 func (s *service) lookUp(w http.ResponseWriter, key string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,22 +106,22 @@ func (s *service) lookUp(w http.ResponseWriter, key string) {
 	fmt.Fprintf(w, `{"items":[{"id":"ch_%s","amount":%d}]}`, key, s.amounts[key])
 }
 
-// answers sets what the service answers from now on; nil: that it is done.
+// setHandler sets the handler for further charges. If f is nil, charges succeed.
 func (s *service) answers(f http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.answer = f
 }
 
-// lose closes the connection without an answer.
+// dropConnection closes the connection without a response.
 func lose(w http.ResponseWriter, _ *http.Request) {
 	if conn, _, err := w.(http.Hijacker).Hijack(); err == nil {
 		_ = conn.Close()
 	}
 }
 
-// holds makes the service keep its answers back. Each send is told on arrived;
-// what was kept back is answered once let is closed.
+// holdResponses makes the service withhold its responses until the second channel is closed. The
+// key of each send is delivered on arrived.
 func (s *service) holds() (arrived chan string, let chan struct{}) {
 	arrived, let = make(chan string, 4096), make(chan struct{})
 	s.answers(func(w http.ResponseWriter, r *http.Request) {
@@ -134,7 +135,7 @@ func (s *service) holds() (arrived chan string, let chan struct{}) {
 	return arrived, let
 }
 
-// total is the number of sends, and twice the keys that were sent more than once.
+// total returns the number of sends, and the keys that were sent more than once.
 func (s *service) total() (n int, twice []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +148,7 @@ func (s *service) total() (n int, twice []string) {
 	return n, twice
 }
 
-// sum is what was charged.
+// charged returns the total amount that was charged.
 func (s *service) sum() (total int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +158,7 @@ func (s *service) sum() (total int64) {
 	return total
 }
 
-// served checks how many sends the service saw, each of another effect.
+// wantSends checks the number of sends, and that no key was sent twice.
 func (s *service) served(t testing.TB, want int) {
 	t.Helper()
 	if n, twice := s.total(); n != want || len(twice) > 0 {

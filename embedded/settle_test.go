@@ -12,10 +12,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// evidence is what an operator brings.
+// evidence is the evidence that an operator supplies.
 var evidence = events.CanonicalOf(map[string]any{"who": "main/operator", "source": "the bank's statement", "reference": "2026-03/17"})
 
-// statement is what an operator signs about an effect; change alters it.
+// statement returns the settlement statement for an effect, modified by change if it is not nil.
 func (r *rig) statement(e wire.Effect, outcome events.Outcome, change func(*policy.Settlement)) string {
 	r.Helper()
 	s := policy.Settlement{V: events.Format, LedgerID: r.home().LedgerID(), EffectID: e.EffectID, BindingDigest: e.BindingDigest, Outcome: outcome,
@@ -45,8 +45,8 @@ func (r *rig) settle(id events.EffectID, outcome events.Outcome, s policy.Signed
 		Statement: s.Statement, Signature: s.Signature, PublicKey: s.PublicKey})
 }
 
-// An operator states what became of an unknown effect, with evidence; that nothing
-// happened only under a signature (SPEC 9).
+// An operator can settle an unknown effect with evidence. Settling it as no_effect also requires a
+// signature (SPEC 9).
 func TestSettledByOperator(t *testing.T) {
 	t.Parallel()
 	for outcome, spent := range map[events.Outcome]int64{events.OutcomeSucceeded: 5, events.OutcomeFailed: 5, events.OutcomePartial: 5, events.OutcomeNoEffect: 0} {
@@ -126,7 +126,7 @@ func TestSettlementSignatures(t *testing.T) {
 	r.account(0, 0, 0)
 }
 
-// What is not unknown is not settled by a word, and nobody but an operator settles.
+// An operator can settle only an unknown effect, and only with a valid outcome and evidence.
 func TestWhoSettlesWhat(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -140,11 +140,11 @@ func TestWhoSettlesWhat(t *testing.T) {
 	e := r.submit("r", "lost")
 	o := r.as("operator")
 	for name, bad := range map[string]wire.SettleRequest{
-		"no outcome":   {EffectID: e.EffectID, Evidence: evidence},
-		"no evidence":  {EffectID: e.EffectID, Outcome: events.OutcomeFailed, Evidence: events.Raw("{}")},
-		"no document":  {EffectID: e.EffectID, Outcome: events.OutcomeFailed, Evidence: events.Raw(`"trust me"`)},
-		"not texts":    {EffectID: e.EffectID, Outcome: events.OutcomeFailed, Evidence: events.Raw(`{"source":1}`)},
-		"unknown word": {EffectID: e.EffectID, Outcome: "unknown", Evidence: evidence},
+		"no outcome":      {EffectID: e.EffectID, Evidence: evidence},
+		"no evidence":     {EffectID: e.EffectID, Outcome: events.OutcomeFailed, Evidence: events.Raw("{}")},
+		"no document":     {EffectID: e.EffectID, Outcome: events.OutcomeFailed, Evidence: events.Raw(`"trust me"`)},
+		"not strings":     {EffectID: e.EffectID, Outcome: events.OutcomeFailed, Evidence: events.Raw(`{"source":1}`)},
+		"unknown outcome": {EffectID: e.EffectID, Outcome: "unknown", Evidence: evidence},
 	} {
 		if _, err := o.Settle(t.Context(), bad); codeOf(err) != wire.InvalidRequest {
 			t.Errorf("%s: %v", name, err)
@@ -156,8 +156,8 @@ func TestWhoSettlesWhat(t *testing.T) {
 	unknownFor(t, r.get(e.EffectID), events.ReasonResponseLost)
 }
 
-// To acknowledge accepts a risk: state and reservation stay, and evidence settles
-// it as before.
+// Acknowledging an effect accepts the risk. Its state and reservation remain, and evidence can
+// still settle it.
 func TestAcknowledged(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -185,8 +185,7 @@ func TestAcknowledged(t *testing.T) {
 	s.served(t, 2)
 }
 
-// Nobody reconciles, settles or acknowledges an effect of their own, not even as an
-// operator by now.
+// A user cannot reconcile, settle or acknowledge their own effect, even after becoming an operator.
 func TestNobodySettlesTheirOwn(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -23,11 +23,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// heard waits until a node says that it writes. It does so a moment after its start: who
-// asks before that takes the ledger over.
+// awaitLeader waits until a leader replies to probes, which begins shortly after its start. A node
+// that probes earlier would take over.
 func heard(t testing.TB, conn *nats.Conn, id events.LedgerID) {
 	t.Helper()
-	eventually(t, "a node says that it writes", func() bool {
+	eventually(t, "a leader replies to probes", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := peer.Writer(ctx, conn, id)
@@ -35,7 +35,7 @@ func heard(t testing.TB, conn *nats.Conn, id events.LedgerID) {
 	})
 }
 
-// join is a further node on the same log, which runs.
+// join starts an additional node on the same log.
 func (x *external) join(r *rig) *rig {
 	x.Helper()
 	if r.node != nil {
@@ -56,13 +56,13 @@ func (x *external) join(r *rig) *rig {
 	return j
 }
 
-// pair starts a leader and a standby on an external server. The leader changes only on request.
+// newPair starts a leader and a standby on an external server. The leader changes only on request.
 func pair(t *testing.T, s *service, edits ...string) (x *external, writer, standby *rig) {
 	t.Helper()
 	return pairWithFailover(t, s, noFailover, edits...)
 }
 
-// pairWithFailover is like pair, with the given failover timeout. Zero selects the default.
+// newPairWithFailover is like newPair, with the given failover timeout. Zero selects the default.
 func pairWithFailover(t *testing.T, s *service, timeout time.Duration, edits ...string) (x *external, writer, standby *rig) {
 	t.Helper()
 	writer = running(t, s, edits...)
@@ -70,7 +70,7 @@ func pairWithFailover(t *testing.T, s *service, timeout time.Duration, edits ...
 	x = writer.external()
 	writer.opts.FailoverTimeout = timeout
 	writer.start()
-	t.Cleanup(writer.stop) // while the server is there
+	t.Cleanup(writer.stop) // before the server stops
 	return x, writer, x.join(writer)
 }
 
@@ -94,7 +94,7 @@ func acrossFailover[T any](t testing.TB, call func(context.Context) (T, error)) 
 	}
 }
 
-// once makes a call that must succeed at the first try.
+// mustCall makes a call that must succeed without a retry.
 func once[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	t.Helper()
 	got, err := call(t.Context())
@@ -104,7 +104,7 @@ func once[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	return got
 }
 
-// writerOf is the node of the last opening.
+// writerOf returns the node that opened the ledger last.
 func writerOf(entries []events.Stored) (node string) {
 	for _, entry := range entries {
 		for _, ev := range entry.Events {
@@ -116,19 +116,19 @@ func writerOf(entries []events.Stored) (node string) {
 	return node
 }
 
-// Several nodes serve one ledger: each dispatches, each answers reads as fresh as
-// the log, one writes; every effect is sent once.
+// Several nodes serve one ledger. Each dispatches and serves up-to-date reads, one leads, and every
+// effect is sent once.
 func TestSeveralNodes(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	x, writer, standby := pair(t, s, "concurrency: 32", "concurrency: 4")
 	third := x.join(writer)
 	if writerOf(readAll(t, x.log(writer.home().LedgerID()))) != writer.node.Name() {
-		t.Fatal("a node that joined took over from one that writes")
+		t.Fatal("a joining node took over from a healthy leader")
 	}
 	nodes := []*rig{writer, standby, third}
 	for _, r := range nodes {
-		eventually(t, "it dispatches", func() bool { return r.node.Standing().Dispatching })
+		eventually(t, "the node dispatches", func() bool { return r.node.Standing().Dispatching })
 	}
 	effects := tiertest.Pick(60, 300, 300)
 	var group sync.WaitGroup
@@ -143,7 +143,7 @@ func TestSeveralNodes(t *testing.T) {
 			if e.State != wire.StateSettled {
 				t.Errorf("effect %d: %s", i, e.State)
 			}
-			// Whichever node answers, with the position or without, it is not older.
+			// Reads are up to date on every node, with or without a position.
 			for _, at := range []string{e.Position.String(), ""} {
 				got, err := operator.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID, MinPosition: at})
 				if err != nil || got.State != wire.StateSettled {
@@ -153,7 +153,7 @@ func TestSeveralNodes(t *testing.T) {
 		})
 	}
 	group.Wait()
-	// One entry may have admitted many of them, and goes to one node.
+	// One entry may admit many effects, and it is delivered to only one node.
 	log := x.log(writer.home().LedgerID())
 	eventually(t, "each node has dispatched", func() bool {
 		claims := claimsOf(readAll(t, log))
@@ -170,9 +170,8 @@ func TestSeveralNodes(t *testing.T) {
 	}
 }
 
-// When the node that writes stops, another does within seconds, with the same rules,
-// budgets and effects; who comes back is a standby, also when it has the owner's files
-// loaded.
+// When the leader stops, a standby takes over within seconds, with the same rules, budgets and
+// effects. The former leader restarts as a standby, and stays one when it loads its files.
 func TestTakeOverByStandby(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -193,7 +192,8 @@ func TestTakeOverByStandby(t *testing.T) {
 	if got := writerOf(readAll(t, log)); got != name {
 		t.Fatalf("%s writes, want %s", got, name)
 	}
-	for _, e := range []wire.Effect{before, after} { // the first may have been delivered to who stopped
+	// the first may have been delivered to the stopped node
+	for _, e := range []wire.Effect{before, after} {
 		settledAs(t, endOf(t, operator, e.EffectID), events.OutcomeSucceeded)
 	}
 
@@ -202,10 +202,10 @@ func TestTakeOverByStandby(t *testing.T) {
 	both := acrossFailover(t, submitting(producer, "with both"))
 	settledAs(t, endOf(t, operator, both.EffectID), events.OutcomeSucceeded)
 	if got := writerOf(readAll(t, log)); got != name {
-		t.Fatalf("%s took over from a node that writes", got)
+		t.Fatalf("%s took over from a healthy leader", got)
 	}
 	if err := second.node.Reload(t.Context()); err == nil {
-		t.Error("a node without the owner's files reloads them")
+		t.Error("reload succeeded on a node without configuration files")
 	}
 	first.write("policy.cedar", `forbid (principal, action, resource);`)
 	if err := first.node.Reload(t.Context()); err != nil {
@@ -214,7 +214,7 @@ func TestTakeOverByStandby(t *testing.T) {
 	if got := writerOf(readAll(t, log)); got != name {
 		t.Fatalf("%s took over to load the rules", got)
 	}
-	eventually(t, "the rules are those of the owner", func() bool {
+	eventually(t, "the new policy applies", func() bool {
 		_, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(time.Now().UnixNano()), 1)})
 		var refusal *wire.Error
 		return errors.As(err, &refusal) && refusal.Code == wire.PolicyDenied
@@ -240,8 +240,7 @@ func endOf(t testing.TB, c *client.Client, id events.EffectID) wire.Effect {
 	return e
 }
 
-// A node that stops writing goes on with what it sends, and the node that writes now
-// records it.
+// A node that steps down finishes its sends, and the new leader records their results.
 func TestSendsOutliveTheirWriter(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -250,12 +249,12 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 	producer, operator := dial(t, x.server.ClientURL(), first.dir, "producer"), dial(t, x.server.ClientURL(), first.dir, "operator")
 	var sent []wire.Effect
 	log := x.log(first.home().LedgerID())
-	eventually(t, "some are sent by the first", func() bool {
+	eventually(t, "the first node has claimed some effects", func() bool {
 		sent = append(sent, once(t, submitting(producer, fmt.Sprint(len(sent)))))
 		take(t, "a send arrives", arrived)
 		return len(sent) >= 8 && claimsOf(readAll(t, log))[first.node.Name()] > 0
 	})
-	// The standby is made to write while the other lives: it is to be the standby.
+	// Promote the standby while the first node keeps running.
 	x.promote(second)
 	eventually(t, "the first is a standby", func() bool { return !first.node.Writes() })
 	close(let)
@@ -265,8 +264,8 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 	s.served(t, len(sent))
 }
 
-// A copy of a data directory is no further node: as the same node it would end the
-// claims of the first, which lives. It is refused, and nothing happens to the first.
+// A copy of a data directory is not an additional node. It would end the claims of the running
+// original, so it is refused, and the original is unaffected.
 func TestCopyOfANode(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -274,13 +273,13 @@ func TestCopyOfANode(t *testing.T) {
 	r.stop()
 	x := r.external()
 	r.start()
-	t.Cleanup(r.stop) // while the server is there
+	t.Cleanup(r.stop) // before the server stops
 	arrived, let := s.holds()
 	e := r.submitAndGo("r", "c")
 	take(t, "the send arrives", arrived)
 	opts := r.opts
 	opts.Data = filepath.Join(t.TempDir(), "copy")
-	eventually(t, "it is copied, though it is at work", func() bool {
+	eventually(t, "the running node's directory is copied", func() bool {
 		out, err := exec.Command("cp", "-a", r.dir+"/.", opts.Data).CombinedOutput()
 		if err != nil {
 			t.Logf("%v: %s", err, out)
@@ -300,24 +299,24 @@ func TestCopyOfANode(t *testing.T) {
 	}
 }
 
-// Copies that began at the same time heard nobody. The log shows the one to the other:
-// who sees that a later life of its own has the ledger writes no more.
+// Copies that start at the same time do not find each other by probing. A node stops writing when
+// the log shows a later incarnation with its name.
 func TestTwinInTheLog(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
 	r.stop()
 	x := r.external()
 	r.start()
-	t.Cleanup(r.stop) // while the server is there
+	t.Cleanup(r.stop) // before the server stops
 	twin := x.party(r.home().LedgerID(), "twin")
 	head := twin.State().Head()
 	do(t, twin.Ledger, events.SystemActor, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: newIncarnation(), Node: r.node.Name(), Program: "twin",
 		Limits: head.Limits, Fingerprint: head.Fingerprint})
-	eventually(t, "the first writes no more", func() bool { return r.node.Ready().Reason == embedded.ErrTwin.Error() })
+	eventually(t, "the first node stops writing", func() bool { return r.node.Ready().Reason == embedded.ErrTwin.Error() })
 }
 
-// A node without the owner's settings leaves the streams as large as they are, when it
-// is a standby and when it writes.
+// A node without the owner's settings leaves the streams' limits unchanged, as a standby and as the
+// leader.
 func TestJoinedNodeKeepsTheBounds(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -325,10 +324,10 @@ func TestJoinedNodeKeepsTheBounds(t *testing.T) {
 	x := r.external()
 	r.write("effectd.yaml", "replicas: 1\nfeed_bytes: 2GiB\nfeed_age: 48h\ndenial_bytes: 96MiB\nrequest_bytes: 300MiB\npayload_bytes: 2GiB\n")
 	r.start()
-	t.Cleanup(r.stop) // while the server is there
+	t.Cleanup(r.stop) // before the server stops
 	log := x.log(r.home().LedgerID())
 	followed(t, r.as("auditor"), readAll(t, log))
-	if _, err := r.as("auditor").Usage(t.Context()); err != nil { // it opens the payloads
+	if _, err := r.as("auditor").Usage(t.Context()); err != nil { // opens the payload stream
 		t.Fatal(err)
 	}
 	js := x.connect()
@@ -346,20 +345,20 @@ func TestJoinedNodeKeepsTheBounds(t *testing.T) {
 	before := bounds()
 	j := x.join(r)
 	if now := bounds(); !slices.Equal(now, before) {
-		t.Errorf("standing by it made %v of %v", now, before)
+		t.Errorf("as a standby: limits = %v, want %v", now, before)
 	}
 	x.succeeds(t, r, j)
 	auditor := dial(t, x.server.ClientURL(), r.dir, "auditor")
-	followed(t, auditor, readAll(t, log)) // with what the other has opened, by its own feed
+	followed(t, auditor, readAll(t, log)) // the new leader publishes the feed
 	if u, err := auditor.Usage(t.Context()); err != nil || u.Payloads.Max != 2<<30 {
 		t.Errorf("%v: %+v", err, u.Payloads)
 	}
 	if now := bounds(); !slices.Equal(now, before) {
-		t.Errorf("writing it made %v of %v", now, before)
+		t.Errorf("as the leader: limits = %v, want %v", now, before)
 	}
 }
 
-// A log in which something is wrong is not joined; nor is a directory that is in use.
+// Join refuses a damaged log, and a directory that is already in use.
 func TestJoinRefuses(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -383,7 +382,7 @@ func TestJoinRefuses(t *testing.T) {
 	}
 }
 
-// tamper publishes past the ledger.
+// tamper publishes to the log, bypassing the writer.
 func (x *external) tamper(r *rig, body []byte) {
 	x.Helper()
 	if _, err := x.connect().Publish(x.Context(), wire.LogSubject, body); err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// sizes is a configuration with every size that it knows.
+// sizeSettings returns a configuration that sets every size to each.
 func sizes(each string) string {
 	text := "limits: {log_bytes: SIZE, live_bytes: SIZE}\n"
 	for _, key := range []string{"spool_bytes", "feed_bytes", "denial_bytes", "request_bytes", "payload_bytes"} {
@@ -17,11 +17,11 @@ func sizes(each string) string {
 	return strings.ReplaceAll(text, "SIZE", each)
 }
 
-// Whatever size its owner changes, up or down and whenever, the node starts, takes effects,
-// and every stream beside the log goes on (SPEC 14).
+// After any size is raised or lowered, the node starts, accepts effects, and keeps every auxiliary
+// stream working (SPEC 14).
 func TestSizesChange(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t)) // made with the sizes that init writes
+	r := newRig(t, newService(t)) // created with the default sizes
 	for i, settings := range []string{
 		sizes("1MiB"), sizes("8GiB"), "feed_bytes: 100MiB\n", sizes("2MiB"), "", sizes("1TiB"), sizes("3MiB"),
 	} {
@@ -31,7 +31,7 @@ func TestSizesChange(t *testing.T) {
 			r.openTask("shop", 1_000_000)
 		}
 		settledAs(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
-		eventually(t, "everything goes on with\n"+settings, func() bool {
+		eventually(t, "every stream works with\n"+settings, func() bool {
 			s := r.status()
 			return s.Feed.Reason == "" && s.Feed.Behind == 0 && s.Heads.Signing && s.Heads.Size > 0 && s.Intake.Serving
 		})

@@ -21,14 +21,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What a rig writes and answers is held to the schemas that effectd prints, when the
-// test ends: the first replies of each client, and the first events of each type.
+// When a test ends, its rig's output is validated against effectd's schemas. That covers the first
+// replies of each client, and the first events of each type.
 const (
-	heardMost  = 256 << 10 // bytes of each direction of a connection
-	eventsMost = 20        // of a type
+	heardMost  = 256 << 10 // bytes in each direction of a connection
+	eventsMost = 20        // events of each type
 )
 
-// contract compiles the schemas once for all tests.
+// compiledSchemas compiles the schemas once for all tests.
 var contract = sync.OnceValues(func() (map[string]*jsonschema.Schema, error) {
 	out := map[string]*jsonschema.Schema{}
 	for name, text := range schema.All() {
@@ -48,7 +48,7 @@ var contract = sync.OnceValues(func() (map[string]*jsonschema.Schema, error) {
 	return out, nil
 })
 
-// keeps checks a body against a schema.
+// checkSchema validates a body against a schema.
 func keeps(t testing.TB, name string, body []byte) {
 	t.Helper()
 	all, err := contract()
@@ -64,8 +64,7 @@ func keeps(t testing.TB, name string, body []byte) {
 	}
 }
 
-// wiretap hears what a client says and is told on its first connection, as far as there
-// is room.
+// A wiretap records both directions of a client's first connection, up to a size limit.
 type wiretap struct {
 	mu         sync.Mutex
 	connected  bool
@@ -109,8 +108,7 @@ func (w *wiretap) hear(into *[]byte, b []byte) {
 // frame is a message of the NATS protocol: subject, reply subject, headers and body.
 type frame struct{ subject, reply, header, body string }
 
-// frames reads the messages of one direction, up to the first that is cut off or
-// encrypted.
+// frames parses the messages of one direction, up to the first truncated or encrypted message.
 func frames(b []byte) (all []frame) {
 	for len(b) > 0 {
 		line, rest, whole := bytes.Cut(b, []byte("\r\n"))
@@ -122,7 +120,7 @@ func frames(b []byte) (all []frame) {
 		if len(words) < 3 {
 			continue
 		}
-		f, at := frame{subject: words[1]}, 2 // of the first word that may be a reply subject
+		f, at := frame{subject: words[1]}, 2 // at is the index of the optional reply subject
 		headed := false
 		switch strings.ToUpper(words[0]) {
 		case "HPUB":
@@ -156,7 +154,7 @@ func frames(b []byte) (all []frame) {
 	return all
 }
 
-// holds checks the replies that were heard; it returns how many.
+// checkReplies validates the recorded replies, and returns their number.
 func (w *wiretap) holds(t testing.TB) (replies int) {
 	t.Helper()
 	w.mu.Lock()
@@ -169,7 +167,7 @@ func (w *wiretap) holds(t testing.TB) (replies int) {
 	}
 	for _, f := range frames(w.told) {
 		verb, is := asked[f.subject]
-		if !is || f.body == "" { // nobody answered
+		if !is || f.body == "" { // no responders
 			continue
 		}
 		name := schema.ReplyOf(verb)
@@ -182,8 +180,8 @@ func (w *wiretap) holds(t testing.TB) (replies int) {
 	return replies
 }
 
-// holdsLog checks the first events of each type in the log of a running node; it
-// returns how many. A log that cannot be read is none.
+// checkLogSchema validates the first events of each type in a running node's log, and returns their
+// number. It returns 0 if the log cannot be read.
 func (r *rig) holdsLog() (checked int) {
 	r.Helper()
 	if r.node == nil || !r.node.Ready().Trusted {
@@ -198,7 +196,8 @@ func (r *rig) holdsLog() (checked int) {
 	if err != nil {
 		return 0
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience) // the test's own has ended
+	// the test's context is already canceled
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	log, err := eventlog.Attach(ctx, js, eventlog.Config{})
 	if err != nil {
@@ -221,7 +220,7 @@ func (r *rig) holdsLog() (checked int) {
 	return checked
 }
 
-// The first test of the fixture: it hears what it is to judge, and judges it.
+// The fixture records replies and events, and detects a schema violation.
 func TestContractIsHeld(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))
@@ -237,7 +236,7 @@ func TestContractIsHeld(t *testing.T) {
 	_, err = c.Get(t.Context(), wire.GetRequest{EffectID: "none"})
 	refusedWith(t, err, wire.UnknownEffect)
 	if heard := w.holds(t); heard != 2 {
-		t.Errorf("%d replies were heard, want 2", heard)
+		t.Errorf("%d replies were recorded, want 2", heard)
 	}
 	if checked := r.holdsLog(); checked < 10 {
 		t.Errorf("%d events were checked", checked)
@@ -253,7 +252,7 @@ func TestContractIsHeld(t *testing.T) {
 	}
 }
 
-// forgiving is a test that may fail.
+// failureRecorder records a test failure instead of reporting it.
 type forgiving struct {
 	testing.TB
 	failed bool

@@ -24,18 +24,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// bench is a writer with a dispatcher on a log in memory, where a test decides
-// what becomes of each append.
+// A spoolRig is a writer and a dispatcher on an in-memory log, where the test controls the result
+// of each append.
 type bench struct {
 	testing.TB
 	log   *eventlog.Memory
 	spool *spool.Spool
 	dir   string
-	fault atomic.Pointer[func(events.Stored) error] // what becomes of an entry before it is stored
-	lost  atomic.Int64                              // claims of the dispatcher that had no answer
-	ahead atomic.Int64                              // of the wall clock, in nanoseconds
-	// hurried callers of the writer soon stop waiting, also for what goes well on a slow
-	// machine: see underWay.
+	fault atomic.Pointer[func(events.Stored) error] // called before each entry is stored
+	lost  atomic.Int64                              // claims that got no reply
+	ahead atomic.Int64                              // wall clock offset, in nanoseconds
+	// shortTimeout makes callers of the writer time out quickly, which can also happen without a
+	// fault on a slow machine. See submitUntilSent.
 	hurried bool
 
 	*ledger.Ledger
@@ -57,7 +57,7 @@ func newBench(t testing.TB, s *service, hurried bool) *bench {
 	return b
 }
 
-// start begins a life of the node: its writer, its spool and its dispatcher.
+// start starts an incarnation with a writer, a spool and a dispatcher.
 func (b *bench) start() {
 	b.Helper()
 	clock := func() ledger.Reading {
@@ -102,7 +102,7 @@ func (b *bench) start() {
 	b.Cleanup(func() { b.stop() })
 }
 
-// countsLost is a writer that counts the claims which it has not answered.
+// lostClaimCounter is a writer that counts the claims that fail without a decision.
 type countsLost struct {
 	*ledger.Ledger
 	lost *atomic.Int64
@@ -116,7 +116,8 @@ func (c countsLost) Do(ctx context.Context, who events.Actor, command aggregate.
 	return o, err
 }
 
-// fails sets what becomes of entries with an event of a type; nil: nothing.
+// injectFault calls f before storing each entry that has an event of type typ. If f is nil, it
+// removes the fault.
 func (b *bench) fails(typ events.Type, f func() error) {
 	if f == nil {
 		b.fault.Store(nil)
@@ -136,8 +137,8 @@ func (b *bench) submit(causal string) events.EffectID {
 	return b.do(producer.Actor(), prepare(b, producer, charge("r", causal, 5), true)).EffectID
 }
 
-// do submits a command that must be accepted. It retries only if the bench is hurried, because the
-// commit timeout is then short enough to expire on a slow machine.
+// do submits a command that must be accepted. It retries only if shortTimeout is set, because the
+// commit timeout can then expire on a slow machine.
 func (b *bench) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 	b.Helper()
 	eventually(b, "the writer answers", func() bool {
@@ -154,8 +155,8 @@ func (b *bench) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 	return o
 }
 
-// underWay submits an effect, and returns when the service has it. One whose claim is not
-// answered in time is never sent: another is submitted.
+// submitUntilSent submits effects until one reaches the service. An effect whose claim times out is
+// never sent.
 func (b *bench) underWay(arrived <-chan string) events.EffectID {
 	b.Helper()
 	var id events.EffectID
@@ -173,15 +174,15 @@ func (b *bench) underWay(arrived <-chan string) events.EffectID {
 	return id
 }
 
-// settles waits for the end of an effect.
+// awaitTerminal waits until an effect is terminal.
 func (b *bench) settles(id events.EffectID) *aggregate.Effect {
 	b.Helper()
 	eventually(b, "it settles", func() bool { return b.State().Effect(id).State.Terminal() })
 	return b.State().Effect(id)
 }
 
-// A result that the log does not take waits in the spool, and is appended, marked,
-// when it does; the send is never repeated (SPEC 8).
+// A result that the log rejects waits in the spool, and is later appended with a mark. The send is
+// never repeated (SPEC 8).
 func TestResultIsSpooled(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -199,7 +200,7 @@ func TestResultIsSpooled(t *testing.T) {
 	folded(t, readAll(t, b.log))
 }
 
-// The same, when the process ends before the log is back.
+// A spooled result is also recorded if the process restarts before the log recovers.
 func TestResultIsReplayed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -216,7 +217,7 @@ func TestResultIsReplayed(t *testing.T) {
 	}
 	finish := aggregate.FinishRun{Caller: producer, RunID: "r", Outcome: events.RunSucceeded}
 	if o, err := b.Do(t.Context(), producer.Actor(), finish); err != nil || o.Refusal == nil || o.Refusal.Code != wire.OutcomeMismatch {
-		t.Fatal("the run does not tell that its record has a gap", o.Refusal, err)
+		t.Fatal("the run does not report the gap in its record", o.Refusal, err)
 	}
 	if b.spool.Len() != 0 {
 		t.Fatal("the spool is not empty")
@@ -225,8 +226,7 @@ func TestResultIsReplayed(t *testing.T) {
 	folded(t, readAll(t, b.log))
 }
 
-// A result whose append is merely not answered is spooled too; it is recorded
-// once all the same.
+// A result whose append times out is spooled too, and is still recorded only once.
 func TestResultIsRecordedOnce(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -248,8 +248,8 @@ func TestResultIsRecordedOnce(t *testing.T) {
 	folded(t, entries)
 }
 
-// A claim that is not answered in time is never fired, and that is proven even
-// when it was asked for again meanwhile.
+// An effect whose claim times out is never sent, and is settled as not sent, even if the claim was
+// retried.
 func TestClaimNotAnswered(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -258,15 +258,15 @@ func TestClaimNotAnswered(t *testing.T) {
 	b.fails(events.TypeDispatched, func() error { held <- struct{}{}; <-let; return nil })
 	goOn := sync.OnceFunc(func() { close(let) })
 	defer goOn()
-	// The claim keeps the writer from answering, perhaps before the submit has its answer.
+	// The claim blocks the writer, possibly before the submit gets its reply.
 	eventually(t, "it is admitted", func() bool {
 		_, _ = b.Do(t.Context(), producer.Actor(), prepare(t, producer, charge("r", "c", 5), true))
 		return b.State().Causal("main", "r", "c") != nil
 	})
 	id := b.State().Causal("main", "r", "c").EffectID
-	take(t, "the claim is on its way", held)
+	take(t, "the claim is in flight", held)
 	before := b.lost.Load()
-	eventually(t, "the claim is not answered, nor when it is asked for again", func() bool { return b.lost.Load() >= before+2 })
+	eventually(t, "the claim and its retry time out", func() bool { return b.lost.Load() >= before+2 })
 	goOn()
 	e := b.settles(id)
 	if e.Settled.Outcome != events.OutcomeNoEffect || e.Settled.Reason != events.ReasonNotSent {
@@ -281,7 +281,7 @@ func TestClaimNotAnswered(t *testing.T) {
 	}
 }
 
-// A result that comes while the clock is not trusted is kept until it is.
+// A result that arrives while the clock is untrusted is spooled until the clock is trusted again.
 func TestResultOutlastsClockStep(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -300,8 +300,8 @@ func TestResultOutlastsClockStep(t *testing.T) {
 	s.served(t, 1)
 }
 
-// A spooled result whose claim the log does not have is evidence all the same: its
-// file is kept, and holds up no other.
+// A spooled result whose claim is not in the log is still evidence. It is kept, and does not block
+// other results.
 func TestResultOfNoClaim(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -315,7 +315,8 @@ func TestResultOfNoClaim(t *testing.T) {
 	}
 	b.stop()
 	for i, change := range []func(*spool.Record){
-		func(r *spool.Record) { r.EffectID = "00000000000000000000000000" }, // before the other in any order
+		// so that one sorts first in either order
+		func(r *spool.Record) { r.EffectID = "00000000000000000000000000" },
 		func(r *spool.Record) { r.EffectID = "7ZZZZZZZZZZZZZZZZZZZZZZZZZ" },
 	} {
 		r := records[0]
@@ -325,7 +326,7 @@ func TestResultOfNoClaim(t *testing.T) {
 		}
 	}
 	b.fails("", nil)
-	for range 2 { // also a second time
+	for range 2 { // a second restart behaves the same
 		b.start()
 		if e := b.settles(id); e.Settled.Outcome != events.OutcomeSucceeded {
 			t.Fatalf("%+v", e.Settled)
@@ -338,17 +339,17 @@ func TestResultOfNoClaim(t *testing.T) {
 	s.served(t, 1)
 }
 
-// spooled is how many results are in the slots of the data directory.
+// spooled returns the number of results in the node's spool.
 func (r *rig) spooled() int {
 	r.Helper()
 	slots, err := os.ReadFile(filepath.Join(r.dir, "spool", "slots"))
 	if err != nil {
 		r.Fatal(err)
 	}
-	return bytes.Count(slots, []byte(`"bytes":`)) // a head has it for its record
+	return bytes.Count(slots, []byte(`"bytes":`)) // appears once in each record's header
 }
 
-// A whole node whose log goes away between claim and result.
+// A complete node loses its log between a claim and its result.
 func TestLogAwayDuringSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

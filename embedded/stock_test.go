@@ -35,8 +35,8 @@ func natsCommand(t *testing.T) string {
 	return path
 }
 
-// stock runs the stock client as a user. Without a --timeout of its own it has ten seconds:
-// "micro ping" listens for all of them.
+// runNATSCLI runs the nats command as a user. The default timeout is ten seconds, because "micro
+// ping" always waits for the whole timeout.
 func (r *rig) stock(command, who string, args ...string) (string, error) {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(r.Context(), patience)
@@ -55,14 +55,14 @@ func (r *rig) stock(command, who string, args ...string) (string, error) {
 		if err == nil {
 			return string(out), nil
 		}
-		// It gives a server two seconds to let it in.
+		// Retry if the connection fails, because the command allows only two seconds to connect.
 		if says := errs.String(); ctx.Err() != nil || !strings.Contains(says, "i/o timeout") && !strings.Contains(says, "got 'PING'") {
 			return string(out), errors.Join(err, errors.New(says))
 		}
 	}
 }
 
-// A client that knows nothing of effectd submits, reads, and looks around.
+// A generic NATS client can submit effects, read them, and discover the service.
 func TestStockClient(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -116,19 +116,20 @@ func TestStockClient(t *testing.T) {
 		"producer": {"pub", "effects.log", "forged"}, "operator": {"stream", "purge", "EFFECTS", "--force"}, "auditor": {"stream", "rm", "EFFECTS", "--force"},
 	} {
 		out, err := r.stock(command, who, append([]string{"--timeout", "1s"}, args...)...)
-		if err == nil && who != "producer" { // a publish tells of what it is denied on standard error at most
+		// a denied publish is reported only on standard error, if at all
+		if err == nil && who != "producer" {
 			t.Errorf("%s may %s: %s", who, strings.Join(args, " "), out)
 		}
 	}
 	entries := readAll(t, r.log())
 	if count(entries, events.TypeSettled, e.EffectID) != 1 || folded(t, entries).EffectCount() != 1 {
-		t.Fatal("the log is not what it was")
+		t.Fatal("the log was modified")
 	}
 	s.served(t, 1)
 }
 
-// hostile is a connection of a producer that wants more than it may. What the
-// server forbids is told on forbidden.
+// dialRaw connects as a user without the client library. Permission violations are delivered on
+// forbidden.
 func (r *rig) hostile(who string) (conn *nats.Conn, forbidden chan error) {
 	r.Helper()
 	forbidden = make(chan error, 1024)
@@ -145,8 +146,8 @@ func (r *rig) hostile(who string) (conn *nats.Conn, forbidden chan error) {
 	return conn, forbidden
 }
 
-// Nobody reaches the log, or another's replies, by what a NATS client can say:
-// a publish, a subscription, or a reply subject (SPEC 12).
+// No user can reach the log or another user's replies through a publish, a subscription or a reply
+// subject (SPEC 12).
 func TestNobodyElseWrites(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -174,8 +175,7 @@ func TestNobodyElseWrites(t *testing.T) {
 			}
 		}
 	}
-	// A reply subject is chosen by who asks; whatever it is, the answer goes nowhere
-	// that matters.
+	// The caller chooses the reply subject, but no choice lets a reply reach a protected subject.
 	for _, reply := range []string{"effects.log", "effects.node.x", "$JS.API.STREAM.DELETE.EFFECTS", "_INBOX.main.operator.x", "effects.api.main.operator.task.close"} {
 		for who, questions := range map[string]map[string]string{
 			"producer": {"effects.api.main.producer.effect.get": `{"effect_id":"` + string(e.EffectID) + `"}`, "effects.api.main.producer.ledger.status": "",
@@ -189,7 +189,7 @@ func TestNobodyElseWrites(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			// Whatever comes of these was asked before this, which is answered.
+			// This round trip ensures that the requests above were processed.
 			if _, err := conn.Request("effects.api.main."+who+".ledger.status", nil, patience); err != nil {
 				t.Fatal(err)
 			}
@@ -203,7 +203,7 @@ func TestNobodyElseWrites(t *testing.T) {
 	s.served(t, 1)
 }
 
-// A user without a key, or with one that is not in the table, gets no connection.
+// A client without a key, or with an unknown key, cannot connect.
 func TestNoAnonymous(t *testing.T) {
 	t.Parallel()
 	r := running(t, newService(t))

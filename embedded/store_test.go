@@ -6,11 +6,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Whoever reads the log learns how it is kept, also once a store has gone from the node's
-// own server to another (SPEC 18).
+// The log records how it is stored, including after a move from the embedded server to an external
+// server (SPEC 18).
 func TestLogSaysHowItIsKept(t *testing.T) {
 	t.Parallel()
-	x, first, _ := pair(t, newService(t)) // it began on a server of its own
+	x, first, _ := pair(t, newService(t)) // it started on the embedded server
 	own := events.Store{Kind: events.StoreEmbedded, Replicas: 1, Sync: events.SyncAlways}
 	other := events.Store{Kind: events.StoreExternal, Replicas: 1, Sync: events.SyncServer}
 	var kept []events.Store
@@ -22,9 +22,9 @@ func TestLogSaysHowItIsKept(t *testing.T) {
 		}
 	}
 	if len(kept) < 3 || kept[0] != own || kept[1] != own || kept[len(kept)-1] != other {
-		t.Errorf("the log says %+v", kept)
+		t.Errorf("the log records %+v", kept)
 	}
 	if got := first.status().Store; got != other {
-		t.Errorf("status says %+v, want %+v", got, other)
+		t.Errorf("status reports %+v, want %+v", got, other)
 	}
 }

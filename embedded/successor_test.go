@@ -18,13 +18,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A name was given to another user while the node was stopped, and its clock is not trusted at
-// the start. Until the files are loaded the new user gets nothing of the former one, while others
-// are served; nor does it if the files cannot be loaded.
+// A name is reassigned while the node is stopped, and the node starts with an untrusted clock. The
+// new user inherits nothing from the former user, before the files are loaded or if they are
+// invalid. Other users are served.
 func TestSuccessorBeforeTheFiles(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	for name, loads := range map[string]bool{"the files are loaded": true, "the files have a fault": false} {
+	for name, loads := range map[string]bool{"the files are loaded": true, "the files are invalid": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := running(t, newService(t))
@@ -35,7 +35,7 @@ func TestSuccessorBeforeTheFiles(t *testing.T) {
 			}
 			r.stop()
 			r.succeed("producer")
-			for i := range 50 { // to load them takes a while
+			for i := range 50 { // so that loading takes a while
 				r.write(fmt.Sprintf("operations/c%d.yaml", i), strings.NewReplacer("URL", "http://127.0.0.1:1", "name: charge", fmt.Sprintf("name: c%d", i)).Replace(chargeContract))
 			}
 			if !loads {
@@ -54,14 +54,14 @@ func TestSuccessorBeforeTheFiles(t *testing.T) {
 				t.Fatal("the node does not take over")
 			}
 			if r.inheritsNothing(asked, held) != loads {
-				t.Errorf("the new user is let in: %t", !loads)
+				t.Errorf("the new user can connect: %t", !loads)
 			}
 			r.openTask("next", 100)
 		})
 	}
 }
 
-// succeed gives a name to another user in the files.
+// reassignName gives a name to a new user in the files.
 func (r *rig) succeed(who events.Principal) {
 	r.Helper()
 	h := r.home()
@@ -73,7 +73,7 @@ func (r *rig) succeed(who events.Principal) {
 	}
 }
 
-// leap has the ledger of a stopped node be ahead of this machine's clock.
+// advanceLedgerTime moves the ledger time of a stopped node ahead of the wall clock.
 func (r *rig) leap(d time.Duration) {
 	r.Helper()
 	r.store(func(js jetstream.JetStream) {
@@ -91,8 +91,8 @@ func (r *rig) leap(d time.Duration) {
 	})
 }
 
-// inheritsNothing has the new producer ask for what the former one had; false if it is not
-// let in.
+// checkInheritsNothing checks that the new producer cannot access the former producer's effects. It
+// returns false if the new producer cannot connect.
 func (r *rig) inheritsNothing(asked, held wire.Effect) bool {
 	r.Helper()
 	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys/producer.nk"), "main", "producer")
@@ -101,10 +101,10 @@ func (r *rig) inheritsNothing(asked, held wire.Effect) bool {
 	}
 	defer c.Close()
 	if got, err := c.Get(r.Context(), wire.GetRequest{EffectID: asked.EffectID}); err == nil {
-		r.Errorf("it reads what the former one asked for: %s", got.State)
+		r.Errorf("the new user read the former user's effect: %s", got.State)
 	}
 	if got, err := c.Admit(r.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")}); err == nil {
-		r.Errorf("it has sent what the former one had prepared: %s", got.State)
+		r.Errorf("the new user admitted the former user's effect: %s", got.State)
 	}
 	return true
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// trusting connects as a user who trusts an authority.
+// dialWith connects as a user with the given options.
 func (r *rig) trusting(who string, opts ...nats.Option) (*client.Client, error) {
 	r.Helper()
 	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", who+".nk"), "main", events.Principal(who), opts...)
@@ -29,7 +29,7 @@ func (r *rig) trusting(who string, opts ...nats.Option) (*client.Client, error) 
 	return c, err
 }
 
-// encrypted is a node whose users connect with TLS.
+// newTLSRig starts a node that requires TLS.
 func encrypted(t testing.TB, s *service, ca *certtest.Authority) *rig {
 	t.Helper()
 	r := newRig(t, s)
@@ -39,8 +39,8 @@ func encrypted(t testing.TB, s *service, ca *certtest.Authority) *rig {
 	return r
 }
 
-// A listener with TLS takes no other connection, and a client only trusts the
-// certificate that it has reason to.
+// A TLS listener rejects plaintext connections, and a client rejects a certificate from an unknown
+// authority.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	s, ca := newService(t), certtest.New(t)
@@ -89,8 +89,8 @@ func TestTLS(t *testing.T) {
 	s.served(t, 1)
 }
 
-// A renewed certificate is served after a reload, connections go on, and one that
-// cannot be read changes nothing.
+// A reload switches to a renewed certificate without closing connections. An unreadable certificate
+// changes nothing.
 func TestTLSRenewal(t *testing.T) {
 	t.Parallel()
 	first, second := certtest.New(t), certtest.New(t)

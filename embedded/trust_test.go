@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// stream is the log as its server sees it.
+// stream returns the log's JetStream stream.
 func (x *external) stream() (jetstream.JetStream, jetstream.Stream) {
 	x.Helper()
 	js := x.connect()
@@ -25,9 +25,8 @@ func (x *external) stream() (jetstream.JetStream, jetstream.Stream) {
 	return js, stream
 }
 
-// What happens to the log of a running node ends all trust: nothing is written
-// and nothing dispatched any more, reads go on, and what a running send proves is
-// kept (SPEC 16).
+// Damage to a running node's log causes distrust. Nothing more is written or dispatched, reads
+// continue, and the result of a send in flight is spooled (SPEC 16).
 func TestDamageWhileRunning(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(*testing.T, jetstream.JetStream, jetstream.Stream){
@@ -50,7 +49,7 @@ func TestDamageWhileRunning(t *testing.T) {
 				t.Fatal(err)
 			}
 		},
-		"the stream made anew": func(t *testing.T, js jetstream.JetStream, st jetstream.Stream) {
+		"the stream recreated": func(t *testing.T, js jetstream.JetStream, st jetstream.Stream) {
 			if err := js.DeleteStream(t.Context(), wire.LogStream); err != nil {
 				t.Fatal(err)
 			}
@@ -74,7 +73,7 @@ func TestDamageWhileRunning(t *testing.T) {
 			eventually(t, "the projection has the claim", func() bool { return r.get(held.EffectID).State == wire.StateDispatched })
 			damage(t, js, st)
 			p := r.as("producer")
-			eventually(t, "a write finds it", func() bool {
+			eventually(t, "a write detects the damage", func() bool {
 				_, err := p.Prepare(t.Context(), charge("r", "after", 5))
 				return codeOf(err) == wire.LedgerUntrusted
 			})
@@ -85,7 +84,7 @@ func TestDamageWhileRunning(t *testing.T) {
 			t.Log(status.Reason)
 			settledAs(t, r.get(before.EffectID), events.OutcomeSucceeded)
 			close(let)
-			eventually(t, "the result is kept", func() bool { return r.spooled() == 1 })
+			eventually(t, "the result is spooled", func() bool { return r.spooled() == 1 })
 			if e := r.get(held.EffectID); e.State != wire.StateDispatched {
 				t.Fatal(show(e))
 			}
@@ -99,8 +98,8 @@ func TestDamageWhileRunning(t *testing.T) {
 	}
 }
 
-// Files that are removed while they are open take every write, and nothing of it is there
-// after the end of the process: a node notices that it writes to nowhere, and stops.
+// Writes to a removed file succeed, but are lost when the process exits. The node detects the
+// removal and stops writing.
 func TestDirectoryRemoved(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"nats", "anchor", "spool"} {
@@ -108,7 +107,7 @@ func TestDirectoryRemoved(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
 			r := running(t, s)
-			// Moved, it is as good as removed, and what is being written is not in the way.
+			// Renaming has the same effect as removing, and does not race with writes.
 			if err := os.Rename(filepath.Join(r.dir, name), filepath.Join(t.TempDir(), "gone")); err != nil {
 				t.Fatal(err)
 			}
@@ -120,14 +119,13 @@ func TestDirectoryRemoved(t *testing.T) {
 			refusedWith(t, err, wire.LedgerUntrusted)
 			s.served(t, 0)
 			r.hangUp()
-			_ = r.node.Stop(t.Context()) // it says what it cannot close
+			_ = r.node.Stop(t.Context()) // it fails because of the missing files
 			r.node = nil
 		})
 	}
 }
 
-// A configuration that was made weaker under a running node is found at the next
-// look, or start.
+// A running node detects a weakened stream configuration at its next check.
 func TestWeakenedWhileRunning(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -141,11 +139,11 @@ func TestWeakenedWhileRunning(t *testing.T) {
 	if _, err := js.UpdateStream(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node looks", func() bool { return !r.node.Ready().Trusted })
+	eventually(t, "the node distrusts the log", func() bool { return !r.node.Ready().Trusted })
 	t.Log(r.node.Ready().Reason)
 }
 
-// Another writer's entries are followed, and decided on.
+// A node follows another writer's entries, and bases its decisions on them.
 func TestAnotherWriter(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

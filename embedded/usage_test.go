@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What the ledger holds is told to the byte, by who and what.
+// The usage report gives exact sizes by principal and operation.
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -19,7 +19,7 @@ func TestUsage(t *testing.T) {
 		settledAs(t, r.submit("r", causal), events.OutcomeSucceeded)
 	}
 	last := r.last()
-	eventually(t, "it is in the projection", func() bool { return r.status().Seq >= last })
+	eventually(t, "the projection has caught up", func() bool { return r.status().Seq >= last })
 	var u wire.UsageReply
 	var used wire.Usage
 	eventually(t, "usage and status agree", func() bool {
@@ -35,7 +35,7 @@ func TestUsage(t *testing.T) {
 		t.Errorf("%+v, want %+v", u, want)
 	}
 	if c := u.Collectable; c[0].Records != 0 || c[len(c)-1].Records != 2 {
-		t.Errorf("%+v: two are over, and nothing refers to them in a year", c)
+		t.Errorf("%+v: want the two terminal effects to be collectable within a year", c)
 	}
 	if u.LogFree <= 0 || u.LogFree+u.LogKept+u.Usage.LogBytes > u.Limits.LogBytes {
 		t.Errorf("%d free, %d kept, %d used", u.LogFree, u.LogKept, u.Usage.LogBytes)

@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// hands are clocks that a test moves.
+// A fakeClock is a wall clock and a monotonic clock that the test controls.
 type hands struct {
 	mu   sync.Mutex
 	wall events.Instant
@@ -36,7 +36,7 @@ func (h *hands) read() ledger.Reading {
 	return ledger.Reading{Wall: h.wall, Mono: h.mono}
 }
 
-// pass lets time pass; step moves the wall clock alone.
+// advance advances both clocks, and step moves only the wall clock.
 func (h *hands) pass(d time.Duration) { h.move(d, d) }
 func (h *hands) step(d time.Duration) { h.move(d, 0) }
 
@@ -50,8 +50,7 @@ func newIncarnation() events.Incarnation {
 	return events.Incarnation(ulid.MustNew(ulid.Now(), rand.Reader).String())
 }
 
-// write runs a writer on a log until the test ends. It starts from the fold of
-// the log.
+// startWriter runs a writer on a log until the test ends, starting from the log's current state.
 func write(t testing.TB, cfg ledger.Config, log eventlog.Log) *ledger.Ledger {
 	t.Helper()
 	l, stop := writeUntil(t, cfg, log)
@@ -70,7 +69,7 @@ func writeUntil(t testing.TB, cfg ledger.Config, log eventlog.Log) (l *ledger.Le
 	return l, func() { cancel(); <-over }
 }
 
-// do decides a command of the ledger or its owner, which must be accepted.
+// do submits a command that must be accepted.
 func do(t testing.TB, l *ledger.Ledger, who events.Actor, c aggregate.Command) ledger.Outcome {
 	t.Helper()
 	o, err := l.Do(t.Context(), who, c)
@@ -94,7 +93,7 @@ func bootstrap(t testing.TB, l *ledger.Ledger, producers ...events.Principal) {
 	foundFor(t, l, "http://127.0.0.1:1", producers...)
 }
 
-// foundFor is found for a service at a place.
+// bootstrapFor is like bootstrap, for a service at url.
 func foundFor(t testing.TB, l *ledger.Ledger, url string, producers ...events.Principal) {
 	t.Helper()
 	users := []events.User{{Tenant: "main", Principal: "operator", Role: events.RoleOperator, PublicKey: publicKey(t)}}
@@ -133,7 +132,7 @@ func publicKey(t testing.TB) string {
 	return pub
 }
 
-// prepare is the command of a request.
+// prepare returns the command for a request.
 func prepare(t testing.TB, c aggregate.Caller, r wire.PrepareRequest, admit bool) aggregate.Prepare {
 	t.Helper()
 	payload, err := operation.ParsePayload(r.Payload)
@@ -143,7 +142,7 @@ func prepare(t testing.TB, c aggregate.Caller, r wire.PrepareRequest, admit bool
 	return aggregate.Prepare{Caller: c, Request: r, RequestSHA256: r.Digest(), Payload: payload, Admit: admit}
 }
 
-// queued is a context that tells when who uses it has begun to wait for the end.
+// A waitSignalContext signals a WaitGroup when its Done method is first called.
 type queued struct {
 	context.Context
 	once *sync.Once

@@ -87,8 +87,8 @@ func TestOverlappingFaults(t *testing.T) {
 	})
 }
 
-// L1: a command that was on its way to the log when the leader was cut off is not written after
-// another node has taken over.
+// L1: a command that was in flight when the leader was partitioned is not written after another
+// node has taken over.
 func TestFormerLeaderDoesNotWrite(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		nodes := c.startAll("a", "b")

@@ -197,7 +197,7 @@ func (l *link) RequestWithContext(ctx context.Context, subject string, body []by
 	return reply, nil
 }
 
-// travel is one way between the process and the log. It blocks until the log is reachable.
+// travel simulates one trip between the process and the log. It blocks until the log is reachable.
 func (l *link) travel(ctx context.Context) error {
 	time.Sleep(l.latency)
 	closed := false

@@ -38,7 +38,7 @@ func TestContractsSavedAgain(t *testing.T) {
 				}
 				c, err := loadContract(file, func(events.OperationName, int64) events.Digest { return known.Digest })
 				if err != nil || c.Digest != known.Digest {
-					t.Errorf("saved %s, then %s, it is another contract: %v", first, then, err)
+					t.Errorf("saved %s, then %s: the digest changed: %v", first, then, err)
 				}
 			}
 		}

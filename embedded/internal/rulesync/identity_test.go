@@ -38,10 +38,10 @@ func TestIdentifiedByFormerKey(t *testing.T) {
 		row  func(*events.User)
 		want string
 	}{
-		"put back":           {func(u *events.User) { u.PublicKey = key("second") }, first},
+		"restored":           {func(u *events.User) { u.PublicKey = key("second") }, first},
 		"under another name": {func(u *events.User) { u.PublicKey, u.Principal = key("second"), "renamed" }, first},
 		"with its first key": {func(*events.User) {}, first},
-		"somebody else":      {func(u *events.User) { u.PublicKey = key("third") }, key("third")},
+		"a different user":   {func(u *events.User) { u.PublicKey = key("third") }, key("third")},
 	} {
 		users := table(c.row)
 		at := of(rehearsal.Users())
