@@ -18,7 +18,7 @@ linters:
     - wastedassign
   settings:
     errcheck:
-      # Of files that were only read.
+      # These close files that were only read.
       exclude-functions: ["(*os.File).Close", "(*os.Root).Close", "(github.com/cockroachdb/pebble/v2/vfs.File).Close"]
     staticcheck:
       checks: ["all", "-ST1000", "-ST1003", "-ST1016", "-ST1020", "-ST1021", "-ST1022", "-QF1001", "-QF1003", "-QF1008"]
@@ -26,32 +26,32 @@ linters:
       analyze-types: true
       forbid:
         - pattern: ^time\.(Now|Since|Until)$
-          msg: time is an argument; only cmd and embedded read the clock
+          msg: pass the time as an argument; only cmd and embedded read the clock
     depguard:
       rules:
-        # The vocabulary and the rules are pure.
+        # The event types and the decision rules perform no I/O.
         pure:
           list-mode: lax
           files: ["**/events/*.go", "**/events/wire/*.go", "**/events/schema/*.go", "**/aggregate/*.go", "**/aggregate/operation/*.go", "**/aggregate/policy/*.go", "**/aggregate/audit/*.go", "**/aggregate/replay/*.go", "**/aggregate/words/*.go", "!$test"]
           deny:
-            - {pkg: "context", desc: "pure"}
-            - {pkg: "net$", desc: "pure"}
-            - {pkg: "net/http", desc: "pure"}
-            - {pkg: "os", desc: "pure"}
-            - {pkg: "math/rand", desc: "pure"}
-            - {pkg: "github.com/nats-io/nats.go", desc: "pure"}
-            - {pkg: "github.com/nats-io/nats-server", desc: "pure"}
-            - {pkg: "github.com/cockroachdb/pebble", desc: "pure"}
-        # events knows nobody.
+            - {pkg: "context", desc: "this package must be deterministic and free of I/O"}
+            - {pkg: "net$", desc: "this package must be deterministic and free of I/O"}
+            - {pkg: "net/http", desc: "this package must be deterministic and free of I/O"}
+            - {pkg: "os", desc: "this package must be deterministic and free of I/O"}
+            - {pkg: "math/rand", desc: "this package must be deterministic and free of I/O"}
+            - {pkg: "github.com/nats-io/nats.go", desc: "this package must be deterministic and free of I/O"}
+            - {pkg: "github.com/nats-io/nats-server", desc: "this package must be deterministic and free of I/O"}
+            - {pkg: "github.com/cockroachdb/pebble", desc: "this package must be deterministic and free of I/O"}
+        # events depends on no other package of the module.
         events:
           list-mode: lax
           files: ["**/events/*.go", "**/events/**/*.go", "!$test"]
           deny:
-            - {pkg: "github.com/effectd/effectd/aggregate", desc: "arrows point to events"}
-            - {pkg: "github.com/effectd/effectd/projector", desc: "arrows point to events"}
-            - {pkg: "github.com/effectd/effectd/dispatcher", desc: "arrows point to events"}
-            - {pkg: "github.com/effectd/effectd/reconciler", desc: "arrows point to events"}
-            - {pkg: "github.com/effectd/effectd/embedded", desc: "arrows point to events"}
+            - {pkg: "github.com/effectd/effectd/aggregate", desc: "events must not import the other packages"}
+            - {pkg: "github.com/effectd/effectd/projector", desc: "events must not import the other packages"}
+            - {pkg: "github.com/effectd/effectd/dispatcher", desc: "events must not import the other packages"}
+            - {pkg: "github.com/effectd/effectd/reconciler", desc: "events must not import the other packages"}
+            - {pkg: "github.com/effectd/effectd/embedded", desc: "events must not import the other packages"}
         aggregate:
           list-mode: lax
           files: ["**/aggregate/*.go", "**/aggregate/**/*.go", "!$test"]
@@ -89,7 +89,7 @@ linters:
         linters: [forbidigo]
       - path: _test\.go$
         linters: [forbidigo, errcheck, bodyclose, gochecksumtype]
-      # It reads responses from a connection of its own, which it closes.
+      # httpcall reads each response from a dedicated connection, and closes the connection instead.
       - path: dispatcher/httpcall/
         linters: [bodyclose]
 formatters:

@@ -15,14 +15,14 @@ import (
 func TestConcurrentAdmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	p, err := r.as("producer").Prepare(t.Context(), charge("r", "c", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	conns := make([]*client.Client, 8)
 	for i := range conns {
-		conns[i] = r.another("producer")
+		conns[i] = r.newClient("producer")
 	}
 	var won, repeats atomic.Int64
 	var group sync.WaitGroup
@@ -48,29 +48,29 @@ func TestConcurrentAdmits(t *testing.T) {
 	if won.Load() != 1 || repeats.Load() != 63 {
 		t.Fatalf("%d won, %d repeats", won.Load(), repeats.Load())
 	}
-	settledAs(t, r.ended(p.EffectID), events.OutcomeSucceeded)
-	s.served(t, 1)
+	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, 1)
 	entries := readAll(t, r.log())
 	for typ, want := range map[events.Type]int{events.TypeAdmitted: 1, events.TypeDispatched: 1, events.TypeSettled: 1} {
-		if n := count(entries, typ, p.EffectID); n != want {
+		if n := countEvents(entries, typ, p.EffectID); n != want {
 			t.Errorf("%d events %s", n, typ)
 		}
 	}
-	r.account(0, 5, 0)
+	r.checkBudget(0, 5, 0)
 }
 
 // The same request, submitted concurrently on several connections, creates one effect.
 func TestConcurrentSubmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	var created atomic.Int64
 	ids := make([]events.EffectID, 32)
 	var group sync.WaitGroup
 	for i := range ids {
-		p := r.another("producer")
+		p := r.newClient("producer")
 		group.Go(func() {
-			e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+			e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil {
 				t.Error(err)
 				return
@@ -89,7 +89,7 @@ func TestConcurrentSubmits(t *testing.T) {
 	if created.Load() != 1 {
 		t.Fatalf("%d replies report a new effect, want 1", created.Load())
 	}
-	s.served(t, 1)
+	s.wantSends(t, 1)
 }
 
 // Concurrent effects share a budget that covers only some of them. None is admitted beyond the
@@ -105,7 +105,7 @@ func TestConcurrentBudget(t *testing.T) {
 	p := r.as("producer")
 	for i := range 64 {
 		group.Go(func() {
-			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			switch {
 			case err == nil:
 				admitted.Add(1)
@@ -120,7 +120,7 @@ func TestConcurrentBudget(t *testing.T) {
 	if admitted.Load() != 20 || refused.Load() != 44 {
 		t.Fatalf("%d admitted, %d refused", admitted.Load(), refused.Load())
 	}
-	s.served(t, 20)
-	r.account(0, 100, 0)
-	folded(t, readAll(t, r.log()))
+	s.wantSends(t, 20)
+	r.checkBudget(0, 100, 0)
+	foldAndCheck(t, readAll(t, r.log()))
 }

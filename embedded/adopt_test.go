@@ -16,7 +16,7 @@ import (
 
 // restoreLog recreates the log on a server with a new store fingerprint, as restoring a backup
 // does.
-func restores(t testing.TB, js jetstream.JetStream, id events.LedgerID, entries []events.Stored) {
+func restoreLog(t testing.TB, js jetstream.JetStream, id events.LedgerID, entries []events.Stored) {
 	t.Helper()
 	log, err := eventlog.Create(t.Context(), js, eventlog.Config{LedgerID: id})
 	for _, e := range entries {
@@ -34,13 +34,13 @@ func restores(t testing.TB, js jetstream.JetStream, id events.LedgerID, entries 
 func TestAdoptOnAnEmptyServer(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, protect...)
-	before, err := r.submitSecretly("run", "1")
+	r := startRig(t, s, protectedEdits...)
+	before, err := r.submitProtected("run", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	v := r.verifier()
-	proof, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: before.EffectID, TimeoutMS: patience.Milliseconds()})
+	proof, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: before.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,11 +49,11 @@ func TestAdoptOnAnEmptyServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.stop()
-	entries := r.stored()
-	x := newExternal(t, r.home(), filepath.Join(t.TempDir(), "fresh"))
+	entries := r.readStored()
+	x := newExternalServer(t, r.home(), filepath.Join(t.TempDir(), "fresh"))
 	r.write("effectd.yaml", "replicas: 1\n")
 	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
-	restores(t, x.connect(), r.home().LedgerID(), entries)
+	restoreLog(t, x.connect(), r.home().LedgerID(), entries)
 	done, err := embedded.Adopt(t.Context(), r.opts)
 	if want := []string{wire.DenialStream, wire.PayloadStream, wire.RequestStream}; err != nil || !slices.Equal(done.Fresh, want) {
 		t.Fatalf("%v: recreated %v, want %v", err, done.Fresh, want)
@@ -68,32 +68,32 @@ func TestAdoptOnAnEmptyServer(t *testing.T) {
 	}
 	r.start()
 	t.Cleanup(r.stop) // before the server stops
-	if again, err := r.submitSecretly("run", "1"); err != nil || !again.Repeat || again.EffectID != before.EffectID {
+	if again, err := r.submitProtected("run", "1"); err != nil || !again.Repeat || again.EffectID != before.EffectID {
 		t.Fatal(err, show(again))
 	}
-	after, err := r.submitSecretly("run", "2")
+	after, err := r.submitProtected("run", "2")
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, after, events.OutcomeSucceeded)
-	s.served(t, 2)
+	wantSettled(t, after, events.OutcomeSucceeded)
+	s.wantSends(t, 2)
 	eventually(t, "the queue is served", func() bool { return r.status().Intake.Serving })
-	if _, err := r.continues(v, signed); err != nil {
+	if _, err := r.checkConsistency(v, signed); err != nil {
 		t.Error(err)
 	}
 }
 
 // A node that was down while others wrote refuses a log that lacks their entries, because those
 // effects could be sent again.
-func TestAdoptByWhoWasAway(t *testing.T) {
+func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, writer, away := pair(t, s)
+	x, writer, away := newPair(t, s)
 	away.stop()
 	log := x.log(writer.home().LedgerID())
 	early := readAll(t, log)
 	writer.submit("r", "since")
-	followed(t, writer.as("auditor"), readAll(t, log))
+	awaitFeed(t, writer.as("auditor"), readAll(t, log))
 	writer.stop()
 	all := readAll(t, log)
 	js := x.connect()
@@ -104,7 +104,7 @@ func TestAdoptByWhoWasAway(t *testing.T) {
 		if err := js.DeleteStream(t.Context(), wire.LogStream); err != nil {
 			t.Fatal(err)
 		}
-		restores(t, js, writer.home().LedgerID(), c.entries)
+		restoreLog(t, js, writer.home().LedgerID(), c.entries)
 		if _, err := embedded.Adopt(t.Context(), away.opts); (err == nil) != c.good {
 			t.Errorf("%d of %d entries: %v", len(c.entries), len(all), err)
 		}

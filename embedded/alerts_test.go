@@ -23,12 +23,12 @@ import (
 
 // startPrometheus runs a real Prometheus that evaluates effectd's alert rules against a node.
 // Thresholds of a minute or more are shortened to one second.
-func watches(t testing.TB, r *rig) *alerttest.Prometheus {
+func startPrometheus(t testing.TB, r *rig) *alerttest.Prometheus {
 	t.Helper()
-	return watchesAll(t, r.node.Ready().MetricsURL)
+	return startPrometheusFor(t, r.node.Ready().MetricsURL)
 }
 
-func watchesAll(t testing.TB, metricsURLs ...string) *alerttest.Prometheus {
+func startPrometheusFor(t testing.TB, metricsURLs ...string) *alerttest.Prometheus {
 	t.Helper()
 	rules, err := os.ReadFile("../cmd/effectd/monitoring/alerts.yaml")
 	if err != nil {
@@ -38,7 +38,7 @@ func watchesAll(t testing.TB, metricsURLs ...string) *alerttest.Prometheus {
 }
 
 // checkDashboard checks that every dashboard panel queries metrics that exist.
-func draws(p *alerttest.Prometheus, node *rig) {
+func checkDashboard(p *alerttest.Prometheus, node *rig) {
 	p.Helper()
 	text, err := os.ReadFile("../cmd/effectd/monitoring/dashboard.json")
 	if err != nil {
@@ -55,7 +55,7 @@ func draws(p *alerttest.Prometheus, node *rig) {
 	if err := json.Unmarshal(text, &board); err != nil || len(board.Panels) < 10 {
 		p.Fatalf("%d panels, %v", len(board.Panels), err)
 	}
-	_, scrape := node.page("/metrics")
+	_, scrape := node.httpGet("/metrics")
 	for _, panel := range board.Panels {
 		for _, target := range panel.Targets {
 			for _, name := range regexp.MustCompile(`(?:effectd|process)_\w+`).FindAllString(target.Expr, -1) {
@@ -63,13 +63,13 @@ func draws(p *alerttest.Prometheus, node *rig) {
 					p.Errorf("%s: there is no %s", panel.Title, name)
 				}
 			}
-			asks := strings.NewReplacer("$job", ".*", "$__rate_interval", "1m").Replace(target.Expr)
-			answer, err := http.Get(p.URL + "/api/v1/query?query=" + url.QueryEscape(asks))
+			query := strings.NewReplacer("$job", ".*", "$__rate_interval", "1m").Replace(target.Expr)
+			answer, err := http.Get(p.URL + "/api/v1/query?query=" + url.QueryEscape(query))
 			if err != nil {
 				p.Fatal(err)
 			}
 			if answer.Body.Close(); answer.StatusCode != http.StatusOK {
-				p.Errorf("%s: %s is refused: %s", panel.Title, asks, answer.Status)
+				p.Errorf("%s: %s is refused: %s", panel.Title, query, answer.Status)
 			}
 		}
 	}
@@ -85,7 +85,7 @@ func TestAlerts(t *testing.T) {
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	r.openTask("shop", 1_000_000)
-	p := watches(t, r)
+	p := startPrometheus(t, r)
 	p.Fires("the node is healthy")
 
 	pay := func(task events.TaskID, causal string, cents int) wire.Effect {
@@ -106,7 +106,7 @@ func TestAlerts(t *testing.T) {
 	}
 	p.Fires("its task is closed")
 
-	s.answers(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
+	s.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	lost := []wire.Effect{pay("shop", "lost", 1)}
 	p.Fires("a payment's outcome is unknown", "EffectdUnknownForLong")
 	lost = append(lost, pay("shop", "lost too", 1), pay("shop", "lost as well", 1))
@@ -114,8 +114,8 @@ func TestAlerts(t *testing.T) {
 	if _, err := r.as("producer").TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "none"}); err == nil {
 		t.Error("reading a missing task succeeded")
 	}
-	draws(p, r)
-	s.answers(nil)
+	checkDashboard(p, r)
+	s.setHandler(nil)
 	pay("shop", "works", 1)
 	p.Fires("the service is back", "EffectdUnknownForLong")
 	for _, e := range lost {
@@ -125,17 +125,17 @@ func TestAlerts(t *testing.T) {
 	}
 	p.Fires("the effects are reconciled")
 
-	arrived, let := s.holds()
+	arrived, unblock := s.holdResponses()
 	for _, causal := range []string{"sent", "waits"} {
 		if _, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitNone}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	take(t, "the first send arrives", arrived)
+	receive(t, "the first send arrives", arrived)
 	p.Fires("the second effect is not sent", "EffectdNothingSent")
-	close(let)
+	close(unblock)
 	p.Fires("both are sent")
-	s.answers(nil)
+	s.setHandler(nil)
 
 	r.write("policy.cedar", largePolicy)
 	r.reload()
@@ -169,29 +169,29 @@ func TestAlerts(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start()
-	p = watches(t, r)
+	p = startPrometheus(t, r)
 	p.Fires("the node starts with an untrusted log", "EffectdNotTrusted")
 	eventually(t, "the log has been idle for 10 seconds", func() bool { return time.Since(began) > 10*time.Second })
 	p.Fires("an untrusted log is not reported as silent", "EffectdNotTrusted")
 }
 
 // An unavailable external server and an expiring certificate each have a dedicated alert.
-func TestAlertsOfServers(t *testing.T) {
+func TestServerAndCertificateAlerts(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	t.Cleanup(r.stop)
-	p := watches(t, r)
+	p := startPrometheus(t, r)
 	p.Fires("the node is healthy")
 	x.stop()
 	p.Fires("the log is unavailable", "EffectdLogSilent")
-	if status, says := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(says, "the log has not answered") {
-		t.Errorf("%d: %s", status, says)
+	if status, body := r.httpGet("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(body, "the log has not answered") {
+		t.Errorf("%d: %s", status, body)
 	}
 	x.start()
 	p.Fires("the log is back")
@@ -205,7 +205,7 @@ func TestAlertsOfServers(t *testing.T) {
 		return err == nil
 	})
 	p.Fires("the feed is stalled", "EffectdFeedBehind")
-	r.says("events behind: the stream EFFECT_FEED was not made by effectd", "warning")
+	r.checkReported("events behind: the stream EFFECT_FEED was not made by effectd", "warning")
 	if err := js.DeleteStream(t.Context(), wire.FeedStream); err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func TestAlertsOfServers(t *testing.T) {
 	}
 	r.write("effectd.yaml", fmt.Sprintf("replicas: 1\nbackup: %q\nbackup_every: 100ms\n", away))
 	r.start()
-	p = watches(t, r)
+	p = startPrometheus(t, r)
 	p.Fires("the backup cannot be written", "EffectdBackupFails")
 	if err := os.Remove(away); err != nil {
 		t.Fatal(err)
@@ -230,22 +230,22 @@ func TestAlertsOfServers(t *testing.T) {
 	other.write("effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	other.opts.Console = "127.0.0.1:0"
 	other.start()
-	watches(t, other).Fires("the certificate expires in three days", "EffectdCertificateEnds")
-	other.says("the certificate of this node ends at", "warning")
+	startPrometheus(t, other).Fires("the certificate expires in three days", "EffectdCertificateEnds")
+	other.checkReported("the certificate of this node ends at", "warning")
 }
 
 // An alert fires while a killed leader has no successor.
-func TestAlertOfLeader(t *testing.T) {
+func TestNoLeaderAlert(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	x, writer, standby := pairWithFailover(t, newService(t), 0)
+	x, writer, standby := newPairWithFailover(t, newService(t), 0)
 	writer.stop()
 	standby.stop()
 	leader := writer.serve("--nats", x.server.ClientURL(), "--nkey", x.keyFile, "--console", "127.0.0.1:0")
-	heard(t, x.connect().Conn(), writer.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), writer.home().LedgerID())
 	standby.opts.Console = "127.0.0.1:0"
 	standby.start()
-	p := watchesAll(t, leader.ready.MetricsURL, standby.node.Ready().MetricsURL)
+	p := startPrometheusFor(t, leader.ready.MetricsURL, standby.node.Ready().MetricsURL)
 	p.Fires("one node leads")
 	if standby.node.Writes() {
 		t.Fatal("the standby leads")
@@ -259,7 +259,7 @@ func TestAlertOfLeader(t *testing.T) {
 
 // checkReported checks that status and doctor report a problem, with the exit code for its
 // severity.
-func (r *rig) says(words, as string) {
+func (r *rig) checkReported(words, as string) {
 	r.Helper()
 	exit := map[string]int{"trouble": 1, "warning": 0}[as]
 	for _, command := range []string{"ledger status", "doctor"} {

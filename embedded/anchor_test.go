@@ -16,25 +16,25 @@ import (
 )
 
 // anchorSpy is an HTTP adapter that reads the anchor from disk before each send.
-type looking struct {
+type anchorSpy struct {
 	dispatcher.HTTP
 	dir  string
 	mu   sync.Mutex
 	seen map[events.EffectID]anchor.Mark
 }
 
-func (l *looking) Render(send dispatcher.Send) (dispatcher.Shot, error) {
+func (l *anchorSpy) Render(send dispatcher.Send) (dispatcher.Shot, error) {
 	shot, err := l.HTTP.Render(send)
-	return lookingShot{shot, l, send.EffectID}, err
+	return anchorSpyShot{shot, l, send.EffectID}, err
 }
 
-type lookingShot struct {
+type anchorSpyShot struct {
 	dispatcher.Shot
-	*looking
+	*anchorSpy
 	id events.EffectID
 }
 
-func (l lookingShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
+func (l anchorSpyShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
 	mark, err := anchor.Read(vfs.Default, l.dir)
 	if err != nil {
 		mark = anchor.Mark{}
@@ -46,17 +46,17 @@ func (l lookingShot) Fire(ctx context.Context, deadline time.Time) aggregate.Res
 }
 
 // The anchor covers the claim's entry before each send (M4).
-func TestAnchorKnowsEveryClaim(t *testing.T) {
+func TestAnchorCoversEveryClaim(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
-	look := &looking{HTTP: dispatcher.HTTP{Now: time.Now}, dir: r.home().AnchorDir(), seen: map[events.EffectID]anchor.Mark{}}
-	r.opts.Adapters = map[string]dispatcher.Adapter{"http": look}
+	probe := &anchorSpy{HTTP: dispatcher.HTTP{Now: time.Now}, dir: r.home().AnchorDir(), seen: map[events.EffectID]anchor.Mark{}}
+	r.opts.Adapters = map[string]dispatcher.Adapter{"http": probe}
 	r.start()
 	r.openTask("shop", 1000)
 	const sends = 8
 	for i := range sends {
-		settledAs(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
+		wantSettled(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
 	}
 	claims := 0
 	for _, entry := range readAll(t, r.log()) {
@@ -66,7 +66,7 @@ func TestAnchorKnowsEveryClaim(t *testing.T) {
 				continue
 			}
 			claims++
-			if mark := look.seen[ev.EffectID]; mark.Seq < entry.Seq || mark.Seq == entry.Seq && mark.SHA256 != entry.SHA256 {
+			if mark := probe.seen[ev.EffectID]; mark.Seq < entry.Seq || mark.Seq == entry.Seq && mark.SHA256 != entry.SHA256 {
 				t.Errorf("effect %s was sent with the anchor at %d, its claim is in entry %d", ev.EffectID, mark.Seq, entry.Seq)
 			}
 		}
@@ -74,5 +74,5 @@ func TestAnchorKnowsEveryClaim(t *testing.T) {
 	if claims != sends {
 		t.Fatalf("%d claims", claims)
 	}
-	s.served(t, sends)
+	s.wantSends(t, sends)
 }

@@ -25,7 +25,7 @@ permit (principal, action in [Action::"observe", Action::"reconcile"], resource)
 
 // newApprovalRig returns a running ledger on which charges above 10.00 need approval. Its task
 // "shop" has a budget of cents.
-func approving(t testing.TB, s *service, cents int64) *rig {
+func newApprovalRig(t testing.TB, s *service, cents int64) *rig {
 	t.Helper()
 	r := newRig(t, s)
 	r.write("policy.cedar", largePolicy)
@@ -34,27 +34,27 @@ func approving(t testing.TB, s *service, cents int64) *rig {
 	return r
 }
 
-// annotateSpan is what a call led to.
-type annotateSpan struct {
+// submitResult is the result of an asynchronous submit.
+type submitResult struct {
 	wire.Effect
 	err error
 }
 
 // submitAsync submits a charge in a goroutine, and returns a channel for the result.
-func (r *rig) submitting(causal string, amount int, wait string) <-chan annotateSpan {
+func (r *rig) submitAsync(causal string, amount int, wait string) <-chan submitResult {
 	r.Helper()
-	p, out := r.another("producer"), make(chan annotateSpan, 1)
+	p, out := r.newClient("producer"), make(chan submitResult, 1)
 	go func() {
-		e, err := p.Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, amount), Wait: wait, TimeoutMS: patience.Milliseconds()})
-		out <- annotateSpan{e, err}
+		e, err := p.Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, amount), Wait: wait, TimeoutMS: waitTimeout.Milliseconds()})
+		out <- submitResult{e, err}
 	}()
 	return out
 }
 
 // submitForApproval submits a charge that needs approval, and does not wait.
-func (r *rig) ask(causal string, amount int) wire.Effect {
+func (r *rig) submitForApproval(causal string, amount int) wire.Effect {
 	r.Helper()
-	e, err := r.submits(charge("r", causal, amount), wire.WaitNone)
+	e, err := r.trySubmit(charge("r", causal, amount), wire.WaitNone)
 	if err != nil || e.State != wire.StatePrepared || e.Permit.State != wire.PermitPendingState {
 		r.Fatal(err, show(e))
 	}
@@ -71,7 +71,7 @@ func (r *rig) pending(who string) []wire.Pending {
 }
 
 // awaitPending waits until exactly one effect is pending approval, and returns it.
-func (r *rig) waits() (p wire.Pending) {
+func (r *rig) awaitPending() (p wire.Pending) {
 	r.Helper()
 	eventually(r, "one effect waits for approval", func() bool {
 		l := r.pending("approver")
@@ -116,11 +116,11 @@ func (r *rig) deny(p wire.Pending) (wire.Effect, error) {
 
 // checkPermits checks the number of permits that the log has for an effect, and that the log passes
 // verification.
-func (r *rig) recorded(id events.EffectID, permits int) {
+func (r *rig) checkPermits(id events.EffectID, permits int) {
 	r.Helper()
 	entries := readAll(r, r.log())
-	folded(r, entries)
-	if n := count(entries, events.TypePermitted, id); n != permits {
+	foldAndCheck(r, entries)
+	if n := countEvents(entries, events.TypePermitted, id); n != permits {
 		r.Fatalf("%d permits in the log, want %d", n, permits)
 	}
 	r.verify(entries)
@@ -131,19 +131,19 @@ func (r *rig) recorded(id events.EffectID, permits int) {
 func TestApprovalAdmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
-	settledAs(t, r.submit("r", "small"), events.OutcomeSucceeded)
-	var waiting [4]<-chan annotateSpan
+	r := newApprovalRig(t, s, 100_000)
+	wantSettled(t, r.submit("r", "small"), events.OutcomeSucceeded)
+	var waiting [4]<-chan submitResult
 	for i := range waiting {
-		waiting[i] = r.submitting("large", 1001, wire.WaitTerminal)
+		waiting[i] = r.submitAsync("large", 1001, wire.WaitTerminal)
 	}
-	p := r.waits()
+	p := r.awaitPending()
 	if p.Reason != "more than 10.00" || p.Budget["usd_cents"] != (wire.BudgetChange{Before: 99_995, After: 98_994}) {
 		t.Fatalf("%+v", p)
 	}
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1001), TimeoutMS: 1})
-	refusedWith(t, err, wire.WaitTimeout)
-	s.served(t, 1)
+	wantRefusal(t, err, wire.WaitTimeout)
+	s.wantSends(t, 1)
 	e, err := r.approve(p)
 	if err != nil || e.State != wire.StateAdmitted || e.Receipt == nil || e.Repeat || e.AdmitError != nil ||
 		e.Permit.State != wire.PermitConsumed || e.Permit.Approver != "main/approver" || e.Permit.Kind != events.AuthorizationApproval {
@@ -151,11 +151,11 @@ func TestApprovalAdmits(t *testing.T) {
 	}
 	repeats := 0
 	for _, w := range waiting {
-		got := take(t, "a waiting submit", w)
+		got := receive(t, "a waiting submit", w)
 		if got.err != nil || got.EffectID != p.EffectID {
 			t.Fatal(got.err, show(got.Effect))
 		}
-		settledAs(t, got.Effect, events.OutcomeSucceeded)
+		wantSettled(t, got.Effect, events.OutcomeSucceeded)
 		if got.Repeat {
 			repeats++
 		}
@@ -169,15 +169,15 @@ func TestApprovalAdmits(t *testing.T) {
 	}
 	entries := readAll(t, r.log())
 	for _, entry := range entries {
-		if n := count([]events.Stored{entry}, events.TypePermitted, p.EffectID); n == 1 && count([]events.Stored{entry}, events.TypeAdmitted, p.EffectID) != 1 {
+		if n := countEvents([]events.Stored{entry}, events.TypePermitted, p.EffectID); n == 1 && countEvents([]events.Stored{entry}, events.TypeAdmitted, p.EffectID) != 1 {
 			t.Error("permitted and admitted are not in one entry")
 		}
 	}
 	if len(r.pending("approver")) != 0 {
 		t.Error("the effect is still pending")
 	}
-	r.recorded(p.EffectID, 1)
-	s.served(t, 2)
+	r.checkPermits(p.EffectID, 1)
+	s.wantSends(t, 2)
 }
 
 // An approval issues the permit even if admission fails for lack of budget. The approver, the
@@ -186,78 +186,78 @@ func TestApprovalAdmits(t *testing.T) {
 func TestApprovalThatDoesNotAdmit(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 2000)
-	waiting := r.submitting("large", 1500, wire.WaitTerminal)
-	p := r.waits()
-	arrived, let := make(chan struct{}, 2), make(chan struct{})
-	s.answers(func(w http.ResponseWriter, r *http.Request) {
+	r := newApprovalRig(t, s, 2000)
+	waiting := r.submitAsync("large", 1500, wire.WaitTerminal)
+	p := r.awaitPending()
+	arrived, unblock := make(chan struct{}, 2), make(chan struct{})
+	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 		arrived <- struct{}{}
 		select {
-		case <-let:
+		case <-unblock:
 		case <-r.Context().Done():
 		}
 		w.WriteHeader(http.StatusPaymentRequired)
 	})
-	held := r.submitting("small", 600, wire.WaitTerminal) // reserves part of the budget
-	take(t, "the other send", arrived)
-	if b := r.waits().Budget["usd_cents"]; b != (wire.BudgetChange{Before: 1400, After: -100}) {
+	held := r.submitAsync("small", 600, wire.WaitTerminal) // reserves part of the budget
+	receive(t, "the other send", arrived)
+	if b := r.awaitPending().Budget["usd_cents"]; b != (wire.BudgetChange{Before: 1400, After: -100}) {
 		t.Errorf("budget %+v", b)
 	}
-	lacks := func(e wire.Effect, err error) {
+	missing := func(e wire.Effect, err error) {
 		t.Helper()
 		if err != nil || e.EffectID != p.EffectID || e.State != wire.StatePermitted || e.Permit.State != wire.PermitIssued ||
 			e.AdmitError == nil || e.AdmitError.Code != wire.BudgetExceeded || e.AdmitError.Message == "" {
 			t.Fatal(err, show(e))
 		}
 	}
-	lacks(r.approve(p))
-	got := take(t, "the waiting submit", waiting)
-	lacks(got.Effect, got.err)
-	get := wire.GetRequest{EffectID: p.EffectID, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()}
-	lacks(r.as("producer").Get(t.Context(), get))
-	lacks(r.approve(p)) // repeating the approval does not retry the admission
+	missing(r.approve(p))
+	got := receive(t, "the waiting submit", waiting)
+	missing(got.Effect, got.err)
+	get := wire.GetRequest{EffectID: p.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
+	missing(r.as("producer").Get(t.Context(), get))
+	missing(r.approve(p)) // repeating the approval does not retry the admission
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1500)})
-	refusedWith(t, err, wire.BudgetExceeded)
+	wantRefusal(t, err, wire.BudgetExceeded)
 
-	close(let)
-	if h := take(t, "the other charge", held); h.err != nil || h.Outcome != events.OutcomeFailed {
+	close(unblock)
+	if h := receive(t, "the other charge", held); h.err != nil || h.Outcome != events.OutcomeFailed {
 		t.Fatal(h.err, show(h.Effect))
 	}
 	r.restart()
 	// it is not admitted automatically, although the budget now allows it
-	lacks(r.as("producer").Get(t.Context(), get))
-	e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1500), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	missing(r.as("producer").Get(t.Context(), get))
+	e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1500), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.AdmitError != nil || e.State != wire.StateSettled {
 		t.Fatal(err, show(e))
 	}
-	r.recorded(p.EffectID, 1)
-	s.served(t, 2)
+	r.checkPermits(p.EffectID, 1)
+	s.wantSends(t, 2)
 }
 
 // An effect that was only prepared is admitted by the submit that waits for it, not by its
 // approval.
-func TestSubmitOfHeldWaitsForApproval(t *testing.T) {
+func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
+	r := newApprovalRig(t, s, 100_000)
 	if _, err := r.as("producer").Prepare(t.Context(), charge("r", "c", 2000)); err != nil {
 		t.Fatal(err)
 	}
-	p := r.waits()
+	p := r.awaitPending()
 	eventually(t, "no request is in flight", func() bool { return r.inFlight() == 0 })
-	waiting := r.submitting("c", 2000, wire.WaitTerminal)
+	waiting := r.submitAsync("c", 2000, wire.WaitTerminal)
 	eventually(t, "the submit waits", func() bool { return r.inFlight() == 1 })
 	e, err := r.approve(p)
 	if err != nil || e.State != wire.StatePermitted || e.AdmitError != nil {
 		t.Fatal(err, show(e))
 	}
-	got := take(t, "the waiting submit", waiting)
+	got := receive(t, "the waiting submit", waiting)
 	if got.err != nil {
 		t.Fatal(got.err)
 	}
-	settledAs(t, got.Effect, events.OutcomeSucceeded)
-	r.recorded(p.EffectID, 1)
-	s.served(t, 1)
+	wantSettled(t, got.Effect, events.OutcomeSucceeded)
+	r.checkPermits(p.EffectID, 1)
+	s.wantSends(t, 1)
 }
 
 // A pending approval survives a stop or a crash of the node, and its statement stays valid.
@@ -265,43 +265,43 @@ func TestPendingSurvivesRestart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
-	e := r.ask("c", 2000)
-	p := r.waits()
+	r := newApprovalRig(t, s, 100_000)
+	e := r.submitForApproval("c", 2000)
+	p := r.awaitPending()
 	r.stop()
 	killed := r.serve()
 	killed.kill()
 	r.start()
-	again := r.waits()
+	again := r.awaitPending()
 	if again.EffectID != e.EffectID || again.ExpiresAt != p.ExpiresAt {
 		t.Fatalf("%+v", again)
 	}
-	waiting := r.submitting("c", 2000, wire.WaitTerminal)
+	waiting := r.submitAsync("c", 2000, wire.WaitTerminal)
 	if a, err := r.approve(p); err != nil || a.State != wire.StateAdmitted {
 		t.Fatal(err, show(a))
 	}
-	got := take(t, "the retried submit", waiting)
+	got := receive(t, "the retried submit", waiting)
 	if got.err != nil || !got.Repeat {
 		t.Fatal(got.err, show(got.Effect))
 	}
-	settledAs(t, got.Effect, events.OutcomeSucceeded)
-	r.recorded(e.EffectID, 1)
-	s.served(t, 1)
+	wantSettled(t, got.Effect, events.OutcomeSucceeded)
+	r.checkPermits(e.EffectID, 1)
+	s.wantSends(t, 1)
 }
 
 // When two approvers approve concurrently, one approval is recorded and the others are repeats.
 func TestTwoApprovers(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
-	r.known("second", events.RoleApprover)
-	e := r.ask("c", 2000)
+	r := newApprovalRig(t, s, 100_000)
+	r.addUserAndReload("second", events.RoleApprover)
+	e := r.submitForApproval("c", 2000)
 	var first atomic.Int64
 	var group sync.WaitGroup
 	begin := make(chan struct{})
 	for _, who := range []string{"approver", "second"} {
 		p := r.pending(who)[0]
-		c, request := r.another(who), r.decision(who, e.EffectID, p.Statement)
+		c, request := r.newClient(who), r.decision(who, e.EffectID, p.Statement)
 		for range 8 {
 			group.Go(func() {
 				<-begin
@@ -320,13 +320,13 @@ func TestTwoApprovers(t *testing.T) {
 	if first.Load() != 1 {
 		t.Errorf("%d approvals were not repeats, want 1", first.Load())
 	}
-	settledAs(t, r.ended(e.EffectID), events.OutcomeSucceeded)
-	r.recorded(e.EffectID, 1)
-	s.served(t, 1)
+	wantSettled(t, r.awaitOutcome(e.EffectID), events.OutcomeSucceeded)
+	r.checkPermits(e.EffectID, 1)
+	s.wantSends(t, 1)
 }
 
 // addUserAndReload adds a user and reloads the running node.
-func (r *rig) known(name events.Principal, role events.Role) {
+func (r *rig) addUserAndReload(name events.Principal, role events.Role) {
 	r.Helper()
 	r.addUser(name, role)
 	if err := r.node.Reload(r.Context()); err != nil {
@@ -336,11 +336,11 @@ func (r *rig) known(name events.Principal, role events.Role) {
 
 // submitExpiring submits a charge that expires soon, and returns it with its pending approval. On a
 // slow machine it retries with a longer lifetime.
-func (r *rig) expiring(causal string) (e wire.Effect, p wire.Pending) {
+func (r *rig) submitExpiring(causal string) (e wire.Effect, p wire.Pending) {
 	r.Helper()
-	for life := 1500 * time.Millisecond; ; life *= 2 {
-		request := charge("r", causal+" after "+life.String(), 2000)
-		request.ExpiresAt = time.Now().Add(life).UTC().Format(time.RFC3339Nano)
+	for lifetime := 1500 * time.Millisecond; ; lifetime *= 2 {
+		request := charge("r", causal+" after "+lifetime.String(), 2000)
+		request.ExpiresAt = time.Now().Add(lifetime).UTC().Format(time.RFC3339Nano)
 		e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitNone})
 		if codeOf(err) == wire.Expired {
 			continue

@@ -64,7 +64,7 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	n.queue = &queue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
 	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter}
 	n.rules = n.newRules()
-	if n.sending, err = n.newSending(results); err != nil {
+	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err
 	}
 	n.held = &heldReasons{dispatcher: n.sending.effects, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,

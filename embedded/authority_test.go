@@ -43,35 +43,36 @@ func TestAuthorityEndsBeforeClaim(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			r := running(t, s, "concurrency: 32", "concurrency: 1")
-			arrived, let := s.holds()
-			first := r.submitAndGo("r", "first")
-			take(t, "the first send arrives", arrived)
-			second := r.submitAndGo("r", "second")
+			r := startRig(t, s, "concurrency: 32", "concurrency: 1")
+			arrived, unblock := s.holdResponses()
+			first := r.submitNoWait("r", "first")
+			receive(t, "the first send arrives", arrived)
+			second := r.submitNoWait("r", "second")
 			if second.State != wire.StateAdmitted {
 				t.Fatal(show(second))
 			}
 			if err := c.end(r, second.EffectID); err != nil {
 				t.Fatal(err)
 			}
-			ended := r.ended(second.EffectID)
-			settledAs(t, ended, events.OutcomeNoEffect)
+			ended := r.awaitOutcome(second.EffectID)
+			wantSettled(t, ended, events.OutcomeNoEffect)
 			if ended.Reason != c.reason {
 				t.Fatal(show(ended))
 			}
 			if name == "revoked" {
 				_, err := r.as("operator").Revoke(t.Context(), wire.EffectReasonRequest{EffectID: first.EffectID})
-				refusedWith(t, err, wire.TooLate)
+				wantRefusal(t, err, wire.TooLate)
 			}
-			close(let)
-			settledAs(t, r.ended(first.EffectID), events.OutcomeSucceeded) // it was already claimed
-			r.account(0, 5, 0)
-			s.served(t, 1)
+			close(unblock)
+			// it was already claimed
+			wantSettled(t, r.awaitOutcome(first.EffectID), events.OutcomeSucceeded)
+			r.checkBudget(0, 5, 0)
+			s.wantSends(t, 1)
 			entries := readAll(t, r.log())
-			if n := count(entries, events.TypeDispatched, second.EffectID); n != 0 {
+			if n := countEvents(entries, events.TypeDispatched, second.EffectID); n != 0 {
 				t.Fatalf("%d claims", n)
 			}
-			folded(t, entries)
+			foldAndCheck(t, entries)
 		})
 	}
 }
@@ -80,13 +81,13 @@ func TestAuthorityEndsBeforeClaim(t *testing.T) {
 func TestExpiry(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	request := charge("r", "c", 5)
 	var e wire.Effect
 	err := error(wire.NewError(wire.Expired, ""))
 	// on a slow machine the request may arrive after its expiry
-	for life := 500 * time.Millisecond; codeOf(err) == wire.Expired; life *= 2 {
-		request.ExpiresAt = time.Now().Add(life).UTC().Format(time.RFC3339Nano)
+	for lifetime := 500 * time.Millisecond; codeOf(err) == wire.Expired; lifetime *= 2 {
+		request.ExpiresAt = time.Now().Add(lifetime).UTC().Format(time.RFC3339Nano)
 		e, err = r.as("producer").Prepare(t.Context(), request)
 	}
 	if err != nil || e.State != wire.StatePermitted {
@@ -97,31 +98,31 @@ func TestExpiry(t *testing.T) {
 		t.Fatal(show(e))
 	}
 	_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "c")})
-	refusedWith(t, err, wire.Expired)
-	eventually(t, "the ledger records it", func() bool { return count(readAll(t, r.log()), events.TypeRefused, e.EffectID) == 1 })
-	s.served(t, 0)
+	wantRefusal(t, err, wire.Expired)
+	eventually(t, "the ledger records it", func() bool { return countEvents(readAll(t, r.log()), events.TypeRefused, e.EffectID) == 1 })
+	s.wantSends(t, 0)
 }
 
 // A reconciliation attempt ends at its deadline. If its process is killed, it ends as inconclusive
 // at the next start. Neither changes the effect (SPEC 9).
-func TestAttemptsEnd(t *testing.T) {
+func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	asked := s.deaf()
-	s.answers(lose)
-	r := running(t, s)
+	asked := s.hangQueries()
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonResponseLost)
+	wantUnknown(t, e, events.ReasonResponseLost)
 	n := 0 // attempts
-	for heard := false; !heard; n++ {
+	for observed := false; !observed; n++ {
 		after, err := r.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID, DeadlineMS: 2000 << n})
 		if err != nil || after.State != wire.StateUnknown || len(after.Attempts) != n+1 || after.Attempts[n].Result != events.AttemptInconclusive {
 			t.Fatal(err, show(after))
 		}
 		select {
 		case <-asked:
-			heard = true
+			observed = true
 		default: // on a slow machine the deadline may pass before the query
 		}
 	}
@@ -130,9 +131,9 @@ func TestAttemptsEnd(t *testing.T) {
 	p := r.serve()
 	o := p.as(t, r, "operator")
 	go func() { _, _ = o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}) }()
-	take(t, "the service is queried", asked)
+	receive(t, "the service is queried", asked)
 	_, err := o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
-	refusedWith(t, err, wire.AttemptInProgress)
+	wantRefusal(t, err, wire.AttemptInProgress)
 	p.kill()
 
 	r.start()
@@ -142,13 +143,13 @@ func TestAttemptsEnd(t *testing.T) {
 		t.Fatal(show(after))
 	}
 	// A graceful stop also ends an attempt.
-	o = r.another("operator")
+	o = r.newClient("operator")
 	go func() { _, _ = o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}) }()
-	take(t, "the service is queried", asked)
+	receive(t, "the service is queried", asked)
 	r.restart()
 	if after = r.get(e.EffectID); len(after.Attempts) != n+2 || after.Attempts[n+1].Result != events.AttemptInconclusive {
 		t.Fatal(show(after))
 	}
-	r.account(5, 0, 5)
-	s.served(t, 1)
+	r.checkBudget(5, 0, 5)
+	s.wantSends(t, 1)
 }

@@ -265,17 +265,17 @@ func restoredRequestsFile(dir string) string { return filepath.Join(dir, "reques
 // submitRestored decides the requests from a backup before those in the queue. Each request keeps
 // its original timestamp, because the ledger may have accepted it after the backup, and the service
 // must then deduplicate it.
-func (n *queue) submitRestored(ctx context.Context) {
-	file := restoredRequestsFile(n.dir)
+func (q *queue) submitRestored(ctx context.Context) {
+	file := restoredRequestsFile(q.dir)
 	if _, err := archive.ReadMessages(file, func(m archive.Message) error {
-		return n.intake.Restore(ctx, m.Subject, m.Header, m.Data, m.Time, m.Seq)
+		return q.intake.Restore(ctx, m.Subject, m.Header, m.Data, m.Time, m.Seq)
 	}); err != nil {
 		if ctx.Err() == nil {
-			n.logger.Error("cannot process the requests restored from the backup", "file", file, "error", err)
+			q.logger.Error("cannot process the requests restored from the backup", "file", file, "error", err)
 		}
 		return
 	}
 	if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
-		n.logger.Error("cannot remove the file of restored requests; the next start processes them again, which is harmless", "file", file, "error", err)
+		q.logger.Error("cannot remove the file of restored requests; the next start processes them again, which is harmless", "file", file, "error", err)
 	}
 }

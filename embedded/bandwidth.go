@@ -13,8 +13,8 @@ import (
 const (
 	// largeRequest is the size above which a request counts against its principal's bandwidth.
 	largeRequest = 8 << 10
-	// principalBandwidth is the rate of large requests, in bytes per second, that a node decodes for
-	// one principal. It takes about a third of one processor.
+	// principalBandwidth is the rate of large requests, in bytes per second, that a node decodes
+	// for one principal. It takes about a third of one processor.
 	principalBandwidth = 24 << 20
 	// bandwidthBurst is the size of the largest message.
 	bandwidthBurst = 2 << 20

@@ -23,18 +23,18 @@ func TestDiskReserve(t *testing.T) {
 	r.start()
 	p = r.as("producer")
 	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "new", 5)})
-	refusedWith(t, err, wire.CapacityExhausted)
-	again, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "held", 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	wantRefusal(t, err, wire.CapacityExhausted)
+	again, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "held", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || again.EffectID != held.EffectID {
 		t.Fatalf("%v %v", again, err)
 	}
-	settledAs(t, again, events.OutcomeSucceeded)
+	wantSettled(t, again, events.OutcomeSucceeded)
 }
 
 // A repeat with a different context does not advance the effect, and returns without waiting.
 func TestRepeatWithAnotherContext(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	p := r.as("producer")
 	request := charge("r", "c", 5)
 	request.Service = ptr("billing")

@@ -15,7 +15,7 @@ import (
 )
 
 // tryWrite submits a command that appends one entry, and returns its error.
-func tick(t testing.TB, l *ledger.Ledger, log eventlog.Log) error {
+func tryWrite(t testing.TB, l *ledger.Ledger, log eventlog.Log) error {
 	t.Helper()
 	before, err := log.Last(t.Context())
 	if err != nil {
@@ -38,13 +38,13 @@ func tick(t testing.TB, l *ledger.Ledger, log eventlog.Log) error {
 // time never decreases (SPEC 4).
 func TestClockSteps(t *testing.T) {
 	t.Parallel()
-	h := newHands()
+	h := newFakeClock()
 	log := eventlog.NewMemory("", time.Now())
-	l := write(t, ledger.Config{Read: h.read}, log)
+	l := startWriter(t, ledger.Config{Read: h.read}, log)
 	bootstrap(t, l, "producer")
 	write := func(want wire.Code) {
 		t.Helper()
-		if err := tick(t, l, log); codeOf(err) != want {
+		if err := tryWrite(t, l, log); codeOf(err) != want {
 			t.Fatalf("%v, want %q", err, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestClockSteps(t *testing.T) {
 	for _, step := range []time.Duration{5001 * time.Millisecond, -5001 * time.Millisecond, 24 * time.Hour, -24 * time.Hour} {
 		h.step(step)
 		write(wire.ClockUntrusted)
-		h.pass(time.Minute) // waiting does not restore trust
+		h.advance(time.Minute) // waiting does not restore trust
 		write(wire.ClockUntrusted)
 		h.step(-step) // correcting the clock does
 		write("")
@@ -67,7 +67,7 @@ func TestClockSteps(t *testing.T) {
 		write(wire.ClockUntrusted)
 		l.ConfirmClock()
 		write("")
-		h.pass(time.Second)
+		h.advance(time.Second)
 		write("")
 	}
 	var last events.Instant
@@ -83,33 +83,33 @@ func TestClockSteps(t *testing.T) {
 // or an operator confirms it.
 func TestLastEntryInFuture(t *testing.T) {
 	t.Parallel()
-	h := newHands()
+	h := newFakeClock()
 	log := eventlog.NewMemory("", time.Now())
 	h.step(time.Minute)
-	l, stop := writeUntil(t, ledger.Config{Read: h.read}, log)
+	l, stop := startStoppableWriter(t, ledger.Config{Read: h.read}, log)
 	bootstrap(t, l, "producer")
 	stop()
 	h.step(-time.Minute)
 	for _, confirmed := range []bool{true, false} {
-		l, stop := writeUntil(t, ledger.Config{Read: h.read}, log)
-		if err := tick(t, l, log); codeOf(err) != wire.ClockUntrusted {
+		l, stop := startStoppableWriter(t, ledger.Config{Read: h.read}, log)
+		if err := tryWrite(t, l, log); codeOf(err) != wire.ClockUntrusted {
 			t.Fatal(err)
 		}
 		if confirmed {
 			l.ConfirmClock()
 		} else {
-			h.pass(54 * time.Second)
-			if err := tick(t, l, log); codeOf(err) != wire.ClockUntrusted {
+			h.advance(54 * time.Second)
+			if err := tryWrite(t, l, log); codeOf(err) != wire.ClockUntrusted {
 				t.Fatal(err)
 			}
-			h.pass(2 * time.Second)
+			h.advance(2 * time.Second)
 		}
-		if err := tick(t, l, log); err != nil {
+		if err := tryWrite(t, l, log); err != nil {
 			t.Fatal(err)
 		}
 		stop()
 	}
-	folded(t, readAll(t, log))
+	foldAndCheck(t, readAll(t, log))
 }
 
 // A node whose log ends in the future serves reads. It writes nothing, not even its opening entry,
@@ -117,19 +117,19 @@ func TestLastEntryInFuture(t *testing.T) {
 func TestNodeWithUntrustedClock(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
 	r.stop()
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		log, err := eventlog.Attach(t.Context(), js, eventlog.Config{LedgerID: r.home().LedgerID()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := newHands()
+		h := newFakeClock()
 		h.step(time.Hour)
-		l, stop := writeUntil(t, ledger.Config{Read: h.read}, log)
+		l, stop := startStoppableWriter(t, ledger.Config{Read: h.read}, log)
 		defer stop()
-		if err := tick(t, l, log); err != nil {
+		if err := tryWrite(t, l, log); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -138,10 +138,10 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	if status := r.status(); !status.Trusted || status.ClockTrusted || status.Dispatching {
 		t.Fatalf("%+v", status)
 	}
-	settledAs(t, r.get(e.EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.get(e.EffectID), events.OutcomeSucceeded)
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5)})
-	refusedWith(t, err, wire.ClockUntrusted)
-	refusedWith(t, r.node.Reload(t.Context()), wire.ClockUntrusted)
+	wantRefusal(t, err, wire.ClockUntrusted)
+	wantRefusal(t, r.node.Reload(t.Context()), wire.ClockUntrusted)
 	if last := r.last(); last != before {
 		t.Fatalf("the log went from entry %d to %d", before, last)
 	}
@@ -155,15 +155,15 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 		t.Fatal(reply, err)
 	}
 	// An immediate request is still decided after the takeover.
-	after, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	after, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, after, events.OutcomeSucceeded)
+	wantSettled(t, after, events.OutcomeSucceeded)
 	if !after.CreatedAt.Time().After(time.Now().Add(50 * time.Minute)) {
 		t.Fatalf("ledger time went back: %s", show(after))
 	}
-	s.served(t, 2)
+	s.wantSends(t, 2)
 	entries := readAll(t, r.log())
 	if opened := entries[before].Events[0].Type; opened != events.TypeLedgerOpened {
 		t.Fatalf("the first new event is %s", opened)

@@ -27,7 +27,7 @@ import (
 type cluster struct {
 	testing.TB
 	members [3]*member
-	wires   [3][3]*wireTo // indexed by source, then destination
+	proxies [3][3]*tcpProxy // indexed by source, then destination
 	keyFile string
 }
 
@@ -36,7 +36,7 @@ type member struct {
 	config       string
 	client, peer int // ports
 	cmd          *exec.Cmd
-	over         chan struct{}
+	exited       chan struct{}
 }
 
 // stockServer builds the stock NATS server, once.
@@ -44,7 +44,7 @@ var stockServer = sync.OnceValues(func() (string, error) {
 	if _, err := program(); err != nil {
 		return "", err
 	}
-	file := filepath.Join(built, "nats-server")
+	file := filepath.Join(binDir, "nats-server")
 	if out, err := exec.Command("go", "build", "-o", file, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build: %w\n%s", err, out)
 	}
@@ -63,13 +63,13 @@ func newCluster(t testing.TB, h *home.Home) *cluster {
 		c.members[i] = &member{client: porttest.Free(t), peer: porttest.Free(t)}
 	}
 	// gossip advertises this unused port, so servers connect only through the proxies
-	nowhere := porttest.Free(t)
+	unusedEndpoint := porttest.Free(t)
 	for i, m := range c.members {
 		var routes []string
 		for j, other := range c.members {
 			if i != j {
-				c.wires[i][j] = newWire(t, fmt.Sprintf("127.0.0.1:%d", other.peer))
-				routes = append(routes, fmt.Sprintf("nats-route://%s", c.wires[i][j].address()))
+				c.proxies[i][j] = newTCPProxy(t, fmt.Sprintf("127.0.0.1:%d", other.peer))
+				routes = append(routes, fmt.Sprintf("nats-route://%s", c.proxies[i][j].address()))
 			}
 		}
 		text, err := h.ServerConfig(c.keyFile, t.TempDir())
@@ -77,7 +77,7 @@ func newCluster(t testing.TB, h *home.Home) *cluster {
 			t.Fatal(err)
 		}
 		text += fmt.Sprintf("\nserver_name: s%d\nlisten: \"127.0.0.1:%d\"\ncluster {\n  name: c\n  listen: \"127.0.0.1:%d\"\n  advertise: \"127.0.0.1:%d\"\n  no_advertise: true\n  pool_size: -1\n  routes: [%s]\n}\n",
-			i, m.client, m.peer, nowhere, strings.Join(routes, ", "))
+			i, m.client, m.peer, unusedEndpoint, strings.Join(routes, ", "))
 		m.config = filepath.Join(t.TempDir(), "server.conf")
 		if err := os.WriteFile(m.config, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -99,19 +99,19 @@ func (c *cluster) start(i int) {
 		c.Fatal(err)
 	}
 	m := c.members[i]
-	m.cmd, m.over = exec.Command(file, "-c", m.config), make(chan struct{})
+	m.cmd, m.exited = exec.Command(file, "-c", m.config), make(chan struct{})
 	if testing.Verbose() {
 		m.cmd.Stderr = io.Discard
 	}
 	if err := m.cmd.Start(); err != nil {
 		c.Fatal(err)
 	}
-	go func() { _ = m.cmd.Wait(); close(m.over) }()
+	go func() { _ = m.cmd.Wait(); close(m.exited) }()
 }
 
 func (c *cluster) kill(i int) {
 	_ = c.members[i].cmd.Process.Kill()
-	<-c.members[i].over
+	<-c.members[i].exited
 }
 
 // url returns the URLs of all servers, starting with server i.
@@ -124,16 +124,16 @@ func (c *cluster) url(i int) string {
 }
 
 // partition disconnects server i from the other two.
-func (c *cluster) part(i int) { c.eachWireOf(i, (*wireTo).cut) }
+func (c *cluster) partition(i int) { c.eachProxyOf(i, (*tcpProxy).cut) }
 
 // heal reconnects server i.
-func (c *cluster) heal(i int) { c.eachWireOf(i, (*wireTo).mend) }
+func (c *cluster) heal(i int) { c.eachProxyOf(i, (*tcpProxy).restore) }
 
-func (c *cluster) eachWireOf(i int, do func(*wireTo)) {
+func (c *cluster) eachProxyOf(i int, do func(*tcpProxy)) {
 	for j := range c.members {
 		if i != j {
-			do(c.wires[i][j])
-			do(c.wires[j][i])
+			do(c.proxies[i][j])
+			do(c.proxies[j][i])
 		}
 	}
 }
@@ -141,16 +141,16 @@ func (c *cluster) eachWireOf(i int, do func(*wireTo)) {
 // streams connects to JetStream as the ledger's user, preferring server i.
 func (c *cluster) streams(i int) jetstream.JetStream {
 	c.Helper()
-	return c.streamsBy(c.url(i))
+	return c.streamsAt(c.url(i))
 }
 
 // streamsAvoiding connects to JetStream through a server other than i.
-func (c *cluster) without(i int) jetstream.JetStream {
+func (c *cluster) streamsAvoiding(i int) jetstream.JetStream {
 	c.Helper()
-	return c.streamsBy(fmt.Sprintf("nats://127.0.0.1:%d", c.members[(i+1)%len(c.members)].client))
+	return c.streamsAt(fmt.Sprintf("nats://127.0.0.1:%d", c.members[(i+1)%len(c.members)].client))
 }
 
-func (c *cluster) streamsBy(url string) jetstream.JetStream {
+func (c *cluster) streamsAt(url string) jetstream.JetStream {
 	c.Helper()
 	keys, err := home.LoadServiceKeys(c.keyFile)
 	if err != nil {
@@ -185,9 +185,9 @@ func (c *cluster) leader(js jetstream.JetStream) int {
 
 // awaitLoss waits until the other servers no longer count server i as the log's leader or as a
 // current replica.
-func (c *cluster) loses(i int) {
+func (c *cluster) awaitLoss(i int) {
 	c.Helper()
-	js := c.without(i)
+	js := c.streamsAvoiding(i)
 	eventually(c, "the others notice that a server is lost", func() bool {
 		s, err := js.Stream(c.Context(), wire.LogStream)
 		if err != nil || s.CachedInfo().Cluster == nil || s.CachedInfo().Cluster.Leader == "" {
@@ -208,7 +208,7 @@ func (c *cluster) stepDown(js jetstream.JetStream) {
 }
 
 // newClusterRig creates a ledger whose log has three replicas on a new cluster.
-func ledgerOn(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
+func newClusterRig(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	begin := embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: logger()}
@@ -232,7 +232,7 @@ func ledgerOn(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
 }
 
 // A tcpProxy forwards connections to an address until it is cut.
-type wireTo struct {
+type tcpProxy struct {
 	listener net.Listener
 	to       string
 	serving  sync.WaitGroup
@@ -242,20 +242,20 @@ type wireTo struct {
 	open   map[net.Conn]struct{}
 }
 
-func newWire(t testing.TB, to string) *wireTo {
+func newTCPProxy(t testing.TB, to string) *tcpProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &wireTo{listener: l, to: to, open: map[net.Conn]struct{}{}}
+	w := &tcpProxy{listener: l, to: to, open: map[net.Conn]struct{}{}}
 	w.serving.Go(func() {
 		for {
 			from, err := l.Accept()
 			if err != nil {
 				return
 			}
-			w.serving.Go(func() { w.pass(from) })
+			w.serving.Go(func() { w.forward(from) })
 		}
 	})
 	t.Cleanup(func() {
@@ -266,11 +266,11 @@ func newWire(t testing.TB, to string) *wireTo {
 	return w
 }
 
-func (w *wireTo) address() string { return w.listener.Addr().String() }
+func (w *tcpProxy) address() string { return w.listener.Addr().String() }
 
-func (w *wireTo) pass(from net.Conn) {
+func (w *tcpProxy) forward(from net.Conn) {
 	defer from.Close()
-	if !w.enter(from) {
+	if !w.track(from) {
 		return
 	}
 	to, err := net.Dial("tcp", w.to)
@@ -278,7 +278,7 @@ func (w *wireTo) pass(from net.Conn) {
 		return
 	}
 	defer to.Close()
-	if !w.enter(to) {
+	if !w.track(to) {
 		return
 	}
 	back := make(chan struct{})
@@ -293,7 +293,7 @@ func (w *wireTo) pass(from net.Conn) {
 }
 
 // track registers a connection. It returns false while the proxy is cut.
-func (w *wireTo) enter(c net.Conn) bool {
+func (w *tcpProxy) track(c net.Conn) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.broken {
@@ -303,7 +303,7 @@ func (w *wireTo) enter(c net.Conn) bool {
 }
 
 // cut closes every connection and rejects new connections.
-func (w *wireTo) cut() {
+func (w *tcpProxy) cut() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.broken = true
@@ -313,7 +313,7 @@ func (w *wireTo) cut() {
 	clear(w.open)
 }
 
-func (w *wireTo) mend() {
+func (w *tcpProxy) restore() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.broken = false

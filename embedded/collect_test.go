@@ -12,14 +12,14 @@ import (
 )
 
 // shortRetention returns contract edits for a service that retains idempotency keys for one second.
-func forgetful(timeout time.Duration) []string {
+func shortRetention(timeout time.Duration) []string {
 	return []string{"retention: 24h", "retention: 1s", "timeout: 60s", "timeout: " + timeout.String()}
 }
 
 // openShortTask opens a task that expires soon.
-func (r *rig) openBrief(id events.TaskID, life time.Duration) (expires time.Time) {
+func (r *rig) openShortTask(id events.TaskID, lifetime time.Duration) (expires time.Time) {
 	r.Helper()
-	expires = time.Now().Add(life).UTC().Truncate(time.Second)
+	expires = time.Now().Add(lifetime).UTC().Truncate(time.Second)
 	request := taskRequest(id, 1_000_000)
 	request.ExpiresAt = expires.Format(time.RFC3339)
 	if _, err := r.as("operator").TaskOpen(r.Context(), request); err != nil {
@@ -31,11 +31,11 @@ func (r *rig) openBrief(id events.TaskID, life time.Duration) (expires time.Time
 func chargeIn(task events.TaskID, run, causal string) wire.SubmitRequest {
 	c := charge(run, causal, 5)
 	c.TaskID = task
-	return wire.SubmitRequest{PrepareRequest: c, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()}
+	return wire.SubmitRequest{PrepareRequest: c, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 }
 
 // awaitRecordCount waits until at most the given number of effect records remain.
-func (r *rig) shrinks(to int64) (s wire.Status) {
+func (r *rig) awaitRecordCount(to int64) (s wire.Status) {
 	r.Helper()
 	eventually(r, fmt.Sprintf("%d records are left", to), func() bool {
 		s = r.status()
@@ -47,22 +47,22 @@ func (r *rig) shrinks(to int64) (s wire.Status) {
 // A full ledger automatically collects records that nothing can refer to, and then accepts new
 // effects. A collected effect is still recognized by its step for the lifetime of the log, and is
 // never sent again (SPEC 6, 14).
-func TestCollectedByItself(t *testing.T) {
+func TestFullLedgerCollectsRecords(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	inTime(t, 3*time.Second, func(within time.Duration) bool { return collectsByItself(t, within) })
+	retryIfSlow(t, 3*time.Second, func(within time.Duration) bool { return testAutomaticCollection(t, within) })
 }
 
 // testAutomaticCollection runs the scenario once. Each claim expires before the task does, so that
 // all of the task's effects are collected together.
-func collectsByItself(t *testing.T, within time.Duration) (slow bool) {
+func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
-	r := newRig(t, s, forgetful(within)...)
+	r := newRig(t, s, shortRetention(within)...)
 	r.write("effectd.yaml", "limits: {effect_records: 8}\n")
 	r.start()
 	r.openTask("shop", 1_000_000)
 	kept := r.submit("kept", "1") // in a task that stays open
-	expires := r.openBrief("brief", 2*within+aggregate.Grace+time.Second)
+	expires := r.openShortTask("brief", 2*within+aggregate.Grace+time.Second)
 	p := r.as("producer")
 	var done []wire.Effect
 	for i := range 7 {
@@ -84,11 +84,11 @@ func collectsByItself(t *testing.T, within time.Duration) (slow bool) {
 	if !time.Now().Before(expires) || kept.Outcome != events.OutcomeSucceeded {
 		return true
 	}
-	refusedWith(t, err, wire.CapacityExhausted)
+	wantRefusal(t, err, wire.CapacityExhausted)
 	if still != 8 {
 		t.Fatal("collected before its horizon")
 	}
-	left := r.shrinks(1)
+	left := r.awaitRecordCount(1)
 	if left.Usage.LiveBytes >= full.Usage.LiveBytes/4 {
 		t.Errorf("%d live bytes of %d are left", left.Usage.LiveBytes, full.Usage.LiveBytes)
 	}
@@ -102,13 +102,13 @@ func collectsByItself(t *testing.T, within time.Duration) (slow bool) {
 	checks := func() {
 		t.Helper()
 		p := r.as("producer")
-		settledAs(t, r.get(kept.EffectID), events.OutcomeSucceeded)
+		wantSettled(t, r.get(kept.EffectID), events.OutcomeSucceeded)
 		for i, e := range done {
 			again, err := p.Submit(t.Context(), chargeIn("brief", "brief", fmt.Sprint(i)))
 			if err != nil || again.EffectID != e.EffectID || !again.Repeat || again.BindingDigest != "" {
 				t.Fatal(show(again), err)
 			}
-			settledAs(t, again, events.OutcomeSucceeded)
+			wantSettled(t, again, events.OutcomeSucceeded)
 			if again = r.get(e.EffectID); again.BindingDigest != "" || again.Outcome != events.OutcomeSucceeded {
 				t.Error(show(again))
 			}
@@ -116,9 +116,9 @@ func collectsByItself(t *testing.T, within time.Duration) (slow bool) {
 		other := chargeIn("brief", "brief", "0")
 		other.Payload = events.Raw(`{"account":"a-2","amount":5}`)
 		_, err := p.Submit(t.Context(), other)
-		refusedWith(t, err, wire.BindingMismatch)
+		wantRefusal(t, err, wire.BindingMismatch)
 		_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: done[0].EffectID, BindingDigest: done[0].BindingDigest, SealedContext: sealed("brief", "0")})
-		refusedWith(t, err, wire.UnknownEffect)
+		wantRefusal(t, err, wire.UnknownEffect)
 		if b := r.task("brief").Budgets["usd_cents"]; b.Spent != 35 || b.Reserved != 0 {
 			t.Errorf("%+v", b)
 		}
@@ -133,8 +133,8 @@ func collectsByItself(t *testing.T, within time.Duration) (slow bool) {
 	if run, err := r.as("producer").RunFinish(t.Context(), wire.RunRequest{RunID: "brief", Outcome: events.RunSucceeded}); err != nil || run.Outcome != events.RunSucceeded {
 		t.Errorf("%+v, %v", run, err)
 	}
-	s.served(t, 9)
+	s.wantSends(t, 9)
 	r.stop()
-	sameProjection(t, r)
+	checkProjection(t, r)
 	return false
 }

@@ -12,9 +12,9 @@ import (
 
 // A node that lost its anchor is confirmed while another node leads. When it later takes over, open
 // effects do not become unknown, and the head key is unchanged.
-func TestConfirmedBesideALeader(t *testing.T) {
+func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 	t.Parallel()
-	x, first, second := pair(t, newService(t))
+	x, first, second := newPair(t, newService(t))
 	second.stop()
 	if err := os.RemoveAll(filepath.Join(second.dir, "anchor")); err != nil {
 		t.Fatal(err)
@@ -29,9 +29,9 @@ func TestConfirmedBesideALeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	end := folded(t, readAll(t, x.log(first.home().LedgerID())))
-	if said, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: second.dir, External: true}, end); err != nil || said.HeadKey == "" {
-		t.Fatalf("%+v, %v", said, err)
+	end := foldAndCheck(t, readAll(t, x.log(first.home().LedgerID())))
+	if confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: second.dir, External: true}, end); err != nil || confirmed.HeadKey == "" {
+		t.Fatalf("%+v, %v", confirmed, err)
 	}
 	second.start()
 	if now, _ := os.ReadFile(second.home().HeadKeyFile()); string(now) != string(key) {
@@ -43,7 +43,7 @@ func TestConfirmedBesideALeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.promote(second)
-	e := once(t, func(ctx context.Context) (wire.Effect, error) {
+	e := mustCall(t, func(ctx context.Context) (wire.Effect, error) {
 		return producer.Get(ctx, wire.GetRequest{EffectID: held.EffectID})
 	})
 	if e.State != wire.StatePermitted {

@@ -140,27 +140,27 @@ func LetsIn(ctx context.Context, o Options) error {
 }
 
 // isShared reports whether the server is external, so that other nodes may share the log.
-func (l *connections) isShared() bool { return l.server == nil }
+func (c *connections) isShared() bool { return c.server == nil }
 
 // replicas returns the minimum number of replicas of the log.
-func (l *connections) replicas(c home.Config) int {
-	if l.server != nil {
+func (c *connections) replicas(cfg home.Config) int {
+	if c.server != nil {
 		return 1
 	}
-	return c.Replicas
+	return cfg.Replicas
 }
 
 // describeStore describes how the log is stored.
-func (l *connections) describeStore(s eventlog.Status) events.Store {
-	if l.server != nil {
+func (c *connections) describeStore(s eventlog.Status) events.Store {
+	if c.server != nil {
 		return events.Store{Kind: events.StoreEmbedded, Replicas: s.Replicas, Sync: events.SyncAlways}
 	}
 	return events.Store{Kind: events.StoreExternal, Replicas: s.Replicas, Sync: events.SyncServer}
 }
 
 // checkMaxPayload returns [ErrPayload] if the server rejects messages of the given size.
-func (l *connections) checkMaxPayload(bytes int64) error {
-	if maxBytes := l.ledger.MaxPayload(); maxBytes < bytes {
+func (c *connections) checkMaxPayload(bytes int64) error {
+	if maxBytes := c.ledger.MaxPayload(); maxBytes < bytes {
 		return fmt.Errorf("%w: its max_payload is %d bytes, and the ledger needs %d; set max_payload: %d in the "+
 			"configuration of every server",
 			ErrPayload, maxBytes, bytes, natsserver.MaxPayload)
@@ -181,16 +181,16 @@ func splitListen(listen string) (string, int, error) {
 }
 
 // close closes the connections, and then shuts down the embedded server.
-func (l *connections) close(ctx context.Context) error {
-	for _, c := range []*nats.Conn{l.replies, l.feed, l.ledger} {
-		if c != nil {
-			c.Close()
+func (c *connections) close(ctx context.Context) error {
+	for _, conn := range []*nats.Conn{c.replies, c.feed, c.ledger} {
+		if conn != nil {
+			conn.Close()
 		}
 	}
-	if l.server == nil {
+	if c.server == nil {
 		return nil
 	}
-	return l.server.Shutdown(ctx)
+	return c.server.Shutdown(ctx)
 }
 
 // A serverCert holds the certificate of the embedded server. A nil *serverCert means no TLS.

@@ -16,13 +16,13 @@ import (
 
 // A max_payload that is too small is reported by init, join and serve, not when the first large
 // entry is appended.
-func TestServerWithShortMessages(t *testing.T) {
+func TestServerMaxPayloadTooSmall(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
-	takes := func(bytes int32) {
+	x := r.moveToExternal()
+	setMaxPayload := func(bytes int32) {
 		t.Helper()
 		x.stop()
 		x.options.MaxPayload = bytes
@@ -35,7 +35,7 @@ func TestServerWithShortMessages(t *testing.T) {
 		}
 	}
 	url, dir := x.server.ClientURL(), t.TempDir()
-	takes(1 << 20) // the server's default
+	setMaxPayload(1 << 20) // the server's default
 	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(dir, "new"), NATSURL: url, NKeyFile: x.keyFile, Logger: logger()})
 	refused("init", err)
 	_, err = embedded.Join(t.Context(), embedded.JoinOptions{Data: filepath.Join(dir, "second"), NATSURL: url, NKeyFile: x.keyFile, Logger: logger()})
@@ -48,12 +48,12 @@ func TestServerWithShortMessages(t *testing.T) {
 	if _, _, err := r.home().AddUser(many); err != nil {
 		t.Fatal(err)
 	}
-	refusedWith(t, r.node.Reload(t.Context()), wire.RecordTooLarge)
+	wantRefusal(t, r.node.Reload(t.Context()), wire.RecordTooLarge)
 	r.stop()
-	takes(1<<20 - 1)
+	setMaxPayload(1<<20 - 1)
 	_, err = embedded.Start(t.Context(), r.opts)
 	refused("serve", err)
-	takes(2 << 20)
+	setMaxPayload(2 << 20)
 	r.start()
 	r.stop()
 }

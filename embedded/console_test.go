@@ -25,23 +25,23 @@ import (
 )
 
 // A browser is an HTTP client with a session on a node's console.
-type surfer struct {
+type browser struct {
 	testing.TB
 	at string
 	http.Client
 }
 
-func surf(r *rig) *surfer {
+func newBrowser(r *rig) *browser {
 	r.Helper()
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		r.Fatal(err)
 	}
-	return &surfer{TB: r, at: r.node.Ready().ConsoleURL, Client: http.Client{Jar: jar}}
+	return &browser{TB: r, at: r.node.Ready().ConsoleURL, Client: http.Client{Jar: jar}}
 }
 
 // fetch requests a page, posting form if it is not nil, and returns the body after redirects.
-func (s *surfer) sends(path string, form url.Values) string {
+func (s *browser) fetch(path string, form url.Values) string {
 	s.Helper()
 	method := http.MethodGet
 	if form != nil {
@@ -68,7 +68,7 @@ func (s *surfer) sends(path string, form url.Values) string {
 }
 
 // hiddenFields returns the first value of each named hidden field in page.
-func fields(t testing.TB, page string, names ...string) url.Values {
+func hiddenFields(t testing.TB, page string, names ...string) url.Values {
 	t.Helper()
 	form := url.Values{}
 	for _, name := range names {
@@ -83,7 +83,7 @@ func fields(t testing.TB, page string, names ...string) url.Values {
 }
 
 // withAssertion adds a device's WebAuthn response to form.
-func signed(form url.Values, w *events.WebAuthn) url.Values {
+func withAssertion(form url.Values, w *events.WebAuthn) url.Values {
 	for name, value := range map[string]string{"authenticator_data": w.AuthenticatorData, "client_data_json": w.ClientDataJSON, "credential_id": w.CredentialID, "signature": w.Signature} {
 		form.Set(name, value)
 	}
@@ -91,7 +91,7 @@ func signed(form url.Values, w *events.WebAuthn) url.Values {
 }
 
 // checkContains checks that page contains each of the words.
-func says(t testing.TB, page string, words ...string) {
+func checkContains(t testing.TB, page string, words ...string) {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(page, w) {
@@ -104,7 +104,7 @@ func says(t testing.TB, page string, words ...string) {
 // executes their commands.
 func TestConsoleOfAStandby(t *testing.T) {
 	t.Parallel()
-	x, writer, standby := pair(t, newService(t))
+	x, writer, standby := newPair(t, newService(t))
 	writer.write("policy.cedar", largePolicy)
 	writer.reload()
 	paid := writer.submit("r", "paid")
@@ -112,7 +112,7 @@ func TestConsoleOfAStandby(t *testing.T) {
 	standby.opts.Console = "127.0.0.1:0"
 	standby.start()
 
-	operator := surf(standby)
+	operator := newBrowser(standby)
 	link, err := console.Link(t.Context(), http.DefaultClient, operator.at, "main/operator", func(text string) (policy.Signed, error) {
 		seed, err := os.ReadFile(filepath.Join(writer.dir, "keys", "operator.nk"))
 		if err != nil {
@@ -123,63 +123,63 @@ func TestConsoleOfAStandby(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := operator.sends(strings.TrimPrefix(link, operator.at), url.Values{})
-	says(t, page, "a standby: it shows everything")
-	revoke := fields(t, page, "token")
+	page := operator.fetch(strings.TrimPrefix(link, operator.at), url.Values{})
+	checkContains(t, page, "a standby: it shows everything")
+	revoke := hiddenFields(t, page, "token")
 	revoke.Set("do", "revoke")
 	revoke.Set("effect", string(paid.EffectID))
 	revoke.Set("reason", "x")
-	says(t, operator.sends("/act", revoke), "too_late", "account/a-1")
+	checkContains(t, operator.fetch("/act", revoke), "too_late", "account/a-1")
 
-	approver, phone := surf(standby), rehearsal.NewDevice("phone", operator.at)
-	secret := standby.invites(writer, "approver")
+	approver, phone := newBrowser(standby), rehearsal.NewDevice("phone", operator.at)
+	secret := standby.invite(writer, "approver")
 	made, key := phone.Register(secret)
-	form := signed(url.Values{"public_key": {key}}, &made)
-	says(t, approver.sends("/invitations/"+secret, form), "Nothing waits for you")
-	waits := writer.ask("large", 2000)
+	form := withAssertion(url.Values{"public_key": {key}}, &made)
+	checkContains(t, approver.fetch("/invitations/"+secret, form), "Nothing waits for you")
+	waits := writer.submitForApproval("large", 2000)
 	eventually(t, "the standby shows the pending approval", func() bool {
-		return strings.Contains(approver.sends("/approvals", nil), string(waits.EffectID))
+		return strings.Contains(approver.fetch("/approvals", nil), string(waits.EffectID))
 	})
-	page = approver.sends("/approvals/sign?do=approve&effect="+string(waits.EffectID), nil)
-	form = fields(t, page, "token", "do", "statement", "effect", "stated")
-	says(t, approver.sends("/approvals/sign", signed(form, phone.Sign(form.Get("statement")))), "Done: ", "by a signed approval")
-	e, err := writer.as("producer").Get(t.Context(), wire.GetRequest{EffectID: waits.EffectID, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	page = approver.fetch("/approvals/sign?do=approve&effect="+string(waits.EffectID), nil)
+	form = hiddenFields(t, page, "token", "do", "statement", "effect", "stated")
+	checkContains(t, approver.fetch("/approvals/sign", withAssertion(form, phone.Sign(form.Get("statement")))), "Done: ", "by a signed approval")
+	e, err := writer.as("producer").Get(t.Context(), wire.GetRequest{EffectID: waits.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.Permit.Approver != "main/approver" || e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%v %s", err, show(e))
 	}
 
-	again, challenge := surf(standby), ""
-	if err := json.Unmarshal([]byte(again.sends("/sign-in/passkeys/challenges", url.Values{})), &challenge); err != nil {
+	again, challenge := newBrowser(standby), ""
+	if err := json.Unmarshal([]byte(again.fetch("/sign-in/passkeys/challenges", url.Values{})), &challenge); err != nil {
 		t.Fatal(err)
 	}
-	says(t, again.sends("/sign-in/passkeys", signed(url.Values{"statement": {challenge}}, phone.Sign(challenge))), "Needs you", "approver")
+	checkContains(t, again.fetch("/sign-in/passkeys", withAssertion(url.Values{"statement": {challenge}}, phone.Sign(challenge))), "Needs you", "approver")
 
-	x.succeeds(t, writer, standby) // the session outlives the change of leader
-	says(t, operator.sends("/act", revoke), "too_late")
+	x.failOver(t, writer, standby) // the session outlives the change of leader
+	checkContains(t, operator.fetch("/act", revoke), "too_late")
 }
 
 // A node whose console address has changed logs at startup which users' passkeys no longer work.
-func TestConsoleMoves(t *testing.T) {
+func TestConsoleAddressChangeWarnsAboutPasskeys(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
-	who, secret := surf(r), r.invites(r, "approver")
+	who, secret := newBrowser(r), r.invite(r, "approver")
 	made, key := rehearsal.NewDevice("phone", who.at).Register(secret)
-	says(t, who.sends("/invitations/"+secret, signed(url.Values{"public_key": {key}}, &made)), "Nothing waits for you")
-	var said bytes.Buffer
+	checkContains(t, who.fetch("/invitations/"+secret, withAssertion(url.Values{"public_key": {key}}, &made)), "Nothing waits for you")
+	var logged bytes.Buffer
 	r.stop()
-	r.opts.Logger = slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	r.opts.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r.start()
 	moved := r.node.Ready().ConsoleURL
 	r.stop()
-	if text := said.String(); moved == who.at || !strings.Contains(text, "invite them again") || !strings.Contains(text, "main/approver") || !strings.Contains(text, moved) {
+	if text := logged.String(); moved == who.at || !strings.Contains(text, "invite them again") || !strings.Contains(text, "main/approver") || !strings.Contains(text, moved) {
 		t.Errorf("from %s to %s: %s", who.at, moved, text)
 	}
 }
 
 // invite creates an invitation for a user to register a passkey on this node's console.
-func (r *rig) invites(owner *rig, who events.Principal) (secret string) {
+func (r *rig) invite(owner *rig, who events.Principal) (secret string) {
 	r.Helper()
 	users, err := owner.home().Users()
 	if err != nil {

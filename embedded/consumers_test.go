@@ -13,7 +13,7 @@ import (
 )
 
 // consumers lists the users' consumers of a stream, and the foreign consumer "mine".
-func (x *external) consumers(stream string) (names []string) {
+func (x *externalServer) consumers(stream string) (names []string) {
 	x.Helper()
 	s, err := x.connect().Stream(x.Context(), stream)
 	if err != nil {
@@ -35,11 +35,11 @@ func (x *external) consumers(stream string) (names []string) {
 
 // A user has a consumer for as long as the user may read the stream. Foreign consumers are left
 // untouched (SPEC 12).
-func TestConsumersOfUsers(t *testing.T) {
+func TestConsumersFollowUserList(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	stream, err := x.connect().Stream(t.Context(), wire.LogStream)
 	if err == nil {
 		_, err = stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "mine", AckPolicy: jetstream.AckExplicitPolicy})
@@ -48,7 +48,7 @@ func TestConsumersOfUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start()
-	are := func(log, denials []string) {
+	wantConsumers := func(log, denials []string) {
 		t.Helper()
 		if got := x.consumers(wire.LogStream); !slices.Equal(got, append(log, "mine")) {
 			t.Errorf("the log has the consumers %v", got)
@@ -57,21 +57,21 @@ func TestConsumersOfUsers(t *testing.T) {
 			t.Errorf("the denials have the consumers %v", got)
 		}
 	}
-	are([]string{"audit-main-auditor"}, []string{"denials-main-auditor", "denials-main-operator"})
+	wantConsumers([]string{"audit-main-auditor"}, []string{"denials-main-auditor", "denials-main-operator"})
 	h := r.home()
-	r.known("second", events.RoleAuditor)
+	r.addUserAndReload("second", events.RoleAuditor)
 	_, _, err = h.AddUser(home.NewUser{Tenant: "other-one", Principal: "auditor", Role: events.RoleAuditor})
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.reload()
-	are([]string{"audit-main-auditor", "audit-main-second", "audit-other=one-auditor"},
+	wantConsumers([]string{"audit-main-auditor", "audit-main-second", "audit-other=one-auditor"},
 		[]string{"denials-main-auditor", "denials-main-operator", "denials-main-second", "denials-other=one-auditor"})
 	if err := h.RemoveUser("main", "second"); err != nil {
 		t.Fatal(err)
 	}
 	r.reload()
-	are([]string{"audit-main-auditor", "audit-other=one-auditor"}, []string{"denials-main-auditor", "denials-main-operator", "denials-other=one-auditor"})
+	wantConsumers([]string{"audit-main-auditor", "audit-other=one-auditor"}, []string{"denials-main-auditor", "denials-main-operator", "denials-other=one-auditor"})
 	// The name is reused with a different role while the node is stopped.
 	r.stop()
 	if err := h.RemoveUser("main", "auditor"); err != nil {
@@ -79,26 +79,26 @@ func TestConsumersOfUsers(t *testing.T) {
 	}
 	r.addUser("auditor", events.RoleOperator)
 	r.start()
-	are([]string{"audit-other=one-auditor"}, []string{"denials-main-auditor", "denials-main-operator", "denials-other=one-auditor"})
+	wantConsumers([]string{"audit-other=one-auditor"}, []string{"denials-main-auditor", "denials-main-operator", "denials-other=one-auditor"})
 }
 
 // A new auditor with a reused name starts at the beginning of the log. An auditor whose key was
 // rotated keeps its position. An auditor without log access has no consumer for the log.
-func TestConsumerOfNextUser(t *testing.T) {
+func TestReusedNameGetsNewConsumer(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	h := r.home()
 	if _, _, err := h.AddUser(home.NewUser{Principal: "blind", Role: events.RoleAuditor, NoLog: true}); err != nil {
 		t.Fatal(err)
 	}
 	r.reload()
 	left := func() (n uint64) { // reads the auditor's next message from the stopped node
-		r.store(func(js jetstream.JetStream) {
+		r.withStore(func(js jetstream.JetStream) {
 			c, err := js.Consumer(t.Context(), wire.LogStream, "audit-main-auditor")
 			if err != nil {
 				t.Fatal(err)
 			}
-			batch, err := c.Fetch(1, jetstream.FetchMaxWait(patience))
+			batch, err := c.Fetch(1, jetstream.FetchMaxWait(waitTimeout))
 			if err != nil {
 				t.Fatal(err)
 			}

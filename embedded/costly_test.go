@@ -77,7 +77,7 @@ func newSearchRig(t testing.TB) *rig {
 	r.start()
 	task := taskRequest("shop", 1_000_000_000)
 	task.Holders = append(task.Holders, "main/greedy")
-	opens(r, r.as("operator"), task)
+	mustOpenTask(r, r.as("operator"), task)
 	return r
 }
 
@@ -117,7 +117,7 @@ func BenchmarkBesideCostlyPayloads(b *testing.B) {
 			admit := func() time.Duration {
 				step++
 				began := time.Now()
-				if _, err := r.submits(charge("run", fmt.Sprint(step), 1), wire.WaitAdmitted); err != nil {
+				if _, err := r.trySubmit(charge("run", fmt.Sprint(step), 1), wire.WaitAdmitted); err != nil {
 					b.Fatal(err)
 				}
 				return time.Since(began)

@@ -34,17 +34,17 @@ import (
 type seam string
 
 const (
-	appending  seam = "append"     // an append to the log
-	sending    seam = "send"       // a send by the adapter
-	asking     seam = "question"   // a query to the service
-	spooling   seam = "spool"      // a write to the spool's files
-	anchoring  seam = "anchor"     //
-	projecting seam = "projection" //
+	seamAppend     seam = "append"     // an append to the log
+	seamSend       seam = "send"       // a send by the adapter
+	seamQuery      seam = "question"   // a query to the service
+	seamSpool      seam = "spool"      // a write to the spool's files
+	seamAnchor     seam = "anchor"     //
+	seamProjection seam = "projection" //
 )
 
 // A crashPoint is the moment before or after the n-th call through a seam. File writes have no
 // point after the call, because it equals the point before the next write.
-type death struct {
+type crashPoint struct {
 	seam  seam
 	n     int64
 	after bool
@@ -52,7 +52,7 @@ type death struct {
 	unsynced int
 }
 
-func (d death) String() string {
+func (d crashPoint) String() string {
 	when := "before"
 	if d.after {
 		when = "after"
@@ -61,30 +61,30 @@ func (d death) String() string {
 }
 
 // A simulation is the state that survives a crash: the log, the disk and the service.
-type world struct {
+type simulation struct {
 	testing.TB
-	log     *eventlog.Memory
-	disk    *vfs.MemFS
-	service *outside
-	audit   *audit.Audit
-	audited uint64
-	known   map[events.EffectID]wire.State // the states that users have seen
-	random  *mathrand.Rand
-	began   time.Time // the clocks keep running between incarnations
-	lives   int
+	log          *eventlog.Memory
+	disk         *vfs.MemFS
+	service      *simService
+	audit        *audit.Audit
+	audited      uint64
+	known        map[events.EffectID]wire.State // the states that users have seen
+	random       *mathrand.Rand
+	began        time.Time // the clocks keep running between incarnations
+	incarnations int
 
 	restored       bool // the log has lost entries
 	historyMissing bool // the owner has confirmed that loss
 }
 
-func newWorld(t testing.TB, seed uint64) *world {
+func newSimulation(t testing.TB, seed uint64) *simulation {
 	t.Helper()
 	r := rehearsal.New()
 	if d := r.Do(aggregate.RegisterOperation{Contract: retryingCharge()}); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
-	w := &world{TB: t, random: mathrand.New(mathrand.NewPCG(seed, 1)), began: time.Now(),
-		service: &outside{keys: map[string]events.IdempotencyKey{}, rejected: map[events.IdempotencyKey]int{}, done: map[events.IdempotencyKey]bool{}}}
+	w := &simulation{TB: t, random: mathrand.New(mathrand.NewPCG(seed, 1)), began: time.Now(),
+		service: &simService{keys: map[string]events.IdempotencyKey{}, rejected: map[events.IdempotencyKey]int{}, done: map[events.IdempotencyKey]bool{}}}
 	w.reset(r.Entries)
 	return w
 }
@@ -92,15 +92,16 @@ func newWorld(t testing.TB, seed uint64) *world {
 var retryingCharge = sync.OnceValue(rehearsal.RetryingCharge)
 
 // restore replaces the log and the disk by a backup of the first entries. The service remembers
-// everything. If confirmed is false, the restore goes unnoticed, like the rollback of a whole machine.
-func (w *world) restore(entries []events.Stored, confirmed bool) {
+// everything. If confirmed is false, the restore goes unnoticed, like the rollback of a whole
+// machine.
+func (w *simulation) restore(entries []events.Stored, confirmed bool) {
 	w.Helper()
 	w.reset(entries)
 	w.restored, w.historyMissing = true, confirmed
 }
 
 // reset creates a log with the entries, and a disk with only the matching anchor.
-func (w *world) reset(entries []events.Stored) {
+func (w *simulation) reset(entries []events.Stored) {
 	t := w.TB
 	t.Helper()
 	w.log, w.disk = eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time()), vfs.NewCrashableMem()
@@ -111,7 +112,7 @@ func (w *world) reset(entries []events.Stored) {
 			t.Fatal(err)
 		}
 	}
-	head := folded(t, entries).Head()
+	head := foldAndCheck(t, entries).Head()
 	for _, dir := range []string{"anchor", "spool", "projection"} {
 		if err := errors.Join(w.disk.MkdirAll(dir, 0o700), syncDir(w.disk, "")); err != nil {
 			t.Fatal(err)
@@ -145,7 +146,7 @@ func attemptOf(b *events.Binding) attempt {
 
 // simService is the simulated service. It rate-limits the first two requests for an account that
 // starts with "busy". Each such account belongs to one step.
-type outside struct {
+type simService struct {
 	mu       sync.Mutex
 	sends    map[attempt]int                  // since the last restore
 	accepted map[attempt]bool                 // since the last restore
@@ -157,7 +158,7 @@ type outside struct {
 }
 
 // charge handles one request and reports whether it was accepted.
-func (o *outside) charge(key events.IdempotencyKey, b *events.Binding) bool {
+func (o *simService) charge(key events.IdempotencyKey, b *events.Binding) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.sends[attemptOf(b)]++
@@ -176,27 +177,27 @@ func (o *outside) charge(key events.IdempotencyKey, b *events.Binding) bool {
 	return true
 }
 
-func (o *outside) hasAccepted(b *events.Binding) bool {
+func (o *simService) hasAccepted(b *events.Binding) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.accepted[attemptOf(b)]
 }
 
-func (o *outside) has(key events.IdempotencyKey) bool {
+func (o *simService) has(key events.IdempotencyKey) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.done[key]
 }
 
 // A simNode is one incarnation of a node, assembled from its parts with every seam instrumented.
-type mortal struct {
-	*world
-	until  death // if zero, the node does not crash
-	disk   *vfs.MemFS
-	counts map[seam]*atomic.Int64
-	dying  sync.Mutex
-	dead   chan struct{}
-	left   *vfs.MemFS // the disk as of the crash
+type simNode struct {
+	*simulation
+	crashAt     crashPoint // if zero, the node does not crash
+	disk        *vfs.MemFS
+	counts      map[seam]*atomic.Int64
+	crashMu     sync.Mutex
+	crashed     chan struct{}
+	crashedDisk *vfs.MemFS // the disk as of the crash
 
 	self       events.Dispatcher
 	anchor     *anchor.Anchor
@@ -208,116 +209,116 @@ type mortal struct {
 
 // A part is a running goroutine of a simNode.
 type part struct {
-	end  context.CancelFunc
-	over chan struct{}
+	cancel context.CancelFunc
+	done   chan struct{}
 }
 
-func (l *mortal) runs(work func(context.Context)) {
+func (l *simNode) spawn(work func(context.Context)) {
 	ctx, end := context.WithCancel(context.Background())
-	r := &part{end: end, over: make(chan struct{})}
-	go func() { defer close(r.over); work(ctx) }()
+	r := &part{cancel: end, done: make(chan struct{})}
+	go func() { defer close(r.done); work(ctx) }()
 	l.parts = append(l.parts, r)
 }
 
 // newNode creates an incarnation on the state that the previous incarnation left.
-func (w *world) begins(until death) *mortal {
+func (w *simulation) newNode(until crashPoint) *simNode {
 	w.Helper()
-	w.lives++
-	l := &mortal{world: w, until: until, disk: w.disk, counts: map[seam]*atomic.Int64{}, dead: make(chan struct{}),
+	w.incarnations++
+	l := &simNode{simulation: w, crashAt: until, disk: w.disk, counts: map[seam]*atomic.Int64{}, crashed: make(chan struct{}),
 		self: events.Dispatcher{Node: rehearsal.Node, Incarnation: newIncarnation()}}
-	for _, s := range []seam{appending, sending, asking, spooling, anchoring, projecting} {
+	for _, s := range []seam{seamAppend, seamSend, seamQuery, seamSpool, seamAnchor, seamProjection} {
 		l.counts[s] = new(atomic.Int64)
 	}
 	return l
 }
 
 // crossSeam counts a call through a seam. It returns false if the node has crashed.
-func (l *mortal) crosses(s seam, after bool) bool {
+func (l *simNode) crossSeam(s seam, after bool) bool {
 	n := l.counts[s].Load()
 	if !after {
 		n = l.counts[s].Add(1)
 	}
-	if l.until.seam == s && l.until.n == n && l.until.after == after {
-		l.dies()
+	if l.crashAt.seam == s && l.crashAt.n == n && l.crashAt.after == after {
+		l.crash()
 	}
-	return !l.gone()
+	return !l.hasCrashed()
 }
 
 // crash crashes the node. Unsynced data on the disk may be lost.
-func (l *mortal) dies() {
-	l.dying.Lock()
-	defer l.dying.Unlock()
-	if l.gone() {
+func (l *simNode) crash() {
+	l.crashMu.Lock()
+	defer l.crashMu.Unlock()
+	if l.hasCrashed() {
 		return
 	}
-	l.left = l.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: l.until.unsynced, RNG: mathrand.New(mathrand.NewPCG(l.random.Uint64(), 2))})
-	close(l.dead)
+	l.crashedDisk = l.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: l.crashAt.unsynced, RNG: mathrand.New(mathrand.NewPCG(l.random.Uint64(), 2))})
+	close(l.crashed)
 }
 
-func (l *mortal) gone() bool {
+func (l *simNode) hasCrashed() bool {
 	select {
-	case <-l.dead:
+	case <-l.crashed:
 		return true
 	default:
 		return false
 	}
 }
 
-var errDead = errors.New("the node has crashed")
+var errCrashed = errors.New("the node has crashed")
 
 // files returns the disk, instrumented as seam s. Writes after the crash are discarded.
-func (l *mortal) files(s seam) vfs.FS {
+func (l *simNode) files(s seam) vfs.FS {
 	return errorfs.Wrap(l.disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-			l.crosses(s, false)
+			l.crossSeam(s, false)
 		}
 		return nil
 	}))
 }
 
 // Append appends to the log, unless the node has crashed.
-func (l *mortal) Append(ctx context.Context, e events.Stored) error {
-	if !l.crosses(appending, false) {
-		return fmt.Errorf("%w: %w", eventlog.ErrClosed, errDead)
+func (l *simNode) Append(ctx context.Context, e events.Stored) error {
+	if !l.crossSeam(seamAppend, false) {
+		return fmt.Errorf("%w: %w", eventlog.ErrClosed, errCrashed)
 	}
 	err := l.log.Append(ctx, e)
-	if !l.crosses(appending, true) {
-		return fmt.Errorf("%w: %w", eventlog.ErrClosed, errDead)
+	if !l.crossSeam(seamAppend, true) {
+		return fmt.Errorf("%w: %w", eventlog.ErrClosed, errCrashed)
 	}
 	return err
 }
 
-func (l *mortal) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
-	if l.gone() {
-		return nil, errDead
+func (l *simNode) Read(ctx context.Context, from uint64, largest int) ([]events.Stored, error) {
+	if l.hasCrashed() {
+		return nil, errCrashed
 	}
-	return l.log.Read(ctx, from, most)
+	return l.log.Read(ctx, from, largest)
 }
 
-func (l *mortal) Last(ctx context.Context) (uint64, error) { return l.log.Last(ctx) }
+func (l *simNode) Last(ctx context.Context) (uint64, error) { return l.log.Last(ctx) }
 
 // Mark records an entry in the anchor.
-func (l *mortal) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
+func (l *simNode) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	head := l.ledger.State().Head()
 	return l.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha})
 }
 
 // Render implements [dispatcher.Adapter].
-func (l *mortal) Render(s dispatcher.Send) (dispatcher.Shot, error) { return shot{l, s}, nil }
+func (l *simNode) Render(s dispatcher.Send) (dispatcher.Shot, error) { return shot{l, s}, nil }
 
 type shot struct {
-	*mortal
+	*simNode
 	send dispatcher.Send
 }
 
 // Fire charges the account. It loses the response if the account's name contains "deaf".
 func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 	lost := aggregate.Result{Outcome: events.OutcomeUnknown, Reason: events.ReasonResponseLost, Evidence: events.Evidence{Source: "adapter"}}
-	if !s.crosses(sending, false) {
+	if !s.crossSeam(seamSend, false) {
 		return lost
 	}
 	accepted := s.service.charge(s.send.IdempotencyKey, &s.send.Binding)
-	if !s.crosses(sending, true) || strings.Contains(s.send.Binding.Resource, "deaf") {
+	if !s.crossSeam(seamSend, true) || strings.Contains(s.send.Binding.Resource, "deaf") {
 		return lost
 	}
 	if !accepted {
@@ -328,79 +329,79 @@ func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 }
 
 // Ask queries the simulated service.
-func (l *mortal) Ask(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
-	if !l.crosses(asking, false) {
-		return operation.Response{}, errDead
+func (l *simNode) Ask(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
+	if !l.crossSeam(seamQuery, false) {
+		return operation.Response{}, errCrashed
 	}
 	_, key, _ := strings.Cut(call.URL, "key=")
 	answer := operation.Response{Status: 404}
 	if l.service.has(events.IdempotencyKey(key)) {
 		answer.Status = 200
 	}
-	if !l.crosses(asking, true) {
-		return operation.Response{}, errDead
+	if !l.crossSeam(seamQuery, true) {
+		return operation.Response{}, errCrashed
 	}
 	return answer, nil
 }
 
 // Again always fails, because the simulation never resubmits.
-func (l *mortal) Again(context.Context, *aggregate.Effect, operation.Payload, *operation.Contract, func(string) (string, bool), time.Time) (operation.Response, error) {
+func (l *simNode) Again(context.Context, *aggregate.Effect, operation.Payload, *operation.Contract, func(string) (string, bool), time.Time) (operation.Response, error) {
 	return operation.Response{}, errors.New("nothing is resubmitted here")
 }
 
 func noSecret(string) (string, bool) { return "", false }
 
 // start takes over the ledger as a real node does. An error ends this incarnation.
-func (l *mortal) starts(ctx context.Context) (err error) {
-	if l.projection, err = l.project(); err != nil {
+func (l *simNode) start(ctx context.Context) (err error) {
+	if l.projection, err = l.openProjection(); err != nil {
 		return err
 	}
-	if l.anchor, err = anchor.Open(l.files(anchoring), "anchor"); err != nil {
+	if l.anchor, err = anchor.Open(l.files(seamAnchor), "anchor"); err != nil {
 		return err
 	}
 	last, _ := l.log.Last(ctx)
 	if mark := l.anchor.Load(); mark.Seq > last {
-		l.Fatalf("incarnation %d: the anchor has seen entry %d, but the log ends at %d", l.lives, mark.Seq, last)
+		l.Fatalf("incarnation %d: the anchor has seen entry %d, but the log ends at %d", l.incarnations, mark.Seq, last)
 	}
 	if err := l.projection.CatchUp(ctx, l.log, nil); err != nil {
 		return err
 	}
 	read := func() ledger.Reading {
 		at := time.Since(l.began)
-		return ledger.Reading{Wall: rehearsal.Start.Add(time.Duration(l.lives)*time.Second + at), Mono: at}
+		return ledger.Reading{Wall: rehearsal.Start.Add(time.Duration(l.incarnations)*time.Second + at), Mono: at}
 	}
 	l.ledger = ledger.New(ledger.Config{Writer: l.self.Incarnation, Read: read, Entropy: rand.Reader}, l, l.projection.State().Branch())
-	l.runs(func(ctx context.Context) { _ = l.ledger.Run(ctx) })
+	l.spawn(func(ctx context.Context) { _ = l.ledger.Run(ctx) })
 	limits, fingerprint := l.ledger.State().Head().Limits, l.ledger.State().Head().Fingerprint
-	if err := l.does(ctx, events.SystemActor, aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: l.self.Incarnation, Node: rehearsal.Node,
+	if err := l.do(ctx, events.SystemActor, aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: l.self.Incarnation, Node: rehearsal.Node,
 		Program: "mortal", Limits: limits, Fingerprint: fingerprint}); err != nil {
 		return err
 	}
-	l.runs(func(ctx context.Context) { _ = l.projection.Run(ctx, l.log) })
+	l.spawn(func(ctx context.Context) { _ = l.projection.Run(ctx, l.log) })
 	if l.historyMissing {
-		if err := l.recordsGap(ctx); err != nil {
+		if err := l.recordGap(ctx); err != nil {
 			return err
 		}
 	}
-	return l.dispatches(ctx)
+	return l.startDispatcher(ctx)
 }
 
 // recordGap records that history is missing and makes open effects unknown, as a node does after
 // "ledger confirm-place".
-func (l *mortal) recordsGap(ctx context.Context) (err error) {
+func (l *simNode) recordGap(ctx context.Context) (err error) {
 	if head := l.ledger.State().Head(); head.Gap == nil {
-		err = l.does(ctx, events.SystemActor, aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored"},
+		err = l.do(ctx, events.SystemActor, aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored"},
 			HistoryMissing: true, Since: head.Time})
 	}
 	for err == nil && len(l.ledger.State().Astray(1)) > 0 {
-		err = l.does(ctx, events.SystemActor, aggregate.LoseTrack{Limit: 8})
+		err = l.do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: 8})
 	}
 	return err
 }
 
 // openProjection opens the projection, and resets it if it needs a rebuild.
-func (l *mortal) project() (*projector.Projection, error) {
-	opts := projector.Options{FS: l.files(projecting), Now: func() events.Instant { return rehearsal.Start }}
+func (l *simNode) openProjection() (*projector.Projection, error) {
+	opts := projector.Options{FS: l.files(seamProjection), Now: func() events.Instant { return rehearsal.Start }}
 	p, err := projector.Open("projection", opts)
 	if !errors.Is(err, projector.ErrRebuild) {
 		return p, err
@@ -412,8 +413,8 @@ func (l *mortal) project() (*projector.Projection, error) {
 }
 
 // startDispatcher settles the claims of earlier incarnations, and then starts the dispatcher.
-func (l *mortal) dispatches(ctx context.Context) error {
-	sp, err := spool.Open(l.files(spooling), "spool", 1<<20)
+func (l *simNode) startDispatcher(ctx context.Context) error {
+	sp, err := spool.Open(l.files(seamSpool), "spool", 1<<20)
 	if err != nil {
 		return err
 	}
@@ -423,7 +424,7 @@ func (l *mortal) dispatches(ctx context.Context) error {
 		return err
 	}
 	for _, id := range l.ledger.State().Orphans() {
-		if err := l.does(ctx, events.SystemActor, aggregate.Orphaned{EffectID: id}); err != nil {
+		if err := l.do(ctx, events.SystemActor, aggregate.Orphaned{EffectID: id}); err != nil {
 			return err
 		}
 	}
@@ -431,7 +432,7 @@ func (l *mortal) dispatches(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.runs(func(ctx context.Context) {
+	l.spawn(func(ctx context.Context) {
 		defer deliveries.Stop()
 		_ = d.Run(ctx, deliveries)
 	})
@@ -440,12 +441,12 @@ func (l *mortal) dispatches(ctx context.Context) error {
 }
 
 // do submits a command, and returns a refusal as an error.
-func (l *mortal) does(ctx context.Context, who events.Actor, c aggregate.Command) error {
-	_, err := l.decides(ctx, who, c)
+func (l *simNode) do(ctx context.Context, who events.Actor, c aggregate.Command) error {
+	_, err := l.decide(ctx, who, c)
 	return err
 }
 
-func (l *mortal) decides(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (l *simNode) decide(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	o, err := l.ledger.Do(ctx, who, c)
 	if err == nil && o.Refusal != nil {
 		err = o.Refusal
@@ -455,11 +456,11 @@ func (l *mortal) decides(ctx context.Context, who events.Actor, c aggregate.Comm
 
 // stop shuts down the incarnation, whether or not it crashed, and leaves the durable state to its
 // successor.
-func (l *mortal) ends() {
+func (l *simNode) stop() {
 	l.Helper()
 	for i := len(l.parts) - 1; i >= 0; i-- { // dispatcher, projection, writer
-		l.parts[i].end()
-		<-l.parts[i].over
+		l.parts[i].cancel()
+		<-l.parts[i].done
 	}
 	if l.projection != nil {
 		_ = l.projection.Close()
@@ -467,15 +468,15 @@ func (l *mortal) ends() {
 	if l.anchor != nil {
 		_ = l.anchor.Close()
 	}
-	if l.gone() {
-		l.world.disk = l.left
+	if l.hasCrashed() {
+		l.simulation.disk = l.crashedDisk
 	}
-	l.holds()
+	l.checkInvariants()
 }
 
 // checkInvariants checks that the log passes the audit, that nothing was sent twice, and that no
 // step was sent with two keys.
-func (w *world) holds() {
+func (w *simulation) checkInvariants() {
 	w.Helper()
 	for {
 		entries, err := w.log.Read(w.Context(), w.audited+1, 0)
@@ -491,25 +492,25 @@ func (w *world) holds() {
 		}
 	}
 	if first := w.audit.Report().First; first != nil {
-		w.Fatalf("incarnation %d: audit finding: %+v", w.lives, first)
+		w.Fatalf("incarnation %d: audit finding: %+v", w.incarnations, first)
 	}
 	w.service.mu.Lock()
 	defer w.service.mu.Unlock()
 	for a, n := range w.service.sends {
 		if n > 1 {
-			w.Fatalf("incarnation %d: %v was sent %d times", w.lives, a, n)
+			w.Fatalf("incarnation %d: %v was sent %d times", w.incarnations, a, n)
 		}
 	}
 	if len(w.service.rekeyed) > 0 {
-		w.Fatalf("incarnation %d: the steps for %v were sent with more than one key", w.lives, w.service.rekeyed)
+		w.Fatalf("incarnation %d: the steps for %v were sent with more than one key", w.incarnations, w.service.rekeyed)
 	}
 	if w.service.replays > 0 && !w.restored {
-		w.Fatalf("incarnation %d: a step was sent again after the service had charged it", w.lives)
+		w.Fatalf("incarnation %d: a step was sent again after the service had charged it", w.incarnations)
 	}
 }
 
 // recordReply records the state that a user has seen.
-func (w *world) tell(e *aggregate.Effect) { w.known[e.ID] = e.State }
+func (w *simulation) recordReply(e *aggregate.Effect) { w.known[e.ID] = e.State }
 
 // rank returns the position of a state in an effect's lifecycle.
 func rank(s wire.State) int {

@@ -32,18 +32,18 @@ func TestSecretChangedAfterPermit(t *testing.T) {
 	}
 	var after wire.Effect
 	eventually(t, "the effect is terminal", func() bool { after = r.get(held.EffectID); return after.State.Terminal() })
-	settledAs(t, after, events.OutcomeNoEffect)
+	wantSettled(t, after, events.OutcomeNoEffect)
 	if after.Reason != events.ReasonCredentialChanged || !strings.Contains(after.Evidence.Detail, "a secret of the operation was changed") {
 		t.Fatal(show(after))
 	}
-	s.served(t, 0)
-	settledAs(t, r.submit("r", "again"), events.OutcomeSucceeded)
+	s.wantSends(t, 0)
+	wantSettled(t, r.submit("r", "again"), events.OutcomeSucceeded)
 	if got := s.headers[0].Get("Authorization"); got != "Bearer second" {
 		t.Fatalf("sent %q", got)
 	}
 
 	entries := readAll(t, r.log())
-	auditOf(t, entries)
+	mustAudit(t, entries)
 	text, err := os.ReadFile(filepath.Join(r.dir, "operations", "charge.yaml"))
 	if err != nil {
 		t.Fatal(err)

@@ -24,23 +24,25 @@ import (
 func TestDamage(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	sc := newScene(t)
+	sc := newDamageFixture(t)
 	at := func(seq uint64) string { return fmt.Sprintf("entry %d", seq) }
 	last, all, middle := sc.entries[sc.seq()-1], len(sc.effects), sc.middle()
 	swap := func(what, by string) func(*rig) { return func(r *rig) { r.replace(what, filepath.Join(by, what)) } }
 	lose := func(what ...string) func(*rig) { return func(r *rig) { r.remove(what...) } }
-	mark := func(change func(*anchor.Mark)) func(*rig) { return func(r *rig) { r.mark(change) } }
-	weaken := func(change func(*jetstream.StreamConfig)) func(*rig) { return func(r *rig) { r.weaken(change) } }
+	mark := func(change func(*anchor.Mark)) func(*rig) { return func(r *rig) { r.editAnchor(change) } }
+	weaken := func(change func(*jetstream.StreamConfig)) func(*rig) {
+		return func(r *rig) { r.editStreamConfig(change) }
+	}
 	for name, c := range map[string]struct {
 		damage   func(*rig)
 		readable int // number of effects that can still be read
 		foreign  uint64
-		says     string
+		wantText string
 	}{
 		"flipped bit at the end":                  {func(r *rig) { r.flip(last) }, all, 0, at(last.Seq)},
-		"flipped bit without projection":          {func(r *rig) { r.flip(middle); r.remove("projection") }, sc.before(middle.Seq), 0, at(middle.Seq)},
+		"flipped bit without projection":          {func(r *rig) { r.flip(middle); r.remove("projection") }, sc.settledBefore(middle.Seq), 0, at(middle.Seq)},
 		"flipped bit without index":               {func(r *rig) { r.flip(middle); r.remove(index) }, all, 0, at(middle.Seq)},
-		"flipped bit, index and projection gone":  {func(r *rig) { r.flip(middle); r.remove(index, "projection") }, sc.before(middle.Seq), 0, at(middle.Seq)},
+		"flipped bit, index and projection gone":  {func(r *rig) { r.flip(middle); r.remove(index, "projection") }, sc.settledBefore(middle.Seq), 0, at(middle.Seq)},
 		"torn tail":                               {func(r *rig) { r.tear(last) }, all, 0, "entry"},
 		"torn tail without index":                 {func(r *rig) { r.tear(last); r.remove(index) }, all, 0, at(last.Seq)},
 		"torn further back":                       {func(r *rig) { r.tear(middle); r.remove(index) }, all, 0, at(middle.Seq)},
@@ -75,17 +77,17 @@ func TestDamage(t *testing.T) {
 			t.Parallel()
 			r := sc.copy(t)
 			c.damage(r)
-			sc.untrusted(t, r, c.readable, c.foreign, c.says)
+			sc.checkUntrusted(t, r, c.readable, c.foreign, c.wantText)
 		})
 	}
-	t.Run("repaired", func(t *testing.T) { sc.repairs(t) })
-	t.Run("forked", func(t *testing.T) { sc.forked(t) })
-	t.Run("old damage", func(t *testing.T) { sc.farBehind(t) })
+	t.Run("repaired", func(t *testing.T) { sc.testRepairs(t) })
+	t.Run("forked", func(t *testing.T) { sc.testFork(t) })
+	t.Run("old damage", func(t *testing.T) { sc.testOldDamage(t) })
 }
 
 // testRepairs covers damage that a node repairs automatically: the projection, the stream's index,
 // and one of the anchor's two slots.
-func (sc *scene) repairs(t *testing.T) {
+func (sc *damageFixture) testRepairs(t *testing.T) {
 	garble := func(pattern string) func(*rig) {
 		return func(r *rig) {
 			names, err := filepath.Glob(filepath.Join(r.dir, "projection", pattern))
@@ -115,15 +117,15 @@ func (sc *scene) repairs(t *testing.T) {
 		"projection older":             func(r *rig) { r.replace("projection", filepath.Join(sc.earlier, "projection")) },
 		"projection of another ledger": func(r *rig) { r.replace("projection", filepath.Join(sc.other, "projection")) },
 		"index of the stream lost":     func(r *rig) { r.remove(index) },
-		"first slot of the anchor":     func(r *rig) { r.slot(0) },
-		"second slot of the anchor":    func(r *rig) { r.slot(1) },
+		"first slot of the anchor":     func(r *rig) { r.corruptAnchorSlot(0) },
+		"second slot of the anchor":    func(r *rig) { r.corruptAnchorSlot(1) },
 		"anchor behind":                func(r *rig) { r.replace("anchor", filepath.Join(sc.earlier, "anchor")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := sc.copy(t)
 			damage(r)
-			sc.trusted(t, r)
+			sc.checkTrusted(t, r)
 		})
 	}
 }
@@ -142,7 +144,7 @@ func (r *rig) removeAll(pattern string) {
 }
 
 // corruptAnchorSlot damages one of the anchor's two slots.
-func (r *rig) slot(n int) {
+func (r *rig) corruptAnchorSlot(n int) {
 	r.Helper()
 	file := filepath.Join(r.dir, "anchor", "anchor")
 	b, err := os.ReadFile(file)
@@ -157,7 +159,7 @@ func (r *rig) slot(n int) {
 
 // testFork continues an earlier copy of the ledger separately. The original's anchor detects the
 // fork, however long the fork has grown.
-func (sc *scene) forked(t *testing.T) {
+func (sc *damageFixture) testFork(t *testing.T) {
 	r := sc.copy(t)
 	dir := filepath.Join(t.TempDir(), "fork")
 	copyDir(t, sc.earlier, dir)
@@ -184,7 +186,7 @@ func (sc *scene) forked(t *testing.T) {
 
 // testOldDamage flips a bit in an old entry that startup does not check in a long log. A reader of
 // the log reports it, and so does the node's scrub.
-func (sc *scene) farBehind(t *testing.T) {
+func (sc *damageFixture) testOldDamage(t *testing.T) {
 	r := sc.copy(t)
 	r.flip(sc.middle())
 	r.start()
@@ -193,20 +195,20 @@ func (sc *scene) farBehind(t *testing.T) {
 	if !errors.As(err, &distrust) || distrust.Seq != sc.middle().Seq {
 		t.Fatalf("%v, want entry %d", err, sc.middle().Seq)
 	}
-	says := fmt.Sprintf("entry %d", sc.middle().Seq)
-	eventually(t, "the scrub finds the damage", func() bool { return strings.Contains(r.status().Reason, says) })
+	wantText := fmt.Sprintf("entry %d", sc.middle().Seq)
+	eventually(t, "the scrub finds the damage", func() bool { return strings.Contains(r.status().Reason, wantText) })
 }
 
 // A short log is verified completely before it is served.
 func TestDamageInAShortLog(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	for i := range 4 {
 		r.submit("r", fmt.Sprint(i))
 	}
 	r.stop()
-	flipped := r.stored()[5]
-	r.blockOf(1, flipped, func(file []byte, at int) []byte {
+	flipped := r.readStored()[5]
+	r.editBlockOf(1, flipped, func(file []byte, at int) []byte {
 		file[at+len(flipped.Body)/2] ^= 1
 		return file
 	})

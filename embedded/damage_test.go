@@ -21,7 +21,7 @@ import (
 
 // A damageFixture is a stopped ledger whose log has several blocks, together with other directories
 // that tests swap in. Tests copy it and never modify it.
-type scene struct {
+type damageFixture struct {
 	dir     string
 	earlier string // the same ledger, a few effects earlier
 	other   string // another ledger
@@ -31,10 +31,10 @@ type scene struct {
 	service *service
 }
 
-func newScene(t *testing.T) *scene {
+func newDamageFixture(t *testing.T) *damageFixture {
 	s := newService(t)
-	r := running(t, s)
-	sc := &scene{dir: r.dir, service: s}
+	r := startRig(t, s)
+	sc := &damageFixture{dir: r.dir, service: s}
 	for i := range 4 {
 		sc.effects = append(sc.effects, r.submit("r", fmt.Sprint(i)).EffectID)
 	}
@@ -54,15 +54,15 @@ func newScene(t *testing.T) *scene {
 		sc.effects = append(sc.effects, r.submit("s", fmt.Sprint(i)).EffectID)
 	}
 	r.stop()
-	sc.entries = r.stored()
-	r.store(func(js jetstream.JetStream) {
+	sc.entries = r.readStored()
+	r.withStore(func(js jetstream.JetStream) {
 		st, err := js.Stream(t.Context(), wire.LogStream)
 		if err != nil {
 			t.Fatal(err)
 		}
 		sc.created = st.CachedInfo().Created.UTC()
 	})
-	other := running(t, s)
+	other := startRig(t, s)
 	other.submit("r", "c")
 	other.stop()
 	sc.other = other.dir
@@ -70,7 +70,7 @@ func newScene(t *testing.T) *scene {
 }
 
 // copy returns a rig on a copy of the fixture's data directory.
-func (sc *scene) copy(t *testing.T) *rig {
+func (sc *damageFixture) copy(t *testing.T) *rig {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	copyDir(t, sc.dir, dir)
@@ -91,10 +91,10 @@ func copyDir(t testing.TB, from, to string) {
 }
 
 // seq returns the sequence number of the last entry.
-func (sc *scene) seq() uint64 { return uint64(len(sc.entries)) }
+func (sc *damageFixture) seq() uint64 { return uint64(len(sc.entries)) }
 
 // middle returns an entry that neither the index nor the anchor refers to.
-func (sc *scene) middle() events.Stored { return sc.entries[len(sc.entries)-8] }
+func (sc *damageFixture) middle() events.Stored { return sc.entries[len(sc.entries)-8] }
 
 func (r *rig) streamDir() string {
 	return filepath.Join(r.dir, "nats", "jetstream", "EFFECTD", "streams", wire.LogStream)
@@ -122,16 +122,16 @@ func (r *rig) replace(name, by string) {
 }
 
 // editBlock rewrites the block file that contains an entry. The log must have several blocks.
-func (r *rig) block(e events.Stored, change func(file []byte, at int) []byte) {
+func (r *rig) editBlock(e events.Stored, change func(file []byte, at int) []byte) {
 	r.Helper()
-	r.blockOf(2, e, change)
+	r.editBlockOf(2, e, change)
 }
 
-func (r *rig) blockOf(least int, e events.Stored, change func(file []byte, at int) []byte) {
+func (r *rig) editBlockOf(minimum int, e events.Stored, change func(file []byte, at int) []byte) {
 	r.Helper()
 	names, err := filepath.Glob(filepath.Join(r.streamDir(), "msgs", "*.blk"))
-	if err != nil || len(names) < least {
-		r.Fatalf("want %d blocks: %v %v", least, names, err)
+	if err != nil || len(names) < minimum {
+		r.Fatalf("want %d blocks: %v %v", minimum, names, err)
 	}
 	for _, name := range names {
 		file, err := os.ReadFile(name)
@@ -151,7 +151,7 @@ func (r *rig) blockOf(least int, e events.Stored, change func(file []byte, at in
 // flip changes one bit of an entry's payload.
 func (r *rig) flip(e events.Stored) {
 	r.Helper()
-	r.block(e, func(file []byte, at int) []byte {
+	r.editBlock(e, func(file []byte, at int) []byte {
 		file[at+len(e.Body)/2] ^= 1
 		return file
 	})
@@ -160,7 +160,7 @@ func (r *rig) flip(e events.Stored) {
 // tear truncates the block in the middle of an entry.
 func (r *rig) tear(e events.Stored) {
 	r.Helper()
-	r.block(e, func(file []byte, at int) []byte { return file[:at+len(e.Body)/2] })
+	r.editBlock(e, func(file []byte, at int) []byte { return file[:at+len(e.Body)/2] })
 }
 
 const (
@@ -170,7 +170,7 @@ const (
 )
 
 // editAnchor replaces the anchor with a modified copy.
-func (r *rig) mark(change func(*anchor.Mark)) {
+func (r *rig) editAnchor(change func(*anchor.Mark)) {
 	r.Helper()
 	a, err := anchor.Open(vfs.Default, r.home().AnchorDir())
 	if err != nil {
@@ -186,16 +186,16 @@ func (r *rig) mark(change func(*anchor.Mark)) {
 }
 
 // settledBefore counts the effects that are settled before entry seq.
-func (sc *scene) before(seq uint64) (n int) {
+func (sc *damageFixture) settledBefore(seq uint64) (n int) {
 	for _, id := range sc.effects {
-		n += count(sc.entries[:seq-1], events.TypeSettled, id)
+		n += countEvents(sc.entries[:seq-1], events.TypeSettled, id)
 	}
 	return n
 }
 
 // checkUntrusted checks that the node serves only reads and changes nothing, on two consecutive
 // starts (SPEC 16). foreign is the number of messages that the damage added.
-func (sc *scene) untrusted(t *testing.T, r *rig, readable int, foreign uint64, says ...string) {
+func (sc *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, foreign uint64, wantText ...string) {
 	t.Helper()
 	for range 2 {
 		r.start()
@@ -204,12 +204,12 @@ func (sc *scene) untrusted(t *testing.T, r *rig, readable int, foreign uint64, s
 			t.Fatalf("%+v", ready)
 		}
 		t.Log(ready.Reason)
-		for _, want := range says {
+		for _, want := range wantText {
 			if !strings.Contains(ready.Reason, want) {
 				t.Errorf("reason %q does not contain %q", ready.Reason, want)
 			}
 		}
-		sc.readsGoOn(t, r, ready, readable)
+		sc.checkReads(t, r, ready, readable)
 		for what, err := range map[string]error{"submit": sc.submit(t, r), "task.open": sc.openTask(t, r), "reload": r.node.Reload(t.Context())} {
 			if codeOf(err) != wire.LedgerUntrusted && !(readable == 0 && codeOf(err) == wire.Forbidden) {
 				t.Errorf("%s: %v", what, err)
@@ -217,10 +217,10 @@ func (sc *scene) untrusted(t *testing.T, r *rig, readable int, foreign uint64, s
 		}
 		r.stop()
 	}
-	sc.nothingNew(t, r, foreign)
+	sc.checkUnchanged(t, r, foreign)
 }
 
-func (sc *scene) readsGoOn(t *testing.T, r *rig, ready embedded.Ready, readable int) {
+func (sc *damageFixture) checkReads(t *testing.T, r *rig, ready embedded.Ready, readable int) {
 	t.Helper()
 	if readable == 0 { // the state is empty, so there are no users either
 		return
@@ -246,20 +246,20 @@ func (sc *scene) readsGoOn(t *testing.T, r *rig, ready embedded.Ready, readable 
 	}
 }
 
-func (sc *scene) submit(t *testing.T, r *rig) error {
+func (sc *damageFixture) submit(t *testing.T, r *rig) error {
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("after", "c", 5)})
 	return err
 }
 
-func (sc *scene) openTask(t *testing.T, r *rig) error {
+func (sc *damageFixture) openTask(t *testing.T, r *rig) error {
 	_, err := r.as("operator").TaskOpen(t.Context(), taskRequest("after", 1))
 	return err
 }
 
 // checkUnchanged checks that the stream, if it exists, has no new or rewritten entries.
-func (sc *scene) nothingNew(t *testing.T, r *rig, foreign uint64) {
+func (sc *damageFixture) checkUnchanged(t *testing.T, r *rig, foreign uint64) {
 	t.Helper()
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		st, err := js.Stream(t.Context(), wire.LogStream)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			return
@@ -289,7 +289,7 @@ func (sc *scene) nothingNew(t *testing.T, r *rig, foreign uint64) {
 // publish stores a message in the log, bypassing the writer.
 func (r *rig) publish(body string) {
 	r.Helper()
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		if _, err := js.Publish(r.Context(), wire.LogSubject, []byte(body)); err != nil {
 			r.Fatal(err)
 		}
@@ -297,9 +297,9 @@ func (r *rig) publish(body string) {
 }
 
 // editStreamConfig changes the configuration of the log's stream.
-func (r *rig) weaken(change func(*jetstream.StreamConfig)) {
+func (r *rig) editStreamConfig(change func(*jetstream.StreamConfig)) {
 	r.Helper()
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		st, err := js.Stream(r.Context(), wire.LogStream)
 		if err != nil {
 			r.Fatal(err)
@@ -313,7 +313,7 @@ func (r *rig) weaken(change func(*jetstream.StreamConfig)) {
 }
 
 // checkTrusted checks that the node finds no damage, or repairs it automatically.
-func (sc *scene) trusted(t *testing.T, r *rig) {
+func (sc *damageFixture) checkTrusted(t *testing.T, r *rig) {
 	t.Helper()
 	r.start()
 	if ready := r.node.Ready(); !ready.Trusted {
@@ -328,5 +328,5 @@ func (sc *scene) trusted(t *testing.T, r *rig) {
 		t.Error(show(again))
 	}
 	r.stop()
-	sameProjection(t, r)
+	checkProjection(t, r)
 }

@@ -35,11 +35,11 @@ func (r *rig) chargeIn(who string, task events.TaskID, causal string, amount int
 	r.Helper()
 	request := charge(who, causal, amount)
 	request.TaskID = task
-	return r.as(who).Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	return r.as(who).Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 }
 
 // newDelegationRig returns a running node whose task "shop" has 100 cents and two holders.
-func delegating(t testing.TB, s *service, change func(*wire.TaskOpenRequest)) *rig {
+func newDelegationRig(t testing.TB, s *service, change func(*wire.TaskOpenRequest)) *rig {
 	t.Helper()
 	r := newRig(t, s)
 	r.addUser("second", events.RoleProducer)
@@ -53,13 +53,13 @@ func delegating(t testing.TB, s *service, change func(*wire.TaskOpenRequest)) *r
 	return r
 }
 
-func same(*wire.TaskOpenRequest) {}
+func noChange(*wire.TaskOpenRequest) {}
 
 // A producer cannot delegate more than it holds: no additional holders, units, budget or time (SPEC
 // 10).
-func TestChildTaskIsNoWider(t *testing.T) {
+func TestChildTaskCannotExceedParent(t *testing.T) {
 	t.Parallel()
-	r := delegating(t, newService(t), same)
+	r := newDelegationRig(t, newService(t), noChange)
 	shop := r.task("shop")
 	before := r.last()
 	for name, c := range map[string]struct {
@@ -74,7 +74,7 @@ func TestChildTaskIsNoWider(t *testing.T) {
 		"additional holder":           {"producer", func(q *wire.TaskOpenRequest) { q.Holders = append(q.Holders, "main/third") }, wire.InvalidRequest, "holders"},
 		"holder of another tenant":    {"producer", func(q *wire.TaskOpenRequest) { q.Holders = []events.Actor{"other/second"} }, wire.InvalidRequest, "holders"},
 		"root task":                   {"producer", func(q *wire.TaskOpenRequest) { q.Parent = "" }, wire.Forbidden, "parent"},
-		"parent held by another user": {"third", same, wire.UnknownTask, "parent"},
+		"parent held by another user": {"third", noChange, wire.UnknownTask, "parent"},
 		"missing parent":              {"producer", func(q *wire.TaskOpenRequest) { q.Parent = "none" }, wire.UnknownTask, "parent"},
 		"own parent":                  {"producer", func(q *wire.TaskOpenRequest) { q.Parent = q.TaskID }, wire.UnknownTask, "parent"},
 		"existing ID":                 {"producer", func(q *wire.TaskOpenRequest) { q.TaskID = "shop" }, wire.TaskExists, "task_id"},
@@ -99,9 +99,9 @@ func TestChildTaskIsNoWider(t *testing.T) {
 		}
 	}
 	_, err := r.open("producer", func(q *wire.TaskOpenRequest) { longer(q); q.Budgets["usd_cents"] = 59 })
-	refusedWith(t, err, wire.TaskExists)
+	wantRefusal(t, err, wire.TaskExists)
 	_, err = r.chargeIn("producer", "part", "c", 5) // it opened the task, and does not hold it
-	refusedWith(t, err, wire.UnknownTask)
+	wantRefusal(t, err, wire.UnknownTask)
 	deep := r.mustOpen("second", func(q *wire.TaskOpenRequest) { q.TaskID, q.Parent, q.Holders = "deep", "part", nil })
 	if !slices.Equal(deep.Holders, []events.Actor{"main/second"}) || deep.ExpiresAt.Time().After(shop.ExpiresAt.Time()) {
 		t.Fatalf("%+v", deep)
@@ -109,16 +109,16 @@ func TestChildTaskIsNoWider(t *testing.T) {
 	_, err = r.open("second", func(q *wire.TaskOpenRequest) {
 		q.TaskID, q.Parent, q.Holders = "back", "part", []events.Actor{"main/producer"}
 	})
-	refusedWith(t, err, wire.InvalidRequest)
+	wantRefusal(t, err, wire.InvalidRequest)
 }
 
 // Children share their parent's budget, regardless of their own budgets. Every admission is
 // checked, and every cost is charged, at each level.
-func TestChildrenShareTheParent(t *testing.T) {
+func TestChildrenShareParentBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := delegating(t, s, same)
-	r.mustOpen("producer", same)
+	r := newDelegationRig(t, s, noChange)
+	r.mustOpen("producer", noChange)
 	r.mustOpen("producer", func(q *wire.TaskOpenRequest) { q.TaskID, q.Holders = "rest", []events.Actor{"main/producer"} })
 	r.mustOpen("second", func(q *wire.TaskOpenRequest) {
 		q.TaskID, q.Parent, q.Budgets = "deep", "part", events.Amounts{"usd_cents": 50}
@@ -127,17 +127,17 @@ func TestChildrenShareTheParent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	_, err = r.chargeIn("second", "part", "2", 11) // 10 of its 60 remain
-	refusedWith(t, err, wire.BudgetExceeded)
+	wantRefusal(t, err, wire.BudgetExceeded)
 	_, err = r.chargeIn("producer", "rest", "3", 51) // it has 60, but the parent has only 50 left
-	refusedWith(t, err, wire.BudgetExceeded)
+	wantRefusal(t, err, wire.BudgetExceeded)
 	if e, err = r.chargeIn("producer", "rest", "4", 50); err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	_, err = r.chargeIn("second", "part", "5", 1)
-	refusedWith(t, err, wire.BudgetExceeded)
+	wantRefusal(t, err, wire.BudgetExceeded)
 	for id, want := range map[events.TaskID]wire.Budget{
 		"shop": {Max: 100, Spent: 100}, "part": {Max: 60, Spent: 50}, "deep": {Max: 50, Spent: 50}, "rest": {Max: 60, Spent: 50},
 	} {
@@ -145,8 +145,8 @@ func TestChildrenShareTheParent(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", id, got, want)
 		}
 	}
-	s.served(t, 2)
-	folded(t, readAll(t, r.log()))
+	s.wantSends(t, 2)
+	foldAndCheck(t, readAll(t, r.log()))
 }
 
 // Closing a parent closes its children. Unknown effects stay reserved at every level, and evidence
@@ -154,14 +154,14 @@ func TestChildrenShareTheParent(t *testing.T) {
 func TestChildEndsWithParent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := delegating(t, s, same)
-	r.mustOpen("producer", same)
-	s.answers(lose)
+	r := newDelegationRig(t, s, noChange)
+	r.mustOpen("producer", noChange)
+	s.setHandler(dropConnection)
 	lost, err := r.chargeIn("second", "part", "lost", 7)
 	if err != nil {
 		t.Fatal(err)
 	}
-	unknownFor(t, lost, events.ReasonResponseLost)
+	wantUnknown(t, lost, events.ReasonResponseLost)
 	request := charge("second", "held", 5)
 	request.TaskID = "part"
 	held, err := r.as("second").Prepare(t.Context(), request)
@@ -169,9 +169,9 @@ func TestChildEndsWithParent(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = r.as("producer").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"})
-	refusedWith(t, err, wire.Forbidden) // only an operator closes a root task
+	wantRefusal(t, err, wire.Forbidden) // only an operator closes a root task
 	_, err = r.as("third").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "part"})
-	refusedWith(t, err, wire.UnknownTask)
+	wantRefusal(t, err, wire.UnknownTask)
 	for _, repeat := range []bool{false, true} {
 		if task, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop", Reason: "over"}); err != nil || task.Closed == nil || task.Repeat != repeat {
 			t.Fatal(task, err)
@@ -181,43 +181,43 @@ func TestChildEndsWithParent(t *testing.T) {
 		t.Fatal(show(e))
 	}
 	_, err = r.chargeIn("second", "part", "late", 5)
-	refusedWith(t, err, wire.TaskClosed)
+	wantRefusal(t, err, wire.TaskClosed)
 	_, err = r.open("second", func(q *wire.TaskOpenRequest) { q.TaskID, q.Parent = "late", "part" })
-	refusedWith(t, err, wire.TaskClosed)
-	unknownFor(t, r.get(lost.EffectID), events.ReasonResponseLost)
+	wantRefusal(t, err, wire.TaskClosed)
+	wantUnknown(t, r.get(lost.EffectID), events.ReasonResponseLost)
 	for _, id := range []events.TaskID{"shop", "part"} {
 		if b := r.task(id).Budgets["usd_cents"]; b.Reserved != 7 || b.Unknown != 7 {
 			t.Errorf("%s: %+v", id, b)
 		}
 	}
-	settledAs(t, r.reconcile(lost.EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.reconcile(lost.EffectID), events.OutcomeSucceeded)
 	for _, id := range []events.TaskID{"shop", "part"} {
 		if b := r.task(id).Budgets["usd_cents"]; b.Reserved != 0 || b.Spent != 7 {
 			t.Errorf("%s: %+v", id, b)
 		}
 	}
-	s.served(t, 1)
+	s.wantSends(t, 1)
 }
 
 // A child task expires with its parent.
-func TestChildDoesNotOutlive(t *testing.T) {
+func TestChildExpiresWithParent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := delegating(t, s, same)
+	r := newDelegationRig(t, s, noChange)
 	var held wire.Effect
 	err := error(wire.NewError(wire.Expired, ""))
 	// on a slow machine the requests may arrive after the expiry
-	for life := time.Second; codeOf(err) == wire.Expired; life *= 2 {
-		short, child := events.TaskID("short-"+life.String()), events.TaskID("child-"+life.String())
+	for lifetime := time.Second; codeOf(err) == wire.Expired; lifetime *= 2 {
+		short, child := events.TaskID("short-"+lifetime.String()), events.TaskID("child-"+lifetime.String())
 		if _, err = r.open("producer", func(q *wire.TaskOpenRequest) {
-			q.TaskID, q.Holders, q.ExpiresAt = short, nil, time.Now().Add(life).UTC().Format(time.RFC3339Nano)
+			q.TaskID, q.Holders, q.ExpiresAt = short, nil, time.Now().Add(lifetime).UTC().Format(time.RFC3339Nano)
 		}); err != nil {
 			continue
 		}
 		if _, err = r.open("producer", func(q *wire.TaskOpenRequest) { q.TaskID, q.Parent, q.Holders = child, short, nil }); err != nil {
 			continue
 		}
-		request := charge("r", life.String(), 5)
+		request := charge("r", lifetime.String(), 5)
 		request.TaskID = child
 		held, err = r.as("producer").Prepare(t.Context(), request)
 	}
@@ -229,10 +229,10 @@ func TestChildDoesNotOutlive(t *testing.T) {
 		t.Fatal(show(held))
 	}
 	_, err = r.chargeIn("producer", held.TaskID, "late", 5)
-	refusedWith(t, err, wire.Expired)
+	wantRefusal(t, err, wire.Expired)
 	_, err = r.open("producer", func(q *wire.TaskOpenRequest) { q.TaskID, q.Parent, q.Holders = "late", held.TaskID, nil })
-	refusedWith(t, err, wire.Expired)
-	s.served(t, 0)
+	wantRefusal(t, err, wire.Expired)
+	s.wantSends(t, 0)
 }
 
 // When a service loses its responses, new effects are refused once the unknown cost reaches the
@@ -240,13 +240,13 @@ func TestChildDoesNotOutlive(t *testing.T) {
 func TestExposure(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := delegating(t, s, func(q *wire.TaskOpenRequest) { q.Exposure = events.Amounts{"usd_cents": 15} })
-	r.mustOpen("producer", same)
+	r := newDelegationRig(t, s, func(q *wire.TaskOpenRequest) { q.Exposure = events.Amounts{"usd_cents": 15} })
+	r.mustOpen("producer", noChange)
 	r.mustOpen("producer", func(q *wire.TaskOpenRequest) { q.TaskID, q.Holders = "rest", []events.Actor{"main/producer"} })
-	s.answers(lose)
+	s.setHandler(dropConnection)
 	var lost, stopped atomic.Int64
 	var unknown atomic.Pointer[wire.Effect]
-	r.many(40, func(i int) error {
+	r.inParallel(40, func(i int) error {
 		who, task := "producer", events.TaskID("rest")
 		if i%2 == 0 {
 			who, task = "second", "part"
@@ -266,23 +266,23 @@ func TestExposure(t *testing.T) {
 	if lost.Load() != 3 || stopped.Load() != 37 {
 		t.Fatalf("%d lost, %d stopped", lost.Load(), stopped.Load())
 	}
-	s.served(t, 3)
-	r.account(15, 0, 15)
+	s.wantSends(t, 3)
+	r.checkBudget(15, 0, 15)
 
-	s.answers(nil)
+	s.setHandler(nil)
 	_, err := r.chargeIn("second", "part", "next", 5)
 	// the service works again, but the unknown effects remain
-	refusedWith(t, err, wire.ExposureExceeded)
+	wantRefusal(t, err, wire.ExposureExceeded)
 	if e, err := r.as("second").Get(t.Context(), wire.GetRequest{RunID: "second", CausalID: "next"}); err != nil || e.State != wire.StatePermitted {
 		t.Fatal(err, show(e))
 	}
-	settledAs(t, r.reconcile(unknown.Load().EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.reconcile(unknown.Load().EffectID), events.OutcomeSucceeded)
 	e, err := r.chargeIn("second", "part", "next", 5)
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, e, events.OutcomeSucceeded)
-	r.account(10, 10, 10)
-	s.served(t, 4)
-	folded(t, readAll(t, r.log()))
+	wantSettled(t, e, events.OutcomeSucceeded)
+	r.checkBudget(10, 10, 10)
+	s.wantSends(t, 4)
+	foldAndCheck(t, readAll(t, r.log()))
 }

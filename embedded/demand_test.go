@@ -36,7 +36,7 @@ reconcile:
 
 // A success with unfinished cleanup is unknown until the service reports that the cleanup is done.
 // The service receives the key in its required format, and a DELETE without a body.
-func TestSuccessLeavesNothingBehind(t *testing.T) {
+func TestSuccessRequiresCleanup(t *testing.T) {
 	t.Parallel()
 	var hold, sent, asked atomic.Value
 	hold.Store("held")
@@ -55,7 +55,7 @@ func TestSuccessLeavesNothingBehind(t *testing.T) {
 	r.start()
 	r.openTask("shop", 100)
 	ask := wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "erase", Payload: events.Raw(`{"id":"a-1"}`), SealedContext: sealed("r", "c")},
-		Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()}
+		Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 	if _, err := r.as("producer").Submit(t.Context(), ask); codeOf(err) != wire.PreconditionRequired {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestSuccessLeavesNothingBehind(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unknownFor(t, e, events.ReasonUnclassified)
+	wantUnknown(t, e, events.ReasonUnclassified)
 	if !strings.Contains(e.Unknown.Evidence.Detail, "cleanup.hold is not over") {
 		t.Error(show(e))
 	}
@@ -83,7 +83,7 @@ func TestSuccessLeavesNothingBehind(t *testing.T) {
 			t.Fatal(show(e))
 		}
 	}
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	if found, err := r.as("operator").Get(t.Context(), wire.GetRequest{IdempotencyKey: e.KeySent}); err != nil || found.EffectID != e.EffectID {
 		t.Errorf("lookup by the key that was sent: %v %s", err, found.EffectID)
 	}

@@ -28,13 +28,13 @@ func (r *rig) denials() []wire.Denial {
 func TestIntakePoison(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.queue("producer", queuedCharge("first", 0))
 	secret := "s3cr3t"
 	want := []string{}
 	poison := func(code wire.Code, body string) {
 		t.Helper()
-		r.put("producer", body)
+		r.queueRaw("producer", body)
 		want = append([]string{string(code)}, want...)
 	}
 	poison(wire.InvalidPayload, `{"task_id": `+secret)
@@ -56,9 +56,9 @@ func TestIntakePoison(t *testing.T) {
 	poison(wire.BudgetExceeded, valid(`"amount":`, `"amount":99999999`))
 	poison(wire.BindingMismatch, strings.Replace(valid(`"causal_id":"10"`, `"causal_id":"0"`), `"bad"`, `"first"`, 1))
 	r.queue("producer", queuedCharge("last", 0))
-	settledAs(t, r.endOf("last", "0"), events.OutcomeSucceeded)
-	settledAs(t, r.endOf("first", "0"), events.OutcomeSucceeded)
-	r.drained()
+	wantSettled(t, r.awaitQueued("last", "0"), events.OutcomeSucceeded)
+	wantSettled(t, r.awaitQueued("first", "0"), events.OutcomeSucceeded)
+	r.awaitEmptyQueue()
 	got := []string{}
 	for i, d := range r.denials() {
 		got = append(got, string(d.Code))
@@ -73,11 +73,11 @@ func TestIntakePoison(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("denied with %v, want %v", got, want)
 	}
-	s.served(t, 2)
+	s.wantSends(t, 2)
 }
 
 // A refusal is stored as a denial only if it leaves no entry in the log (SPEC 7, 12).
-func TestDenialsOfEndpoints(t *testing.T) {
+func TestEndpointRefusalsAreStoredAsDenials(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
 	_, seed, err := r.home().AddUser(home.NewUser{Tenant: "other", Principal: "auditor", Role: events.RoleAuditor})
@@ -93,14 +93,14 @@ func TestDenialsOfEndpoints(t *testing.T) {
 	}
 	p := r.as("producer")
 	_, err = p.Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: "01NONE", Reason: "x"})
-	refusedWith(t, err, wire.UnknownEffect)
+	wantRefusal(t, err, wire.UnknownEffect)
 	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 6)})
-	refusedWith(t, err, wire.BindingMismatch)
+	wantRefusal(t, err, wire.BindingMismatch)
 	_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "other")})
-	refusedWith(t, err, wire.EffectContextMismatch) // the log has it as refused
+	wantRefusal(t, err, wire.EffectContextMismatch) // the log has it as refused
 	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "none", Operation: "charge",
 		Payload: events.Raw(`{}`), SealedContext: sealed("r", "d")}})
-	refusedWith(t, err, wire.UnknownTask)
+	wantRefusal(t, err, wire.UnknownTask)
 	eventually(t, "three denials are kept", func() bool { return len(r.denials()) >= 3 })
 	got := []string{}
 	for _, d := range r.denials() {
@@ -120,7 +120,7 @@ func TestDenialsOfEndpoints(t *testing.T) {
 		t.Fatalf("%v %+v", err, rest)
 	}
 	for _, who := range []string{"operator", "auditor"} {
-		if n := waiting(t, r.as(who), "denials-main-"+who); n != 3 {
+		if n := drainDenials(t, r.as(who), "denials-main-"+who); n != 3 {
 			t.Errorf("%s reads %d denials", who, n)
 		}
 	}
@@ -132,13 +132,13 @@ func TestDenialsOfEndpoints(t *testing.T) {
 	if page, err := other.Denials(t.Context(), wire.DenialListRequest{}); err != nil || len(page.Items) > 0 {
 		t.Errorf("another tenant reads %v %+v", err, page)
 	}
-	if n := waiting(t, other, "denials-other-auditor"); n != 0 {
+	if n := drainDenials(t, other, "denials-other-auditor"); n != 0 {
 		t.Errorf("another tenant reads %d denials", n)
 	}
 }
 
 // drainDenials reads the pending messages of a denial consumer, and returns their number.
-func waiting(t testing.TB, c *client.Client, consumer string) (n int) {
+func drainDenials(t testing.TB, c *client.Client, consumer string) (n int) {
 	t.Helper()
 	js, err := jetstream.New(c.Conn())
 	if err != nil {
@@ -152,7 +152,7 @@ func waiting(t testing.TB, c *client.Client, consumer string) (n int) {
 	if pending == 0 {
 		return 0
 	}
-	batch, err := from.Fetch(pending, jetstream.FetchMaxWait(patience))
+	batch, err := from.Fetch(pending, jetstream.FetchMaxWait(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

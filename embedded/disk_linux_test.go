@@ -50,7 +50,7 @@ func smallDisk(t *testing.T, megabytes int64) (dir string) {
 }
 
 // fillDisk fills a disk completely, and returns a function that frees the space.
-func fill(t testing.TB, dir string) (giveBack func()) {
+func fillDisk(t testing.TB, dir string) (freeSpace func()) {
 	t.Helper()
 	name := filepath.Join(dir, "filler")
 	f, err := os.Create(name)
@@ -79,21 +79,21 @@ func TestFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	disk := smallDisk(t, 192)
-	l := underLoad(t, filepath.Join(disk, "data"), 1, "disk_reserve: 1MiB\n")
-	works := func(when string) {
+	l := newLoad(t, filepath.Join(disk, "data"), 1, "disk_reserve: 1MiB\n")
+	awaitSends := func(when string) {
 		t.Helper()
 		before, _ := l.service.total()
 		eventually(t, "it works "+when, func() bool { n, _ := l.service.total(); return n > before+2*producers })
 	}
 	for _, kill := range []bool{false, true} {
 		p := l.serve()
-		end := l.uses(l.rig, p)
-		works("at first")
+		end := l.attach(l.rig, p)
+		awaitSends("at first")
 		operator := p.as(t, l.rig, "operator")
 		if s, err := operator.Status(t.Context()); err != nil || len(s.Troubles) > 0 {
 			t.Fatal(s.Troubles, err)
 		}
-		giveBack := fill(t, disk)
+		freeSpace := fillDisk(t, disk)
 		eventually(t, "the node notices that its disk is full", func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
@@ -101,24 +101,24 @@ func TestFullDisk(t *testing.T) {
 			return err == nil && len(s.Troubles) > 0
 		})
 		if !kill {
-			giveBack()
+			freeSpace()
 			end()
-			end = l.uses(l.rig, p) // producers retry requests that got no reply
-			works("again")
+			end = l.attach(l.rig, p) // producers retry requests that got no reply
+			awaitSends("again")
 		}
 		p.kill()
 		end()
 		if kill {
-			giveBack()
+			freeSpace()
 		}
 	}
-	l.comesToRest(3) // the process that recovered was killed too
+	l.finishAndCheck(3) // the process that recovered was killed too
 }
 
 // The disk fills up while 100 effects are in flight, and the service then responds to most of them.
 // Every response is settled once there is space. The process and its remaining sends continue (SPEC
 // 18).
-func TestAnswersOutlastAFullDisk(t *testing.T) {
+func TestResponsesSurviveFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const sends, late = 100, 10
@@ -131,15 +131,15 @@ func TestAnswersOutlastAFullDisk(t *testing.T) {
 	}
 	var n atomic.Int64
 	arrived, full, room := make(chan struct{}, sends), make(chan struct{}), make(chan struct{})
-	s.answers(func(w http.ResponseWriter, r *http.Request) {
-		let := full
+	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
+		unblock := full
 		if n.Add(1) > sends-late {
-			let = room
+			unblock = room
 		}
 		arrived <- struct{}{}
 		select {
-		case <-let:
-			s.done(w, r)
+		case <-unblock:
+			s.respondOK(w, r)
 		case <-r.Context().Done():
 		}
 	})
@@ -152,19 +152,19 @@ func TestAnswersOutlastAFullDisk(t *testing.T) {
 		ids = append(ids, e.EffectID)
 	}
 	for range sends {
-		take(t, "every send arrives", arrived)
+		receive(t, "every send arrives", arrived)
 	}
-	giveBack := fill(t, disk)
+	freeSpace := fillDisk(t, disk)
 	close(full)
 	eventually(t, "every result is spooled", func() bool { return r.spooled() == sends-late })
-	const truth = "the log accepts no entries"
+	const wantMessage = "the log accepts no entries"
 	for _, command := range []string{"doctor", "ledger status"} {
-		if out, code := r.effectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, truth) {
+		if out, code := r.effectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, wantMessage) {
 			t.Errorf("effectd %s does not see the full disk: exit code %d\n%s", command, code, out)
 		}
 	}
-	giveBack()
-	s.answers(nil)
+	freeSpace()
+	s.setHandler(nil)
 	eventually(t, "the node accepts effects again", func() bool {
 		e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal})
 		return err == nil && e.Outcome == events.OutcomeSucceeded
@@ -172,17 +172,18 @@ func TestAnswersOutlastAFullDisk(t *testing.T) {
 	close(room)
 	for _, id := range ids {
 		var e wire.Effect
-		eventually(t, "every response is recorded", func() bool { // the client may have to reconnect
+		// the client may have to reconnect
+		eventually(t, "every response is recorded", func() bool {
 			var err error
 			e, err = operator.Get(t.Context(), wire.GetRequest{EffectID: id})
 			return err == nil && e.State.Terminal()
 		})
-		settledAs(t, e, events.OutcomeSucceeded)
+		wantSettled(t, e, events.OutcomeSucceeded)
 	}
-	s.served(t, sends+1)
+	s.wantSends(t, sends+1)
 	eventually(t, "the node is healthy again", func() bool {
 		now, err := operator.Status(t.Context())
-		return err == nil && now.Dispatching && !strings.Contains(strings.Join(now.Troubles, "\n"), truth)
+		return err == nil && now.Dispatching && !strings.Contains(strings.Join(now.Troubles, "\n"), wantMessage)
 	})
 	p.terminate(t)
 }

@@ -12,21 +12,21 @@ import (
 )
 
 // respondWith returns a handler that responds with the given status and body.
-func saying(status int, body string) http.HandlerFunc {
+func respondWith(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(status)
 		fmt.Fprint(w, body)
 	}
 }
 
-func (s *service) answersQueries(f http.HandlerFunc) {
+func (s *service) setQueryHandler(f http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.query = f
 }
 
 // eventTypes returns the types of an effect's events, in order.
-func (r *rig) types(id events.EffectID) string {
+func (r *rig) eventTypes(id events.EffectID) string {
 	r.Helper()
 	h, err := client.Call[wire.HistoryRequest, wire.History](r.Context(), r.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: id})
 	if err != nil {
@@ -45,25 +45,25 @@ func (r *rig) types(id events.EffectID) string {
 
 // A declined card in a 200 response is not a success, because the provider reference that the rule
 // requires is missing (SPEC 13).
-func TestNoReferenceNoSuccess(t *testing.T) {
+func TestSuccessRequiresProviderRef(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(saying(200, `{"id":null,"amount":5,"error":"card_declined"}`))
-	r := running(t, s)
+	s.setHandler(respondWith(200, `{"id":null,"amount":5,"error":"card_declined"}`))
+	r := startRig(t, s)
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonUnclassified)
+	wantUnknown(t, e, events.ReasonUnclassified)
 	if !strings.Contains(e.Evidence.Detail, "outcomes[0]") {
 		t.Errorf("evidence %+v", e.Evidence)
 	}
-	r.account(5, 0, 5)
+	r.checkBudget(5, 0, 5)
 	// proves neither presence nor absence
-	s.answersQueries(saying(200, `{"items":[{"id":0,"amount":5}]}`))
-	unknownFor(t, r.reconcile(e.EffectID), events.ReasonUnclassified)
-	s.answersQueries(saying(200, `{"items":[{"id":4711,"amount":5}]}`))
+	s.setQueryHandler(respondWith(200, `{"items":[{"id":0,"amount":5}]}`))
+	wantUnknown(t, r.reconcile(e.EffectID), events.ReasonUnclassified)
+	s.setQueryHandler(respondWith(200, `{"items":[{"id":4711,"amount":5}]}`))
 	if e = r.reconcile(e.EffectID); e.ProviderRef != "4711" {
 		t.Fatal(show(e))
 	}
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 }
 
 // An effect that the service only accepted can fail later. The completion appears next to the
@@ -71,23 +71,23 @@ func TestNoReferenceNoSuccess(t *testing.T) {
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, "means: completed", "means: accepted",
+	r := startRig(t, s, "means: completed", "means: accepted",
 		"  rules:\n", "  rules:\n    - {when: response.json.state == 'failed', outcome: failed, cost: {usd_cents: response.json.cost}}\n"+
 			"    - {when: response.json.state == 'pending', outcome: succeeded, means: accepted}\n")
 	first, second := r.submit("r", "1"), r.submit("r", "2")
-	settledAs(t, first, events.OutcomeSucceeded)
-	s.answersQueries(saying(200, `{"state":"pending"}`))
+	wantSettled(t, first, events.OutcomeSucceeded)
+	s.setQueryHandler(respondWith(200, `{"state":"pending"}`))
 	e := r.reconcile(first.EffectID)
 	if e.Completion != nil || len(e.Attempts) != 1 || e.Attempts[0].Result != events.AttemptInconclusive || e.Attempts[0].Unanswered {
 		t.Fatal(show(e))
 	}
-	s.answersQueries(saying(200, `{"state":"failed","cost":7}`))
+	s.setQueryHandler(respondWith(200, `{"state":"failed","cost":7}`))
 	e = r.reconcile(first.EffectID)
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	if c := e.Completion; c == nil || c.Outcome != events.OutcomeFailed || c.Cost["usd_cents"] != 2 || c.At.IsZero() || c.Evidence.Status != 200 {
 		t.Fatal(show(e))
 	}
-	r.account(0, 12, 0) // 5 each, plus an extra cost of 2
+	r.checkBudget(0, 12, 0) // 5 each, plus an extra cost of 2
 
 	evidence := events.Raw(`{"reference":"statement 7","source":"the bank"}`)
 	e, err := r.as("operator").Settle(t.Context(), wire.SettleRequest{EffectID: second.EffectID, Outcome: events.OutcomeFailed, Evidence: evidence})
@@ -110,25 +110,25 @@ func TestCompletion(t *testing.T) {
 	if err != nil || run.Completions[events.OutcomeFailed] != 2 {
 		t.Fatal(err, run)
 	}
-	if got, want := r.types(first.EffectID), "prepared permitted admitted dispatched settled reconcile-started reconcile-ended reconcile-started reconcile-ended completed"; got != want {
+	if got, want := r.eventTypes(first.EffectID), "prepared permitted admitted dispatched settled reconcile-started reconcile-ended reconcile-started reconcile-ended completed"; got != want {
 		t.Fatal(got)
 	}
 	r.stop()
-	sameProjection(t, r)
+	checkProjection(t, r)
 }
 
 // The reason for a refused admission stays visible to the producer and in the denials after the
 // effect has ended. Retries append nothing.
-func TestNotAdmittedIsTold(t *testing.T) {
+func TestAdmitErrorIsReported(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	large := wire.SubmitRequest{PrepareRequest: charge("r", "large", 2_000_000)}
 	_, err := r.as("producer").Submit(t.Context(), large)
-	refusedWith(t, err, wire.BudgetExceeded)
+	wantRefusal(t, err, wire.BudgetExceeded)
 	before := r.last()
 	for range 3 {
 		_, err = r.as("producer").Submit(t.Context(), large)
-		refusedWith(t, err, wire.BudgetExceeded)
+		wantRefusal(t, err, wire.BudgetExceeded)
 	}
 	if last := r.last(); last != before {
 		t.Errorf("the log grew from %d to %d", before, last)
@@ -140,12 +140,12 @@ func TestNotAdmittedIsTold(t *testing.T) {
 	if _, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"}); err != nil {
 		t.Fatal(err)
 	}
-	e = r.ended(e.EffectID)
+	e = r.awaitOutcome(e.EffectID)
 	if e.State != wire.StateRefused || e.AdmitError == nil || e.AdmitError.Code != wire.BudgetExceeded || e.AdmitError.At.IsZero() {
 		t.Fatal(show(e))
 	}
-	eventually(t, "the refusal is recorded", func() bool { return strings.HasSuffix(r.types(e.EffectID), " refused") })
-	if got, want := r.types(e.EffectID), "prepared permitted admission-refused refused"; got != want {
+	eventually(t, "the refusal is recorded", func() bool { return strings.HasSuffix(r.eventTypes(e.EffectID), " refused") })
+	if got, want := r.eventTypes(e.EffectID), "prepared permitted admission-refused refused"; got != want {
 		t.Fatal(got)
 	}
 	var denied wire.List[wire.Denial]
@@ -162,13 +162,13 @@ func TestNotAdmittedIsTold(t *testing.T) {
 
 // A query without a usable response is reported as unanswered, and does not count against the limit
 // on attempts.
-func TestUnansweredQuestion(t *testing.T) {
+func TestUnansweredQueriesDoNotCount(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s)
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
-	s.answersQueries(saying(401, `{"error":"no such token"}`))
+	s.setQueryHandler(respondWith(401, `{"error":"no such token"}`))
 	for range 10 {
 		e = r.reconcile(e.EffectID)
 		last := e.Attempts[len(e.Attempts)-1]
@@ -176,12 +176,12 @@ func TestUnansweredQuestion(t *testing.T) {
 			t.Fatal(show(e))
 		}
 	}
-	s.hides()
+	s.hideCharges()
 	for range 8 {
-		unknownFor(t, r.reconcile(e.EffectID), events.ReasonResponseLost)
+		wantUnknown(t, r.reconcile(e.EffectID), events.ReasonResponseLost)
 	}
 	_, err := r.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
-	refusedWith(t, err, wire.ReconciliationUnsupported)
+	wantRefusal(t, err, wire.ReconciliationUnsupported)
 	r.stop()
-	sameProjection(t, r)
+	checkProjection(t, r)
 }

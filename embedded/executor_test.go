@@ -30,7 +30,7 @@ outcomes:
 
 // newExecutorRig returns a running node with an operation that executors perform. Each pair of
 // edits replaces text in its contract.
-func ships(t *testing.T, edits ...string) *rig {
+func newExecutorRig(t *testing.T, edits ...string) *rig {
 	t.Helper()
 	r := newRig(t, newService(t))
 	r.write("operations/ship.yaml", strings.NewReplacer(edits...).Replace(shipContract))
@@ -45,7 +45,7 @@ func ships(t *testing.T, edits ...string) *rig {
 
 func (r *rig) ship(causal string) wire.Effect {
 	r.Helper()
-	e, err := r.submits(wire.PrepareRequest{TaskID: "shop", Operation: "ship", Payload: events.Raw(`{"order":"o-1"}`), SealedContext: sealed("r", causal)}, wire.WaitTerminal)
+	e, err := r.trySubmit(wire.PrepareRequest{TaskID: "shop", Operation: "ship", Payload: events.Raw(`{"order":"o-1"}`), SealedContext: sealed("r", causal)}, wire.WaitTerminal)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -53,33 +53,33 @@ func (r *rig) ship(causal string) wire.Effect {
 }
 
 // startExecutor serves the operation until the test ends or stop is called.
-func (r *rig) executes(c *client.Client, do func(context.Context, wire.ExecRequest) wire.ExecReply) (stop func()) {
+func (r *rig) startExecutor(c *client.Client, do func(context.Context, wire.ExecRequest) wire.ExecReply) (stop func()) {
 	ctx, cancel := context.WithCancel(r.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- c.Execute(ctx, "ship", do) }()
 	eventually(r, "it has subscribed", func() bool { return c.Conn().NumSubscriptions() > 0 })
-	if err := c.Conn().FlushTimeout(patience); err != nil {
+	if err := c.Conn().FlushTimeout(waitTimeout); err != nil {
 		r.Fatal(err)
 	}
 	return func() {
 		cancel()
-		if err := take(r, "the executor ends", ended); err != nil {
+		if err := receive(r, "the executor ends", ended); err != nil {
 			r.Error(err)
 		}
 	}
 }
 
 // An executor receives the expected request, and each kind of reply leads to the right outcome.
-func TestExecutorAnswers(t *testing.T) {
+func TestExecutorReplies(t *testing.T) {
 	t.Parallel()
-	r := ships(t)
+	r := newExecutorRig(t)
 	none := r.ship("nobody")
-	settledAs(t, none, events.OutcomeNoEffect)
+	wantSettled(t, none, events.OutcomeNoEffect)
 	if none.Reason != events.ReasonNotSent || !strings.Contains(none.Evidence.Detail, "no executor") {
 		t.Fatal(show(none))
 	}
 	asked := make(chan wire.ExecRequest, 4)
-	stop := r.executes(r.as("executor"), func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
+	stop := r.startExecutor(r.as("executor"), func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
 		asked <- q
 		switch q.Context.CausalID {
 		case "done":
@@ -90,14 +90,14 @@ func TestExecutorAnswers(t *testing.T) {
 		return wire.ExecReply{Status: 3}
 	})
 	done := r.ship("done")
-	settledAs(t, done, events.OutcomeSucceeded)
-	q := take(t, "a request", asked)
+	wantSettled(t, done, events.OutcomeSucceeded)
+	q := receive(t, "a request", asked)
 	if done.ProviderRef != "p-7" || q.EffectID != done.EffectID || q.IdempotencyKey != done.IdempotencyKey || string(q.Payload) != `{"order":"o-1"}` ||
 		q.Binding.Resource != "order/o-1" || q.Context.RunID != "r" || q.Deadline.Time().IsZero() {
 		t.Fatalf("%s\n%+v", show(done), q)
 	}
-	settledAs(t, r.ship("refused"), events.OutcomeNoEffect)
-	unknownFor(t, r.ship("no rule"), events.ReasonUnclassified)
+	wantSettled(t, r.ship("refused"), events.OutcomeNoEffect)
+	wantUnknown(t, r.ship("no rule"), events.ReasonUnclassified)
 	stop()
 	if n := len(asked); n != 2 {
 		t.Fatalf("got %d more requests, want 2", n)
@@ -105,12 +105,12 @@ func TestExecutorAnswers(t *testing.T) {
 }
 
 // If an executor does not reply by its deadline, the effect is unknown.
-func TestExecutorIsLate(t *testing.T) {
+func TestExecutorTimeoutIsUnknown(t *testing.T) {
 	t.Parallel()
-	inTime(t, time.Second, func(within time.Duration) bool {
-		r := ships(t, "timeout: 60s", "timeout: "+within.String())
+	retryIfSlow(t, time.Second, func(within time.Duration) bool {
+		r := newExecutorRig(t, "timeout: 60s", "timeout: "+within.String())
 		asked, release := make(chan struct{}, 4), make(chan struct{})
-		stop := r.executes(r.as("executor"), func(ctx context.Context, _ wire.ExecRequest) wire.ExecReply {
+		stop := r.startExecutor(r.as("executor"), func(ctx context.Context, _ wire.ExecRequest) wire.ExecReply {
 			asked <- struct{}{}
 			<-ctx.Done() // the deadline passes without a reply
 			<-release
@@ -120,10 +120,10 @@ func TestExecutorIsLate(t *testing.T) {
 		close(release)
 		stop()
 		// the deadline may have passed before the request arrived
-		if unsent(late) || len(asked) == 0 {
+		if isUnsent(late) || len(asked) == 0 {
 			return true
 		}
-		unknownFor(t, late, events.ReasonTimeout)
+		wantUnknown(t, late, events.ReasonTimeout)
 		if n := len(asked); n != 1 {
 			t.Fatalf("got %d requests, want 1", n)
 		}
@@ -134,30 +134,30 @@ func TestExecutorIsLate(t *testing.T) {
 // Execute returns an error when its connection is permanently closed.
 func TestExecutorWithoutConnection(t *testing.T) {
 	t.Parallel()
-	r := ships(t)
-	c := r.another("executor")
+	r := newExecutorRig(t)
+	c := r.newClient("executor")
 	ended := make(chan error, 1)
 	go func() {
 		ended <- c.Execute(t.Context(), "ship", func(context.Context, wire.ExecRequest) wire.ExecReply { return wire.ExecReply{} })
 	}()
 	eventually(t, "it has subscribed", func() bool { return c.Conn().NumSubscriptions() > 0 })
-	if err := c.Conn().FlushTimeout(patience); err != nil {
+	if err := c.Conn().FlushTimeout(waitTimeout); err != nil {
 		t.Fatal(err)
 	}
 	c.Close()
-	if err := take(t, "Execute returns", ended); !errors.Is(err, client.ErrUnreachable) {
+	if err := receive(t, "Execute returns", ended); !errors.Is(err, client.ErrUnreachable) {
 		t.Fatal(err)
 	}
-	settledAs(t, r.ship("nobody"), events.OutcomeNoEffect)
+	wantSettled(t, r.ship("nobody"), events.OutcomeNoEffect)
 }
 
 // An executor can check its authority with the secret of its claim. An effect's ID alone reveals
 // nothing.
-func TestExecutorAsksForAuthority(t *testing.T) {
+func TestExecutorChecksAuthority(t *testing.T) {
 	t.Parallel()
-	r := ships(t)
+	r := newExecutorRig(t)
 	executor, asked, release := r.as("executor"), make(chan wire.ExecRequest, 1), make(chan struct{})
-	stop := r.executes(executor, func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
+	stop := r.startExecutor(executor, func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
 		asked <- q
 		<-release
 		return wire.ExecReply{Result: events.Raw(`{"parcel":"p-7"}`)}
@@ -166,8 +166,8 @@ func TestExecutorAsksForAuthority(t *testing.T) {
 		Payload: events.Raw(`{"order":"o-1"}`), SealedContext: sealed("r", "c")}}); err != nil {
 		t.Fatal(err)
 	}
-	q := take(t, "a request", asked)
-	stands := func(want events.Reason) wire.Authority {
+	q := receive(t, "a request", asked)
+	wantAuthority := func(want events.Reason) wire.Authority {
 		t.Helper()
 		a, err := executor.Authority(t.Context(), q)
 		if err != nil || a.Reason != want || a.Stands != (want == "") || a.EffectID != q.EffectID || a.Deadline != q.Deadline {
@@ -175,7 +175,7 @@ func TestExecutorAsksForAuthority(t *testing.T) {
 		}
 		return a
 	}
-	if a := stands(""); !a.Claim || !a.Task || !a.Run {
+	if a := wantAuthority(""); !a.Claim || !a.Task || !a.Run {
 		t.Fatalf("%+v", a)
 	}
 	for name, change := range map[string]func(*wire.ExecRequest){
@@ -187,32 +187,32 @@ func TestExecutorAsksForAuthority(t *testing.T) {
 		other := q
 		change(&other)
 		a, err := executor.Authority(t.Context(), other)
-		if refusedWith(t, err, wire.UnknownEffect); a != (wire.Authority{}) {
+		if wantRefusal(t, err, wire.UnknownEffect); a != (wire.Authority{}) {
 			t.Errorf("%s: %+v", name, a)
 		}
 	}
 	nothing := q
 	nothing.Claim = ""
 	_, err := executor.Authority(t.Context(), nothing)
-	refusedWith(t, err, wire.InvalidRequest)
+	wantRefusal(t, err, wire.InvalidRequest)
 	if _, err := r.as("producer").Authority(t.Context(), q); !errors.Is(err, client.ErrDenied) {
 		t.Errorf("a producer's authority request returned %v", err)
 	}
 	if _, err := r.as("producer").RunCancel(t.Context(), wire.RunRequest{RunID: "r"}); err != nil {
 		t.Fatal(err)
 	}
-	if a := stands(events.ReasonRunCancelled); !a.Claim || !a.Task || a.Run {
+	if a := wantAuthority(events.ReasonRunCancelled); !a.Claim || !a.Task || a.Run {
 		t.Fatalf("%+v", a)
 	}
 	if _, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"}); err != nil {
 		t.Fatal(err)
 	}
-	if a := stands(events.ReasonTaskClosed); !a.Claim || a.Task || a.Run {
+	if a := wantAuthority(events.ReasonTaskClosed); !a.Claim || a.Task || a.Run {
 		t.Fatalf("%+v", a)
 	}
 	close(release)
-	settledAs(t, r.ended(q.EffectID), events.OutcomeSucceeded)
-	if a := stands(events.ReasonExpired); a.Claim {
+	wantSettled(t, r.awaitOutcome(q.EffectID), events.OutcomeSucceeded)
+	if a := wantAuthority(events.ReasonExpired); a.Claim {
 		t.Fatalf("%+v", a)
 	}
 	stop()
@@ -225,17 +225,17 @@ func TestExecutorAsksForAuthority(t *testing.T) {
 
 // With several nodes, the node that decided the claim replies to authority requests, regardless of
 // which node sent the effect.
-func TestExecutorAsksSeveralNodes(t *testing.T) {
+func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
 	t.Parallel()
-	r := ships(t)
+	r := newExecutorRig(t)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.start()
 	t.Cleanup(r.stop)
 	x.join(r)
 	executor := r.as("executor")
 	answers := make(chan wire.Authority, 100)
-	stop := r.executes(executor, func(ctx context.Context, q wire.ExecRequest) wire.ExecReply {
+	stop := r.startExecutor(executor, func(ctx context.Context, q wire.ExecRequest) wire.ExecReply {
 		for range 20 {
 			a, err := executor.Authority(ctx, q)
 			if err != nil {
@@ -246,7 +246,7 @@ func TestExecutorAsksSeveralNodes(t *testing.T) {
 		return wire.ExecReply{Result: events.Raw(`{"parcel":"p-7"}`)}
 	})
 	for _, causal := range []string{"a", "b", "c"} {
-		settledAs(t, r.ship(causal), events.OutcomeSucceeded)
+		wantSettled(t, r.ship(causal), events.OutcomeSucceeded)
 	}
 	stop()
 	for close(answers); len(answers) > 0; {
@@ -260,11 +260,11 @@ func TestExecutorAsksSeveralNodes(t *testing.T) {
 // requests are denied.
 func TestServerWithoutAuthority(t *testing.T) {
 	t.Parallel()
-	r := ships(t)
+	r := newExecutorRig(t)
 	r.stop()
 	subject := `"effects\.exec\.[a-z*]+\.\*\.authority"`
 	service, listed := regexp.MustCompile(`(?m)^.*service: .*`+subject+`.*$`), regexp.MustCompile(`, `+subject+`|`+subject+`, `)
-	r.external(func(config string) string {
+	r.moveToExternal(func(config string) string {
 		before := listed.ReplaceAllString(service.ReplaceAllString(config, ""), "")
 		if len(service.FindAllString(config, -1)) != 2 || strings.Contains(before, "authority") {
 			t.Fatalf("the edit did not produce the old configuration:\n%s", before)
@@ -274,26 +274,26 @@ func TestServerWithoutAuthority(t *testing.T) {
 	r.start()
 	executor := r.as("executor")
 	asked := make(chan wire.ExecRequest, 1)
-	stop := r.executes(executor, func(ctx context.Context, q wire.ExecRequest) wire.ExecReply {
+	stop := r.startExecutor(executor, func(ctx context.Context, q wire.ExecRequest) wire.ExecReply {
 		if _, err := executor.Authority(ctx, q); errors.Is(err, client.ErrDenied) {
 			asked <- q
 		}
 		return wire.ExecReply{Result: events.Raw(`{"parcel":"p-7"}`)}
 	})
-	settledAs(t, r.ship("c"), events.OutcomeSucceeded)
-	take(t, "a denial", asked)
+	wantSettled(t, r.ship("c"), events.OutcomeSucceeded)
+	receive(t, "a denial", asked)
 	stop()
 }
 
 // A user who may not execute an operation is denied.
-func TestExecutorOfAnother(t *testing.T) {
+func TestUnauthorizedExecutorIsDenied(t *testing.T) {
 	t.Parallel()
-	r := ships(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	r := newExecutorRig(t)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	do := func(context.Context, wire.ExecRequest) wire.ExecReply { return wire.ExecReply{} }
 	if err := r.as("producer").Execute(ctx, "ship", do); !errors.Is(err, client.ErrDenied) {
 		t.Fatalf("Execute as a producer returned %v", err)
 	}
-	settledAs(t, r.ship("nobody"), events.OutcomeNoEffect)
+	wantSettled(t, r.ship("nobody"), events.OutcomeNoEffect)
 }

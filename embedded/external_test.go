@@ -27,7 +27,7 @@ import (
 )
 
 // An externalServer is a standalone NATS server that uses the configuration that effectd generates.
-type external struct {
+type externalServer struct {
 	testing.TB
 	options *server.Options
 	server  *server.Server
@@ -36,18 +36,18 @@ type external struct {
 
 // moveToExternal starts an external server on the store of a stopped node, and points the node at
 // it.
-func (r *rig) external(edits ...func(string) string) *external {
+func (r *rig) moveToExternal(edits ...func(string) string) *externalServer {
 	r.Helper()
-	x := newExternal(r, r.home(), r.home().NATSDir(), edits...)
+	x := newExternalServer(r, r.home(), r.home().NATSDir(), edits...)
 	r.write("effectd.yaml", "replicas: 1\n")
 	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
 	return x
 }
 
 // newExternalServer runs a server that accepts a ledger's keys, until the test ends.
-func newExternal(t testing.TB, h *home.Home, store string, edits ...func(string) string) *external {
+func newExternalServer(t testing.TB, h *home.Home, store string, edits ...func(string) string) *externalServer {
 	t.Helper()
-	x := &external{TB: t, options: &server.Options{}}
+	x := &externalServer{TB: t, options: &server.Options{}}
 	var err error
 	if x.keyFile, err = h.LedgerKeyFile(); err != nil {
 		t.Fatal(err)
@@ -63,26 +63,26 @@ func newExternal(t testing.TB, h *home.Home, store string, edits ...func(string)
 		t.Fatal(err)
 	}
 	x.options.Host, x.options.Port = "127.0.0.1", porttest.Free(t)
-	x.options.NoSigs, x.options.NoLog, x.options.AuthTimeout, x.options.DisableShortFirstPing = true, true, patience.Seconds(), true
+	x.options.NoSigs, x.options.NoLog, x.options.AuthTimeout, x.options.DisableShortFirstPing = true, true, waitTimeout.Seconds(), true
 	t.Cleanup(x.stop)
 	x.start()
 	return x
 }
 
 // start runs the server, always on the same port.
-func (x *external) start() {
+func (x *externalServer) start() {
 	x.Helper()
 	var err error
 	if x.server, err = server.NewServer(x.options.Clone()); err != nil {
 		x.Fatal(err)
 	}
 	x.server.Start()
-	if !x.server.ReadyForConnections(patience) {
+	if !x.server.ReadyForConnections(waitTimeout) {
 		x.Fatal("the server is not ready")
 	}
 }
 
-func (x *external) stop() {
+func (x *externalServer) stop() {
 	if x.server != nil {
 		x.server.Shutdown()
 		x.server.WaitForShutdown()
@@ -91,7 +91,7 @@ func (x *external) stop() {
 }
 
 // connect connects to JetStream as the ledger's user.
-func (x *external) connect() jetstream.JetStream {
+func (x *externalServer) connect() jetstream.JetStream {
 	x.Helper()
 	keys, err := home.LoadServiceKeys(x.keyFile)
 	if err != nil {
@@ -110,7 +110,7 @@ func (x *external) connect() jetstream.JetStream {
 }
 
 // log attaches to the log on a new connection.
-func (x *external) log(id events.LedgerID) *eventlog.Stream {
+func (x *externalServer) log(id events.LedgerID) *eventlog.Stream {
 	x.Helper()
 	log, err := eventlog.Attach(x.Context(), x.connect(), eventlog.Config{LedgerID: id})
 	if err != nil {
@@ -120,7 +120,7 @@ func (x *external) log(id events.LedgerID) *eventlog.Stream {
 }
 
 // A sharedWriter is one of several writers on a log, each with a separate dispatcher.
-type party struct {
+type sharedWriter struct {
 	*ledger.Ledger
 	log  *eventlog.Stream
 	self events.Dispatcher
@@ -134,32 +134,32 @@ func systemClock() ledger.Reading {
 var began = time.Now()
 
 // newWriter starts a writer on the log.
-func (x *external) party(id events.LedgerID, name string) *party {
+func (x *externalServer) newWriter(id events.LedgerID, name string) *sharedWriter {
 	x.Helper()
-	p := &party{log: x.log(id), self: events.Dispatcher{Node: name, Incarnation: newIncarnation()}}
-	p.Ledger = write(x, ledger.Config{Read: systemClock, Shared: true}, p.log)
+	p := &sharedWriter{log: x.log(id), self: events.Dispatcher{Node: name, Incarnation: newIncarnation()}}
+	p.Ledger = startWriter(x, ledger.Config{Read: systemClock, Shared: true}, p.log)
 	return p
 }
 
 // startDispatcher runs a dispatcher until the test ends.
-func (p *party) dispatches(t testing.TB, name string) {
+func (p *sharedWriter) startDispatcher(t testing.TB, name string) {
 	t.Helper()
 	sp, err := spool.Open(vfs.Default, filepath.Join(t.TempDir(), "spool"), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
 	d := dispatcher.New(dispatcher.Config{Self: p.self, Now: time.Now, Entropy: rand.Reader, Logger: logger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, p.Ledger, unmarked{}, sp)
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, p.Ledger, noAnchor{}, sp)
 	deliveries, err := p.log.Deliveries(t.Context(), name, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan error, 1)
-	go func() { over <- d.Run(ctx, deliveries) }()
+	done := make(chan error, 1)
+	go func() { done <- d.Run(ctx, deliveries) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-over; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 		deliveries.Stop()
@@ -167,26 +167,26 @@ func (p *party) dispatches(t testing.TB, name string) {
 }
 
 // noAnchor is an anchor that records nothing.
-type unmarked struct{}
+type noAnchor struct{}
 
-func (unmarked) Mark(context.Context, uint64, events.Digest) error { return nil }
+func (noAnchor) Mark(context.Context, uint64, events.Digest) error { return nil }
 
 // Two writers on one log can delay each other but never disagree. An effect that is admitted
 // through both is admitted, claimed and sent once, and no other effect is lost (SPEC 2, 7, 19).
 func TestTwoWriters(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	id := r.home().LedgerID()
-	parties := []*party{x.party(id, "a"), x.party(id, "b")}
+	parties := []*sharedWriter{x.newWriter(id, "a"), x.newWriter(id, "b")}
 	for i, p := range parties {
-		p.dispatches(t, fmt.Sprintf("dispatch-%d", i))
+		p.startDispatcher(t, fmt.Sprintf("dispatch-%d", i))
 	}
 	var won atomic.Int64
 	var group sync.WaitGroup
@@ -227,19 +227,19 @@ func TestTwoWriters(t *testing.T) {
 	}
 	log := x.log(id)
 	eventually(t, "everything settles", func() bool {
-		return count(readAll(t, log), events.TypeSettled, "") == 65
+		return countEvents(readAll(t, log), events.TypeSettled, "") == 65
 	})
 	entries := readAll(t, log)
-	state := folded(t, entries)
+	state := foldAndCheck(t, entries)
 	state.EachEffect(func(e *aggregate.Effect) bool {
 		for _, typ := range []events.Type{events.TypePrepared, events.TypeAdmitted, events.TypeDispatched, events.TypeSettled} {
-			if n := count(entries, typ, e.ID); n != 1 {
+			if n := countEvents(entries, typ, e.ID); n != 1 {
 				t.Errorf("effect %s: %d events %s", e.ID, n, typ)
 			}
 		}
 		return true
 	})
-	s.served(t, 65)
+	s.wantSends(t, 65)
 	writers, claims := map[events.Incarnation]int{}, map[string]int{}
 	for _, entry := range entries {
 		writers[entry.Writer]++
@@ -262,11 +262,11 @@ func TestTwoWriters(t *testing.T) {
 // When two dispatchers claim an effect concurrently, exactly one succeeds.
 func TestTwoClaims(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	id := r.home().LedgerID()
-	parties := []*party{x.party(id, "a"), x.party(id, "b")}
+	parties := []*sharedWriter{x.newWriter(id, "a"), x.newWriter(id, "b")}
 	for n := range 16 {
 		o := do(t, parties[n%2].Ledger, producer.Actor(), prepare(t, producer, charge("r", fmt.Sprint(n), 5), true))
 		intent := o.State.Effect(o.EffectID).IntentSHA256()
@@ -295,26 +295,26 @@ func TestTwoClaims(t *testing.T) {
 		}
 	}
 	entries := readAll(t, x.log(id))
-	if n := count(entries, events.TypeDispatched, ""); n != 16 {
+	if n := countEvents(entries, events.TypeDispatched, ""); n != 16 {
 		t.Fatal(n)
 	}
-	folded(t, entries)
+	foldAndCheck(t, entries)
 }
 
 // A complete node works on an external server.
 func TestExternalServer(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	first := r.submit("r", "embedded")
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.start()
 	if ready := r.node.Ready(); !ready.Trusted || ready.NATSURL != x.server.ClientURL() {
 		t.Fatalf("%+v", ready)
 	}
 	second := r.submit("r", "external")
-	settledAs(t, second, events.OutcomeSucceeded)
+	wantSettled(t, second, events.OutcomeSucceeded)
 	if second.Receipt.StoreFingerprint != first.Receipt.StoreFingerprint {
 		t.Error("the store fingerprint changed")
 	}
@@ -322,18 +322,18 @@ func TestExternalServer(t *testing.T) {
 	x.stop()
 	x.start()
 	eventually(t, "the node is back", func() bool {
-		e, err := r.another("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal})
+		e, err := r.newClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal})
 		return err == nil && e.State == wire.StateSettled
 	})
-	s.served(t, 3)
-	r.account(0, 15, 0)
-	folded(t, readAll(t, r.log()))
+	s.wantSends(t, 3)
+	r.checkBudget(0, 15, 0)
+	foldAndCheck(t, readAll(t, r.log()))
 	r.stop()
 	x.stop()
 	r.opts.NATSURL, r.opts.NKeyFile = "", "" // back to the embedded server
 	r.start()
-	settledAs(t, r.submit("r", "home"), events.OutcomeSucceeded)
-	s.served(t, 4)
+	wantSettled(t, r.submit("r", "home"), events.OutcomeSucceeded)
+	s.wantSends(t, 4)
 	r.stop()
-	sameProjection(t, r)
+	checkProjection(t, r)
 }

@@ -17,30 +17,30 @@ import (
 )
 
 // A gatedLog blocks each append until the test releases it.
-type gated struct {
+type gatedLog struct {
 	*eventlog.Memory
 	offered chan events.Stored
-	let     chan struct{}
+	release chan struct{}
 }
 
-func newGated() *gated {
-	g := &gated{eventlog.NewMemory("", time.Now()), make(chan events.Stored), make(chan struct{})}
+func newGatedLog() *gatedLog {
+	g := &gatedLog{eventlog.NewMemory("", time.Now()), make(chan events.Stored), make(chan struct{})}
 	return g
 }
 
 // closeGate blocks all further appends until the test ends, so that a failing test does not hang.
-func (g *gated) shut(t testing.TB) {
-	over := make(chan struct{})
-	t.Cleanup(func() { close(over) })
+func (g *gatedLog) closeGate(t testing.TB) {
+	done := make(chan struct{})
+	t.Cleanup(func() { close(done) })
 	g.Memory.Before = func(e events.Stored) error {
 		select {
 		case g.offered <- e:
-		case <-over:
+		case <-done:
 			return nil
 		}
 		select {
-		case <-g.let:
-		case <-over:
+		case <-g.release:
+		case <-done:
 		}
 		return nil
 	}
@@ -58,17 +58,17 @@ func actors(e events.Stored) (out []events.Actor) {
 
 // However many requests one principal has queued, another principal's request is in the next entry
 // (SPEC 12).
-func TestFloodStarvesNobody(t *testing.T) {
+func TestFloodDoesNotStarveOthers(t *testing.T) {
 	t.Parallel()
-	log := newGated()
-	l := write(t, ledger.Config{Read: newHands().read}, log)
+	log := newGatedLog()
+	l := startWriter(t, ledger.Config{Read: newFakeClock().read}, log)
 	bootstrap(t, l, "producer", "flood")
 	flood := aggregate.Caller{Tenant: "main", Principal: "flood"}
-	log.shut(t)
+	log.closeGate(t)
 	var waiting, answered sync.WaitGroup
 	ask := func(c aggregate.Caller, n int) {
 		command := prepare(t, c, charge(string(c.Principal), fmt.Sprint(n), 5), false)
-		ctx := newQueued(t.Context(), &waiting)
+		ctx := newWaitSignalContext(t.Context(), &waiting)
 		answered.Go(func() {
 			if o, err := l.Do(ctx, c.Actor(), command); err != nil || o.Refusal != nil {
 				t.Error(err, o.Refusal)
@@ -76,22 +76,22 @@ func TestFloodStarvesNobody(t *testing.T) {
 		})
 	}
 	ask(flood, 0)
-	take(t, "the first entry is offered", log.offered) // the writer is now blocked
+	receive(t, "the first entry is offered", log.offered) // the writer is now blocked
 	for n := range 500 {
 		ask(flood, n+1)
 	}
 	waiting.Wait()
 	ask(producer, 0)
 	waiting.Wait()
-	log.let <- struct{}{}
-	entry := take(t, "the next entry is offered", log.offered)
+	log.release <- struct{}{}
+	entry := receive(t, "the next entry is offered", log.offered)
 	if who := actors(entry); !slices.Contains(who, producer.Actor()) {
 		t.Errorf("none of the %d commands in the next entry is from the other principal", len(who))
 	}
 	log.Memory.Before = nil
-	log.let <- struct{}{}
+	log.release <- struct{}{}
 	answered.Wait()
-	if s := folded(t, readAll(t, log)); s.EffectCount() != 502 {
+	if s := foldAndCheck(t, readAll(t, log)); s.EffectCount() != 502 {
 		t.Fatal(s.EffectCount())
 	}
 }
@@ -99,10 +99,10 @@ func TestFloodStarvesNobody(t *testing.T) {
 // A command is never decided if its caller gives up while it is still queued.
 func TestAbandonedCommand(t *testing.T) {
 	t.Parallel()
-	log := newGated()
-	l := write(t, ledger.Config{Read: newHands().read}, log)
+	log := newGatedLog()
+	l := startWriter(t, ledger.Config{Read: newFakeClock().read}, log)
 	bootstrap(t, l, "producer")
-	log.shut(t)
+	log.closeGate(t)
 	var waiting, answered sync.WaitGroup
 	ask := func(ctx context.Context, causal string, want wire.Code) {
 		command := prepare(t, producer, charge("r", causal, 5), false)
@@ -113,19 +113,19 @@ func TestAbandonedCommand(t *testing.T) {
 		})
 	}
 	busy, leave := context.WithCancel(t.Context())
-	ask(newQueued(busy, &waiting), "taken", wire.CommitUnknown)
-	take(t, "the first entry is offered", log.offered)
+	ask(newWaitSignalContext(busy, &waiting), "taken", wire.CommitUnknown)
+	receive(t, "the first entry is offered", log.offered)
 	gone, forget := context.WithCancel(t.Context())
-	ask(newQueued(gone, &waiting), "gone", wire.LedgerUnavailable)
+	ask(newWaitSignalContext(gone, &waiting), "gone", wire.LedgerUnavailable)
 	waiting.Wait()
 	forget()
 	leave()
 	answered.Wait()
 	log.Memory.Before = nil
-	log.let <- struct{}{}
+	log.release <- struct{}{}
 	ask(t.Context(), "taken", "")
 	answered.Wait()
-	s := folded(t, readAll(t, log))
+	s := foldAndCheck(t, readAll(t, log))
 	if s.Causal("main", "r", "taken") == nil || s.Causal("main", "r", "gone") != nil {
 		t.Fatal("want the dequeued command decided, and the abandoned command dropped")
 	}
@@ -140,30 +140,30 @@ func TestRequestsInFlight(t *testing.T) {
 	r.addUser("second", events.RoleProducer)
 	r.start()
 	r.openTask("shop", 1000)
-	arrived, let := s.holds()
+	arrived, unblock := s.holdResponses()
 	p := r.as("producer")
 	var group sync.WaitGroup
 	for i := range 4 {
 		group.Go(func() {
-			e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+			e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil || e.State != wire.StateSettled {
 				t.Error(err, e.State)
 			}
 		})
 	}
 	for range 4 {
-		take(t, "a send arrives", arrived)
+		receive(t, "a send arrives", arrived)
 	}
 	_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "more", 5)})
-	refusedWith(t, err, wire.QuotaExceeded)
-	_, err = p.Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0", Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
-	refusedWith(t, err, wire.QuotaExceeded) // a long poll counts too
+	wantRefusal(t, err, wire.QuotaExceeded)
+	_, err = p.Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0", Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	wantRefusal(t, err, wire.QuotaExceeded) // a long poll counts too
 	_, err = r.as("second").Prepare(t.Context(), charge("other", "c", 5))
-	refusedWith(t, err, wire.UnknownTask) // within its quota, but not a holder of the task
-	close(let)
+	wantRefusal(t, err, wire.UnknownTask) // within its quota, but not a holder of the task
+	close(unblock)
 	group.Wait()
-	settledAs(t, r.submit("r", "more"), events.OutcomeSucceeded)
-	s.served(t, 5)
+	wantSettled(t, r.submit("r", "more"), events.OutcomeSucceeded)
+	s.wantSends(t, 5)
 }
 
 func (r *rig) addUser(name events.Principal, role events.Role) {
@@ -195,7 +195,7 @@ func TestPreparedQuota(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	refusedWith(t, prepare("more"), wire.QuotaExceeded)
+	wantRefusal(t, prepare("more"), wire.QuotaExceeded)
 	if err := prepare("0"); err != nil { // a repeat needs no capacity
 		t.Fatal(err)
 	}
@@ -205,12 +205,12 @@ func TestPreparedQuota(t *testing.T) {
 	if err := prepare("more"); err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, r.submit("r", "2"), events.OutcomeSucceeded)
+	wantSettled(t, r.submit("r", "2"), events.OutcomeSucceeded)
 	if err := prepare("last"); err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, r.submit("r", "1"), events.OutcomeSucceeded)
-	refusedWith(t, prepare("too many"), wire.CapacityExhausted)
+	wantSettled(t, r.submit("r", "1"), events.OutcomeSucceeded)
+	wantRefusal(t, prepare("too many"), wire.CapacityExhausted)
 	// a prepared effect can always be settled
-	settledAs(t, r.submit("r", "last"), events.OutcomeSucceeded)
+	wantSettled(t, r.submit("r", "last"), events.OutcomeSucceeded)
 }

@@ -15,14 +15,14 @@ import (
 // Closing a task or changing the policy can end thousands of effects. The change applies
 // immediately, but the ends are recorded in small batches, so that no entry delays other commands
 // (SPEC 5).
-func TestFanOutEnds(t *testing.T) {
+func TestMassRefusalsAreBatched(t *testing.T) {
 	t.Parallel()
 	held, admitted := tiertest.Pick(180, 900, 4500), tiertest.Pick(20, 100, 500)
 	for name, c := range map[string]struct {
-		end     func(*rig) error
-		typ     events.Type
-		reason  events.Reason
-		forGood bool
+		end       func(*rig) error
+		typ       events.Type
+		reason    events.Reason
+		permanent bool
 	}{
 		"task closed": {func(r *rig) error {
 			_, err := r.as("operator").TaskClose(r.Context(), wire.TaskCloseRequest{TaskID: "shop", Reason: "enough"})
@@ -35,7 +35,7 @@ func TestFanOutEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newService(t)
-			arrived, let := s.holds()
+			arrived, unblock := s.holdResponses()
 			r := newRig(t, s, "concurrency: 32", "concurrency: 1", "timeout: 60s", "timeout: 10m")
 			r.write("effectd.yaml", fmt.Sprintf("limits: {prepared_per_principal: %d}\n", held+1))
 			r.start()
@@ -45,9 +45,9 @@ func TestFanOutEnds(t *testing.T) {
 			if _, err := r.as("operator").TaskOpen(t.Context(), child); err != nil {
 				t.Fatal(err)
 			}
-			sent := r.submitAndGo("r", "sent")
-			take(t, "the first send arrives", arrived)
-			r.many(held+admitted, func(i int) error {
+			sent := r.submitNoWait("r", "sent")
+			receive(t, "the first send arrives", arrived)
+			r.inParallel(held+admitted, func(i int) error {
 				request := charge("r", fmt.Sprint(i), 5)
 				request.TaskID = "shelf"
 				if i < held {
@@ -63,15 +63,15 @@ func TestFanOutEnds(t *testing.T) {
 
 			asRefused := func() {
 				t.Helper()
-				if n := len(r.listed(wire.StatePermitted)); n != 0 {
+				if n := len(r.listByState(wire.StatePermitted)); n != 0 {
 					t.Fatalf("%d show as permitted after the end", n)
 				}
-				refused := r.listed(wire.StateRefused)
+				refused := r.listByState(wire.StateRefused)
 				if len(refused) != held || slices.ContainsFunc(refused, func(e wire.Effect) bool { return e.Reason != c.reason || e.Permit.State != wire.PermitRevoked }) {
 					t.Fatalf("%d show as refused, the first %s", len(refused), show(refused[0]))
 				}
 			}
-			if c.forGood { // a reversible cause shows only once it is recorded
+			if c.permanent { // a reversible cause shows only once it is recorded
 				asRefused()
 			}
 			// admission is refused immediately in either case
@@ -80,43 +80,44 @@ func TestFanOutEnds(t *testing.T) {
 				if err == nil {
 					_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", fmt.Sprint(i))})
 				}
-				refusedWith(t, err, wire.Code(c.reason))
+				wantRefusal(t, err, wire.Code(c.reason))
 			}
 			eventually(t, "all is recorded", func() bool {
 				states := r.status().Effects
 				return states[wire.StateRefused] == int64(held) && states[wire.StateSettled] == int64(admitted)
 			})
 			asRefused()
-			close(let)
-			settledAs(t, r.ended(sent.EffectID), events.OutcomeSucceeded) // it was sent before
-			r.account(0, 5, 0)
-			s.served(t, 1)
+			close(unblock)
+			// it was sent before
+			wantSettled(t, r.awaitOutcome(sent.EffectID), events.OutcomeSucceeded)
+			r.checkBudget(0, 5, 0)
+			s.wantSends(t, 1)
 
-			most, ends, company := 0, 0, 0
+			largest, ends, withCause := 0, 0, 0
 			for _, entry := range readAll(t, r.log()) {
 				n := 0
 				for _, ev := range entry.Events {
 					if ev.Type == c.typ {
-						company = len(entry.Events) - 1
+						withCause = len(entry.Events) - 1
 					}
 					if ev.Actor == events.SystemActor && (ev.Type == events.TypeRefused || ev.Type == events.TypeSettled) {
 						n++
 					}
 				}
-				most, ends = max(most, n), ends+n
+				largest, ends = max(largest, n), ends+n
 			}
 			// The total includes the effect that was sent. In addition to a sweep's batch, an entry
 			// may contain the effect that one of the admissions above ended.
 			const share = 32
-			if ends != held+admitted+1 || most > share+1 || company > share+1 {
-				t.Errorf("%d ends, up to %d in an entry; %d in the entry of their cause", ends, most, company)
+			if ends != held+admitted+1 || largest > share+1 || withCause > share+1 {
+				t.Errorf("%d ends, up to %d in an entry; %d in the entry of their cause", ends, largest, withCause)
 			}
 		})
 	}
 }
 
 // inParallel calls f for 0 to n-1, with limited concurrency.
-func (r *rig) many(n int, f func(i int) error) {
+func (r *rig) inParallel(n int, f func(i int) error) {
 	r.Helper()
 	var group errgroup.Group
 	group.SetLimit(512)
@@ -129,7 +130,7 @@ func (r *rig) many(n int, f func(i int) error) {
 }
 
 // listByState returns every effect in the given state.
-func (r *rig) listed(state wire.State) (all []wire.Effect) {
+func (r *rig) listByState(state wire.State) (all []wire.Effect) {
 	r.Helper()
 	request := wire.ListRequest{State: string(state), Limit: 500}
 	for {

@@ -20,9 +20,9 @@ import (
 
 // checkFeed waits until the feed has every event of the log, and compares them (SPEC 4). It returns
 // the feed's epoch.
-func (r *rig) fed() string {
+func (r *rig) checkFeed() string {
 	r.Helper()
-	known := followed(r, r.as("auditor"), readAll(r, r.log()))
+	known := awaitFeed(r, r.as("auditor"), readAll(r, r.log()))
 	js, err := jetstream.New(r.as("auditor").Conn())
 	if err != nil {
 		r.Fatal(err)
@@ -31,21 +31,21 @@ func (r *rig) fed() string {
 	if err != nil {
 		r.Fatal(err)
 	}
-	var have []fed
+	var have []feedMessage
 	for state := stream.CachedInfo().State; uint64(len(have)) < state.LastSeq; {
 		m, err := stream.GetMsg(r.Context(), uint64(len(have))+1)
 		if err != nil {
 			r.Fatal(err)
 		}
-		have = append(have, fed{m.Header, m.Data})
+		have = append(have, feedMessage{m.Header, m.Data})
 	}
-	sameFeed(r, readAll(r, r.log()), have, known)
+	compareFeed(r, readAll(r, r.log()), have, known)
 	return known.Epoch
 }
 
 // awaitFeed waits until the feed has caught up with the node and with entries, and returns the
 // feed's status.
-func followed(t testing.TB, c *client.Client, entries []events.Stored) wire.Feed {
+func awaitFeed(t testing.TB, c *client.Client, entries []events.Stored) wire.Feed {
 	t.Helper()
 	var s wire.Status
 	n := uint64(0)
@@ -61,13 +61,13 @@ func followed(t testing.TB, c *client.Client, entries []events.Stored) wire.Feed
 }
 
 // feedMessage is a message of the feed.
-type fed struct {
+type feedMessage struct {
 	header nats.Header
 	body   []byte
 }
 
 // readFeed reads the whole feed.
-func readFeed(t testing.TB, js jetstream.JetStream) (have []fed) {
+func readFeed(t testing.TB, js jetstream.JetStream) (have []feedMessage) {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), wire.FeedStream)
 	if err != nil {
@@ -84,21 +84,21 @@ func readFeed(t testing.TB, js jetstream.JetStream) (have []fed) {
 	}
 	defer messages.Stop()
 	for uint64(len(have)) < last {
-		m, err := messages.Next(jetstream.NextMaxWait(patience))
+		m, err := messages.Next(jetstream.NextMaxWait(waitTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if meta, err := m.Metadata(); err != nil || meta.Sequence.Stream != uint64(len(have))+1 {
 			t.Fatalf("message %d is missing: %v", len(have)+1, err)
 		}
-		have = append(have, fed{m.Headers(), m.Data()})
+		have = append(have, feedMessage{m.Headers(), m.Data()})
 	}
 	return have
 }
 
 // compareFeed compares a feed with a log that was read later, and may therefore be longer. The feed
 // must reach at least known.Last.
-func sameFeed(t testing.TB, entries []events.Stored, have []fed, known wire.Feed) {
+func compareFeed(t testing.TB, entries []events.Stored, have []feedMessage, known wire.Feed) {
 	t.Helper()
 	if uint64(len(have)) < known.Last {
 		t.Fatalf("the feed has %d messages, and had %d", len(have), known.Last)
@@ -128,10 +128,10 @@ func sameFeed(t testing.TB, entries []events.Stored, have []fed, known wire.Feed
 // F2, F3).
 func TestFeed(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	reply, err := r.as("producer").Conn().RequestMsg(&nats.Msg{Subject: "effects.api.main.producer.effect.submit", Header: nats.Header{"traceparent": {parent}},
-		Data: []byte(strings.TrimSuffix(with(good), "}") + `,"wait":"terminal","timeout_ms":60000}`)}, patience)
+		Data: []byte(strings.TrimSuffix(withPayload(validPayload), "}") + `,"wait":"terminal","timeout_ms":60000}`)}, waitTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func TestFeed(t *testing.T) {
 	if err := json.Unmarshal(reply.Data, &e); err != nil || e.State != wire.StateSettled {
 		t.Fatalf("%v: %s", err, reply.Data)
 	}
-	epoch := r.fed()
+	epoch := r.checkFeed()
 	js, err := jetstream.New(r.as("auditor").Conn())
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestFeed(t *testing.T) {
 	}
 	r.restart()
 	r.submit("r", "c2")
-	if again := r.fed(); again != epoch {
+	if again := r.checkFeed(); again != epoch {
 		t.Errorf("the feed was rebuilt after a restart: epoch %s, then %s", epoch, again)
 	}
 	for what, harm := range map[string]func(jetstream.JetStream) error{
@@ -171,14 +171,14 @@ func TestFeed(t *testing.T) {
 		},
 	} {
 		r.stop()
-		r.store(func(js jetstream.JetStream) {
+		r.withStore(func(js jetstream.JetStream) {
 			if err := harm(js); err != nil {
 				t.Fatal(err)
 			}
 		})
 		r.start()
 		r.submit("r", what)
-		again := r.fed()
+		again := r.checkFeed()
 		if again == epoch {
 			t.Errorf("%s: the feed keeps its epoch", what)
 		}
@@ -192,22 +192,22 @@ func TestStockClientFollowsTheFeed(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	command := natsCommand(t)
-	r := running(t, newService(t))
-	r.fed()
-	heard := make(chan string, 1)
+	r := startRig(t, newService(t))
+	r.checkFeed()
+	observed := make(chan string, 1)
 	go func() {
-		out, err := r.stock(command, "auditor", "sub", "effects.event.main.charge.>", "--count", "9", "--raw")
+		out, err := r.runNATSCLI(command, "auditor", "sub", "effects.event.main.charge.>", "--count", "9", "--raw")
 		if err != nil {
 			out = err.Error()
 		}
-		heard <- out
+		observed <- out
 	}()
 	// Any nine consecutive events include all five events of one effect.
 	live := ""
 	for n := 0; live == ""; n++ {
 		r.submit("r", fmt.Sprint(n))
 		select {
-		case live = <-heard:
+		case live = <-observed:
 		default:
 		}
 	}
@@ -216,8 +216,8 @@ func TestStockClientFollowsTheFeed(t *testing.T) {
 			t.Errorf("the auditor did not receive %s: %s", typ, live)
 		}
 	}
-	r.fed()
-	first, err := r.stock(command, "auditor", "consumer", "next", wire.FeedStream, natsserver.AuditConsumer("main", "auditor"), "--raw", "--count", "2")
+	r.checkFeed()
+	first, err := r.runNATSCLI(command, "auditor", "consumer", "next", wire.FeedStream, natsserver.AuditConsumer("main", "auditor"), "--raw", "--count", "2")
 	if err != nil || !strings.Contains(first, `"type":"ledger-opened"`) {
 		t.Errorf("%v: %s", err, first)
 	}

@@ -13,10 +13,10 @@ import (
 
 func (r *rig) openTask(id events.TaskID, cents int64) {
 	r.Helper()
-	opens(r, r.as("operator"), taskRequest(id, cents))
+	mustOpenTask(r, r.as("operator"), taskRequest(id, cents))
 }
 
-func opens(t testing.TB, operator *client.Client, task wire.TaskOpenRequest) {
+func mustOpenTask(t testing.TB, operator *client.Client, task wire.TaskOpenRequest) {
 	t.Helper()
 	if _, err := operator.TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
@@ -40,15 +40,15 @@ func charge(run, causal string, amount int) wire.PrepareRequest {
 }
 
 // trySubmit submits a request as the producer. It does not retry.
-func (r *rig) submits(request wire.PrepareRequest, wait string) (wire.Effect, error) {
+func (r *rig) trySubmit(request wire.PrepareRequest, wait string) (wire.Effect, error) {
 	r.Helper()
-	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: patience.Milliseconds()})
+	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: waitTimeout.Milliseconds()})
 }
 
 // submit charges 5 cents and waits for the outcome.
 func (r *rig) submit(run, causal string) wire.Effect {
 	r.Helper()
-	e, err := r.submits(charge(run, causal, 5), wire.WaitTerminal)
+	e, err := r.trySubmit(charge(run, causal, 5), wire.WaitTerminal)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -56,9 +56,9 @@ func (r *rig) submit(run, causal string) wire.Effect {
 }
 
 // submitNoWait charges 5 cents and does not wait.
-func (r *rig) submitAndGo(run, causal string) wire.Effect {
+func (r *rig) submitNoWait(run, causal string) wire.Effect {
 	r.Helper()
-	e, err := r.submits(charge(run, causal, 5), wire.WaitNone)
+	e, err := r.trySubmit(charge(run, causal, 5), wire.WaitNone)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -75,9 +75,9 @@ func (r *rig) get(id events.EffectID) wire.Effect {
 }
 
 // awaitOutcome waits until the effect is terminal or unknown.
-func (r *rig) ended(id events.EffectID) wire.Effect {
+func (r *rig) awaitOutcome(id events.EffectID) wire.Effect {
 	r.Helper()
-	e, err := r.as("operator").Get(r.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	e, err := r.as("operator").Get(r.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func (r *rig) ended(id events.EffectID) wire.Effect {
 }
 
 // wantUnknown checks that e is unknown for the given reason.
-func unknownFor(t testing.TB, e wire.Effect, reason events.Reason) {
+func wantUnknown(t testing.TB, e wire.Effect, reason events.Reason) {
 	t.Helper()
 	if e.State != wire.StateUnknown || e.Unknown == nil || e.Unknown.Reason != reason {
 		t.Fatalf("want unknown(%s): %s", reason, show(e))
@@ -93,7 +93,7 @@ func unknownFor(t testing.TB, e wire.Effect, reason events.Reason) {
 }
 
 // wantSettled checks that e is settled with the given outcome.
-func settledAs(t testing.TB, e wire.Effect, outcome events.Outcome) {
+func wantSettled(t testing.TB, e wire.Effect, outcome events.Outcome) {
 	t.Helper()
 	if e.State != wire.StateSettled || e.Outcome != outcome {
 		t.Fatalf("want settled(%s): %s", outcome, show(e))
@@ -103,7 +103,7 @@ func settledAs(t testing.TB, e wire.Effect, outcome events.Outcome) {
 func show(e wire.Effect) string { return string(events.CanonicalOf(e)) }
 
 // checkBudget checks the usd_cents budget of the task "shop".
-func (r *rig) account(reserved, spent, unknown int64) {
+func (r *rig) checkBudget(reserved, spent, unknown int64) {
 	r.Helper()
 	b := r.task("shop").Budgets["usd_cents"]
 	if b.Reserved != reserved || b.Spent != spent || b.Unknown != unknown || b.Available != b.Max-reserved-spent {
@@ -140,7 +140,7 @@ func codeOf(err error) wire.Code {
 }
 
 // wantRefusal checks that err is a refusal with the given code.
-func refusedWith(t testing.TB, err error, code wire.Code) {
+func wantRefusal(t testing.TB, err error, code wire.Code) {
 	t.Helper()
 	if codeOf(err) != code {
 		t.Fatalf("%v, want %s", err, code)
@@ -149,6 +149,6 @@ func refusedWith(t testing.TB, err error, code wire.Code) {
 
 // isUnsent reports whether an effect timed out before its send, or was abandoned before its result
 // was recorded. Both happen on a slow machine.
-func unsent(e wire.Effect) bool {
+func isUnsent(e wire.Effect) bool {
 	return e.Outcome == events.OutcomeNoEffect && e.Reason == events.ReasonNotSent || e.Unknown != nil && e.Unknown.Reason == events.ReasonDispatcherLost
 }

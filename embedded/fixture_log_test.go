@@ -38,7 +38,7 @@ func (r *rig) last() uint64 {
 }
 
 // withStore starts a server on the store of a stopped node, and calls f with it.
-func (r *rig) store(f func(js jetstream.JetStream)) {
+func (r *rig) withStore(f func(js jetstream.JetStream)) {
 	r.Helper()
 	server, err := natsserver.Start(r.Context(), natsserver.Options{StoreDir: r.home().NATSDir(), Logger: logger()})
 	if err != nil {
@@ -58,9 +58,9 @@ func (r *rig) store(f func(js jetstream.JetStream)) {
 }
 
 // readStored reads the whole log of a stopped node.
-func (r *rig) stored() (entries []events.Stored) {
+func (r *rig) readStored() (entries []events.Stored) {
 	r.Helper()
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		log, err := eventlog.Attach(r.Context(), js, eventlog.Config{LedgerID: r.home().LedgerID()})
 		if err != nil {
 			r.Fatal(err)
@@ -95,9 +95,9 @@ func readTo(ctx context.Context, log eventlog.Log, last uint64) (entries []event
 
 // checkProjection brings the projection of a stopped node up to date, and checks that its digest
 // matches a fresh fold of the log.
-func sameProjection(t testing.TB, r *rig) {
+func checkProjection(t testing.TB, r *rig) {
 	t.Helper()
-	entries := r.stored()
+	entries := r.readStored()
 	fresh := projectionIn(t, t.TempDir())
 	if err := fresh.ApplyMany(t.Context(), entries); err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func sameProjection(t testing.TB, r *rig) {
 	if got, want := digest(t, kept), digest(t, fresh); got != want {
 		t.Fatalf("digest %s, a fresh fold has %s", got, want)
 	}
-	if got, want := kept.State().Digest(), folded(t, entries).Digest(); got != want {
+	if got, want := kept.State().Digest(), foldAndCheck(t, entries).Digest(); got != want {
 		t.Fatalf("digest of the state %s, a fresh fold has %s", got, want)
 	}
 }
@@ -141,7 +141,7 @@ func digest(t testing.TB, p *projector.Projection) events.Digest {
 }
 
 // foldAndCheck folds a log, and checks its hash chain and budgets.
-func folded(t testing.TB, entries []events.Stored) *aggregate.State {
+func foldAndCheck(t testing.TB, entries []events.Stored) *aggregate.State {
 	t.Helper()
 	s := aggregate.New()
 	for i := range entries {
@@ -157,7 +157,7 @@ func folded(t testing.TB, entries []events.Stored) *aggregate.State {
 }
 
 // countEvents counts the events of a type for one effect, or for all effects if id is empty.
-func count(entries []events.Stored, typ events.Type, id events.EffectID) (n int) {
+func countEvents(entries []events.Stored, typ events.Type, id events.EffectID) (n int) {
 	for _, entry := range entries {
 		for i := range entry.Events {
 			if ev := &entry.Events[i]; ev.Type == typ && (id == "" || ev.EffectID == id) {

@@ -19,7 +19,7 @@ import (
 )
 
 // waitTimeout is how long any wait may take before the test fails.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // noFailover is the failover timeout of nodes on an external server. It is long enough that a stall
 // of the machine is never mistaken for a failure of the leader. Tests of failover set it to zero,
@@ -76,12 +76,12 @@ func newRigIn(t testing.TB, dir string, s *service, edits ...string) *rig {
 	}
 	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, Listen: "127.0.0.1:0", Logger: logger(), ShutdownBudget: 10 * time.Second}}
 	r.write("operations/charge.yaml", strings.NewReplacer(append(edits, "URL", s.URL)...).Replace(chargeContract))
-	t.Cleanup(func() { r.holdsLog(); r.stop() })
+	t.Cleanup(func() { r.checkLogSchema(); r.stop() })
 	return r
 }
 
 // startRig creates a ledger, starts its node, and opens the task "shop".
-func running(t testing.TB, s *service, edits ...string) *rig {
+func startRig(t testing.TB, s *service, edits ...string) *rig {
 	t.Helper()
 	r := newRig(t, s, edits...)
 	r.start()
@@ -122,9 +122,9 @@ func (r *rig) stop() {
 	if r.node == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	r.hangUp()
+	r.closeClients()
 	if err := r.node.Stop(ctx); err != nil {
 		r.Error(err)
 	}
@@ -149,18 +149,18 @@ func (r *rig) as(who string) *client.Client {
 	if r.clients == nil {
 		r.clients = map[string]*client.Client{}
 	}
-	r.clients[url+who] = r.another(who)
+	r.clients[url+who] = r.newClient(who)
 	return r.clients[url+who]
 }
 
 // newClient returns a client on a new connection.
-func (r *rig) another(who string) *client.Client {
+func (r *rig) newClient(who string) *client.Client {
 	r.Helper()
 	return dial(r, r.node.Ready().NATSURL, r.dir, who)
 }
 
 // closeClients closes the cached clients.
-func (r *rig) hangUp() {
+func (r *rig) closeClients() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.clients {
@@ -171,12 +171,12 @@ func (r *rig) hangUp() {
 
 func dial(t testing.TB, url, dir, who string) *client.Client {
 	t.Helper()
-	heard := &wiretap{}
-	c, err := client.Dial(url, filepath.Join(dir, "keys", who+".nk"), "main", events.Principal(who), nats.SetCustomDialer(heard), nats.Timeout(patience))
+	observed := &wiretap{}
+	c, err := client.Dial(url, filepath.Join(dir, "keys", who+".nk"), "main", events.Principal(who), nats.SetCustomDialer(observed), nats.Timeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.Close(); heard.holds(t) })
+	t.Cleanup(func() { c.Close(); observed.checkReplies(t) })
 	return c
 }
 
@@ -190,23 +190,23 @@ func (r *rig) home() *home.Home {
 }
 
 // eventually waits until cond returns true.
-func eventually(t testing.TB, what string, holds func() bool) {
+func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !holds(); <-tick.C {
+	for deadline := time.Now().Add(waitTimeout); !cond(); <-tick.C {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", patience, what)
+			t.Fatalf("not within %s: %s", waitTimeout, what)
 		}
 	}
 }
 
 // retryIfSlow runs a time-sensitive scenario with growing timeouts. The scenario reports whether
 // the machine was too slow for a valid result. It must create all its state on each run.
-func inTime(t *testing.T, within time.Duration, story func(within time.Duration) (slow bool)) {
+func retryIfSlow(t *testing.T, within time.Duration, scenario func(within time.Duration) (slow bool)) {
 	t.Helper()
-	for ; story(within); within *= 3 {
-		if within > patience {
+	for ; scenario(within); within *= 3 {
+		if within > waitTimeout {
 			t.Fatalf("the machine was too slow even for %s", within)
 		}
 		t.Logf("the machine was too slow for %s", within)
@@ -214,13 +214,13 @@ func inTime(t *testing.T, within time.Duration, story func(within time.Duration)
 }
 
 // receive waits for a value from a channel.
-func take[T any](t testing.TB, what string, from <-chan T) T {
+func receive[T any](t testing.TB, what string, from <-chan T) T {
 	t.Helper()
 	select {
 	case v := <-from:
 		return v
-	case <-time.After(patience):
-		t.Fatalf("not within %s: %s", patience, what)
+	case <-time.After(waitTimeout):
+		t.Fatalf("not within %s: %s", waitTimeout, what)
 		panic("unreachable")
 	}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // alterStatement returns a statement with one member changed, or removed if value is nil.
-func altered(t testing.TB, text, member string, value any) string {
+func alterStatement(t testing.TB, text, member string, value any) string {
 	t.Helper()
 	var m map[string]any
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
@@ -39,9 +39,9 @@ func altered(t testing.TB, text, member string, value any) string {
 func TestForgedApprovals(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
-	r.known("second", events.RoleApprover)
-	victim, decoy := r.ask("victim", 2000), r.ask("decoy", 2000)
+	r := newApprovalRig(t, s, 100_000)
+	r.addUserAndReload("second", events.RoleApprover)
+	victim, decoy := r.submitForApproval("victim", 2000), r.submitForApproval("decoy", 2000)
 	items := map[events.EffectID]wire.Pending{}
 	for _, p := range r.pending("approver") {
 		items[p.EffectID] = p
@@ -67,22 +67,22 @@ func TestForgedApprovals(t *testing.T) {
 		"the binding's digest as a statement":          r.decision("approver", id, string(victim.BindingDigest)),
 		"not canonical":                                r.decision("approver", id, " "+p.Statement),
 		"altered after it was signed": with(func(f *wire.ApprovalRequest) {
-			f.Statement = altered(t, p.Statement, "max_cost", map[string]int{"usd_cents": 1})
+			f.Statement = alterStatement(t, p.Statement, "max_cost", map[string]int{"usd_cents": 1})
 		}),
-		"additional member": r.decision("approver", id, altered(t, p.Statement, "note", "and more")),
+		"additional member": r.decision("approver", id, alterStatement(t, p.Statement, "note", "and more")),
 	}
 	later := events.InstantOf(time.Now().Add(time.Hour))
 	for member, value := range map[string]any{
 		"v": 2, "ledger_id": "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", "effect_id": decoy.EffectID, "binding_digest": decoy.BindingDigest, "operation": "refund",
 		"resource": "account/b", "max_cost": map[string]int{"usd_cents": 2001}, "expires_at": later, "decision": "Approve", "approver": "main/second", "issued_at": later,
 	} {
-		forged["another "+member] = r.decision("approver", id, altered(t, p.Statement, member, value))
-		forged["without "+member] = r.decision("approver", id, altered(t, p.Statement, member, nil))
+		forged["another "+member] = r.decision("approver", id, alterStatement(t, p.Statement, member, value))
+		forged["without "+member] = r.decision("approver", id, alterStatement(t, p.Statement, member, nil))
 	}
 	for name, at := range map[string]time.Time{"dated before the effect": victim.CreatedAt.Time().Add(-2 * time.Minute), "dated 1970": time.Unix(1, 0)} {
-		forged[name] = r.decision("approver", id, altered(t, p.Statement, "issued_at", events.InstantOf(at)))
+		forged[name] = r.decision("approver", id, alterStatement(t, p.Statement, "issued_at", events.InstantOf(at)))
 	}
-	other := running(t, s) // its approver has the same name but a different key
+	other := startRig(t, s) // its approver has the same name but a different key
 	forged["signed by the approver of another ledger"] = other.decision("approver", id, p.Statement)
 	seq := r.last()
 	for name, f := range forged {
@@ -97,7 +97,7 @@ func TestForgedApprovals(t *testing.T) {
 		}
 	}
 	for _, who := range []string{"producer", "operator", "auditor"} {
-		if _, err := r.another(who).Approve(t.Context(), good); !errors.Is(err, client.ErrDenied) {
+		if _, err := r.newClient(who).Approve(t.Context(), good); !errors.Is(err, client.ErrDenied) {
 			t.Errorf("approved by the %s: %v", who, err)
 		}
 	}
@@ -107,12 +107,12 @@ func TestForgedApprovals(t *testing.T) {
 	if e, err := r.approve(p); err != nil || e.State != wire.StateAdmitted {
 		t.Fatal(err, show(e))
 	}
-	settledAs(t, r.ended(id), events.OutcomeSucceeded)
+	wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
 	if e := r.get(decoy.EffectID); e.State != wire.StatePrepared {
 		t.Error(show(e))
 	}
-	r.recorded(id, 1)
-	s.served(t, 1)
+	r.checkPermits(id, 1)
+	s.wantSends(t, 1)
 }
 
 // An approval that a producer includes in its request, inside or outside the payload, has no
@@ -120,8 +120,8 @@ func TestForgedApprovals(t *testing.T) {
 func TestApprovalInTheRequest(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
-	p := r.waitsFor(r.ask("first", 2000))
+	r := newApprovalRig(t, s, 100_000)
+	p := r.pendingFor(r.submitForApproval("first", 2000))
 	good := r.decision("approver", p.EffectID, p.Statement)
 	note := events.CanonicalOf(map[string]any{"account": "a-1", "amount": 2000, "note": string(events.CanonicalOf(good))})
 	request := charge("r", "second", 2000)
@@ -136,7 +136,7 @@ func TestApprovalInTheRequest(t *testing.T) {
 	}
 	_, err = client.Call[claiming, wire.Effect](t.Context(), r.as("producer"), wire.EffectSubmit,
 		claiming{wire.SubmitRequest{PrepareRequest: charge("r", "third", 2000), Wait: wire.WaitNone}, p.Statement})
-	refusedWith(t, err, wire.InvalidRequest)
+	wantRefusal(t, err, wire.InvalidRequest)
 	// Approving the first effect does not approve its duplicate.
 	if _, err := r.approve(p); err != nil {
 		t.Fatal(err)
@@ -144,8 +144,8 @@ func TestApprovalInTheRequest(t *testing.T) {
 	if e = r.get(e.EffectID); e.State != wire.StatePrepared {
 		t.Fatal(show(e))
 	}
-	settledAs(t, r.ended(p.EffectID), events.OutcomeSucceeded)
-	s.served(t, 1)
+	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, 1)
 }
 
 // Approving a denied, withdrawn, revoked or expired effect returns the effect's outcome. So does
@@ -153,7 +153,7 @@ func TestApprovalInTheRequest(t *testing.T) {
 func TestApprovalComesTooLate(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
+	r := newApprovalRig(t, s, 100_000)
 	for _, c := range []struct {
 		name   string
 		end    func(wire.Pending) error
@@ -176,35 +176,35 @@ func TestApprovalComesTooLate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := r.waitsFor(e)
+		p := r.pendingFor(e)
 		if err := c.end(p); err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
-		r.over(c.name, p, c.code, c.reason, c.permit)
+		r.checkEnded(c.name, p, c.code, c.reason, c.permit)
 	}
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "denied", 2000)})
-	refusedWith(t, err, wire.PolicyDenied)
-	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "withdrawn", 2000), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
-	refusedWith(t, err, wire.Revoked)
-	e, p := r.expiring("expired")
+	wantRefusal(t, err, wire.PolicyDenied)
+	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "withdrawn", 2000), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	wantRefusal(t, err, wire.Revoked)
+	e, p := r.submitExpiring("expired")
 	eventually(t, "it shows as expired", func() bool { return r.get(e.EffectID).State == wire.StateRefused })
-	r.over(string(e.CausalID), p, wire.Expired, events.ReasonExpired, wire.PermitExpired)
+	r.checkEnded(string(e.CausalID), p, wire.Expired, events.ReasonExpired, wire.PermitExpired)
 	if l := r.pending("approver"); len(l) != 0 {
 		t.Errorf("%d effects are still pending", len(l))
 	}
 	// A producer that is waiting for the approval gets the refusal too.
-	waiting := r.submitting("said no", 2000, wire.WaitTerminal)
-	if _, err := r.deny(r.waits()); err != nil {
+	waiting := r.submitAsync("said no", 2000, wire.WaitTerminal)
+	if _, err := r.deny(r.awaitPending()); err != nil {
 		t.Fatal(err)
 	}
-	got := take(t, "the waiting submit", waiting)
-	refusedWith(t, got.err, wire.PolicyDenied)
-	r.recorded("", 1) // the effect that was approved and then withdrawn
-	s.served(t, 0)
+	got := receive(t, "the waiting submit", waiting)
+	wantRefusal(t, got.err, wire.PolicyDenied)
+	r.checkPermits("", 1) // the effect that was approved and then withdrawn
+	s.wantSends(t, 0)
 }
 
 // checkEnded checks the replies to approving, reading, admitting and denying a refused effect.
-func (r *rig) over(name string, p wire.Pending, code wire.Code, reason events.Reason, permit wire.PermitState) {
+func (r *rig) checkEnded(name string, p wire.Pending, code wire.Code, reason events.Reason, permit wire.PermitState) {
 	r.Helper()
 	_, err := r.approve(p)
 	var refusal *wire.Error
@@ -214,11 +214,11 @@ func (r *rig) over(name string, p wire.Pending, code wire.Code, reason events.Re
 	if e := r.get(p.EffectID); e.State != wire.StateRefused || e.Reason != reason || e.Permit.State != permit {
 		r.Errorf("%s: %s", name, show(e))
 	}
-	get := wire.GetRequest{RunID: "r", CausalID: events.CausalID(name), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()}
+	get := wire.GetRequest{RunID: "r", CausalID: events.CausalID(name), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 	if e, err := r.as("producer").Get(r.Context(), get); err != nil || e.EffectID != p.EffectID || e.Reason != reason || e.Permit.State != permit {
 		r.Errorf("%s: read by the producer: %v %s", name, err, show(e))
 	}
-	_, err = r.as("producer").Admit(r.Context(), wire.AdmitRequest{EffectID: p.EffectID, BindingDigest: digestIn(r, p), SealedContext: sealed("r", name)})
+	_, err = r.as("producer").Admit(r.Context(), wire.AdmitRequest{EffectID: p.EffectID, BindingDigest: bindingDigestOf(r, p), SealedContext: sealed("r", name)})
 	if codeOf(err) != code {
 		r.Errorf("%s: admitted: %v", name, err)
 	}
@@ -228,7 +228,7 @@ func (r *rig) over(name string, p wire.Pending, code wire.Code, reason events.Re
 }
 
 // bindingDigestOf returns the binding digest in a pending approval's statement.
-func digestIn(t testing.TB, p wire.Pending) events.Digest {
+func bindingDigestOf(t testing.TB, p wire.Pending) events.Digest {
 	t.Helper()
 	s, err := policy.ParseStatement(p.Statement)
 	if err != nil {
@@ -244,7 +244,7 @@ func (r *rig) withdraw(p wire.Pending) error {
 }
 
 // pendingFor returns the pending approval of one effect.
-func (r *rig) waitsFor(e wire.Effect) wire.Pending {
+func (r *rig) pendingFor(e wire.Effect) wire.Pending {
 	r.Helper()
 	l, err := r.as("approver").Pending(r.Context(), wire.PendingRequest{EffectID: e.EffectID})
 	if err != nil || len(l.Pending) != 1 || l.Pending[0].EffectID != e.EffectID {
@@ -258,8 +258,8 @@ func (r *rig) waitsFor(e wire.Effect) wire.Pending {
 func TestWhoMayApprove(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
-	p := r.waitsFor(r.ask("c", 2000))
+	r := newApprovalRig(t, s, 100_000)
+	p := r.pendingFor(r.submitForApproval("c", 2000))
 	h := r.home()
 	_, key, err := h.AddUser(home.NewUser{Tenant: "other", Principal: "judge", Role: events.RoleApprover})
 	if err != nil {
@@ -279,11 +279,11 @@ func TestWhoMayApprove(t *testing.T) {
 	}
 	r.reload()
 
-	statement := altered(t, p.Statement, "approver", "main/producer")
-	_, err = r.another("producer").Approve(t.Context(), r.decision("producer", p.EffectID, statement))
-	refusedWith(t, err, wire.SelfApproval)
-	_, err = r.another("producer").Deny(t.Context(), r.decision("producer", p.EffectID, altered(t, p.DenyStatement, "approver", "main/producer")))
-	refusedWith(t, err, wire.SelfApproval)
+	statement := alterStatement(t, p.Statement, "approver", "main/producer")
+	_, err = r.newClient("producer").Approve(t.Context(), r.decision("producer", p.EffectID, statement))
+	wantRefusal(t, err, wire.SelfApproval)
+	_, err = r.newClient("producer").Deny(t.Context(), r.decision("producer", p.EffectID, alterStatement(t, p.DenyStatement, "approver", "main/producer")))
+	wantRefusal(t, err, wire.SelfApproval)
 	if l := r.pending("producer"); len(l) != 0 {
 		t.Errorf("the user's own effect is listed: %+v", l)
 	}
@@ -296,22 +296,22 @@ func TestWhoMayApprove(t *testing.T) {
 		t.Errorf("%v: %+v", err, l)
 	}
 	_, err = judge.Approve(t.Context(), r.decision("approver", p.EffectID, p.Statement))
-	refusedWith(t, err, wire.UnknownEffect)
+	wantRefusal(t, err, wire.UnknownEffect)
 	if e, err := r.approve(p); err != nil || e.State != wire.StateAdmitted {
 		t.Fatal(err, show(e))
 	}
-	settledAs(t, r.ended(p.EffectID), events.OutcomeSucceeded)
-	s.served(t, 1)
+	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, 1)
 }
 
 // Paging through many pending approvals returns all of them.
 func TestManyPending(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
+	r := newApprovalRig(t, s, 100_000)
 	const many = 600
 	for i := range many {
-		r.ask(fmt.Sprint(i), 2000)
+		r.submitForApproval(fmt.Sprint(i), 2000)
 	}
 	seen, request := map[events.EffectID]bool{}, wire.PendingRequest{}
 	for n := 0; n == 0 || request.Cursor != ""; n++ {

@@ -14,7 +14,7 @@ import (
 )
 
 // newFormat1Rig returns a ledger that version 0.1.0 created, on an external server.
-func firstLedger(t *testing.T) (*external, *rig) {
+func newFormat1Rig(t *testing.T) (*externalServer, *rig) {
 	t.Helper()
 	dir := t.TempDir()
 	stored := filepath.Join("..", "cmd", "effectd", "testdata", "format1.tgz")
@@ -23,7 +23,7 @@ func firstLedger(t *testing.T) (*external, *rig) {
 	}
 	r := &rig{TB: t, dir: filepath.Join(dir, "ledger")}
 	r.opts = embedded.Options{Data: r.dir, Logger: logger(), ShutdownBudget: 10 * time.Second}
-	x := r.external()
+	x := r.moveToExternal()
 	t.Cleanup(r.stop)
 	return x, r
 }
@@ -32,7 +32,7 @@ func firstLedger(t *testing.T) (*external, *rig) {
 // and limit changes write only entries that they can read.
 func TestSeveralNodesStayInFormat1(t *testing.T) {
 	t.Parallel()
-	x, first := firstLedger(t)
+	x, first := newFormat1Rig(t)
 	first.start()
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
 	first.stop()
@@ -41,20 +41,20 @@ func TestSeveralNodesStayInFormat1(t *testing.T) {
 	if err := os.CopyFS(filepath.Join(second.dir, "keys"), os.DirFS(filepath.Join(first.dir, "keys"))); err != nil {
 		t.Fatal(err)
 	}
-	stays := func(when string, r *rig) {
+	wantFormat1 := func(when string, r *rig) {
 		t.Helper()
 		if s := r.status(); s.Format != 1 || s.Limits.EffectRecords != 700 {
 			t.Fatalf("%s: the log is in format %d, with %d records", when, s.Format, s.Limits.EffectRecords)
 		}
 	}
-	stays("the first leads", first)
-	x.succeeds(t, first, second)
-	stays("the second leads", second)
+	wantFormat1("the first leads", first)
+	x.failOver(t, first, second)
+	wantFormat1("the second leads", second)
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
 	first.start() // as a standby, it postpones the new limits
-	stays("the first is back", first)
-	x.succeeds(t, second, first)
-	stays("the first leads again", first)
+	wantFormat1("the first is back", first)
+	x.failOver(t, second, first)
+	wantFormat1("the first leads again", first)
 	for _, entry := range readAll(t, x.log(first.home().LedgerID())) {
 		if entry.V != 1 {
 			t.Fatalf("entry %d is of format %d", entry.Seq, entry.V)

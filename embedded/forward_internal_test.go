@@ -13,7 +13,7 @@ import (
 )
 
 // A standby's console reports a possible effect only if the request has left the node (SPEC 20).
-func TestRequestsThatTheLeaderHasNotAnswered(t *testing.T) {
+func TestForwardErrors(t *testing.T) {
 	leader, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, MaxPayload: 1024, NoSigs: true, NoLog: true})
 	if err != nil {
 		t.Fatal(err)
@@ -23,7 +23,8 @@ func TestRequestsThatTheLeaderHasNotAnswered(t *testing.T) {
 	if !leader.ReadyForConnections(time.Minute) {
 		t.Fatal("the server does not start")
 	}
-	conn, err := nats.Connect(leader.ClientURL(), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1)) // as a node connects
+	// as a node connects
+	conn, err := nats.Connect(leader.ClientURL(), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1))
 	if err != nil {
 		t.Fatal(err)
 	}

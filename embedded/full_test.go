@@ -28,10 +28,10 @@ func TestFullLog(t *testing.T) {
 	s := newService(t)
 	r := newRig(t, s)
 	r.write("effectd.yaml", "limits: {log_bytes: 4MiB}\n")
-	r.weaken(func(c *jetstream.StreamConfig) { c.MaxBytes = 4 << 20 })
+	r.editStreamConfig(func(c *jetstream.StreamConfig) { c.MaxBytes = 4 << 20 })
 	r.start()
 	r.openTask("shop", 1_000_000)
-	_, let := s.holds()
+	_, unblock := s.holdResponses()
 	p := r.as("producer")
 	var mu sync.Mutex
 	var admitted []events.EffectID
@@ -56,17 +56,17 @@ func TestFullLog(t *testing.T) {
 		})
 	}
 	group.Wait()
-	close(let)
-	s.answers(nil)
+	close(unblock)
+	s.setHandler(nil)
 	for _, id := range admitted {
-		settledAs(t, r.ended(id), events.OutcomeSucceeded)
+		wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
 	}
 	t.Logf("%d effects", len(admitted))
-	s.served(t, len(admitted))
+	s.wantSends(t, len(admitted))
 	r.restart()
 	p = r.as("producer")
 	for n := 0; ; n++ { // the space reserved for them is free again
-		e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+		e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 		if codeOf(err) == wire.CapacityExhausted {
 			t.Logf("%d more", n)
 			break
@@ -74,7 +74,7 @@ func TestFullLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		settledAs(t, e, events.OutcomeSucceeded)
+		wantSettled(t, e, events.OutcomeSucceeded)
 	}
 	for n := 0; ; n++ { // tasks cannot use the reserve either
 		_, err := r.as("operator").TaskOpen(t.Context(), taskRequest(events.TaskID(fmt.Sprint("more-", n)), 1))
@@ -91,11 +91,11 @@ func TestFullLog(t *testing.T) {
 	// the owner raises the limit
 	r.write("effectd.yaml", "limits: {log_bytes: 8MiB}\ncompression: s2\n")
 	r.restart()
-	settledAs(t, r.get(admitted[0]), events.OutcomeSucceeded)
-	settledAs(t, r.submit("r", "more"), events.OutcomeSucceeded)
-	folded(t, readAll(t, r.log()))
+	wantSettled(t, r.get(admitted[0]), events.OutcomeSucceeded)
+	wantSettled(t, r.submit("r", "more"), events.OutcomeSucceeded)
+	foldAndCheck(t, readAll(t, r.log()))
 	r.stop()
-	r.weaken(func(c *jetstream.StreamConfig) {
+	r.editStreamConfig(func(c *jetstream.StreamConfig) {
 		if c.Compression != jetstream.S2Compression || c.MaxBytes != 8<<20 {
 			t.Errorf("the log has compression %v and a limit of %d bytes", c.Compression, c.MaxBytes)
 		}
@@ -104,14 +104,14 @@ func TestFullLog(t *testing.T) {
 
 // An approval that would admit an effect needs space for the admission. Without it, nothing is
 // recorded and the effect stays pending. Admitted effects can still be settled.
-func TestFullLogOfPending(t *testing.T) {
+func TestFullLogKeepsApprovalsPending(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
 	r.write("policy.cedar", largePolicy)
 	r.write("effectd.yaml", "limits: {log_bytes: 4MiB}\n")
-	r.weaken(func(c *jetstream.StreamConfig) { c.MaxBytes = 4 << 20 })
+	r.editStreamConfig(func(c *jetstream.StreamConfig) { c.MaxBytes = 4 << 20 })
 	r.start()
 	r.openTask("shop", 10_000_000)
 	p := r.as("producer")
@@ -126,7 +126,7 @@ func TestFullLogOfPending(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, let := s.holds()
+	_, unblock := s.holdResponses()
 	var admitted, waiting []events.EffectID
 	for _, x := range r.pending("approver") {
 		e, err := r.approve(x)
@@ -143,9 +143,9 @@ func TestFullLogOfPending(t *testing.T) {
 	if len(waiting) == 0 {
 		t.Fatal("every approval fit in the log")
 	}
-	close(let)
+	close(unblock)
 	for _, id := range admitted {
-		settledAs(t, r.ended(id), events.OutcomeSucceeded)
+		wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
 	}
 	for _, id := range waiting {
 		if e := r.get(id); e.State != wire.StatePrepared || e.Permit.State != wire.PermitPendingState {
@@ -155,7 +155,7 @@ func TestFullLogOfPending(t *testing.T) {
 	if len(r.pending("approver")) != len(waiting) {
 		t.Error("some pending effects are not listed")
 	}
-	s.served(t, len(admitted))
+	s.wantSends(t, len(admitted))
 }
 
 // Compression takes effect at the first start after it is configured, and also applies to a
@@ -173,7 +173,7 @@ func TestCompression(t *testing.T) {
 	group.SetLimit(32)
 	for n := range 1700 { // more than one block of 8 MiB
 		group.Go(func() error {
-			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			return err
 		})
 	}
@@ -186,7 +186,7 @@ func TestCompression(t *testing.T) {
 	})
 	r.restart()
 	all := readAll(t, r.log())
-	folded(t, all)
+	foldAndCheck(t, all)
 	r.stop()
 	if err := os.RemoveAll(filepath.Join(r.dir, "nats")); err != nil {
 		t.Fatal(err)
@@ -200,7 +200,7 @@ func TestCompression(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.weaken(func(c *jetstream.StreamConfig) {
+	r.editStreamConfig(func(c *jetstream.StreamConfig) {
 		if c.Compression != jetstream.S2Compression {
 			t.Errorf("the recovered log is stored with %v", c.Compression)
 		}

@@ -11,30 +11,30 @@ import (
 )
 
 // sendHandOver sends a handover request to a node, as a leader does, and waits for the reply.
-func handsOver(t *testing.T, conn *nats.Conn, id events.LedgerID, to events.Incarnation) {
+func sendHandOver(t *testing.T, conn *nats.Conn, id events.LedgerID, to events.Incarnation) {
 	t.Helper()
 	request := events.CanonicalOf(wire.HandOver{From: "01OTHER", To: to})
-	if _, err := conn.Request(wire.NodeSubject(id, wire.NodeHandOver), request, patience); err != nil {
+	if _, err := conn.Request(wire.NodeSubject(id, wire.NodeHandOver), request, waitTimeout); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // leader returns the incarnation that opened the ledger last.
-func (x *external) leader(t *testing.T, id events.LedgerID) events.Incarnation {
+func (x *externalServer) leader(t *testing.T, id events.LedgerID) events.Incarnation {
 	t.Helper()
-	return folded(t, readAll(t, x.log(id))).Head().Writer().Incarnation
+	return foldAndCheck(t, readAll(t, x.log(id))).Head().Writer().Incarnation
 }
 
 // promote makes a running node the leader. It first waits for a heartbeat of the node, because the
 // other nodes route requests only to a leader that they have heard from.
-func (x *external) promote(r *rig) {
+func (x *externalServer) promote(r *rig) {
 	r.Helper()
 	beats, err := x.connect().Conn().SubscribeSync(wire.NodeSubject(r.home().LedgerID(), wire.NodeBeatVerb))
 	if err != nil {
 		r.Fatal(err)
 	}
 	for beat := (wire.NodeBeat{}); beat.Node != r.node.Name(); {
-		m, err := beats.NextMsg(patience)
+		m, err := beats.NextMsg(waitTimeout)
 		if err != nil {
 			r.Fatal(err)
 		}
@@ -48,7 +48,7 @@ func (x *external) promote(r *rig) {
 
 func (r *rig) takeOver() {
 	r.Helper()
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
 	defer cancel()
 	if err := r.node.TakeOver(ctx); err != nil {
 		r.Fatal(err)
@@ -57,16 +57,16 @@ func (r *rig) takeOver() {
 
 // A node that already leads discards a handover request. It does not act on the request after
 // another node has taken over.
-func TestLateHandOverIsForgotten(t *testing.T) {
+func TestLateHandOverIsIgnored(t *testing.T) {
 	t.Parallel()
-	x, first, second := pair(t, newService(t))
+	x, first, second := newPair(t, newService(t))
 	id := first.home().LedgerID()
 	former := x.leader(t, id)
-	handsOver(t, x.connect().Conn(), id, former)
+	sendHandOver(t, x.connect().Conn(), id, former)
 	x.promote(second)
 	eventually(t, "the first steps down", func() bool { return !first.node.Writes() || x.leader(t, id) == former })
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-	once(t, submitting(producer, "after"))
+	mustCall(t, submitCall(producer, "after"))
 	if x.leader(t, id) == former {
 		t.Error("the first node took the ledger back")
 	}
@@ -79,12 +79,12 @@ func TestLeadsAgainBeforeSteppingDown(t *testing.T) {
 	for name, handed := range map[string]bool{"handed back": true, "taken back": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			x, first, second := pair(t, newService(t))
+			x, first, second := newPair(t, newService(t))
 			id := first.home().LedgerID()
 			former, conn := x.leader(t, id), x.connect().Conn()
 			x.promote(second)
 			if handed {
-				handsOver(t, conn, id, former)
+				sendHandOver(t, conn, id, former)
 			} else {
 				first.takeOver() // at once, before it has stepped down
 			}

@@ -203,7 +203,8 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 func (c *checkpoints) sign(ctx context.Context) error {
 	before := c.signer.Last().Note
 	seen := func(h checkpoint.Head) error {
-		if err := c.recordKeyChanges(ctx); err != nil { // the signing key may have just been rotated
+		// the signing key may have just been rotated
+		if err := c.recordKeyChanges(ctx); err != nil {
 			return err
 		}
 		return c.mark(ctx, h.Position.Seq, h.Entry)

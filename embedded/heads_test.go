@@ -17,7 +17,7 @@ import (
 )
 
 // latestHead returns the last published head, read as an auditor and verified with v.
-func (r *rig) newest(v checkpoint.Verifier) checkpoint.Head {
+func (r *rig) latestHead(v checkpoint.Verifier) checkpoint.Head {
 	r.Helper()
 	js, err := jetstream.New(r.as("auditor").Conn())
 	if err != nil {
@@ -63,7 +63,7 @@ func hashesOf(t testing.TB, texts []string) (out []tlog.Hash) {
 }
 
 // checkConsistency requests and verifies a proof that the log extends an earlier head.
-func (r *rig) continues(v checkpoint.Verifier, earlier checkpoint.Head) (checkpoint.Head, error) {
+func (r *rig) checkConsistency(v checkpoint.Verifier, earlier checkpoint.Head) (checkpoint.Head, error) {
 	r.Helper()
 	var c wire.Consistency
 	var err error
@@ -85,10 +85,10 @@ func (r *rig) continues(v checkpoint.Verifier, earlier checkpoint.Head) (checkpo
 // derived data is lost (SPEC 17).
 func TestHeads(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	v := r.verifier()
 	e := r.submit("r", "1")
-	p, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: patience.Milliseconds()})
+	p, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,14 +118,14 @@ func TestHeads(t *testing.T) {
 		lose()
 		r.start()
 		another := r.submit("r", "without "+name)
-		if _, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: another.EffectID, TimeoutMS: patience.Milliseconds()}); err != nil {
+		if _, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: another.EffectID, TimeoutMS: waitTimeout.Milliseconds()}); err != nil {
 			t.Fatal(err)
 		}
-		next, err := r.continues(v, h)
+		next, err := r.checkConsistency(v, h)
 		if err != nil || next.Size <= h.Size {
 			t.Fatalf("without %s: %+v after %+v: %v", name, next, h, err)
 		}
-		eventually(t, "heads are published without "+name, func() bool { return r.newest(v).Size >= h.Size })
+		eventually(t, "heads are published without "+name, func() bool { return r.latestHead(v).Size >= h.Size })
 		h = next
 	}
 	eventually(t, "the node signs heads", func() bool { return r.status().Heads.Signing })
@@ -140,15 +140,15 @@ func TestHeads(t *testing.T) {
 	if _, err := os.Stat(key); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a second key was generated: %v", err)
 	}
-	_, err = r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: patience.Milliseconds()})
-	refusedWith(t, err, wire.Unsupported)
+	_, err = r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
+	wantRefusal(t, err, wire.Unsupported)
 	if s, err := r.as("operator").Status(t.Context()); err != nil || s.Heads.Signing || !strings.Contains(s.Heads.Reason, key) || !s.Trusted {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
 
 // A user who cannot see an effect gets no proof for it, and an unadmitted effect has no receipt.
-func TestWhoGetsProofs(t *testing.T) {
+func TestProofAccess(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
 	r.addUser("second", events.RoleProducer)
@@ -158,11 +158,11 @@ func TestWhoGetsProofs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = r.as("second").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, TimeoutMS: patience.Milliseconds()})
-	refusedWith(t, err, wire.UnknownEffect)
-	_, err = r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, Receipt: true, TimeoutMS: patience.Milliseconds()})
-	refusedWith(t, err, wire.IllegalTransition)
-	if p, err := r.as("operator").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, TimeoutMS: patience.Milliseconds()}); err != nil || len(p.Events) == 0 || p.Receipt != nil {
+	_, err = r.as("second").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
+	wantRefusal(t, err, wire.UnknownEffect)
+	_, err = r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, Receipt: true, TimeoutMS: waitTimeout.Milliseconds()})
+	wantRefusal(t, err, wire.IllegalTransition)
+	if p, err := r.as("operator").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, TimeoutMS: waitTimeout.Milliseconds()}); err != nil || len(p.Events) == 0 || p.Receipt != nil {
 		t.Errorf("%+v, %v", p, err)
 	}
 }
@@ -191,10 +191,10 @@ func streamDir(t *testing.T, dir, stream string) string {
 // leaders.
 func TestHeadsOfSeveralNodes(t *testing.T) {
 	t.Parallel()
-	x, first, second := pair(t, newService(t))
+	x, first, second := newPair(t, newService(t))
 	v := first.verifier()
 	e := first.submit("r", "1")
-	p, err := first.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: patience.Milliseconds()})
+	p, err := first.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -222,9 +222,9 @@ func TestHeadsOfSeveralNodes(t *testing.T) {
 		h = next
 	}
 
-	eventually(t, "the head is published", func() bool { return first.newest(v).Size >= h.Size })
-	x.succeeds(t, first, second)
-	if s := once(t, operator.Status); s.Heads.Signing || !strings.Contains(s.Heads.Reason, "copy "+second.home().HeadKeyFile()) || s.Heads.Size < h.Size {
+	eventually(t, "the head is published", func() bool { return first.latestHead(v).Size >= h.Size })
+	x.failOver(t, first, second)
+	if s := mustCall(t, operator.Status); s.Heads.Signing || !strings.Contains(s.Heads.Reason, "copy "+second.home().HeadKeyFile()) || s.Heads.Size < h.Size {
 		t.Errorf("%+v", s.Heads)
 	}
 	second.stop()
@@ -234,9 +234,9 @@ func TestHeadsOfSeveralNodes(t *testing.T) {
 	}
 	second.write("keys/heads.key", string(key))
 	second.start()
-	heard(t, x.connect().Conn(), second.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), second.home().LedgerID())
 	grown()
 	first.start()
-	x.succeeds(t, second, first)
+	x.failOver(t, second, first)
 	grown()
 }

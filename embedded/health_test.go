@@ -18,7 +18,7 @@ import (
 )
 
 // awaitTrouble waits until the node reports a problem that contains text.
-func (r *rig) hasTrouble(text string) {
+func (r *rig) awaitTrouble(text string) {
 	r.Helper()
 	eventually(r, "status reports "+text, func() bool { return strings.Contains(r.node.Standing().Troubles, text) })
 }
@@ -40,7 +40,7 @@ func TestFullLedgerIsReported(t *testing.T) {
 					n++
 					request := charge("r", fmt.Sprint(n), 1)
 					request.Payload = events.Raw(`{"account":"a","amount":1,"note":"` + strings.Repeat("n", noteBytes) + `"}`)
-					_, err := r.submits(request, wire.WaitTerminal)
+					_, err := r.trySubmit(request, wire.WaitTerminal)
 					if codeOf(err) != wire.CapacityExhausted {
 						return false
 					}
@@ -57,9 +57,9 @@ func TestFullLedgerIsReported(t *testing.T) {
 // A server that responds to reads but stores nothing makes the node unready.
 func TestLogThatStoresNothingIsReported(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	t.Cleanup(r.stop)
@@ -83,7 +83,7 @@ func TestLogThatStoresNothingIsReported(t *testing.T) {
 		if closeTask() == nil {
 			t.Fatal("the log stored an entry")
 		}
-		status, text := r.page("/readyz")
+		status, text := r.httpGet("/readyz")
 		return status == http.StatusServiceUnavailable && strings.Contains(text, "the last append failed") &&
 			r.metric(`effectd_problem{check="append",level="trouble"}`) == "1"
 	})
@@ -93,16 +93,16 @@ func TestLogThatStoresNothingIsReported(t *testing.T) {
 	if err := closeTask(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node is ready", func() bool { status, _ := r.page("/readyz"); return status == http.StatusOK })
+	eventually(t, "the node is ready", func() bool { status, _ := r.httpGet("/readyz"); return status == http.StatusOK })
 }
 
 // A leader below its disk reserve hands over, and both nodes then report the same status.
-func TestUnfitLeaderHandsOver(t *testing.T) {
+func TestUnhealthyLeaderHandsOver(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.write("effectd.yaml", "replicas: 1\ndisk_reserve: 1048576GiB\n")
 	r.start()
 	t.Cleanup(r.stop)
@@ -110,7 +110,7 @@ func TestUnfitLeaderHandsOver(t *testing.T) {
 	eventually(t, "the healthy node leads", func() bool { return standby.node.Writes() && !r.node.Writes() })
 	r.submit("r", "paid")
 	for _, node := range []*rig{r, standby} {
-		node.hasTrouble("node " + r.node.Name() + ": new effects are refused")
+		node.awaitTrouble("node " + r.node.Name() + ": new effects are refused")
 	}
 	eventually(t, "status lists both nodes", func() bool {
 		nodes := r.status().Nodes
@@ -124,9 +124,9 @@ func TestUnfitLeaderHandsOver(t *testing.T) {
 // A node that starts untrusted refuses commands with that reason if no other node leads.
 func TestUntrustedStartIsNotUnknown(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	r.external()
+	r.moveToExternal()
 	if err := os.RemoveAll(filepath.Join(r.dir, "anchor")); err != nil {
 		t.Fatal(err)
 	}
@@ -140,15 +140,16 @@ func TestUntrustedStartIsNotUnknown(t *testing.T) {
 	})
 }
 
-// Notifications work within a server's max_ack_pending, and a receiver that refuses them is reported.
+// Notifications work within a server's max_ack_pending, and a receiver that refuses them is
+// reported.
 func TestFailingReceiverIsReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	receiver := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(receiver.Close)
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	x.stop()
 	x.options.JetStreamLimits.MaxAckPending = 10_000
 	x.start()
@@ -158,19 +159,19 @@ func TestFailingReceiverIsReported(t *testing.T) {
 	t.Cleanup(r.stop)
 	js := x.connect()
 	eventually(t, "the consumer exists", func() bool { _, err := js.Consumer(t.Context(), wire.FeedStream, "notify"); return err == nil })
-	if _, err := r.submits(charge("r", "large", 2000), wire.WaitNone); err != nil {
+	if _, err := r.trySubmit(charge("r", "large", 2000), wire.WaitNone); err != nil {
 		t.Fatal(err)
 	}
-	r.hasTrouble("404 Not Found")
+	r.awaitTrouble("404 Not Found")
 }
 
-func TestDeadServerIsNamed(t *testing.T) {
+func TestDeadServerIsReported(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	r, c := ledgerOn(t, newService(t))
+	r, c := newClusterRig(t, newService(t))
 	r.start()
 	c.kill(2)
-	r.hasTrouble("only 2 of 3 copies of the log are current: the NATS server ")
+	r.awaitTrouble("only 2 of 3 copies of the log are current: the NATS server ")
 	c.start(2)
 	eventually(t, "all copies are current", func() bool { return r.node.Standing().Troubles == "" })
 }

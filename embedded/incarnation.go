@@ -29,52 +29,52 @@ type incarnation struct {
 }
 
 // Open implements [leadership.Opener]. It leaves the limits unchanged.
-func (n *incarnation) Open(ctx context.Context, l *ledger.Ledger, upgrade bool) error {
-	return n.open(ctx, l, l.State().Head().Limits, upgrade)
+func (inc *incarnation) Open(ctx context.Context, l *ledger.Ledger, upgrade bool) error {
+	return inc.open(ctx, l, l.State().Head().Limits, upgrade)
 }
 
 // reopenWithLimits changes the limits in a log of format 1, which records them only when the ledger
 // is opened.
-func (n *incarnation) reopenWithLimits(ctx context.Context, limits events.Limits) error {
-	l := n.ledger.Writer()
+func (inc *incarnation) reopenWithLimits(ctx context.Context, limits events.Limits) error {
+	l := inc.ledger.Writer()
 	if l == nil {
 		return leadership.StandbyError()
 	}
-	return n.open(ctx, l, limits, false)
+	return inc.open(ctx, l, limits, false)
 }
 
-func (n *incarnation) open(ctx context.Context, l *ledger.Ledger, limits events.Limits, upgrade bool) error {
-	status, err := n.log.Status(ctx)
+func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, limits events.Limits, upgrade bool) error {
+	status, err := inc.log.Status(ctx)
 	if err != nil {
 		return err
 	}
-	id := n.home.LedgerID()
-	open := aggregate.OpenLedger{LedgerID: id, Writer: n.self.Incarnation, Node: n.self.Node, Program: Program,
-		Limits: limits, Fingerprint: status.Fingerprint(id), Store: n.describe(status), Upgrade: upgrade}
+	id := inc.home.LedgerID()
+	open := aggregate.OpenLedger{LedgerID: id, Writer: inc.self.Incarnation, Node: inc.self.Node, Program: Program,
+		Limits: limits, Fingerprint: status.Fingerprint(id), Store: inc.describe(status), Upgrade: upgrade}
 	if err := leadership.AsError(l.Do(ctx, events.SystemActor, open)); err != nil {
 		return err
 	}
-	return n.recordConfirmation(ctx, l)
+	return inc.recordConfirmation(ctx, l)
 }
 
 // upgrade continues the log in the newest format that this program writes. An operator requests it
 // once every node runs a version that can read that format.
-func (n *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+func (inc *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if _, refusal := wire.Decode[wire.EmptyRequest](r.Body); refusal != nil {
 		return nil, refusal
 	}
 	caller := aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}
-	if u, ok := n.ledger.State().User(caller.Actor()); !ok || u.Role != events.RoleOperator {
+	if u, ok := inc.ledger.State().User(caller.Actor()); !ok || u.Role != events.RoleOperator {
 		return nil, wire.NewError(wire.Forbidden, "only an operator may upgrade the ledger")
 	}
-	l := n.ledger.Writer()
+	l := inc.ledger.Writer()
 	if l == nil {
 		return nil, leadership.StandbyError()
 	}
 	if l.State().Format() < events.NewestLogFormat {
-		if err := n.Open(context.WithoutCancel(ctx), l, true); err != nil {
+		if err := inc.Open(context.WithoutCancel(ctx), l, true); err != nil {
 			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger was not upgraded: "+err.Error())
 		}
 	}
-	return wire.UpgradeReply{Format: n.ledger.State().Format()}, nil
+	return wire.UpgradeReply{Format: inc.ledger.State().Format()}, nil
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // newUninitializedRig returns a partly initialized ledger and a running server for it.
-func begunOn(t *testing.T) (*rig, *external) {
+func newUninitializedRig(t *testing.T) (*rig, *externalServer) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: logger()})
@@ -30,7 +30,7 @@ func begunOn(t *testing.T) (*rig, *external) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := newExternal(t, h, t.TempDir())
+	x := newExternalServer(t, h, t.TempDir())
 	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, FailoverTimeout: noFailover, Logger: logger()}}
 	t.Cleanup(r.stop)
 	return r, x
@@ -44,14 +44,14 @@ func (r *rig) init() (embedded.InitResult, error) {
 // stream, keys and entries.
 func TestInitOnAnExternalServer(t *testing.T) {
 	t.Parallel()
-	for name, cut := range map[string]func(*rig, *external, events.LedgerID){
-		"nothing": func(*rig, *external, events.LedgerID) {},
-		"after creating the stream": func(_ *rig, x *external, id events.LedgerID) {
+	for name, cut := range map[string]func(*rig, *externalServer, events.LedgerID){
+		"nothing": func(*rig, *externalServer, events.LedgerID) {},
+		"after creating the stream": func(_ *rig, x *externalServer, id events.LedgerID) {
 			if _, err := eventlog.Create(x.Context(), x.connect(), eventlog.Config{LedgerID: id, Replicas: 1}); err != nil {
 				x.Fatal(err)
 			}
 		},
-		"before the last step": func(r *rig, _ *external, _ events.LedgerID) {
+		"before the last step": func(r *rig, _ *externalServer, _ events.LedgerID) {
 			if _, err := r.init(); err != nil {
 				r.Fatal(err)
 			}
@@ -63,7 +63,7 @@ func TestInitOnAnExternalServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			r, x := begunOn(t)
+			r, x := newUninitializedRig(t)
 			if _, err := r.init(); !errors.Is(err, embedded.ErrReplicas) {
 				t.Fatalf("three copies on one server: %v", err)
 			}
@@ -83,10 +83,10 @@ func TestInitOnAnExternalServer(t *testing.T) {
 			r.write("operations/charge.yml", strings.ReplaceAll(chargeContract, "URL", s.URL))
 			r.start()
 			r.openTask("shop", 100)
-			settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded)
-			s.served(t, 1)
+			wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
+			s.wantSends(t, 1)
 			r.stop()
-			folded(t, readAll(t, x.log(h.LedgerID())))
+			foldAndCheck(t, readAll(t, x.log(h.LedgerID())))
 			r.opts.NATSURL = ""
 			if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "external NATS server") {
 				t.Fatalf("without its server: %v", err)
@@ -96,9 +96,9 @@ func TestInitOnAnExternalServer(t *testing.T) {
 }
 
 // The stream of another ledger is never touched.
-func TestInitWhereAnotherLedgerIs(t *testing.T) {
+func TestInitRefusesAnotherLedgersStream(t *testing.T) {
 	t.Parallel()
-	r, x := begunOn(t)
+	r, x := newUninitializedRig(t)
 	r.write("effectd.yaml", "replicas: 1\n")
 	made, err := r.init()
 	if err != nil {
@@ -131,17 +131,17 @@ func TestInitOnAnOpenServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &external{TB: t, server: srv}
+	x := &externalServer{TB: t, server: srv}
 	t.Cleanup(x.stop)
 	srv.Start()
-	if !srv.ReadyForConnections(patience) {
+	if !srv.ReadyForConnections(waitTimeout) {
 		t.Fatal("the server is not ready")
 	}
 	_, err = embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(t.TempDir(), "data"), NATSURL: srv.ClientURL(), Logger: logger()})
 	if !errors.Is(err, embedded.ErrServer) {
 		t.Fatal(err)
 	}
-	conn, err := nats.Connect(srv.ClientURL(), nats.Timeout(patience))
+	conn, err := nats.Connect(srv.ClientURL(), nats.Timeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 // sendRaw sends body unchanged, and returns the refusal, or nil on success.
-func ask(t testing.TB, c *client.Client, verb wire.Verb, body string) *wire.Error {
+func sendRaw(t testing.TB, c *client.Client, verb wire.Verb, body string) *wire.Error {
 	t.Helper()
-	m, err := c.Conn().Request(wire.APISubject("main", "producer", verb), []byte(body), patience)
+	m, err := c.Conn().Request(wire.APISubject("main", "producer", verb), []byte(body), waitTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,23 +34,23 @@ func ask(t testing.TB, c *client.Client, verb wire.Verb, body string) *wire.Erro
 }
 
 // withPayload returns a valid request with the given payload.
-func with(payload string) string {
+func withPayload(payload string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":` + payload + `}`
 }
 
 // withMembers returns a valid request with additional members.
-func also(members string) string {
+func withMembers(members string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":{"account":"a","amount":5},` + members + `}`
 }
 
-const good = `{"account":"a","amount":5}`
+const validPayload = `{"account":"a","amount":5}`
 
 // Invalid input is refused with its code and field on every verb that accepts it, and leaves no
 // entry in the log (SPEC 3, 6, 21).
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	c := r.as("producer")
 	before := r.last()
 	for _, bad := range []struct {
@@ -59,46 +59,46 @@ func TestBadInput(t *testing.T) {
 		field      string
 	}{
 		{"not JSON", `{"task_id":`, wire.InvalidPayload, "task_id"},
-		{"two values", with(good) + ` {}`, wire.InvalidPayload, ""},
+		{"two values", withPayload(validPayload) + ` {}`, wire.InvalidPayload, ""},
 		{"an array", `[]`, wire.InvalidRequest, ""},
-		{"duplicate names", with(`{"account":"a","amount":5,"amount":6}`), wire.InvalidPayload, "payload.amount"},
-		{"duplicate names outside", also(`"task_id":"shop"`), wire.InvalidPayload, "task_id"},
-		{"duplicate names with escapes", with(`{"account":"a","amount":5,"\u0061mount":6}`), wire.InvalidPayload, "payload.amount"},
-		{"2^53", with(`{"account":"a","amount":9007199254740992}`), wire.InvalidPayload, "payload.amount"},
-		{"2^53+1", with(`{"account":"a","amount":9007199254740993}`), wire.InvalidPayload, "payload.amount"},
-		{"-2^53", with(`{"account":"a","amount":-9007199254740992}`), wire.InvalidPayload, "payload.amount"},
-		{"not finite", with(`{"account":"a","amount":1e999}`), wire.InvalidPayload, "payload.amount"},
-		{"NaN", with(`{"account":"a","amount":NaN}`), wire.InvalidPayload, "payload.amount"},
-		{"invalid UTF-8", with("{\"account\":\"\xff\",\"amount\":5}"), wire.InvalidPayload, "payload.account"},
-		{"lone surrogate", with(`{"account":"\ud800","amount":5}`), wire.InvalidPayload, "payload.account"},
-		{"too deep", with(`{"account":` + strings.Repeat("[", 63) + strings.Repeat("]", 63) + `,"amount":5}`), wire.InvalidPayload, ""},
-		{"zero amount", with(`{"account":"a","amount":0}`), wire.InputSchemaViolation, "payload"},
-		{"a fraction", with(`{"account":"a","amount":1.5}`), wire.InputSchemaViolation, "payload"},
-		{"a field missing", with(`{"amount":5}`), wire.InputSchemaViolation, "payload"},
-		{"an extra field", with(`{"account":"a","amount":5,"tip":1}`), wire.InputSchemaViolation, "payload"},
-		{"no object", with(`"charge"`), wire.InputSchemaViolation, "payload"},
+		{"duplicate names", withPayload(`{"account":"a","amount":5,"amount":6}`), wire.InvalidPayload, "payload.amount"},
+		{"duplicate names outside", withMembers(`"task_id":"shop"`), wire.InvalidPayload, "task_id"},
+		{"duplicate names with escapes", withPayload(`{"account":"a","amount":5,"\u0061mount":6}`), wire.InvalidPayload, "payload.amount"},
+		{"2^53", withPayload(`{"account":"a","amount":9007199254740992}`), wire.InvalidPayload, "payload.amount"},
+		{"2^53+1", withPayload(`{"account":"a","amount":9007199254740993}`), wire.InvalidPayload, "payload.amount"},
+		{"-2^53", withPayload(`{"account":"a","amount":-9007199254740992}`), wire.InvalidPayload, "payload.amount"},
+		{"not finite", withPayload(`{"account":"a","amount":1e999}`), wire.InvalidPayload, "payload.amount"},
+		{"NaN", withPayload(`{"account":"a","amount":NaN}`), wire.InvalidPayload, "payload.amount"},
+		{"invalid UTF-8", withPayload("{\"account\":\"\xff\",\"amount\":5}"), wire.InvalidPayload, "payload.account"},
+		{"lone surrogate", withPayload(`{"account":"\ud800","amount":5}`), wire.InvalidPayload, "payload.account"},
+		{"too deep", withPayload(`{"account":` + strings.Repeat("[", 63) + strings.Repeat("]", 63) + `,"amount":5}`), wire.InvalidPayload, ""},
+		{"zero amount", withPayload(`{"account":"a","amount":0}`), wire.InputSchemaViolation, "payload"},
+		{"a fraction", withPayload(`{"account":"a","amount":1.5}`), wire.InputSchemaViolation, "payload"},
+		{"a field missing", withPayload(`{"amount":5}`), wire.InputSchemaViolation, "payload"},
+		{"an extra field", withPayload(`{"account":"a","amount":5,"tip":1}`), wire.InputSchemaViolation, "payload"},
+		{"no object", withPayload(`"charge"`), wire.InputSchemaViolation, "payload"},
 		{"no payload", `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c"}`, wire.InvalidRequest, "payload"},
-		{"an unknown field", also(`"tenant":"other"`), wire.InvalidRequest, "tenant"},
-		{"a field of another case", also(`"Version":1`), wire.InvalidRequest, "Version"},
-		{"a number as text", also(`"version":"1"`), wire.InvalidRequest, "version"},
-		{"an empty time", also(`"expires_at":""`), wire.InvalidRequest, "expires_at"},
-		{"an invalid time", also(`"expires_at":"tomorrow"`), wire.InvalidRequest, "expires_at"},
-		{"a time in the past", also(`"expires_at":"2001-01-01T00:00:00Z"`), wire.Expired, "expires_at"},
-		{"a negative cost", also(`"max_cost":{"usd_cents":-1}`), wire.InvalidRequest, "max_cost.usd_cents"},
-		{"a cost below the bound", also(`"max_cost":{"usd_cents":4}`), wire.BudgetExceeded, "max_cost.usd_cents"},
-		{"no run", `{"task_id":"shop","operation":"charge","causal_id":"c","payload":` + good + `}`, wire.InvalidRequest, "run_id"},
-		{"a long id", strings.Replace(with(good), `"c"`, `"`+strings.Repeat("c", 257)+`"`, 1), wire.InvalidRequest, "causal_id"},
-		{"an unknown task", strings.Replace(with(good), "shop", "other", 1), wire.UnknownTask, "task_id"},
-		{"an unknown operation", strings.Replace(with(good), `"charge"`, `"refund"`, 1), wire.UnknownOperation, "operation"},
-		{"an unknown version", also(`"version":7`), wire.UnknownOperation, "operation"},
-		{"a precondition", also(`"precondition":{"etag":"x"}`), wire.PreconditionUnsupported, "precondition"},
-		{"a record too large, and a resource", with(`{"account":"` + strings.Repeat("a", 65<<10) + `","amount":5}`), wire.RecordTooLarge, "payload"},
-		{"a record too large", with(`{"account":"a","amount":5,"note":"` + strings.Repeat("a", 65<<10) + `"}`), wire.RecordTooLarge, "payload"},
-		{"maximum nesting", with(`{"account":` + strings.Repeat("[", 62) + strings.Repeat("]", 62) + `,"amount":5}`), wire.InputSchemaViolation, "payload"},
+		{"an unknown field", withMembers(`"tenant":"other"`), wire.InvalidRequest, "tenant"},
+		{"a field of another case", withMembers(`"Version":1`), wire.InvalidRequest, "Version"},
+		{"a number as text", withMembers(`"version":"1"`), wire.InvalidRequest, "version"},
+		{"an empty time", withMembers(`"expires_at":""`), wire.InvalidRequest, "expires_at"},
+		{"an invalid time", withMembers(`"expires_at":"tomorrow"`), wire.InvalidRequest, "expires_at"},
+		{"a time in the past", withMembers(`"expires_at":"2001-01-01T00:00:00Z"`), wire.Expired, "expires_at"},
+		{"a negative cost", withMembers(`"max_cost":{"usd_cents":-1}`), wire.InvalidRequest, "max_cost.usd_cents"},
+		{"a cost below the bound", withMembers(`"max_cost":{"usd_cents":4}`), wire.BudgetExceeded, "max_cost.usd_cents"},
+		{"no run", `{"task_id":"shop","operation":"charge","causal_id":"c","payload":` + validPayload + `}`, wire.InvalidRequest, "run_id"},
+		{"a long id", strings.Replace(withPayload(validPayload), `"c"`, `"`+strings.Repeat("c", 257)+`"`, 1), wire.InvalidRequest, "causal_id"},
+		{"an unknown task", strings.Replace(withPayload(validPayload), "shop", "other", 1), wire.UnknownTask, "task_id"},
+		{"an unknown operation", strings.Replace(withPayload(validPayload), `"charge"`, `"refund"`, 1), wire.UnknownOperation, "operation"},
+		{"an unknown version", withMembers(`"version":7`), wire.UnknownOperation, "operation"},
+		{"a precondition", withMembers(`"precondition":{"etag":"x"}`), wire.PreconditionUnsupported, "precondition"},
+		{"a record too large, and a resource", withPayload(`{"account":"` + strings.Repeat("a", 65<<10) + `","amount":5}`), wire.RecordTooLarge, "payload"},
+		{"a record too large", withPayload(`{"account":"a","amount":5,"note":"` + strings.Repeat("a", 65<<10) + `"}`), wire.RecordTooLarge, "payload"},
+		{"maximum nesting", withPayload(`{"account":` + strings.Repeat("[", 62) + strings.Repeat("]", 62) + `,"amount":5}`), wire.InputSchemaViolation, "payload"},
 	} {
 		for _, verb := range []wire.Verb{wire.EffectPrepare, wire.EffectSubmit} {
 			t.Run(bad.name+" "+string(verb), func(t *testing.T) {
-				refusal := ask(t, c, verb, bad.body)
+				refusal := sendRaw(t, c, verb, bad.body)
 				if refusal == nil || refusal.Code != bad.code || refusal.Field != bad.field {
 					t.Fatalf("%v, want %s at %q", refusal, bad.code, bad.field)
 				}
@@ -111,10 +111,10 @@ func TestBadInput(t *testing.T) {
 	if last := r.last(); last != before {
 		t.Fatalf("the log went from entry %d to %d", before, last)
 	}
-	s.served(t, 0)
+	s.wantSends(t, 0)
 	// Boundary values are accepted.
-	for i, payload := range []string{good, `{"account":"a","amount":9007199254740991}`, `{"account":"\u00e9\ud83d\ude00","amount":5.0}`, " {\n\"amount\" : 5e0 , \"account\":\"b\"} "} {
-		if refusal := ask(t, c, wire.EffectPrepare, strings.Replace(with(payload), `"c"`, fmt.Sprintf(`"c%d"`, i), 1)); refusal != nil {
+	for i, payload := range []string{validPayload, `{"account":"a","amount":9007199254740991}`, `{"account":"\u00e9\ud83d\ude00","amount":5.0}`, " {\n\"amount\" : 5e0 , \"account\":\"b\"} "} {
+		if refusal := sendRaw(t, c, wire.EffectPrepare, strings.Replace(withPayload(payload), `"c"`, fmt.Sprintf(`"c%d"`, i), 1)); refusal != nil {
 			t.Errorf("%s: %v", payload, refusal)
 		}
 	}
@@ -138,7 +138,7 @@ func TestUnboundedCost(t *testing.T) {
 	r.openTask("shop", 100)
 	before := r.last()
 	for name := range bounds {
-		refusal := ask(t, r.as("producer"), wire.EffectSubmit, strings.Replace(with(good), `"charge"`, `"`+name+`"`, 1))
+		refusal := sendRaw(t, r.as("producer"), wire.EffectSubmit, strings.Replace(withPayload(validPayload), `"charge"`, `"`+name+`"`, 1))
 		if refusal == nil || refusal.Code != wire.CostUnbounded || refusal.Field != "payload" {
 			t.Errorf("%s: %v", name, refusal)
 		}

@@ -17,7 +17,7 @@ import (
 
 // A user cannot publish to another user's queue, even through a reply subject. No user can read the
 // queue or create a consumer on it (I6; SPEC 12).
-func TestIntakeIsOnesOwn(t *testing.T) {
+func TestIntakeIsolatesUsers(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
@@ -29,7 +29,7 @@ func TestIntakeIsOnesOwn(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, who := range []string{"second", "operator", "auditor", "approver", "executor"} {
-		conn, forbidden := r.hostile(who)
+		conn, forbidden := r.dialRaw(who)
 		for _, subject := range []string{"effects.requests.main.producer", "effects.requests.other.second", "effects.denied.main.forbidden",
 			"$JS.API.CONSUMER.CREATE.EFFECT_REQUESTS.x", "$JS.API.CONSUMER.CREATE.EFFECT_DENIALS.x.effects.denied.>", "$JS.API.CONSUMER.DURABLE.CREATE.EFFECT_REQUESTS.x",
 			"$JS.API.CONSUMER.MSG.NEXT.EFFECT_REQUESTS.intake-main-producer", "$JS.API.CONSUMER.DELETE.EFFECT_REQUESTS.intake-main-producer",
@@ -38,7 +38,7 @@ func TestIntakeIsOnesOwn(t *testing.T) {
 			if err := conn.Publish(subject, body); err != nil {
 				t.Fatal(err)
 			}
-			if err := take(t, who+" is forbidden to publish on "+subject, forbidden); !errors.Is(err, nats.ErrPermissionViolation) {
+			if err := receive(t, who+" is forbidden to publish on "+subject, forbidden); !errors.Is(err, nats.ErrPermissionViolation) {
 				t.Errorf("%s on %s: %v", who, subject, err)
 			}
 		}
@@ -46,7 +46,7 @@ func TestIntakeIsOnesOwn(t *testing.T) {
 			if _, err := conn.SubscribeSync(subject); err != nil {
 				t.Fatal(err)
 			}
-			if err := take(t, who+" is forbidden to subscribe "+subject, forbidden); !errors.Is(err, nats.ErrPermissionViolation) {
+			if err := receive(t, who+" is forbidden to subscribe "+subject, forbidden); !errors.Is(err, nats.ErrPermissionViolation) {
 				t.Errorf("%s on %s: %v", who, subject, err)
 			}
 		}
@@ -55,28 +55,28 @@ func TestIntakeIsOnesOwn(t *testing.T) {
 		if err := conn.PublishRequest(question, "effects.requests.main.producer", nil); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := conn.Request(question, nil, patience); err != nil {
+		if _, err := conn.Request(question, nil, waitTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}
-	conn, _ := r.hostile("second")
+	conn, _ := r.dialRaw("second")
 	for _, reply := range []string{"effects.requests.main.producer", "effects.denied.main.x", "effects.log"} {
 		if err := conn.PublishRequest("effects.requests.main.second", reply, []byte("poison")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	r.put("second", "poison")
+	r.queueRaw("second", "poison")
 	eventually(t, "the user's own requests are processed", func() bool { return len(r.denials()) >= 4 })
-	r.drained()
+	r.awaitEmptyQueue()
 	for _, d := range r.denials() {
 		if d.Principal != "second" {
 			t.Errorf("%+v", d)
 		}
 	}
-	if got := prepared(readAll(t, r.log()), "forged"); len(got) > 0 {
+	if got := preparedSteps(readAll(t, r.log()), "forged"); len(got) > 0 {
 		t.Error("a forged request was decided")
 	}
-	s.served(t, 0)
+	s.wantSends(t, 0)
 }
 
 // A ledger from an earlier version that has no queue is served without it, and its status reports
@@ -86,7 +86,7 @@ func TestLedgerWithoutIntake(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		for _, name := range []string{wire.RequestStream, wire.DenialStream} {
 			if err := js.DeleteStream(t.Context(), name); err != nil {
 				t.Fatal(err)
@@ -115,13 +115,13 @@ func TestLedgerWithoutIntake(t *testing.T) {
 	if out, code := r.effectd("denials", "--data", r.dir); code != 1 || !strings.Contains(out, "unsupported") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	e, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	e, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	p.terminate(t)
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		if _, err := js.Stream(t.Context(), wire.RequestStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			t.Errorf("serve created the stream: %v", err)
 		}

@@ -34,26 +34,26 @@ func (r *rig) queue(who string, request wire.SubmitRequest) wire.Queued {
 }
 
 // queueRaw publishes body to a producer's queue, and waits until it is stored.
-func (r *rig) put(who, body string) {
+func (r *rig) queueRaw(who, body string) {
 	r.Helper()
-	m, err := r.as(who).Conn().Request(wire.RequestsSubject("main", events.Principal(who)), []byte(body), patience)
+	m, err := r.as(who).Conn().Request(wire.RequestsSubject("main", events.Principal(who)), []byte(body), waitTimeout)
 	if err != nil || strings.Contains(string(m.Data), "error") {
 		r.Fatalf("%s: %v", m.Data, err)
 	}
 }
 
 // awaitEmptyQueue waits until the queue is empty.
-func (r *rig) drained() {
+func (r *rig) awaitEmptyQueue() {
 	r.Helper()
-	eventually(r, "the intake is empty", func() bool { return drained(r.status()) })
+	eventually(r, "the intake is empty", func() bool { return isQueueEmpty(r.status()) })
 }
 
 // isQueueEmpty reports whether the queue is serving and empty. An unresponsive queue also reports a
 // length of zero.
-func drained(s wire.Status) bool { return s.Intake.Serving && s.Intake.Waiting == 0 }
+func isQueueEmpty(s wire.Status) bool { return s.Intake.Serving && s.Intake.Waiting == 0 }
 
 // awaitIdle waits until no effect is admitted or dispatched.
-func (r *rig) atRest() {
+func (r *rig) awaitIdle() {
 	r.Helper()
 	eventually(r, "no effect is in flight", func() bool {
 		states := r.status().Effects
@@ -62,18 +62,18 @@ func (r *rig) atRest() {
 }
 
 // awaitQueued waits for the outcome of a queued request.
-func (r *rig) endOf(run, causal string) (e wire.Effect) {
+func (r *rig) awaitQueued(run, causal string) (e wire.Effect) {
 	r.Helper()
 	eventually(r, "effect "+run+"/"+causal+" ends", func() bool {
 		var err error
-		e, err = r.as("operator").Get(r.Context(), wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(causal), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+		e, err = r.as("operator").Get(r.Context(), wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(causal), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 		return err == nil
 	})
 	return e
 }
 
 // preparedSteps returns the causal IDs of a run in log order.
-func prepared(entries []events.Stored, run string) (ids []string) {
+func preparedSteps(entries []events.Stored, run string) (ids []string) {
 	for _, entry := range entries {
 		for i := range entry.Events {
 			if ev := &entry.Events[i]; ev.Type == events.TypePrepared && string(ev.RunID) == run {
@@ -98,12 +98,12 @@ func TestIntakeKilled(t *testing.T) {
 	t.Parallel()
 	const requests, kills = 200, 5
 	s := newService(t)
-	r := newRig(t, s, "concurrency: 32", fmt.Sprint("concurrency: ", concurrency), "reconcile:\n", conclusive)
+	r := newRig(t, s, "concurrency: 32", fmt.Sprint("concurrency: ", concurrency), "reconcile:\n", notFoundIsConclusive)
 	r.start()
 	r.openTask("shop", 1<<40)
 	r.stop()
 
-	l, queued := newLives(), make(chan struct{})
+	l, queued := newSessionSource(), make(chan struct{})
 	go func() {
 		defer close(queued)
 		for n := range 2 * requests {
@@ -125,7 +125,7 @@ func TestIntakeKilled(t *testing.T) {
 		p := r.serve()
 		ctx, cancel := context.WithCancel(t.Context())
 		c := p.as(t, r, "producer")
-		l.set(&life{ctx, c}, false)
+		l.set(&session{ctx, c}, false)
 		<-time.After(time.Duration(random.IntN(150)) * time.Millisecond)
 		p.kill()
 		l.set(nil, false)
@@ -133,16 +133,16 @@ func TestIntakeKilled(t *testing.T) {
 		c.Close()
 	}
 	p := r.serve()
-	l.set(&life{t.Context(), p.as(t, r, "producer")}, false)
-	take(t, "everything is queued", queued)
+	l.set(&session{t.Context(), p.as(t, r, "producer")}, false)
+	receive(t, "everything is queued", queued)
 	l.set(nil, true)
 
 	o := p.as(t, r, "operator")
 	eventually(t, "the intake is empty", func() bool {
 		st, err := o.Status(t.Context())
-		return err == nil && drained(st)
+		return err == nil && isQueueEmpty(st)
 	})
-	for _, id := range afterwards(t, o, s, &acknowledged{}, kills) {
+	for _, id := range compareWithService(t, o, s, &acknowledged{}, kills) {
 		if e, err := o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id}); err != nil || e.State != wire.StateSettled {
 			t.Errorf("reconcile: %v %s", err, show(e))
 		}
@@ -157,7 +157,7 @@ func TestIntakeKilled(t *testing.T) {
 			succeeded++
 		}
 	}
-	s.served(t, succeeded)
+	s.wantSends(t, succeeded)
 	if denied, err := o.Denials(t.Context(), wire.DenialListRequest{}); err != nil || len(denied.Items) > 0 {
 		t.Errorf("denials: %v %+v", err, denied.Items)
 	}
@@ -167,21 +167,22 @@ func TestIntakeKilled(t *testing.T) {
 	}
 	t.Logf("%d of %d were sent", succeeded, requests)
 	p.terminate(t)
-	r.books(s, task)
-	if got := prepared(r.stored(), "run"); !slices.Equal(got, numbers(requests)) {
+	r.checkAccounting(s, task)
+	if got := preparedSteps(r.readStored(), "run"); !slices.Equal(got, numbers(requests)) {
 		t.Errorf("prepared in the order %v", got)
 	}
 }
 
 // A producer's queue that is blocked by a quota keeps its order, loses nothing, and does not block
 // other producers. A flooding producer fills only its own share (I3, I4).
-func TestIntakeWaits(t *testing.T) {
+func TestIntakeBackpressure(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
 	r.write("effectd.yaml", "request_bytes: 16MiB\nlimits: {prepared_per_principal: 1}\n")
-	r.store(func(js jetstream.JetStream) { // the per-producer limit is never lowered automatically
+	// the per-producer limit is never lowered automatically
+	r.withStore(func(js jetstream.JetStream) {
 		c := intake.Config{RequestBytes: 16 << 20}.RequestStream()
 		if _, err := js.UpdateStream(t.Context(), c); err != nil {
 			t.Fatal(err)
@@ -204,7 +205,7 @@ func TestIntakeWaits(t *testing.T) {
 	}
 	for n := range 5 {
 		r.queue("second", queuedCharge("second", n))
-		settledAs(t, r.endOf("second", fmt.Sprint(n)), events.OutcomeSucceeded)
+		wantSettled(t, r.awaitQueued("second", fmt.Sprint(n)), events.OutcomeSucceeded)
 	}
 	for ; ; kept++ {
 		_, err := r.as("producer").Queue(t.Context(), queuedCharge("flood", kept))
@@ -216,23 +217,23 @@ func TestIntakeWaits(t *testing.T) {
 		}
 	}
 	r.queue("second", queuedCharge("second", 5))
-	settledAs(t, r.endOf("second", "5"), events.OutcomeSucceeded)
+	wantSettled(t, r.awaitQueued("second", "5"), events.OutcomeSucceeded)
 	eventually(t, fmt.Sprintf("exactly %d requests are queued", kept), func() bool { return r.status().Intake.Waiting == uint64(kept) })
 	if n := len(r.denials()); n > 0 {
 		t.Fatalf("%d denials", n)
 	}
-	s.served(t, 6)
+	s.wantSends(t, 6)
 	r.restart() // the queued requests survive, and none was decided
 	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}); err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, r.endOf("flood", fmt.Sprint(kept-1)), events.OutcomeSucceeded)
-	r.drained()
-	if got := prepared(readAll(t, r.log()), "flood"); !slices.Equal(got, numbers(kept)) {
+	wantSettled(t, r.awaitQueued("flood", fmt.Sprint(kept-1)), events.OutcomeSucceeded)
+	r.awaitEmptyQueue()
+	if got := preparedSteps(readAll(t, r.log()), "flood"); !slices.Equal(got, numbers(kept)) {
 		t.Errorf("%d requests were decided in the order %v", kept, got)
 	}
-	r.atRest()
-	s.served(t, 6+kept)
+	r.awaitIdle()
+	s.wantSends(t, 6+kept)
 }
 
 // An admission that is refused for lack of budget leaves the effect permitted. The queue does not
@@ -245,7 +246,7 @@ func TestIntakeBudget(t *testing.T) {
 	r.openTask("shop", 3)
 	r.queue("producer", wire.SubmitRequest{PrepareRequest: charge("r", "big", 4)})
 	r.queue("producer", wire.SubmitRequest{PrepareRequest: charge("r", "small", 3)})
-	settledAs(t, r.endOf("r", "small"), events.OutcomeSucceeded)
+	wantSettled(t, r.awaitQueued("r", "small"), events.OutcomeSucceeded)
 	d := r.denials()
 	if len(d) != 1 || d[0].Code != wire.BudgetExceeded || d[0].RunID != "r" || d[0].CausalID != "big" || d[0].EffectID == "" {
 		t.Fatalf("%+v", d)
@@ -253,7 +254,7 @@ func TestIntakeBudget(t *testing.T) {
 	if e := r.get(d[0].EffectID); e.State != wire.StatePermitted {
 		t.Fatal(show(e))
 	}
-	s.served(t, 1)
+	s.wantSends(t, 1)
 }
 
 // The queued requests of a removed producer are denied and deleted, even if a new user has the same
@@ -263,12 +264,12 @@ func TestIntakeOfRemovedUser(t *testing.T) {
 	for name, again := range map[string]bool{"removed": false, "name reused": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			queuedByRemoved(t, again)
+			testRemovedProducer(t, again)
 		})
 	}
 }
 
-func queuedByRemoved(t *testing.T, again bool) {
+func testRemovedProducer(t *testing.T, again bool) {
 	r := newRig(t, newService(t))
 	r.write("effectd.yaml", "limits: {prepared_per_principal: 1}\n")
 	r.addUser("second", events.RoleProducer)
@@ -291,7 +292,7 @@ func queuedByRemoved(t *testing.T, again bool) {
 		r.addUser("second", events.RoleProducer)
 	}
 	r.start()
-	r.drained()
+	r.awaitEmptyQueue()
 	if d := r.denials(); len(d) != 2 || d[0].Code != wire.Forbidden || d[1].Principal != "second" {
 		t.Fatalf("%+v", d)
 	}

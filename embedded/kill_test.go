@@ -25,47 +25,47 @@ const (
 	producers   = 8 // concurrent requests
 	concurrency = 6 // concurrent sends
 
-	answerDue = 10 * time.Second // after this, the request is retried
+	replyTimeout = 10 * time.Second // after this, the request is retried
 )
 
 // A sessionSource gives producers a client for the node's current incarnation.
-type lives struct {
-	mu      sync.Mutex
-	changed *sync.Cond
-	present *life
-	over    bool
+type sessionSource struct {
+	mu       sync.Mutex
+	changed  *sync.Cond
+	current  *session
+	finished bool
 }
 
 // A session is a client of one incarnation. Its context is canceled when the node is killed.
-type life struct {
+type session struct {
 	context.Context
 	client *client.Client
 }
 
-func newLives() *lives {
-	l := &lives{}
+func newSessionSource() *sessionSource {
+	l := &sessionSource{}
 	l.changed = sync.NewCond(&l.mu)
 	return l
 }
 
-func (l *lives) set(present *life, over bool) {
+func (l *sessionSource) set(current *session, done bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.present, l.over = present, over
+	l.current, l.finished = current, done
 	l.changed.Broadcast()
 }
 
 // next waits for a session. It returns nil when the test is finished.
-func (l *lives) next() *life {
+func (l *sessionSource) next() *session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.present == nil && !l.over {
+	for l.current == nil && !l.finished {
 		l.changed.Wait()
 	}
-	if l.over {
+	if l.finished {
 		return nil
 	}
-	return l.present
+	return l.current
 }
 
 // acknowledged is the set of effects that producers got a reply for.
@@ -82,23 +82,23 @@ func (a *acknowledged) add(e *wire.Effect) {
 
 // produce submits effects sequentially, and retries each until it gets a reply, across restarts of
 // the node.
-func produce(t testing.TB, l *lives, known *acknowledged, run string, random *rand.Rand) {
+func produce(t testing.TB, l *sessionSource, known *acknowledged, run string, random *rand.Rand) {
 	for n := 0; ; n++ {
 		request := wire.SubmitRequest{PrepareRequest: charge(run, strconv.Itoa(n), 1+random.IntN(9)), TimeoutMS: 5000}
 		if random.IntN(2) == 0 {
 			request.Wait = wire.WaitTerminal
 		}
-		for over := false; !over; {
+		for done := false; !done; {
 			now := l.next()
 			if now == nil {
 				return
 			}
-			ctx, cancel := context.WithTimeout(now, answerDue)
+			ctx, cancel := context.WithTimeout(now, replyTimeout)
 			e, err := now.client.Submit(ctx, request)
 			cancel()
 			switch codeOf(err) {
 			case "":
-				if over = err == nil; over {
+				if done = err == nil; done {
 					known.add(&e)
 				} // otherwise there was no reply
 			case wire.LedgerUnavailable, wire.CommitUnknown, wire.WaitTimeout:
@@ -114,17 +114,17 @@ func produce(t testing.TB, l *lives, known *acknowledged, run string, random *ra
 
 // A node that is repeatedly killed under load sends nothing twice, loses nothing that it
 // acknowledged, leaks no budget, and marks unproven outcomes as unknown (SPEC 18).
-func TestKilled(t *testing.T) {
+func TestRepeatedKillsUnderLoad(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	kills, seed := tiertest.Pick(0, 10, 50), tiertest.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 
-	load := underLoad(t, filepath.Join(t.TempDir(), "data"), seed, "")
+	load := newLoad(t, filepath.Join(t.TempDir(), "data"), seed, "")
 	for range kills {
-		load.oneLife(load.lives, random)
+		load.runAndKill(load.sessionSource, random)
 	}
-	load.comesToRest(kills)
+	load.finishAndCheck(kills)
 	if load.epochs[0] != load.epochs[1] {
 		t.Errorf("the feed was rebuilt: epochs %q", load.epochs)
 	}
@@ -134,22 +134,22 @@ func TestKilled(t *testing.T) {
 // got.
 type load struct {
 	*rig
-	*lives
+	*sessionSource
 	service *service
 	known   *acknowledged
-	using   sync.WaitGroup
+	workers sync.WaitGroup
 	epochs  []string // the feed's epoch at the start and at the end
 }
 
 // newLoad creates the ledger and the producers, but starts no node. settings is appended to the
 // configuration.
-func underLoad(t testing.TB, dir string, seed uint64, settings string) *load {
+func newLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 	t.Helper()
 	s := newService(t)
-	s.answers(func(w http.ResponseWriter, r *http.Request) {
+	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 		select { // simulate the service's latency
 		case <-time.After(time.Duration(rand.IntN(4000)) * time.Microsecond):
-			s.done(w, r)
+			s.respondOK(w, r)
 		case <-r.Context().Done():
 		}
 	})
@@ -158,29 +158,29 @@ func underLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 	r.write("effectd.yaml", "limits: {effect_records: 1000000, live_bytes: 4GiB}\n"+settings)
 	r.start()
 	r.openTask("shop", 1<<40)
-	epoch := r.fed()
+	epoch := r.checkFeed()
 	r.stop()
-	l := &load{rig: r, epochs: []string{epoch}, lives: newLives(), service: s, known: &acknowledged{effects: map[events.EffectID]bool{}}}
+	l := &load{rig: r, epochs: []string{epoch}, sessionSource: newSessionSource(), service: s, known: &acknowledged{effects: map[events.EffectID]bool{}}}
 	for i := range producers {
 		own := rand.New(rand.NewPCG(seed, uint64(i)+1))
-		l.using.Go(func() { produce(t, l.lives, l.known, fmt.Sprint("run-", i), own) })
+		l.workers.Go(func() { produce(t, l.sessionSource, l.known, fmt.Sprint("run-", i), own) })
 	}
 	return l
 }
 
 // finishAndCheck starts a final incarnation to settle the remaining effects. It checks that nothing
 // acknowledged was lost, nothing was sent twice, and the accounts match.
-func (l *load) comesToRest(faults int) {
+func (l *load) finishAndCheck(faults int) {
 	l.Helper()
 	s, p := l.service, l.serve()
 	before, _ := s.total()
-	l.set(&life{l.Context(), p.as(l, l.rig, "producer")}, false)
+	l.set(&session{l.Context(), p.as(l, l.rig, "producer")}, false)
 	eventually(l, "the final incarnation sends effects", func() bool { n, _ := s.total(); return n > before })
 	l.set(nil, true)
-	l.using.Wait()
+	l.workers.Wait()
 
 	o := p.as(l, l.rig, "operator")
-	unknown := afterwards(l, o, s, l.known, faults)
+	unknown := compareWithService(l, o, s, l.known, faults)
 	l.Logf("%d effects acknowledged, %d unknown after %d faults", len(l.known.effects), len(unknown), faults)
 	for _, id := range unknown {
 		e, err := o.Reconcile(l.Context(), wire.ReconcileRequest{EffectID: id})
@@ -192,13 +192,13 @@ func (l *load) comesToRest(faults int) {
 	if err != nil {
 		l.Fatal(err)
 	}
-	known := followed(l, p.as(l, l.rig, "auditor"), nil)
+	known := awaitFeed(l, p.as(l, l.rig, "auditor"), nil)
 	l.epochs = append(l.epochs, known.Epoch)
 	p.terminate(l)
-	l.books(s, task)
-	var have []fed
-	l.store(func(js jetstream.JetStream) { have = readFeed(l, js) })
-	sameFeed(l, l.stored(), have, known)
+	l.checkAccounting(s, task)
+	var have []feedMessage
+	l.withStore(func(js jetstream.JetStream) { have = readFeed(l, js) })
+	compareFeed(l, l.readStored(), have, known)
 	if out, code := l.effectd("verify", "--data", l.dir); code != 0 {
 		l.Errorf("verify: exit code %d\n%s", code, out)
 	}
@@ -206,7 +206,7 @@ func (l *load) comesToRest(faults int) {
 
 // runAndKill starts the node and kills it with SIGKILL, either during startup or at a random moment
 // under load.
-func (r *rig) oneLife(l *lives, random *rand.Rand) {
+func (r *rig) runAndKill(l *sessionSource, random *rand.Rand) {
 	r.Helper()
 	moment := time.Duration(random.IntN(200)) * time.Millisecond
 	if random.IntN(6) == 0 {
@@ -219,18 +219,18 @@ func (r *rig) oneLife(l *lives, random *rand.Rand) {
 	if !p.ready.Trusted {
 		r.Fatal(p.ready.Reason)
 	}
-	end := l.uses(r, p)
+	end := l.attach(r, p)
 	<-time.After(moment)
 	p.kill()
 	end()
 }
 
 // attach directs the producers to p until end is called.
-func (l *lives) uses(r *rig, p *process) (end func()) {
+func (l *sessionSource) attach(r *rig, p *process) (end func()) {
 	r.Helper()
 	ctx, cancel := context.WithCancel(r.Context())
 	c := p.as(r, r, "producer")
-	l.set(&life{ctx, c}, false)
+	l.set(&session{ctx, c}, false)
 	return func() {
 		l.set(nil, false)
 		cancel()
@@ -240,7 +240,7 @@ func (l *lives) uses(r *rig, p *process) (end func()) {
 
 // compareWithService waits until no effect is in flight, and compares each effect with the requests
 // that the service received. It returns the unknown effects.
-func afterwards(t testing.TB, o *client.Client, s *service, known *acknowledged, kills int) (unknown []events.EffectID) {
+func compareWithService(t testing.TB, o *client.Client, s *service, known *acknowledged, kills int) (unknown []events.EffectID) {
 	t.Helper()
 	eventually(t, "no effect is in flight", func() bool {
 		st, err := o.Status(t.Context())
@@ -296,10 +296,10 @@ func afterwards(t testing.TB, o *client.Client, s *service, known *acknowledged,
 
 // checkAccounting compares the log, the projection and the accounts of a stopped node with the
 // service.
-func (r *rig) books(s *service, task wire.Task) {
+func (r *rig) checkAccounting(s *service, task wire.Task) {
 	r.Helper()
-	entries := r.stored()
-	state := folded(r, entries)
+	entries := r.readStored()
+	state := foldAndCheck(r, entries)
 	for unit, a := range state.Task("main", "shop").Accounts {
 		b := task.Budgets[unit]
 		if a.Max != b.Max || a.Reserved != b.Reserved || a.Spent != b.Spent || a.Unknown != b.Unknown || a.Overrun != 0 {
@@ -309,11 +309,11 @@ func (r *rig) books(s *service, task wire.Task) {
 			r.Errorf("%s: %+v is reserved although every effect is settled", unit, a)
 		}
 	}
-	if spent := task.Budgets["usd_cents"].Spent; spent != s.sum() {
-		r.Errorf("spent %d, the service charged %d", spent, s.sum())
+	if spent := task.Budgets["usd_cents"].Spent; spent != s.charged() {
+		r.Errorf("spent %d, the service charged %d", spent, s.charged())
 	}
-	r.unique(entries)
-	sameProjection(r, r)
+	r.checkNoDuplicates(entries)
+	checkProjection(r, r)
 	state.EachEffect(func(e *aggregate.Effect) bool {
 		if !e.State.Terminal() && e.State != wire.StatePermitted {
 			r.Errorf("effect %s is %s", e.ID, e.State)
@@ -323,7 +323,7 @@ func (r *rig) books(s *service, task wire.Task) {
 }
 
 // checkNoDuplicates checks that no once-only event appears twice for an effect.
-func (r *rig) unique(entries []events.Stored) {
+func (r *rig) checkNoDuplicates(entries []events.Stored) {
 	r.Helper()
 	type fact struct {
 		id  events.EffectID

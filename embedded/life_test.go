@@ -24,7 +24,7 @@ import (
 // Start and Stop leak no goroutines.
 func TestNothingLeaks(t *testing.T) {
 	s := newService(t)
-	s.answers(lose)
+	s.setHandler(dropConnection)
 	r := newRig(t, s)
 	before := goleak.IgnoreCurrent()
 	for i := range 3 {
@@ -32,10 +32,10 @@ func TestNothingLeaks(t *testing.T) {
 		if i == 0 {
 			r.openTask("shop", 1000)
 		}
-		unknownFor(t, r.submit("r", "c"), events.ReasonResponseLost)
+		wantUnknown(t, r.submit("r", "c"), events.ReasonResponseLost)
 		r.stop()
 	}
-	if err := leaks(before); err != nil {
+	if err := findLeaks(before); err != nil {
 		t.Error(err)
 	}
 }
@@ -43,14 +43,14 @@ func TestNothingLeaks(t *testing.T) {
 // A refused start leaks no goroutines and changes nothing.
 func TestRefusedStart(t *testing.T) {
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
 	good, err := os.ReadFile(filepath.Join(r.dir, "operations", "charge.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	before := goleak.IgnoreCurrent()
-	for name, c := range map[string]struct{ file, text, says string }{
+	for name, c := range map[string]struct{ file, text, wantText string }{
 		"a registered version changed": {"operations/charge.yaml", strings.Replace(string(good), "timeout: 60s", "timeout: 59s", 1), "charge"},
 		"invalid contract":             {"operations/other.yaml", "name: other\nversion: 1\nretries: 5\n", "other.yaml:3:1"},
 		"invalid policy":               {"policy.cedar", "permit (principal);", "policy.cedar"},
@@ -61,8 +61,8 @@ func TestRefusedStart(t *testing.T) {
 			old, err := os.ReadFile(file)
 			absent := errors.Is(err, os.ErrNotExist)
 			r.write(c.file, c.text)
-			if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("%v, want %s", err, c.says)
+			if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), c.wantText) {
+				t.Errorf("%v, want %s", err, c.wantText)
 			}
 			if absent {
 				r.remove(c.file)
@@ -71,24 +71,24 @@ func TestRefusedStart(t *testing.T) {
 			}
 		})
 	}
-	if err := leaks(before); err != nil {
+	if err := findLeaks(before); err != nil {
 		t.Error(err)
 	}
 	r.start()
-	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded)
+	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
 }
 
 // A node needs an initialized directory that no other process uses, and a free port.
-func TestWhereToStart(t *testing.T) {
+func TestStartPreconditions(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	if _, err := embedded.Start(t.Context(), r.opts); !errors.Is(err, home.ErrLocked) {
 		t.Fatal(err)
 	}
 	if _, err := embedded.Init(t.Context(), embedded.InitOptions{Data: r.dir}); err == nil {
 		t.Fatal("a second init succeeded")
 	}
-	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded) // the first node keeps running
+	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded) // the first node keeps running
 	empty := filepath.Join(t.TempDir(), "empty")
 	_, err := embedded.Start(t.Context(), embedded.Options{Data: empty, Listen: "127.0.0.1:0"})
 	if !errors.Is(err, home.ErrNotLedger) || !strings.Contains(err.Error(), "effectd init --data "+empty) {
@@ -115,8 +115,8 @@ func TestWhereToStart(t *testing.T) {
 func TestStopEndsWaits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
-	o := r.another("operator")
+	r := startRig(t, s)
+	o := r.newClient("operator")
 	e, err := r.as("producer").Prepare(t.Context(), charge("r", "c", 5))
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +129,7 @@ func TestStopEndsWaits(t *testing.T) {
 	}()
 	eventually(t, "the request is in flight", func() bool { return r.inFlight() == 1 })
 	r.stop()
-	if err := take(t, "the long poll returns", waited); codeOf(err) != wire.LedgerUnavailable && codeOf(err) != wire.WaitTimeout {
+	if err := receive(t, "the long poll returns", waited); codeOf(err) != wire.LedgerUnavailable && codeOf(err) != wire.WaitTimeout {
 		t.Fatal(err)
 	}
 }
@@ -143,11 +143,11 @@ func TestStopMarksTheEnd(t *testing.T) {
 	r.opts.ShutdownBudget = 200 * time.Millisecond
 	r.start()
 	r.openTask("shop", 1000)
-	arrived, _ := s.holds()
-	e := r.submitAndGo("r", "c")
-	take(t, "the send", arrived)
+	arrived, _ := s.holdResponses()
+	e := r.submitNoWait("r", "c")
+	receive(t, "the send", arrived)
 	r.stop()
-	entries := r.stored()
+	entries := r.readStored()
 	last := entries[len(entries)-1]
 	if u, ok := last.Events[0].Data.(events.Unknown); !ok || u.Reason != events.ReasonShutdown {
 		t.Fatalf("effect %s: the last entry does not record the shutdown: %s", e.EffectID, last.Body)
@@ -165,7 +165,7 @@ func TestStopMarksTheEnd(t *testing.T) {
 // inFlight returns the number of requests that the node is serving, excluding this query.
 func (r *rig) inFlight() (n int64) {
 	r.Helper()
-	m, err := r.as("auditor").Conn().Request("$SRV.STATS.effectd", nil, patience)
+	m, err := r.as("auditor").Conn().Request("$SRV.STATS.effectd", nil, waitTimeout)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -186,7 +186,7 @@ func (r *rig) inFlight() (n int64) {
 func TestReload(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.addUser("second", events.RoleProducer)
 	if _, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", "second.nk"), "main", "second"); !errors.Is(err, client.ErrDenied) {
 		t.Fatal(err)
@@ -209,7 +209,7 @@ func TestReload(t *testing.T) {
 	submit := func(operation events.OperationName, causal string) (wire.Effect, error) {
 		c := charge("second", causal, 5)
 		c.TaskID, c.Operation = "second", operation
-		return second.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: c, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+		return second.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: c, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	}
 	if e, err := submit("refund", "a"); err != nil || e.Outcome != events.OutcomeSucceeded {
 		t.Fatal(err, show(e))
@@ -235,7 +235,7 @@ func TestReload(t *testing.T) {
 	r.write("policy.cedar", `permit (principal, action == Action::"commit", resource == Operation::"charge");`)
 	reload()
 	_, err := submit("refund", "c")
-	refusedWith(t, err, wire.PolicyDenied)
+	wantRefusal(t, err, wire.PolicyDenied)
 	if _, err := submit("charge", "d"); err != nil {
 		t.Fatal(err)
 	}
@@ -248,5 +248,5 @@ func TestReload(t *testing.T) {
 	if _, err := second.Status(t.Context()); err == nil || codeOf(err) != "" {
 		t.Fatalf("the removed user got a reply: %v", err)
 	}
-	s.served(t, 3)
+	s.wantSends(t, 3)
 }

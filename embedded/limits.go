@@ -46,8 +46,8 @@ func (c *capacity) limits() []monitor.Limit {
 	return all
 }
 
-// The free space that the ledger requires to admit one effect with a payload of 1 KiB. Larger effects
-// are refused earlier, which [monitor.Refusals] reports.
+// The free space that the ledger requires to admit one effect with a payload of 1 KiB. Larger
+// effects are refused earlier, which [monitor.Refusals] reports.
 const (
 	logPerEffect  = 27 << 10
 	livePerEffect = 22 << 10

@@ -34,54 +34,54 @@ import (
 
 // Each task's budget covers only some of the effects that users submit.
 const (
-	perTask  = 6 // effects that users submit
-	budgeted = 4 // effects that the budget allows
-	askers   = 6 // concurrent users
+	perTask         = 6 // effects that users submit
+	budgeted        = 4 // effects that the budget allows
+	concurrentUsers = 6 // concurrent users
 )
 
 // opInput is the input of one operation in a history.
-type asked struct {
+type opInput struct {
 	task   int
 	effect int // index within the task; -1 reads the task's account
 	submit bool
 }
 
 // opOutput is the result of one operation.
-type got struct {
-	none    bool // the ledger reported that nothing was written
-	why     string
-	open    bool // the outcome is unknown
-	refused bool // budget_exceeded
-	taken   bool // for a read, the effect is admitted
-	used    int  // for an account read, the number of admitted effects
+type opOutput struct {
+	unwritten bool // the ledger reported that nothing was written
+	why       string
+	unknown   bool // the outcome is unknown
+	refused   bool // budget_exceeded
+	admitted  bool // for a read, the effect is admitted
+	used      int  // for an account read, the number of admitted effects
 }
 
 // budgetModel is the sequential specification. An effect is admitted once and permanently, if the
 // budget allows it, at some point between the call and its reply (SPEC 7, 10, 19). The state is the
 // set of admitted effects.
-var books = porcupine.NondeterministicModel{
+var budgetModel = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byTask := map[int][]porcupine.Operation{}
 		for _, o := range history {
-			task := o.Input.(asked).task
+			task := o.Input.(opInput).task
 			byTask[task] = append(byTask[task], o)
 		}
 		return slices.Collect(maps.Values(byTask))
 	},
 	Init: func() []any { return []any{uint64(0)} },
 	Step: func(state, input, output any) []any {
-		now, in, out := state.(uint64), input.(asked), output.(got)
+		now, in, out := state.(uint64), input.(opInput), output.(opOutput)
 		this := uint64(1) << max(in.effect, 0)
 		has, full := now&this != 0, bits.OnesCount64(now) == budgeted
 		after, holds := now, true
 		switch {
-		case out.none, out.open && (!in.submit || has || full):
-		case out.open:
+		case out.unwritten, out.unknown && (!in.submit || has || full):
+		case out.unknown:
 			return []any{now, now | this}
 		case in.effect < 0:
 			holds = out.used == bits.OnesCount64(now)
 		case !in.submit:
-			holds = out.taken == has
+			holds = out.admitted == has
 		case out.refused:
 			holds = !has && full
 		default:
@@ -110,8 +110,8 @@ type history struct {
 
 // readAt is a read, with the position at which it was served.
 type readAt struct {
-	asked
-	got
+	opInput
+	opOutput
 	min, at events.Position
 }
 
@@ -119,11 +119,11 @@ type readAt struct {
 // specifies the latest known position must reflect every earlier reply. Other reads are checked
 // only against the log at the position that they report, because a cluster may serve stale reads
 // after a leader change.
-func (h *history) record(who int, in asked, named bool, call func(at string) (got, events.Position, error)) {
+func (h *history) record(who int, in opInput, named bool, call func(at string) (opOutput, events.Position, error)) {
 	begin := time.Since(h.began).Nanoseconds()
-	least, at := events.Position{}, ""
+	minimum, at := events.Position{}, ""
 	if seen := h.seen.Load(); named && seen != nil {
-		least, at = *seen, seen.String()
+		minimum, at = *seen, seen.String()
 	}
 	out, pos, err := call(at)
 	var refusal *wire.Error
@@ -136,18 +136,18 @@ func (h *history) record(who int, in asked, named bool, call func(at string) (go
 	end := time.Since(h.began).Nanoseconds() // any later call sees pos
 	switch {
 	case errors.As(err, &refusal) && refusal.Code == wire.BudgetExceeded:
-		out = got{refused: true}
+		out = opOutput{refused: true}
 	case errors.As(err, &refusal) && refusal.Code == wire.LedgerUnavailable, errors.Is(err, client.ErrUnreachable) && !errors.Is(err, client.ErrNoAnswer):
-		out = got{none: true, why: err.Error()}
+		out = opOutput{unwritten: true, why: err.Error()}
 	case errors.As(err, &refusal) && refusal.Code == wire.UnknownEffect && !in.submit:
-		out = got{} // the effect was never prepared
+		out = opOutput{} // the effect was never prepared
 	case err != nil:
-		out, end = got{open: true}, math.MaxInt64
+		out, end = opOutput{unknown: true}, math.MaxInt64
 		if code := codeOf(err); code != "" && code != wire.CommitUnknown && code != wire.WaitTimeout {
 			h.unexpected.Store(refusal)
 		}
 	}
-	if out.open || out.none {
+	if out.unknown || out.unwritten {
 		h.lost.Add(1)
 	} else {
 		h.done.Add(1)
@@ -155,7 +155,7 @@ func (h *history) record(who int, in asked, named bool, call func(at string) (go
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !in.submit && err == nil {
-		h.reads = append(h.reads, readAt{in, out, least, pos})
+		h.reads = append(h.reads, readAt{in, out, minimum, pos})
 	}
 	if in.submit || named {
 		h.all = append(h.all, porcupine.Operation{ClientId: who, Input: in, Call: begin, Output: out, Return: end})
@@ -163,29 +163,29 @@ func (h *history) record(who int, in asked, named bool, call func(at string) (go
 }
 
 // runUser sends random requests for the current task until ctx is canceled.
-func (h *history) user(ctx context.Context, who int, producer, operator *client.Client, task func() int) {
+func (h *history) runUser(ctx context.Context, who int, producer, operator *client.Client, task func() int) {
 	random := rand.New(rand.NewPCG(uint64(who), 1))
 	for ctx.Err() == nil {
-		in := asked{task: task(), effect: random.IntN(perTask), submit: random.IntN(2) == 0}
+		in := opInput{task: task(), effect: random.IntN(perTask), submit: random.IntN(2) == 0}
 		if random.IntN(5) == 0 {
 			in.effect, in.submit = -1, false
 		}
 		name := fmt.Sprintf("task-%d", in.task)
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
-		h.record(who, in, !in.submit && random.IntN(2) == 0, func(at string) (out got, pos events.Position, err error) {
+		h.record(who, in, !in.submit && random.IntN(2) == 0, func(at string) (out opOutput, pos events.Position, err error) {
 			switch {
 			case in.effect < 0:
 				t, err := operator.TaskGet(call, wire.TaskGetRequest{TaskID: events.TaskID(name), MinPosition: at})
 				b := t.Budgets["effects"]
-				return got{used: int(b.Reserved + b.Spent)}, t.Position, err
+				return opOutput{used: int(b.Reserved + b.Spent)}, t.Position, err
 			case in.submit:
 				request := charge(name, fmt.Sprint(in.effect), 1)
 				request.TaskID = events.TaskID(name)
 				e, err := producer.Submit(call, wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitAdmitted})
-				return got{}, e.Position, err
+				return opOutput{}, e.Position, err
 			}
 			e, err := producer.Get(call, wire.GetRequest{RunID: events.RunID(name), CausalID: events.CausalID(fmt.Sprint(in.effect)), MinPosition: at})
-			return got{taken: e.State != "" && e.State != wire.StatePrepared && e.State != wire.StatePermitted}, e.Position, err
+			return opOutput{admitted: e.State != "" && e.State != wire.StatePrepared && e.State != wire.StatePermitted}, e.Position, err
 		})
 		cancel()
 	}
@@ -197,16 +197,16 @@ func (h *history) user(ctx context.Context, who int, producer, operator *client.
 func TestClusterIsLinearizable(t *testing.T) {
 	tiertest.System(t)
 	s := newService(t)
-	r, c := ledgerOn(t, s)
+	r, c := newClusterRig(t, s)
 	serving := []string{"--nats", c.url(0), "--nkey", c.keyFile}
 	nodes := []*process{r.serve(serving...)}
-	heard(t, c.streams(1).Conn(), r.home().LedgerID())
+	awaitLeader(t, c.streams(1).Conn(), r.home().LedgerID())
 	second := &rig{TB: t, dir: filepath.Join(t.TempDir(), "second")}
 	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: second.dir, NATSURL: c.url(1), NKeyFile: c.keyFile, Logger: logger()}); err != nil {
 		t.Fatal(err)
 	}
-	rigs, argss := []*rig{r, second}, [][]string{serving, {"--nats", c.url(1), "--nkey", c.keyFile}}
-	nodes = append(nodes, second.serve(argss[1]...))
+	rigs, nodeArgs := []*rig{r, second}, [][]string{serving, {"--nats", c.url(1), "--nkey", c.keyFile}}
+	nodes = append(nodes, second.serve(nodeArgs[1]...))
 	if nodes[0].ready.Standby || !nodes[1].ready.Standby {
 		t.Fatal("the joined node is not a standby")
 	}
@@ -216,14 +216,14 @@ func TestClusterIsLinearizable(t *testing.T) {
 	for i := range tasks {
 		open := taskRequest(events.TaskID(fmt.Sprintf("task-%d", i)), 1_000_000)
 		open.Budgets["effects"] = budgeted
-		opens(t, operator, open)
+		mustOpenTask(t, operator, open)
 	}
 	h := &history{began: time.Now()}
 	var others []*client.Client // one per server, so that some stay connected during a fault
 	for i := range c.members {
 		others = append(others, dial(t, c.url(i), r.dir, "operator"))
 	}
-	goesOn := func() { t.Helper(); c.goesOn(others, h) }
+	waitForProgress := func() { t.Helper(); c.awaitProgress(others, h) }
 	frozen := func(p interface{ Signal(os.Signal) error }, until func()) {
 		if err := p.Signal(syscall.SIGSTOP); err != nil {
 			t.Error(err)
@@ -237,29 +237,29 @@ func TestClusterIsLinearizable(t *testing.T) {
 		name string
 		make func()
 	}{
-		{"nothing", goesOn},
-		{"the log's leader is killed", func() { i := c.leader(js); c.kill(i); goesOn(); c.start(i) }},
-		{"the log's leader is frozen", func() { i := c.leader(js); frozen(c.members[i].cmd.Process, func() { c.loses(i) }) }},
-		{"the log's leader is cut off", func() { i := c.leader(js); c.part(i); c.loses(i); c.heal(i) }},
+		{"nothing", waitForProgress},
+		{"the log's leader is killed", func() { i := c.leader(js); c.kill(i); waitForProgress(); c.start(i) }},
+		{"the log's leader is frozen", func() { i := c.leader(js); frozen(c.members[i].cmd.Process, func() { c.awaitLoss(i) }) }},
+		{"the log's leader is cut off", func() { i := c.leader(js); c.partition(i); c.awaitLoss(i); c.heal(i) }},
 		{"the log's leader steps down repeatedly", func() {
 			for range 8 {
 				c.stepDown(js)
 				c.leader(js)
-				h.awaits(t, &h.done, 20)
+				h.awaitCalls(t, &h.done, 20)
 			}
 		}},
-		{"another server is cut off", func() { i := (c.leader(js) + 1) % 3; c.part(i); c.loses(i); c.heal(i) }},
+		{"another server is cut off", func() { i := (c.leader(js) + 1) % 3; c.partition(i); c.awaitLoss(i); c.heal(i) }},
 		{"the ledger's leader is killed", func() {
 			nodes[0].kill()
-			goesOn()
-			nodes[0] = rigs[0].serve(argss[0]...)
+			waitForProgress()
+			nodes[0] = rigs[0].serve(nodeArgs[0]...)
 		}},
-		{"the new ledger leader is frozen", func() { frozen(nodes[1].Process, goesOn) }},
+		{"the new ledger leader is frozen", func() { frozen(nodes[1].Process, waitForProgress) }},
 		{"all servers but one are killed", func() {
 			i := c.leader(js)
 			c.kill((i + 1) % 3)
 			c.kill((i + 2) % 3)
-			h.awaits(t, &h.lost, askers)
+			h.awaitCalls(t, &h.lost, concurrentUsers)
 			c.start((i + 1) % 3)
 			c.start((i + 2) % 3)
 		}},
@@ -270,9 +270,9 @@ func TestClusterIsLinearizable(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var group sync.WaitGroup
 	var turn atomic.Int64 // rotate through the tasks to keep each search short
-	for who := range askers {
+	for who := range concurrentUsers {
 		p, o := dial(t, c.url(who), r.dir, "producer"), dial(t, c.url(who), r.dir, "operator")
-		group.Go(func() { h.user(ctx, who, p, o, func() int { return int(turn.Load()) % tasks }) })
+		group.Go(func() { h.runUser(ctx, who, p, o, func() int { return int(turn.Load()) % tasks }) })
 	}
 	group.Go(func() {
 		tick := time.NewTicker(500 * time.Millisecond)
@@ -290,7 +290,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 		before := h.done.Load()
 		f.make()
 		began := time.Now()
-		c.well(js, operator)
+		c.awaitHealthy(js, operator)
 		t.Logf("%s: served again after %s, %d answered", f.name, time.Since(began).Round(time.Millisecond), h.done.Load()-before)
 	}
 	stop()
@@ -301,21 +301,21 @@ func TestClusterIsLinearizable(t *testing.T) {
 	if turn.Load() >= tasks {
 		t.Logf("%d turns over %d tasks", turn.Load(), tasks)
 	}
-	for _, part := range books.Partition(telling(h.all)) {
-		if result := porcupine.CheckOperationsTimeout(books.ToModel(), part, time.Minute); result != porcupine.Ok {
-			t.Errorf("linearizability of %d operations on one task: %s%s%s", len(part), result, shortest(part), denied(h.all, part[0].Input.(asked).task))
+	for _, part := range budgetModel.Partition(pruneHistory(h.all)) {
+		if result := porcupine.CheckOperationsTimeout(budgetModel.ToModel(), part, time.Minute); result != porcupine.Ok {
+			t.Errorf("linearizability of %d operations on one task: %s%s%s", len(part), result, shortestFailure(part), formatUnwritten(h.all, part[0].Input.(opInput).task))
 		}
 	}
-	c.afterwards(t, r, s, h)
+	c.checkFinalState(t, r, s, h)
 }
 
 // awaitHealthy waits until all replicas of the log are current and a node accepts writes.
-func (c *cluster) well(js jetstream.JetStream, operator *client.Client) {
+func (c *cluster) awaitHealthy(js jetstream.JetStream, operator *client.Client) {
 	c.Helper()
-	n, lacks := 0, ""
+	n, missing := 0, ""
 	defer func() {
 		if c.Failed() {
-			c.Logf("last unmet condition: %s", lacks)
+			c.Logf("last unmet condition: %s", missing)
 		}
 	}()
 	eventually(c, "the cluster is healthy again", func() bool {
@@ -323,34 +323,34 @@ func (c *cluster) well(js jetstream.JetStream, operator *client.Client) {
 		defer cancel()
 		s, err := js.Stream(ctx, wire.LogStream)
 		if err != nil || s.CachedInfo().Cluster == nil || len(s.CachedInfo().Cluster.Replicas) != 2 {
-			lacks = fmt.Sprint("the log: ", err)
+			missing = fmt.Sprint("the log: ", err)
 			return false
 		}
 		for _, peer := range s.CachedInfo().Cluster.Replicas {
 			if !peer.Current || peer.Offline {
-				lacks = fmt.Sprintf("a server of the log: %+v", *peer)
+				missing = fmt.Sprintf("a server of the log: %+v", *peer)
 				return false
 			}
 		}
 		n++
 		_, err = operator.TaskOpen(ctx, taskRequest(events.TaskID(fmt.Sprintf("well-%d-%d", n, time.Now().UnixNano())), 1))
-		lacks = fmt.Sprint("the leader: ", err)
+		missing = fmt.Sprint("the leader: ", err)
 		return err == nil
 	})
 }
 
 // pruneHistory removes operations that fit any order and would only slow the search: calls without
 // effect, reads without a reply, and all but the first unanswered submit of each effect.
-func telling(all []porcupine.Operation) (kept []porcupine.Operation) {
+func pruneHistory(all []porcupine.Operation) (kept []porcupine.Operation) {
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
-	open := map[asked]bool{}
+	open := map[opInput]bool{}
 	for _, o := range all {
-		in, out := o.Input.(asked), o.Output.(got)
-		if out.none || out.open && (!in.submit || open[in]) {
+		in, out := o.Input.(opInput), o.Output.(opOutput)
+		if out.unwritten || out.unknown && (!in.submit || open[in]) {
 			continue
 		}
-		open[in] = open[in] || out.open
+		open[in] = open[in] || out.unknown
 		kept = append(kept, o)
 	}
 	return kept
@@ -358,22 +358,22 @@ func telling(all []porcupine.Operation) (kept []porcupine.Operation) {
 
 // shortestFailure formats the end of the shortest prefix that is not linearizable, using a
 // time-limited search.
-func shortest(part []porcupine.Operation) string {
+func shortestFailure(part []porcupine.Operation) string {
 	n := sort.Search(len(part), func(n int) bool {
-		return porcupine.CheckOperationsTimeout(books.ToModel(), part[:n], 5*time.Second) != porcupine.Ok
+		return porcupine.CheckOperationsTimeout(budgetModel.ToModel(), part[:n], 5*time.Second) != porcupine.Ok
 	})
 	var b strings.Builder
 	for _, o := range part[max(0, n-40):min(n, len(part))] {
-		fmt.Fprintf(&b, "\n%d  %.3f to %.3f ms  %s", o.ClientId, float64(o.Call)/1e6, float64(o.Return)/1e6, books.DescribeOperation(o.Input, o.Output))
+		fmt.Fprintf(&b, "\n%d  %.3f to %.3f ms  %s", o.ClientId, float64(o.Call)/1e6, float64(o.Return)/1e6, budgetModel.DescribeOperation(o.Input, o.Output))
 	}
 	return b.String()
 }
 
 // formatUnwritten formats the submits of a task that were reported as not written.
-func denied(all []porcupine.Operation, task int) string {
+func formatUnwritten(all []porcupine.Operation, task int) string {
 	var b strings.Builder
 	for _, o := range all {
-		if in, out := o.Input.(asked), o.Output.(got); in.task == task && in.submit && out.none {
+		if in, out := o.Input.(opInput), o.Output.(opOutput); in.task == task && in.submit && out.unwritten {
 			fmt.Fprintf(&b, "\nnot written: effect %d, %.3f to %.3f ms: %s", in.effect, float64(o.Call)/1e6, float64(o.Return)/1e6, out.why)
 		}
 	}
@@ -381,7 +381,7 @@ func denied(all []porcupine.Operation, task int) string {
 }
 
 // awaitCalls waits until the counter has increased by more.
-func (h *history) awaits(t testing.TB, ended *atomic.Int64, more int64) {
+func (h *history) awaitCalls(t testing.TB, ended *atomic.Int64, more int64) {
 	t.Helper()
 	from := ended.Load()
 	eventually(t, "enough calls complete", func() bool { return ended.Load() >= from+more })
@@ -389,7 +389,7 @@ func (h *history) awaits(t testing.TB, ended *atomic.Int64, more int64) {
 
 // awaitProgress waits until the rest of the cluster accepts writes and has served a number of
 // calls.
-func (c *cluster) goesOn(others []*client.Client, h *history) {
+func (c *cluster) awaitProgress(others []*client.Client, h *history) {
 	c.Helper()
 	n := 0
 	eventually(c, "the remaining servers accept writes", func() bool {
@@ -399,11 +399,11 @@ func (c *cluster) goesOn(others []*client.Client, h *history) {
 		_, err := others[n%len(others)].TaskOpen(ctx, taskRequest(events.TaskID(fmt.Sprintf("on-%d-%d", n, time.Now().UnixNano())), 1))
 		return err == nil
 	})
-	h.awaits(c, &h.done, 200)
+	h.awaitCalls(c, &h.done, 200)
 }
 
 // checkFinalState checks the log against the service and the reads, once nothing is in flight.
-func (c *cluster) afterwards(t *testing.T, r *rig, s *service, h *history) {
+func (c *cluster) checkFinalState(t *testing.T, r *rig, s *service, h *history) {
 	t.Helper()
 	operator := dial(t, c.url(0), r.dir, "operator")
 	eventually(t, "nothing is in flight", func() bool {
@@ -415,14 +415,14 @@ func (c *cluster) afterwards(t *testing.T, r *rig, s *service, h *history) {
 		t.Fatal(err)
 	}
 	a := audit.New()
-	admitted, succeeded, unknown := map[asked]events.Position{}, 0, 0
-	names := map[events.EffectID]asked{}
+	admitted, succeeded, unknown := map[opInput]events.Position{}, 0, 0
+	names := map[events.EffectID]opInput{}
 	for _, entry := range readAll(t, log) {
 		a.Entry(entry)
 		for i, ev := range entry.Events {
 			switch d := ev.Data.(type) {
 			case events.Prepared:
-				var in asked
+				var in opInput
 				_, _ = fmt.Sscanf(string(d.Context.RunID)+" "+string(d.Context.CausalID), "task-%d %d", &in.task, &in.effect)
 				names[ev.EffectID] = in
 			case events.Admitted:
@@ -446,8 +446,8 @@ func (c *cluster) afterwards(t *testing.T, r *rig, s *service, h *history) {
 		for of, at := range admitted {
 			used += oneIf(of.task == read.task && !read.at.Less(at))
 		}
-		at, ever := admitted[asked{task: read.task, effect: read.effect}]
-		if read.at.Less(read.min) || read.effect < 0 && read.used != used || read.effect >= 0 && read.taken != (ever && !read.at.Less(at)) {
+		at, ever := admitted[opInput{task: read.task, effect: read.effect}]
+		if read.at.Less(read.min) || read.effect < 0 && read.used != used || read.effect >= 0 && read.admitted != (ever && !read.at.Less(at)) {
 			t.Fatalf("a read does not match the log at its position: %+v", read)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // httpGet fetches a path from the node's metrics server.
-func (r *rig) page(path string) (status int, text string) {
+func (r *rig) httpGet(path string) (status int, text string) {
 	r.Helper()
 	answer, err := http.Get(strings.TrimSuffix(r.node.Ready().MetricsURL, "/metrics") + path)
 	if err != nil {
@@ -32,7 +32,7 @@ func (r *rig) page(path string) (status int, text string) {
 // metric returns the value of one series, or "" if the scrape does not have it.
 func (r *rig) metric(series string) string {
 	r.Helper()
-	status, text := r.page("/metrics")
+	status, text := r.httpGet("/metrics")
 	if status != http.StatusOK {
 		r.Fatalf("%d: %s", status, text)
 	}
@@ -45,15 +45,15 @@ func (r *rig) metric(series string) string {
 }
 
 // Health checks, metrics and status agree when a service starts failing, and when it recovers.
-func TestHealthTellsTheTruth(t *testing.T) {
+func TestHealthMatchesStatus(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	r.openTask("shop", 1_000_000)
-	if status, says := r.page("/readyz"); status != http.StatusOK {
-		t.Fatalf("%d: %s", status, says)
+	if status, body := r.httpGet("/readyz"); status != http.StatusOK {
+		t.Fatalf("%d: %s", status, body)
 	}
 	pay := func(causal string) {
 		t.Helper()
@@ -67,7 +67,7 @@ func TestHealthTellsTheTruth(t *testing.T) {
 	if r.metric("effectd_admit_seconds_count") != "1" || r.metric("effectd_append_seconds_count") == "" {
 		t.Error("admissions and appends are not measured")
 	}
-	s.answers(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+	s.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
 	for _, causal := range []string{"a", "b", "c"} {
 		pay(causal)
 	}
@@ -81,24 +81,24 @@ func TestHealthTellsTheTruth(t *testing.T) {
 	if got := r.metric(`effectd_effects{operation="charge",state="unknown"}`); got != "3" {
 		t.Errorf("%s effects are unknown, want 3", got)
 	}
-	if status, says := r.page("/readyz"); status != http.StatusOK {
-		t.Errorf("a failing service made the node unready: %d %s", status, says)
+	if status, body := r.httpGet("/readyz"); status != http.StatusOK {
+		t.Errorf("a failing service made the node unready: %d %s", status, body)
 	}
 	before := r.status().Troubles
 	r.restart()
 	if got := r.metric(`effectd_failing_sends{operation="charge"}`); got != "3" || !slices.Equal(r.status().Troubles, before) {
 		t.Errorf("after a restart %s sends fail, and status reports %q, want %q", got, r.status().Troubles, before)
 	}
-	s.answers(nil)
+	s.setHandler(nil)
 	pay("works")
 	eventually(t, "it works again", func() bool {
 		return len(r.status().Troubles) == 0 && r.metric(`effectd_failing_sends{operation="charge"}`) == ""
 	})
 	r.node.Distrust("distrusted by the test")
-	if status, says := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(says, "distrusted by the test") {
-		t.Errorf("%d: %s", status, says)
+	if status, body := r.httpGet("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(body, "distrusted by the test") {
+		t.Errorf("%d: %s", status, body)
 	}
-	if status, _ := r.page("/livez"); status != http.StatusOK {
+	if status, _ := r.httpGet("/livez"); status != http.StatusOK {
 		t.Errorf("/livez returned %d, want 200", status)
 	}
 }
@@ -112,39 +112,39 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 	r.write("effectd.yaml", "disk_reserve: 1048576GiB\n")
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
-	const says = "disk_reserve is 1073741824"
-	if status, text := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(text, says) || r.metric("effectd_ready") != "0" {
+	const wantText = "disk_reserve is 1073741824"
+	if status, text := r.httpGet("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(text, wantText) || r.metric("effectd_ready") != "0" {
 		t.Errorf("%d: %s", status, text)
 	}
 	if ratio, err := strconv.ParseFloat(r.metric(`effectd_limit_ratio{limit="disk_reserve"}`), 64); err != nil || ratio < 1 {
 		t.Errorf("the ratio of disk_reserve is %v, %v; want at least 1", ratio, err)
 	}
-	r.says(says, "trouble")
+	r.checkReported(wantText, "trouble")
 	if out, _ := r.effectd("doctor", "--data", r.dir); strings.Count(out, "new effects are refused") != 1 {
 		t.Errorf("doctor does not report it exactly once:\n%s", out)
 	}
 	r.stop()
 	r.write("effectd.yaml", "")
 	r.start()
-	if status, text := r.page("/readyz"); status != http.StatusOK {
+	if status, text := r.httpGet("/readyz"); status != http.StatusOK {
 		t.Errorf("%d: %s", status, text)
 	}
 }
 
 // Each limit in effectd.yaml is reported when it is nearly reached, and when it is reached.
-func TestLimitsOfStreams(t *testing.T) {
+func TestStreamLimitsAreReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := newRig(t, newService(t), protect...)
+	r := newRig(t, newService(t), protectedEdits...)
 	r.write("effectd.yaml", "request_bytes: 1MiB\npayload_bytes: 1MiB\nlimits: {prepared_per_principal: 5}\n")
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	r.openTask("shop", 1_000_000)
-	ratio := func(limit string, least, below float64) {
+	ratio := func(limit string, minimum, below float64) {
 		t.Helper()
 		eventually(t, "the ratio of "+limit, func() bool {
 			is, err := strconv.ParseFloat(r.metric(`effectd_limit_ratio{limit="`+limit+`"}`), 64)
-			return err == nil && least <= is && is < below
+			return err == nil && minimum <= is && is < below
 		})
 	}
 	for _, limit := range []string{"payload_bytes", "request_bytes", "spool_bytes", "prepared_per_principal"} {
@@ -161,23 +161,23 @@ func TestLimitsOfStreams(t *testing.T) {
 		}
 	}
 	ratio("payload_bytes", .8, 1)
-	r.says("of 1048576 payload_bytes are used", "warning")
+	r.checkReported("of 1048576 payload_bytes are used", "warning")
 	for n := range 5 {
 		if n == 4 {
 			ratio("prepared_per_principal", .8, .9)
-			r.says("4 of 5 prepared_per_principal are used", "warning")
+			r.checkReported("4 of 5 prepared_per_principal are used", "warning")
 		}
 		if _, err := r.as("producer").Prepare(t.Context(), charge("held", fmt.Sprint(n), 5)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ratio("prepared_per_principal", 1, 2)
-	r.says("a user cannot prepare new effects", "trouble")
+	r.checkReported("a user cannot prepare new effects", "trouble")
 	for n := range 14 { // these stay queued
 		r.queue("producer", wire.SubmitRequest{PrepareRequest: large(fmt.Sprint("queued-", n))})
 	}
 	ratio("request_bytes", .8, 1)
-	r.says("of 1048576 request_bytes are used", "trouble")
+	r.checkReported("of 1048576 request_bytes are used", "trouble")
 }
 
 // A server without a quorum still responds, but the log accepts no entries, so the node is not
@@ -185,18 +185,18 @@ func TestLimitsOfStreams(t *testing.T) {
 func TestNotReadyWithoutQuorum(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r, c := ledgerOn(t, newService(t))
+	r, c := newClusterRig(t, newService(t))
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
-	ready := func() bool { status, _ := r.page("/readyz"); return status == http.StatusOK }
+	ready := func() bool { status, _ := r.httpGet("/readyz"); return status == http.StatusOK }
 	eventually(t, "the node is ready", ready)
 	c.kill(1)
 	c.kill(2)
 	eventually(t, "the node is not ready", func() bool { return !ready() })
-	if _, says := r.page("/readyz"); !strings.Contains(says, "the log has not answered") {
-		t.Error(says)
+	if _, body := r.httpGet("/readyz"); !strings.Contains(body, "the log has not answered") {
+		t.Error(body)
 	}
-	r.says("the log has not answered", "trouble")
+	r.checkReported("the log has not answered", "trouble")
 	c.start(1)
 	eventually(t, "the node is ready with two of three servers", ready)
 }

@@ -39,11 +39,11 @@ func withFilePermissions(t *testing.T, f func()) {
 
 // After a failed move, only one of the two directories can write. Here the destination's parent
 // cannot be synced.
-func TestMoveThatFails(t *testing.T) {
+func TestFailedMoveLeavesOneWriter(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"", "place: prod\n"} {
 		s := newService(t)
-		r := running(t, s)
+		r := startRig(t, s)
 		if name != "" {
 			r.write("effectd.yaml", name)
 			r.restart()
@@ -61,7 +61,7 @@ func TestMoveThatFails(t *testing.T) {
 			}
 		})
 		r.start()
-		r.ended(r.submitAndGo("r", "c").EffectID)
+		r.awaitOutcome(r.submitNoWait("r", "c").EffectID)
 		r.stop()
 		if err := os.Chmod(parent, 0o700); err != nil {
 			t.Fatal(err)
@@ -93,8 +93,8 @@ func TestMoveThatFails(t *testing.T) {
 		if !r.node.Ready().Trusted {
 			t.Errorf("the moved ledger is not trusted: %+v", r.node.Ready())
 		}
-		r.ended(r.submitAndGo("r", "c").EffectID)
+		r.awaitOutcome(r.submitNoWait("r", "c").EffectID)
 		r.stop()
-		s.served(t, 1)
+		s.wantSends(t, 1)
 	}
 }

@@ -11,9 +11,9 @@ import (
 
 // The place setting replaces the machine and path checks, but does not override the tombstone of a
 // move.
-func TestMoveOfANamedPlace(t *testing.T) {
+func TestMoveWithPlaceSetting(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.write("effectd.yaml", "place: prod\n")
 	r.restart()
 	r.stop()
@@ -27,16 +27,16 @@ func TestMoveOfANamedPlace(t *testing.T) {
 	if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "newhost") {
 		t.Errorf("the old directory starts: %v", err)
 	}
-	state := folded(t, r.stored())
+	state := foldAndCheck(t, r.readStored())
 	r.opts.Data, r.dir = dir, dir
 	r.start()
 	if r.node.Ready().Trusted {
 		t.Error("the copy is trusted before the owner confirms it")
 	}
 	r.stop()
-	said, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, state)
-	if err != nil || said.HistoryMissing {
-		t.Fatalf("%+v, %v", said, err)
+	confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, state)
+	if err != nil || confirmed.HistoryMissing {
+		t.Fatalf("%+v, %v", confirmed, err)
 	}
 	r.restart()
 	if !r.node.Ready().Trusted {

@@ -50,7 +50,7 @@ type Node struct {
 	capacity    *capacity
 	rules       *rulesync.Syncer
 	announcer   *announcer
-	sending     *sending
+	sending     *sender
 	held        *heldReasons
 	peers       *peerHealth // nil if the server is embedded
 	requests    *requests
@@ -264,7 +264,8 @@ func (n *Node) Reload(ctx context.Context) error {
 	}
 	n.checkpoints.reloadKeys()
 	n.payloads.Renew()
-	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() { // the owner may have allowed more operations
+	// the owner may have allowed more operations
+	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() {
 		if err := n.incarnation.recordConfirmation(ctx, l); err != nil {
 			return err
 		}

@@ -11,16 +11,16 @@ import (
 func TestChargeSettles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	if e.Repeat || e.Receipt == nil || e.Permit.State != wire.PermitConsumed || e.Means != events.MeansCompleted {
 		t.Fatal(show(e))
 	}
-	r.account(0, 5, 0)
+	r.checkBudget(0, 5, 0)
 	r.restart()
 	if again := r.submit("r", "c"); again.EffectID != e.EffectID || !again.Repeat {
 		t.Fatal(show(again))
 	}
-	s.served(t, 1)
+	s.wantSends(t, 1)
 }

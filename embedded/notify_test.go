@@ -17,15 +17,15 @@ import (
 )
 
 // A notifyReceiver records the notifications that it receives.
-type told struct {
+type notifyReceiver struct {
 	*httptest.Server
 	mu      sync.Mutex
 	refuses bool
 	all     []map[string]any
 }
 
-func newTold(t *testing.T) *told {
-	n := &told{}
+func newNotifyReceiver(t *testing.T) *notifyReceiver {
+	n := &notifyReceiver{}
 	n.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -44,14 +44,14 @@ func newTold(t *testing.T) *told {
 	return n
 }
 
-func (n *told) refuse(yes bool) {
+func (n *notifyReceiver) refuse(yes bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.refuses = yes
 }
 
 // count returns the number of notifications of a kind that contain part.
-func (n *told) times(on, part string) (times int) {
+func (n *notifyReceiver) count(on, part string) (times int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, m := range n.all {
@@ -66,13 +66,13 @@ func (n *told) times(on, part string) (times int) {
 // Notifications never include the payload.
 func TestNotify(t *testing.T) {
 	t.Parallel()
-	people, s := newTold(t), newService(t)
+	receiver, s := newNotifyReceiver(t), newService(t)
 	r := newRig(t, s)
 	r.write("policy.cedar", largePolicy)
-	r.write("effectd.yaml", "notify: {url: \""+people.URL+"/secret-token\", on: [approval, unknown, budget]}\n")
+	r.write("effectd.yaml", "notify: {url: \""+receiver.URL+"/secret-token\", on: [approval, unknown, budget]}\n")
 	r.start()
 	r.openTask("shop", 3000)
-	asks := func(causal string, amount int) events.EffectID {
+	submit := func(causal string, amount int) events.EffectID {
 		t.Helper()
 		e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, amount), Wait: wire.WaitNone})
 		if err != nil {
@@ -83,31 +83,31 @@ func TestNotify(t *testing.T) {
 	n, asked := 0, time.Time{}
 	// only events after the notifier starts are notified
 	eventually(t, "a notification arrives", func() bool {
-		if told := people.times("approval", "") > 0; told || time.Since(asked) < 200*time.Millisecond {
-			return told
+		if notified := receiver.count("approval", "") > 0; notified || time.Since(asked) < 200*time.Millisecond {
+			return notified
 		}
 		n, asked = n+1, time.Now()
-		asks(fmt.Sprint("first-", n), 2000)
+		submit(fmt.Sprint("first-", n), 2000)
 		return false
 	})
-	people.refuse(true)
-	waits := asks("waits", 2000)
-	withdrawn := asks("withdrawn", 2000)
+	receiver.refuse(true)
+	waits := submit("waits", 2000)
+	withdrawn := submit("withdrawn", 2000)
 	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: withdrawn}); err != nil {
 		t.Fatal(err)
 	}
 	r.restart()
-	people.refuse(false)
-	eventually(t, "the notification arrives after the restart", func() bool { return people.times("approval", string(waits)) == 1 })
+	receiver.refuse(false)
+	eventually(t, "the notification arrives after the restart", func() bool { return receiver.count("approval", string(waits)) == 1 })
 	s.mu.Lock()
-	s.answer = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+	s.handler = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	s.mu.Unlock()
 	for _, causal := range []string{"lost-1", "lost-2", "lost-3"} {
-		lost := asks(causal, 1000)
-		eventually(t, "the unknown effect is notified", func() bool { return people.times("unknown", string(lost)) == 1 })
+		lost := submit(causal, 1000)
+		eventually(t, "the unknown effect is notified", func() bool { return receiver.count("unknown", string(lost)) == 1 })
 	}
-	eventually(t, "the reserved budget is notified", func() bool { return people.times("budget", "main/shop") == 1 })
-	if people.times("approval", string(waits)) != 1 || people.times("approval", string(withdrawn)) != 0 || people.times("approval", "a-1") != 0 {
-		t.Errorf("%+v", people.all)
+	eventually(t, "the reserved budget is notified", func() bool { return receiver.count("budget", "main/shop") == 1 })
+	if receiver.count("approval", string(waits)) != 1 || receiver.count("approval", string(withdrawn)) != 0 || receiver.count("approval", "a-1") != 0 {
+		t.Errorf("%+v", receiver.all)
 	}
 }

@@ -14,10 +14,11 @@ import (
 
 // Options configures a node. Zero values select the defaults.
 type Options struct {
-	Data     string // the data directory
-	Config   string // directory of operations/, policy.cedar, secrets/ and the users; default: Data
-	Anchor   string // directory of the anchor; default: inside Data
-	Listen   string // HOST:PORT of the embedded server; default 127.0.0.1:4222, port 0 picks a free one
+	Data   string // the data directory
+	Config string // directory of operations/, policy.cedar, secrets/ and the users; default: Data
+	Anchor string // directory of the anchor; default: inside Data
+	// HOST:PORT of the embedded server; default 127.0.0.1:4222, port 0 picks a free one
+	Listen   string
 	NATSURL  string // if set, this external server replaces the embedded server
 	NKeyFile string // seed file of the ledger's user on the external server
 	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console

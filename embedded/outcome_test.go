@@ -34,25 +34,25 @@ func (r *rig) reconcile(id events.EffectID) wire.Effect {
 func TestLostResponse(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s)
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonResponseLost)
-	r.account(5, 0, 5)
+	wantUnknown(t, e, events.ReasonResponseLost)
+	r.checkBudget(5, 0, 5)
 	r.restart()
 	r.submit("r", "c")
 	if again := r.get(e.EffectID); again.UpdatedAt != e.UpdatedAt {
 		t.Fatalf("a restart changed it: %s", show(again))
 	}
-	unknownFor(t, r.get(e.EffectID), events.ReasonResponseLost)
-	s.served(t, 1)
+	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
+	s.wantSends(t, 1)
 	settled := r.reconcile(e.EffectID)
-	settledAs(t, settled, events.OutcomeSucceeded)
+	wantSettled(t, settled, events.OutcomeSucceeded)
 	if len(settled.Attempts) != 1 || settled.Attempts[0].Result != events.AttemptConclusive || settled.Reason != events.ReasonReconciled {
 		t.Fatal(show(settled))
 	}
-	r.account(0, 5, 0)
-	s.served(t, 1)
+	r.checkBudget(0, 5, 0)
+	s.wantSends(t, 1)
 }
 
 // "Not found" is conclusive only if the contract declares it, and only after the settling window
@@ -69,26 +69,26 @@ func TestNotFound(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newService(t)
-			s.answers(func(w http.ResponseWriter, r *http.Request) {
+			s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 				s.mu.Lock()
 				delete(s.requests, r.Header.Get("Idempotency-Key"))
 				s.mu.Unlock()
-				lose(w, r)
+				dropConnection(w, r)
 			})
-			r := running(t, s, "reconcile:\n", "reconcile:\n"+c.declared)
+			r := startRig(t, s, "reconcile:\n", "reconcile:\n"+c.declared)
 			e := r.submit("r", "c")
-			unknownFor(t, e, events.ReasonResponseLost)
+			wantUnknown(t, e, events.ReasonResponseLost)
 			after := r.reconcile(e.EffectID)
 			if c.conclusive {
-				settledAs(t, after, events.OutcomeNoEffect)
-				r.account(0, 0, 0)
+				wantSettled(t, after, events.OutcomeNoEffect)
+				r.checkBudget(0, 0, 0)
 				return
 			}
-			unknownFor(t, after, events.ReasonResponseLost)
+			wantUnknown(t, after, events.ReasonResponseLost)
 			if len(after.Attempts) != 1 || after.Attempts[0].Result != events.AttemptInconclusive {
 				t.Fatal(show(after))
 			}
-			r.account(5, 0, 5)
+			r.checkBudget(5, 0, 5)
 		})
 	}
 }
@@ -98,50 +98,50 @@ func TestNotFound(t *testing.T) {
 func TestNotFoundYet(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s)
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
-	s.hides()
+	s.hideCharges()
 	for range 5 {
-		unknownFor(t, r.reconcile(e.EffectID), events.ReasonResponseLost)
+		wantUnknown(t, r.reconcile(e.EffectID), events.ReasonResponseLost)
 	}
-	r.account(5, 0, 5)
+	r.checkBudget(5, 0, 5)
 	s.mu.Lock()
 	s.query = nil
 	s.mu.Unlock()
-	settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	s.served(t, 1)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, 1)
 }
 
 // A conclusive "not found" proves nothing within the settling window, and proves no_effect after
 // it.
 func TestNotFoundAfterTheWindow(t *testing.T) {
 	t.Parallel()
-	inTime(t, 2*time.Second, func(window time.Duration) bool {
+	retryIfSlow(t, 2*time.Second, func(window time.Duration) bool {
 		s := newService(t)
-		s.answers(func(w http.ResponseWriter, r *http.Request) {
+		s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 			s.mu.Lock()
 			delete(s.requests, r.Header.Get("Idempotency-Key"))
 			s.mu.Unlock()
-			lose(w, r)
+			dropConnection(w, r)
 		})
-		r := running(t, s, "reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n  settling_window: "+window.String()+"\n")
+		r := startRig(t, s, "reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n  settling_window: "+window.String()+"\n")
 		e := r.submit("r", "c")
-		over := e.Unknown.Since.Add(window)
+		deadline := e.Unknown.Since.Add(window)
 		before := r.reconcile(e.EffectID)
-		if before.UpdatedAt >= over {
+		if before.UpdatedAt >= deadline {
 			return true
 		}
-		unknownFor(t, before, events.ReasonResponseLost)
-		eventually(t, "the window has passed", func() bool { return r.status().Time > over })
-		settledAs(t, r.reconcile(e.EffectID), events.OutcomeNoEffect)
-		r.account(0, 0, 0)
+		wantUnknown(t, before, events.ReasonResponseLost)
+		eventually(t, "the window has passed", func() bool { return r.status().Time > deadline })
+		wantSettled(t, r.reconcile(e.EffectID), events.OutcomeNoEffect)
+		r.checkBudget(0, 0, 0)
 		return false
 	})
 }
 
 // A response that matches no rule, or a missing response, leaves the effect unknown.
-func TestUnprovenAnswers(t *testing.T) {
+func TestInconclusiveResponses(t *testing.T) {
 	t.Parallel()
 	never := make(chan struct{})
 	t.Cleanup(func() { close(never) })
@@ -182,10 +182,10 @@ func TestUnprovenAnswers(t *testing.T) {
 			w.WriteHeader(201)
 			_, _ = io.WriteString(w, `{"id":`)
 			w.(http.Flusher).Flush()
-			lose(w, r)
+			dropConnection(w, r)
 		}, events.ReasonResponseLost},
-		"two responses": {speaks(func(w *bufio.Writer) error {
-			_, err := w.WriteString(answeredDone + "HTTP/1.1 402 Payment Required\r\nContent-Length: 0\r\n\r\n")
+		"two responses": {rawResponse(func(w *bufio.Writer) error {
+			_, err := w.WriteString(rawCreatedResponse + "HTTP/1.1 402 Payment Required\r\nContent-Length: 0\r\n\r\n")
 			return err
 		}), events.ReasonAdapterError},
 		"no HTTP": {func(w http.ResponseWriter, _ *http.Request) {
@@ -196,25 +196,25 @@ func TestUnprovenAnswers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			within := patience
+			within := waitTimeout
 			if c.reason == events.ReasonTimeout {
 				within = 2 * time.Second // includes the claim and the anchor write
 			}
-			inTime(t, within, func(within time.Duration) bool {
+			retryIfSlow(t, within, func(within time.Duration) bool {
 				s := newService(t)
-				s.answers(c.answer)
-				r := running(t, s, "timeout: 60s", "timeout: "+within.String())
+				s.setHandler(c.answer)
+				r := startRig(t, s, "timeout: 60s", "timeout: "+within.String())
 				e := r.submit("r", "c")
-				if c.reason == events.ReasonTimeout && unsent(e) {
+				if c.reason == events.ReasonTimeout && isUnsent(e) {
 					return true
 				}
 				if e.State != wire.StateUnknown || c.reason != "" && e.Unknown.Reason != c.reason {
 					t.Fatalf("want unknown(%s): %s", c.reason, show(e))
 				}
-				r.account(5, 0, 5)
-				s.served(t, 1)
-				settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-				s.served(t, 1)
+				r.checkBudget(5, 0, 5)
+				s.wantSends(t, 1)
+				wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+				s.wantSends(t, 1)
 				return false
 			})
 		})
@@ -239,18 +239,18 @@ func TestCosts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newService(t)
-			s.answers(func(w http.ResponseWriter, _ *http.Request) {
+			s.setHandler(func(w http.ResponseWriter, _ *http.Request) {
 				w.WriteHeader(201)
 				_, _ = io.WriteString(w, c.body)
 			})
-			r := running(t, s)
+			r := startRig(t, s)
 			e := r.submit("r", "c")
-			settledAs(t, e, events.OutcomeSucceeded)
+			wantSettled(t, e, events.OutcomeSucceeded)
 			if e.Cost["usd_cents"] != c.spent || e.CostInvalid != c.invalid || e.Overrun["usd_cents"] != c.overrun {
 				t.Fatal(show(e))
 			}
-			r.account(0, c.spent, 0)
-			folded(t, readAll(t, r.log()))
+			r.checkBudget(0, c.spent, 0)
+			foldAndCheck(t, readAll(t, r.log()))
 		})
 	}
 }
@@ -260,43 +260,43 @@ func TestNothingSent(t *testing.T) {
 	t.Parallel()
 	t.Run("connection refused", func(t *testing.T) {
 		s := newService(t)
-		nowhere := fmt.Sprintf("http://127.0.0.1:%d/charges", porttest.Free(t))
-		r := running(t, s, "method: POST, url: URL/charges", "method: POST, url: "+nowhere)
+		unusedEndpoint := fmt.Sprintf("http://127.0.0.1:%d/charges", porttest.Free(t))
+		r := startRig(t, s, "method: POST, url: URL/charges", "method: POST, url: "+unusedEndpoint)
 		e := r.submit("r", "c")
-		settledAs(t, e, events.OutcomeNoEffect)
+		wantSettled(t, e, events.OutcomeNoEffect)
 		if e.Reason != events.ReasonNotSent {
 			t.Fatal(show(e))
 		}
-		r.account(0, 0, 0)
+		r.checkBudget(0, 0, 0)
 		if b := r.task("shop").Budgets["effects"]; b.Reserved != 0 || b.Spent != 0 {
 			t.Fatalf("%+v", b)
 		}
-		s.served(t, 0)
+		s.wantSends(t, 0)
 	})
 	t.Run("secret missing", func(t *testing.T) {
 		s := newService(t)
-		s.answers(func(w http.ResponseWriter, r *http.Request) {
+		s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(201)
 			fmt.Fprintf(w, `{"id":"echo %s","amount":5}`, r.Header.Get("Authorization"))
 		})
-		r := running(t, s, "adapter: {", `secrets: [TEST_CHARGE_TOKEN]
+		r := startRig(t, s, "adapter: {", `secrets: [TEST_CHARGE_TOKEN]
 adapter: {headers: {Authorization: "Bearer ${secret.TEST_CHARGE_TOKEN}"}, `)
 		e := r.submit("r", "c")
-		settledAs(t, e, events.OutcomeNoEffect)
+		wantSettled(t, e, events.OutcomeNoEffect)
 		if e.Reason != events.ReasonUnsendable || !strings.Contains(e.Evidence.Detail, "TEST_CHARGE_TOKEN") {
 			t.Fatal(show(e))
 		}
-		r.account(0, 0, 0)
-		s.served(t, 0)
+		r.checkBudget(0, 0, 0)
+		s.wantSends(t, 0)
 
 		// The secret is read at send time, and never stored.
 		r.write("secrets/TEST_CHARGE_TOKEN", "very-secret-value\n")
 		e = r.submit("r", "with")
-		settledAs(t, e, events.OutcomeSucceeded)
+		wantSettled(t, e, events.OutcomeSucceeded)
 		if got := s.headers[0].Get("Authorization"); got != "Bearer very-secret-value" {
 			t.Fatalf("sent %q", got)
 		}
-		r.account(0, 5, 0)
+		r.checkBudget(0, 5, 0)
 		for _, entry := range readAll(t, r.log()) {
 			if strings.Contains(string(entry.Body), "very-secret-value") {
 				t.Fatalf("the secret is in entry %d", entry.Seq)
@@ -307,24 +307,24 @@ adapter: {headers: {Authorization: "Bearer ${secret.TEST_CHARGE_TOKEN}"}, `)
 
 // lateAdapter is an HTTP adapter that ignores the deadline, and withholds its result until it is
 // released.
-type stubborn struct {
+type lateAdapter struct {
 	dispatcher.HTTP
-	let chan struct{}
+	release chan struct{}
 }
 
-func (s stubborn) Render(send dispatcher.Send) (dispatcher.Shot, error) {
+func (s lateAdapter) Render(send dispatcher.Send) (dispatcher.Shot, error) {
 	shot, err := s.HTTP.Render(send)
-	return lateShot{shot, s.let}, err
+	return lateShot{shot, s.release}, err
 }
 
 type lateShot struct {
 	dispatcher.Shot
-	let chan struct{}
+	release chan struct{}
 }
 
 func (l lateShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
-	result := l.Shot.Fire(ctx, deadline.Add(patience))
-	<-l.let
+	result := l.Shot.Fire(ctx, deadline.Add(waitTimeout))
+	<-l.release
 	return result
 }
 
@@ -334,22 +334,22 @@ func TestLateResult(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s, "timeout: 60s", "timeout: 100ms")
-	late := stubborn{dispatcher.HTTP{Now: time.Now}, make(chan struct{})}
+	late := lateAdapter{dispatcher.HTTP{Now: time.Now}, make(chan struct{})}
 	r.opts.Adapters = map[string]dispatcher.Adapter{"http": late}
 	r.start()
 	r.openTask("shop", 100)
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonDispatcherLost)
-	r.account(5, 0, 5)
-	close(late.let)
+	wantUnknown(t, e, events.ReasonDispatcherLost)
+	r.checkBudget(5, 0, 5)
+	close(late.release)
 	eventually(t, "the late result settles", func() bool { return r.get(e.EffectID).State == wire.StateSettled })
 	e = r.get(e.EffectID)
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	if !e.Late || e.AuditIncomplete {
 		t.Fatal(show(e))
 	}
-	r.account(0, 5, 0)
-	s.served(t, 1)
+	r.checkBudget(0, 5, 0)
+	s.wantSends(t, 1)
 }
 
 // A graceful stop claims nothing new. Sends that outlast the shutdown budget become unknown (SPEC
@@ -361,36 +361,36 @@ func TestStopDuringSend(t *testing.T) {
 	r.opts.ShutdownBudget = 50 * time.Millisecond
 	r.start()
 	r.openTask("shop", 100)
-	arrived, _ := s.holds()
-	e := r.submitAndGo("r", "c")
-	take(t, "the send arrives", arrived)
-	waiting := r.submitAndGo("r", "waiting")
+	arrived, _ := s.holdResponses()
+	e := r.submitNoWait("r", "c")
+	receive(t, "the send arrives", arrived)
+	waiting := r.submitNoWait("r", "waiting")
 	r.stop()
-	s.answers(nil)
+	s.setHandler(nil)
 	r.start()
-	unknownFor(t, r.get(e.EffectID), events.ReasonShutdown)
-	settledAs(t, r.ended(waiting.EffectID), events.OutcomeSucceeded)
-	s.served(t, 2)
-	settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	s.served(t, 2)
+	wantUnknown(t, r.get(e.EffectID), events.ReasonShutdown)
+	wantSettled(t, r.awaitOutcome(waiting.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, 2)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, 2)
 }
 
 // A send that finishes within the shutdown budget is settled before the node stops.
 func TestStopWaitsForSend(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
-	arrived, let := s.holds()
-	e := r.submitAndGo("r", "c")
-	take(t, "the send arrives", arrived)
+	r := startRig(t, s)
+	arrived, unblock := s.holdResponses()
+	e := r.submitNoWait("r", "c")
+	receive(t, "the send arrives", arrived)
 	stopped := make(chan error, 1)
 	go func(n *embedded.Node) { stopped <- n.Stop(context.Background()) }(r.node)
 	r.node = nil
-	close(let)
-	if err := take(t, "the node stops", stopped); err != nil {
+	close(unblock)
+	if err := receive(t, "the node stops", stopped); err != nil {
 		t.Fatal(err)
 	}
-	if s := folded(t, r.stored()); s.Effect(e.EffectID).State != wire.StateSettled {
+	if s := foldAndCheck(t, r.readStored()); s.Effect(e.EffectID).State != wire.StateSettled {
 		t.Fatal(s.Effect(e.EffectID).State)
 	}
 }

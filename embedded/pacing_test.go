@@ -26,7 +26,7 @@ import (
 // pay starts n payments of 5 in a run, with the client's retry option and the step names 0 to n-1.
 // The returned function waits until all have succeeded.
 func (r *rig) pay(run string, n int) (wait func()) {
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
 	producer := r.as("producer")
 	var group errgroup.Group
 	for _, step := range numbers(n) {
@@ -71,7 +71,7 @@ func TestPaymentsWithinARateLimit(t *testing.T) {
 			var accepted []time.Time
 			charged := map[string]int{} // the service does not deduplicate
 			s := newService(t)
-			s.answers(func(w http.ResponseWriter, r *http.Request) {
+			s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 				mu.Lock()
 				defer mu.Unlock()
 				if n := len(accepted); n >= 5 && time.Since(accepted[n-5]) < time.Second {
@@ -81,9 +81,9 @@ func TestPaymentsWithinARateLimit(t *testing.T) {
 				}
 				accepted = append(accepted, time.Now())
 				charged[r.Header.Get("Idempotency-Key")]++
-				s.done(w, r)
+				s.respondOK(w, r)
 			})
-			r := running(t, s, append([]string{"concurrency: 32", "concurrency: 32\nrate: " + rate}, retryOn429...)...)
+			r := startRig(t, s, append([]string{"concurrency: 32", "concurrency: 32\nrate: " + rate}, retryOn429...)...)
 			r.pay("r", payments)()
 
 			mu.Lock()
@@ -91,10 +91,10 @@ func TestPaymentsWithinARateLimit(t *testing.T) {
 			if len(accepted) != payments || len(charged) != payments {
 				t.Errorf("%d charges under %d keys, want %d", len(accepted), len(charged), payments)
 			}
-			r.account(0, 5*int64(payments), 0)
+			r.checkBudget(0, 5*int64(payments), 0)
 			entries := readAll(t, r.log())
 			sends, _ := s.total()
-			if claims := count(entries, events.TypeDispatched, ""); claims != sends {
+			if claims := countEvents(entries, events.TypeDispatched, ""); claims != sends {
 				t.Errorf("%d claims, %d sends", claims, sends)
 			}
 			t.Logf("%d sends for %d payments", sends, payments)
@@ -109,7 +109,7 @@ func TestPaymentsDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	payments, outage := tiertest.Pick(5, 100, 100), tiertest.Pick(0, 5*time.Second, time.Minute)
 	s, address := newService(t), fmt.Sprint("127.0.0.1:", porttest.Free(t))
-	r := running(t, s, "URL", "http://"+address, "concurrency: 32", "concurrency: 32\non_unreachable: wait")
+	r := startRig(t, s, "URL", "http://"+address, "concurrency: 32", "concurrency: 32\non_unreachable: wait")
 	wait := r.pay("r", payments)
 	r.awaitHeld(wire.HeldByUnreachable, payments)
 	time.Sleep(outage)
@@ -120,7 +120,7 @@ func TestPaymentsDuringAnOutage(t *testing.T) {
 		}
 		return e.HeldBy == wire.HeldByUnreachable && e.HeldDetail != ""
 	})
-	if claims := count(readAll(t, r.log()), events.TypeDispatched, ""); claims != 0 {
+	if claims := countEvents(readAll(t, r.log()), events.TypeDispatched, ""); claims != 0 {
 		t.Fatalf("%d claims during the outage", claims)
 	}
 
@@ -132,9 +132,9 @@ func TestPaymentsDuringAnOutage(t *testing.T) {
 	restored.Start()
 	defer restored.Close()
 	wait()
-	s.served(t, payments)
-	r.account(0, 5*int64(payments), 0)
-	if effects := count(readAll(t, r.log()), events.TypePrepared, ""); effects != payments {
+	s.wantSends(t, payments)
+	r.checkBudget(0, 5*int64(payments), 0)
+	if effects := countEvents(readAll(t, r.log()), events.TypePrepared, ""); effects != payments {
 		t.Errorf("%d effects for %d payments", effects, payments)
 	}
 }
@@ -145,24 +145,24 @@ func TestPaymentsDuringARotation(t *testing.T) {
 	t.Parallel()
 	half := tiertest.Pick(5, 50, 50)
 	s := newService(t)
-	r := running(t, s, "concurrency: 32", "concurrency: 1",
+	r := startRig(t, s, "concurrency: 32", "concurrency: 1",
 		"adapter: {", "secrets: [CHARGE_KEY]\nadapter: {headers: {Authorization: \"Bearer ${secret.CHARGE_KEY}\"}, ")
 	r.write("secrets/CHARGE_KEY", "old-secret")
 	late, err := r.as("producer").Prepare(t.Context(), charge("r", "late", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
-	arrived, let := s.holds()
+	arrived, unblock := s.holdResponses()
 	waitBefore := r.pay("old", half)
-	take(t, "the first send arrives", arrived)
+	receive(t, "the first send arrives", arrived)
 	r.awaitHeld(wire.HeldByConcurrency, half-1)
 	r.write("secrets/CHARGE_KEY.previous", "old-secret")
 	r.write("secrets/CHARGE_KEY", "new-secret")
 	waitAfter := r.pay("new", half)
-	close(let)
+	close(unblock)
 	waitBefore()
 	waitAfter()
-	s.served(t, 2*half)
+	s.wantSends(t, 2*half)
 	for _, h := range s.headers {
 		account := map[string]string{"Bearer old-secret": "old", "Bearer new-secret": "new"}[h.Get("Authorization")]
 		if body := h.Get("Test-Body"); body != fmt.Sprintf(`{"account":%q,"amount":5}`, account) {
@@ -176,8 +176,8 @@ func TestPaymentsDuringARotation(t *testing.T) {
 	if e := r.submit("r", "late"); e.Reason != events.ReasonCredentialChanged || !e.Retryable {
 		t.Fatal(show(e))
 	}
-	settledAs(t, r.retry("late"), events.OutcomeSucceeded)
-	s.sends(t, late.IdempotencyKey, 1)
+	wantSettled(t, r.retry("late"), events.OutcomeSucceeded)
+	s.wantSendsOfKey(t, late.IdempotencyKey, 1)
 	if got := s.headers[2*half].Get("Authorization"); got != "Bearer new-secret" {
 		t.Errorf("the retry was sent with %q", got)
 	}
@@ -190,11 +190,11 @@ func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 	const slow, slots = 60, 2
 	s := newService(t)
 	arrived, finish := make(chan string, slow+1), make(chan struct{})
-	s.answers(func(w http.ResponseWriter, r *http.Request) {
+	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 		arrived <- r.Header.Get("Idempotency-Key")
 		select {
 		case <-finish:
-			s.done(w, r)
+			s.respondOK(w, r)
 		case <-r.Context().Done():
 		}
 	})
@@ -219,15 +219,15 @@ func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 	r.openTask("shop", 1000)
 	task := taskRequest("shop", 1000)
 	task.Holders = []events.Actor{"other/producer"}
-	opens(t, otherOperator(), task)
+	mustOpenTask(t, otherOperator(), task)
 
 	wait := r.pay("slow", slow)
 	for range slots {
-		take(t, "a slow send arrives", arrived)
+		receive(t, "a slow send arrives", arrived)
 	}
 	r.awaitHeld(wire.HeldByConcurrency, slow-slots)
 	producer := otherProducer()
-	last := once(t, submitting(producer, "last"))
+	last := mustCall(t, submitCall(producer, "last"))
 	eventually(t, "the last effect waits for a slot", func() bool {
 		e, err := producer.Get(t.Context(), wire.GetRequest{EffectID: last.EffectID})
 		return err == nil && e.HeldBy == wire.HeldByConcurrency
@@ -235,13 +235,13 @@ func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 	var next []string
 	for range 2 { // one turn for each tenant
 		finish <- struct{}{}
-		next = append(next, take(t, "the next send arrives", arrived))
+		next = append(next, receive(t, "the next send arrives", arrived))
 	}
 	close(finish)
 	if !slices.Contains(next, string(last.IdempotencyKey)) {
 		t.Error("two slots became free, and both went to the first tenant")
 	}
 	wait()
-	settledAs(t, endOf(t, producer, last.EffectID), events.OutcomeSucceeded)
-	s.served(t, slow+1)
+	wantSettled(t, awaitOutcome(t, producer, last.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, slow+1)
 }

@@ -16,7 +16,7 @@ import (
 // Whatever happens to the directory between two writes, the next write leaves a complete backup.
 func TestBackupRepairsItsFiles(t *testing.T) {
 	t.Parallel()
-	n, _ := leads(t, newLedger(t))
+	n, _ := startLeader(t, newLedger(t))
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -77,7 +77,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 
 	b := newBackup()
 	check(b.write(t.Context()))
-	other, _ := leads(t, newLedger(t))
+	other, _ := startLeader(t, newLedger(t))
 	before := read(b.dir, backupRequests)
 	foreign := &backup{dir: b.dir, logger: n.logger, log: other.store.log, js: other.js}
 	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "different log") || !bytes.Equal(read(b.dir, backupRequests), before) {

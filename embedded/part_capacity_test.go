@@ -16,9 +16,9 @@ import (
 
 // Below the disk reserve, new effects are refused and the limit reports it, until there is free
 // space again (SPEC 14).
-func TestReserveOfTheDisk(t *testing.T) {
+func TestDiskReserveLimit(t *testing.T) {
 	t.Parallel()
-	s, _ := leads(t, newLedger(t))
+	s, _ := startLeader(t, newLedger(t))
 	c := s.capacity
 	configured := c.config.DiskReserve
 	for _, reserve := range []home.Size{configured, math.MaxInt64, configured} {
@@ -67,9 +67,9 @@ func TestHoldings(t *testing.T) {
 }
 
 // Spooled results count against spool_bytes.
-func TestLimitOfTheSpool(t *testing.T) {
+func TestSpoolLimit(t *testing.T) {
 	t.Parallel()
-	s, _ := leads(t, newLedger(t))
+	s, _ := startLeader(t, newLedger(t))
 	results, err := spool.Open(vfs.NewMem(), "spool", 1<<20)
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestLimitOfTheSpool(t *testing.T) {
 }
 
 // The feed's lag is the age of the oldest event that it lacks.
-func TestLag(t *testing.T) {
+func TestFeedLag(t *testing.T) {
 	var l feedLag
 	at := time.Now()
 	for _, look := range []struct {

@@ -15,7 +15,7 @@ import (
 func TestCheckpoints(t *testing.T) {
 	t.Parallel()
 	data := newLedger(t)
-	s, end := leads(t, data)
+	s, end := startLeader(t, data)
 	c := s.checkpoints
 	signs := func() wire.Heads {
 		t.Helper()
@@ -33,7 +33,7 @@ func TestCheckpoints(t *testing.T) {
 		return now
 	}
 	first := signs()
-	asksForNotes(t, s, 1)
+	admitNotes(t, s, 1)
 	if second := signs(); second.Size <= first.Size || second.Key != first.Key {
 		t.Errorf("head %+v is followed by %+v", first, second)
 	}
@@ -44,7 +44,7 @@ func TestCheckpoints(t *testing.T) {
 	last := c.status(t.Context(), true)
 	end()
 
-	s, end = leads(t, data)
+	s, end = startLeader(t, data)
 	c = s.checkpoints
 	if now := c.status(t.Context(), true); now.Size != last.Size || now.Key != last.Key {
 		t.Errorf("the next incarnation starts with %+v, want %+v", now, last)
@@ -56,7 +56,7 @@ func TestCheckpoints(t *testing.T) {
 	if err := os.Remove(key); err != nil {
 		t.Fatal(err)
 	}
-	s, _ = leads(t, data)
+	s, _ = startLeader(t, data)
 	c = s.checkpoints
 	if now := c.status(t.Context(), true); now.Signing || !strings.Contains(now.Reason, "restore "+key) || now.Size != last.Size || now.Position != last.Position {
 		t.Errorf("status without the key = %+v", now)
@@ -70,7 +70,7 @@ func TestCheckpoints(t *testing.T) {
 // signed the last head. Otherwise a witness would report a contradiction.
 func TestKeyChangesBetweenSteps(t *testing.T) {
 	t.Parallel()
-	s, _ := leads(t, newLedger(t))
+	s, _ := startLeader(t, newLedger(t))
 	c := s.checkpoints
 	first := c.signer.Verifier()
 	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.update(t.Context(), true) {

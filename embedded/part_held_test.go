@@ -23,7 +23,7 @@ func (w waitingEffects) Backlog() []wire.Held                        { return sl
 // A standby reports why effects wait on the leader, and does not modify the views that it shares.
 func TestHeldReasonsOnAStandby(t *testing.T) {
 	t.Parallel()
-	n, _ := leads(t, newLedger(t))
+	n, _ := startLeader(t, newLedger(t))
 	unreachable := wire.Held{Operation: "charge", HeldBy: wire.HeldByUnreachable, Effects: 1, Until: rehearsal.Start, Detail: "connection refused"}
 	leader, standby := *n.held, *n.held
 	leader.dispatcher = waitingEffects{"far": unreachable}

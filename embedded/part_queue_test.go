@@ -18,8 +18,8 @@ import (
 // may read denials.
 func TestQueue(t *testing.T) {
 	t.Parallel()
-	s, _ := leads(t, newLedger(t))
-	asksForNotes(t, s, 0)
+	s, _ := startLeader(t, newLedger(t))
+	admitNotes(t, s, 0)
 	q := s.queue
 	producer, err := client.Dial(s.connections.url, filepath.Join(s.dir.home.KeysDir(), "producer.nk"), "main", "producer")
 	if err != nil {

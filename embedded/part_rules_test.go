@@ -21,9 +21,9 @@ adapter: {kind: nats}
 
 // Configuration files are loaded atomically, and a changed file never undoes a revision that it is
 // not based on (M8).
-func TestOwnerFiles(t *testing.T) {
+func TestReloadConfigFiles(t *testing.T) {
 	t.Parallel()
-	s, _ := leads(t, newLedger(t))
+	s, _ := startLeader(t, newLedger(t))
 	announced := func() nodefile.Info {
 		t.Helper()
 		info, err := nodefile.Read(s.dir.home.Dir())
@@ -34,7 +34,7 @@ func TestOwnerFiles(t *testing.T) {
 	}
 	operation := func(name string) {
 		t.Helper()
-		if err := put(s.dir.home.Dir(), "operations/"+name+".yaml", strings.Replace(noteFile, "NAME", name, 1)); err != nil {
+		if err := writeFile(s.dir.home.Dir(), "operations/"+name+".yaml", strings.Replace(noteFile, "NAME", name, 1)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -42,7 +42,7 @@ func TestOwnerFiles(t *testing.T) {
 		t.Helper()
 		text, err := os.ReadFile(s.dir.home.PolicyFile())
 		if err == nil {
-			err = put(filepath.Dir(s.dir.home.PolicyFile()), filepath.Base(s.dir.home.PolicyFile()), change(string(text)))
+			err = writeFile(filepath.Dir(s.dir.home.PolicyFile()), filepath.Base(s.dir.home.PolicyFile()), change(string(text)))
 		}
 		if err != nil {
 			t.Fatal(err)

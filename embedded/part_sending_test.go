@@ -15,14 +15,14 @@ import (
 
 // A claim of an earlier incarnation is settled by its spooled result. Without a result, the effect
 // becomes unknown (M5).
-func TestEarlierLives(t *testing.T) {
+func TestRecoverEarlierClaims(t *testing.T) {
 	t.Parallel()
 	data := newLedger(t)
-	s, end := leads(t, data)
+	s, end := startLeader(t, data)
 	results := s.capacity.spool
-	admitted := asksForNotes(t, s, 2)
+	admitted := admitNotes(t, s, 2)
 	for i, e := range admitted {
-		e = decides(t, s, aggregate.Caller{Tenant: events.SystemTenant, Principal: events.SystemPrincipal}, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
+		e = mustDecide(t, s, aggregate.Caller{Tenant: events.SystemTenant, Principal: events.SystemPrincipal}, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
 			NonceSHA256: aggregate.DigestNonce(rehearsal.Nonce(e.ID)), DeadlineMS: 60_000, Dispatcher: s.self})
 		if e.State != wire.StateDispatched {
 			t.Fatalf("effect %s is %s", e.ID, e.State)
@@ -38,7 +38,7 @@ func TestEarlierLives(t *testing.T) {
 	}
 	end()
 
-	s, _ = leads(t, data)
+	s, _ = startLeader(t, data)
 	results = s.capacity.spool
 	if !s.sending.Recover(t.Context()) {
 		t.Fatal("Recover returned false")
@@ -57,20 +57,20 @@ func TestEarlierLives(t *testing.T) {
 
 // A secret is read from the environment, or else from its file. No name can escape the secrets
 // directory.
-func TestSecretsAreFound(t *testing.T) {
+func TestSecretLookup(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"secrets/FILE": "from the file\n", "secrets/BOTH": "from the file", "secrets/EMPTY": "", "OUTSIDE": "x", "secrets/.hidden": "x"} {
-		if err := put(dir, name, text); err != nil {
+		if err := writeFile(dir, name, text); err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Setenv("BOTH", "from the environment")
-	if err := put(dir, "secrets/WIDE", "\xff\xfex\x00"); err != nil {
+	if err := writeFile(dir, "secrets/WIDE", "\xff\xfex\x00"); err != nil {
 		t.Fatal(err)
 	}
-	var said bytes.Buffer
-	if _, found := secretReader(dir, slog.New(slog.NewTextHandler(&said, nil)))("WIDE"); found || !strings.Contains(said.String(), "saved as UTF-16") {
-		t.Errorf("logged %q", said.String())
+	var logged bytes.Buffer
+	if _, found := secretReader(dir, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "saved as UTF-16") {
+		t.Errorf("logged %q", logged.String())
 	}
 	for name, want := range map[string]string{"FILE": "from the file", "BOTH": "from the environment", "EMPTY": "", "MISSING": "", "../OUTSIDE": "", ".hidden": "", "": ""} {
 		if got, found := secretReader(dir, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {

@@ -27,8 +27,8 @@ func TestLogAgainstAnchor(t *testing.T) {
 	}
 	last := w.Entries[len(w.Entries)-1]
 	for name, c := range map[string]struct {
-		seen func(*anchor.Mark)
-		says string
+		seen     func(*anchor.Mark)
+		wantText string
 	}{
 		"the end":          {func(*anchor.Mark) {}, ""},
 		"an earlier entry": {func(m *anchor.Mark) { m.Seq, m.SHA256 = 1, w.Entries[0].SHA256 }, ""},
@@ -39,19 +39,19 @@ func TestLogAgainstAnchor(t *testing.T) {
 		mark := anchor.Mark{LedgerID: rehearsal.LedgerID, Fingerprint: status.Fingerprint(rehearsal.LedgerID), Seq: last.Seq, SHA256: last.SHA256}
 		c.seen(&mark)
 		_, err := checkAnchor(t.Context(), log, mark)
-		if c.says == "" && err != nil || c.says != "" && (!errors.Is(err, eventlog.ErrUntrusted) || !strings.Contains(err.Error(), c.says)) {
-			t.Errorf("%s: %v, want %q", name, err, c.says)
+		if c.wantText == "" && err != nil || c.wantText != "" && (!errors.Is(err, eventlog.ErrUntrusted) || !strings.Contains(err.Error(), c.wantText)) {
+			t.Errorf("%s: %v, want %q", name, err, c.wantText)
 		}
 	}
 }
 
 // Claims are blocked while the anchor is unwritable, and resume afterwards (M4).
-func TestAnchorHoldsClaimsUp(t *testing.T) {
+func TestUnwritableAnchorBlocksClaims(t *testing.T) {
 	t.Parallel()
-	s, _ := leads(t, newLedger(t))
+	s, _ := startLeader(t, newLedger(t))
 	c, head := s.capacity, s.ledger.State().Head()
 	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.heldReason() != "" {
-		t.Fatalf("%v, and claims are held up: %s", err, c.heldReason())
+		t.Fatalf("Mark = %v, held reason = %q", err, c.heldReason())
 	}
 	good := s.store.anchor
 	broken, _, err := s.dir.openAnchor()
@@ -63,10 +63,10 @@ func TestAnchorHoldsClaimsUp(t *testing.T) {
 	}
 	s.store.anchor = broken
 	if err := s.store.Mark(t.Context(), head.Seq+1, events.ZeroDigest); err == nil || !strings.Contains(c.heldReason(), "the anchor cannot be written") {
-		t.Errorf("%v, and claims are held up: %s", err, c.heldReason())
+		t.Errorf("Mark = %v, held reason = %q", err, c.heldReason())
 	}
 	s.store.anchor = good
 	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.heldReason() != "" {
-		t.Errorf("%v, and claims are still held up: %s", err, c.heldReason())
+		t.Errorf("Mark = %v, held reason = %q", err, c.heldReason())
 	}
 }

@@ -28,7 +28,7 @@ func newLedger(t *testing.T) string {
 }
 
 // startLeader assembles a node and takes over. The node stops when end is called or the test ends.
-func leads(t *testing.T, data string) (n *Node, end func()) {
+func startLeader(t *testing.T, data string) (n *Node, end func()) {
 	t.Helper()
 	d, err := openDirectory(Options{Data: data, Listen: "127.0.0.1:0"}.withDefaults())
 	if err != nil {
@@ -54,7 +54,7 @@ func leads(t *testing.T, data string) (n *Node, end func()) {
 }
 
 // mustDecide submits a command that must be accepted, and returns its effect.
-func decides(t *testing.T, s *Node, who aggregate.Caller, c aggregate.Command) *aggregate.Effect {
+func mustDecide(t *testing.T, s *Node, who aggregate.Caller, c aggregate.Command) *aggregate.Effect {
 	t.Helper()
 	o, err := s.ledger.Do(t.Context(), who.Actor(), c)
 	if err = leadership.AsError(o, err); err != nil {
@@ -64,17 +64,17 @@ func decides(t *testing.T, s *Node, who aggregate.Caller, c aggregate.Command) *
 }
 
 // admitNotes registers the operation "note", opens the task "t", and admits n effects.
-func asksForNotes(t *testing.T, s *Node, n int) (admitted []*aggregate.Effect) {
+func admitNotes(t *testing.T, s *Node, n int) (admitted []*aggregate.Effect) {
 	t.Helper()
 	for _, c := range rehearsal.Contracts() {
 		if err := s.ledger.DoSystem(t.Context(), aggregate.RegisterOperation{Contract: c}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	decides(t, s, rehearsal.Operator, aggregate.OpenTask{Caller: rehearsal.Operator, ExpiresAt: s.ledger.Instant().Add(time.Hour),
+	mustDecide(t, s, rehearsal.Operator, aggregate.OpenTask{Caller: rehearsal.Operator, ExpiresAt: s.ledger.Instant().Add(time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: "t", Budgets: events.Amounts{"usd_cents": 100}, Holders: []events.Actor{rehearsal.Producer.Actor()}}})
 	for i := range n {
-		e := decides(t, s, rehearsal.Producer, rehearsal.Submit(rehearsal.Producer, "note", "{}", "run", events.CausalID('a'+rune(i))))
+		e := mustDecide(t, s, rehearsal.Producer, rehearsal.Submit(rehearsal.Producer, "note", "{}", "run", events.CausalID('a'+rune(i))))
 		if e.State != wire.StateAdmitted {
 			t.Fatalf("effect %s is %s", e.ID, e.State)
 		}

@@ -35,19 +35,19 @@ func TestPausedProcess(t *testing.T) {
 			r.stop()
 			p := r.serve()
 			producer, operator := p.as(t, r, "producer"), p.as(t, r, "operator")
-			arrived, let := s.holds()
-			e := underWay(t, producer, arrived)
+			arrived, unblock := s.holdResponses()
+			e := submitUntilSent(t, producer, arrived)
 			if err := p.Process.Signal(syscall.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
 			if answered {
-				close(let)
+				close(unblock)
 			}
 			<-time.After(timeout + aggregate.Grace + timeout) // longer than the claim lasts
 			if err := p.Process.Signal(syscall.SIGCONT); err != nil {
 				t.Fatal(err)
 			}
-			after, err := operator.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+			after, err := operator.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -55,39 +55,39 @@ func TestPausedProcess(t *testing.T) {
 				t.Fatal(show(after))
 			}
 			t.Log(after.State, after.Unknown, after.Late)
-			s.answers(nil)
+			s.setHandler(nil)
 			request := charge("r", "next", 5)
 			request.Operation = "patient"
-			next, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+			next, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil {
 				t.Fatal(err)
 			}
-			settledAs(t, next, events.OutcomeSucceeded)
-			s.served(t, 2)
+			wantSettled(t, next, events.OutcomeSucceeded)
+			s.wantSends(t, 2)
 			settled, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
 			if err != nil {
 				t.Fatal(err)
 			}
-			settledAs(t, settled, events.OutcomeSucceeded)
+			wantSettled(t, settled, events.OutcomeSucceeded)
 			p.terminate(t)
-			s.served(t, 2)
-			entries := r.stored()
-			if n := count(entries, events.TypeDispatched, e.EffectID); n != 1 {
+			s.wantSends(t, 2)
+			entries := r.readStored()
+			if n := countEvents(entries, events.TypeDispatched, e.EffectID); n != 1 {
 				t.Fatalf("%d claims", n)
 			}
-			folded(t, entries)
+			foldAndCheck(t, entries)
 		})
 	}
 }
 
 // submitUntilSent submits charges with a short timeout until one reaches the service. A slow
 // machine may need several.
-func underWay(t testing.TB, producer *client.Client, arrived <-chan string) (e wire.Effect) {
+func submitUntilSent(t testing.TB, producer *client.Client, arrived <-chan string) (e wire.Effect) {
 	t.Helper()
-	over := true
+	done := true
 	eventually(t, "a send arrives", func() bool {
-		if over {
-			e = acrossFailover(t, submitting(producer, string(newIncarnation())))
+		if done {
+			e = acrossFailover(t, submitCall(producer, string(newIncarnation())))
 		}
 		select {
 		case <-arrived:
@@ -95,7 +95,7 @@ func underWay(t testing.TB, producer *client.Client, arrived <-chan string) (e w
 		default:
 		}
 		now, err := producer.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID})
-		over = err == nil && now.State.Terminal()
+		done = err == nil && now.State.Terminal()
 		return false
 	})
 	return e
@@ -103,25 +103,25 @@ func underWay(t testing.TB, producer *client.Client, arrived <-chan string) (e w
 
 // A stallProxy is a proxy to the server. Once the client has sent a trigger string, it blocks
 // either that request or the server's replies until it is released.
-type stall struct {
-	listener net.Listener
-	word     []byte
-	answers  bool          // if true, block the replies instead of the request
-	reached  chan struct{} // closed when the trigger is seen
-	let      chan struct{}
-	free     func() // closes release once
-	wg       sync.WaitGroup
-	mu       sync.Mutex
+type stallProxy struct {
+	listener     net.Listener
+	trigger      []byte
+	stallReplies bool          // if true, block the replies instead of the request
+	reached      chan struct{} // closed when the trigger is seen
+	release      chan struct{}
+	free         func() // closes release once
+	wg           sync.WaitGroup
+	mu           sync.Mutex
 }
 
-func newStall(t *testing.T, server, word string, answers bool) *stall {
+func newStallProxy(t *testing.T, server, trigger string, answers bool) *stallProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &stall{listener: l, word: []byte(word), answers: answers, reached: make(chan struct{}), let: make(chan struct{})}
-	s.free = sync.OnceFunc(func() { close(s.let) })
+	s := &stallProxy{listener: l, trigger: []byte(trigger), stallReplies: answers, reached: make(chan struct{}), release: make(chan struct{})}
+	s.free = sync.OnceFunc(func() { close(s.release) })
 	s.wg.Go(func() {
 		for {
 			from, err := l.Accept()
@@ -133,7 +133,7 @@ func newStall(t *testing.T, server, word string, answers bool) *stall {
 				from.Close()
 				continue
 			}
-			s.pass(from, to)
+			s.forward(from, to)
 		}
 	})
 	t.Cleanup(func() {
@@ -145,29 +145,29 @@ func newStall(t *testing.T, server, word string, answers bool) *stall {
 }
 
 // forward forwards one connection. The trigger fires only once.
-func (s *stall) pass(ledger, server net.Conn) {
-	said := false
+func (s *stallProxy) forward(ledger, server net.Conn) {
+	triggered := false
 	var mu sync.Mutex
 	s.wg.Go(func() {
-		pass(server, ledger, func(b []byte) []byte {
-			if bytes.Contains(b, s.word) && s.says() {
+		copyFiltered(server, ledger, func(b []byte) []byte {
+			if bytes.Contains(b, s.trigger) && s.fire() {
 				mu.Lock()
-				said = true
+				triggered = true
 				mu.Unlock()
-				if !s.answers {
-					<-s.let
+				if !s.stallReplies {
+					<-s.release
 				}
 			}
 			return b
 		})
 	})
 	s.wg.Go(func() {
-		pass(ledger, server, func(b []byte) []byte {
+		copyFiltered(ledger, server, func(b []byte) []byte {
 			mu.Lock()
-			still := said && s.answers
+			still := triggered && s.stallReplies
 			mu.Unlock()
 			if still {
-				<-s.let
+				<-s.release
 			}
 			return b
 		})
@@ -175,7 +175,7 @@ func (s *stall) pass(ledger, server net.Conn) {
 }
 
 // fire reports whether this is the first occurrence of the trigger.
-func (s *stall) says() bool {
+func (s *stallProxy) fire() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
@@ -187,7 +187,7 @@ func (s *stall) says() bool {
 	}
 }
 
-func (s *stall) url() string { return "nats://" + s.listener.Addr().String() }
+func (s *stallProxy) url() string { return "nats://" + s.listener.Addr().String() }
 
 // signal sends a signal to the process.
 func (p *process) signal(t testing.TB, what syscall.Signal) {
@@ -198,7 +198,7 @@ func (p *process) signal(t testing.TB, what syscall.Signal) {
 }
 
 // awaitState waits until any node reports the effect in the given state.
-func comesTo(t testing.TB, c *client.Client, id events.EffectID, want wire.State) (e wire.Effect) {
+func awaitState(t testing.TB, c *client.Client, id events.EffectID, want wire.State) (e wire.Effect) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("the effect is %s", want), func() bool {
 		// the request may go to the paused node
@@ -213,7 +213,7 @@ func comesTo(t testing.TB, c *client.Client, id events.EffectID, want wire.State
 
 // reconcileUntilReply retries a reconciliation until it gets a reply or enough is closed. A request
 // may go to the paused node.
-func asks(t testing.TB, c *client.Client, id events.EffectID, enough <-chan struct{}) (e wire.Effect) {
+func reconcileUntilReply(t testing.TB, c *client.Client, id events.EffectID, enough <-chan struct{}) (e wire.Effect) {
 	t.Helper()
 	eventually(t, "a reconciliation gets a reply", func() bool {
 		select {
@@ -231,7 +231,7 @@ func asks(t testing.TB, c *client.Client, id events.EffectID, enough <-chan stru
 }
 
 // notFoundIsConclusive is a contract edit that makes "not found" conclusive immediately.
-const conclusive = "reconcile:\n  not_found_is_conclusive: true\n"
+const notFoundIsConclusive = "reconcile:\n  not_found_is_conclusive: true\n"
 
 // A process is paused between its claim and the first byte. Another node marks the claim as lost.
 // The service's "not found" proves nothing while the process may resume. When it resumes, it sends
@@ -240,62 +240,62 @@ func TestPausedBeforeTheSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, "timeout: 60s", "timeout: 2s", "reconcile:\n", conclusive)
+	r := startRig(t, s, "timeout: 60s", "timeout: 2s", "reconcile:\n", notFoundIsConclusive)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.opts.FailoverTimeout = 0
-	way := newStall(t, x.server.Addr().String(), `"type":"dispatched"`, true)
-	p := r.serve("--nats", way.url(), "--nkey", x.keyFile)
+	proxy := newStallProxy(t, x.server.Addr().String(), `"type":"dispatched"`, true)
+	p := r.serve("--nats", proxy.url(), "--nkey", x.keyFile)
 	t.Cleanup(p.kill) // before the proxy waits for its connections
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
-	e := acrossFailover(t, submitting(producer, "c"))
+	e := acrossFailover(t, submitCall(producer, "c"))
 	log := x.log(r.home().LedgerID())
-	take(t, "it is claimed", way.reached)
-	eventually(t, "the claim is in the log", func() bool { return count(readAll(t, log), events.TypeDispatched, e.EffectID) == 1 })
+	receive(t, "it is claimed", proxy.reached)
+	eventually(t, "the claim is in the log", func() bool { return countEvents(readAll(t, log), events.TypeDispatched, e.EffectID) == 1 })
 	p.signal(t, syscall.SIGSTOP)
 	x.join(r)
-	unknownFor(t, comesTo(t, operator, e.EffectID, wire.StateUnknown), events.ReasonDispatcherLost)
-	unknownFor(t, asks(t, operator, e.EffectID, nil), events.ReasonDispatcherLost)
-	way.free()
+	wantUnknown(t, awaitState(t, operator, e.EffectID, wire.StateUnknown), events.ReasonDispatcherLost)
+	wantUnknown(t, reconcileUntilReply(t, operator, e.EffectID, nil), events.ReasonDispatcherLost)
+	proxy.free()
 	p.signal(t, syscall.SIGCONT)
-	after := comesTo(t, operator, e.EffectID, wire.StateSettled)
-	settledAs(t, after, events.OutcomeNoEffect)
+	after := awaitState(t, operator, e.EffectID, wire.StateSettled)
+	wantSettled(t, after, events.OutcomeNoEffect)
 	if !after.Late || after.Reason != events.ReasonNotSent {
 		t.Error(show(after))
 	}
-	s.served(t, 0)
-	folded(t, readAll(t, log))
+	s.wantSends(t, 0)
+	foldAndCheck(t, readAll(t, log))
 }
 
 // A process is paused after it has received the service's response. Its result later settles the
 // effect, is marked late, and supersedes the running attempt. Nothing is sent again (SPEC 5, 8, 9).
-func TestPausedWithTheAnswer(t *testing.T) {
+func TestPausedWithResponse(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	inTime(t, 2*time.Second, func(within time.Duration) bool { return pausesWithTheAnswer(t, within) })
+	retryIfSlow(t, 2*time.Second, func(within time.Duration) bool { return testPausedWithResponse(t, within) })
 }
 
 // testPausedWithResponse pauses a process after a successful send. It reports true if the send
 // timed out first.
-func pausesWithTheAnswer(t *testing.T, within time.Duration) (slow bool) {
+func testPausedWithResponse(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
-	r := running(t, s, "timeout: 60s", "timeout: "+within.String(), "reconcile:\n", conclusive)
+	r := startRig(t, s, "timeout: 60s", "timeout: "+within.String(), "reconcile:\n", notFoundIsConclusive)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.opts.FailoverTimeout = 0
-	way := newStall(t, x.server.Addr().String(), `"type":"settled"`, false)
-	p := r.serve("--nats", way.url(), "--nkey", x.keyFile)
+	proxy := newStallProxy(t, x.server.Addr().String(), `"type":"settled"`, false)
+	p := r.serve("--nats", proxy.url(), "--nkey", x.keyFile)
 	t.Cleanup(p.kill)
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
-	e := acrossFailover(t, submitting(producer, "c"))
+	e := acrossFailover(t, submitCall(producer, "c"))
 	log := x.log(r.home().LedgerID())
 	late := false
 	eventually(t, "its result is reported", func() bool {
 		select {
-		case <-way.reached:
+		case <-proxy.reached:
 			return true
 		default:
-			late = count(readAll(t, log), events.TypeUnknown, e.EffectID) > 0
+			late = countEvents(readAll(t, log), events.TypeUnknown, e.EffectID) > 0
 			return late
 		}
 	})
@@ -304,27 +304,27 @@ func pausesWithTheAnswer(t *testing.T, within time.Duration) (slow bool) {
 	}
 	p.signal(t, syscall.SIGSTOP)
 	x.join(r)
-	unknownFor(t, comesTo(t, operator, e.EffectID, wire.StateUnknown), events.ReasonDispatcherLost)
-	s.hides()
-	unknownFor(t, asks(t, operator, e.EffectID, nil), events.ReasonDispatcherLost)
-	heard := s.deaf()
+	wantUnknown(t, awaitState(t, operator, e.EffectID, wire.StateUnknown), events.ReasonDispatcherLost)
+	s.hideCharges()
+	wantUnknown(t, reconcileUntilReply(t, operator, e.EffectID, nil), events.ReasonDispatcherLost)
+	observed := s.hangQueries()
 	asked, enough := make(chan struct{}), make(chan struct{})
-	go func() { defer close(asked); asks(t, operator, e.EffectID, enough) }()
-	take(t, "the service is queried again", heard)
+	go func() { defer close(asked); reconcileUntilReply(t, operator, e.EffectID, enough) }()
+	receive(t, "the service is queried again", observed)
 	close(enough)
-	way.free()
+	proxy.free()
 	p.signal(t, syscall.SIGCONT)
-	after := comesTo(t, operator, e.EffectID, wire.StateSettled)
-	settledAs(t, after, events.OutcomeSucceeded)
+	after := awaitState(t, operator, e.EffectID, wire.StateSettled)
+	wantSettled(t, after, events.OutcomeSucceeded)
 	if last := after.Attempts[len(after.Attempts)-1]; !after.Late || last.Result != events.AttemptSuperseded {
 		t.Error(show(after))
 	}
 	s.CloseClientConnections() // abort the pending query
 	<-asked
-	if again := comesTo(t, operator, e.EffectID, wire.StateSettled); again.Outcome != events.OutcomeSucceeded || len(again.Contradicted) > 0 {
+	if again := awaitState(t, operator, e.EffectID, wire.StateSettled); again.Outcome != events.OutcomeSucceeded || len(again.Contradicted) > 0 {
 		t.Error(show(again))
 	}
-	s.served(t, 1)
-	folded(t, readAll(t, log))
+	s.wantSends(t, 1)
+	foldAndCheck(t, readAll(t, log))
 	return false
 }

@@ -18,24 +18,24 @@ import (
 )
 
 // protectedEdits changes the charge contract to expose the account and protect the note.
-var protect = []string{"exposes: [account, amount]", "exposes: [account]\npayload: protected"}
+var protectedEdits = []string{"exposes: [account, amount]", "exposes: [account]\npayload: protected"}
 
-const hidden = "pay the ransom quietly"
+const protectedNote = "pay the ransom quietly"
 
 // protectedCharge returns a charge with a note that must stay hidden.
-func secretly(run, causal string) wire.PrepareRequest {
+func protectedCharge(run, causal string) wire.PrepareRequest {
 	r := charge(run, causal, 5)
-	r.Payload = events.Raw(`{"account":"a-1","amount":5,"note":"` + hidden + `"}`)
+	r.Payload = events.Raw(`{"account":"a-1","amount":5,"note":"` + protectedNote + `"}`)
 	return r
 }
 
-func (r *rig) submitSecretly(run, causal string) (wire.Effect, error) {
+func (r *rig) submitProtected(run, causal string) (wire.Effect, error) {
 	r.Helper()
-	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: secretly(run, causal), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: protectedCharge(run, causal), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 }
 
 // filesContaining lists the files under dir that contain text.
-func traces(t testing.TB, dir, text string) (found []string) {
+func filesContaining(t testing.TB, dir, text string) (found []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -54,7 +54,7 @@ func traces(t testing.TB, dir, text string) (found []string) {
 }
 
 // mustAudit audits a log as verify does, and fails the test on any finding.
-func auditOf(t testing.TB, entries []events.Stored) audit.Report {
+func mustAudit(t testing.TB, entries []events.Stored) audit.Report {
 	t.Helper()
 	a := audit.New()
 	for _, e := range entries {
@@ -71,27 +71,27 @@ func auditOf(t testing.TB, entries []events.Stored) audit.Report {
 func TestProtectedPayload(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, protect...)
-	e, err := r.submitSecretly("run", "1")
+	r := startRig(t, s, protectedEdits...)
+	e, err := r.submitProtected("run", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, e, events.OutcomeSucceeded)
-	if again, err := r.submitSecretly("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
+	wantSettled(t, e, events.OutcomeSucceeded)
+	if again, err := r.submitProtected("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
 		t.Fatalf("%v: %s", err, show(again))
 	}
-	other := secretly("run", "1")
+	other := protectedCharge("run", "1")
 	other.Payload = events.Raw(strings.Replace(string(other.Payload), "ransom", "invoice", 1))
 	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: other})
-	refusedWith(t, err, wire.BindingMismatch)
+	wantRefusal(t, err, wire.BindingMismatch)
 	r.stop()
-	if found := traces(t, r.dir, hidden); found != nil {
+	if found := filesContaining(t, r.dir, protectedNote); found != nil {
 		t.Error("the payload can be read in", found)
 	}
-	if report := auditOf(t, r.stored()); report.Protected != 1 {
+	if report := mustAudit(t, r.readStored()); report.Protected != 1 {
 		t.Errorf("%d protected payloads", report.Protected)
 	}
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		stream, err := js.Stream(t.Context(), wire.PayloadStream)
 		if err != nil || stream.CachedInfo().State.Msgs != 1 {
 			t.Errorf("%v: want one payload", err)
@@ -104,23 +104,25 @@ func TestProtectedPayload(t *testing.T) {
 func TestDamagedPayloads(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, protect...)
+	r := startRig(t, s, protectedEdits...)
 	damages := []struct {
-		says   string
-		damage func(js jetstream.JetStream, ref, other string) error
+		wantText string
+		damage   func(js jetstream.JetStream, ref, other string) error
 	}{
-		{"gone", func(js jetstream.JetStream, ref, _ string) error { return replace(t, js, ref, nil) }},
+		{"gone", func(js jetstream.JetStream, ref, _ string) error { return replacePayload(t, js, ref, nil) }},
 		{"another digest", func(js jetstream.JetStream, ref, other string) error {
-			return replace(t, js, ref, payloadAt(t, js, other))
+			return replacePayload(t, js, ref, payloadAt(t, js, other))
 		}},
 		{"does not open", func(js jetstream.JetStream, ref, _ string) error {
-			return replace(t, js, ref, payloadAt(t, js, ref)[:60])
+			return replacePayload(t, js, ref, payloadAt(t, js, ref)[:60])
 		}},
-		{"does not open", func(js jetstream.JetStream, ref, _ string) error { return replace(t, js, ref, []byte(hidden)) }},
+		{"does not open", func(js jetstream.JetStream, ref, _ string) error {
+			return replacePayload(t, js, ref, []byte(protectedNote))
+		}},
 	}
 	var held []wire.Effect
 	for i := range len(damages) + 1 {
-		request := secretly("run", strconv.Itoa(i))
+		request := protectedCharge("run", strconv.Itoa(i))
 		request.Payload = events.Raw(strings.Replace(string(request.Payload), "quietly", "quietly, "+strconv.Itoa(i), 1))
 		e, err := r.as("producer").Prepare(t.Context(), request)
 		if err != nil {
@@ -130,14 +132,14 @@ func TestDamagedPayloads(t *testing.T) {
 	}
 	r.stop()
 	refs := map[events.EffectID]string{}
-	for _, entry := range r.stored() {
+	for _, entry := range r.readStored() {
 		for _, ev := range entry.Events {
 			if p, ok := ev.Data.(events.Prepared); ok {
 				refs[ev.EffectID] = p.PayloadRef
 			}
 		}
 	}
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		for i, d := range damages {
 			if err := d.damage(js, refs[held[i].EffectID], refs[held[len(damages)].EffectID]); err != nil {
 				t.Fatal(err)
@@ -150,17 +152,17 @@ func TestDamagedPayloads(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return r.ended(e.EffectID)
+		return r.awaitOutcome(e.EffectID)
 	}
 	r.start()
 	for i, d := range damages {
 		e := admitted(i)
-		settledAs(t, e, events.OutcomeNoEffect)
-		if !strings.Contains(e.Evidence.Detail, d.says) {
-			t.Errorf("%q, want %q", e.Evidence.Detail, d.says)
+		wantSettled(t, e, events.OutcomeNoEffect)
+		if !strings.Contains(e.Evidence.Detail, d.wantText) {
+			t.Errorf("%q, want %q", e.Evidence.Detail, d.wantText)
 		}
 	}
-	s.served(t, 0)
+	s.wantSends(t, 0)
 	r.stop()
 
 	key := r.home().PayloadKeyFile()
@@ -168,18 +170,18 @@ func TestDamagedPayloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start()
-	if _, err := r.submitSecretly("run", "new"); codeOf(err) != wire.Unsupported {
+	if _, err := r.submitProtected("run", "new"); codeOf(err) != wire.Unsupported {
 		t.Errorf("%v: a payload was accepted without a key", err)
 	}
 	e := admitted(len(damages))
-	settledAs(t, e, events.OutcomeNoEffect)
+	wantSettled(t, e, events.OutcomeNoEffect)
 	if !strings.Contains(e.Evidence.Detail, "key is missing") {
 		t.Error(e.Evidence.Detail)
 	}
 	if err := os.Rename(key+".away", key); err != nil {
 		t.Fatal(err)
 	}
-	if e, err := r.submitSecretly("run", "new"); err != nil || e.Outcome != events.OutcomeSucceeded {
+	if e, err := r.submitProtected("run", "new"); err != nil || e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%v: the key is back, and the effect is %s", err, show(e))
 	}
 }
@@ -199,7 +201,7 @@ func payloadAt(t testing.TB, js jetstream.JetStream, ref string) []byte {
 
 // replacePayload replaces the payload stored under ref. If body is nil, it only deletes the
 // payload.
-func replace(t testing.TB, js jetstream.JetStream, ref string, body []byte) error {
+func replacePayload(t testing.TB, js jetstream.JetStream, ref string, body []byte) error {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), wire.PayloadStream)
 	if err != nil {
@@ -221,31 +223,31 @@ func replace(t testing.TB, js jetstream.JetStream, ref string, body []byte) erro
 func TestShred(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, protect...)
-	s.answers(lose)
-	e, err := r.submitSecretly("run", "1")
+	r := startRig(t, s, protectedEdits...)
+	s.setHandler(dropConnection)
+	e, err := r.submitProtected("run", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	unknownFor(t, e, events.ReasonResponseLost)
+	wantUnknown(t, e, events.ReasonResponseLost)
 	shred := wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "test"}
 	_, err = r.as("operator").Shred(t.Context(), shred)
-	refusedWith(t, err, wire.IllegalTransition)
+	wantRefusal(t, err, wire.IllegalTransition)
 	if e, err = r.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}); err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	for _, again := range []bool{false, true} {
 		if x, err := r.as("operator").Shred(t.Context(), shred); err != nil || x.Repeat != again {
 			t.Fatalf("%v: %s", err, show(x))
 		}
 	}
-	if again, err := r.submitSecretly("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
+	if again, err := r.submitProtected("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
 		t.Fatalf("%v: %s", err, show(again))
 	}
 	r.stop()
-	auditOf(t, r.stored())
-	r.store(func(js jetstream.JetStream) {
+	mustAudit(t, r.readStored())
+	r.withStore(func(js jetstream.JetStream) {
 		stream, err := js.Stream(t.Context(), wire.PayloadStream)
 		if err != nil || stream.CachedInfo().State.Msgs != 0 {
 			t.Errorf("%v: want no payload", err)
@@ -257,47 +259,47 @@ func TestShred(t *testing.T) {
 func TestProtectedPayloadFromTheQueue(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, protect...)
+	r := startRig(t, s, protectedEdits...)
 	js, err := jetstream.New(r.as("producer").Conn())
 	if err != nil {
 		t.Fatal(err)
 	}
-	bad := secretly("run", "bad")
-	bad.Payload = events.Raw(`{"account":"a-1","amount":"` + hidden + `"}`)
-	for _, request := range []wire.PrepareRequest{secretly("run", "1"), bad, secretly("run", "2")} {
+	bad := protectedCharge("run", "bad")
+	bad.Payload = events.Raw(`{"account":"a-1","amount":"` + protectedNote + `"}`)
+	for _, request := range []wire.PrepareRequest{protectedCharge("run", "1"), bad, protectedCharge("run", "2")} {
 		if _, err := js.Publish(t.Context(), wire.RequestsSubject("main", "producer"), events.CanonicalOf(wire.SubmitRequest{PrepareRequest: request})); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "both are done", func() bool { n, _ := s.total(); return n == 2 && drained(r.status()) })
+	eventually(t, "both are done", func() bool { n, _ := s.total(); return n == 2 && isQueueEmpty(r.status()) })
 	r.stop()
-	if found := traces(t, r.dir, hidden); found != nil {
+	if found := filesContaining(t, r.dir, protectedNote); found != nil {
 		t.Error("the payload can be read in", found)
 	}
 }
 
 // With a copy of the key, a node that takes over recognizes its predecessor's requests and decrypts
 // their payloads.
-func TestPayloadsOfAnotherNode(t *testing.T) {
+func TestNewLeaderDecryptsPayloads(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, writer, standby := pair(t, s, append([]string{"reconcile:\n", again}, protect...)...)
+	x, writer, standby := newPair(t, s, append([]string{"reconcile:\n", allowResubmit}, protectedEdits...)...)
 	key, err := os.ReadFile(writer.home().PayloadKeyFile())
 	if err != nil {
 		t.Fatal(err)
 	}
 	standby.write("keys/payload.xk", string(key))
-	s.answers(lose)
-	e, err := writer.submitSecretly("run", "1")
+	s.setHandler(dropConnection)
+	e, err := writer.submitProtected("run", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	unknownFor(t, e, events.ReasonResponseLost)
-	producer, operator := writer.another("producer"), writer.another("operator")
-	x.succeeds(t, writer, standby)
-	s.answers(nil)
-	repeated := once(t, func(ctx context.Context) (wire.Effect, error) {
-		return producer.Submit(ctx, wire.SubmitRequest{PrepareRequest: secretly("run", "1"), Wait: wire.WaitNone})
+	wantUnknown(t, e, events.ReasonResponseLost)
+	producer, operator := writer.newClient("producer"), writer.newClient("operator")
+	x.failOver(t, writer, standby)
+	s.setHandler(nil)
+	repeated := mustCall(t, func(ctx context.Context) (wire.Effect, error) {
+		return producer.Submit(ctx, wire.SubmitRequest{PrepareRequest: protectedCharge("run", "1"), Wait: wire.WaitNone})
 	})
 	if !repeated.Repeat || repeated.EffectID != e.EffectID {
 		t.Fatal(show(repeated))
@@ -306,33 +308,33 @@ func TestPayloadsOfAnotherNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, settled, events.OutcomeSucceeded)
-	s.sends(t, e.IdempotencyKey, 2)
+	wantSettled(t, settled, events.OutcomeSucceeded)
+	s.wantSendsOfKey(t, e.IdempotencyKey, 2)
 }
 
 // A payload is deleted automatically once its effect has been terminal for payload_keep.
-func TestPayloadIsNotKept(t *testing.T) {
+func TestPayloadExpires(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s, protect...)
+	r := newRig(t, s, protectedEdits...)
 	r.write("effectd.yaml", "payload_keep: 1ms\n")
 	r.start()
 	r.openTask("shop", 1000)
-	s.answers(lose)
-	lost, err := r.submitSecretly("run", "lost")
+	s.setHandler(dropConnection)
+	lost, err := r.submitProtected("run", "lost")
 	if err != nil {
 		t.Fatal(err)
 	}
-	unknownFor(t, lost, events.ReasonResponseLost)
-	s.answers(nil)
-	if e, err := r.submitSecretly("run", "1"); err != nil || e.State != wire.StateSettled {
+	wantUnknown(t, lost, events.ReasonResponseLost)
+	s.setHandler(nil)
+	if e, err := r.submitProtected("run", "1"); err != nil || e.State != wire.StateSettled {
 		t.Fatal(err, show(e))
 	}
 	eventually(t, "the settled effect's payload is deleted", func() bool {
 		u, err := r.as("operator").Usage(t.Context())
 		return err == nil && u.Payloads.Count == 1
 	})
-	if e, err := r.submitSecretly("run", "1"); err != nil || !e.Repeat {
+	if e, err := r.submitProtected("run", "1"); err != nil || !e.Repeat {
 		t.Fatal(err, show(e))
 	}
 }

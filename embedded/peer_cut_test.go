@@ -20,26 +20,26 @@ import (
 // A lossyProxy is a proxy to the server that drops all replies once the client has sent a trigger
 // string. The server still receives the request. cut ends that mode, and rejects connections until
 // open is called.
-type fragile struct {
+type lossyProxy struct {
 	listener net.Listener
 	server   string
-	word     []byte
+	trigger  []byte
 	wg       sync.WaitGroup
 
-	mu    sync.Mutex
-	deaf  bool
-	whole bool
-	shut  bool
-	conns []net.Conn
+	mu       sync.Mutex
+	dropping bool
+	disarmed bool
+	closed   bool
+	conns    []net.Conn
 }
 
-func newFragile(t *testing.T, server, word string) *fragile {
+func newLossyProxy(t *testing.T, server, word string) *lossyProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fragile{listener: l, server: server, word: []byte(word)}
+	f := &lossyProxy{listener: l, server: server, trigger: []byte(word)}
 	f.wg.Go(f.accept)
 	t.Cleanup(func() {
 		l.Close()
@@ -49,22 +49,22 @@ func newFragile(t *testing.T, server, word string) *fragile {
 	return f
 }
 
-func (f *fragile) accept() {
+func (f *lossyProxy) accept() {
 	for {
 		client, err := f.listener.Accept()
 		if err != nil {
 			return
 		}
-		if !f.take(client) {
+		if !f.forward(client) {
 			client.Close()
 		}
 	}
 }
 
-func (f *fragile) take(client net.Conn) bool {
+func (f *lossyProxy) forward(client net.Conn) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.shut {
+	if f.closed {
 		return false
 	}
 	server, err := net.Dial("tcp", f.server)
@@ -72,12 +72,12 @@ func (f *fragile) take(client net.Conn) bool {
 		return false
 	}
 	f.conns = append(f.conns, client, server)
-	f.wg.Go(func() { pass(server, client, f.said) })
-	f.wg.Go(func() { pass(client, server, f.heard) })
+	f.wg.Go(func() { copyFiltered(server, client, f.filterRequest) })
+	f.wg.Go(func() { copyFiltered(client, server, f.filterReply) })
 	return true
 }
 
-func pass(to, from net.Conn, filter func([]byte) []byte) {
+func copyFiltered(to, from net.Conn, filter func([]byte) []byte) {
 	defer to.Close()
 	defer from.Close()
 	buf := make([]byte, 64<<10)
@@ -94,40 +94,40 @@ func pass(to, from net.Conn, filter func([]byte) []byte) {
 	}
 }
 
-func (f *fragile) said(b []byte) []byte {
+func (f *lossyProxy) filterRequest(b []byte) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.deaf = f.deaf || !f.whole && bytes.Contains(b, f.word)
+	f.dropping = f.dropping || !f.disarmed && bytes.Contains(b, f.trigger)
 	return b
 }
 
-func (f *fragile) heard(b []byte) []byte {
+func (f *lossyProxy) filterReply(b []byte) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.deaf {
+	if f.dropping {
 		return nil
 	}
 	return b
 }
 
 // cut closes all connections.
-func (f *fragile) cut() {
+func (f *lossyProxy) cut() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range f.conns {
 		c.Close()
 	}
-	f.conns, f.deaf, f.whole, f.shut = nil, false, true, true
+	f.conns, f.dropping, f.disarmed, f.closed = nil, false, true, true
 }
 
-func (f *fragile) open() {
+func (f *lossyProxy) open() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.shut = false
+	f.closed = false
 }
 
 // dial connects through the proxy as the ledger's user.
-func (f *fragile) dial(x *external) *nats.Conn {
+func (f *lossyProxy) dial(x *externalServer) *nats.Conn {
 	x.Helper()
 	keys, err := home.LoadServiceKeys(x.keyFile)
 	if err != nil {
@@ -143,16 +143,16 @@ func (f *fragile) dial(x *external) *nats.Conn {
 
 // A claim reaches the writer, but its reply is lost and the connection breaks. After reconnecting,
 // the claimant finds its claim in the log and sends once.
-func TestCutBeforeTheAnswer(t *testing.T) {
+func TestConnectionCutBeforeClaimReply(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	o := d.x.outpost(d.id)
-	f := newFragile(t, d.x.server.Addr().String(), wire.NodeSubject(d.id, wire.NodeClaim))
+	d := newPeerServer(t)
+	o := d.x.newRemoteDispatcher(d.id)
+	f := newLossyProxy(t, d.x.server.Addr().String(), wire.NodeSubject(d.id, wire.NodeClaim))
 	// Only the lost requests time out. The dispatcher keeps watching the log for its claim and
 	// retries the result, so a stall delays the test but cannot change the outcome.
-	o.line.Conn, o.line.timeout = f.dial(d.x), 500*time.Millisecond
-	e := d.admitted("cut").ID
-	o.dispatches(t)
+	o.conn.Conn, o.conn.timeout = f.dial(d.x), 500*time.Millisecond
+	e := d.admit("cut").ID
+	o.start(t)
 	eventually(t, "the claim is in the log", func() bool { return d.State().Effect(e).Claim != nil })
 	f.cut()
 	f.open()
@@ -160,49 +160,49 @@ func TestCutBeforeTheAnswer(t *testing.T) {
 	if got := d.State().Effect(e); got.Settled.Outcome != events.OutcomeSucceeded || got.Claim.Dispatcher != o.self {
 		t.Fatalf("%+v %+v", got.Settled, got.Claim)
 	}
-	d.service.served(t, 1)
-	eventually(t, "the connection is restored", func() bool { return o.line.Stats().Reconnects > 0 && o.line.IsConnected() })
-	after := d.admitted("after").ID
+	d.service.wantSends(t, 1)
+	eventually(t, "the connection is restored", func() bool { return o.conn.Stats().Reconnects > 0 && o.conn.IsConnected() })
+	after := d.admit("after").ID
 	eventually(t, "the next effect settles", func() bool { return d.State().Effect(after).Settled != nil })
 	if got := d.State().Effect(after).Settled; got.Outcome != events.OutcomeSucceeded {
 		t.Fatalf("%+v", got)
 	}
-	d.service.served(t, 2)
+	d.service.wantSends(t, 2)
 	entries := readAll(t, d.log)
-	if n := count(entries, events.TypeDispatched, e); n != 1 {
+	if n := countEvents(entries, events.TypeDispatched, e); n != 1 {
 		t.Fatalf("%d claims", n)
 	}
-	folded(t, entries)
+	foldAndCheck(t, entries)
 }
 
 // A request that cannot be sent immediately is never sent later. The writer stays up while the
 // connection breaks and recovers.
-func TestPeersAskNothingLate(t *testing.T) {
+func TestPeerRequestsAreNotBuffered(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	e := d.admitted("c") // before creating the remote, which does not follow the log
-	f := newFragile(t, d.x.server.Addr().String(), "no word")
+	d := newPeerServer(t)
+	e := d.admit("c") // before creating the remote, which does not follow the log
+	f := newLossyProxy(t, d.x.server.Addr().String(), "no word")
 	conn := f.dial(d.x)
 	remote := peer.NewRemote(peer.Config{Timeout: 2 * time.Second, Logger: logger()}, conn, d.log, d.State())
-	d.answered(remote)
+	d.awaitServing(remote)
 	f.cut()
 	eventually(t, "the connection is lost", conn.IsReconnecting)
 	_, err := remote.Do(t.Context(), events.SystemActor, claimOf(e, "n"))
-	refusedWith(t, err, wire.CommitUnknown)
+	wantRefusal(t, err, wire.CommitUnknown)
 	f.open()
-	d.answered(remote) // a buffered claim would have been sent before this request
-	if n := count(readAll(t, d.log), events.TypeDispatched, ""); n != 0 {
+	d.awaitServing(remote) // a buffered claim would have been sent before this request
+	if n := countEvents(readAll(t, d.log), events.TypeDispatched, ""); n != 0 {
 		t.Fatalf("%d claims were sent after the reconnect", n)
 	}
 }
 
 // A claim that is retried with the same nonce is granted once. The other replies show that the
 // claim is the caller's, so the caller can prove that it sent nothing.
-func TestClaimAskedAgain(t *testing.T) {
+func TestRetriedClaimIsGrantedOnce(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	o := d.x.outpost(d.id)
-	e := d.admitted("c")
+	d := newPeerServer(t)
+	o := d.x.newRemoteDispatcher(d.id)
+	e := d.admit("c")
 	eventually(t, "the remote dispatcher sees the effect", func() bool { return o.State().Effect(e.ID) != nil })
 	c := claimOf(e, "n")
 	var won atomic.Int64
@@ -221,7 +221,7 @@ func TestClaimAskedAgain(t *testing.T) {
 		})
 	}
 	group.Wait()
-	if n := count(readAll(t, d.log), events.TypeDispatched, ""); won.Load() != 1 || n != 1 {
+	if n := countEvents(readAll(t, d.log), events.TypeDispatched, ""); won.Load() != 1 || n != 1 {
 		t.Fatalf("won %d times by %d claims", won.Load(), n)
 	}
 }

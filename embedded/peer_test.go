@@ -27,30 +27,30 @@ import (
 )
 
 // An interceptConn is a connection to the writer on which a test can modify replies.
-type line struct {
+type interceptConn struct {
 	*nats.Conn
 	timeout time.Duration // per request; if zero, waitTimeout
 	mu      sync.Mutex
 	// if nil, replies are unchanged
-	meddle func(subject string, reply *nats.Msg) (*nats.Msg, error)
+	intercept func(subject string, reply *nats.Msg) (*nats.Msg, error)
 }
 
-func (l *line) RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(l.timeout, patience))
+func (l *interceptConn) RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(l.timeout, waitTimeout))
 	defer cancel()
 	m, err := l.Conn.RequestWithContext(ctx, subject, body)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err != nil || l.meddle == nil {
+	if err != nil || l.intercept == nil {
 		return m, err
 	}
-	return l.meddle(subject, m)
+	return l.intercept(subject, m)
 }
 
 // A remoteDispatcher is a standalone dispatcher that requests its claims from the node.
-type outpost struct {
+type remoteDispatcher struct {
 	*peer.Remote
-	line   *line
+	conn   *interceptConn
 	log    *eventlog.Stream
 	self   events.Dispatcher
 	spool  *spool.Spool
@@ -58,21 +58,21 @@ type outpost struct {
 }
 
 // Mark records an entry in the dispatcher's anchor.
-func (o *outpost) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
+func (o *remoteDispatcher) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	head := o.State().Head()
 	return o.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
 }
 
 // newRemoteDispatcher connects to the server and folds the log until the test ends.
-func (x *external) outpost(id events.LedgerID) *outpost {
+func (x *externalServer) newRemoteDispatcher(id events.LedgerID) *remoteDispatcher {
 	x.Helper()
 	js := x.connect()
-	o := &outpost{line: &line{Conn: js.Conn()}, self: events.Dispatcher{Node: "outpost", Incarnation: newIncarnation()}}
+	o := &remoteDispatcher{conn: &interceptConn{Conn: js.Conn()}, self: events.Dispatcher{Node: "outpost", Incarnation: newIncarnation()}}
 	var err error
 	if o.log, err = eventlog.Attach(x.Context(), js, eventlog.Config{LedgerID: id}); err != nil {
 		x.Fatal(err)
 	}
-	state := folded(x, readAll(x, o.log))
+	state := foldAndCheck(x, readAll(x, o.log))
 	head := state.Head()
 	dir := x.TempDir()
 	if err := anchor.Create(vfs.Default, dir, anchor.Mark{LedgerID: id, Fingerprint: head.Fingerprint, Seq: head.Seq, SHA256: head.SHA256}); err != nil {
@@ -84,13 +84,13 @@ func (x *external) outpost(id events.LedgerID) *outpost {
 	if o.spool, err = spool.Open(vfs.Default, filepath.Join(x.TempDir(), "spool"), 1<<20); err != nil {
 		x.Fatal(err)
 	}
-	o.Remote = peer.NewRemote(peer.Config{Timeout: patience, Logger: logger()}, o.line, o.log, state)
+	o.Remote = peer.NewRemote(peer.Config{Timeout: waitTimeout, Logger: logger()}, o.conn, o.log, state)
 	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan error, 1)
-	go func() { over <- o.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- o.Run(ctx) }()
 	x.Cleanup(func() {
 		cancel()
-		if err := <-over; err != nil {
+		if err := <-done; err != nil {
 			x.Error(err)
 		}
 		_ = o.anchor.Close()
@@ -99,7 +99,7 @@ func (x *external) outpost(id events.LedgerID) *outpost {
 }
 
 // start runs the dispatcher until the test ends.
-func (o *outpost) dispatches(t testing.TB) {
+func (o *remoteDispatcher) start(t testing.TB) {
 	t.Helper()
 	d := dispatcher.New(dispatcher.Config{Self: o.self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 20 * time.Millisecond, Logger: logger(),
 		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, o, o, o.spool)
@@ -108,11 +108,11 @@ func (o *outpost) dispatches(t testing.TB) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan error, 1)
-	go func() { over <- d.Run(ctx, deliveries) }()
+	done := make(chan error, 1)
+	go func() { done <- d.Run(ctx, deliveries) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-over; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 		deliveries.Stop()
@@ -120,14 +120,14 @@ func (o *outpost) dispatches(t testing.TB) {
 }
 
 // newNodeAndRemote starts a node with eight slots on an external server, and a remote dispatcher.
-func beside(t *testing.T, s *service) (*rig, *external, *outpost) {
-	r := running(t, s, "concurrency: 32", "concurrency: 8")
+func newNodeAndRemote(t *testing.T, s *service) (*rig, *externalServer, *remoteDispatcher) {
+	r := startRig(t, s, "concurrency: 32", "concurrency: 8")
 	r.stop()
-	x := r.external()
-	r.opts.ShutdownBudget = patience
+	x := r.moveToExternal()
+	r.opts.ShutdownBudget = waitTimeout
 	r.start()
 	t.Cleanup(r.stop) // before the server stops
-	o := x.outpost(r.home().LedgerID())
+	o := x.newRemoteDispatcher(r.home().LedgerID())
 	eventually(t, "the node answers peers", func() bool {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return err == nil
@@ -153,7 +153,7 @@ func claimsOf(entries []events.Stored) map[string]int {
 func TestDispatchFromAnotherProcess(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r, x, o := beside(t, s)
+	r, x, o := newNodeAndRemote(t, s)
 	results, err := x.connect().Conn().SubscribeSync(wire.NodeSubject(r.home().LedgerID(), wire.NodeResult))
 	if err == nil {
 		err = results.SetPendingLimits(-1, -1)
@@ -161,23 +161,23 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	arrived, let := s.holds()
-	o.dispatches(t)
+	arrived, unblock := s.holdResponses()
+	o.start(t)
 	for i := range 64 {
-		r.submitAndGo("r", fmt.Sprint(i))
+		r.submitNoWait("r", fmt.Sprint(i))
 	}
 	// The node has eight slots, so any further send is the remote dispatcher's.
 	for range 16 {
-		take(t, "both dispatchers fill their slots", arrived)
+		receive(t, "both dispatchers fill their slots", arrived)
 	}
-	close(let)
+	close(unblock)
 	log := x.log(r.home().LedgerID())
-	eventually(t, "everything settles", func() bool { return count(readAll(t, log), events.TypeSettled, "") == 64 })
-	s.served(t, 64)
+	eventually(t, "everything settles", func() bool { return countEvents(readAll(t, log), events.TypeSettled, "") == 64 })
+	s.wantSends(t, 64)
 	entries := readAll(t, log)
-	folded(t, entries).EachEffect(func(e *aggregate.Effect) bool {
-		if e.Settled.Outcome != events.OutcomeSucceeded || e.Settled.AuditIncomplete || count(entries, events.TypeDispatched, e.ID) != 1 {
-			t.Errorf("effect %s: %+v, %d claims", e.ID, e.Settled, count(entries, events.TypeDispatched, e.ID))
+	foldAndCheck(t, entries).EachEffect(func(e *aggregate.Effect) bool {
+		if e.Settled.Outcome != events.OutcomeSucceeded || e.Settled.AuditIncomplete || countEvents(entries, events.TypeDispatched, e.ID) != 1 {
+			t.Errorf("effect %s: %+v, %d claims", e.ID, e.Settled, countEvents(entries, events.TypeDispatched, e.ID))
 		}
 		return true
 	})
@@ -195,68 +195,68 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	if o.Distrusted() != "" || o.anchor.Load().Seq == 0 {
 		t.Fatal(o.Distrusted(), o.anchor.Load())
 	}
-	r.account(0, 64*5, 0)
+	r.checkBudget(0, 64*5, 0)
 }
 
 // If the reply to a claim is lost, the claimant finds its claim in the log and sends.
-func TestLostAnswerToAClaim(t *testing.T) {
+func TestLostClaimReply(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r, x, o := beside(t, s)
-	o.line.meddle = func(_ string, m *nats.Msg) (*nats.Msg, error) {
+	r, x, o := newNodeAndRemote(t, s)
+	o.conn.intercept = func(_ string, m *nats.Msg) (*nats.Msg, error) {
 		if reply, refusal := wire.Decode[wire.DecisionReply](m.Data); refusal == nil && reply.Claimed {
 			return nil, nats.ErrConnectionClosed
 		}
 		return m, nil
 	}
-	arrived, let := s.holds()
-	o.dispatches(t)
+	arrived, unblock := s.holdResponses()
+	o.start(t)
 	for i := range 32 {
-		r.submitAndGo("r", fmt.Sprint(i))
+		r.submitNoWait("r", fmt.Sprint(i))
 	}
 	for range 16 {
-		take(t, "both dispatchers fill their slots", arrived)
+		receive(t, "both dispatchers fill their slots", arrived)
 	}
-	close(let)
+	close(unblock)
 	log := x.log(r.home().LedgerID())
-	eventually(t, "everything settles", func() bool { return count(readAll(t, log), events.TypeSettled, "") == 32 })
-	s.served(t, 32)
+	eventually(t, "everything settles", func() bool { return countEvents(readAll(t, log), events.TypeSettled, "") == 32 })
+	s.wantSends(t, 32)
 	entries := readAll(t, log)
-	if won := claimsOf(entries)[o.self.Node]; won < 8 || count(entries, events.TypeDispatched, "") != 32 {
+	if won := claimsOf(entries)[o.self.Node]; won < 8 || countEvents(entries, events.TypeDispatched, "") != 32 {
 		t.Fatalf("the remote dispatcher won %d claims", won)
 	}
-	folded(t, entries).EachEffect(func(e *aggregate.Effect) bool {
+	foldAndCheck(t, entries).EachEffect(func(e *aggregate.Effect) bool {
 		if e.Settled.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%+v %+v", e.Settled, e.Claim)
 		}
 		return true
 	})
-	r.account(0, 32*5, 0)
+	r.checkBudget(0, 32*5, 0)
 }
 
 // servePeers serves peers until the test ends or the log is distrusted.
-func (p *party) answers(x *external) (over chan struct{}) {
+func (p *sharedWriter) servePeers(x *externalServer) (done chan struct{}) {
 	conn := x.connect().Conn()
 	ctx, cancel := context.WithCancel(context.Background())
-	over = make(chan struct{})
+	done = make(chan struct{})
 	go func() {
-		defer close(over)
+		defer close(done)
 		if err := peer.Serve(ctx, conn, p.Ledger, logger()); err != nil {
 			x.Error(err)
 		}
 	}()
-	x.Cleanup(func() { cancel(); <-over })
-	return over
+	x.Cleanup(func() { cancel(); <-done })
+	return done
 }
 
 // A writer that distrusts the log reports that and stops serving peers. Its distrust does not
 // spread to the caller.
 func TestDistrustedWriter(t *testing.T) {
 	t.Parallel()
-	r, x, o := beside(t, newService(t))
+	r, x, o := newNodeAndRemote(t, newService(t))
 	r.stop()
-	p := x.party(r.home().LedgerID(), "writer")
-	over := p.answers(x)
+	p := x.newWriter(r.home().LedgerID(), "writer")
+	done := p.servePeers(x)
 	ask := func() wire.Code {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return codeOf(err)
@@ -266,7 +266,7 @@ func TestDistrustedWriter(t *testing.T) {
 	if code := ask(); code != wire.LedgerUntrusted {
 		t.Fatal(code)
 	}
-	take(t, "the writer stops serving", over)
+	receive(t, "the writer stops serving", done)
 	if code := ask(); code != wire.LedgerUnavailable || o.Distrusted() != "" {
 		t.Fatal(code, o.Distrusted())
 	}
@@ -276,14 +276,14 @@ func TestDistrustedWriter(t *testing.T) {
 func TestWriterComesBack(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r, x, o := beside(t, s)
-	arrived, let := s.holds()
-	o.dispatches(t)
+	r, x, o := newNodeAndRemote(t, s)
+	arrived, unblock := s.holdResponses()
+	o.start(t)
 	for i := range 16 {
-		r.submitAndGo("r", fmt.Sprint(i))
+		r.submitNoWait("r", fmt.Sprint(i))
 	}
 	for range 16 {
-		take(t, "both dispatchers fill their slots", arrived)
+		receive(t, "both dispatchers fill their slots", arrived)
 	}
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); r.stop() }()
@@ -295,13 +295,13 @@ func TestWriterComesBack(t *testing.T) {
 		_, err := o.Do(ctx, events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return codeOf(err) == wire.LedgerUnavailable
 	})
-	close(let)
+	close(unblock)
 	eventually(t, "the results are spooled", func() bool { return o.spool.Len() == 8 })
-	take(t, "the node stops", stopped)
+	receive(t, "the node stops", stopped)
 	r.start()
-	eventually(t, "everything settles", func() bool { return count(readAll(t, log), events.TypeSettled, "") == 16 })
-	s.served(t, 16)
-	folded(t, readAll(t, log)).EachEffect(func(e *aggregate.Effect) bool {
+	eventually(t, "everything settles", func() bool { return countEvents(readAll(t, log), events.TypeSettled, "") == 16 })
+	s.wantSends(t, 16)
+	foldAndCheck(t, readAll(t, log)).EachEffect(func(e *aggregate.Effect) bool {
 		if e.Settled.Outcome != events.OutcomeSucceeded || e.Settled.AuditIncomplete != (e.Claim.Dispatcher == o.self) {
 			t.Errorf("%+v %+v", e.Settled, e.Claim)
 		}
@@ -319,10 +319,10 @@ func TestLyingWriter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r, x, o := beside(t, newService(t))
+			r, x, o := newNodeAndRemote(t, newService(t))
 			r.stop() // so that no dispatcher claims the effect
-			p := x.party(r.home().LedgerID(), "writer")
-			p.answers(x)
+			p := x.newWriter(r.home().LedgerID(), "writer")
+			p.servePeers(x)
 			e := do(t, p.Ledger, producer.Actor(), prepare(t, producer, charge("r", "c", 5), true)).EffectID
 			claim := func(nonce string) aggregate.ClaimEffect {
 				return aggregate.ClaimEffect{EffectID: e, IntentSHA256: p.State().Effect(e).IntentSHA256(), Dispatcher: o.self,
@@ -336,8 +336,8 @@ func TestLyingWriter(t *testing.T) {
 				}
 				return err == nil
 			})
-			o.line.mu.Lock()
-			o.line.meddle = func(_ string, m *nats.Msg) (*nats.Msg, error) {
+			o.conn.mu.Lock()
+			o.conn.intercept = func(_ string, m *nats.Msg) (*nats.Msg, error) {
 				reply, refusal := wire.Decode[wire.DecisionReply](m.Data)
 				if refusal != nil {
 					return nil, refusal
@@ -345,10 +345,10 @@ func TestLyingWriter(t *testing.T) {
 				lie(&reply)
 				return &nats.Msg{Data: events.CanonicalOf(reply)}, nil
 			}
-			o.line.mu.Unlock()
+			o.conn.mu.Unlock()
 			for range 2 {
 				_, err := o.Do(t.Context(), events.SystemActor, claim("ours"))
-				refusedWith(t, err, wire.LedgerUntrusted)
+				wantRefusal(t, err, wire.LedgerUntrusted)
 			}
 		})
 	}
@@ -358,7 +358,7 @@ func TestLyingWriter(t *testing.T) {
 // nothing is written.
 func TestRefusedPeers(t *testing.T) {
 	t.Parallel()
-	r, x, o := beside(t, newService(t))
+	r, x, o := newNodeAndRemote(t, newService(t))
 	id := r.home().LedgerID()
 	e := r.submit("r", "c")
 	before := r.last()
@@ -387,7 +387,7 @@ func TestRefusedPeers(t *testing.T) {
 		{wire.NodeAbandon, `{` + about + `,"detail":1}`, wire.InvalidRequest, "detail"},
 		{wire.NodeAbandon, strings.Replace(`{`+about+`,"detail":"d"}`, string(id), "01ANOTHER", 1), wire.InvalidRequest, "ledger_id"},
 	} {
-		m, err := conn.Request(wire.NodeSubject(id, ask.verb), []byte(ask.body), patience)
+		m, err := conn.Request(wire.NodeSubject(id, ask.verb), []byte(ask.body), waitTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -399,14 +399,14 @@ func TestRefusedPeers(t *testing.T) {
 		}
 	}
 	// Another ledger's subject has no responders, and no reply is sent to the log's subject.
-	if _, err := conn.Request(wire.NodeSubject("01ANOTHER", wire.NodeClaim), []byte(claim+`}`), patience); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := conn.Request(wire.NodeSubject("01ANOTHER", wire.NodeClaim), []byte(claim+`}`), waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Error(err)
 	}
 	if err := conn.PublishRequest(wire.NodeSubject(id, wire.NodeClaim), wire.LogSubject, []byte(claim+`}`)); err != nil {
 		t.Fatal(err)
 	}
 	for range 8 { // wait for any side effect of that request
-		if m, err := conn.Request(wire.NodeSubject(id, wire.NodeClaim), []byte(claim+`}`), patience); err != nil || m.Header.Get(wire.HeaderError) != "" {
+		if m, err := conn.Request(wire.NodeSubject(id, wire.NodeClaim), []byte(claim+`}`), waitTimeout); err != nil || m.Header.Get(wire.HeaderError) != "" {
 			t.Error(m, err)
 		}
 	}
@@ -428,5 +428,5 @@ func TestRefusedPeers(t *testing.T) {
 	if after := r.last(); after != before {
 		t.Errorf("%d entries were written", after-before)
 	}
-	settledAs(t, r.get(e.EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.get(e.EffectID), events.OutcomeSucceeded)
 }

@@ -19,32 +19,32 @@ import (
 
 // A peerServer is a writer that serves peers and dispatches nothing, so an effect stays admitted
 // until the test claims it.
-type desk struct {
-	*party
-	x       *external
+type peerServer struct {
+	*sharedWriter
+	x       *externalServer
 	id      events.LedgerID
 	service *service
 }
 
-func newDesk(t *testing.T) *desk {
+func newPeerServer(t *testing.T) *peerServer {
 	t.Helper()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
-	d := &desk{x: r.external(), id: r.home().LedgerID(), service: s}
-	d.party = d.x.party(d.id, "writer")
-	d.answers(d.x)
-	d.answered(d.remote())
+	d := &peerServer{x: r.moveToExternal(), id: r.home().LedgerID(), service: s}
+	d.sharedWriter = d.x.newWriter(d.id, "writer")
+	d.servePeers(d.x)
+	d.awaitServing(d.remote())
 	return d
 }
 
 // remote returns a client of the server on a new connection.
-func (d *desk) remote() *peer.Remote {
+func (d *peerServer) remote() *peer.Remote {
 	return peer.NewRemote(peer.Config{Logger: logger()}, d.x.connect().Conn(), d.log, d.State())
 }
 
 // awaitServing waits until the server replies to peers.
-func (d *desk) answered(r *peer.Remote) {
+func (d *peerServer) awaitServing(r *peer.Remote) {
 	d.x.Helper()
 	eventually(d.x, "the writer replies to peers", func() bool {
 		_, err := r.Do(d.x.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
@@ -53,7 +53,7 @@ func (d *desk) answered(r *peer.Remote) {
 }
 
 // admit admits a new effect.
-func (d *desk) admitted(causal string) *aggregate.Effect {
+func (d *peerServer) admit(causal string) *aggregate.Effect {
 	d.x.Helper()
 	o := do(d.x, d.Ledger, producer.Actor(), prepare(d.x, producer, charge("r", causal, 5), true))
 	return o.State.Effect(o.EffectID)
@@ -65,26 +65,26 @@ func claimOf(e *aggregate.Effect, nonce string) aggregate.ClaimEffect {
 		NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: 60_000}
 }
 
-func (d *desk) about(e *aggregate.Effect) wire.NodeEffect {
+func (d *peerServer) nodeEffect(e *aggregate.Effect) wire.NodeEffect {
 	return wire.NodeEffect{V: events.Format, LedgerID: d.id, EffectID: e.ID, IntentSHA256: e.IntentSHA256()}
 }
 
 // wireClaim returns the wire encoding of claimOf.
-func (d *desk) wireClaim(e *aggregate.Effect, nonce string) string {
+func (d *peerServer) wireClaim(e *aggregate.Effect, nonce string) string {
 	c := claimOf(e, nonce)
-	return string(events.CanonicalOf(wire.ClaimRequest{NodeEffect: d.about(e), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, DeadlineMS: c.DeadlineMS}))
+	return string(events.CanonicalOf(wire.ClaimRequest{NodeEffect: d.nodeEffect(e), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, DeadlineMS: c.DeadlineMS}))
 }
 
 // A request with one invalid field is refused and writes nothing, even for an existing effect and
 // with the right nonce.
 func TestMalformedPeers(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newPeerServer(t)
 	conn := d.x.connect().Conn()
-	open, claimed := d.admitted("open"), d.admitted("claimed")
+	open, claimed := d.admit("open"), d.admit("claimed")
 	do(t, d.Ledger, events.SystemActor, claimOf(claimed, "secret"))
 	claim := d.wireClaim(open, "mine")
-	result := string(events.CanonicalOf(wire.ResultRequest{NodeEffect: d.about(claimed), Nonce: "secret",
+	result := string(events.CanonicalOf(wire.ResultRequest{NodeEffect: d.nodeEffect(claimed), Nonce: "secret",
 		Result: wire.SendResult{Outcome: events.OutcomeFailed, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Detail: "d"}}}))
 	before := d.State().Seq()
 	for name, c := range map[string]struct {
@@ -114,7 +114,7 @@ func TestMalformedPeers(t *testing.T) {
 				t.Fatalf("%s changes nothing in %s", name, body)
 			}
 		}
-		m, err := conn.Request(wire.NodeSubject(d.id, c.verb), []byte(body), patience)
+		m, err := conn.Request(wire.NodeSubject(d.id, c.verb), []byte(body), waitTimeout)
 		if err != nil {
 			t.Fatal(name, err)
 		}
@@ -133,24 +133,24 @@ func TestMalformedPeers(t *testing.T) {
 	// The unmodified requests are accepted, even in non-canonical JSON.
 	spelled := strings.Replace(result, `"detail":"d"`, ` "named" : { "b":1.0, "a":"é" } , "detail":"d"`, 1)
 	for verb, body := range map[wire.NodeVerb]string{wire.NodeClaim: claim, wire.NodeResult: spelled} {
-		if m, err := conn.Request(wire.NodeSubject(d.id, verb), []byte(body), patience); err != nil || m.Header.Get(wire.HeaderError) != "" {
+		if m, err := conn.Request(wire.NodeSubject(d.id, verb), []byte(body), waitTimeout); err != nil || m.Header.Get(wire.HeaderError) != "" {
 			t.Errorf("%s: %.200s %v", verb, m.Data, err)
 		}
 	}
-	state := folded(t, readAll(t, d.log))
+	state := foldAndCheck(t, readAll(t, d.log))
 	if state.Effect(open.ID).Claim == nil || state.Effect(claimed.ID).Settled == nil {
 		t.Error("a valid request was not accepted")
 	}
 }
 
 // dialUnrestricted connects to the users' account without any permission limits.
-func (x *external) stranger() *nats.Conn {
+func (x *externalServer) dialUnrestricted() *nats.Conn {
 	x.Helper()
 	i := slices.IndexFunc(x.options.Nkeys, func(u *server.NkeyUser) bool { return u.Account.Name == natsserver.UsersAccount })
 	x.options.Users = append(x.options.Users, &server.User{Username: "stranger", Password: "p", Account: x.options.Nkeys[i].Account})
 	x.stop()
 	x.start()
-	conn, err := nats.Connect(x.server.ClientURL(), nats.UserInfo("stranger", "p"), nats.Timeout(patience))
+	conn, err := nats.Connect(x.server.ClientURL(), nats.UserInfo("stranger", "p"), nats.Timeout(waitTimeout))
 	if err != nil {
 		x.Fatal(err)
 	}
@@ -162,8 +162,8 @@ func (x *external) stranger() *nats.Conn {
 // not exported.
 func TestPeersInAnotherAccount(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	conn := d.x.stranger()
+	d := newPeerServer(t)
+	conn := d.x.dialUnrestricted()
 	seen, err := conn.SubscribeSync("effects.node.>")
 	if err == nil {
 		err = conn.Flush()
@@ -171,7 +171,7 @@ func TestPeersInAnotherAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.answered(d.remote())
+	d.awaitServing(d.remote())
 	if err := conn.Flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -181,9 +181,9 @@ func TestPeersInAnotherAccount(t *testing.T) {
 	if err := seen.Unsubscribe(); err != nil { // otherwise it would count as a responder
 		t.Fatal(err)
 	}
-	e := d.admitted("c")
+	e := d.admit("c")
 	before := d.State().Seq()
-	if _, err := conn.Request(wire.NodeSubject(d.id, wire.NodeClaim), []byte(d.wireClaim(e, "n")), patience); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := conn.Request(wire.NodeSubject(d.id, wire.NodeClaim), []byte(d.wireClaim(e, "n")), waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Error(err)
 	}
 	if d.State().Seq() != before {

@@ -22,77 +22,77 @@ var ErrConfirmed = errors.New("the ledger's location was confirmed; the node mus
 // checkLocation determines whether the directory has been moved or copied. It refuses a directory
 // that the ledger has moved away from. A directory that came from elsewhere is served read-only
 // until the owner confirms its location.
-func (n *directory) checkLocation() error {
-	recorded, current, mismatch, err := n.home.Place(n.config)
+func (d *directory) checkLocation() error {
+	recorded, current, mismatch, err := d.home.Place(d.config)
 	if err != nil {
 		return err
 	}
-	moved, err := n.home.Moved()
+	moved, err := d.home.Moved()
 	switch {
 	case err != nil:
 		return err
 	case mismatch != "":
-		n.mismatch, n.canSetPlace = mismatch, recorded.Namable(current)
+		d.mismatch, d.canSetPlace = mismatch, recorded.Namable(current)
 		return nil
 	case moved != nil && current.Confirmed == nil:
-		return fmt.Errorf("%s: %w", n.home.Dir(), moved)
+		return fmt.Errorf("%s: %w", d.home.Dir(), moved)
 	case moved != nil:
-		if err := n.home.Arrived(); err != nil {
+		if err := d.home.Arrived(); err != nil {
 			return err
 		}
 	}
-	if n.opts.NATSURL == "" {
-		if moved, err := n.home.StoreMoved(); err != nil || moved != nil {
-			return errors.Join(err, storeMovedError(n.home, moved))
+	if d.opts.NATSURL == "" {
+		if moved, err := d.home.StoreMoved(); err != nil || moved != nil {
+			return errors.Join(err, storeMovedError(d.home, moved))
 		}
 	}
 	if recorded.Same(current) {
 		return nil
 	}
-	return n.home.Settle(n.config, current.Confirmed)
+	return d.home.Settle(d.config, current.Confirmed)
 }
 
 // checkPlace compares the directory with the head of a trusted log. unconfirmed is the reason why
 // nothing may be written until the owner has run confirm-place, if there is one.
-func (n *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, err error) {
-	if err = n.detectRollback(head, shared); err == nil && shared {
-		err = n.home.NoteElsewhere()
+func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, err error) {
+	if err = d.detectRollback(head, shared); err == nil && shared {
+		err = d.home.NoteElsewhere()
 	}
 	if err != nil {
 		return nil, err
 	}
-	unconfirmed = n.unconfirmedError(head)
-	n.needsConfirmation = unconfirmed != nil
+	unconfirmed = d.unconfirmedError(head)
+	d.needsConfirmation = unconfirmed != nil
 	return unconfirmed, nil
 }
 
 // detectRollback notices that an older copy was restored over the directory, because the log ends
 // before an entry that the directory has seen. Such a copy does not affect a shared log.
-func (n *directory) detectRollback(head aggregate.Head, shared bool) error {
-	reached, err := n.home.Reached()
+func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
+	reached, err := d.home.Reached()
 	if err != nil || reached <= head.Seq || shared {
 		return err
 	}
-	n.mismatch = fmt.Sprintf("an older copy was restored over this directory: it has seen entry %d, but the log ends at %d", reached, head.Seq)
-	if err := n.home.Lose(n.config, head.Time); err != nil {
+	d.mismatch = fmt.Sprintf("an older copy was restored over this directory: it has seen entry %d, but the log ends at %d", reached, head.Seq)
+	if err := d.home.Lose(d.config, head.Time); err != nil {
 		return err
 	}
-	return n.home.Reach(head.Seq)
+	return d.home.Reach(head.Seq)
 }
 
 // discardLossConfirmation discards the owner's confirmation that part of the history is missing. It
 // is called when another node leads, because that node's log is the complete history.
-func (n *directory) discardLossConfirmation() error {
-	_, current, mismatch, err := n.home.Place(n.config)
+func (d *directory) discardLossConfirmation() error {
+	_, current, mismatch, err := d.home.Place(d.config)
 	if err != nil || mismatch != "" || current.Confirmed == nil || !current.Confirmed.HistoryMissing {
 		return err
 	}
-	if err := n.home.FormerHeadKey(current.Confirmed.HeadKey); err != nil {
+	if err := d.home.FormerHeadKey(current.Confirmed.HeadKey); err != nil {
 		return err
 	}
-	n.opts.Logger.Info("another node leads, so its log is the complete history; no effect becomes unknown, and the signing " +
+	d.opts.Logger.Info("another node leads, so its log is the complete history; no effect becomes unknown, and the signing " +
 		"key is unchanged")
-	return n.home.Settle(n.config, nil)
+	return d.home.Settle(d.config, nil)
 }
 
 func storeMovedError(h *home.Home, m *home.Moved) error {
@@ -104,10 +104,10 @@ func storeMovedError(h *home.Home, m *home.Moved) error {
 
 // unconfirmedError returns why nothing may be written or sent until the owner confirms the ledger's
 // location, or nil if no confirmation is needed.
-func (n *directory) unconfirmedError(head aggregate.Head) error {
-	reason := n.mismatch
+func (d *directory) unconfirmedError(head aggregate.Head) error {
+	reason := d.mismatch
 	if gap := head.Gap; reason == "" && gap != nil && !gap.Confirmed {
-		if _, is, _, err := n.home.Place(n.config); err != nil || is.Confirmed != nil {
+		if _, is, _, err := d.home.Place(d.config); err != nil || is.Confirmed != nil {
 			return err
 		}
 		reason = "a part of its history is missing"
@@ -117,20 +117,20 @@ func (n *directory) unconfirmedError(head aggregate.Head) error {
 	}
 	err := fmt.Errorf("%s; another copy of the ledger may have continued since. If none has, continue with this copy: "+
 		"effectd ledger confirm-place --data %s",
-		reason, n.home.Dir())
-	if n.canSetPlace {
-		err = fmt.Errorf("%w; if this is not a copy, for example in a new container, set \"place: NAME\" in %s and restart", err, n.home.ConfigFile())
+		reason, d.home.Dir())
+	if d.canSetPlace {
+		err = fmt.Errorf("%w; if this is not a copy, for example in a new container, set \"place: NAME\" in %s and restart", err, d.home.ConfigFile())
 	}
 	return err
 }
 
 // requireConfirmation returns an error until the owner has confirmed the location.
-func (n *directory) requireConfirmation() error {
-	h, err := home.Open(n.opts.Data, n.opts.Config)
+func (d *directory) requireConfirmation() error {
+	h, err := home.Open(d.opts.Data, d.opts.Config)
 	if err != nil {
 		return err
 	}
-	_, current, mismatch, err := h.Place(n.config)
+	_, current, mismatch, err := h.Place(d.config)
 	if err == nil && (mismatch != "" || current.Confirmed == nil) {
 		err = fmt.Errorf("cannot reload until the ledger's location is confirmed; run effectd ledger confirm-place --data %s", h.Dir())
 	}
@@ -143,22 +143,22 @@ const lostBatchSize = 50
 // recordConfirmation records the owner's confirmation of the location in the log, and marks the
 // effects that may have been sent elsewhere as unknown. It must finish before any request is
 // served.
-func (n *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger) error {
-	_, current, _, err := n.home.Place(n.config)
+func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger) error {
+	_, current, _, err := inc.home.Place(inc.config)
 	if err != nil {
 		return err
 	}
 	if confirmation := current.Confirmed; confirmation != nil {
 		if l.State().Format() < 2 && (confirmation.HistoryMissing || len(confirmation.Allowed) > 0) {
 			// format 1 cannot record this, so upgrade; Open calls this function again
-			return n.Open(ctx, l, true)
+			return inc.Open(ctx, l, true)
 		}
 		c := aggregate.ConfirmPlace{HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since,
-			Place: events.PlaceConfirmed{Allowed: confirmation.Allowed, Node: n.self.Node, Place: current.String(), HeadKey: confirmation.HeadKey}}
+			Place: events.PlaceConfirmed{Allowed: confirmation.Allowed, Node: inc.self.Node, Place: current.String(), HeadKey: confirmation.HeadKey}}
 		if err := leadership.AsError(l.Do(ctx, events.SystemActor, c)); err != nil {
 			return err
 		}
-		if err := n.home.Settle(n.config, nil); err != nil {
+		if err := inc.home.Settle(inc.config, nil); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // previewEdit adds a preview to the charge contract.
-const previews = `secrets: [TOKEN]
+const previewEdit = `secrets: [TOKEN]
 preview:
   query: {url: "URL/${resource}", headers: {Authorization: "Bearer ${secret.TOKEN}"}}
   show: '{"balance": response.json.balance, "seen": response.json.seen}'
@@ -25,11 +25,11 @@ outcomes:
 const previewPolicy = largePolicy + `permit (principal, action == Action::"preview", resource);`
 
 // newPreviewRig returns a ledger whose charges preview a balance, which read serves.
-func previewing(t *testing.T, policy string, read http.HandlerFunc) (*service, *rig) {
+func newPreviewRig(t *testing.T, policy string, read http.HandlerFunc) (*service, *rig) {
 	t.Helper()
 	s := newService(t)
 	s.query = read
-	r := newRig(t, s, "outcomes:\n", strings.ReplaceAll(previews, "URL", s.URL))
+	r := newRig(t, s, "outcomes:\n", strings.ReplaceAll(previewEdit, "URL", s.URL))
 	r.write("secrets/TOKEN", "very-secret")
 	r.write("policy.cedar", policy)
 	r.start()
@@ -42,11 +42,11 @@ func previewing(t *testing.T, policy string, read http.HandlerFunc) (*service, *
 func TestPreview(t *testing.T) {
 	t.Parallel()
 	asked := make(chan string, 64)
-	s, r := previewing(t, previewPolicy, func(w http.ResponseWriter, r *http.Request) {
+	s, r := newPreviewRig(t, previewPolicy, func(w http.ResponseWriter, r *http.Request) {
 		asked <- r.URL.Path
 		fmt.Fprintf(w, `{"balance":900,"seen":%q,"more":"not shown"}`, r.Header.Get("Authorization"))
 	})
-	settledAs(t, r.submit("r", "small"), events.OutcomeSucceeded)
+	wantSettled(t, r.submit("r", "small"), events.OutcomeSucceeded)
 	if len(asked) > 0 {
 		t.Error("the service was queried for an effect that needs no preview")
 	}
@@ -63,9 +63,9 @@ func TestPreview(t *testing.T) {
 		}
 	}
 	shows("the producer", held.Preview, held.Previewed)
-	e := r.ask("large", 2000)
-	again := r.ask("large", 2000)
-	if first := take(t, "a preview", asked); first != "/account/a-1" || len(asked) != 1 || !again.Repeat {
+	e := r.submitForApproval("large", 2000)
+	again := r.submitForApproval("large", 2000)
+	if first := receive(t, "a preview", asked); first != "/account/a-1" || len(asked) != 1 || !again.Repeat {
 		t.Errorf("%s, and %d more queries; a repeat must not query the service", first, len(asked))
 	}
 	p := r.pending("approver")
@@ -76,7 +76,7 @@ func TestPreview(t *testing.T) {
 	if _, err := r.approve(p[0]); err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, r.ended(e.EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.awaitOutcome(e.EffectID), events.OutcomeSucceeded)
 	r.restart()
 	got := r.get(e.EffectID)
 	shows("an operator, later,", got.Preview, got.Previewed)
@@ -85,43 +85,43 @@ func TestPreview(t *testing.T) {
 			t.Errorf("entry %d has the secret", entry.Seq)
 		}
 	}
-	r.recorded(e.EffectID, 1)
-	s.served(t, 2)
+	r.checkPermits(e.EffectID, 1)
+	s.wantSends(t, 2)
 	r.stop()
-	sameProjection(t, r)
+	checkProjection(t, r)
 }
 
 // A hanging preview delays only its own request, and the approver sees that the preview failed.
 func TestPreviewFails(t *testing.T) {
 	t.Parallel()
-	heard, let := make(chan struct{}, 64), make(chan struct{})
-	_, r := previewing(t, previewPolicy, func(w http.ResponseWriter, r *http.Request) {
-		heard <- struct{}{}
+	observed, unblock := make(chan struct{}, 64), make(chan struct{})
+	_, r := newPreviewRig(t, previewPolicy, func(w http.ResponseWriter, r *http.Request) {
+		observed <- struct{}{}
 		select {
-		case <-let:
+		case <-unblock:
 		case <-r.Context().Done():
 		}
-		lose(w, r)
+		dropConnection(w, r)
 	})
-	asking := r.submitting("large", 2000, wire.WaitNone)
-	take(t, "the read", heard)
-	settledAs(t, r.submit("r", "small"), events.OutcomeSucceeded)
-	close(let)
-	got := take(t, "the effect", asking)
+	asking := r.submitAsync("large", 2000, wire.WaitNone)
+	receive(t, "the read", observed)
+	wantSettled(t, r.submit("r", "small"), events.OutcomeSucceeded)
+	close(unblock)
+	got := receive(t, "the effect", asking)
 	if got.err != nil || got.State != wire.StatePrepared || got.Preview != nil || got.Previewed == nil || got.Previewed.Failed == "" {
 		t.Fatal(got.err, show(got.Effect))
 	}
-	if p := r.waits(); p.Previewed == nil || p.Previewed.Failed != got.Previewed.Failed {
+	if p := r.awaitPending(); p.Previewed == nil || p.Previewed.Failed != got.Previewed.Failed {
 		t.Errorf("the approver is shown %+v", p)
 	}
-	r.recorded(got.EffectID, 0)
+	r.checkPermits(got.EffectID, 0)
 }
 
 // The service is not queried unless the policy permits previews.
 func TestPreviewIsForbidden(t *testing.T) {
 	t.Parallel()
-	_, r := previewing(t, largePolicy, func(http.ResponseWriter, *http.Request) { t.Error("the service was queried") })
-	if e := r.ask("large", 2000); e.Preview != nil || e.Previewed == nil || e.Previewed.Failed != aggregate.NotPreviewed {
+	_, r := newPreviewRig(t, largePolicy, func(http.ResponseWriter, *http.Request) { t.Error("the service was queried") })
+	if e := r.submitForApproval("large", 2000); e.Preview != nil || e.Previewed == nil || e.Previewed.Failed != aggregate.NotPreviewed {
 		t.Error(show(e))
 	}
 }

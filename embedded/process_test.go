@@ -23,15 +23,15 @@ import (
 )
 
 // binDir is the directory of the built programs, or "" until a test needs one.
-var built string
+var binDir string
 
 func TestMain(m *testing.M) {
 	cleanup := tiertest.Tune()
 	code := m.Run()
-	os.RemoveAll(built)
+	os.RemoveAll(binDir)
 	cleanup()
 	if code == 0 {
-		if err := leaks(
+		if err := findLeaks(
 			// Pebble leaks these when it fails to open a store.
 			goleak.IgnoreAnyFunction("github.com/cockroachdb/pebble/v2.(*ConcurrencyLimitScheduler).periodicGranter"),
 			goleak.IgnoreAnyFunction("github.com/cockroachdb/pebble/v2.(*cleanupManager).mainLoop"),
@@ -49,9 +49,9 @@ func TestMain(m *testing.M) {
 
 // findLeaks reports leaked goroutines. It retries, because goroutines exit slowly on a busy
 // machine.
-func leaks(ignored ...goleak.Option) (err error) {
-	for over := time.Now().Add(patience / 4); ; {
-		if err = goleak.Find(ignored...); err == nil || time.Now().After(over) {
+func findLeaks(ignored ...goleak.Option) (err error) {
+	for deadline := time.Now().Add(waitTimeout / 4); ; {
+		if err = goleak.Find(ignored...); err == nil || time.Now().After(deadline) {
 			return err
 		}
 	}
@@ -63,10 +63,10 @@ var program = sync.OnceValues(func() (string, error) {
 		return "", errors.New("a test that runs the program must call tiertest.System first")
 	}
 	var err error
-	if built, err = os.MkdirTemp("", "embedded-test-"); err != nil {
+	if binDir, err = os.MkdirTemp("", "embedded-test-"); err != nil {
 		return "", err
 	}
-	file := filepath.Join(built, "effectd")
+	file := filepath.Join(binDir, "effectd")
 	if out, err := exec.Command("go", "build", "-o", file, "../cmd/effectd").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build: %w\n%s", err, out)
 	}
@@ -76,10 +76,10 @@ var program = sync.OnceValues(func() (string, error) {
 // A process is one run of "effectd serve".
 type process struct {
 	*exec.Cmd
-	first chan string // receives the first line of output, then is closed
-	over  chan struct{}
-	errs  *bytes.Buffer // complete once the process has exited
-	ready embedded.Ready
+	firstLine chan string // receives the first line of output, then is closed
+	exited    chan struct{}
+	stderr    *bytes.Buffer // complete once the process has exited
+	ready     embedded.Ready
 }
 
 // launch starts the program on the data directory and does not wait.
@@ -90,8 +90,8 @@ func (r *rig) launch(args ...string) *process {
 		r.Fatal(err)
 	}
 	p := &process{Cmd: exec.Command(file, append([]string{"serve", "--data", r.dir, "--listen", "127.0.0.1:0", "--json"}, args...)...),
-		first: make(chan string, 1), over: make(chan struct{}), errs: &bytes.Buffer{}}
-	p.Stderr = p.errs
+		firstLine: make(chan string, 1), exited: make(chan struct{}), stderr: &bytes.Buffer{}}
+	p.Stderr = p.stderr
 	out, err := p.StdoutPipe()
 	if err == nil {
 		err = p.Start()
@@ -100,12 +100,12 @@ func (r *rig) launch(args ...string) *process {
 		r.Fatal(err)
 	}
 	go func() {
-		defer close(p.over)
+		defer close(p.exited)
 		lines := bufio.NewScanner(out)
 		if lines.Scan() {
-			p.first <- lines.Text()
+			p.firstLine <- lines.Text()
 		}
-		close(p.first)
+		close(p.firstLine)
 		for lines.Scan() {
 		}
 		_ = p.Wait()
@@ -118,10 +118,10 @@ func (r *rig) launch(args ...string) *process {
 func (r *rig) serve(args ...string) *process {
 	r.Helper()
 	p := r.launch(args...)
-	line := take(r, "the program serves", p.first)
+	line := receive(r, "the program serves", p.firstLine)
 	if line == "" {
-		<-p.over
-		r.Fatalf("the process exited before it was ready\n%s", p.errs)
+		<-p.exited
+		r.Fatalf("the process exited before it was ready\n%s", p.stderr)
 	}
 	if err := json.Unmarshal([]byte(line), &p.ready); err != nil || !p.ready.Ready {
 		r.Fatalf("%s: %v", line, err)
@@ -132,7 +132,7 @@ func (r *rig) serve(args ...string) *process {
 // kill kills the process with SIGKILL.
 func (p *process) kill() {
 	_ = p.Process.Kill()
-	<-p.over
+	<-p.exited
 }
 
 // terminate stops the process gracefully.
@@ -142,12 +142,12 @@ func (p *process) terminate(t testing.TB) {
 		t.Fatal(err)
 	}
 	select {
-	case <-p.over:
-	case <-time.After(patience):
+	case <-p.exited:
+	case <-time.After(waitTimeout):
 		t.Fatal("the process did not stop")
 	}
 	if code := p.ProcessState.ExitCode(); code != 0 {
-		t.Fatalf("exit code %d\n%s", code, p.errs)
+		t.Fatalf("exit code %d\n%s", code, p.stderr)
 	}
 }
 
@@ -173,7 +173,7 @@ func (r *rig) effectd(args ...string) (out string, code int) {
 // directory.
 func (r *rig) verify(entries []events.Stored) {
 	r.Helper()
-	auditOf(r, entries)
+	mustAudit(r, entries)
 	if tiertest.Pick(true, false, false) {
 		return
 	}

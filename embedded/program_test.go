@@ -40,7 +40,7 @@ outcomes:
 
 // newExecRig returns a node with an operation that runs grantProgram. A long-running program writes
 // its PID to the file running.
-func grants(t *testing.T) (r *rig, program, running string) {
+func newExecRig(t *testing.T) (r *rig, program, running string) {
 	t.Helper()
 	dir := t.TempDir()
 	program, running = filepath.Join(dir, "grant"), filepath.Join(dir, "running")
@@ -58,7 +58,7 @@ func grants(t *testing.T) (r *rig, program, running string) {
 
 func (r *rig) grant(to string, wait string) wire.Effect {
 	r.Helper()
-	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{Wait: wait, TimeoutMS: patience.Milliseconds(),
+	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
 		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "grant", Payload: events.Raw(`{"to":"` + to + `"}`), SealedContext: sealed("r", to)}})
 	if err != nil {
 		r.Fatal(err)
@@ -67,26 +67,26 @@ func (r *rig) grant(to string, wait string) wire.Effect {
 }
 
 // The contract's rules for the exit code determine a program's outcome.
-func TestProgramAnswers(t *testing.T) {
+func TestProgramExitCodes(t *testing.T) {
 	t.Parallel()
-	r, program, _ := grants(t)
+	r, program, _ := newExecRig(t)
 	done := r.grant("ok", wire.WaitTerminal)
-	settledAs(t, done, events.OutcomeSucceeded)
+	wantSettled(t, done, events.OutcomeSucceeded)
 	if done.ProviderRef != "g-"+string(done.EffectID) {
 		t.Fatal(show(done))
 	}
 	denied := r.grant("denied", wire.WaitTerminal)
-	settledAs(t, denied, events.OutcomeNoEffect)
+	wantSettled(t, denied, events.OutcomeNoEffect)
 	if denied.Evidence.Status != 3 || denied.Evidence.Rule != "outcomes[1]" {
 		t.Fatal(show(denied))
 	}
-	unknownFor(t, r.grant("odd", wire.WaitTerminal), events.ReasonUnclassified)
-	unknownFor(t, r.grant("killed", wire.WaitTerminal), events.ReasonAdapterError)
+	wantUnknown(t, r.grant("odd", wire.WaitTerminal), events.ReasonUnclassified)
+	wantUnknown(t, r.grant("killed", wire.WaitTerminal), events.ReasonAdapterError)
 	if err := os.WriteFile(program, []byte("#!/bin/sh\necho '{\"id\": \"x\"}'\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	other := r.grant("another program", wire.WaitTerminal)
-	settledAs(t, other, events.OutcomeNoEffect)
+	wantSettled(t, other, events.OutcomeNoEffect)
 	if other.Reason != events.ReasonNotSent || !strings.Contains(other.Evidence.Detail, "SHA-256") {
 		t.Fatal(show(other))
 	}
@@ -94,11 +94,11 @@ func TestProgramAnswers(t *testing.T) {
 
 // By default, a successful exit means only "accepted". The program's child processes are killed
 // when it exits, and the evidence records that.
-func TestProgramsAnswerIsAccepted(t *testing.T) {
+func TestProgramChildrenAreKilled(t *testing.T) {
 	t.Parallel()
-	r, _, running := grants(t)
+	r, _, running := newExecRig(t)
 	e := r.grant("left", wire.WaitTerminal)
-	settledAs(t, e, events.OutcomeSucceeded)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	if c := e.Evidence.Cleanup; e.Means != events.MeansAccepted || c == nil || !c.Over || c.Killed != 1 {
 		t.Fatal(show(e))
 	}
@@ -113,18 +113,18 @@ func TestProgramsAnswerIsAccepted(t *testing.T) {
 		t.Fatal(c)
 	}
 	r.stop()
-	r.verify(r.stored())
+	r.verify(r.readStored())
 }
 
 // A stopping node kills the programs that it is running.
 func TestStopEndsPrograms(t *testing.T) {
 	t.Parallel()
-	r, _, running := grants(t)
+	r, _, running := newExecRig(t)
 	e := r.grant("long", wire.WaitNone)
 	var pid []byte
 	eventually(t, "the program runs", func() bool { pid, _ = os.ReadFile(running); return len(pid) > 0 })
 	r.restart()
-	unknownFor(t, r.ended(e.EffectID), events.ReasonShutdown)
+	wantUnknown(t, r.awaitOutcome(e.EffectID), events.ReasonShutdown)
 	eventually(t, "the process has exited", func() bool {
 		_, err := os.Stat("/proc/" + strings.TrimSpace(string(pid)))
 		return os.IsNotExist(err)
@@ -132,10 +132,10 @@ func TestStopEndsPrograms(t *testing.T) {
 }
 
 // A child process in a separate session is killed with the node, or at the node's next start.
-func TestNothingIsLeftOfKilledNode(t *testing.T) {
+func TestKilledNodeLeavesNoProcesses(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r, _, running := grants(t)
+	r, _, running := newExecRig(t)
 	r.stop()
 	p := r.serve()
 	if _, err := p.as(t, r, "producer").Submit(t.Context(), wire.SubmitRequest{Wait: wire.WaitAdmitted,
@@ -156,7 +156,7 @@ func TestNothingIsLeftOfKilledNode(t *testing.T) {
 func TestKilledNodeEndsPrograms(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r, _, running := grants(t)
+	r, _, running := newExecRig(t)
 	r.stop()
 	p := r.serve()
 	e, err := p.as(t, r, "producer").Submit(t.Context(), wire.SubmitRequest{Wait: wire.WaitAdmitted,
@@ -176,7 +176,7 @@ func TestKilledNodeEndsPrograms(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start()
-	unknownFor(t, r.ended(e.EffectID), events.ReasonDispatcherLost)
+	wantUnknown(t, r.awaitOutcome(e.EffectID), events.ReasonDispatcherLost)
 	if _, err := os.Stat(running); !os.IsNotExist(err) {
 		t.Fatal("the program ran again")
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 // newPairWithFiles returns two nodes that both have the configuration files.
-func owners(t *testing.T, s *service) (x *external, first, second *rig) {
+func newPairWithFiles(t *testing.T, s *service) (x *externalServer, first, second *rig) {
 	t.Helper()
-	x, first, second = pair(t, s)
+	x, first, second = newPair(t, s)
 	for _, name := range []string{"users.yaml", "policy.cedar", "operations", "keys"} {
 		if out, err := exec.Command("cp", "-a", filepath.Join(first.dir, name), second.dir+"/").CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
@@ -28,12 +28,12 @@ func owners(t *testing.T, s *service) (x *external, first, second *rig) {
 }
 
 // failOver stops the leader, and waits until next has taken over.
-func (x *external) succeeds(t *testing.T, gone, next *rig) {
+func (x *externalServer) failOver(t *testing.T, gone, next *rig) {
 	t.Helper()
 	gone.stop()
 	eventually(t, "the other node takes over", next.node.Writes)
 	// a node that started earlier would take over
-	heard(t, x.connect().Conn(), next.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), next.home().LedgerID())
 }
 
 // A node that takes over loads no files, because they may be outdated. Restarting a leader or a
@@ -41,7 +41,7 @@ func (x *external) succeeds(t *testing.T, gone, next *rig) {
 func TestTakingOverKeepsTheRules(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, first, second := owners(t, s)
+	x, first, second := newPairWithFiles(t, s)
 	second.addUser("leaves", events.RoleProducer)
 	second.write("policy.cedar", forbidCharges)
 	second.reload() // it remains a standby
@@ -54,7 +54,7 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 	second.reload()
 	rules := func() [2]int {
 		entries := readAll(t, x.log(first.home().LedgerID()))
-		return [2]int{count(entries, events.TypePolicyChanged, ""), count(entries, events.TypeAccessChanged, "")}
+		return [2]int{countEvents(entries, events.TypePolicyChanged, ""), countEvents(entries, events.TypeAccessChanged, "")}
 	}
 	want := rules()
 	forbidden := func(when string) {
@@ -64,24 +64,24 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 		}
 		producer := dial(t, x.server.ClientURL(), first.dir, "producer")
 		_, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", when, 5)})
-		refusedWith(t, err, wire.PolicyDenied)
+		wantRefusal(t, err, wire.PolicyDenied)
 	}
-	x.succeeds(t, first, second)
+	x.failOver(t, first, second)
 	first.start() // as a standby with older files
 	forbidden("the second leads")
-	x.succeeds(t, second, first)
+	x.failOver(t, second, first)
 	forbidden("the first leads, with older files")
 	first.stop()
 	first.start()
 	forbidden("the first has started alone, with older files")
-	s.served(t, 0)
+	s.wantSends(t, 0)
 }
 
 // A change to an outdated file is refused with a diff, until its author fetches the log's revision
 // or forces the change.
 func TestOutdatedFiles(t *testing.T) {
 	t.Parallel()
-	_, first, second := owners(t, newService(t))
+	_, first, second := newPairWithFiles(t, newService(t))
 	second.write("policy.cedar", forbidCharges)
 	second.reload()
 	first.reload() // an unchanged file proposes nothing
@@ -108,9 +108,9 @@ func TestOutdatedFiles(t *testing.T) {
 
 // A directory of the first version does not record the base revisions of its files, so they are
 // found in the log.
-func TestFilesWithoutARecord(t *testing.T) {
+func TestFilesWithoutBaseRevision(t *testing.T) {
 	t.Parallel()
-	_, first, second := owners(t, newService(t))
+	_, first, second := newPairWithFiles(t, newService(t))
 	second.write("policy.cedar", forbidCharges)
 	second.reload()
 	forget := func(r *rig) {
@@ -134,7 +134,7 @@ func TestFilesWithoutARecord(t *testing.T) {
 // with an older effectd.yaml, leaves them unchanged.
 func TestTakingOverKeepsTheLimits(t *testing.T) {
 	t.Parallel()
-	x, first, second := owners(t, newService(t))
+	x, first, second := newPairWithFiles(t, newService(t))
 	records := func(r *rig) int64 { return r.status().Limits.EffectRecords }
 	if got := records(first); got != 10_000 {
 		t.Fatalf("a file without limits has changed them to %d", got)
@@ -142,20 +142,20 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 	second.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
 	second.reload() // it remains a standby
 	eventually(t, "the changed limits apply", func() bool { return records(first) == 700 })
-	keeps := func(when string, r *rig) {
+	wantLimit := func(when string, r *rig) {
 		t.Helper()
 		if got := records(r); got != 700 {
 			t.Fatalf("%s: the limit is %d", when, got)
 		}
 	}
-	x.succeeds(t, first, second)
+	x.failOver(t, first, second)
 	first.start()
-	keeps("the second leads", second)
-	x.succeeds(t, second, first)
-	keeps("the first leads, with an older file", first)
+	wantLimit("the second leads", second)
+	x.failOver(t, second, first)
+	wantLimit("the first leads, with an older file", first)
 	first.stop()
 	first.start()
-	keeps("the first has started alone", first)
+	wantLimit("the first has started alone", first)
 
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
 	err := first.node.Reload(t.Context())
@@ -178,14 +178,14 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 func TestRotatedUserOnTwoNodes(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, first, second := owners(t, s)
+	x, first, second := newPairWithFiles(t, s)
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
 	held, err := producer.Prepare(t.Context(), charge("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	row := func() events.User {
-		u, _ := folded(t, readAll(t, x.log(first.home().LedgerID()))).User("main/producer")
+		u, _ := foldAndCheck(t, readAll(t, x.log(first.home().LedgerID()))).User("main/producer")
 		return u
 	}
 	former := row().PublicKey
@@ -201,9 +201,9 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 		}
 	}
 	is("the second has proposed it")
-	x.succeeds(t, first, second)
+	x.failOver(t, first, second)
 	first.start()
-	x.succeeds(t, second, first)
+	x.failOver(t, second, first)
 	is("the first leads again, with older files")
 	// The server still accepts the previous key.
 	e, err := producer.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")})
@@ -220,7 +220,7 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 // revision proposes nothing, and a new file is a change.
 func TestAnotherConfigurationDirectory(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
 	other := filepath.Join(t.TempDir(), "config")
 	if err := os.CopyFS(other, os.DirFS(r.dir)); err != nil { // copies more than the configuration
@@ -237,7 +237,7 @@ func TestAnotherConfigurationDirectory(t *testing.T) {
 			t.Fatalf("%s an older policy became revision %d", when, got)
 		}
 		_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", when, 5)})
-		refusedWith(t, err, wire.PolicyDenied)
+		wantRefusal(t, err, wire.PolicyDenied)
 		r.stop()
 	}
 	change := func(dir string) {

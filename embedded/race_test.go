@@ -18,10 +18,10 @@ func TestRevocationRacesClaim(t *testing.T) {
 	t.Parallel()
 	rounds := tiertest.Pick(96, 1000, 1000)
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	var mu sync.Mutex
 	won := map[string]int{}
-	r.many(rounds, func(i int) error {
+	r.inParallel(rounds, func(i int) error {
 		e, err := r.as("producer").Prepare(t.Context(), charge("r", fmt.Sprint(i), 5))
 		if err != nil {
 			return err
@@ -37,8 +37,8 @@ func TestRevocationRacesClaim(t *testing.T) {
 			winner = "sent"
 		}
 		backReason := end.Reason == events.ReasonRevoked || end.Reason == events.ReasonWithdrawn
-		if winner == "" || backReason == (winner == "sent") || (s.times(e.IdempotencyKey) == 1) != (winner == "sent") {
-			t.Errorf("admit: %v; revoke: %v; %d times at the service; %s", admission, revocation, s.times(e.IdempotencyKey), show(end))
+		if winner == "" || backReason == (winner == "sent") || (s.requestCount(e.IdempotencyKey) == 1) != (winner == "sent") {
+			t.Errorf("admit: %v; revoke: %v; %d times at the service; %s", admission, revocation, s.requestCount(e.IdempotencyKey), show(end))
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -49,13 +49,13 @@ func TestRevocationRacesClaim(t *testing.T) {
 	if won["revoked before its admission"] == 0 || won["sent"] == 0 {
 		t.Error("one side never won")
 	}
-	s.served(t, won["sent"])
-	r.account(0, 5*int64(won["sent"]), 0)
+	s.wantSends(t, won["sent"])
+	r.checkBudget(0, 5*int64(won["sent"]), 0)
 	entries := readAll(t, r.log())
-	if n := count(entries, events.TypeDispatched, ""); n != won["sent"] {
+	if n := countEvents(entries, events.TypeDispatched, ""); n != won["sent"] {
 		t.Errorf("%d claims, %d sends", n, won["sent"])
 	}
-	folded(t, entries)
+	foldAndCheck(t, entries)
 }
 
 // race admits an effect and concurrently revokes or withdraws it. Some rounds force one order.
@@ -79,7 +79,7 @@ func (r *rig) race(e wire.Effect, round int) (end wire.Effect, admission, revoca
 		_, _ = revoke(), admit()
 	case 1:
 		_ = admit()
-		r.ended(e.EffectID)
+		r.awaitOutcome(e.EffectID)
 		_ = revoke()
 	case 2, 3: // concurrently, so that the admission is raced too
 		var both errgroup.Group
@@ -89,11 +89,11 @@ func (r *rig) race(e wire.Effect, round int) (end wire.Effect, admission, revoca
 	default: // the claim is in flight when the admission returns
 		_, _ = admit(), revoke()
 	}
-	return r.ended(e.EffectID), admission, revocation
+	return r.awaitOutcome(e.EffectID), admission, revocation
 }
 
 // requestCount returns how often the service received a key.
-func (s *service) times(key events.IdempotencyKey) int {
+func (s *service) requestCount(key events.IdempotencyKey) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.requests[string(key)]

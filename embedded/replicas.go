@@ -140,7 +140,8 @@ func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport
 			r.Limits = err
 		}
 	}
-	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: h.LedgerID()}) // the leader may be the damaged server
+	// the leader may be the damaged server
+	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: h.LedgerID()})
 	if err != nil {
 		return r, err
 	}

@@ -17,20 +17,20 @@ import (
 )
 
 // fakeLedger is the ledger that the request middleware uses.
-type standing struct {
+type fakeLedger struct {
 	state   *aggregate.State
 	at      events.Instant
 	trusted bool
 	fault   string
 }
 
-func (s *standing) State() *aggregate.State     { return s.state }
-func (s *standing) Now() (events.Instant, bool) { return s.at, s.trusted }
-func (s *standing) Distrusted() string          { return s.fault }
+func (s *fakeLedger) State() *aggregate.State     { return s.state }
+func (s *fakeLedger) Now() (events.Instant, bool) { return s.at, s.trusted }
+func (s *fakeLedger) Distrusted() string          { return s.fault }
 
 // A command passes the quota, user, denial and takeover middleware in that order. A read passes
 // only the first two.
-func TestPathOfARequest(t *testing.T) {
+func TestMiddlewareOrder(t *testing.T) {
 	limits := rehearsal.Limits
 	limits.RequestsInFlight = 1
 	w := rehearsal.NewLimited(limits)
@@ -40,7 +40,7 @@ func TestPathOfARequest(t *testing.T) {
 	if d := w.Do(aggregate.ChangeAccess{Users: users}); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
-	ledger, leads, noted := &standing{state: w.State, at: w.At, trusted: true}, true, []wire.Code{}
+	ledger, leads, noted := &fakeLedger{state: w.State, at: w.At, trusted: true}, true, []wire.Code{}
 	q := &requests{ledger: ledger, hasTakenOver: func() bool { return leads }, traces: &feed.Traces{}, tracer: noop.Tracer{}, replied: func(context.Context, endpoint.Request, *wire.Error) {}, denials: func(next endpoint.Serve) endpoint.Serve {
 		return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 			reply, refusal := next(ctx, r)

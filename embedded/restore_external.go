@@ -25,7 +25,8 @@ var ErrPartlyRestored = errors.New("the restore to the NATS server is incomplete
 // does after a restore that has finished.
 var ErrAlreadyRestored = errors.New("recover: the NATS server already has this ledger's log, with newer entries than the copy")
 
-// hasAnchoredEntry reports whether the log on the server contains the entry that the anchor records.
+// hasAnchoredEntry reports whether the log on the server contains the entry that the anchor
+// records.
 func hasAnchoredEntry(ctx context.Context, js jetstream.JetStream, n *offlineNode, anchored anchor.Mark) bool {
 	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID()})
 	if err != nil || anchored.Seq == 0 {

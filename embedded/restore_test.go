@@ -12,10 +12,10 @@ import (
 )
 
 // recoverySteps returns the steps of one recovery. A crash may follow any of them.
-func steps(s *storeDirs, log string, anchored *events.Digest) []func() error {
+func recoverySteps(s *storeDirs, log string, anchored *events.Digest) []func() error {
 	fingerprint := events.DigestBytes([]byte(log))
 	return []func() error{
-		func() error { return put(s.next, "streams/EFFECTS/log", log) },
+		func() error { return writeFile(s.next, "streams/EFFECTS/log", log) },
 		func() error { return s.writeMarker(fingerprint) },
 		s.swap,
 		func() error { *anchored = fingerprint; return nil },
@@ -23,7 +23,7 @@ func steps(s *storeDirs, log string, anchored *events.Digest) []func() error {
 	}
 }
 
-func put(dir, name, text string) error {
+func writeFile(dir, name, text string) error {
 	path := filepath.Join(dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -41,7 +41,7 @@ func TestStoresSurviveCrashes(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, text := range map[string]string{"streams/EFFECTS/log": "damaged", "streams/EFFECT_REQUESTS/msgs": "waits"} {
-			if err := put(h.NATSDir(), name, text); err != nil {
+			if err := writeFile(h.NATSDir(), name, text); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -50,7 +50,7 @@ func TestStoresSurviveCrashes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, step := range steps(s, "first", &anchored)[:crash] {
+		for _, step := range recoverySteps(s, "first", &anchored)[:crash] {
 			if err := step(); err != nil {
 				t.Fatal(err)
 			}
@@ -62,7 +62,7 @@ func TestStoresSurviveCrashes(t *testing.T) {
 		if text, err := os.ReadFile(filepath.Join(s.damagedDir(), "streams/EFFECTS/log")); crash < 4 && (err != nil || string(text) != "damaged") {
 			t.Errorf("after a crash at %d the damaged store contains %q: %v", crash, text, err)
 		}
-		for _, step := range steps(s, "second", &anchored)[:4] {
+		for _, step := range recoverySteps(s, "second", &anchored)[:4] {
 			if err := step(); err != nil {
 				t.Fatal(err)
 			}

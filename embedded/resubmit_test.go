@@ -13,7 +13,7 @@ import (
 )
 
 // allowResubmit is a contract edit that allows resending with the same key.
-const again = "reconcile:\n  resubmit_same_key: true\n"
+const allowResubmit = "reconcile:\n  resubmit_same_key: true\n"
 
 // resubmit runs one reconciliation attempt that resends with the same key.
 func (r *rig) resubmit(id events.EffectID) (wire.Effect, error) {
@@ -21,7 +21,7 @@ func (r *rig) resubmit(id events.EffectID) (wire.Effect, error) {
 }
 
 // wantSendsOfKey checks how often the service received a key.
-func (s *service) sends(t testing.TB, key events.IdempotencyKey, want int) {
+func (s *service) wantSendsOfKey(t testing.TB, key events.IdempotencyKey, want int) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,10 +35,10 @@ func (s *service) sends(t testing.TB, key events.IdempotencyKey, want int) {
 func TestResubmitSameKey(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s, "reconcile:\n", again)
+	s.setHandler(dropConnection)
+	r := startRig(t, s, "reconcile:\n", allowResubmit)
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonResponseLost)
+	wantUnknown(t, e, events.ReasonResponseLost)
 	if left := e.IdempotencyUntil.Sub(e.UpdatedAt); left < 23*time.Hour || left > 24*time.Hour {
 		t.Fatalf("the key is retained for %s", left)
 	}
@@ -46,23 +46,23 @@ func TestResubmitSameKey(t *testing.T) {
 	if err != nil || lostAgain.State != wire.StateUnknown || lostAgain.Attempts[0].Result != events.AttemptInconclusive {
 		t.Fatal(err, show(lostAgain))
 	}
-	s.answers(nil)
+	s.setHandler(nil)
 	settled, err := r.resubmit(e.EffectID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, settled, events.OutcomeSucceeded)
+	wantSettled(t, settled, events.OutcomeSucceeded)
 	if settled.Reason != events.ReasonReconciled || settled.Evidence.Source != string(events.MethodResubmitSameKey) || settled.Attempts[1].Result != events.AttemptConclusive {
 		t.Fatal(show(settled))
 	}
-	r.account(0, 5, 0)
-	s.sends(t, e.IdempotencyKey, 3)
+	r.checkBudget(0, 5, 0)
+	s.wantSendsOfKey(t, e.IdempotencyKey, 3)
 	for i := range s.headers {
 		if s.headers[i].Get("Idempotency-Key") != string(e.IdempotencyKey) {
 			t.Fatal("a request had a different key")
 		}
 	}
-	if total := s.sum(); total != 5 {
+	if total := s.charged(); total != 5 {
 		t.Fatalf("charged %d", total)
 	}
 }
@@ -72,14 +72,14 @@ func TestResubmitSameKey(t *testing.T) {
 func TestResubmitRefused(t *testing.T) {
 	t.Parallel()
 	for edit, outcome := range map[string]events.Outcome{
-		again: events.OutcomeUnknown,
-		again + "  resubmit_rules:\n    - {when: response.status == 400, outcome: no_effect}\n": events.OutcomeNoEffect,
+		allowResubmit: events.OutcomeUnknown,
+		allowResubmit + "  resubmit_rules:\n    - {when: response.status == 400, outcome: no_effect}\n": events.OutcomeNoEffect,
 	} {
 		s := newService(t)
-		s.answers(lose)
-		r := running(t, s, "reconcile:\n", edit, "outcomes:\n", "outcomes:\n  - {when: response.status == 400, outcome: no_effect}\n")
+		s.setHandler(dropConnection)
+		r := startRig(t, s, "reconcile:\n", edit, "outcomes:\n", "outcomes:\n  - {when: response.status == 400, outcome: no_effect}\n")
 		e := r.submit("r", "c")
-		s.answers(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })
+		s.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })
 		after, err := r.resubmit(e.EffectID)
 		if err != nil || after.Outcome != outcome {
 			t.Fatal(err, show(after))
@@ -89,7 +89,7 @@ func TestResubmitRefused(t *testing.T) {
 
 // Nothing is resent if the contract does not allow it, if the service may have forgotten the key,
 // or if the credential has changed since the claim.
-func TestResubmitHeldBack(t *testing.T) {
+func TestUnsafeResubmitIsRefused(t *testing.T) {
 	t.Parallel()
 	secret := func(r *rig, value string) { r.write("secrets/CHARGE_KEY", value) }
 	keyed := []string{"adapter: {", "secrets: [CHARGE_KEY]\nadapter: {headers: {Authorization: \"Bearer ${secret.CHARGE_KEY}\"}, "}
@@ -99,25 +99,25 @@ func TestResubmitHeldBack(t *testing.T) {
 		code   wire.Code
 	}{
 		"not declared": {code: wire.ReconciliationUnsupported},
-		"forgotten":    {edits: []string{"reconcile:\n", again, "retention: 24h", "retention: 89s"}, code: wire.IdempotencyWindowExpired},
-		"another credential": {edits: append(keyed, "reconcile:\n", again), code: wire.ReconciliationUnsupported,
+		"forgotten":    {edits: []string{"reconcile:\n", allowResubmit, "retention: 24h", "retention: 89s"}, code: wire.IdempotencyWindowExpired},
+		"another credential": {edits: append(keyed, "reconcile:\n", allowResubmit), code: wire.ReconciliationUnsupported,
 			before: func(r *rig) { secret(r, "second") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newService(t)
-			s.answers(lose)
+			s.setHandler(dropConnection)
 			r := newRig(t, s, c.edits...)
 			secret(r, "first")
 			r.start()
 			r.openTask("shop", 1000)
 			e := r.submit("r", "c")
-			unknownFor(t, e, events.ReasonResponseLost)
+			wantUnknown(t, e, events.ReasonResponseLost)
 			if c.before != nil {
 				c.before(r)
 			}
 			_, err := r.resubmit(e.EffectID)
-			refusedWith(t, err, c.code)
-			s.sends(t, e.IdempotencyKey, 1)
+			wantRefusal(t, err, c.code)
+			s.wantSendsOfKey(t, e.IdempotencyKey, 1)
 			if after := r.get(e.EffectID); len(after.Attempts) != 0 {
 				t.Fatal(show(after))
 			}
@@ -131,32 +131,32 @@ func TestKilledInResubmission(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s, "reconcile:\n", again+"  not_found_is_conclusive: true\n")
+	s.setHandler(dropConnection)
+	r := startRig(t, s, "reconcile:\n", allowResubmit+"  not_found_is_conclusive: true\n")
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonResponseLost)
+	wantUnknown(t, e, events.ReasonResponseLost)
 	r.stop()
-	arrived, _ := s.holds()
+	arrived, _ := s.holdResponses()
 	p := r.serve()
 	go func() {
 		_, _ = p.as(t, r, "operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID, Method: events.MethodResubmitSameKey})
 	}()
-	take(t, "it is sent again", arrived)
+	receive(t, "it is sent again", arrived)
 	p.kill()
-	s.answers(nil)
+	s.setHandler(nil)
 	r.start()
 	var after wire.Effect
 	eventually(t, "the attempt has ended", func() bool { after = r.get(e.EffectID); return after.Attempts[0].Result != "" })
 	if after.State != wire.StateUnknown || after.Attempts[0].Result != events.AttemptInconclusive {
 		t.Fatal(show(after))
 	}
-	s.sends(t, e.IdempotencyKey, 2)
-	settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	s.sends(t, e.IdempotencyKey, 2)
+	s.wantSendsOfKey(t, e.IdempotencyKey, 2)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+	s.wantSendsOfKey(t, e.IdempotencyKey, 2)
 }
 
 // A program can also be run again with the same key, if its contract allows it.
-func TestProgramAgain(t *testing.T) {
+func TestResubmitProgram(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	program, mark := filepath.Join(dir, "p"), filepath.Join(dir, "mark")
@@ -166,16 +166,16 @@ func TestProgramAgain(t *testing.T) {
 	}
 	r := newRig(t, newService(t), "adapter: {kind: http, method: POST, url: URL/charges}",
 		"adapter: {kind: exec, guarantees: its books, argv: ["+program+"], sha256: "+string(events.DigestBytes([]byte(text)))+"}",
-		"header: Idempotency-Key, ", "", "response.status in [200, 201]", "response.status == 0", ", cost: {usd_cents: response.json.amount}", "", "reconcile:\n", again)
+		"header: Idempotency-Key, ", "", "response.status in [200, 201]", "response.status == 0", ", cost: {usd_cents: response.json.amount}", "", "reconcile:\n", allowResubmit)
 	r.start()
 	r.openTask("shop", 1000)
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonAdapterError)
+	wantUnknown(t, e, events.ReasonAdapterError)
 	settled, err := r.resubmit(e.EffectID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	settledAs(t, settled, events.OutcomeSucceeded)
+	wantSettled(t, settled, events.OutcomeSucceeded)
 	if settled.ProviderRef != string(e.IdempotencyKey) {
 		t.Fatal(show(settled))
 	}
@@ -186,13 +186,13 @@ func TestProgramAgain(t *testing.T) {
 func TestAutoReconciles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s, "reconcile:\n", "reconcile:\n  auto: true\n")
+	s.setHandler(dropConnection)
+	r := startRig(t, s, "reconcile:\n", "reconcile:\n  auto: true\n")
 	e := r.submit("r", "c")
 	eventually(t, "it is settled", func() bool { return r.get(e.EffectID).State == wire.StateSettled })
 	settled := r.get(e.EffectID)
-	settledAs(t, settled, events.OutcomeSucceeded)
-	s.served(t, 1)
+	wantSettled(t, settled, events.OutcomeSucceeded)
+	s.wantSends(t, 1)
 	var by []events.Actor
 	for _, entry := range readAll(t, r.log()) {
 		for _, ev := range entry.Events {
@@ -205,5 +205,5 @@ func TestAutoReconciles(t *testing.T) {
 		t.Fatalf("attempts by %v", by)
 	}
 	r.stop()
-	r.verify(r.stored())
+	r.verify(r.readStored())
 }

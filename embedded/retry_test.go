@@ -18,9 +18,9 @@ var retryOn429 = []string{"outcomes:\n", "outcomes:\n  - {when: response.status 
 // rejectFirst makes the service respond with 429 to its first n requests.
 func (s *service) rejectFirst(n int64) {
 	var seen atomic.Int64
-	s.answers(func(w http.ResponseWriter, r *http.Request) {
+	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 		if seen.Add(1) > n {
-			s.done(w, r)
+			s.respondOK(w, r)
 			return
 		}
 		w.Header().Set("Retry-After", "7")
@@ -32,7 +32,7 @@ func (s *service) rejectFirst(n int64) {
 func (r *rig) retry(causal string) wire.Effect {
 	r.Helper()
 	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, 5),
-		Retry: true, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+		Retry: true, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -45,34 +45,34 @@ func TestRetriesSendTheFirstKey(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.rejectFirst(2)
-	r := running(t, s, retryOn429...)
+	r := startRig(t, s, retryOn429...)
 	first := r.submit("r", "c")
-	settledAs(t, first, events.OutcomeNoEffect)
+	wantSettled(t, first, events.OutcomeNoEffect)
 	if !first.Retryable || first.RetryAfterMS != 7000 {
 		t.Fatal(show(first))
 	}
 	if repeat := r.submit("r", "c"); repeat.EffectID != first.EffectID || !repeat.Repeat {
 		t.Fatal(show(repeat))
 	}
-	s.sends(t, first.IdempotencyKey, 1)
+	s.wantSendsOfKey(t, first.IdempotencyKey, 1)
 
 	if second := r.retry("c"); second.RetryNumber != 2 || second.CausalID != "c#2" || !second.Retryable {
 		t.Fatal(show(second))
 	}
 	r.restart()
 	third := r.retry("c")
-	settledAs(t, third, events.OutcomeSucceeded)
+	wantSettled(t, third, events.OutcomeSucceeded)
 	if repeat := r.retry("c"); third.RetryNumber != 3 || repeat.EffectID != third.EffectID || !repeat.Repeat {
 		t.Fatal(show(third), show(repeat))
 	}
 	if e := r.get(first.EffectID); e.Retryable || e.LatestAttempt != third.EffectID {
 		t.Fatal(show(e))
 	}
-	s.sends(t, first.IdempotencyKey, 3)
-	r.account(0, 5, 0)
+	s.wantSendsOfKey(t, first.IdempotencyKey, 3)
+	r.checkBudget(0, 5, 0)
 	r.stop()
-	r.verify(r.stored())
-	sameProjection(t, r)
+	r.verify(r.readStored())
+	checkProjection(t, r)
 }
 
 // A ledger that is restored from a backup has forgotten the attempt that succeeded. If the backup
@@ -82,7 +82,7 @@ func TestRetryAfterRestore(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.rejectFirst(1)
-	r := running(t, s, retryOn429...)
+	r := startRig(t, s, retryOn429...)
 	backUp := func() string {
 		r.stop()
 		defer r.start()
@@ -95,7 +95,7 @@ func TestRetryAfterRestore(t *testing.T) {
 	restore := func(dir string) {
 		r.stop()
 		r.dir, r.opts.Data = dir, dir
-		confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, folded(t, r.stored()))
+		confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, foldAndCheck(t, r.readStored()))
 		if err != nil || !confirmed.HistoryMissing {
 			t.Fatalf("%+v, %v", confirmed, err)
 		}
@@ -104,19 +104,19 @@ func TestRetryAfterRestore(t *testing.T) {
 	beforeStep := backUp()
 	first := r.submit("r", "c")
 	afterFirst := backUp()
-	settledAs(t, r.retry("c"), events.OutcomeSucceeded)
-	s.sends(t, first.IdempotencyKey, 2)
+	wantSettled(t, r.retry("c"), events.OutcomeSucceeded)
+	s.wantSendsOfKey(t, first.IdempotencyKey, 2)
 
 	restore(afterFirst)
 	if e := r.retry("c"); e.EffectID != first.EffectID || !e.Repeat || e.Retryable {
 		t.Fatal(show(e))
 	}
-	s.sends(t, first.IdempotencyKey, 2)
+	s.wantSendsOfKey(t, first.IdempotencyKey, 2)
 
 	restore(beforeStep)
-	settledAs(t, r.retry("c"), events.OutcomeSucceeded)
-	s.sends(t, first.IdempotencyKey, 3)
-	if total := s.sum(); total != 5 {
+	wantSettled(t, r.retry("c"), events.OutcomeSucceeded)
+	s.wantSendsOfKey(t, first.IdempotencyKey, 3)
+	if total := s.charged(); total != 5 {
 		t.Errorf("the service charged %d, want 5", total)
 	}
 }

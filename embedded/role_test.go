@@ -20,10 +20,10 @@ var everyRole = []events.Role{events.RoleProducer, events.RoleOperator, events.R
 
 // requestsByVerb returns a valid request for each verb, using a pending, a prepared and an unknown
 // effect.
-func (r *rig) questions(waits, held, lost wire.Effect) map[wire.Verb]any {
+func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 	r.Helper()
 	named := wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}
-	p := r.waitsFor(waits)
+	p := r.pendingFor(waits)
 	below := taskRequest("below", 5)
 	below.Parent = "shop"
 	return map[wire.Verb]any{
@@ -50,9 +50,9 @@ func (r *rig) questions(waits, held, lost wire.Effect) map[wire.Verb]any {
 }
 
 // servedVerbs lists the verbs that the running node serves.
-func (r *rig) served() (verbs []wire.Verb) {
+func (r *rig) servedVerbs() (verbs []wire.Verb) {
 	r.Helper()
-	m, err := r.as("auditor").Conn().Request("$SRV.INFO.effectd", nil, patience)
+	m, err := r.as("auditor").Conn().Request("$SRV.INFO.effectd", nil, waitTimeout)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -79,32 +79,32 @@ func (r *rig) served() (verbs []wire.Verb) {
 func TestEveryVerbOfEveryRole(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := approving(t, s, 100_000)
+	r := newApprovalRig(t, s, 100_000)
 	r.write("policy.cedar", largePolicy+`permit (principal, action in [Action::"settle", Action::"acknowledge"], resource);`)
 	r.reload()
-	s.answers(lose)
-	lost, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "lost", 6), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	s.setHandler(dropConnection)
+	lost, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "lost", 6), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	unknownFor(t, lost, events.ReasonResponseLost)
+	wantUnknown(t, lost, events.ReasonResponseLost)
 	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
-	questions := r.questions(r.ask("waits", 2000), held, lost)
-	verbs := r.served()
+	verbRequests := r.requestsByVerb(r.submitForApproval("waits", 2000), held, lost)
+	verbs := r.servedVerbs()
 	for _, verb := range verbs {
-		if questions[verb] == nil {
+		if verbRequests[verb] == nil {
 			t.Errorf("no test request for the served verb %s", verb)
 		}
 	}
-	if len(verbs) != len(questions) {
-		t.Fatalf("%d verbs are served, but there are %d test requests", len(verbs), len(questions))
+	if len(verbs) != len(verbRequests) {
+		t.Fatalf("%d verbs are served, but there are %d test requests", len(verbs), len(verbRequests))
 	}
 
 	before := r.last()
-	refusedTo := func(refused func(who string, verb wire.Verb, answer map[string]any, err error)) {
+	forEachForbidden := func(refused func(who string, verb wire.Verb, answer map[string]any, err error)) {
 		t.Helper()
 		for _, role := range everyRole {
 			who := string(role)
@@ -112,12 +112,12 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 				if slices.Contains(natsserver.Verbs(role), verb) {
 					continue
 				}
-				answer, err := client.Call[any, map[string]any](t.Context(), r.as(who), verb, questions[verb])
+				answer, err := client.Call[any, map[string]any](t.Context(), r.as(who), verb, verbRequests[verb])
 				refused(who, verb, answer, err)
 			}
 		}
 	}
-	refusedTo(func(who string, verb wire.Verb, _ map[string]any, err error) {
+	forEachForbidden(func(who string, verb wire.Verb, _ map[string]any, err error) {
 		if !errors.Is(err, client.ErrDenied) {
 			t.Errorf("%s calls %s: %v", who, verb, err)
 		}
@@ -127,7 +127,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	}
 
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	x.stop()
 	for _, u := range x.options.Nkeys {
 		if p := u.Permissions; p != nil && slices.ContainsFunc(p.Publish.Allow, func(subject string) bool { return strings.HasPrefix(subject, "effects.api.main.") }) {
@@ -138,10 +138,10 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	r.opts.NATSURL = x.server.ClientURL()
 	r.start()
 	before = r.last()
-	refusedTo(func(who string, verb wire.Verb, answer map[string]any, err error) {
+	forEachForbidden(func(who string, verb wire.Verb, answer map[string]any, err error) {
 		switch code := codeOf(err); {
 		case code == wire.Forbidden, code == wire.UnknownEffect, code == wire.UnknownTask, code == wire.UnknownRun:
-		case err == nil && len(shown(answer)) == 0 && (answer["items"] != nil || answer["pending"] != nil):
+		case err == nil && len(listItems(answer)) == 0 && (answer["items"] != nil || answer["pending"] != nil):
 		default:
 			t.Errorf("%s calls %s on an open server: %v %v", who, verb, answer, err)
 		}
@@ -161,7 +161,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 			if !slices.Contains(natsserver.Verbs(role), verb) {
 				continue
 			}
-			_, err := client.Call[any, map[string]any](t.Context(), r.as(string(role)), verb, questions[verb])
+			_, err := client.Call[any, map[string]any](t.Context(), r.as(string(role)), verb, verbRequests[verb])
 			if code := codeOf(err); err != nil && code != wire.IllegalTransition && code != wire.TooLate && code != wire.Revoked &&
 				(verb != wire.EffectResponse || code != wire.NoResponse && code != wire.Forbidden) {
 				t.Errorf("%s calls %s: %v", role, verb, err)
@@ -171,7 +171,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 }
 
 // listItems returns the items of a list reply.
-func shown(answer map[string]any) (items []any) {
+func listItems(answer map[string]any) (items []any) {
 	for _, member := range []string{"items", "pending"} {
 		list, _ := answer[member].([]any)
 		items = append(items, list...)

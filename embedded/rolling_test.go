@@ -26,7 +26,7 @@ import (
 var rolling = flag.Duration("rolling", 0, "how long servers and nodes are restarted under load")
 
 // maxReplyTime is how long a request may take while one node or server fails.
-const answeredWithin = 5 * time.Second
+const maxReplyTime = 5 * time.Second
 
 // A fleet is two node processes on three servers, under continuous load.
 type fleet struct {
@@ -56,12 +56,12 @@ type downtime struct {
 const sendTimeout = 5 * time.Second
 
 func newFleet(t testing.TB, s *service, edits ...string) *fleet {
-	r, c := ledgerOn(t, s, edits...)
+	r, c := newClusterRig(t, s, edits...)
 	f := &fleet{TB: t, cluster: c, rigs: [2]*rig{r, {TB: t, dir: filepath.Join(t.TempDir(), "second")}}, accepted: map[events.EffectID]time.Time{},
 		refused: map[wire.Code]int{}}
 	r.write("effectd.yaml", "limits: {effect_records: 1000000, live_bytes: 4GiB}\n")
 	f.serve(0)
-	heard(t, c.streams(1).Conn(), r.home().LedgerID())
+	awaitLeader(t, c.streams(1).Conn(), r.home().LedgerID())
 	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: f.rigs[1].dir, NATSURL: c.url(1), NKeyFile: c.keyFile, Logger: logger()}); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func (f *fleet) entries() (all []events.Stored) {
 	return all
 }
 
-func (f *fleet) leading() int {
+func (f *fleet) leaderIndex() int {
 	if writerOf(f.entries()) == f.name(0) {
 		return 0
 	}
@@ -106,10 +106,10 @@ func (f *fleet) leading() int {
 }
 
 // pay retries one payment until it is accepted.
-func (f *fleet) pays(ctx context.Context, producer *client.Client, causal string) {
+func (f *fleet) pay(ctx context.Context, producer *client.Client, causal string) {
 	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
-	for !f.accepts(ctx, producer, causal) {
+	for !f.tryPay(ctx, producer, causal) {
 		select {
 		case <-ctx.Done():
 			return
@@ -119,10 +119,10 @@ func (f *fleet) pays(ctx context.Context, producer *client.Client, causal string
 }
 
 // tryPay submits one payment once, and records the result.
-func (f *fleet) accepts(ctx context.Context, producer *client.Client, causal string) bool {
+func (f *fleet) tryPay(ctx context.Context, producer *client.Client, causal string) bool {
 	conn := producer.Conn()
 	connected, reconnects, began := conn.IsConnected(), conn.Stats().Reconnects, time.Now()
-	within, cancel := context.WithTimeout(ctx, answeredWithin)
+	within, cancel := context.WithTimeout(ctx, maxReplyTime)
 	defer cancel()
 	e, err := producer.Submit(within, wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitAdmitted})
 	took := time.Since(began)
@@ -146,7 +146,7 @@ func (f *fleet) accepts(ctx context.Context, producer *client.Client, causal str
 }
 
 // logStep logs the next step, and the results so far.
-func (f *fleet) says(what string, args ...any) {
+func (f *fleet) logStep(what string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Logf("%s %d accepted, %v refused, %d not answered; now %s", time.Now().UTC().Format("15:04:05.000"), len(f.accepted), f.refused, len(f.unanswered), fmt.Sprintf(what, args...))
@@ -156,14 +156,14 @@ func (f *fleet) says(what string, args ...any) {
 func (f *fleet) outage(do func()) {
 	began := time.Now()
 	do()
-	f.whole()
+	f.awaitReplicas()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.outages = append(f.outages, [2]time.Time{began, time.Now()})
 }
 
 // awaitReplicas waits until every server has the whole log.
-func (f *fleet) whole() {
+func (f *fleet) awaitReplicas() {
 	f.Helper()
 	js := f.streams(0)
 	defer js.Conn().Close()
@@ -184,7 +184,7 @@ func (f *fleet) whole() {
 }
 
 // awaitClaim waits until node i has claimed an effect after entry since.
-func (f *fleet) sends(i int, since uint64) {
+func (f *fleet) awaitClaim(i int, since uint64) {
 	f.Helper()
 	name := f.name(i)
 	eventually(f, "the restarted node sends", func() bool {
@@ -207,7 +207,7 @@ func TestRollingRestarts(t *testing.T) {
 	s := newService(t)
 	f := newFleet(t, s, "timeout: 60s", "timeout: "+sendTimeout.String())
 	producer, operator := dial(t, f.url(2), f.rigs[0].dir, "producer"), dial(t, f.url(2), f.rigs[0].dir, "operator")
-	opens(t, operator, taskRequest("shop", 10_000_000))
+	mustOpenTask(t, operator, taskRequest("shop", 10_000_000))
 	settled := len(f.entries())
 	pause, frozen := time.Second, 6*time.Second
 	if *rolling > 0 {
@@ -226,7 +226,7 @@ func TestRollingRestarts(t *testing.T) {
 				return
 			case <-tick.C:
 				causal := fmt.Sprint(asked.Add(1))
-				users.Go(func() { f.pays(t.Context(), producer, causal) })
+				users.Go(func() { f.pay(t.Context(), producer, causal) })
 			}
 		}
 	})
@@ -238,38 +238,38 @@ func TestRollingRestarts(t *testing.T) {
 	}
 	stop()
 	users.Wait()
-	f.judge(s, settled, int(asked.Load()))
+	f.checkResults(s, settled, int(asked.Load()))
 }
 
 // round restarts every server and node, kills and freezes the leader, and breaks the log's quorum.
 // The system tier restarts only one server and stops after the kill.
 func (f *fleet) round(pause, frozen time.Duration) {
 	for i := range tiertest.Pick(0, 1, len(f.members)) {
-		f.says("server %d is restarted", i)
+		f.logStep("server %d is restarted", i)
 		f.outage(func() { f.kill(i); time.Sleep(pause); f.start(i) })
 	}
 	for i := range f.nodes {
-		f.says("node %d is restarted", i)
+		f.logStep("node %d is restarted", i)
 		f.nodes[i].terminate(f)
-		f.says("node %d has stopped", i)
+		f.logStep("node %d has stopped", i)
 		time.Sleep(pause)
 		since := len(f.entries())
 		f.serve(i)
-		f.says("node %d serves again", i)
-		f.sends(i, uint64(since))
+		f.logStep("node %d serves again", i)
+		f.awaitClaim(i, uint64(since))
 	}
-	i := f.leading()
-	f.says("the leader, node %d, is killed", i)
+	i := f.leaderIndex()
+	f.logStep("the leader, node %d, is killed", i)
 	f.interrupt(i, f.nodes[i].kill)
 	time.Sleep(pause)
 	since := len(f.entries())
 	f.serve(i)
-	f.sends(i, uint64(since))
+	f.awaitClaim(i, uint64(since))
 	if tiertest.Pick(true, true, false) {
 		return
 	}
-	i = f.leading()
-	f.says("the leader, node %d, is frozen", i)
+	i = f.leaderIndex()
+	f.logStep("the leader, node %d, is frozen", i)
 	f.outage(func() {
 		f.interrupt(i, func() {
 			f.nodes[i].signal(f, syscall.SIGSTOP)
@@ -278,7 +278,7 @@ func (f *fleet) round(pause, frozen time.Duration) {
 		})
 	})
 	time.Sleep(pause)
-	f.says("two servers are killed")
+	f.logStep("two servers are killed")
 	f.outage(func() {
 		f.kill(0)
 		time.Sleep(pause)
@@ -308,13 +308,13 @@ func (f *fleet) wasInterrupted(e *aggregate.Effect) bool {
 }
 
 // checkResults compares the log with the service and the users' replies.
-func (f *fleet) judge(s *service, settled, asked int) {
+func (f *fleet) checkResults(s *service, settled, asked int) {
 	f.Helper()
 	var entries []events.Stored
 	var state *aggregate.State
 	eventually(f, "every effect is settled, except those of a killed or frozen node", func() bool {
 		entries = f.entries()
-		state = folded(f, entries)
+		state = foldAndCheck(f, entries)
 		open := 0
 		state.EachEffect(func(e *aggregate.Effect) bool {
 			// The result for a lost claim may still be in the spool of a node that kept running.
@@ -341,7 +341,7 @@ func (f *fleet) judge(s *service, settled, asked int) {
 			f.Errorf("effect %s was accepted but is not in the log", id)
 			continue
 		}
-		n := s.times(e.Prepared.Binding.IdempotencyKey)
+		n := s.requestCount(e.Prepared.Binding.IdempotencyKey)
 		end := string(e.State)
 		if e.Settled != nil {
 			end += " " + string(e.Settled.Outcome)
@@ -359,7 +359,7 @@ func (f *fleet) judge(s *service, settled, asked int) {
 			}
 		case e.Settled != nil && e.Settled.Outcome == events.OutcomeSucceeded && n == 0:
 			f.Errorf("effect %s succeeded, but the service never received it", id)
-		case e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded && (n > 0 || !f.underWay(e)):
+		case e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded && (n > 0 || !f.wasClaimedInOutage(e)):
 			f.Errorf("effect %s, sent %d times: %s, %+v, claimed %+v", id, n, e.State, e.Settled, e.Claim)
 		}
 	}
@@ -370,8 +370,8 @@ func (f *fleet) judge(s *service, settled, asked int) {
 	if len(f.accepted) != asked {
 		f.Errorf("%d of %d are accepted", len(f.accepted), asked)
 	}
-	if missed := slices.DeleteFunc(f.unanswered, f.lost); len(missed) > 0 {
-		f.Errorf("%d requests had no reply within %s: %.2000v", len(missed), answeredWithin, missed)
+	if missed := slices.DeleteFunc(f.unanswered, f.mayBeLost); len(missed) > 0 {
+		f.Errorf("%d requests had no reply within %s: %.2000v", len(missed), maxReplyTime, missed)
 	}
 }
 
@@ -385,15 +385,15 @@ func (f *fleet) kill(i int) {
 
 // mayBeLost reports whether a request or its reply may have been in flight on a server that was
 // killed.
-func (f *fleet) lost(asked time.Time) bool {
+func (f *fleet) mayBeLost(asked time.Time) bool {
 	return slices.ContainsFunc(f.kills, func(at time.Time) bool {
-		return at.After(asked.Add(-time.Second)) && at.Before(asked.Add(answeredWithin))
+		return at.After(asked.Add(-time.Second)) && at.Before(asked.Add(maxReplyTime))
 	})
 }
 
 // wasClaimedInOutage reports whether an effect was claimed while the log was failing, or just
 // before its node was frozen.
-func (f *fleet) underWay(e *aggregate.Effect) bool {
+func (f *fleet) wasClaimedInOutage(e *aggregate.Effect) bool {
 	for _, o := range f.outages {
 		if e.Claim != nil && e.Claim.At.Time().After(o[0].Add(-time.Second)) && e.Claim.At.Time().Before(o[1]) {
 			return true

@@ -32,7 +32,7 @@ func (r *rig) reload() {
 
 // wantReloadError checks that a reload fails with an error that contains all the words, and writes
 // nothing.
-func (r *rig) refusesReload(words ...string) {
+func (r *rig) wantReloadError(words ...string) {
 	r.Helper()
 	before := r.last()
 	err := r.node.Reload(r.Context())
@@ -54,7 +54,7 @@ func (r *rig) refusesReload(words ...string) {
 func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	e, err := r.as("producer").Prepare(t.Context(), charge("r", "c", 5))
 	if err != nil || e.State != wire.StatePermitted {
 		t.Fatal(err, show(e))
@@ -62,7 +62,7 @@ func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	r.write("policy.cedar", forbidCharges)
 	r.reload()
 	_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "c")})
-	refusedWith(t, err, wire.PolicyDenied)
+	wantRefusal(t, err, wire.PolicyDenied)
 	after := r.get(e.EffectID)
 	if after.State != wire.StateRefused || after.Reason != events.ReasonPolicyDenied || after.Permit.State != wire.PermitRevoked {
 		t.Fatal(show(after))
@@ -71,21 +71,21 @@ func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	r.write("policy.cedar", `permit (principal, action, resource);`)
 	r.reload()
 	_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "c")})
-	refusedWith(t, err, wire.PolicyDenied)
-	settledAs(t, r.submit("r", "d"), events.OutcomeSucceeded)
-	r.account(0, 5, 0)
-	s.served(t, 1)
-	folded(t, readAll(t, r.log()))
+	wantRefusal(t, err, wire.PolicyDenied)
+	wantSettled(t, r.submit("r", "d"), events.OutcomeSucceeded)
+	r.checkBudget(0, 5, 0)
+	s.wantSends(t, 1)
+	foldAndCheck(t, readAll(t, r.log()))
 }
 
 // Each policy change is one revision. An unchanged policy writes nothing, on a reload or a restart
 // (SPEC 4, 11).
 func TestPolicyRevisions(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	check := func(want int) {
 		t.Helper()
-		if n := count(readAll(t, r.log()), events.TypePolicyChanged, ""); n != want {
+		if n := countEvents(readAll(t, r.log()), events.TypePolicyChanged, ""); n != want {
 			t.Fatalf("%d events, want %d", n, want)
 		}
 		eventually(t, "status reports the revision", func() bool { return r.status().PolicyRevision == int64(want) })
@@ -113,33 +113,33 @@ func TestPolicyRevisions(t *testing.T) {
 
 // If any file is invalid, a reload changes nothing, and reports every error with its file and line
 // (M8).
-func TestReloadIsWhole(t *testing.T) {
+func TestInvalidReloadChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.addUser("second", events.RoleProducer)
 	refund := strings.NewReplacer("URL", s.URL, "name: charge", "name: refund").Replace(chargeContract)
 	r.write("operations/refund.yaml", refund)
 	r.write("policy.cedar", observeOnly+"\n"+`permit (principal, action == Action::"commit", resource == Operation::"refnd")
 when { context.payload.amuont > 1 && context.amount > 2 };`)
-	r.refusesReload("policy.cedar:2: unknown operation \"refnd\"", "policy.cedar:3: unknown attribute amuont of context.payload", "policy.cedar:3: unknown attribute amount of context")
+	r.wantReloadError("policy.cedar:2: unknown operation \"refnd\"", "policy.cedar:3: unknown attribute amuont of context.payload", "policy.cedar:3: unknown attribute amount of context")
 
 	// as an editor briefly leaves it while saving
 	for _, emptied := range []string{"", "// @id(\"gone\")\n"} {
 		r.write("policy.cedar", emptied)
-		r.refusesReload("no policy at all")
+		r.wantReloadError("no policy at all")
 	}
 	r.write("policy.cedar", observeOnly)
 	first := strings.ReplaceAll(chargeContract, "URL", s.URL)
 	r.write("operations/charge.yaml", strings.Replace(first, "timeout: 60s", "timeout: 59s", 1))
-	r.refusesReload("operations/charge.yaml: operation charge version 1 is registered with another contract")
+	r.wantReloadError("operations/charge.yaml: operation charge version 1 is registered with another contract")
 	r.write("operations/charge.yaml", first)
 	r.write("operations/twice.yaml", strings.Replace(refund, "timeout: 60s", "timeout: 59s", 1))
-	r.refusesReload("operations/twice.yaml: operation refund version 1 is also defined", "operations/refund.yaml")
+	r.wantReloadError("operations/twice.yaml: operation refund version 1 is also defined", "operations/refund.yaml")
 	r.write("operations/twice.yaml", "name: [")
 	r.write("policy.cedar", "permit (")
-	r.refusesReload("twice.yaml:1", "policy.cedar:1")
-	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded) // the rules are unchanged
+	r.wantReloadError("twice.yaml:1", "policy.cedar:1")
+	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded) // the rules are unchanged
 
 	r.write("operations/twice.yaml", refund)
 	r.write("policy.cedar", observeOnly)
@@ -150,13 +150,13 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	if err := os.Remove(r.home().UsersFile()); err != nil {
 		t.Fatal(err)
 	}
-	r.refusesReload("users.yaml: no operator is left")
+	r.wantReloadError("users.yaml: no operator is left")
 	r.write("users.yaml", string(users))
 	r.reload()
 	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "d", 5)})
-	refusedWith(t, err, wire.PolicyDenied)
+	wantRefusal(t, err, wire.PolicyDenied)
 
-	var said struct {
+	var info struct {
 		Reloads int64  `json:"reloads"`
 		Refused string `json:"refused"`
 		Policy  int64  `json:"policy_revision"`
@@ -164,9 +164,9 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	}
 	text, err := os.ReadFile(filepath.Join(r.dir, "node.json"))
 	if err == nil {
-		err = json.Unmarshal(text, &said)
+		err = json.Unmarshal(text, &info)
 	}
-	if err != nil || said.Reloads != 8 || said.Refused != "" || said.Policy != 2 || said.SHA256 != string(events.DigestBytes([]byte(observeOnly))) {
+	if err != nil || info.Reloads != 8 || info.Refused != "" || info.Policy != 2 || info.SHA256 != string(events.DigestBytes([]byte(observeOnly))) {
 		t.Errorf("node.json: %v %s", err, text)
 	}
 }
@@ -176,7 +176,7 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 func TestTooManyUsers(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	users, err := r.home().Users()
 	if err != nil {
 		t.Fatal(err)
@@ -198,7 +198,7 @@ func TestTooManyUsers(t *testing.T) {
 	if err := r.home().SetUsers(append(users, busy)); err != nil {
 		t.Fatal(err)
 	}
-	r.refusesReload("users.yaml", "too long", "effectd policy apply")
+	r.wantReloadError("users.yaml", "too long", "effectd policy apply")
 	r.restart()
 	r.submit("r", "c")
 	if err := r.home().SetUsers(users); err != nil {

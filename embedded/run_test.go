@@ -12,46 +12,47 @@ import (
 func TestRunCancelled(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, "concurrency: 32", "concurrency: 1")
+	r := startRig(t, s, "concurrency: 32", "concurrency: 1")
 	p := r.as("producer")
-	arrived, let := s.holds()
-	sent := r.submitAndGo("r", "sent")
-	take(t, "the first send arrives", arrived)
-	admitted := r.submitAndGo("r", "admitted")
+	arrived, unblock := s.holdResponses()
+	sent := r.submitNoWait("r", "sent")
+	receive(t, "the first send arrives", arrived)
+	admitted := r.submitNoWait("r", "admitted")
 	held, err := p.Prepare(t.Context(), charge("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := r.submitAndGo("another", "c")
+	other := r.submitNoWait("another", "c")
 	for _, repeat := range []bool{false, true} {
 		run, err := p.RunCancel(t.Context(), wire.RunRequest{RunID: "r", Reason: "enough"})
 		if err != nil || !run.Cancelled || run.Outcome != events.RunOutcomeCancelled || run.Repeat != repeat || run.Effects[wire.StateRefused] != 1 {
 			t.Fatal(run, err)
 		}
 	}
-	if e := r.ended(admitted.EffectID); e.State != wire.StateSettled || e.Outcome != events.OutcomeNoEffect || e.Reason != events.ReasonRunCancelled {
+	if e := r.awaitOutcome(admitted.EffectID); e.State != wire.StateSettled || e.Outcome != events.OutcomeNoEffect || e.Reason != events.ReasonRunCancelled {
 		t.Fatal(show(e))
 	}
-	if e := r.ended(held.EffectID); e.State != wire.StateRefused || e.Reason != events.ReasonRunCancelled {
+	if e := r.awaitOutcome(held.EffectID); e.State != wire.StateRefused || e.Reason != events.ReasonRunCancelled {
 		t.Fatal(show(e))
 	}
 	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "late", 5)})
-	refusedWith(t, err, wire.RunCancelled)
+	wantRefusal(t, err, wire.RunCancelled)
 	_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")})
-	refusedWith(t, err, wire.RunCancelled)
+	wantRefusal(t, err, wire.RunCancelled)
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunSucceeded})
-	refusedWith(t, err, wire.RunCancelled)
+	wantRefusal(t, err, wire.RunCancelled)
 	if run, err := p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunOutcomeCancelled}); err != nil || run.Outcome != events.RunOutcomeCancelled {
 		t.Fatal(run, err)
 	}
-	close(let)
-	settledAs(t, r.ended(sent.EffectID), events.OutcomeSucceeded) // later events change effects, never the run
-	settledAs(t, r.ended(other.EffectID), events.OutcomeSucceeded)
+	close(unblock)
+	// later events change effects, never the run
+	wantSettled(t, r.awaitOutcome(sent.EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.awaitOutcome(other.EffectID), events.OutcomeSucceeded)
 	if run, err := p.RunGet(t.Context(), wire.RunRequest{RunID: "r"}); err != nil || run.Outcome != events.RunOutcomeCancelled || run.Effects[wire.StateSettled] != 2 {
 		t.Fatal(run, err)
 	}
-	s.served(t, 2)
-	r.account(0, 10, 0)
+	s.wantSends(t, 2)
+	r.checkBudget(0, 10, 0)
 	for _, e := range readAll(t, r.log()) {
 		for _, ev := range e.Events {
 			if d, ok := ev.Data.(events.RunCancelled); ok && d.Outcome != events.RunOutcomeCancelled {
@@ -65,18 +66,18 @@ func TestRunCancelled(t *testing.T) {
 func TestRunFinished(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s)
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	p := r.as("producer")
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonResponseLost)
+	wantUnknown(t, e, events.ReasonResponseLost)
 	_, err := p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunSucceeded})
-	refusedWith(t, err, wire.RunUnresolved)
+	wantRefusal(t, err, wire.RunUnresolved)
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunRejected})
-	refusedWith(t, err, wire.RunUnresolved)
-	settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+	wantRefusal(t, err, wire.RunUnresolved)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunRejected})
-	refusedWith(t, err, wire.OutcomeMismatch)
+	wantRefusal(t, err, wire.OutcomeMismatch)
 	for _, repeat := range []bool{false, true} {
 		run, err := p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunSucceeded})
 		if err != nil || run.Outcome != events.RunSucceeded || run.Repeat != repeat {
@@ -84,19 +85,19 @@ func TestRunFinished(t *testing.T) {
 		}
 	}
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunRejected})
-	refusedWith(t, err, wire.RunFinished)
+	wantRefusal(t, err, wire.RunFinished)
 	_, err = p.RunCancel(t.Context(), wire.RunRequest{RunID: "r"})
-	refusedWith(t, err, wire.RunFinished)
+	wantRefusal(t, err, wire.RunFinished)
 	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "late", 5)})
-	refusedWith(t, err, wire.RunFinished)
+	wantRefusal(t, err, wire.RunFinished)
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "none", Outcome: events.RunSucceeded})
-	refusedWith(t, err, wire.UnknownRun)
+	wantRefusal(t, err, wire.UnknownRun)
 	_, err = r.as("operator").RunCancel(t.Context(), wire.RunRequest{RunID: "r"})
 	if err == nil {
 		t.Fatal("an operator canceled a producer's run")
 	}
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: "fine"})
-	refusedWith(t, err, wire.InvalidRequest)
+	wantRefusal(t, err, wire.InvalidRequest)
 	r.restart()
 	if run, err := r.as("producer").RunGet(t.Context(), wire.RunRequest{RunID: "r"}); err != nil || run.Outcome != events.RunSucceeded {
 		t.Fatal(run, err)

@@ -24,20 +24,20 @@ import (
 
 // The dispatch consumer is deleted, so every entry is redelivered during and after its send, as
 // with late or lost acks. Nothing is sent twice, and later effects are still sent.
-func TestDeliveredAgainWhileSending(t *testing.T) {
+func TestRedeliveryWhileSending(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.start()
 	t.Cleanup(r.stop) // before the server stops
 	js := x.connect()
-	arrived, let := s.holds()
+	arrived, unblock := s.holdResponses()
 	var sent []events.EffectID
 	submit := func() {
-		sent = append(sent, r.submitAndGo("r", fmt.Sprint(len(sent))).EffectID)
-		take(t, "the send arrives", arrived)
+		sent = append(sent, r.submitNoWait("r", fmt.Sprint(len(sent))).EffectID)
+		receive(t, "the send arrives", arrived)
 	}
 	for range 3 {
 		submit()
@@ -50,11 +50,11 @@ func TestDeliveredAgainWhileSending(t *testing.T) {
 		})
 	}
 	submit()
-	close(let)
+	close(unblock)
 	for _, id := range sent {
-		settledAs(t, r.ended(id), events.OutcomeSucceeded)
+		wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
 	}
-	s.served(t, len(sent))
+	s.wantSends(t, len(sent))
 }
 
 // A consumer with a redelivery limit would silently skip entries. The node reports that, and
@@ -62,9 +62,9 @@ func TestDeliveredAgainWhileSending(t *testing.T) {
 func TestRedeliveryLimit(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	js := x.connect()
 	limited := eventlog.ConsumerConfig("dispatch", 1)
 	limited.MaxDeliver = 5
@@ -81,26 +81,26 @@ func TestRedeliveryLimit(t *testing.T) {
 	if status := r.status(); status.Dispatching || !strings.Contains(status.Reason, "would leave out entries") {
 		t.Fatalf("%+v", status)
 	}
-	s.served(t, 0)
+	s.wantSends(t, 0)
 }
 
 // A sweep runs on a stale snapshot in which a claim is overdue, although the log has already
 // settled it. The log wins.
-func TestRescuerWithAnOldSnapshot(t *testing.T) {
+func TestSweepWithStaleSnapshot(t *testing.T) {
 	t.Parallel()
-	h := newHands()
+	h := newFakeClock()
 	log := eventlog.NewMemory("", time.Now())
-	rescuer := write(t, ledger.Config{Read: h.read, Shared: true}, log)
+	rescuer := startWriter(t, ledger.Config{Read: h.read, Shared: true}, log)
 	bootstrap(t, rescuer, "producer")
 	o := do(t, rescuer, producer.Actor(), prepare(t, producer, charge("r", "c", 5), true))
 	intent := o.State.Effect(o.EffectID).IntentSHA256()
 	self := events.Dispatcher{Node: "test", Incarnation: rescuer.State().Head().Nodes["test"].Incarnation}
 	do(t, rescuer, events.SystemActor, aggregate.ClaimEffect{EffectID: o.EffectID, IntentSHA256: intent, Dispatcher: self,
 		NonceSHA256: aggregate.DigestNonce("n"), DeadlineMS: 20_000})
-	worker := write(t, ledger.Config{Read: h.read, Shared: true}, log)
+	worker := startWriter(t, ledger.Config{Read: h.read, Shared: true}, log)
 	do(t, worker, events.SystemActor, aggregate.Report{EffectID: o.EffectID, IntentSHA256: intent, Nonce: "n",
 		Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified}})
-	h.pass(time.Minute)
+	h.advance(time.Minute)
 	if e := rescuer.State().Effect(o.EffectID); e.State != wire.StateDispatched {
 		t.Fatalf("the snapshot is not stale: %s", e.State)
 	}
@@ -109,10 +109,10 @@ func TestRescuerWithAnOldSnapshot(t *testing.T) {
 		t.Fatalf("%s %+v", e.State, e.Settled)
 	}
 	entries := readAll(t, log)
-	if n := count(entries, events.TypeUnknown, ""); n != 0 {
+	if n := countEvents(entries, events.TypeUnknown, ""); n != 0 {
 		t.Fatal("a settled effect was made unknown")
 	}
-	folded(t, entries)
+	foldAndCheck(t, entries)
 }
 
 // A payment's response is lost, and the service rejects the resubmission because the key was
@@ -120,12 +120,12 @@ func TestRescuerWithAnOldSnapshot(t *testing.T) {
 func TestKeyAlreadyUsed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s, "reconcile:\n", again)
+	s.setHandler(dropConnection)
+	r := startRig(t, s, "reconcile:\n", allowResubmit)
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonResponseLost)
+	wantUnknown(t, e, events.ReasonResponseLost)
 	for _, status := range []int{http.StatusConflict, http.StatusUnprocessableEntity} {
-		s.answers(func(w http.ResponseWriter, _ *http.Request) {
+		s.setHandler(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(status)
 			_, _ = io.WriteString(w, `{"error":"this idempotency key has already been used"}`)
 		})
@@ -133,33 +133,33 @@ func TestKeyAlreadyUsed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		unknownFor(t, after, events.ReasonResponseLost)
+		wantUnknown(t, after, events.ReasonResponseLost)
 	}
-	r.account(5, 0, 5)
-	settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	r.account(0, 5, 0)
+	r.checkBudget(5, 0, 5)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+	r.checkBudget(0, 5, 0)
 }
 
 // A task expires while one of its effects is unknown. The reservation is not released, and the
 // later confirmation is charged against it.
-func TestHoldOutlivesItsTask(t *testing.T) {
+func TestReservationOutlivesTask(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s)
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	var e wire.Effect
 	var task wire.Task
 	err := error(wire.NewError(wire.Expired, ""))
 	// on a slow machine the requests may arrive after the expiry
-	for life := 2 * time.Second; codeOf(err) == wire.Expired; life *= 2 {
-		open := taskRequest(events.TaskID("short-"+life.String()), 100)
-		open.ExpiresAt = time.Now().Add(life).UTC().Format(time.RFC3339Nano)
+	for lifetime := 2 * time.Second; codeOf(err) == wire.Expired; lifetime *= 2 {
+		open := taskRequest(events.TaskID("short-"+lifetime.String()), 100)
+		open.ExpiresAt = time.Now().Add(lifetime).UTC().Format(time.RFC3339Nano)
 		if task, err = r.as("operator").TaskOpen(t.Context(), open); err != nil {
 			continue
 		}
-		request := charge("r", life.String(), 5)
+		request := charge("r", lifetime.String(), 5)
 		request.TaskID = task.TaskID
-		e, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+		e, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 		if err == nil && e.State != wire.StateUnknown { // it expired before the claim
 			err = wire.NewError(wire.Expired, "")
 		}
@@ -173,34 +173,34 @@ func TestHoldOutlivesItsTask(t *testing.T) {
 	if b := r.task(task.TaskID).Budgets["usd_cents"]; b.Reserved != 5 || b.Unknown != 5 || b.Spent != 0 {
 		t.Fatalf("%+v", b)
 	}
-	settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
 	if b := r.task(task.TaskID).Budgets["usd_cents"]; b.Reserved != 0 || b.Spent != 5 {
 		t.Fatalf("%+v", b)
 	}
-	s.served(t, sends+1)
+	s.wantSends(t, sends+1)
 }
 
 // A response that arrives byte by byte before the deadline is accepted.
-func TestAnswerByteByByte(t *testing.T) {
+func TestSlowResponseIsAccepted(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(speaks(func(w *bufio.Writer) (err error) {
-		for i := 0; i < len(answeredDone) && err == nil; i++ {
-			_ = w.WriteByte(answeredDone[i])
+	s.setHandler(rawResponse(func(w *bufio.Writer) (err error) {
+		for i := 0; i < len(rawCreatedResponse) && err == nil; i++ {
+			_ = w.WriteByte(rawCreatedResponse[i])
 			err = w.Flush()
 		}
 		return err
 	}))
-	r := running(t, s)
-	settledAs(t, r.submit("r", "c"), events.OutcomeSucceeded)
-	r.account(0, 5, 0)
-	s.served(t, 1)
+	r := startRig(t, s)
+	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
+	r.checkBudget(0, 5, 0)
+	s.wantSends(t, 1)
 }
 
-const answeredDone = "HTTP/1.1 201 Created\r\nContent-Length: 21\r\n\r\n{\"id\":\"a\",\"amount\":5}"
+const rawCreatedResponse = "HTTP/1.1 201 Created\r\nContent-Length: 21\r\n\r\n{\"id\":\"a\",\"amount\":5}"
 
 // rawResponse returns a handler that writes raw bytes to the connection.
-func speaks(say func(*bufio.Writer) error) http.HandlerFunc {
+func rawResponse(say func(*bufio.Writer) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		conn, out, err := w.(http.Hijacker).Hijack()
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 
 // For every verb that refers to an effect, a run or a task, another user's object is
 // indistinguishable from a missing object. Nothing is written or changed (SPEC 12).
-func TestWhatIsAnothers(t *testing.T) {
+func TestOtherUsersObjectsAreHidden(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
@@ -42,10 +42,10 @@ func TestWhatIsAnothers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.answers(lose)
+	s.setHandler(dropConnection)
 	lost := r.submit("r", "lost")
-	s.answers(nil)
-	unknownFor(t, lost, events.ReasonResponseLost)
+	s.setHandler(nil)
+	wantUnknown(t, lost, events.ReasonResponseLost)
 
 	ctx, before := t.Context(), r.last()
 	none := wire.Effect{EffectID: "01ARZ3NDEKTSV4RRFFQ69G5FAV", BindingDigest: held.BindingDigest}
@@ -92,7 +92,7 @@ func TestWhatIsAnothers(t *testing.T) {
 		},
 	} {
 		for who, c := range map[string]*client.Client{"another producer": r.as("second"), "another tenant's": foreign("producer")} {
-			alike(t, who+": "+verb, func(e wire.Effect, run events.RunID, task events.TaskID) error {
+			wantSameAsMissing(t, who+": "+verb, func(e wire.Effect, run events.RunID, task events.TaskID) error {
 				_, err := ask(c, e, run, task)
 				return err
 			}, held, none)
@@ -117,13 +117,13 @@ func TestWhatIsAnothers(t *testing.T) {
 	} {
 		o := foreign("operator")
 		for _, e := range []wire.Effect{held, lost} {
-			alike(t, "another tenant's operator: "+verb, func(e wire.Effect, _ events.RunID, _ events.TaskID) error { _, err := ask(o, e); return err }, e, none)
+			wantSameAsMissing(t, "another tenant's operator: "+verb, func(e wire.Effect, _ events.RunID, _ events.TaskID) error { _, err := ask(o, e); return err }, e, none)
 		}
 	}
 	// a run belongs to one principal, even for identical requests
 	for _, causal := range []string{"held", "mine"} {
 		_, err := r.as("second").Submit(ctx, wire.SubmitRequest{PrepareRequest: charge("r", causal, 5)})
-		refusedWith(t, err, wire.UnknownRun)
+		wantRefusal(t, err, wire.UnknownRun)
 	}
 	for who, c := range map[string]*client.Client{"second": r.as("second"), "foreign": foreign("auditor")} {
 		if page, err := c.List(ctx, wire.ListRequest{}); err != nil || len(page.Items) != 0 {
@@ -134,18 +134,18 @@ func TestWhatIsAnothers(t *testing.T) {
 	if last := r.last(); last != before {
 		t.Fatalf("%d entries of refused requests", last-before)
 	}
-	r.account(5, 0, 5)
+	r.checkBudget(5, 0, 5)
 	if e, err := r.as("producer").Admit(ctx, wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")}); err != nil || e.Repeat {
 		t.Fatal(err, show(e))
 	}
-	settledAs(t, r.ended(held.EffectID), events.OutcomeSucceeded)
-	settledAs(t, r.reconcile(lost.EffectID), events.OutcomeSucceeded)
-	s.served(t, 2)
+	wantSettled(t, r.awaitOutcome(held.EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.reconcile(lost.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, 2)
 }
 
 // wantSameAsMissing checks that a request for another user's object is refused exactly like a
 // request for a missing object.
-func alike(t testing.TB, what string, ask func(wire.Effect, events.RunID, events.TaskID) error, theirs, none wire.Effect) {
+func wantSameAsMissing(t testing.TB, what string, ask func(wire.Effect, events.RunID, events.TaskID) error, theirs, none wire.Effect) {
 	t.Helper()
 	var got, want *wire.Error
 	if !errors.As(ask(theirs, "r", "shop"), &got) || !errors.As(ask(none, "none", "none"), &want) {
@@ -164,7 +164,7 @@ func alike(t testing.TB, what string, ask func(wire.Effect, events.RunID, events
 
 // A producer that prepares ten times its quota gets only its quota, and does not affect other
 // producers.
-func TestTenThousandHeld(t *testing.T) {
+func TestPrepareFloodIsLimitedByQuota(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
@@ -181,10 +181,10 @@ func TestTenThousandHeld(t *testing.T) {
 		t.Fatal(err)
 	}
 	var held, refused, during atomic.Int64
-	r.many(10*quota, func(i int) error {
+	r.inParallel(10*quota, func(i int) error {
 		if i%quota == quota-1 { // the other producer keeps working
 			during.Add(1)
-			settledAs(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
+			wantSettled(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
 			return nil
 		}
 		request := charge("flood", fmt.Sprint(i), 5)
@@ -206,9 +206,9 @@ func TestTenThousandHeld(t *testing.T) {
 	if _, err := r.as("producer").Prepare(t.Context(), charge("r", "one more", 5)); err != nil {
 		t.Fatal(err)
 	}
-	r.account(0, 5*during.Load(), 0)
-	s.served(t, int(during.Load()))
-	if n := count(readAll(t, r.log()), events.TypePrepared, ""); n != quota+int(during.Load())+1 {
+	r.checkBudget(0, 5*during.Load(), 0)
+	s.wantSends(t, int(during.Load()))
+	if n := countEvents(readAll(t, r.log()), events.TypePrepared, ""); n != quota+int(during.Load())+1 {
 		t.Errorf("%d effects in the log", n)
 	}
 }

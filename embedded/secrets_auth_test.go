@@ -96,7 +96,7 @@ func TestCredentialsNeverShow(t *testing.T) {
 			defer tokens.Close()
 
 			s := newService(t)
-			h := &hush{rig: newRig(t, s)}
+			h := &leakRig{rig: newRig(t, s)}
 			for _, payload := range []string{"plain", "protected"} {
 				h.write("operations/"+payload+".yaml", strings.NewReplacer("NAME", payload, "PAYLOAD", payload, "URL", s.URL,
 					"SECRETS", c.secrets, "AUTH", strings.ReplaceAll(c.auth, "TOKENS", tokens.URL)).Replace(authContract))
@@ -113,58 +113,58 @@ func TestCredentialsNeverShow(t *testing.T) {
 
 			if name == "oauth2" {
 				tokensFail.Store(true)
-				settledAs(t, h.submitTo("plain", "no token"), events.OutcomeNoEffect)
+				wantSettled(t, h.submitTo("plain", "no token"), events.OutcomeNoEffect)
 				tokensFail.Store(false)
 			}
 			for _, operation := range []string{"plain", "protected"} {
 				h.echoEveryOutcome(s, operation)
 			}
-			if sent := fmt.Sprint(s.headers); !strings.Contains(sent, c.proof) || !strings.Contains(sent, hushText) {
+			if sent := fmt.Sprint(s.headers); !strings.Contains(sent, c.proof) || !strings.Contains(sent, secretText) {
 				t.Fatalf("the service did not receive the credential and the protected field: %s", sent)
 			}
-			h.tell(h.as("operator").List(t.Context(), wire.ListRequest{}))
-			h.tell(h.status(), nil)
+			h.record(h.as("operator").List(t.Context(), wire.ListRequest{}))
+			h.record(h.status(), nil)
 			h.stop()
 
 			if len(spans.Ended()) == 0 {
 				t.Error("no spans were recorded")
 			}
 			for _, span := range spans.Ended() {
-				h.tell(fmt.Sprint(span.Name(), span.Attributes(), span.Events(), span.Status()), nil)
+				h.record(fmt.Sprint(span.Name(), span.Attributes(), span.Events(), span.Status()), nil)
 			}
-			h.search(output.Bytes(), encodings(authPassword, authToken, authSession, authCookie, hushText, c.proof))
+			h.search(output.Bytes(), encodings(authPassword, authToken, authSession, authCookie, secretText, c.proof))
 		})
 	}
 }
 
 // submitTo submits a letter with an operation of authContract. Only the protected operation gets
 // the text that must stay hidden.
-func (h *hush) submitTo(operation, causal string) wire.Effect {
+func (h *leakRig) submitTo(operation, causal string) wire.Effect {
 	h.Helper()
-	text := map[string]string{"plain": "public", "protected": hushText}[operation]
-	e, err := h.submits(wire.PrepareRequest{TaskID: "shop", Operation: events.OperationName(operation),
+	text := map[string]string{"plain": "public", "protected": secretText}[operation]
+	e, err := h.trySubmit(wire.PrepareRequest{TaskID: "shop", Operation: events.OperationName(operation),
 		Payload: events.CanonicalOf(map[string]string{"to": "x", "text": text}), SealedContext: sealed(operation, causal)}, wire.WaitTerminal)
 	if err != nil {
 		h.Fatal(err)
 	}
-	h.tellEffect(e)
+	h.recordEffect(e)
 	return e
 }
 
 // recordEffect records a reply about an effect, whose decrypted result may contain the protected
 // text.
-func (h *hush) tellEffect(e wire.Effect) {
-	e.Result = bytes.ReplaceAll(e.Result, []byte(hushText), nil)
-	h.tell(e, nil)
+func (h *leakRig) recordEffect(e wire.Effect) {
+	e.Result = bytes.ReplaceAll(e.Result, []byte(secretText), nil)
+	h.record(e, nil)
 }
 
 // echoEveryOutcome sends effects that succeed, fail and stay unknown, and records their results,
 // histories and kept responses.
-func (h *hush) echoEveryOutcome(s *service, operation string) {
+func (h *leakRig) echoEveryOutcome(s *service, operation string) {
 	h.Helper()
-	s.answersQueries(echoCredentials(http.StatusCreated))
+	s.setQueryHandler(echoCredentials(http.StatusCreated))
 	for _, status := range []int{http.StatusCreated, http.StatusPaymentRequired, http.StatusUnauthorized} {
-		s.answers(echoCredentials(status))
+		s.setHandler(echoCredentials(status))
 		e := h.submitTo(operation, fmt.Sprint(status))
 		var kept wire.Response
 		eventually(h, "the response is kept", func() bool {
@@ -174,17 +174,17 @@ func (h *hush) echoEveryOutcome(s *service, operation string) {
 			}
 			return err == nil
 		})
-		if h.tell(kept, nil); kept.Status != int64(status) || !strings.Contains(kept.Body, echoedMarker) {
+		if h.record(kept, nil); kept.Status != int64(status) || !strings.Contains(kept.Body, echoedMarker) {
 			h.Errorf("%s, status %d: kept %+v", operation, status, kept)
 		}
 		if status == http.StatusUnauthorized {
-			unknownFor(h, e, events.ReasonUnclassified)
-			h.tellEffect(h.reconcile(e.EffectID))
+			wantUnknown(h, e, events.ReasonUnclassified)
+			h.recordEffect(h.reconcile(e.EffectID))
 		}
 		e = h.get(e.EffectID)
-		if h.tellEffect(e); !bytes.Contains(e.Result, []byte(echoedMarker)) {
+		if h.recordEffect(e); !bytes.Contains(e.Result, []byte(echoedMarker)) {
 			h.Errorf("%s, status %d: no result: %s", operation, status, show(e))
 		}
-		h.tell(client.Call[wire.HistoryRequest, wire.History](h.Context(), h.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID}))
+		h.record(client.Call[wire.HistoryRequest, wire.History](h.Context(), h.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID}))
 	}
 }

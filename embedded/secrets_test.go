@@ -24,7 +24,7 @@ import (
 
 // Operations for every adapter, whose services echo everything that they receive.
 const (
-	hushHTTP = `
+	echoHTTPContract = `
 name: %s
 version: 1
 input: {type: object, required: [to], additionalProperties: false, properties: {to: {type: string}, text: {type: string}, card: {type: integer}}}
@@ -45,7 +45,7 @@ reconcile:
     - {when: response.status == 200, not_found: true}
   resubmit_same_key: true
 `
-	hushNATS = `
+	echoNATSContract = `
 name: hush-nats
 version: 1
 input: {type: object, required: [to, text], properties: {to: {type: string}, text: {type: string}}}
@@ -57,7 +57,7 @@ adapter: {kind: nats}
 outcomes:
   - {when: response.status == 0, outcome: succeeded, provider_ref: response.json.result.heard}
 `
-	hushExec = `
+	echoExecContract = `
 name: hush-exec
 version: 1
 input: {type: object, required: [to, text], properties: {to: {type: string}, text: {type: string}}}
@@ -69,7 +69,7 @@ adapter: {kind: exec, argv: [PROGRAM], sha256: SUM}
 outcomes:
   - {when: response.status == 0, outcome: succeeded, provider_ref: 'response.headers["stderr"] + response.text'}
 `
-	hushFile = `
+	echoFileContract = `
 name: hush-file
 version: 1
 input: {type: object, required: [to, text], properties: {to: {type: string}, text: {type: string}}}
@@ -78,48 +78,48 @@ exposes: [to]
 payload: protected
 adapter: {kind: file, root: ROOT, path: "${payload.to}.json"}
 `
-	hushProgram = "#!/bin/sh\ntee /dev/stderr\n"
+	echoProgram = "#!/bin/sh\ntee /dev/stderr\n"
 )
 
 // These values must never appear: secrets, and the unexposed fields of protected payloads. Neither
 // may any digest that would confirm a guess.
 const (
-	hushToken = "tok-5f0c1e77-never-shown"
-	hushOther = "tok-another-also-never-shown"
-	hushText  = "meet me at the old mill"
-	hushCard  = "4929123412341234"
+	secretToken      = "tok-5f0c1e77-never-shown"
+	otherSecretToken = "tok-another-also-never-shown"
+	secretText       = "meet me at the old mill"
+	secretCard       = "4929123412341234"
 )
 
 // A leakRig is a ledger that records every reply, so that a test can search them for secrets.
-type hush struct {
+type leakRig struct {
 	*rig
-	p    *process
-	mu   sync.Mutex
-	told strings.Builder
+	p       *process
+	mu      sync.Mutex
+	replies strings.Builder
 }
 
 // record records a reply.
-func (h *hush) tell(answer any, err error) {
+func (h *leakRig) record(answer any, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.told.Write(events.CanonicalOf(answer))
-	fmt.Fprintln(&h.told, err)
+	h.replies.Write(events.CanonicalOf(answer))
+	fmt.Fprintln(&h.replies, err)
 }
 
-func (h *hush) request(operation, causal string) wire.SubmitRequest {
-	payload := `{"to":"` + causal + `","text":"` + hushText + `"}`
+func (h *leakRig) request(operation, causal string) wire.SubmitRequest {
+	payload := `{"to":"` + causal + `","text":"` + secretText + `"}`
 	if !strings.Contains(operation, "-") {
-		payload = `{"to":"` + causal + `","text":"` + hushText + `","card":` + hushCard + `}`
+		payload = `{"to":"` + causal + `","text":"` + secretText + `","card":` + secretCard + `}`
 	}
-	return wire.SubmitRequest{Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds(), PrepareRequest: wire.PrepareRequest{TaskID: "shop",
+	return wire.SubmitRequest{Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds(), PrepareRequest: wire.PrepareRequest{TaskID: "shop",
 		Operation: events.OperationName(operation), Payload: events.Raw(payload), SealedContext: sealed("hush", operation+causal)}}
 }
 
 // submit submits an effect, and checks its outcome.
-func (h *hush) submit(operation, causal string, want wire.State, outcome events.Outcome) wire.Effect {
+func (h *leakRig) submit(operation, causal string, want wire.State, outcome events.Outcome) wire.Effect {
 	h.Helper()
 	e, err := h.p.as(h, h.rig, "producer").Submit(h.Context(), h.request(operation, causal))
-	h.tell(e, err)
+	h.record(e, err)
 	if err != nil || e.State != want || e.Outcome != outcome {
 		h.Errorf("%s %s: %v %s", operation, causal, err, show(e))
 	}
@@ -135,17 +135,17 @@ func echo(status int) http.HandlerFunc {
 }
 
 // newLeakRig serves operations of every adapter in a separate process.
-func newHush(t *testing.T, s *service) *hush {
+func newLeakRig(t *testing.T, s *service) *leakRig {
 	t.Helper()
-	h := &hush{rig: newRig(t, s)}
+	h := &leakRig{rig: newRig(t, s)}
 	outside := t.TempDir()
 	program := filepath.Join(outside, "program")
-	if err := os.WriteFile(program, []byte(hushProgram), 0o700); err != nil {
+	if err := os.WriteFile(program, []byte(echoProgram), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"hush": fmt.Sprintf(hushHTTP, "hush"), "denied": fmt.Sprintf(hushHTTP, "denied"), "asked": fmt.Sprintf(hushHTTP, "asked"),
-		"nats": hushNATS, "exec": hushExec, "file": hushFile} {
-		h.write("operations/"+name+".yaml", strings.NewReplacer("URL", s.URL, "PROGRAM", program, "SUM", string(events.DigestBytes([]byte(hushProgram))), "ROOT", outside).Replace(text))
+	for name, text := range map[string]string{"hush": fmt.Sprintf(echoHTTPContract, "hush"), "denied": fmt.Sprintf(echoHTTPContract, "denied"), "asked": fmt.Sprintf(echoHTTPContract, "asked"),
+		"nats": echoNATSContract, "exec": echoExecContract, "file": echoFileContract} {
+		h.write("operations/"+name+".yaml", strings.NewReplacer("URL", s.URL, "PROGRAM", program, "SUM", string(events.DigestBytes([]byte(echoProgram))), "ROOT", outside).Replace(text))
 	}
 	h.write("policy.cedar", `
 permit (principal, action, resource);
@@ -166,32 +166,32 @@ func TestSecretsNeverShow(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	h := newHush(t, s)
+	h := newLeakRig(t, s)
 	operator, producer, approver := h.p.as(t, h.rig, "operator"), h.p.as(t, h.rig, "producer"), h.p.as(t, h.rig, "approver")
 
 	// Send without the secret, with it, and with a changed secret, covering every kind of response.
 	h.submit("hush", "no-secret", wire.StateSettled, events.OutcomeNoEffect)
-	h.write("secrets/HUSH_TOKEN", hushToken+"\n")
-	s.answers(echo(http.StatusCreated))
+	h.write("secrets/HUSH_TOKEN", secretToken+"\n")
+	s.setHandler(echo(http.StatusCreated))
 	h.submit("hush", "done", wire.StateSettled, events.OutcomeSucceeded)
-	s.answers(echo(http.StatusPaymentRequired))
+	s.setHandler(echo(http.StatusPaymentRequired))
 	h.submit("hush", "failed", wire.StateSettled, events.OutcomeFailed)
-	s.answers(echo(http.StatusUnauthorized))
+	s.setHandler(echo(http.StatusUnauthorized))
 	h.submit("hush", "unclassified", wire.StateUnknown, "")
-	s.answers(lose)
+	s.setHandler(dropConnection)
 	asked, again := h.submit("hush", "lost-asked", wire.StateUnknown, ""), h.submit("hush", "lost-again", wire.StateUnknown, "")
 	s.mu.Lock()
 	s.query = echo(http.StatusCreated)
 	s.mu.Unlock()
-	s.answers(echo(http.StatusCreated))
+	s.setHandler(echo(http.StatusCreated))
 	for id, method := range map[events.EffectID]events.Method{asked.EffectID: events.MethodQuery, again.EffectID: events.MethodResubmitSameKey} {
 		e, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id, Method: method})
-		h.tell(e, err)
+		h.record(e, err)
 		if err != nil || e.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%s: %v %s", method, err, show(e))
 		}
 	}
-	h.write("secrets/HUSH_TOKEN", hushOther+"\n")
+	h.write("secrets/HUSH_TOKEN", otherSecretToken+"\n")
 	h.submit("hush", "other-secret", wire.StateSettled, events.OutcomeSucceeded)
 
 	// The other adapters.
@@ -204,60 +204,60 @@ func TestSecretsNeverShow(t *testing.T) {
 		})
 	}()
 	eventually(t, "it has subscribed", func() bool { return executor.Conn().NumSubscriptions() > 0 })
-	if err := executor.Conn().FlushTimeout(patience); err != nil {
+	if err := executor.Conn().FlushTimeout(waitTimeout); err != nil {
 		t.Fatal(err)
 	}
 	for _, adapter := range []string{"hush-nats", "hush-exec", "hush-file"} {
 		h.submit(adapter, "done", wire.StateSettled, events.OutcomeSucceeded)
 	}
 	stop()
-	if err := take(t, "the executor ends", executes); err != nil {
+	if err := receive(t, "the executor ends", executes); err != nil {
 		t.Error(err)
 	}
 
 	// Refusals, and the views that people read.
 	_, err := producer.Submit(t.Context(), h.request("denied", "x"))
-	h.tell(nil, err)
-	refusedWith(t, err, wire.PolicyDenied)
-	for _, payload := range []string{`{"to":"x","text":["` + hushText + `"]}`, `{"to":"x","` + hushText + `":1}`, `{"text":"` + hushText + `"}`, `{"to":"x","text":"` + hushText + `","text":1}`} {
+	h.record(nil, err)
+	wantRefusal(t, err, wire.PolicyDenied)
+	for _, payload := range []string{`{"to":"x","text":["` + secretText + `"]}`, `{"to":"x","` + secretText + `":1}`, `{"text":"` + secretText + `"}`, `{"to":"x","text":"` + secretText + `","text":1}`} {
 		bad := h.request("hush", "bad")
 		bad.Payload = events.Raw(payload)
-		m, err := producer.Conn().Request(wire.APISubject("main", "producer", wire.EffectSubmit), raw(bad), patience)
+		m, err := producer.Conn().Request(wire.APISubject("main", "producer", wire.EffectSubmit), encodeRaw(bad), waitTimeout)
 		if err != nil || m.Header.Get(wire.HeaderError) == "" {
 			t.Fatal(err, string(m.Data))
 		}
-		h.tell(string(m.Data), nil)
-		if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), raw(bad), patience); err != nil {
+		h.record(string(m.Data), nil)
+		if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeRaw(bad), waitTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}
 	changed := h.request("hush", "done")
-	changed.Payload = events.Raw(`{"to":"done","text":"` + hushText + ` at noon"}`)
+	changed.Payload = events.Raw(`{"to":"done","text":"` + secretText + ` at noon"}`)
 	_, err = producer.Submit(t.Context(), changed)
-	h.tell(nil, err)
-	refusedWith(t, err, wire.BindingMismatch)
+	h.record(nil, err)
+	wantRefusal(t, err, wire.BindingMismatch)
 	waiting := h.request("asked", "x")
 	waiting.Wait = wire.WaitNone
 	e, err := producer.Submit(t.Context(), waiting)
-	h.tell(e, err)
+	h.record(e, err)
 	pending, err := approver.Pending(t.Context(), wire.PendingRequest{})
-	h.tell(pending, err)
+	h.record(pending, err)
 	if err != nil || len(pending.Pending) != 1 || string(pending.Pending[0].Exposed) != `{"to":"x"}` {
 		t.Errorf("%v: %+v", err, pending)
 	}
 	queued := h.request("hush", "queued")
-	if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), raw(queued), patience); err != nil {
+	if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeRaw(queued), waitTimeout); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the queue is empty", func() bool { s, err := operator.Status(t.Context()); return err == nil && drained(s) })
+	eventually(t, "the queue is empty", func() bool { s, err := operator.Status(t.Context()); return err == nil && isQueueEmpty(s) })
 	denials, err := operator.Denials(t.Context(), wire.DenialListRequest{})
-	h.tell(denials, err)
+	h.record(denials, err)
 	list, err := operator.List(t.Context(), wire.ListRequest{Limit: 100})
-	h.tell(list, err)
+	h.record(list, err)
 	for _, e := range list.Items {
 		history, err := client.Call[wire.HistoryRequest, wire.History](t.Context(), operator, wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID})
-		h.tell(history, err)
-		h.tell(operator.Response(t.Context(), wire.ResponseRequest{EffectID: e.EffectID}))
+		h.record(history, err)
+		h.record(operator.Response(t.Context(), wire.ResponseRequest{EffectID: e.EffectID}))
 	}
 
 	h.p.terminate(t)
@@ -265,25 +265,25 @@ func TestSecretsNeverShow(t *testing.T) {
 }
 
 // encodeRaw encodes a request without validating its payload, which the client library would do.
-func raw(r wire.SubmitRequest) []byte {
+func encodeRaw(r wire.SubmitRequest) []byte {
 	payload := r.Payload
 	r.Payload = events.Raw(`"PAYLOAD"`)
 	return bytes.Replace(events.CanonicalOf(r), []byte(`"PAYLOAD"`), payload, 1)
 }
 
 // searchAll searches everything that the node wrote or replied for the secret values.
-func (h *hush) searchAll() {
+func (h *leakRig) searchAll() {
 	h.Helper()
 	canonical, err := events.Canonicalize(h.request("hush-exec", "done").Payload)
 	if err != nil {
 		h.Fatal(err)
 	}
-	h.search(h.p.errs.Bytes(), append(encodings(hushToken, hushOther, hushText, hushCard), string(events.DigestBytes(canonical))))
+	h.search(h.p.stderr.Bytes(), append(encodings(secretToken, otherSecretToken, secretText, secretCard), string(events.DigestBytes(canonical))))
 }
 
 // search fails the test if one of the strings is in the recorded replies, in the output of the
 // stopped node, or in its files, streams or projection.
-func (h *hush) search(output []byte, never []string) {
+func (h *leakRig) search(output []byte, never []string) {
 	h.Helper()
 	if err := os.RemoveAll(filepath.Join(h.dir, "secrets")); err != nil {
 		h.Fatal(err)
@@ -295,14 +295,14 @@ func (h *hush) search(output []byte, never []string) {
 			}
 		}
 	}
-	search("the replies", []byte(h.told.String()))
+	search("the replies", []byte(h.replies.String()))
 	search("the node's output", output)
 	for _, text := range never {
-		if found := traces(h, h.dir, text); found != nil {
+		if found := filesContaining(h, h.dir, text); found != nil {
 			h.Errorf("%q can be read in %v", text, found)
 		}
 	}
-	h.store(func(js jetstream.JetStream) {
+	h.withStore(func(js jetstream.JetStream) {
 		names := js.StreamNames(h.Context())
 		for name := range names.Name() {
 			stream, err := js.Stream(h.Context(), name)
@@ -317,7 +317,7 @@ func (h *hush) search(output []byte, never []string) {
 			}
 		}
 	})
-	db, err := pebble.Open(h.home().ProjectionDir(), &pebble.Options{ReadOnly: true, Logger: silent{}})
+	db, err := pebble.Open(h.home().ProjectionDir(), &pebble.Options{ReadOnly: true, Logger: discardLogger{}})
 	if err != nil {
 		h.Fatal(err)
 	}
@@ -337,11 +337,11 @@ func (h *hush) search(output []byte, never []string) {
 	}
 }
 
-type silent struct{}
+type discardLogger struct{}
 
-func (silent) Infof(string, ...any)  {}
-func (silent) Errorf(string, ...any) {}
-func (silent) Fatalf(string, ...any) {}
+func (discardLogger) Infof(string, ...any)  {}
+func (discardLogger) Errorf(string, ...any) {}
+func (discardLogger) Fatalf(string, ...any) {}
 
 // encodings returns each value as it is, URL-encoded, and in base64 at every alignment.
 func encodings(values ...string) (all []string) {

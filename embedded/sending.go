@@ -28,9 +28,9 @@ import (
 // before the leader adopts it.
 const unclaimedTimeout = 3 * time.Second
 
-// sending sends admitted effects to their services, and queries the services about them. It
+// sender sends admitted effects to their services, and queries the services about them. It
 // implements [leadership.Dispatcher].
-type sending struct {
+type sender struct {
 	ledger     *leadership.Authority
 	log        *eventlog.Stream
 	logger     *slog.Logger
@@ -40,8 +40,8 @@ type sending struct {
 	enableOnce sync.Once
 }
 
-// newSending creates the dispatcher and the reconciler. Nothing is sent before [sending.dispatch].
-func (n *Node) newSending(results *spool.Spool) (*sending, error) {
+// newSender creates the dispatcher and the reconciler. Nothing is sent before [sender.dispatch].
+func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	d := n.dir
 	key, err := d.home.CredentialKey(d.opts.NKeyFile)
 	if err != nil {
@@ -52,7 +52,7 @@ func (n *Node) newSending(results *spool.Spool) (*sending, error) {
 	if budget <= 0 {
 		budget = time.Duration(d.config.ShutdownBudget)
 	}
-	s := &sending{ledger: n.ledger, log: n.store.log, logger: n.logger, enabled: make(chan struct{})}
+	s := &sender{ledger: n.ledger, log: n.store.log, logger: n.logger, enabled: make(chan struct{})}
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.heldReason, ShutdownBudget: budget,
@@ -68,79 +68,79 @@ func (n *Node) newSending(results *spool.Spool) (*sending, error) {
 }
 
 // Replay implements [leadership.Dispatcher].
-func (n *sending) Replay(ctx context.Context) error { return n.effects.Replay(ctx) }
+func (s *sender) Replay(ctx context.Context) error { return s.effects.Replay(ctx) }
 
 // Enable implements [leadership.Dispatcher].
-func (n *sending) Enable() { n.enableOnce.Do(func() { close(n.enabled) }) }
+func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 
 // reconcile runs the automatic queries of operations that have them.
-func (n *sending) reconcile(ctx context.Context) { n.reconciler.Run(ctx, time.Second/4) }
+func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Second/4) }
 
 // adoptUnclaimed dispatches the effects that another node received but did not claim, because that
 // node may have crashed. It also ends the claims of standbys that have restarted.
-func (n *sending) adoptUnclaimed(ctx context.Context) {
+func (s *sender) adoptUnclaimed(ctx context.Context) {
 	for wait.For(ctx, time.Second) {
-		_ = n.endOrphans(ctx) // the next round retries
-		n.effects.LookAfter(n.ledger.Instant().Add(-unclaimedTimeout))
+		_ = s.endOrphans(ctx) // the next round retries
+		s.effects.LookAfter(s.ledger.Instant().Add(-unclaimedTimeout))
 	}
 }
 
 // dispatch runs the dispatcher, once it is enabled (M5).
-func (n *sending) dispatch(ctx context.Context) {
+func (s *sender) dispatch(ctx context.Context) {
 	select {
-	case <-n.enabled:
+	case <-s.enabled:
 	case <-ctx.Done():
 		return
 	}
-	deliveries, err := n.deliveries(ctx)
+	deliveries, err := s.deliveries(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
-			n.ledger.Distrust("the dispatch consumer cannot be opened: " + err.Error())
+			s.ledger.Distrust("the dispatch consumer cannot be opened: " + err.Error())
 		}
 		return
 	}
 	defer deliveries.Stop()
-	if err := n.effects.Run(ctx, deliveries); err != nil {
-		n.logger.Error("the dispatcher has stopped", "error", err)
+	if err := s.effects.Run(ctx, deliveries); err != nil {
+		s.logger.Error("the dispatcher has stopped", "error", err)
 	}
 }
 
 // deliveries opens the dispatch consumer, and retries for as long as the log is unavailable.
-func (n *sending) deliveries(ctx context.Context) (eventlog.Deliveries, error) {
+func (s *sender) deliveries(ctx context.Context) (eventlog.Deliveries, error) {
 	for {
-		d, err := n.log.Deliveries(ctx, "dispatch", max(1, n.ledger.State().Seq()))
+		d, err := s.log.Deliveries(ctx, "dispatch", max(1, s.ledger.State().Seq()))
 		if err == nil || ctx.Err() != nil || !errors.Is(err, eventlog.ErrUnavailable) {
 			return d, err
 		}
-		n.logger.Warn("cannot open the dispatch consumer yet; retrying", "error", err)
+		s.logger.Warn("cannot open the dispatch consumer yet; retrying", "error", err)
 		wait.For(ctx, time.Second)
 	}
 }
 
 // Recover implements [leadership.Dispatcher].
-func (n *sending) Recover(ctx context.Context) bool {
+func (s *sender) Recover(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		err := n.effects.Replay(ctx)
+		err := s.effects.Replay(ctx)
 		if err == nil {
-			err = n.endOrphans(ctx)
+			err = s.endOrphans(ctx)
 		}
 		if err == nil {
 			return true
 		}
 		if errors.Is(err, events.ErrNewer) {
-			n.ledger.Distrust(err.Error())
+			s.ledger.Distrust(err.Error())
 			return false
 		}
-		n.logger.Warn("cannot record the results of earlier incarnations yet; retrying", "error", err)
+		s.logger.Warn("cannot record the results of earlier incarnations yet; retrying", "error", err)
 		wait.For(ctx, time.Second)
 	}
 	return false
 }
 
 // endOrphans ends the claims and attempts of processes that are proven to have exited.
-func (n *sending) endOrphans(ctx context.Context) error {
-	for _, id := range n.ledger.State().Orphans() {
-		if err := n.ledger.DoSystem(ctx, aggregate.Orphaned{EffectID: id}); err != nil {
+func (s *sender) endOrphans(ctx context.Context) error {
+	for _, id := range s.ledger.State().Orphans() {
+		if err := s.ledger.DoSystem(ctx, aggregate.Orphaned{EffectID: id}); err != nil {
 			return err
 		}
 	}

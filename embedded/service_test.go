@@ -19,7 +19,7 @@ type service struct {
 	requests map[string]int   // per idempotency key
 	amounts  map[string]int64 // charged per idempotency key
 	headers  []http.Header    // request headers of the sends, in order
-	answer   http.HandlerFunc // runs after the charge; if nil, respondOK is used
+	handler  http.HandlerFunc // runs after the charge; if nil, respondOK is used
 	query    http.HandlerFunc // handles reconciliation queries; if nil, the key is looked up
 }
 
@@ -32,7 +32,7 @@ func newService(t testing.TB) *service {
 
 func (s *service) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
-		s.asked(w, r)
+		s.serveQuery(w, r)
 		return
 	}
 	key := r.Header.Get("Idempotency-Key")
@@ -46,16 +46,16 @@ func (s *service) serve(w http.ResponseWriter, r *http.Request) {
 	s.requests[key]++
 	s.amounts[key] = charge.Amount
 	s.headers = append(s.headers, r.Header.Clone())
-	answer := s.answer
+	answer := s.handler
 	s.mu.Unlock()
 	if answer == nil {
-		answer = s.done
+		answer = s.respondOK
 	}
 	answer(w, r)
 }
 
 // respondOK responds that the charge succeeded.
-func (s *service) done(w http.ResponseWriter, r *http.Request) {
+func (s *service) respondOK(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get("Idempotency-Key")
 	s.mu.Lock()
 	amount := s.amounts[key]
@@ -64,7 +64,7 @@ func (s *service) done(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, `{"id":"ch_%s","amount":%d}`, key, amount)
 }
 
-func (s *service) asked(w http.ResponseWriter, r *http.Request) {
+func (s *service) serveQuery(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	query := s.query
 	s.mu.Unlock()
@@ -77,19 +77,19 @@ func (s *service) asked(w http.ResponseWriter, r *http.Request) {
 
 // hangQueries makes the service receive queries but never respond. Each query is signaled on the
 // returned channel.
-func (s *service) deaf() (heard chan struct{}) {
-	heard = make(chan struct{}, 64)
+func (s *service) hangQueries() (observed chan struct{}) {
+	observed = make(chan struct{}, 64)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.query = func(_ http.ResponseWriter, r *http.Request) {
-		heard <- struct{}{}
+		observed <- struct{}{}
 		<-r.Context().Done()
 	}
-	return heard
+	return observed
 }
 
 // hideCharges makes the service respond "not found" to every query.
-func (s *service) hides() {
+func (s *service) hideCharges() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.query = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"items":[]}`) }
@@ -107,14 +107,14 @@ func (s *service) lookUp(w http.ResponseWriter, key string) {
 }
 
 // setHandler sets the handler for further charges. If f is nil, charges succeed.
-func (s *service) answers(f http.HandlerFunc) {
+func (s *service) setHandler(f http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.answer = f
+	s.handler = f
 }
 
 // dropConnection closes the connection without a response.
-func lose(w http.ResponseWriter, _ *http.Request) {
+func dropConnection(w http.ResponseWriter, _ *http.Request) {
 	if conn, _, err := w.(http.Hijacker).Hijack(); err == nil {
 		_ = conn.Close()
 	}
@@ -122,17 +122,17 @@ func lose(w http.ResponseWriter, _ *http.Request) {
 
 // holdResponses makes the service withhold its responses until the second channel is closed. The
 // key of each send is delivered on arrived.
-func (s *service) holds() (arrived chan string, let chan struct{}) {
-	arrived, let = make(chan string, 4096), make(chan struct{})
-	s.answers(func(w http.ResponseWriter, r *http.Request) {
+func (s *service) holdResponses() (arrived chan string, unblock chan struct{}) {
+	arrived, unblock = make(chan string, 4096), make(chan struct{})
+	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 		arrived <- r.Header.Get("Idempotency-Key")
 		select {
-		case <-let:
-			s.done(w, r)
+		case <-unblock:
+			s.respondOK(w, r)
 		case <-r.Context().Done():
 		}
 	})
-	return arrived, let
+	return arrived, unblock
 }
 
 // total returns the number of sends, and the keys that were sent more than once.
@@ -149,7 +149,7 @@ func (s *service) total() (n int, twice []string) {
 }
 
 // charged returns the total amount that was charged.
-func (s *service) sum() (total int64) {
+func (s *service) charged() (total int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, amount := range s.amounts {
@@ -159,7 +159,7 @@ func (s *service) sum() (total int64) {
 }
 
 // wantSends checks the number of sends, and that no key was sent twice.
-func (s *service) served(t testing.TB, want int) {
+func (s *service) wantSends(t testing.TB, want int) {
 	t.Helper()
 	if n, twice := s.total(); n != want || len(twice) > 0 {
 		t.Fatalf("%d sends at the service, want %d; more than once: %v", n, want, twice)

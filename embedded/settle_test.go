@@ -53,14 +53,14 @@ func TestSettledByOperator(t *testing.T) {
 		t.Run(string(outcome), func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			s.answers(lose)
-			r := running(t, s)
+			s.setHandler(dropConnection)
+			r := startRig(t, s)
 			e := r.submit("r", "c")
-			unknownFor(t, e, events.ReasonResponseLost)
+			wantUnknown(t, e, events.ReasonResponseLost)
 			signed := policy.Signed{}
 			if outcome == events.OutcomeNoEffect {
 				_, err := r.settle(e.EffectID, outcome, signed)
-				refusedWith(t, err, wire.ApprovalInvalid)
+				wantRefusal(t, err, wire.ApprovalInvalid)
 				signed = r.signedBy("operator", r.statement(e, outcome, nil))
 			}
 			for _, repeat := range []bool{false, true} {
@@ -68,21 +68,21 @@ func TestSettledByOperator(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				settledAs(t, settled, outcome)
+				wantSettled(t, settled, outcome)
 				if settled.Reason != events.ReasonOperatorEstablished || settled.Repeat != repeat || settled.Evidence.Source != "operator" ||
 					settled.Evidence.Who != "main/operator" || string(settled.Evidence.Named) != string(evidence) {
 					t.Fatal(show(settled))
 				}
 			}
-			r.account(0, spent, 0)
+			r.checkBudget(0, spent, 0)
 			other := events.OutcomeFailed
 			if outcome == other {
 				other = events.OutcomeSucceeded
 			}
 			_, err := r.settle(e.EffectID, other, policy.Signed{})
-			refusedWith(t, err, wire.IllegalTransition)
-			s.served(t, 1)
-			folded(t, readAll(t, r.log()))
+			wantRefusal(t, err, wire.IllegalTransition)
+			s.wantSends(t, 1)
+			foldAndCheck(t, readAll(t, r.log()))
 		})
 	}
 }
@@ -91,8 +91,8 @@ func TestSettledByOperator(t *testing.T) {
 func TestSettlementSignatures(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s)
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
 	no := events.OutcomeNoEffect
 	good := r.signedBy("operator", r.statement(e, no, nil))
@@ -118,25 +118,25 @@ func TestSettlementSignatures(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	unknownFor(t, r.get(e.EffectID), events.ReasonResponseLost)
-	r.account(5, 0, 5)
+	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
+	r.checkBudget(5, 0, 5)
 	if _, err := r.settle(e.EffectID, no, good); err != nil {
 		t.Fatal(err)
 	}
-	r.account(0, 0, 0)
+	r.checkBudget(0, 0, 0)
 }
 
 // An operator can settle only an unknown effect, and only with a valid outcome and evidence.
-func TestWhoSettlesWhat(t *testing.T) {
+func TestInvalidSettlementsAreRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	done := r.submit("r", "done")
 	_, err := r.settle(done.EffectID, events.OutcomeFailed, policy.Signed{})
-	refusedWith(t, err, wire.IllegalTransition)
+	wantRefusal(t, err, wire.IllegalTransition)
 	_, err = r.settle("01ARZ3NDEKTSV4RRFFQ69G5FAV", events.OutcomeFailed, policy.Signed{})
-	refusedWith(t, err, wire.UnknownEffect)
-	s.answers(lose)
+	wantRefusal(t, err, wire.UnknownEffect)
+	s.setHandler(dropConnection)
 	e := r.submit("r", "lost")
 	o := r.as("operator")
 	for name, bad := range map[string]wire.SettleRequest{
@@ -152,8 +152,8 @@ func TestWhoSettlesWhat(t *testing.T) {
 	}
 	_, err = o.Settle(t.Context(), wire.SettleRequest{EffectID: e.EffectID, Outcome: events.OutcomeFailed,
 		Evidence: events.CanonicalOf(map[string]string{"source": strings.Repeat("x", 9<<10)})})
-	refusedWith(t, err, wire.RecordTooLarge)
-	unknownFor(t, r.get(e.EffectID), events.ReasonResponseLost)
+	wantRefusal(t, err, wire.RecordTooLarge)
+	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
 }
 
 // Acknowledging an effect accepts the risk. Its state and reservation remain, and evidence can
@@ -161,53 +161,53 @@ func TestWhoSettlesWhat(t *testing.T) {
 func TestAcknowledged(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s)
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
 	_, err := r.as("operator").Acknowledge(t.Context(), wire.EffectReasonRequest{EffectID: e.EffectID})
-	refusedWith(t, err, wire.InvalidRequest)
+	wantRefusal(t, err, wire.InvalidRequest)
 	for _, repeat := range []bool{false, true} {
 		known, err := r.as("operator").Acknowledge(t.Context(), wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "small enough"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		unknownFor(t, known, events.ReasonResponseLost)
+		wantUnknown(t, known, events.ReasonResponseLost)
 		if a := known.Acknowledged; a == nil || a.By != "main/operator" || a.Reason != "small enough" || known.Repeat != repeat {
 			t.Fatal(show(known))
 		}
 	}
-	r.account(5, 0, 5)
-	settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+	r.checkBudget(5, 0, 5)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
 	_, err = r.as("operator").Acknowledge(t.Context(), wire.EffectReasonRequest{EffectID: r.submit("r", "d").EffectID, Reason: "as well"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.served(t, 2)
+	s.wantSends(t, 2)
 }
 
 // A user cannot reconcile, settle or acknowledge their own effect, even after becoming an operator.
-func TestNobodySettlesTheirOwn(t *testing.T) {
+func TestCannotSettleOwnEffect(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.answers(lose)
-	r := running(t, s)
+	s.setHandler(dropConnection)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
-	unknownFor(t, e, events.ReasonResponseLost)
+	wantUnknown(t, e, events.ReasonResponseLost)
 	if err := r.home().RemoveUser("main", "producer"); err != nil {
 		t.Fatal(err)
 	}
-	r.known("producer", events.RoleOperator)
-	p, before := r.another("producer"), r.last()
+	r.addUserAndReload("producer", events.RoleOperator)
+	p, before := r.newClient("producer"), r.last()
 	_, err := p.Settle(t.Context(), wire.SettleRequest{EffectID: e.EffectID, Outcome: events.OutcomeSucceeded, Evidence: evidence})
-	refusedWith(t, err, wire.Forbidden)
+	wantRefusal(t, err, wire.Forbidden)
 	_, err = p.Acknowledge(t.Context(), wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "mine"})
-	refusedWith(t, err, wire.Forbidden)
+	wantRefusal(t, err, wire.Forbidden)
 	_, err = p.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
-	refusedWith(t, err, wire.Forbidden)
+	wantRefusal(t, err, wire.Forbidden)
 	if last := r.last(); last != before {
 		t.Errorf("%d entries of refused requests", last-before)
 	}
-	unknownFor(t, r.get(e.EffectID), events.ReasonResponseLost)
-	settledAs(t, r.reconcile(e.EffectID), events.OutcomeSucceeded) // another operator may
-	s.served(t, 1)
+	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded) // another operator may
+	s.wantSends(t, 1)
 }

@@ -25,7 +25,7 @@ import (
 
 // awaitLeader waits until a leader replies to probes, which begins shortly after its start. A node
 // that probes earlier would take over.
-func heard(t testing.TB, conn *nats.Conn, id events.LedgerID) {
+func awaitLeader(t testing.TB, conn *nats.Conn, id events.LedgerID) {
 	t.Helper()
 	eventually(t, "a leader replies to probes", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -36,10 +36,10 @@ func heard(t testing.TB, conn *nats.Conn, id events.LedgerID) {
 }
 
 // join starts an additional node on the same log.
-func (x *external) join(r *rig) *rig {
+func (x *externalServer) join(r *rig) *rig {
 	x.Helper()
 	if r.node != nil {
-		heard(x, x.connect().Conn(), r.home().LedgerID())
+		awaitLeader(x, x.connect().Conn(), r.home().LedgerID())
 	}
 	dir := filepath.Join(x.TempDir(), "joined")
 	joined, err := embedded.Join(x.Context(), embedded.JoinOptions{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, Logger: logger()})
@@ -57,17 +57,17 @@ func (x *external) join(r *rig) *rig {
 }
 
 // newPair starts a leader and a standby on an external server. The leader changes only on request.
-func pair(t *testing.T, s *service, edits ...string) (x *external, writer, standby *rig) {
+func newPair(t *testing.T, s *service, edits ...string) (x *externalServer, writer, standby *rig) {
 	t.Helper()
-	return pairWithFailover(t, s, noFailover, edits...)
+	return newPairWithFailover(t, s, noFailover, edits...)
 }
 
 // newPairWithFailover is like newPair, with the given failover timeout. Zero selects the default.
-func pairWithFailover(t *testing.T, s *service, timeout time.Duration, edits ...string) (x *external, writer, standby *rig) {
+func newPairWithFailover(t *testing.T, s *service, timeout time.Duration, edits ...string) (x *externalServer, writer, standby *rig) {
 	t.Helper()
-	writer = running(t, s, edits...)
+	writer = startRig(t, s, edits...)
 	writer.stop()
-	x = writer.external()
+	x = writer.moveToExternal()
 	writer.opts.FailoverTimeout = timeout
 	writer.start()
 	t.Cleanup(writer.stop) // before the server stops
@@ -78,7 +78,7 @@ func pairWithFailover(t *testing.T, s *service, timeout time.Duration, edits ...
 // hides ledger_unavailable and commit_unknown, so use it only in a test that causes a failover.
 func acrossFailover[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		got, err := call(ctx)
 		cancel()
@@ -89,13 +89,13 @@ func acrossFailover[T any](t testing.TB, call func(context.Context) (T, error)) 
 			t.Fatal(err)
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("no reply within %s: %v", patience, err)
+			t.Fatalf("no reply within %s: %v", waitTimeout, err)
 		}
 	}
 }
 
 // mustCall makes a call that must succeed without a retry.
-func once[T any](t testing.TB, call func(context.Context) (T, error)) T {
+func mustCall[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	t.Helper()
 	got, err := call(t.Context())
 	if err != nil {
@@ -121,7 +121,7 @@ func writerOf(entries []events.Stored) (node string) {
 func TestSeveralNodes(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, writer, standby := pair(t, s, "concurrency: 32", "concurrency: 4")
+	x, writer, standby := newPair(t, s, "concurrency: 32", "concurrency: 4")
 	third := x.join(writer)
 	if writerOf(readAll(t, x.log(writer.home().LedgerID()))) != writer.node.Name() {
 		t.Fatal("a joining node took over from a healthy leader")
@@ -135,7 +135,7 @@ func TestSeveralNodes(t *testing.T) {
 	producer, operator := writer.as("producer"), writer.as("operator")
 	for i := range effects {
 		group.Go(func() {
-			e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 1), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+			e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 1), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil {
 				t.Error(err)
 				return
@@ -160,11 +160,11 @@ func TestSeveralNodes(t *testing.T) {
 		if !slices.ContainsFunc(nodes, func(r *rig) bool { return claims[r.node.Name()] == 0 }) {
 			return true
 		}
-		settledAs(t, writer.submit("more", fmt.Sprint(effects)), events.OutcomeSucceeded)
+		wantSettled(t, writer.submit("more", fmt.Sprint(effects)), events.OutcomeSucceeded)
 		effects++
 		return false
 	})
-	s.served(t, effects)
+	s.wantSends(t, effects)
 	if b := writer.task("shop").Budgets["effects"]; b.Spent != int64(effects) || b.Reserved != 0 {
 		t.Errorf("%+v, want %d spent", b, effects)
 	}
@@ -176,17 +176,17 @@ func TestTakeOverByStandby(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	x, first, second := pairWithFailover(t, s, 0)
+	x, first, second := newPairWithFailover(t, s, 0)
 	url := x.server.ClientURL()
 	producer, operator := dial(t, url, first.dir, "producer"), dial(t, url, first.dir, "operator")
-	before := acrossFailover(t, submitting(producer, "before"))
+	before := acrossFailover(t, submitCall(producer, "before"))
 	name, log := second.node.Name(), x.log(first.home().LedgerID())
 
 	first.stop()
 	began := time.Now()
-	after := acrossFailover(t, submitting(producer, "after"))
+	after := acrossFailover(t, submitCall(producer, "after"))
 	t.Logf("served again after %s", time.Since(began))
-	if repeat := acrossFailover(t, submitting(producer, "before")); repeat.EffectID != before.EffectID || !repeat.Repeat {
+	if repeat := acrossFailover(t, submitCall(producer, "before")); repeat.EffectID != before.EffectID || !repeat.Repeat {
 		t.Errorf("the repeat is another effect: %s", show(repeat))
 	}
 	if got := writerOf(readAll(t, log)); got != name {
@@ -194,13 +194,13 @@ func TestTakeOverByStandby(t *testing.T) {
 	}
 	// the first may have been delivered to the stopped node
 	for _, e := range []wire.Effect{before, after} {
-		settledAs(t, endOf(t, operator, e.EffectID), events.OutcomeSucceeded)
+		wantSettled(t, awaitOutcome(t, operator, e.EffectID), events.OutcomeSucceeded)
 	}
 
-	heard(t, x.connect().Conn(), first.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), first.home().LedgerID())
 	first.start()
-	both := acrossFailover(t, submitting(producer, "with both"))
-	settledAs(t, endOf(t, operator, both.EffectID), events.OutcomeSucceeded)
+	both := acrossFailover(t, submitCall(producer, "with both"))
+	wantSettled(t, awaitOutcome(t, operator, both.EffectID), events.OutcomeSucceeded)
 	if got := writerOf(readAll(t, log)); got != name {
 		t.Fatalf("%s took over from a healthy leader", got)
 	}
@@ -219,21 +219,21 @@ func TestTakeOverByStandby(t *testing.T) {
 		var refusal *wire.Error
 		return errors.As(err, &refusal) && refusal.Code == wire.PolicyDenied
 	})
-	s.served(t, 3)
-	known := followed(t, dial(t, url, first.dir, "auditor"), readAll(t, log))
+	s.wantSends(t, 3)
+	known := awaitFeed(t, dial(t, url, first.dir, "auditor"), readAll(t, log))
 	have := readFeed(t, x.connect())
-	sameFeed(t, readAll(t, log), have, known)
+	compareFeed(t, readAll(t, log), have, known)
 }
 
-func submitting(c *client.Client, causal string) func(context.Context) (wire.Effect, error) {
+func submitCall(c *client.Client, causal string) func(context.Context) (wire.Effect, error) {
 	return func(ctx context.Context) (wire.Effect, error) {
 		return c.Submit(ctx, wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitAdmitted})
 	}
 }
 
-func endOf(t testing.TB, c *client.Client, id events.EffectID) wire.Effect {
+func awaitOutcome(t testing.TB, c *client.Client, id events.EffectID) wire.Effect {
 	t.Helper()
-	e, err := c.Get(t.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	e, err := c.Get(t.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -244,24 +244,24 @@ func endOf(t testing.TB, c *client.Client, id events.EffectID) wire.Effect {
 func TestSendsOutliveTheirWriter(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	arrived, let := s.holds()
-	x, first, second := pair(t, s)
+	arrived, unblock := s.holdResponses()
+	x, first, second := newPair(t, s)
 	producer, operator := dial(t, x.server.ClientURL(), first.dir, "producer"), dial(t, x.server.ClientURL(), first.dir, "operator")
 	var sent []wire.Effect
 	log := x.log(first.home().LedgerID())
 	eventually(t, "the first node has claimed some effects", func() bool {
-		sent = append(sent, once(t, submitting(producer, fmt.Sprint(len(sent)))))
-		take(t, "a send arrives", arrived)
+		sent = append(sent, mustCall(t, submitCall(producer, fmt.Sprint(len(sent)))))
+		receive(t, "a send arrives", arrived)
 		return len(sent) >= 8 && claimsOf(readAll(t, log))[first.node.Name()] > 0
 	})
 	// Promote the standby while the first node keeps running.
 	x.promote(second)
 	eventually(t, "the first is a standby", func() bool { return !first.node.Writes() })
-	close(let)
+	close(unblock)
 	for _, e := range sent {
-		settledAs(t, endOf(t, operator, e.EffectID), events.OutcomeSucceeded)
+		wantSettled(t, awaitOutcome(t, operator, e.EffectID), events.OutcomeSucceeded)
 	}
-	s.served(t, len(sent))
+	s.wantSends(t, len(sent))
 }
 
 // A copy of a data directory is not an additional node. It would end the claims of the running
@@ -269,14 +269,14 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 func TestCopyOfANode(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.start()
 	t.Cleanup(r.stop) // before the server stops
-	arrived, let := s.holds()
-	e := r.submitAndGo("r", "c")
-	take(t, "the send arrives", arrived)
+	arrived, unblock := s.holdResponses()
+	e := r.submitNoWait("r", "c")
+	receive(t, "the send arrives", arrived)
 	opts := r.opts
 	opts.Data = filepath.Join(t.TempDir(), "copy")
 	eventually(t, "the running node's directory is copied", func() bool {
@@ -287,13 +287,13 @@ func TestCopyOfANode(t *testing.T) {
 		}
 		return err == nil
 	})
-	heard(t, x.connect().Conn(), r.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), r.home().LedgerID())
 	if n, err := embedded.Start(t.Context(), opts); !errors.Is(err, embedded.ErrTwin) {
 		t.Errorf("a copy runs: %v %v", n, err)
 	}
-	close(let)
-	settledAs(t, r.ended(e.EffectID), events.OutcomeSucceeded)
-	s.served(t, 1)
+	close(unblock)
+	wantSettled(t, r.awaitOutcome(e.EffectID), events.OutcomeSucceeded)
+	s.wantSends(t, 1)
 	if got := writerOf(readAll(t, x.log(r.home().LedgerID()))); got != r.node.Name() {
 		t.Errorf("%s writes", got)
 	}
@@ -303,12 +303,12 @@ func TestCopyOfANode(t *testing.T) {
 // the log shows a later incarnation with its name.
 func TestTwinInTheLog(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.start()
 	t.Cleanup(r.stop) // before the server stops
-	twin := x.party(r.home().LedgerID(), "twin")
+	twin := x.newWriter(r.home().LedgerID(), "twin")
 	head := twin.State().Head()
 	do(t, twin.Ledger, events.SystemActor, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: newIncarnation(), Node: r.node.Name(), Program: "twin",
 		Limits: head.Limits, Fingerprint: head.Fingerprint})
@@ -317,16 +317,16 @@ func TestTwinInTheLog(t *testing.T) {
 
 // A node without the owner's settings leaves the streams' limits unchanged, as a standby and as the
 // leader.
-func TestJoinedNodeKeepsTheBounds(t *testing.T) {
+func TestJoinedNodeKeepsStreamLimits(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.write("effectd.yaml", "replicas: 1\nfeed_bytes: 2GiB\nfeed_age: 48h\ndenial_bytes: 96MiB\nrequest_bytes: 300MiB\npayload_bytes: 2GiB\n")
 	r.start()
 	t.Cleanup(r.stop) // before the server stops
 	log := x.log(r.home().LedgerID())
-	followed(t, r.as("auditor"), readAll(t, log))
+	awaitFeed(t, r.as("auditor"), readAll(t, log))
 	if _, err := r.as("auditor").Usage(t.Context()); err != nil { // opens the payload stream
 		t.Fatal(err)
 	}
@@ -347,9 +347,9 @@ func TestJoinedNodeKeepsTheBounds(t *testing.T) {
 	if now := bounds(); !slices.Equal(now, before) {
 		t.Errorf("as a standby: limits = %v, want %v", now, before)
 	}
-	x.succeeds(t, r, j)
+	x.failOver(t, r, j)
 	auditor := dial(t, x.server.ClientURL(), r.dir, "auditor")
-	followed(t, auditor, readAll(t, log)) // the new leader publishes the feed
+	awaitFeed(t, auditor, readAll(t, log)) // the new leader publishes the feed
 	if u, err := auditor.Usage(t.Context()); err != nil || u.Payloads.Max != 2<<30 {
 		t.Errorf("%v: %+v", err, u.Payloads)
 	}
@@ -362,9 +362,9 @@ func TestJoinedNodeKeepsTheBounds(t *testing.T) {
 func TestJoinRefuses(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	options := embedded.JoinOptions{Data: filepath.Join(t.TempDir(), "joined"), NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, Logger: logger()}
 	if _, err := embedded.Join(t.Context(), options); err != nil {
 		t.Fatal(err)
@@ -383,7 +383,7 @@ func TestJoinRefuses(t *testing.T) {
 }
 
 // tamper publishes to the log, bypassing the writer.
-func (x *external) tamper(r *rig, body []byte) {
+func (x *externalServer) tamper(r *rig, body []byte) {
 	x.Helper()
 	if _, err := x.connect().Publish(x.Context(), wire.LogSubject, body); err != nil {
 		x.Fatal(err)

@@ -9,7 +9,7 @@ import (
 )
 
 // sizeSettings returns a configuration that sets every size to each.
-func sizes(each string) string {
+func sizeSettings(each string) string {
 	text := "limits: {log_bytes: SIZE, live_bytes: SIZE}\n"
 	for _, key := range []string{"spool_bytes", "feed_bytes", "denial_bytes", "request_bytes", "payload_bytes"} {
 		text += key + ": SIZE\n"
@@ -23,14 +23,14 @@ func TestSizesChange(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t)) // created with the default sizes
 	for i, settings := range []string{
-		sizes("1MiB"), sizes("8GiB"), "feed_bytes: 100MiB\n", sizes("2MiB"), "", sizes("1TiB"), sizes("3MiB"),
+		sizeSettings("1MiB"), sizeSettings("8GiB"), "feed_bytes: 100MiB\n", sizeSettings("2MiB"), "", sizeSettings("1TiB"), sizeSettings("3MiB"),
 	} {
 		r.write("effectd.yaml", settings)
 		r.start()
 		if i == 0 {
 			r.openTask("shop", 1_000_000)
 		}
-		settledAs(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
+		wantSettled(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
 		eventually(t, "every stream works with\n"+settings, func() bool {
 			s := r.status()
 			return s.Feed.Reason == "" && s.Feed.Behind == 0 && s.Heads.Signing && s.Heads.Size > 0 && s.Intake.Serving

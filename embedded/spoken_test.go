@@ -24,12 +24,12 @@ import (
 // When a test ends, its rig's output is validated against effectd's schemas. That covers the first
 // replies of each client, and the first events of each type.
 const (
-	heardMost  = 256 << 10 // bytes in each direction of a connection
-	eventsMost = 20        // events of each type
+	maxTappedBytes   = 256 << 10 // bytes in each direction of a connection
+	maxCheckedEvents = 20        // events of each type
 )
 
 // compiledSchemas compiles the schemas once for all tests.
-var contract = sync.OnceValues(func() (map[string]*jsonschema.Schema, error) {
+var compiledSchemas = sync.OnceValues(func() (map[string]*jsonschema.Schema, error) {
 	out := map[string]*jsonschema.Schema{}
 	for name, text := range schema.All() {
 		doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
@@ -49,9 +49,9 @@ var contract = sync.OnceValues(func() (map[string]*jsonschema.Schema, error) {
 })
 
 // checkSchema validates a body against a schema.
-func keeps(t testing.TB, name string, body []byte) {
+func checkSchema(t testing.TB, name string, body []byte) {
 	t.Helper()
-	all, err := contract()
+	all, err := compiledSchemas()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,43 +66,43 @@ func keeps(t testing.TB, name string, body []byte) {
 
 // A wiretap records both directions of a client's first connection, up to a size limit.
 type wiretap struct {
-	mu         sync.Mutex
-	connected  bool
-	said, told []byte
+	mu             sync.Mutex
+	connected      bool
+	sent, received []byte
 }
 
 // Dial implements nats.CustomDialer.
 func (w *wiretap) Dial(network, address string) (net.Conn, error) {
-	c, err := net.DialTimeout(network, address, patience)
+	c, err := net.DialTimeout(network, address, waitTimeout)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err != nil || w.connected {
 		return c, err
 	}
 	w.connected = true
-	return &tapped{c, w}, nil
+	return &tappedConn{c, w}, nil
 }
 
-type tapped struct {
+type tappedConn struct {
 	net.Conn
 	w *wiretap
 }
 
-func (c *tapped) Read(b []byte) (int, error) {
+func (c *tappedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.w.hear(&c.w.told, b[:n])
+	c.w.record(&c.w.received, b[:n])
 	return n, err
 }
 
-func (c *tapped) Write(b []byte) (int, error) {
-	c.w.hear(&c.w.said, b)
+func (c *tappedConn) Write(b []byte) (int, error) {
+	c.w.record(&c.w.sent, b)
 	return c.Conn.Write(b)
 }
 
-func (w *wiretap) hear(into *[]byte, b []byte) {
+func (w *wiretap) record(into *[]byte, b []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	*into = append(*into, b[:min(len(b), heardMost-len(*into))]...)
+	*into = append(*into, b[:min(len(b), maxTappedBytes-len(*into))]...)
 }
 
 // frame is a message of the NATS protocol: subject, reply subject, headers and body.
@@ -155,17 +155,17 @@ func frames(b []byte) (all []frame) {
 }
 
 // checkReplies validates the recorded replies, and returns their number.
-func (w *wiretap) holds(t testing.TB) (replies int) {
+func (w *wiretap) checkReplies(t testing.TB) (replies int) {
 	t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	asked := map[string]wire.Verb{}
-	for _, f := range frames(w.said) {
+	for _, f := range frames(w.sent) {
 		if words := strings.SplitN(f.subject, ".", 5); len(words) == 5 && strings.HasPrefix(f.subject, wire.APIPrefix) {
 			asked[f.reply] = wire.Verb(words[4])
 		}
 	}
-	for _, f := range frames(w.told) {
+	for _, f := range frames(w.received) {
 		verb, is := asked[f.subject]
 		if !is || f.body == "" { // no responders
 			continue
@@ -174,7 +174,7 @@ func (w *wiretap) holds(t testing.TB) (replies int) {
 		if strings.Contains(f.header, wire.HeaderErrorCode) {
 			name = "reply.error"
 		}
-		keeps(t, name, []byte(f.body))
+		checkSchema(t, name, []byte(f.body))
 		replies++
 	}
 	return replies
@@ -182,12 +182,12 @@ func (w *wiretap) holds(t testing.TB) (replies int) {
 
 // checkLogSchema validates the first events of each type in a running node's log, and returns their
 // number. It returns 0 if the log cannot be read.
-func (r *rig) holdsLog() (checked int) {
+func (r *rig) checkLogSchema() (checked int) {
 	r.Helper()
 	if r.node == nil || !r.node.Ready().Trusted {
 		return 0
 	}
-	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", "auditor.nk"), "main", "auditor", nats.Timeout(patience))
+	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", "auditor.nk"), "main", "auditor", nats.Timeout(waitTimeout))
 	if err != nil {
 		return 0
 	}
@@ -197,7 +197,7 @@ func (r *rig) holdsLog() (checked int) {
 		return 0
 	}
 	// the test's context is already canceled
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	log, err := eventlog.Attach(ctx, js, eventlog.Config{})
 	if err != nil {
@@ -211,8 +211,8 @@ func (r *rig) holdsLog() (checked int) {
 	for n := range entries {
 		for i := range entries[n].Events {
 			typ := entries[n].Events[i].Type
-			if of[typ]++; of[typ] <= eventsMost {
-				keeps(r, "event."+string(typ), entries[n].Encoded(i))
+			if of[typ]++; of[typ] <= maxCheckedEvents {
+				checkSchema(r, "event."+string(typ), entries[n].Encoded(i))
 				checked++
 			}
 		}
@@ -221,42 +221,42 @@ func (r *rig) holdsLog() (checked int) {
 }
 
 // The fixture records replies and events, and detects a schema violation.
-func TestContractIsHeld(t *testing.T) {
+func TestFixtureValidatesSchemas(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	w := &wiretap{}
-	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", "producer.nk"), "main", "producer", nats.SetCustomDialer(w), nats.Timeout(patience))
+	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", "producer.nk"), "main", "producer", nats.SetCustomDialer(w), nats.Timeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()}); err != nil {
+	if _, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}); err != nil {
 		t.Fatal(err)
 	}
 	_, err = c.Get(t.Context(), wire.GetRequest{EffectID: "none"})
-	refusedWith(t, err, wire.UnknownEffect)
-	if heard := w.holds(t); heard != 2 {
-		t.Errorf("%d replies were recorded, want 2", heard)
+	wantRefusal(t, err, wire.UnknownEffect)
+	if observed := w.checkReplies(t); observed != 2 {
+		t.Errorf("%d replies were recorded, want 2", observed)
 	}
-	if checked := r.holdsLog(); checked < 10 {
+	if checked := r.checkLogSchema(); checked < 10 {
 		t.Errorf("%d events were checked", checked)
 	}
-	for _, f := range frames(w.told) {
+	for _, f := range frames(w.received) {
 		if strings.Contains(f.body, `"state":"settled"`) {
-			w.told = bytes.Replace(w.told, []byte(`"state":"settled"`), []byte(`"state":"setting"`), 1)
+			w.received = bytes.Replace(w.received, []byte(`"state":"settled"`), []byte(`"state":"setting"`), 1)
 		}
 	}
-	broken := &forgiving{TB: t}
-	if w.holds(broken); !broken.failed {
+	broken := &failureRecorder{TB: t}
+	if w.checkReplies(broken); !broken.failed {
 		t.Error("a reply that breaks the contract passes")
 	}
 }
 
 // failureRecorder records a test failure instead of reporting it.
-type forgiving struct {
+type failureRecorder struct {
 	testing.TB
 	failed bool
 }
 
-func (s *forgiving) Helper()               {}
-func (s *forgiving) Errorf(string, ...any) { s.failed = true }
+func (s *failureRecorder) Helper()               {}
+func (s *failureRecorder) Errorf(string, ...any) { s.failed = true }

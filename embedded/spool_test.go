@@ -26,7 +26,7 @@ import (
 
 // A spoolRig is a writer and a dispatcher on an in-memory log, where the test controls the result
 // of each append.
-type bench struct {
+type spoolRig struct {
 	testing.TB
 	log   *eventlog.Memory
 	spool *spool.Spool
@@ -36,40 +36,40 @@ type bench struct {
 	ahead atomic.Int64                              // wall clock offset, in nanoseconds
 	// shortTimeout makes callers of the writer time out quickly, which can also happen without a
 	// fault on a slow machine. See submitUntilSent.
-	hurried bool
+	shortTimeout bool
 
 	*ledger.Ledger
 	stop func()
 }
 
-func newBench(t testing.TB, s *service, hurried bool) *bench {
-	b := &bench{TB: t, log: eventlog.NewMemory("", time.Now()), dir: filepath.Join(t.TempDir(), "spool"), hurried: hurried}
+func newSpoolRig(t testing.TB, s *service, shortTimeout bool) *spoolRig {
+	b := &spoolRig{TB: t, log: eventlog.NewMemory("", time.Now()), dir: filepath.Join(t.TempDir(), "spool"), shortTimeout: shortTimeout}
 	b.log.Before = func(e events.Stored) error {
 		if f := b.fault.Load(); f != nil {
 			return (*f)(e)
 		}
 		return nil
 	}
-	l, stop := writeUntil(t, ledger.Config{Read: systemClock}, b.log)
-	foundFor(t, l, s.URL, "producer")
+	l, stop := startStoppableWriter(t, ledger.Config{Read: systemClock}, b.log)
+	bootstrapFor(t, l, s.URL, "producer")
 	stop()
 	b.start()
 	return b
 }
 
 // start starts an incarnation with a writer, a spool and a dispatcher.
-func (b *bench) start() {
+func (b *spoolRig) start() {
 	b.Helper()
 	clock := func() ledger.Reading {
 		r := systemClock()
 		r.Wall = r.Wall.Add(time.Duration(b.ahead.Load()))
 		return r
 	}
-	commit := patience
-	if b.hurried {
+	commit := waitTimeout
+	if b.shortTimeout {
 		commit = 50 * time.Millisecond
 	}
-	l, stopWriting := writeUntil(b, ledger.Config{Read: clock, CommitTimeout: commit}, b.log)
+	l, stopWriting := startStoppableWriter(b, ledger.Config{Read: clock, CommitTimeout: commit}, b.log)
 	b.Ledger = l
 	self := events.Dispatcher{Node: "test", Incarnation: newIncarnation()}
 	b.do(events.SystemActor, aggregate.OpenLedger{LedgerID: l.State().Head().LedgerID, Writer: self.Incarnation, Node: self.Node, Fingerprint: events.ZeroDigest})
@@ -78,7 +78,7 @@ func (b *bench) start() {
 		b.Fatal(err)
 	}
 	d := dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 10 * time.Millisecond, Logger: logger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, countsLost{l, &b.lost}, unmarked{}, b.spool)
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, lostClaimCounter{l, &b.lost}, noAnchor{}, b.spool)
 	eventually(b, "the spool is replayed", func() bool { return d.Replay(b.Context()) == nil })
 	for _, id := range l.State().Orphans() {
 		b.do(events.SystemActor, aggregate.Orphaned{EffectID: id})
@@ -88,11 +88,11 @@ func (b *bench) start() {
 		b.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan error, 1)
-	go func() { over <- d.Run(ctx, deliveries) }()
+	done := make(chan error, 1)
+	go func() { done <- d.Run(ctx, deliveries) }()
 	b.stop = func() {
 		cancel()
-		if err := <-over; err != nil {
+		if err := <-done; err != nil {
 			b.Error(err)
 		}
 		deliveries.Stop()
@@ -103,12 +103,12 @@ func (b *bench) start() {
 }
 
 // lostClaimCounter is a writer that counts the claims that fail without a decision.
-type countsLost struct {
+type lostClaimCounter struct {
 	*ledger.Ledger
 	lost *atomic.Int64
 }
 
-func (c countsLost) Do(ctx context.Context, who events.Actor, command aggregate.Command) (ledger.Outcome, error) {
+func (c lostClaimCounter) Do(ctx context.Context, who events.Actor, command aggregate.Command) (ledger.Outcome, error) {
 	o, err := c.Ledger.Do(ctx, who, command)
 	if _, claim := command.(aggregate.ClaimEffect); claim && err != nil {
 		c.lost.Add(1)
@@ -118,7 +118,7 @@ func (c countsLost) Do(ctx context.Context, who events.Actor, command aggregate.
 
 // injectFault calls f before storing each entry that has an event of type typ. If f is nil, it
 // removes the fault.
-func (b *bench) fails(typ events.Type, f func() error) {
+func (b *spoolRig) injectFault(typ events.Type, f func() error) {
 	if f == nil {
 		b.fault.Store(nil)
 		return
@@ -132,19 +132,19 @@ func (b *bench) fails(typ events.Type, f func() error) {
 	b.fault.Store(&g)
 }
 
-func (b *bench) submit(causal string) events.EffectID {
+func (b *spoolRig) submit(causal string) events.EffectID {
 	b.Helper()
 	return b.do(producer.Actor(), prepare(b, producer, charge("r", causal, 5), true)).EffectID
 }
 
 // do submits a command that must be accepted. It retries only if shortTimeout is set, because the
 // commit timeout can then expire on a slow machine.
-func (b *bench) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
+func (b *spoolRig) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 	b.Helper()
 	eventually(b, "the writer answers", func() bool {
 		var err error
 		o, err = b.Do(b.Context(), who, c)
-		if code := codeOf(err); err != nil && (!b.hurried || code != wire.LedgerUnavailable && code != wire.CommitUnknown) {
+		if code := codeOf(err); err != nil && (!b.shortTimeout || code != wire.LedgerUnavailable && code != wire.CommitUnknown) {
 			b.Fatal(err)
 		}
 		return err == nil
@@ -157,7 +157,7 @@ func (b *bench) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 
 // submitUntilSent submits effects until one reaches the service. An effect whose claim times out is
 // never sent.
-func (b *bench) underWay(arrived <-chan string) events.EffectID {
+func (b *spoolRig) submitUntilSent(arrived <-chan string) events.EffectID {
 	b.Helper()
 	var id events.EffectID
 	eventually(b, "a send arrives", func() bool {
@@ -175,7 +175,7 @@ func (b *bench) underWay(arrived <-chan string) events.EffectID {
 }
 
 // awaitTerminal waits until an effect is terminal.
-func (b *bench) settles(id events.EffectID) *aggregate.Effect {
+func (b *spoolRig) awaitTerminal(id events.EffectID) *aggregate.Effect {
 	b.Helper()
 	eventually(b, "it settles", func() bool { return b.State().Effect(id).State.Terminal() })
 	return b.State().Effect(id)
@@ -186,32 +186,32 @@ func (b *bench) settles(id events.EffectID) *aggregate.Effect {
 func TestResultIsSpooled(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newBench(t, s, false)
-	b.fails(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
+	b := newSpoolRig(t, s, false)
+	b.injectFault(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
 	id := b.submit("c")
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
-	b.fails("", nil)
-	e := b.settles(id)
+	b.injectFault("", nil)
+	e := b.awaitTerminal(id)
 	if e.Settled.Outcome != events.OutcomeSucceeded || !e.Settled.AuditIncomplete || e.Settled.Late {
 		t.Fatalf("%+v", e.Settled)
 	}
 	eventually(t, "the spool is empty", func() bool { return b.spool.Len() == 0 })
-	s.served(t, 1)
-	folded(t, readAll(t, b.log))
+	s.wantSends(t, 1)
+	foldAndCheck(t, readAll(t, b.log))
 }
 
 // A spooled result is also recorded if the process restarts before the log recovers.
 func TestResultIsReplayed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newBench(t, s, false)
-	b.fails(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
+	b := newSpoolRig(t, s, false)
+	b.injectFault(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
 	id := b.submit("c")
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
 	b.stop()
-	b.fails("", nil)
+	b.injectFault("", nil)
 	b.start()
-	e := b.settles(id)
+	e := b.awaitTerminal(id)
 	if e.Settled.Outcome != events.OutcomeSucceeded || !e.Settled.AuditIncomplete {
 		t.Fatalf("%+v", e.Settled)
 	}
@@ -222,61 +222,61 @@ func TestResultIsReplayed(t *testing.T) {
 	if b.spool.Len() != 0 {
 		t.Fatal("the spool is not empty")
 	}
-	s.served(t, 1)
-	folded(t, readAll(t, b.log))
+	s.wantSends(t, 1)
+	foldAndCheck(t, readAll(t, b.log))
 }
 
 // A result whose append times out is spooled too, and is still recorded only once.
 func TestResultIsRecordedOnce(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newBench(t, s, true)
-	arrived, answer := s.holds()
-	id, let := b.underWay(arrived), make(chan struct{})
-	b.fails(events.TypeSettled, func() error { <-let; return nil })
+	b := newSpoolRig(t, s, true)
+	arrived, answer := s.holdResponses()
+	id, unblock := b.submitUntilSent(arrived), make(chan struct{})
+	b.injectFault(events.TypeSettled, func() error { <-unblock; return nil })
 	close(answer)
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
-	b.fails("", nil)
-	close(let)
-	b.settles(id)
+	b.injectFault("", nil)
+	close(unblock)
+	b.awaitTerminal(id)
 	eventually(t, "the spool is empty", func() bool { return b.spool.Len() == 0 })
 	entries := readAll(t, b.log)
-	if n := count(entries, events.TypeSettled, id); n != 1 || count(entries, events.TypeContradicted, id) != 0 {
+	if n := countEvents(entries, events.TypeSettled, id); n != 1 || countEvents(entries, events.TypeContradicted, id) != 0 {
 		t.Fatal(n)
 	}
-	s.served(t, 1)
-	folded(t, entries)
+	s.wantSends(t, 1)
+	foldAndCheck(t, entries)
 }
 
 // An effect whose claim times out is never sent, and is settled as not sent, even if the claim was
 // retried.
-func TestClaimNotAnswered(t *testing.T) {
+func TestTimedOutClaimIsNotSent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newBench(t, s, true)
-	let, held := make(chan struct{}), make(chan struct{}, 64)
-	b.fails(events.TypeDispatched, func() error { held <- struct{}{}; <-let; return nil })
-	goOn := sync.OnceFunc(func() { close(let) })
-	defer goOn()
+	b := newSpoolRig(t, s, true)
+	unblock, held := make(chan struct{}), make(chan struct{}, 64)
+	b.injectFault(events.TypeDispatched, func() error { held <- struct{}{}; <-unblock; return nil })
+	resume := sync.OnceFunc(func() { close(unblock) })
+	defer resume()
 	// The claim blocks the writer, possibly before the submit gets its reply.
 	eventually(t, "it is admitted", func() bool {
 		_, _ = b.Do(t.Context(), producer.Actor(), prepare(t, producer, charge("r", "c", 5), true))
 		return b.State().Causal("main", "r", "c") != nil
 	})
 	id := b.State().Causal("main", "r", "c").EffectID
-	take(t, "the claim is in flight", held)
+	receive(t, "the claim is in flight", held)
 	before := b.lost.Load()
 	eventually(t, "the claim and its retry time out", func() bool { return b.lost.Load() >= before+2 })
-	goOn()
-	e := b.settles(id)
+	resume()
+	e := b.awaitTerminal(id)
 	if e.Settled.Outcome != events.OutcomeNoEffect || e.Settled.Reason != events.ReasonNotSent {
 		t.Fatalf("%+v", e.Settled)
 	}
-	s.served(t, 0)
+	s.wantSends(t, 0)
 	if a := b.State().Task("main", "shop").Accounts["usd_cents"]; a.Reserved != 0 || a.Spent != 0 {
 		t.Fatalf("%+v", a)
 	}
-	if n := count(readAll(t, b.log), events.TypeDispatched, id); n != 1 {
+	if n := countEvents(readAll(t, b.log), events.TypeDispatched, id); n != 1 {
 		t.Fatalf("%d claims", n)
 	}
 }
@@ -285,28 +285,28 @@ func TestClaimNotAnswered(t *testing.T) {
 func TestResultOutlastsClockStep(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newBench(t, s, false)
-	arrived, let := s.holds()
+	b := newSpoolRig(t, s, false)
+	arrived, unblock := s.holdResponses()
 	id := b.submit("c")
-	take(t, "the send arrives", arrived)
+	receive(t, "the send arrives", arrived)
 	b.ahead.Store(int64(time.Hour))
-	close(let)
+	close(unblock)
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
 	b.ahead.Store(0)
-	if e := b.settles(id); e.Settled.Outcome != events.OutcomeSucceeded || !e.Settled.AuditIncomplete {
+	if e := b.awaitTerminal(id); e.Settled.Outcome != events.OutcomeSucceeded || !e.Settled.AuditIncomplete {
 		t.Fatalf("%+v", e.Settled)
 	}
 	eventually(t, "the spool is empty", func() bool { return b.spool.Len() == 0 })
-	s.served(t, 1)
+	s.wantSends(t, 1)
 }
 
 // A spooled result whose claim is not in the log is still evidence. It is kept, and does not block
 // other results.
-func TestResultOfNoClaim(t *testing.T) {
+func TestResultWithoutClaimIsKept(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newBench(t, s, false)
-	b.fails(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
+	b := newSpoolRig(t, s, false)
+	b.injectFault(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
 	id := b.submit("c")
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
 	records, _, err := b.spool.All()
@@ -325,10 +325,10 @@ func TestResultOfNoClaim(t *testing.T) {
 			t.Fatal(i, err)
 		}
 	}
-	b.fails("", nil)
+	b.injectFault("", nil)
 	for range 2 { // a second restart behaves the same
 		b.start()
-		if e := b.settles(id); e.Settled.Outcome != events.OutcomeSucceeded {
+		if e := b.awaitTerminal(id); e.Settled.Outcome != events.OutcomeSucceeded {
 			t.Fatalf("%+v", e.Settled)
 		}
 		if n := b.spool.Len(); n != 2 {
@@ -336,7 +336,7 @@ func TestResultOfNoClaim(t *testing.T) {
 		}
 		b.stop()
 	}
-	s.served(t, 1)
+	s.wantSends(t, 1)
 }
 
 // spooled returns the number of results in the node's spool.
@@ -350,21 +350,21 @@ func (r *rig) spooled() int {
 }
 
 // A complete node loses its log between a claim and its result.
-func TestLogAwayDuringSend(t *testing.T) {
+func TestLogOutageDuringSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.opts.FailoverTimeout = 0 // the writer gives up sooner
 	r.opts.ShutdownBudget = 50 * time.Millisecond
 	r.start()
-	arrived, let := s.holds()
-	e := r.submitAndGo("r", "c")
-	take(t, "the send arrives", arrived)
+	arrived, unblock := s.holdResponses()
+	e := r.submitNoWait("r", "c")
+	receive(t, "the send arrives", arrived)
 	x.stop()
-	close(let)
+	close(unblock)
 	eventually(t, "the result is spooled", func() bool { return r.spooled() == 1 })
 	r.stop()
 	if r.spooled() != 1 {
@@ -372,13 +372,13 @@ func TestLogAwayDuringSend(t *testing.T) {
 	}
 	x.start()
 	r.start()
-	settled := r.ended(e.EffectID)
-	settledAs(t, settled, events.OutcomeSucceeded)
+	settled := r.awaitOutcome(e.EffectID)
+	wantSettled(t, settled, events.OutcomeSucceeded)
 	if !settled.AuditIncomplete || settled.Late {
 		t.Fatal(show(settled))
 	}
 	eventually(t, "the spool is empty", func() bool { return r.spooled() == 0 })
-	r.account(0, 5, 0)
-	s.served(t, 1)
-	folded(t, readAll(t, r.log()))
+	r.checkBudget(0, 5, 0)
+	s.wantSends(t, 1)
+	foldAndCheck(t, readAll(t, r.log()))
 }

@@ -37,9 +37,9 @@ func natsCommand(t *testing.T) string {
 
 // runNATSCLI runs the nats command as a user. The default timeout is ten seconds, because "micro
 // ping" always waits for the whole timeout.
-func (r *rig) stock(command, who string, args ...string) (string, error) {
+func (r *rig) runNATSCLI(command, who string, args ...string) (string, error) {
 	r.Helper()
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
 	defer cancel()
 	if !slices.Contains(args, "--timeout") {
 		args = append([]string{"--timeout", "10s"}, args...)
@@ -56,8 +56,8 @@ func (r *rig) stock(command, who string, args ...string) (string, error) {
 			return string(out), nil
 		}
 		// Retry if the connection fails, because the command allows only two seconds to connect.
-		if says := errs.String(); ctx.Err() != nil || !strings.Contains(says, "i/o timeout") && !strings.Contains(says, "got 'PING'") {
-			return string(out), errors.Join(err, errors.New(says))
+		if stderr := errs.String(); ctx.Err() != nil || !strings.Contains(stderr, "i/o timeout") && !strings.Contains(stderr, "got 'PING'") {
+			return string(out), errors.Join(err, errors.New(stderr))
 		}
 	}
 }
@@ -68,10 +68,10 @@ func TestStockClient(t *testing.T) {
 	t.Parallel()
 	command := natsCommand(t)
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	ask := func(who, verb, body string) (e wire.Effect) {
 		t.Helper()
-		out, err := r.stock(command, who, "--timeout", patience.String(), "req", "--raw", "effects.api.main."+who+"."+verb, body)
+		out, err := r.runNATSCLI(command, who, "--timeout", waitTimeout.String(), "req", "--raw", "effects.api.main."+who+"."+verb, body)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,15 +80,15 @@ func TestStockClient(t *testing.T) {
 		}
 		return e
 	}
-	e := ask("producer", "effect.submit", strings.TrimSuffix(with(good), "}")+`,"wait":"terminal","timeout_ms":60000}`)
-	settledAs(t, e, events.OutcomeSucceeded)
+	e := ask("producer", "effect.submit", strings.TrimSuffix(withPayload(validPayload), "}")+`,"wait":"terminal","timeout_ms":60000}`)
+	wantSettled(t, e, events.OutcomeSucceeded)
 	if again := ask("producer", "effect.get", `{"run_id":"r","causal_id":"c"}`); again.EffectID != e.EffectID {
 		t.Fatal(show(again))
 	}
 	if again := ask("operator", "effect.get", `{"effect_id":"`+string(e.EffectID)+`"}`); again.EffectID != e.EffectID {
 		t.Fatal(show(again))
 	}
-	for name, look := range map[string]struct {
+	for name, probe := range map[string]struct {
 		who   string
 		args  []string
 		shows []string
@@ -102,11 +102,11 @@ func TestStockClient(t *testing.T) {
 		"stream info":   {"auditor", []string{"stream", "info", "EFFECTS", "--json"}, []string{`"deny_purge": true`, `"effects.log"`}},
 		"ledger status": {"producer", []string{"req", "--raw", "effects.api.main.producer.ledger.status", ""}, []string{`"trusted":true`}},
 	} {
-		out, err := r.stock(command, look.who, look.args...)
+		out, err := r.runNATSCLI(command, probe.who, probe.args...)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		for _, want := range look.shows {
+		for _, want := range probe.shows {
 			if !strings.Contains(out, want) {
 				t.Errorf("%s does not show %s: %.2000s", name, want, out)
 			}
@@ -115,29 +115,29 @@ func TestStockClient(t *testing.T) {
 	for who, args := range map[string][]string{
 		"producer": {"pub", "effects.log", "forged"}, "operator": {"stream", "purge", "EFFECTS", "--force"}, "auditor": {"stream", "rm", "EFFECTS", "--force"},
 	} {
-		out, err := r.stock(command, who, append([]string{"--timeout", "1s"}, args...)...)
+		out, err := r.runNATSCLI(command, who, append([]string{"--timeout", "1s"}, args...)...)
 		// a denied publish is reported only on standard error, if at all
 		if err == nil && who != "producer" {
 			t.Errorf("%s may %s: %s", who, strings.Join(args, " "), out)
 		}
 	}
 	entries := readAll(t, r.log())
-	if count(entries, events.TypeSettled, e.EffectID) != 1 || folded(t, entries).EffectCount() != 1 {
+	if countEvents(entries, events.TypeSettled, e.EffectID) != 1 || foldAndCheck(t, entries).EffectCount() != 1 {
 		t.Fatal("the log was modified")
 	}
-	s.served(t, 1)
+	s.wantSends(t, 1)
 }
 
 // dialRaw connects as a user without the client library. Permission violations are delivered on
 // forbidden.
-func (r *rig) hostile(who string) (conn *nats.Conn, forbidden chan error) {
+func (r *rig) dialRaw(who string) (conn *nats.Conn, forbidden chan error) {
 	r.Helper()
 	forbidden = make(chan error, 1024)
 	key, err := nats.NkeyOptionFromSeed(filepath.Join(r.dir, "keys", who+".nk"))
 	if err != nil {
 		r.Fatal(err)
 	}
-	conn, err = nats.Connect(r.node.Ready().NATSURL, key, nats.CustomInboxPrefix("_INBOX.main."+who), nats.Timeout(patience),
+	conn, err = nats.Connect(r.node.Ready().NATSURL, key, nats.CustomInboxPrefix("_INBOX.main."+who), nats.Timeout(waitTimeout),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { forbidden <- err }))
 	if err != nil {
 		r.Fatal(err)
@@ -148,21 +148,21 @@ func (r *rig) hostile(who string) (conn *nats.Conn, forbidden chan error) {
 
 // No user can reach the log or another user's replies through a publish, a subscription or a reply
 // subject (SPEC 12).
-func TestNobodyElseWrites(t *testing.T) {
+func TestUsersCannotWriteToLog(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	e := r.submit("r", "c")
 	before := r.last()
 	for _, who := range []string{"producer", "operator", "auditor", "approver", "executor"} {
-		conn, forbidden := r.hostile(who)
+		conn, forbidden := r.dialRaw(who)
 		for _, subject := range []string{"effects.log", "effects.node.x", "effects.event.main.charge.settled", "effects.denied.main.x",
 			"effects.api.main.other.effect.submit", "effects.requests.main.other", "$JS.API.STREAM.DELETE.EFFECTS", "$JS.API.STREAM.PURGE.EFFECTS",
 			"$JS.API.STREAM.MSG.DELETE.EFFECTS", "$JS.API.STREAM.UPDATE.EFFECTS", "$JS.API.CONSUMER.CREATE.EFFECTS.x", "_INBOX.main.x.y", "_R_.x.y", "$SYS.REQ.USER.INFO2"} {
 			if err := conn.Publish(subject, []byte("forged")); err != nil {
 				t.Fatal(err)
 			}
-			if err := take(t, who+" is forbidden to publish on "+subject, forbidden); !errors.Is(err, nats.ErrPermissionViolation) {
+			if err := receive(t, who+" is forbidden to publish on "+subject, forbidden); !errors.Is(err, nats.ErrPermissionViolation) {
 				t.Errorf("%s on %s: %v", who, subject, err)
 			}
 		}
@@ -170,27 +170,27 @@ func TestNobodyElseWrites(t *testing.T) {
 			if _, err := conn.SubscribeSync(subject); err != nil {
 				t.Fatal(err)
 			}
-			if err := take(t, who+" is forbidden to subscribe "+subject, forbidden); !errors.Is(err, nats.ErrPermissionViolation) {
+			if err := receive(t, who+" is forbidden to subscribe "+subject, forbidden); !errors.Is(err, nats.ErrPermissionViolation) {
 				t.Errorf("%s on %s: %v", who, subject, err)
 			}
 		}
 	}
 	// The caller chooses the reply subject, but no choice lets a reply reach a protected subject.
 	for _, reply := range []string{"effects.log", "effects.node.x", "$JS.API.STREAM.DELETE.EFFECTS", "_INBOX.main.operator.x", "effects.api.main.operator.task.close"} {
-		for who, questions := range map[string]map[string]string{
+		for who, verbRequests := range map[string]map[string]string{
 			"producer": {"effects.api.main.producer.effect.get": `{"effect_id":"` + string(e.EffectID) + `"}`, "effects.api.main.producer.ledger.status": "",
-				"effects.api.main.producer.effect.submit": with(good), "$SRV.PING": "", "$SRV.INFO.effectd": ""},
+				"effects.api.main.producer.effect.submit": withPayload(validPayload), "$SRV.PING": "", "$SRV.INFO.effectd": ""},
 			"auditor": {"$JS.API.DIRECT.GET.EFFECTS": `{"seq":1}`, "$JS.API.STREAM.MSG.GET.EFFECTS": `{"seq":1}`, "$JS.API.STREAM.INFO.EFFECTS": "",
 				"$JS.API.CONSUMER.MSG.NEXT.EFFECTS.audit-main-auditor": `{"batch":10,"no_wait":true}`},
 		} {
-			conn, _ := r.hostile(who)
-			for subject, body := range questions {
+			conn, _ := r.dialRaw(who)
+			for subject, body := range verbRequests {
 				if err := conn.PublishRequest(subject, reply, []byte(body)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			// This round trip ensures that the requests above were processed.
-			if _, err := conn.Request("effects.api.main."+who+".ledger.status", nil, patience); err != nil {
+			if _, err := conn.Request("effects.api.main."+who+".ledger.status", nil, waitTimeout); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -199,15 +199,15 @@ func TestNobodyElseWrites(t *testing.T) {
 	if again.EffectID != e.EffectID || r.last() != before {
 		t.Fatalf("the log went from entry %d to %d", before, r.last())
 	}
-	folded(t, readAll(t, r.log()))
-	s.served(t, 1)
+	foldAndCheck(t, readAll(t, r.log()))
+	s.wantSends(t, 1)
 }
 
 // A client without a key, or with an unknown key, cannot connect.
 func TestNoAnonymous(t *testing.T) {
 	t.Parallel()
-	r := running(t, newService(t))
-	if _, err := nats.Connect(r.node.Ready().NATSURL, nats.Timeout(patience)); !errors.Is(err, nats.ErrAuthorization) {
+	r := startRig(t, newService(t))
+	if _, err := nats.Connect(r.node.Ready().NATSURL, nats.Timeout(waitTimeout)); !errors.Is(err, nats.ErrAuthorization) {
 		t.Error(err)
 	}
 	stranger := newRig(t, newService(t))
@@ -215,7 +215,7 @@ func TestNoAnonymous(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := nats.Connect(r.node.Ready().NATSURL, key, nats.Timeout(patience)); !errors.Is(err, nats.ErrAuthorization) {
+	if _, err := nats.Connect(r.node.Ready().NATSURL, key, nats.Timeout(waitTimeout)); !errors.Is(err, nats.ErrAuthorization) {
 		t.Error(err)
 	}
 }

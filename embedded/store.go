@@ -39,7 +39,8 @@ type store struct {
 	anchor     *anchor.Anchor   // nil if it is missing
 	projection *projector.Projection
 	health     storeHealth
-	reached    uint64 // the last entry that the directory has recorded as seen; only markEnd uses it
+	// the last entry that the directory has recorded as seen; only markEnd uses it
+	reached uint64
 }
 
 // storeHealth records whether the log responds and the anchor is writable.

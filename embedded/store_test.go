@@ -8,9 +8,9 @@ import (
 
 // The log records how it is stored, including after a move from the embedded server to an external
 // server (SPEC 18).
-func TestLogSaysHowItIsKept(t *testing.T) {
+func TestLogRecordsStoreKind(t *testing.T) {
 	t.Parallel()
-	x, first, _ := pair(t, newService(t)) // it started on the embedded server
+	x, first, _ := newPair(t, newService(t)) // it started on the embedded server
 	own := events.Store{Kind: events.StoreEmbedded, Replicas: 1, Sync: events.SyncAlways}
 	other := events.Store{Kind: events.StoreExternal, Replicas: 1, Sync: events.SyncServer}
 	var kept []events.Store

@@ -23,9 +23,9 @@ import (
 // streamLimits returns the settings with the size limits of the auxiliary streams. A node without
 // the owner's settings leaves the limits unchanged, because its defaults could truncate the
 // streams.
-func (n *directory) streamLimits() home.Config {
-	c := n.config
-	if !n.home.HoldsFiles() {
+func (d *directory) streamLimits() home.Config {
+	c := d.config
+	if !d.home.HoldsFiles() {
 		c.RequestBytes, c.DenialBytes, c.PayloadBytes, c.ResponseBytes = beside.AsItIs, beside.AsItIs, beside.AsItIs, beside.AsItIs
 	}
 	return c
@@ -62,19 +62,19 @@ type queue struct {
 }
 
 // HasDenials implements [rulesync.Queue].
-func (n *queue) HasDenials() bool { return n.denials.Off() == "" }
+func (q *queue) HasDenials() bool { return q.denials.Off() == "" }
 
 // run decides queued requests until ctx is canceled.
-func (n *queue) run(ctx context.Context) {
-	n.submitRestored(ctx)
-	n.intake.Run(ctx)
+func (q *queue) run(ctx context.Context) {
+	q.submitRestored(ctx)
+	q.intake.Run(ctx)
 }
 
 func canReadDenials(r events.Role) bool { return r == events.RoleOperator || r == events.RoleAuditor }
 
 // listDenials serves the denials of the caller's tenant.
-func (n *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-	user, known := n.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
+func (q *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	user, known := q.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || !canReadDenials(user.Role) {
 		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may read denials")
 	}
@@ -82,34 +82,34 @@ func (n *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire
 	if refusal != nil {
 		return nil, refusal
 	}
-	if off := n.denials.Off(); off != "" {
+	if off := q.denials.Off(); off != "" {
 		return nil, wire.NewError(wire.Unsupported, off)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	page, err := n.denials.Read(ctx, r.Tenant, request)
+	page, err := q.denials.Read(ctx, r.Tenant, request)
 	if err != nil {
-		n.logger.Warn("cannot read denials", "error", err)
+		q.logger.Warn("cannot read denials", "error", err)
 		return nil, wire.NewError(wire.LedgerUnavailable, "denials are temporarily unavailable")
 	}
-	page.Position = n.projection.State().Head().Last
+	page.Position = q.projection.State().Head().Last
 	return page, nil
 }
 
 // status returns the status of the queue.
-func (n *queue) status(ctx context.Context) wire.Intake {
-	s := wire.Intake{Reason: n.intake.Off(), DenialsDropped: n.denials.Dropped()}
-	if n.ledger.Distrusted() != "" {
+func (q *queue) status(ctx context.Context) wire.Intake {
+	s := wire.Intake{Reason: q.intake.Off(), DenialsDropped: q.denials.Dropped()}
+	if q.ledger.Distrusted() != "" {
 		s.Reason = "the ledger is not trusted"
 	}
-	if !n.ledger.HasWriter() {
+	if !q.ledger.HasWriter() {
 		s.Reason = "this node is a standby: the leader processes queued requests"
 	}
 	if s.Serving = s.Reason == ""; !s.Serving {
 		return s
 	}
 	var err error
-	if s.Waiting, err = n.intake.Waiting(ctx); err != nil {
+	if s.Waiting, err = q.intake.Waiting(ctx); err != nil {
 		s.Serving, s.Reason = false, "the stream "+wire.RequestStream+" does not respond"
 	}
 	return s

@@ -21,39 +21,39 @@ import (
 // A name is reassigned while the node is stopped, and the node starts with an untrusted clock. The
 // new user inherits nothing from the former user, before the files are loaded or if they are
 // invalid. Other users are served.
-func TestSuccessorBeforeTheFiles(t *testing.T) {
+func TestReassignedNameInheritsNothingAtStart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	for name, loads := range map[string]bool{"the files are loaded": true, "the files are invalid": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := running(t, newService(t))
+			r := startRig(t, newService(t))
 			asked := r.submit("r", "c")
 			held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 7))
 			if err != nil {
 				t.Fatal(err)
 			}
 			r.stop()
-			r.succeed("producer")
+			r.reassignName("producer")
 			for i := range 50 { // so that loading takes a while
 				r.write(fmt.Sprintf("operations/c%d.yaml", i), strings.NewReplacer("URL", "http://127.0.0.1:1", "name: charge", fmt.Sprintf("name: c%d", i)).Replace(chargeContract))
 			}
 			if !loads {
 				r.write("operations/fault.yaml", "name: fault\n")
 			}
-			r.leap(12 * time.Second) // the clock is trusted again 7 s from now
+			r.advanceLedgerTime(12 * time.Second) // the clock is trusted again 7 s from now
 			r.start()
 			if r.status().LedgerID == "" {
 				t.Error("the operator is not served")
 			}
-			for over := time.Now().Add(patience); !r.node.Writes() && time.Now().Before(over); {
-				r.inheritsNothing(asked, held)
+			for deadline := time.Now().Add(waitTimeout); !r.node.Writes() && time.Now().Before(deadline); {
+				r.checkInheritsNothing(asked, held)
 				time.Sleep(5 * time.Millisecond)
 			}
 			if !r.node.Writes() {
 				t.Fatal("the node does not take over")
 			}
-			if r.inheritsNothing(asked, held) != loads {
+			if r.checkInheritsNothing(asked, held) != loads {
 				t.Errorf("the new user can connect: %t", !loads)
 			}
 			r.openTask("next", 100)
@@ -62,7 +62,7 @@ func TestSuccessorBeforeTheFiles(t *testing.T) {
 }
 
 // reassignName gives a name to a new user in the files.
-func (r *rig) succeed(who events.Principal) {
+func (r *rig) reassignName(who events.Principal) {
 	r.Helper()
 	h := r.home()
 	if err := h.RemoveUser("main", who); err != nil {
@@ -74,18 +74,18 @@ func (r *rig) succeed(who events.Principal) {
 }
 
 // advanceLedgerTime moves the ledger time of a stopped node ahead of the wall clock.
-func (r *rig) leap(d time.Duration) {
+func (r *rig) advanceLedgerTime(d time.Duration) {
 	r.Helper()
-	r.store(func(js jetstream.JetStream) {
+	r.withStore(func(js jetstream.JetStream) {
 		log, err := eventlog.Attach(r.Context(), js, eventlog.Config{LedgerID: r.home().LedgerID()})
 		if err != nil {
 			r.Fatal(err)
 		}
-		ahead := newHands()
+		ahead := newFakeClock()
 		ahead.step(d)
-		l, stop := writeUntil(r, ledger.Config{Read: ahead.read}, log)
+		l, stop := startStoppableWriter(r, ledger.Config{Read: ahead.read}, log)
 		defer stop()
-		if err := tick(r, l, log); err != nil {
+		if err := tryWrite(r, l, log); err != nil {
 			r.Fatal(err)
 		}
 	})
@@ -93,7 +93,7 @@ func (r *rig) leap(d time.Duration) {
 
 // checkInheritsNothing checks that the new producer cannot access the former producer's effects. It
 // returns false if the new producer cannot connect.
-func (r *rig) inheritsNothing(asked, held wire.Effect) bool {
+func (r *rig) checkInheritsNothing(asked, held wire.Effect) bool {
 	r.Helper()
 	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys/producer.nk"), "main", "producer")
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 )
 
 // dialWith connects as a user with the given options.
-func (r *rig) trusting(who string, opts ...nats.Option) (*client.Client, error) {
+func (r *rig) dialWith(who string, opts ...nats.Option) (*client.Client, error) {
 	r.Helper()
 	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", who+".nk"), "main", events.Principal(who), opts...)
 	if err == nil {
@@ -30,7 +30,7 @@ func (r *rig) trusting(who string, opts ...nats.Option) (*client.Client, error) 
 }
 
 // newTLSRig starts a node that requires TLS.
-func encrypted(t testing.TB, s *service, ca *certtest.Authority) *rig {
+func newTLSRig(t testing.TB, s *service, ca *certtest.Authority) *rig {
 	t.Helper()
 	r := newRig(t, s)
 	ca.Issue(t, r.dir, "ledger.test", time.Now().Add(time.Hour))
@@ -44,29 +44,29 @@ func encrypted(t testing.TB, s *service, ca *certtest.Authority) *rig {
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	s, ca := newService(t), certtest.New(t)
-	r := encrypted(t, s, ca)
+	r := newTLSRig(t, s, ca)
 	where, err := url.Parse(r.node.Ready().NATSURL)
 	if err != nil || where.Scheme != "tls" {
 		t.Fatal(where, err)
 	}
-	if _, err := r.trusting("producer"); !errors.Is(err, client.ErrUnreachable) || !strings.Contains(err.Error(), "unknown authority") {
+	if _, err := r.dialWith("producer"); !errors.Is(err, client.ErrUnreachable) || !strings.Contains(err.Error(), "unknown authority") {
 		t.Errorf("without the authority: %v", err)
 	}
-	if _, err := r.trusting("producer", nats.RootCAs(certtest.New(t).File)); !errors.Is(err, client.ErrUnreachable) {
+	if _, err := r.dialWith("producer", nats.RootCAs(certtest.New(t).File)); !errors.Is(err, client.ErrUnreachable) {
 		t.Errorf("with another: %v", err)
 	}
-	operator, err := r.trusting("operator", nats.RootCAs(ca.File))
+	operator, err := r.dialWith("operator", nats.RootCAs(ca.File))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := operator.TaskOpen(t.Context(), taskRequest("shop", 100)); err != nil {
 		t.Fatal(err)
 	}
-	producer, err := r.trusting("producer", nats.RootCAs(ca.File))
+	producer, err := r.dialWith("producer", nats.RootCAs(ca.File))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.Outcome != events.OutcomeSucceeded {
 		t.Fatal(err, show(e))
 	}
@@ -75,7 +75,7 @@ func TestTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer plain.Close()
-	if err := plain.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := plain.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := plain.Write([]byte("CONNECT {\"verbose\":true}\r\nPING\r\n")); err != nil {
@@ -86,7 +86,7 @@ func TestTLS(t *testing.T) {
 			t.Errorf("a connection without TLS is served: %s", text)
 		}
 	}
-	s.served(t, 1)
+	s.wantSends(t, 1)
 }
 
 // A reload switches to a renewed certificate without closing connections. An unreadable certificate
@@ -94,17 +94,17 @@ func TestTLS(t *testing.T) {
 func TestTLSRenewal(t *testing.T) {
 	t.Parallel()
 	first, second := certtest.New(t), certtest.New(t)
-	r := encrypted(t, newService(t), first)
-	before, err := r.trusting("auditor", nats.RootCAs(first.File), nats.NoReconnect())
+	r := newTLSRig(t, newService(t), first)
+	before, err := r.dialWith("auditor", nats.RootCAs(first.File), nats.NoReconnect())
 	if err != nil {
 		t.Fatal(err)
 	}
 	second.Issue(t, r.dir, "renewed.test", time.Now().Add(time.Hour))
 	r.reload()
-	if _, err := r.trusting("auditor", nats.RootCAs(first.File)); err == nil {
+	if _, err := r.dialWith("auditor", nats.RootCAs(first.File)); err == nil {
 		t.Error("the old certificate is served")
 	}
-	if _, err := r.trusting("auditor", nats.RootCAs(second.File)); err != nil {
+	if _, err := r.dialWith("auditor", nats.RootCAs(second.File)); err != nil {
 		t.Error(err)
 	}
 	r.write("server.pem", "damaged")
@@ -112,7 +112,7 @@ func TestTLSRenewal(t *testing.T) {
 	if err := r.node.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "tls") {
 		t.Errorf("reloaded: %v", err)
 	}
-	if _, err := r.trusting("auditor", nats.RootCAs(second.File)); err != nil {
+	if _, err := r.dialWith("auditor", nats.RootCAs(second.File)); err != nil {
 		t.Error(err)
 	}
 	if s, err := before.Status(t.Context()); err != nil || s.PolicyRevision != 1 {
@@ -124,13 +124,13 @@ func TestTLSRenewal(t *testing.T) {
 func TestExternalTLS(t *testing.T) {
 	t.Parallel()
 	s, ca := newService(t), certtest.New(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
 	dir := t.TempDir()
 	ca.Issue(t, dir, "nats.test", time.Now().Add(time.Hour))
 	config := "replicas: 1\ntls: {cert: " + filepath.Join(dir, "server.pem") + ", key: " + filepath.Join(dir, "server.key")
 	r.write("effectd.yaml", config+"}\n")
-	x := newExternal(r, r.home(), r.home().NATSDir())
+	x := newExternalServer(r, r.home(), r.home().NATSDir())
 	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
 	if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "unknown authority") {
 		t.Fatalf("without the authority: %v", err)
@@ -140,11 +140,11 @@ func TestExternalTLS(t *testing.T) {
 	if got := r.node.Ready(); !got.Trusted || got.NATSURL != x.server.ClientURL() || !strings.HasPrefix(got.NATSURL, "tls://") {
 		t.Errorf("%+v", got)
 	}
-	producer, err := r.trusting("producer", nats.RootCAs(ca.File))
+	producer, err := r.dialWith("producer", nats.RootCAs(ca.File))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.Outcome != events.OutcomeSucceeded {
 		t.Fatal(err, show(e))
 	}

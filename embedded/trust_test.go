@@ -15,7 +15,7 @@ import (
 )
 
 // stream returns the log's JetStream stream.
-func (x *external) stream() (jetstream.JetStream, jetstream.Stream) {
+func (x *externalServer) stream() (jetstream.JetStream, jetstream.Stream) {
 	x.Helper()
 	js := x.connect()
 	stream, err := js.Stream(x.Context(), wire.LogStream)
@@ -61,15 +61,15 @@ func TestDamageWhileRunning(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			r := running(t, s)
+			r := startRig(t, s)
 			before := r.submit("r", "before")
 			r.stop()
-			x := r.external()
+			x := r.moveToExternal()
 			r.start()
 			js, st := x.stream()
-			arrived, let := s.holds()
-			held := r.submitAndGo("r", "held")
-			take(t, "the send arrives", arrived)
+			arrived, unblock := s.holdResponses()
+			held := r.submitNoWait("r", "held")
+			receive(t, "the send arrives", arrived)
 			eventually(t, "the projection has the claim", func() bool { return r.get(held.EffectID).State == wire.StateDispatched })
 			damage(t, js, st)
 			p := r.as("producer")
@@ -82,8 +82,8 @@ func TestDamageWhileRunning(t *testing.T) {
 				t.Fatalf("%+v %v", status, err)
 			}
 			t.Log(status.Reason)
-			settledAs(t, r.get(before.EffectID), events.OutcomeSucceeded)
-			close(let)
+			wantSettled(t, r.get(before.EffectID), events.OutcomeSucceeded)
+			close(unblock)
 			eventually(t, "the result is spooled", func() bool { return r.spooled() == 1 })
 			if e := r.get(held.EffectID); e.State != wire.StateDispatched {
 				t.Fatal(show(e))
@@ -93,7 +93,7 @@ func TestDamageWhileRunning(t *testing.T) {
 			if ready := r.node.Ready(); ready.Trusted {
 				t.Fatal("trusted again after a restart")
 			}
-			s.served(t, 2)
+			s.wantSends(t, 2)
 		})
 	}
 }
@@ -106,7 +106,7 @@ func TestDirectoryRemoved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			r := running(t, s)
+			r := startRig(t, s)
 			// Renaming has the same effect as removing, and does not race with writes.
 			if err := os.Rename(filepath.Join(r.dir, name), filepath.Join(t.TempDir(), "gone")); err != nil {
 				t.Fatal(err)
@@ -116,9 +116,9 @@ func TestDirectoryRemoved(t *testing.T) {
 				t.Errorf("%+v", status)
 			}
 			_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5)})
-			refusedWith(t, err, wire.LedgerUntrusted)
-			s.served(t, 0)
-			r.hangUp()
+			wantRefusal(t, err, wire.LedgerUntrusted)
+			s.wantSends(t, 0)
+			r.closeClients()
 			_ = r.node.Stop(t.Context()) // it fails because of the missing files
 			r.node = nil
 		})
@@ -129,9 +129,9 @@ func TestDirectoryRemoved(t *testing.T) {
 func TestWeakenedWhileRunning(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := running(t, newService(t))
+	r := startRig(t, newService(t))
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.start()
 	js, st := x.stream()
 	c := st.CachedInfo().Config
@@ -147,20 +147,20 @@ func TestWeakenedWhileRunning(t *testing.T) {
 func TestAnotherWriter(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s)
+	r := startRig(t, s)
 	r.stop()
-	x := r.external()
+	x := r.moveToExternal()
 	r.start()
-	l := write(t, ledger.Config{Read: systemClock, Shared: true}, x.log(r.home().LedgerID()))
+	l := startWriter(t, ledger.Config{Read: systemClock, Shared: true}, x.log(r.home().LedgerID()))
 	for _, causal := range []string{"a", "b", "c"} {
 		theirs := do(t, l, producer.Actor(), prepare(t, producer, charge("r", causal, 5), true))
 		ours := r.submit("r", causal)
 		if ours.EffectID != theirs.EffectID || !ours.Repeat {
 			t.Fatal(show(ours))
 		}
-		settledAs(t, ours, events.OutcomeSucceeded)
-		settledAs(t, r.submit("r", "own-"+causal), events.OutcomeSucceeded)
+		wantSettled(t, ours, events.OutcomeSucceeded)
+		wantSettled(t, r.submit("r", "own-"+causal), events.OutcomeSucceeded)
 	}
-	s.served(t, 6)
-	folded(t, readAll(t, r.log()))
+	s.wantSends(t, 6)
+	foldAndCheck(t, readAll(t, r.log()))
 }

@@ -11,12 +11,12 @@ import (
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := running(t, s, protect...)
-	s.answers(lose)
-	unknownFor(t, r.submit("r", "lost"), events.ReasonResponseLost)
-	s.answers(nil)
+	r := startRig(t, s, protectedEdits...)
+	s.setHandler(dropConnection)
+	wantUnknown(t, r.submit("r", "lost"), events.ReasonResponseLost)
+	s.setHandler(nil)
 	for _, causal := range []string{"1", "2"} {
-		settledAs(t, r.submit("r", causal), events.OutcomeSucceeded)
+		wantSettled(t, r.submit("r", causal), events.OutcomeSucceeded)
 	}
 	last := r.last()
 	eventually(t, "the projection has caught up", func() bool { return r.status().Seq >= last })

@@ -22,25 +22,25 @@ import (
 )
 
 // A fakeClock is a wall clock and a monotonic clock that the test controls.
-type hands struct {
+type fakeClock struct {
 	mu   sync.Mutex
 	wall events.Instant
 	mono time.Duration
 }
 
-func newHands() *hands { return &hands{wall: events.InstantOf(time.Now())} }
+func newFakeClock() *fakeClock { return &fakeClock{wall: events.InstantOf(time.Now())} }
 
-func (h *hands) read() ledger.Reading {
+func (h *fakeClock) read() ledger.Reading {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return ledger.Reading{Wall: h.wall, Mono: h.mono}
 }
 
 // advance advances both clocks, and step moves only the wall clock.
-func (h *hands) pass(d time.Duration) { h.move(d, d) }
-func (h *hands) step(d time.Duration) { h.move(d, 0) }
+func (h *fakeClock) advance(d time.Duration) { h.move(d, d) }
+func (h *fakeClock) step(d time.Duration)    { h.move(d, 0) }
 
-func (h *hands) move(wall, mono time.Duration) {
+func (h *fakeClock) move(wall, mono time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.wall, h.mono = h.wall.Add(wall), h.mono+mono
@@ -51,22 +51,22 @@ func newIncarnation() events.Incarnation {
 }
 
 // startWriter runs a writer on a log until the test ends, starting from the log's current state.
-func write(t testing.TB, cfg ledger.Config, log eventlog.Log) *ledger.Ledger {
+func startWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) *ledger.Ledger {
 	t.Helper()
-	l, stop := writeUntil(t, cfg, log)
+	l, stop := startStoppableWriter(t, cfg, log)
 	t.Cleanup(stop)
 	return l
 }
 
-func writeUntil(t testing.TB, cfg ledger.Config, log eventlog.Log) (l *ledger.Ledger, stop func()) {
+func startStoppableWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) (l *ledger.Ledger, stop func()) {
 	t.Helper()
 	cfg.Writer, cfg.Entropy, cfg.Logger = newIncarnation(), rand.Reader, logger()
-	cfg.CommitTimeout = cmp.Or(cfg.CommitTimeout, patience)
-	l = ledger.New(cfg, log, folded(t, readAll(t, log)))
+	cfg.CommitTimeout = cmp.Or(cfg.CommitTimeout, waitTimeout)
+	l = ledger.New(cfg, log, foldAndCheck(t, readAll(t, log)))
 	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan struct{})
-	go func() { defer close(over); _ = l.Run(ctx) }()
-	return l, func() { cancel(); <-over }
+	done := make(chan struct{})
+	go func() { defer close(done); _ = l.Run(ctx) }()
+	return l, func() { cancel(); <-done }
 }
 
 // do submits a command that must be accepted.
@@ -87,14 +87,14 @@ var (
 	operator = aggregate.Caller{Tenant: "main", Principal: "operator"}
 )
 
-// bootstrap writes the rules of a small ledger with these principals as producers.
+// bootstrap opens a small ledger with the given principals as producers.
 func bootstrap(t testing.TB, l *ledger.Ledger, producers ...events.Principal) {
 	t.Helper()
-	foundFor(t, l, "http://127.0.0.1:1", producers...)
+	bootstrapFor(t, l, "http://127.0.0.1:1", producers...)
 }
 
 // bootstrapFor is like bootstrap, for a service at url.
-func foundFor(t testing.TB, l *ledger.Ledger, url string, producers ...events.Principal) {
+func bootstrapFor(t testing.TB, l *ledger.Ledger, url string, producers ...events.Principal) {
 	t.Helper()
 	users := []events.User{{Tenant: "main", Principal: "operator", Role: events.RoleOperator, PublicKey: publicKey(t)}}
 	holders := []events.Actor{}
@@ -143,18 +143,18 @@ func prepare(t testing.TB, c aggregate.Caller, r wire.PrepareRequest, admit bool
 }
 
 // A waitSignalContext signals a WaitGroup when its Done method is first called.
-type queued struct {
+type waitSignalContext struct {
 	context.Context
-	once *sync.Once
-	told *sync.WaitGroup
+	once    *sync.Once
+	waiting *sync.WaitGroup
 }
 
-func newQueued(ctx context.Context, told *sync.WaitGroup) queued {
-	told.Add(1)
-	return queued{ctx, new(sync.Once), told}
+func newWaitSignalContext(ctx context.Context, notified *sync.WaitGroup) waitSignalContext {
+	notified.Add(1)
+	return waitSignalContext{ctx, new(sync.Once), notified}
 }
 
-func (q queued) Done() <-chan struct{} {
-	q.once.Do(q.told.Done)
+func (q waitSignalContext) Done() <-chan struct{} {
+	q.once.Do(q.waiting.Done)
 	return q.Context.Done()
 }

@@ -22,7 +22,7 @@ const module = "github.com/effectd/effectd/"
 // soakSkip is the message of tiertest.Soak.
 const soakSkip = "soak tier: run with -tags soak"
 
-// slowSeconds is the duration from which a test is listed although it passed.
+// slowSeconds is the minimum duration at which a passing test is listed.
 const slowSeconds = 20
 
 type event struct {
@@ -62,7 +62,7 @@ func parseAllowed(text string) map[string]bool {
 // report copies the output of packages and of failed tests to w, and returns one line for each
 // failure and for each skip that is not allowed.
 func report(w io.Writer, r io.Reader, allowed map[string]bool) (problems []string, err error) {
-	output := map[string]string{} // of the tests that are running
+	output := map[string]string{} // output of the running tests
 	for events := json.NewDecoder(bufio.NewReader(r)); events.More(); {
 		var e event
 		if err := events.Decode(&e); err != nil {
@@ -78,7 +78,7 @@ func report(w io.Writer, r io.Reader, allowed map[string]bool) (problems []strin
 			text = e.Output
 		case e.Action == "fail":
 			text, problems = output[name], append(problems, "failed: "+name)
-			if e.Test == "" { // after a panic or a timeout, the running tests have no event of their own
+			if e.Test == "" { // after a panic or a timeout, the running tests have no final event
 				for running, unfinished := range output {
 					if strings.HasPrefix(running, name) {
 						text += unfinished

@@ -27,8 +27,8 @@ type Prometheus struct {
 	URL string
 }
 
-// Watch starts a server that judges nodes by rules until the test ends. An alert fires as soon as its
-// expression holds. Without Prometheus the test is skipped.
+// Watch starts a server that judges nodes by rules until the test ends. An alert fires as soon as
+// its expression holds. Without Prometheus the test is skipped.
 func Watch(t testing.TB, rules string, metricsURLs ...string) *Prometheus {
 	t.Helper()
 	program, err := exec.LookPath("prometheus")

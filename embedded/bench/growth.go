@@ -222,7 +222,8 @@ func (g *growing) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err 
 
 // restart measures how long the server needs after the kill, how long the node does, and verify.
 func (g *growing) restart(ctx context.Context, out *Growth) error {
-	for range 2 { // the first one brings the store into the cache of the system, as it is for the node
+	// the first one brings the store into the cache of the system, as it is for the node
+	for range 2 {
 		if err := g.bareStart(ctx, out); err != nil {
 			return err
 		}

@@ -15,8 +15,9 @@ type command struct {
 	events  []events.Event
 	encoded [][]byte
 	bytes   int
-	entry   events.Stored      // that holds them, once done
-	done    chan events.Stored // gets the entry once it is durable; an empty one says that it never will be
+	entry   events.Stored // that holds them, once done
+	// gets the entry once it is durable; an empty one says that it never will be
+	done chan events.Stored
 }
 
 // about is a command that writes events like these about another effect.

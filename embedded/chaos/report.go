@@ -99,7 +99,8 @@ type Report struct {
 	Entries    int64          `json:"entries"`    // of the log, audited
 	Violations int64          `json:"violations"` // of all rules of the audit
 	First      *audit.Finding `json:"first_violation,omitzero"`
-	Leaked     events.Amounts `json:"leaked"` // held by the task beyond what its unknown effects hold
+	// held by the task beyond what its unknown effects hold
+	Leaked events.Amounts `json:"leaked"`
 
 	Tried []Tried `json:"tried"`
 	// NotTried lists the promises of the contract about which the run proves nothing.

@@ -57,7 +57,8 @@ func evidenceIn(form url.Values) events.Raw {
 	return events.CanonicalOf(map[string]string{"source": strings.TrimSpace(form.Get("source")), "reference": strings.TrimSpace(form.Get("reference")), "who": form.Get("who")})
 }
 
-// deedNamed is the deed of a form; nil if there is none of that name, or the user's role has it not.
+// deedNamed is the deed of a form; nil if there is none of that name, or the user's role has it
+// not.
 func (v *visit) deedNamed(name string) *deed {
 	i := slices.IndexFunc(deeds, func(d deed) bool { return d.Name == name && v.may(d.Verb) })
 	if i < 0 {
@@ -152,8 +153,8 @@ func became(d *deed, x *wire.Effect) string {
 	return "Done: " + words.State(x) + "."
 }
 
-// chosen are the effects that a form names or, with "all", those that its filter finds now. Of each the
-// page shows what it is.
+// chosen are the effects that a form names or, with "all", those that its filter finds now. Of each
+// the page shows what it is.
 func (v *visit) chosen(p *actPage) *wire.Error {
 	take := func(x *wire.Effect) {
 		if !p.fits(x) {

@@ -44,7 +44,8 @@ func (v *visit) approvals() {
 	if list.Cursor != "" {
 		body.Older = "/approvals?cursor=" + list.Cursor
 	}
-	for _, x := range body.Items { // a command names what waits, and nothing else that an address may hold
+	// a command names what waits, and nothing else that an address may hold
+	for _, x := range body.Items {
 		if slices.Contains(q["effect"], string(x.EffectID)) {
 			body.Chosen = append(body.Chosen, x.EffectID)
 		}

@@ -47,7 +47,8 @@ func TestApproverSeesExposedFields(t *testing.T) {
 	check("auditor", true)
 }
 
-// One device keeps a passkey for each of two ledgers on the same host name, and refuses to replace one.
+// One device keeps a passkey for each of two ledgers on the same host name, and refuses to replace
+// one.
 func TestPasskeysOfTwoLedgers(t *testing.T) {
 	tiertest.System(t)
 	first, second := newWorld(t), newWorld(t)

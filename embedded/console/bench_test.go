@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// burst pays for a while, 64 at a time, and returns how many were paid a second, and what each took of a processor.
+// burst pays for a while, 64 at a time, and returns how many were paid a second, and what each took
+// of a processor.
 func (w *world) burst(run string, most int, d time.Duration) (rate float64, each time.Duration) {
 	w.Helper()
 	spent := w.processorTime()
@@ -58,7 +59,8 @@ func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) 
 	})
 }
 
-// What each page costs with 10,000 effects of which 900 wait for approval, and what 200 open pages take of the rate.
+// What each page costs with 10,000 effects of which 900 wait for approval, and what 200 open pages
+// take of the rate.
 func BenchmarkPages(b *testing.B) {
 	w := newWorld(b)
 	w.as("producer")

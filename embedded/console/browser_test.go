@@ -60,7 +60,8 @@ func (b *window) does(actions ...chromedp.Action[chromedp.Void]) {
 	b.Helper()
 	for _, a := range actions {
 		err := chromedp.Do(b.ctx, a)
-		for err != nil && strings.Contains(err.Error(), "Could not find node") { // the page has just been exchanged
+		// the page has just been exchanged
+		for err != nil && strings.Contains(err.Error(), "Could not find node") {
 			err = chromedp.Do(b.ctx, a)
 		}
 		if err == nil {
@@ -84,8 +85,8 @@ func find[T any](b *window, a chromedp.Action[T]) T {
 	return v
 }
 
-// shown is the text of a page that is loaded and drawn, since a click before that may be lost, and that is not about
-// to make way for another one.
+// shown is the text of a page that is loaded and drawn, since a click before that may be lost, and
+// that is not about to make way for another one.
 const shown = `document.readyState === "complete" && performance.getEntriesByType("paint").length &&
 	!window.left && !document.querySelector("meta[http-equiv=refresh]") ? document.body.innerText : ""`
 
@@ -93,7 +94,8 @@ const shown = `document.readyState === "complete" && performance.getEntriesByTyp
 func (b *window) until(text string) string {
 	b.Helper()
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](shown)) // it fails between two pages
+		// it fails between two pages
+		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](shown))
 		if err == nil && seen != "" && strings.Contains(seen, text) {
 			return seen
 		}
@@ -103,8 +105,8 @@ func (b *window) until(text string) string {
 	}
 }
 
-// leaves runs an action that leads to another page, and waits for that. A click returns while the former page is
-// still there, which may have the same words and the same buttons as the next.
+// leaves runs an action that leads to another page, and waits for that. A click returns while the
+// former page is still there, which may have the same words and the same buttons as the next.
 func (b *window) leaves(by chromedp.Action[chromedp.Void]) {
 	b.Helper()
 	b.does(chromedp.Evaluate[chromedp.Void]("void (window.left = true)"), by)
@@ -148,7 +150,8 @@ func (b *window) looks(width int64, dark bool) {
 	b.does(chromedp.EmulateViewport(width, 800, options...))
 }
 
-// picture saves the page as it looks, or what a window shows of it, in its 256 most frequent colours.
+// picture saves the page as it looks, or what a window shows of it, in its 256 most frequent
+// colours.
 func (b *window) picture(file string, whole bool) {
 	b.Helper()
 	take := chromedp.CaptureScreenshot()
@@ -189,8 +192,8 @@ var pictures = []struct {
 	{"console-phone.png", "approver", "/approvals", 360, true},
 }
 
-// The page about the console shows pictures of it. They are made anew with EFFECTD_PICTURES=../../docs, or all
-// that EFFECTD_PAGES names as USER:PATH in another directory.
+// The page about the console shows pictures of it. They are made anew with
+// EFFECTD_PICTURES=../../docs, or all that EFFECTD_PAGES names as USER:PATH in another directory.
 func TestPictures(t *testing.T) {
 	text, err := os.ReadFile("../../docs/guides/console.md")
 	if err != nil {

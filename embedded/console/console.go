@@ -18,8 +18,8 @@ import (
 
 // Node is what the console knows of the node that serves it.
 type Node interface {
-	// Ask serves a request as one that its user has sent by NATS. What another node has answered is JSON, an
-	// [events.Raw].
+	// Ask serves a request as one that its user has sent by NATS. What another node has answered is
+	// JSON, an [events.Raw].
 	Ask(endpoint.Request) (any, *wire.Error)
 	// State is the ledger as this node knows it, of all tenants and users. It does not change.
 	State() *aggregate.State
@@ -46,9 +46,10 @@ type Health struct {
 
 // Config is how a console is served.
 type Config struct {
-	Node   Node
-	Hosts  []string // names that it is reached by, beside those of this machine
-	Public string   // the origin by which people reach it, as browsers spell it; empty: only by Hosts
+	Node  Node
+	Hosts []string // names that it is reached by, beside those of this machine
+	// the origin by which people reach it, as browsers spell it; empty: only by Hosts
+	Public string
 	Logger *slog.Logger
 	Now    func() time.Time // the wall clock; default: time.Now
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// named is the effect that a text names: by its id, its idempotency key, as the service shows it too, or the
-// digest of its intent; empty if none.
+// named is the effect that a text names: by its id, its idempotency key, as the service shows it
+// too, or the digest of its intent; empty if none.
 func (v *visit) named(text string) events.EffectID {
 	r := wire.GetRequest{EffectID: events.EffectID(text)}
 	switch {
@@ -31,7 +31,8 @@ func (v *visit) named(text string) events.EffectID {
 // lengthOfID is that of a ULID.
 const lengthOfID = 26
 
-// proof is the file that proves to anybody, with the public key of the ledger, what the log has of an effect.
+// proof is the file that proves to anybody, with the public key of the ledger, what the log has of
+// an effect.
 func (v *visit) proof() {
 	id := events.EffectID(v.r.PathValue("id"))
 	proof, refusal := ask[*wire.Inclusion](v, wire.ProofInclusion, wire.InclusionRequest{EffectID: id, TimeoutMS: wire.DefaultWait.Milliseconds()})
@@ -43,7 +44,8 @@ func (v *visit) proof() {
 		}
 		for _, item := range page.Items {
 			switch {
-			case !slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }): // newer than the signed head
+			case !slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }):
+				// newer than the signed head
 			case item.Redacted:
 				refusal = wire.NewError(wire.Forbidden, "you do not read payloads, so your copy of the events would prove nothing: an operator or the producer can export the effect")
 			default:

@@ -54,8 +54,8 @@ func (s *Console) ours(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback() || slices.Contains(s.hosts, host)
 }
 
-// asked reports whether a change was asked for by a page of the console: a browser says where a POST
-// comes from. The requests for a link are the other way round, and come from no browser.
+// asked reports whether a change was asked for by a page of the console: a browser says where a
+// POST comes from. The requests for a link are the other way round, and come from no browser.
 func (s *Console) asked(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
 	if signsForLink(r) {

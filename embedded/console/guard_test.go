@@ -24,8 +24,8 @@ func want(t testing.TB, what string, status, wanted int, text string, words ...s
 	}
 }
 
-// A link signs in once, by its button; whoever opens it uses nothing up (C3). A session ends with its
-// user (C4).
+// A link signs in once, by its button; whoever opens it uses nothing up (C3). A session ends with
+// its user (C4).
 func TestSignIn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -130,7 +130,8 @@ func TestWhatIf(t *testing.T) {
 	token := b.token()
 	status, text := b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(rules, "> 5000", "> 50000", 1)}})
 	want(t, "a softer policy", status, http.StatusOK, text, "1 of 2 effects would have been decided otherwise", "1 from <b>request approval</b> to <b>commit</b>", "account/bob")
-	for _, known := range []string{"1 of 2", "2 of 3"} { // the same policy again, after more has happened
+	// the same policy again, after more has happened
+	for _, known := range []string{"1 of 2", "2 of 3"} {
 		if known == "2 of 3" {
 			w.pay("shop", "r", "larger", "carol", 9500)
 		}
@@ -181,7 +182,8 @@ func TestDistrusted(t *testing.T) {
 	w := newWorld(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("operator")
-	status, text := b.get("/effects/" + string(waits.EffectID)) // what the node has read of a log it shows
+	// what the node has read of a log it shows
+	status, text := b.get("/effects/" + string(waits.EffectID))
 	want(t, "the effect before", status, http.StatusOK, text)
 	w.node.Distrust("a test says so")
 	status, text = b.get("/")

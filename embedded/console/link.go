@@ -26,9 +26,10 @@ const (
 
 // wish is what a user signs to be let in. No other statement of effectd has its members.
 type wish struct {
-	V         int          `json:"v"`
-	Purpose   string       `json:"purpose"`
-	Console   string       `json:"console"` // host and port, so that no other console can pass it on
+	V       int    `json:"v"`
+	Purpose string `json:"purpose"`
+	// host and port, so that no other console can pass it on
+	Console   string       `json:"console"`
 	Challenge string       `json:"challenge"`
 	User      events.Actor `json:"user"`
 }

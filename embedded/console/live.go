@@ -15,8 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// followers are the pages that are open and follow the ledger. All of them together take a small part of the
-// machine: the more there are, and the more each costs, the seldomer each is told to read itself again.
+// followers are the pages that are open and follow the ledger. All of them together take a small
+// part of the machine: the more there are, and the more each costs, the seldomer each is told to
+// read itself again.
 type followers struct {
 	mu   sync.Mutex
 	open int
@@ -24,8 +25,10 @@ type followers struct {
 }
 
 const (
-	soonest = time.Second          // between two readings of a page
-	latest  = 45 * time.Second     // then a page is read again though nothing has happened: its times are old, and a proxy soon takes the connection for dead
+	soonest = time.Second // between two readings of a page
+	// then a page is read again though nothing has happened: its times are old, and a proxy soon
+	// takes the connection for dead
+	latest  = 45 * time.Second
 	share   = 0.02                 // of one processor, for a few pages
 	many    = 200                  // pages take half of that
 	guessed = 5 * time.Millisecond // for a reading, before any is measured
@@ -48,8 +51,8 @@ func (f *followers) took(d time.Duration) {
 	f.cost = (7*f.cost + d) / 8
 }
 
-// pace is how long a page waits between two readings. No two pages wait equally long, so that they do not come
-// all at once.
+// pace is how long a page waits between two readings. No two pages wait equally long, so that they
+// do not come all at once.
 func (f *followers) pace() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -64,8 +67,9 @@ func (f *followers) pace() time.Duration {
 // again reports a page that is read because something has changed.
 func again(r *http.Request) bool { return r.Header.Get("X-Live") != "" }
 
-// live tells an open page when to read itself again: when the log has gone on or, with the name of an effect,
-// when that has changed. The parameter "after" is the last entry that the page was made from.
+// live tells an open page when to read itself again: when the log has gone on or, with the name of
+// an effect, when that has changed. The parameter "after" is the last entry that the page was made
+// from.
 func (v *visit) live() {
 	out, ok := v.w.(http.Flusher)
 	if !ok {
@@ -85,7 +89,8 @@ func (v *visit) live() {
 	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
 	missed := err == nil && after < has.seq // while the page was loaded, or had no connection (C9)
 	for last := time.Now(); missed || v.changes(ctx, id, has); last, missed = time.Now(), false {
-		if !wait.For(ctx, v.followers.pace()-time.Since(last)) || v.visit(v.w, v.r) == nil { // the session may be over
+		// the session may be over
+		if !wait.For(ctx, v.followers.pace()-time.Since(last)) || v.visit(v.w, v.r) == nil {
 			return
 		}
 		has = markOf(v.node.State(), id) // before the page is told: what it reads then is no older
@@ -96,7 +101,8 @@ func (v *visit) live() {
 // mark is how much of the ledger a page has at least.
 type mark struct {
 	seq uint64
-	// written is how long the events of its effect are: it grows with each of them. 0 if there is no such effect.
+	// written is how long the events of its effect are: it grows with each of them. 0 if there is
+	// no such effect.
 	written int64
 }
 
@@ -108,7 +114,8 @@ func markOf(s *aggregate.State, id events.EffectID) mark {
 	return m
 }
 
-// changes waits until there is something new to read, or for long enough; false when nobody reads any more.
+// changes waits until there is something new to read, or for long enough; false when nobody reads
+// any more.
 func (v *visit) changes(ctx context.Context, id events.EffectID, has mark) bool {
 	ctx, cancel := context.WithTimeout(ctx, latest)
 	defer cancel()

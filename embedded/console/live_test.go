@@ -32,7 +32,8 @@ func TestFollowed(t *testing.T) {
 	}
 }
 
-// told opens the stream of a page, and calls read whenever the page is to read itself again, until that is false.
+// told opens the stream of a page, and calls read whenever the page is to read itself again, until
+// that is false.
 func (b *browser) told(ctx context.Context, stream string, read func() bool) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, b.url+stream, nil)
 	if err != nil {
@@ -74,7 +75,8 @@ func TestMissedWhileNotConnected(t *testing.T) {
 		t.Fatal(x.State, err)
 	}
 	for path, stream := range streams {
-		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second) // after 45 every page is told
+		// after 45 every page is told
+		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
 		if err := b.told(ctx, stream, func() bool { return false }); err != nil {
 			t.Errorf("%s is not told: %v", path, err)
 		}

@@ -38,7 +38,8 @@ const (
 	mostCounted = 1000
 )
 
-// longest are the effects in a state that the user may see, those that have been in it longest first.
+// longest are the effects in a state that the user may see, those that have been in it longest
+// first.
 func (v *visit) longest(in wire.State) group {
 	g, s, now := group{Held: events.Amounts{}}, v.state(), v.now()
 	looked := 0

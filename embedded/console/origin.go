@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// origin is what the browser that asks calls the console. Where a proxy ends TLS for the public name, only the
-// owner's word says that it is https.
+// origin is what the browser that asks calls the console. Where a proxy ends TLS for the public
+// name, only the owner's word says that it is https.
 func (s *Console) origin(r *http.Request) string {
 	if _, host, _ := strings.Cut(s.public, "://"); host != "" && strings.EqualFold(r.Host, host) {
 		return s.public
@@ -19,8 +19,8 @@ func (s *Console) origin(r *http.Request) string {
 	return "http://" + r.Host
 }
 
-// cookieOf is the name of the session's cookie. Browsers send the cookies of a host to all its ports, so
-// two nodes of one machine have each their own.
+// cookieOf is the name of the session's cookie. Browsers send the cookies of a host to all its
+// ports, so two nodes of one machine have each their own.
 func (s *Console) cookieOf(r *http.Request) string {
 	name := "effectd"
 	if _, port, err := net.SplitHostPort(r.Host); err == nil {

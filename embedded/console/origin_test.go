@@ -95,8 +95,8 @@ func (w *world) local() *url.URL {
 	return at
 }
 
-// Behind a proxy that ends TLS people are at the public name: their session and their passkeys are of that, and
-// a passkey is told from where it does not sign.
+// Behind a proxy that ends TLS people are at the public name: their session and their passkeys are
+// of that, and a passkey is told from where it does not sign.
 func TestBehindProxy(t *testing.T) {
 	t.Parallel()
 	w, p := behindProxy(t)
@@ -123,7 +123,8 @@ func TestBehindProxy(t *testing.T) {
 	}
 }
 
-// A proxy that asks by another name than the browser is told what to pass on, before anybody is signed in.
+// A proxy that asks by another name than the browser is told what to pass on, before anybody is
+// signed in.
 func TestProxyRenames(t *testing.T) {
 	t.Parallel()
 	w, p := behindProxy(t)
@@ -136,7 +137,8 @@ func TestProxyRenames(t *testing.T) {
 	want(t, "the link, which is not used up", status, http.StatusSeeOther, text)
 }
 
-// Other machines reach the console by TLS, with the certificate of the node; a passkey signs there as anywhere.
+// Other machines reach the console by TLS, with the certificate of the node; a passkey signs there
+// as anywhere.
 func TestConsoleOverTLS(t *testing.T) {
 	tiertest.System(t)
 	resolves(t, publicName, [4]byte{127, 0, 0, 2})
@@ -167,7 +169,8 @@ func TestPasskeyBehindProxy(t *testing.T) {
 	approves(t, w, "127.0.0.1")
 }
 
-// approves has a browser that finds the public name at an address register a passkey, and approve with it.
+// approves has a browser that finds the public name at an address register a passkey, and approve
+// with it.
 func approves(t *testing.T, w *world, address string) {
 	t.Helper()
 	c := chromium(w, chromedp.IgnoreCertErrors, chromedp.Flag("host-resolver-rules", "MAP "+publicName+" "+address))

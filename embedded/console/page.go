@@ -69,7 +69,8 @@ func (s *Console) render(w http.ResponseWriter, status int, name string, p *page
 	}
 	body := text.Bytes()
 	if then := p.Then(); then != nil {
-		if err := then.then.State.Unread(); err != nil { // the page may lack something, and does not say so
+		// the page may lack something, and does not say so
+		if err := then.then.State.Unread(); err != nil {
 			p.history.forget(then)
 			p.past = nil
 			p.refuse(wire.NewError(wire.LedgerUnavailable, "the past cannot be shown, since the node cannot read what it has put into its temporary directory: open the page again to have the log read anew ("+err.Error()+")"))

@@ -155,7 +155,8 @@ func TestPasskeyApproves(t *testing.T) {
 	if err = errors.Join(err, w.node.Reload(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) { // this node has to hear it from the log
+	// this node has to hear it from the log
+	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		if status, _ := b.get("/approvals"); status == http.StatusUnauthorized {
 			break
 		}

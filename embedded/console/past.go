@@ -51,8 +51,9 @@ func (m *moment) Position() events.Position { return m.then.Position() }
 const (
 	momentsKept = 2
 	momentIdle  = 10 * time.Minute // after which one that nobody asks for is dropped
-	momentOpen  = 10 * time.Second // after which one is dropped that the log may change: long enough for who waits for it
-	atOncePast  = 300 * time.Millisecond
+	// after which one is dropped that the log may change: long enough for who waits for it
+	momentOpen = 10 * time.Second
+	atOncePast = 300 * time.Millisecond
 )
 
 // history folds the log up to points that users ask for: one at a time, for half of the time.
@@ -103,7 +104,8 @@ func (h *history) fold(m *moment) {
 	h.folding.Lock()
 	defer h.folding.Unlock()
 	defer func() {
-		if m.err != nil || m.then.Time > h.node.Now() { // what the log does not have yet, it may have soon
+		// what the log does not have yet, it may have soon
+		if m.err != nil || m.then.Time > h.node.Now() {
 			time.AfterFunc(momentOpen, func() { h.forget(m) })
 		}
 	}()
@@ -223,7 +225,8 @@ func pointOf(text string, now events.Instant) (point replay.Point, exact string,
 	return point, text, err
 }
 
-// absolute is the time that people mean by how long ago, or by a time without its zone: UTC. Other text stays.
+// absolute is the time that people mean by how long ago, or by a time without its zone: UTC. Other
+// text stays.
 func absolute(text string, now events.Instant) string {
 	if d, err := time.ParseDuration(text); err == nil && !digits.MatchString(text) {
 		return now.Add(-d).String()

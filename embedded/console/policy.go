@@ -55,8 +55,8 @@ func (v *visit) policy() {
 	v.show("policy", page{Title: "Policy", Here: "/policy", Body: body})
 }
 
-// try judges the effects of the log by the policy of a page. It reports false while the log is still read: then
-// the browser has been told to ask again.
+// try judges the effects of the log by the policy of a page. It reports false while the log is
+// still read: then the browser has been told to ask again.
 func (v *visit) try(p *policyPage) bool {
 	var known []policy.Operation
 	for _, o := range v.node.State().Operations() {
@@ -105,8 +105,8 @@ func (v *visit) try(p *policyPage) bool {
 	return true
 }
 
-// outdated reports whether a trial says nothing of what the log has by now. Its result is shown once all the
-// same: on a busy ledger the log has always grown while it was read.
+// outdated reports whether a trial says nothing of what the log has by now. Its result is shown
+// once all the same: on a busy ledger the log has always grown while it was read.
 func (m *moment) outdated(seq uint64) bool {
 	return m.shown.Load() && m.found.Position.Seq < seq
 }

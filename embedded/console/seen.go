@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What a page shows is the ledger as it is, which the user asks for, or as it was: then the user reads the
-// log, and with it all of the tenant.
+// What a page shows is the ledger as it is, which the user asks for, or as it was: then the user
+// reads the log, and with it all of the tenant.
 
 // state is the ledger in memory.
 func (v *visit) state() *aggregate.State {

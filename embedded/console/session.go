@@ -20,8 +20,8 @@ const (
 	mostKept      = 10_000
 )
 
-// session is one user who has signed in with a browser. A browser may have several, and is one of them at a
-// time.
+// session is one user who has signed in with a browser. A browser may have several, and is one of
+// them at a time.
 type session struct {
 	secret  string // of the cookie
 	browser string

@@ -20,7 +20,8 @@ type signPage struct {
 	Gone      int           // that were chosen, and do not wait any more
 }
 
-// sign shows all that a signature would decide about. Nothing in it is cut short: who signs has seen it.
+// sign shows all that a signature would decide about. Nothing in it is cut short: who signs has
+// seen it.
 func (v *visit) sign() {
 	q := v.r.URL.Query()
 	body := signPage{Deny: q.Get("do") == "deny"}
@@ -57,7 +58,8 @@ func (v *visit) sign() {
 	v.show("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
 }
 
-// statement is what is signed: that of the one effect, or one that names those of all. Its nonce is new.
+// statement is what is signed: that of the one effect, or one that names those of all. Its nonce is
+// new.
 func (v *visit) statement(p *signPage) (string, error) {
 	nonce := newNonce()
 	if len(p.Stated) == 1 {

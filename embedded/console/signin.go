@@ -81,8 +81,8 @@ func (s *Console) signedOut(w http.ResponseWriter, status int, why string) {
 	s.render(w, status, "signedout", &page{Title: "Sign in", Body: why})
 }
 
-// arrived reports a page that was opened by a link on another site: the browser has kept the cookie back,
-// and sends it when the page is opened from here.
+// arrived reports a page that was opened by a link on another site: the browser has kept the cookie
+// back, and sends it when the page is opened from here.
 func arrived(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Header.Get("Sec-Fetch-Mode") == "navigate"
 }

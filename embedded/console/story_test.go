@@ -85,12 +85,14 @@ func TestNight(t *testing.T) {
 	b.until("What proves it")
 }
 
-// Every page can be read on a phone, and by everybody: nothing is cut off, and axe finds nothing serious.
+// Every page can be read on a phone, and by everybody: nothing is cut off, and axe finds nothing
+// serious.
 func TestEverybodyReads(t *testing.T) {
 	tiertest.System(t)
 	w := busy(t)
 	b := chromium(w)
-	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js") // if it is missing, the test skips at the end
+	// if it is missing, the test skips at the end
+	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
 	w.lose("r", "long", strings.Repeat("A long name without a gap", 40), 10)
 	waits, err := w.as("approver").Pending(t.Context(), wire.PendingRequest{Limit: 1})
 	if err != nil || len(waits.Pending) != 1 {

@@ -40,8 +40,8 @@ func (v *visit) tasks() {
 	v.show("tasks", page{Title: "Tasks", Here: "/tasks", Live: true, Body: body})
 }
 
-// tree puts tasks below their parents, those that are open first. One whose parent is not among them
-// stands at the top.
+// tree puts tasks below their parents, those that are open first. One whose parent is not among
+// them stands at the top.
 func (v *visit) tree(tasks []*wire.Task) (rows []taskRow) {
 	below, there := map[events.TaskID][]*wire.Task{}, map[events.TaskID]bool{}
 	for _, t := range tasks {
@@ -71,7 +71,8 @@ func (v *visit) tree(tasks []*wire.Task) (rows []taskRow) {
 	return rows
 }
 
-// budgetsOf are the budgets of a task. That of the number of effects is shown when it is short, or alone.
+// budgetsOf are the budgets of a task. That of the number of effects is shown when it is short, or
+// alone.
 func budgetsOf(t *wire.Task) (all []budget) {
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		b := t.Budgets[u]

@@ -47,8 +47,8 @@ func (s *Console) visited(show func(*visit)) http.Handler {
 	})
 }
 
-// visit finds the session of a request; nil without one. A session ends with its user, and with the key
-// that it was opened by (C4).
+// visit finds the session of a request; nil without one. A session ends with its user, and with the
+// key that it was opened by (C4).
 func (s *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 	cookie, err := r.Cookie(s.cookieOf(r))
 	if err != nil {
@@ -88,7 +88,8 @@ func (v *visit) caller() aggregate.Caller {
 // ask asks the ledger as the user (C1), and not as another one who has got the name meanwhile.
 func ask[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error) {
 	var none Reply
-	if user, known := v.node.State().User(v.caller().Actor()); !known || user.Identity() != v.user.Identity() { // since the visit began
+	// since the visit began
+	if user, known := v.node.State().User(v.caller().Actor()); !known || user.Identity() != v.user.Identity() {
 		return none, wire.NotInTable()
 	}
 	answer, refusal := v.node.Ask(endpoint.Request{Caller: v.who, Verb: verb, Subject: wire.APISubject(v.who.Tenant, v.who.Principal, verb), Body: events.CanonicalOf(request)})

@@ -143,8 +143,8 @@ func heldBy(by wire.HeldBy) string {
 // cents are units such as usd_cents.
 var cents = regexp.MustCompile(`^([a-z]{3})_cents$`)
 
-// money are amounts as people write them: "USD 12.50, 3 calls". The number of effects is said only where
-// nothing else is.
+// money are amounts as people write them: "USD 12.50, 3 calls". The number of effects is said only
+// where nothing else is.
 func money(a events.Amounts) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(a)) {

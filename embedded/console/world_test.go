@@ -72,8 +72,8 @@ type world struct {
 	finds   func() string // where the host of url is, if no resolver knows it
 }
 
-// newWorld is a ledger on which nothing has happened yet. What a test wants otherwise it edits before the node
-// starts.
+// newWorld is a ledger on which nothing has happened yet. What a test wants otherwise it edits
+// before the node starts.
 func newWorld(t testing.TB, edits ...func(*world)) *world {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
@@ -210,7 +210,8 @@ func (w *world) signer(who string) func(string) (policy.Signed, error) {
 	}
 }
 
-// web is how the test reaches the console: as browsers do that trust its certificate and know its name.
+// web is how the test reaches the console: as browsers do that trust its certificate and know its
+// name.
 func (w *world) web() http.RoundTripper {
 	if w.finds == nil {
 		return http.DefaultTransport

@@ -15,7 +15,8 @@ import (
 
 // Config is effectd.yaml. Zero means default; [Config.WithDefaults] fills them in.
 type Config struct {
-	// Format is that of the file (default: 1). Of a later one, what this program does not know is left out.
+	// Format is that of the file (default: 1). Of a later one, what this program does not know is
+	// left out.
 	Format int `yaml:"format"`
 	// Node names this node in the log (default: the host's name).
 	Node string `yaml:"node"`
@@ -65,8 +66,9 @@ type Config struct {
 	// FailoverTimeout is how long the leader of several nodes may be silent before a standby takes
 	// over (default 2 s). The other timeouts between nodes grow in proportion.
 	FailoverTimeout Duration `yaml:"failover_timeout"`
-	// Backup is a directory, best on another machine's disk, that the node keeps a copy of log, protected
-	// payloads and waiting requests in (default: none), and BackupEvery how often (default 1 min).
+	// Backup is a directory, best on another machine's disk, that the node keeps a copy of log,
+	// protected payloads and waiting requests in (default: none), and BackupEvery how often
+	// (default 1 min).
 	Backup      string   `yaml:"backup"`
 	BackupEvery Duration `yaml:"backup_every"`
 	// TLS encrypts the connections of users.

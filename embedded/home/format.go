@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// FileFormat is the newest format of the owner's files that this program reads. A file names its own
-// in `format`; one that does not is in the first.
+// FileFormat is the newest format of the owner's files that this program reads. A file names its
+// own in `format`; one that does not is in the first.
 const FileFormat = 1
 
 var namedFormat = regexp.MustCompile(`(?m)^format:[ \t]*([0-9]+)`)
@@ -29,8 +29,8 @@ func formatOf(text []byte) int {
 	return format
 }
 
-// NewerFiles names those of the owner's rules that are in a later format: without knowing all that they
-// say, nobody can tell whom or what they would allow.
+// NewerFiles names those of the owner's rules that are in a later format: without knowing all that
+// they say, nobody can tell whom or what they would allow.
 func (h *Home) NewerFiles() error {
 	files, _, err := h.OperationFiles()
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Earlier versions accepted ambiguous values in the YAML files of a data directory. Such a file must
-// not prevent a start after an upgrade, so it keeps its meaning until it is edited.
+// Earlier versions accepted ambiguous values in the YAML files of a data directory. Such a file
+// must not prevent a start after an upgrade, so it keeps its meaning until it is edited.
 
 // isInherited reports whether text is a file as an earlier version left it.
 func (h *Home) isInherited(text []byte) bool {
@@ -30,8 +30,8 @@ func (h *Home) parseFile(file string, text []byte, into any) error {
 	return nil
 }
 
-// Inherit returns the errors that are tolerated in the files that an earlier version left. The first
-// call records those files, and from then on any other content is checked in full.
+// Inherit returns the errors that are tolerated in the files that an earlier version left. The
+// first call records those files, and from then on any other content is checked in full.
 func (h *Home) Inherit() (tolerated []error, err error) {
 	digests := []events.Digest{}
 	for _, f := range []struct {

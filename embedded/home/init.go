@@ -152,7 +152,8 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 	}
 	return append(steps,
 		func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) },
-		func() error { return writeOnce(h.ConfigFile(), o.Settings) }, // the last file: see OpenBegun
+		// the last file: see OpenBegun
+		func() error { return writeOnce(h.ConfigFile(), o.Settings) },
 		func() error { return establish(h) },
 		h.settleFirst,
 		func() error { return h.writeIdentity(h.identityFile()) },
@@ -166,7 +167,8 @@ func (h *Home) settleFirst() error {
 	if err != nil {
 		return err
 	}
-	if was, is, _, err := h.Place(c); err != nil || was.Same(is) { // by an init that was interrupted
+	// by an init that was interrupted
+	if was, is, _, err := h.Place(c); err != nil || was.Same(is) {
 		return err
 	}
 	return h.Settle(c, nil)

@@ -17,8 +17,8 @@ import (
 // InvitationLife is how long an invitation can be used.
 const InvitationLife = time.Hour
 
-// Invitation lets a user register one passkey. Whoever can write the data directory can invite: nobody
-// else gives a user a key.
+// Invitation lets a user register one passkey. Whoever can write the data directory can invite:
+// nobody else gives a user a key.
 type Invitation struct {
 	User      events.Actor   `json:"user"`
 	PublicKey string         `json:"public_key"` // that the user has
@@ -26,7 +26,8 @@ type Invitation struct {
 	Until     events.Instant `json:"until"`
 }
 
-// Invite keeps an invitation, and returns the secret of its link. The directory has only the digest of it.
+// Invite keeps an invitation, and returns the secret of its link. The directory has only the digest
+// of it.
 func (h *Home) Invite(i Invitation) (secret string, err error) {
 	if err := makeDir(h.invitationsDir()); err != nil {
 		return "", fmt.Errorf("invitation: %w", err)
@@ -59,7 +60,8 @@ func (h *Home) Invitation(secret string, at events.Instant) (i Invitation, ok bo
 	return i, true
 }
 
-// UseInvitation uses an invitation up for what is done with it, once. It can be used again if that fails.
+// UseInvitation uses an invitation up for what is done with it, once. It can be used again if that
+// fails.
 func (h *Home) UseInvitation(secret string, at events.Instant, use func(Invitation) error) error {
 	i, ok := h.Invitation(secret, at)
 	if !ok || os.Remove(h.invitationFile(secret)) != nil { // one of two wins

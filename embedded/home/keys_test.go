@@ -9,7 +9,8 @@ import (
 // A directory of keys in which nobody may write is no reason not to serve.
 func TestKeysThatNobodyMayChange(t *testing.T) {
 	h := at(t.TempDir(), "")
-	if err := os.MkdirAll(filepath.Join(h.KeysDir(), "ledger.nk.tmp", "x"), 0o700); err != nil { // as for who is no root
+	// as for who is no root
+	if err := os.MkdirAll(filepath.Join(h.KeysDir(), "ledger.nk.tmp", "x"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	first, err := h.LedgerKeyFile()

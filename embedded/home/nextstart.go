@@ -2,11 +2,12 @@ package home
 
 import "reflect"
 
-// rulesOfTheLog are the settings that the owner proposes to the log: they hold once it has taken them.
+// rulesOfTheLog are the settings that the owner proposes to the log: they hold once it has taken
+// them.
 var rulesOfTheLog = map[string]bool{"limits": true, "permit_ttl": true}
 
-// FromNextStart names the settings that a node was started with, and that its file has changed since. A
-// node takes them when it starts.
+// FromNextStart names the settings that a node was started with, and that its file has changed
+// since. A node takes them when it starts.
 func (c Config) FromNextStart(file Config) (keys []string) {
 	before, now := reflect.ValueOf(c), reflect.ValueOf(file)
 	for i := range before.NumField() {

@@ -33,8 +33,8 @@ func (c ConsoleConfig) withDefaults() ConsoleConfig {
 	return c
 }
 
-// originOf is the origin of an address, as browsers spell it: in lower case and ASCII, without the port that
-// its scheme has anyway. It refuses what no passkey can be registered for.
+// originOf is the origin of an address, as browsers spell it: in lower case and ASCII, without the
+// port that its scheme has anyway. It refuses what no passkey can be registered for.
 func originOf(address string) (string, error) {
 	at, err := url.Parse(address)
 	if err != nil || at.Host == "" || at.Opaque != "" || at.User != nil {

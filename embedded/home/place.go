@@ -81,7 +81,8 @@ func (h *Home) Place(c Config) (was, is Place, apart string, err error) {
 	}
 	is.Born, is.Anchor, is.Confirmed = born(h.PlaceFile()), born(h.anchorFile()), was.Confirmed
 	apart = was.differs(is)
-	if apart == "" && exists(movedFile(h.dir)) { // a name cannot say whether this is where the ledger left, or where it went
+	// a name cannot say whether this is where the ledger left, or where it went
+	if apart == "" && exists(movedFile(h.dir)) {
 		apart = was.unnamed().differs(is.unnamed())
 	}
 	return was, is, apart, nil
@@ -189,7 +190,8 @@ func (h *Home) Lose(c Config, since events.Instant) error {
 
 func (h *Home) writePlace(is Place) error {
 	err := atomicfile.Replace(h.PlaceFile(), fileMode, func(f *os.File) error {
-		is.Born, is.Anchor = born(f.Name()), born(h.anchorFile()) // a rename keeps the creation time
+		// a rename keeps the creation time
+		is.Born, is.Anchor = born(f.Name()), born(h.anchorFile())
 		text, err := json.Marshal(is)
 		if err == nil {
 			_, err = f.Write(append(text, '\n'))

@@ -47,8 +47,8 @@ func TestSecretAsSaved(t *testing.T) {
 	}
 }
 
-// Keys, tokens and policies are what they were, however an editor has saved them again; one in UTF-16 is
-// named as such.
+// Keys, tokens and policies are what they were, however an editor has saved them again; one in
+// UTF-16 is named as such.
 func TestSmallFilesAsSaved(t *testing.T) {
 	h := initHome(t)
 	saved := func(file string, change func(string) string) {

@@ -18,8 +18,8 @@ import (
 )
 
 // ParseYAML reads one strict document. An error names file, line and column. In a file of a later
-// format what is not known is left out. It refuses a value that its writer may have meant otherwise,
-// such as 010 or an empty expires_at.
+// format what is not known is left out. It refuses a value that its writer may have meant
+// otherwise, such as 010 or an empty expires_at.
 func ParseYAML(file string, text []byte, into any) error {
 	return parseYAML(file, text, into, true)
 }

@@ -17,9 +17,9 @@ var (
 	unmarshalerType = reflect.TypeFor[yaml.NodeUnmarshaler]()
 )
 
-// checkValues returns a [yaml.Error] for the first value that is ambiguous, or that the YAML library
-// would convert or refuse when it decodes text into a t. The decoder reports syntax errors and
-// unknown keys.
+// checkValues returns a [yaml.Error] for the first value that is ambiguous, or that the YAML
+// library would convert or refuse when it decodes text into a t. The decoder reports syntax errors
+// and unknown keys.
 func checkValues(text []byte, t reflect.Type) error {
 	file, _ := parser.ParseBytes(text, 0)
 	if file == nil {

@@ -59,7 +59,8 @@ func TestInheritedFiles(t *testing.T) {
 	if _, err := h.LoadConfig(); err == nil {
 		t.Fatal("a new ledger accepts the file")
 	}
-	if err := h.Rebase(func(b *Basis) { b.Inherited = nil }); err != nil { // as an earlier version left it
+	// as an earlier version left it
+	if err := h.Rebase(func(b *Basis) { b.Inherited = nil }); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {

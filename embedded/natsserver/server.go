@@ -27,7 +27,8 @@ type Options struct {
 	MaxStore   int64         // bytes of all streams together, default as much as each may have
 	MaxMemory  int64         // bytes of memory streams, default 64 MiB
 	Users      []events.User // who may connect at first
-	UsersLater bool          // whoever connects waits for the first SetUsers; clients take a refusal for the last word
+	// whoever connects waits for the first SetUsers; clients take a refusal for the last word
+	UsersLater bool
 	TLS        *tls.Config   // nil: none
 	Logger     *slog.Logger  // default slog.Default()
 	ReadyIn    time.Duration // longest time to become ready, default 30 s

@@ -69,7 +69,7 @@ func main() {
 	}
 }
 
-// api is what is reached so far.
+// api collects the declarations that are reachable from the exported API.
 type api struct {
 	seen    map[types.Type]bool
 	objects map[*types.Package]map[string]types.Object
@@ -129,7 +129,7 @@ func (a *api) reach(t types.Type) {
 	}
 }
 
-// source is a package with these declarations alone.
+// source returns the source of a package that contains only the collected declarations.
 func source(pkg *types.Package, objects map[string]types.Object) []byte {
 	imports := map[string]string{}
 	name := func(other *types.Package) string {
@@ -195,7 +195,7 @@ func source(pkg *types.Package, objects map[string]types.Object) []byte {
 	return out.Bytes()
 }
 
-// definition is a type without what other packages cannot use of it.
+// definition returns a type's definition without the parts that other packages cannot use.
 func definition(t types.Type, say func(types.Type) string) string {
 	s, is := t.(*types.Struct)
 	if !is {

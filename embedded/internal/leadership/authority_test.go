@@ -46,7 +46,7 @@ func TestDistrustOutlivesTheWriter(t *testing.T) {
 
 // A clock step does not make a standby report expiries early, and its time is never before the
 // last entry.
-func TestTimeStandingBy(t *testing.T) {
+func TestStandbyTime(t *testing.T) {
 	origin := events.InstantOf(processStart)
 	for name, c := range map[string]struct{ step, last, want time.Duration }{
 		"steady":            {0, 0, time.Minute},
@@ -63,7 +63,7 @@ func TestTimeStandingBy(t *testing.T) {
 }
 
 // The refusal of a request tells the caller whether another node may have committed it.
-func TestRefusalOfARequest(t *testing.T) {
+func TestRefusalCodes(t *testing.T) {
 	a := NewAuthority(readClocks, nil)
 	a.writer.Store(idleWriter())
 	check := func(role string, d roster.Duty, want wire.Code) {

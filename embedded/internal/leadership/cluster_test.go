@@ -20,11 +20,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// answerBound is the longest that a request may wait for its reply (L5).
-const answerBound = 5 * time.Second
+// maxReplyTime is the longest that a request may wait for its reply (L5).
+const maxReplyTime = 5 * time.Second
 
-// foundedLedger is the history that every cluster starts from.
-var foundedLedger = sync.OnceValue(rehearsal.New)
+// baseLedger is the history that every cluster starts from.
+var baseLedger = sync.OnceValue(rehearsal.New)
 
 // A cluster is a set of processes and one client in fake time. It fails the test if a former leader
 // writes, if an acknowledged command is lost, or if a healthy leader is deposed.
@@ -40,14 +40,15 @@ type cluster struct {
 	// anyTakeOver turns off the check that a healthy leader is not deposed.
 	anyTakeOver bool
 
-	mu         sync.Mutex
-	trace      []string
-	started    int
-	leader     events.Incarnation // according to the log
-	takeOvers  int
-	lastEntry  uint64
-	replaceBy  map[events.Incarnation]time.Time // until when a takeover from a leader is justified
-	invited    events.Incarnation               // the process that an operator has told to take over
+	mu        sync.Mutex
+	trace     []string
+	started   int
+	leader    events.Incarnation // according to the log
+	takeOvers int
+	lastEntry uint64
+	replaceBy map[events.Incarnation]time.Time // until when a takeover from a leader is justified
+	// the process that an operator has told to take over
+	invited    events.Incarnation
 	sent       int
 	replies    map[events.TaskID]wire.Code
 	onTakeOver func()
@@ -56,7 +57,7 @@ type cluster struct {
 // inCluster runs test in a synctest bubble, on a ledger that has no processes yet.
 func inCluster(t *testing.T, seed uint64, test func(*cluster)) {
 	t.Helper()
-	base := foundedLedger()
+	base := baseLedger()
 	synctest.Test(t, func(t *testing.T) {
 		net := &network{log: eventlog.NewMemory(rehearsal.LedgerID, time.Now()), changed: make(chan struct{}),
 			subscriptions: map[string][]*subscription{}, inboxes: map[string]func(*nats.Msg){}}
@@ -126,11 +127,12 @@ func (c *cluster) newProcess(node string) (p *process, start func()) {
 	c.started++
 	p = &process{link: &link{net: c.net, latency: c.between(100*time.Microsecond, 5*time.Millisecond)}, loadTime: c.between(0, time.Second),
 		self: Identity{LedgerID: rehearsal.LedgerID, Node: node, Incarnation: events.Incarnation(fmt.Sprintf("%s%02d", node, c.started)), Program: "test"}}
-	origin := foundedLedger().At.Add(c.between(0, 200*time.Millisecond)) // clocks differ between machines
+	// clocks differ between machines
+	origin := baseLedger().At.Add(c.between(0, 200*time.Millisecond))
 	c.nodes[node] = p
 	return p, func() {
 		c.note("%s starts", p.self.Incarnation)
-		err := p.start(foundedLedger().State, func() ledger.Reading {
+		err := p.start(baseLedger().State, func() ledger.Reading {
 			return ledger.Reading{Wall: origin.Add(time.Since(c.began)), Mono: time.Since(c.began)}
 		}, c.timers)
 		if err != nil {
@@ -215,7 +217,7 @@ func (c *cluster) request(isCommand bool) (code wire.Code, answered bool) {
 		id = events.TaskID(fmt.Sprint("task-", c.sent))
 		c.mu.Unlock()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), answerBound)
+	ctx, cancel := context.WithTimeout(context.Background(), maxReplyTime)
 	defer cancel()
 	reply, err := c.client.RequestWithContext(ctx, requestSubject, []byte(id))
 	if err != nil {
@@ -249,7 +251,7 @@ func (c *cluster) withTraffic(want expectation, f func()) {
 				switch code, answered := c.request(isCommand); {
 				case want == expectNothing:
 				case !answered:
-					c.t.Errorf("the request at %s (command: %t) had no reply within %s", sent, isCommand, answerBound)
+					c.t.Errorf("the request at %s (command: %t) had no reply within %s", sent, isCommand, maxReplyTime)
 				case code != "" && (want == expectSuccess || !isCommand):
 					c.t.Errorf("the request at %s (command: %t) failed with %s", sent, isCommand, code)
 				}
@@ -287,7 +289,7 @@ func (c *cluster) shutDown() {
 		c.kill(p)
 	}
 	time.Sleep(time.Hour) // lets faults end and requests time out
-	reader := ledger.New(ledger.Config{Read: readClocks}, c.net.log, foundedLedger().State.Branch())
+	reader := ledger.New(ledger.Config{Read: readClocks}, c.net.log, baseLedger().State.Branch())
 	if err := reader.CatchUp(context.Background()); err != nil {
 		c.t.Error(err)
 	}

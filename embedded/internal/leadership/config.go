@@ -164,7 +164,8 @@ type Timers struct {
 
 const (
 	defaultLeaderTimeout = 2 * time.Second
-	// maxHandOverTimeout keeps a stop within a service manager's limit if the successor has crashed.
+	// maxHandOverTimeout keeps a stop within a service manager's limit if the successor has
+	// crashed.
 	maxHandOverTimeout = 30 * time.Second
 )
 

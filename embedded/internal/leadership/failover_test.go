@@ -92,7 +92,8 @@ func TestOverlappingFaults(t *testing.T) {
 func TestFormerLeaderDoesNotWrite(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		nodes := c.startAll("a", "b")
-		const outage = 3800 * time.Millisecond // after the failover, and before the command times out
+		// after the failover, and before the command times out
+		const outage = 3800 * time.Millisecond
 		c.partition(nodes[0], outage)
 		if code := nodes[0].openTask("stale"); code == "" {
 			c.t.Error("the former leader acknowledged a command")

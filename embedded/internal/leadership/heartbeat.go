@@ -59,8 +59,9 @@ func (m *Member) Heartbeats(ctx context.Context) {
 }
 
 // checkVacancy determines whether any process leads, if this node is distrusted. Such a node never
-// takes over, so it would otherwise report an unknown outcome for as long as the last leader is gone.
-// Only the server's "no responders" counts, because a stalled leader is still subscribed (L2).
+// takes over, so it would otherwise report an unknown outcome for as long as the last leader is
+// gone. Only the server's "no responders" counts, because a stalled leader is still subscribed
+// (L2).
 func (m *Member) checkVacancy(ctx context.Context) {
 	if !m.isTrusted() {
 		m.vacant.Store(m.isVacant(ctx))

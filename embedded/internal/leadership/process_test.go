@@ -106,7 +106,8 @@ func (p *process) receive(router endpoint.Shared, request *nats.Msg) {
 			} else if verb == wire.TaskOpen {
 				code = p.openTask(events.TaskID(request.Data))
 			}
-			_ = p.link.PublishMsg(&nats.Msg{Subject: request.Reply, Data: []byte(code)}) // fails after a kill
+			// fails after a kill
+			_ = p.link.PublishMsg(&nats.Msg{Subject: request.Reply, Data: []byte(code)})
 			router.Answered(request.Reply)
 		}()
 	})
@@ -133,7 +134,8 @@ func (p *process) recordStandbys(ctx context.Context) {
 		o, err := writer.Do(ctx, events.SystemActor, aggregate.EnterStandby{Node: r.Dispatcher.Node, Incarnation: r.Dispatcher.Incarnation, Program: r.Program})
 		if err == nil {
 			reply := wire.DecisionReply{Seq: o.State.Seq(), SHA256: o.State.Head().SHA256, At: o.At, Refusal: o.Refusal}
-			_ = p.link.PublishMsg(&nats.Msg{Subject: msg.Reply, Data: events.CanonicalOf(reply)}) // fails after a kill
+			// fails after a kill
+			_ = p.link.PublishMsg(&nats.Msg{Subject: msg.Reply, Data: events.CanonicalOf(reply)})
 		}
 	})
 	if err == nil {

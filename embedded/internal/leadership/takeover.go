@@ -189,7 +189,8 @@ func (m *Member) forceTakeOver(ctx context.Context, handOver *wire.HandOver) err
 		}
 		select {
 		case m.takeOvers <- handOver:
-			m.waitUntilLeader(ctx, m.cfg.Timers.ProbeInterval) // then retry, in case the attempt failed
+			// then retry, in case the attempt failed
+			m.waitUntilLeader(ctx, m.cfg.Timers.ProbeInterval)
 		case <-time.After(m.cfg.Timers.PollInterval / 5):
 		}
 	}

@@ -47,7 +47,8 @@ func (a *Appends) Problems(last uint64) []Problem {
 	switch waited := time.Since(a.pending); {
 	case !a.pending.IsZero() && waited > silence:
 		says = "an append has not been acknowledged for " + rounded(waited)
-	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalMemory: // an unready node gets no requests
+	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalMemory:
+		// an unready node gets no requests
 		says = fmt.Sprintf("the last append failed at %s (%v)", moment(a.failed), a.cause)
 	default:
 		return nil

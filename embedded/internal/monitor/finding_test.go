@@ -20,8 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// O3: what is found wrong on a view makes its own alert fire on the metrics of that view, and no other
-// one. Just before that nothing is wrong, and none fires.
+// O3: what is found wrong on a view makes its own alert fire on the metrics of that view, and no
+// other one. Just before that nothing is wrong, and none fires.
 func TestFindingsAreAlerts(t *testing.T) {
 	tiertest.System(t)
 	promtool, err := exec.LookPath("promtool")
@@ -35,7 +35,8 @@ func TestFindingsAreAlerts(t *testing.T) {
 	dir := t.TempDir()
 	var cases strings.Builder
 	cases.WriteString("rule_files: [rules.yaml]\nevaluation_interval: 1m\ntests:\n")
-	tried := map[string]bool{"EffectdDown": true, "EffectdBudgetNearlySpent": true} // no node says the one, and the other is about a task
+	// no node says the one, and the other is about a task
+	tried := map[string]bool{"EffectdDown": true, "EffectdBudgetNearlySpent": true}
 	for _, c := range conditions() {
 		tried[c.alert] = true
 		for _, wrong := range []bool{false, true} {

@@ -22,8 +22,9 @@ const (
 	maxOperations = 32
 )
 
-// Refusals derives problems from the replies to real requests, whatever caused them (O4). It ignores
-// refusals that the caller must fix. The zero value is ready for use, and is safe for concurrent use.
+// Refusals derives problems from the replies to real requests, whatever caused them (O4). It
+// ignores refusals that the caller must fix. The zero value is ready for use, and is safe for
+// concurrent use.
 type Refusals struct {
 	mu        sync.Mutex
 	unserved  map[wire.Verb]streak

@@ -141,8 +141,8 @@ func (s standing) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// oldest is for how long an effect has been in a state; 0 if none is. Of what nobody knows the outcome,
-// that counts which no operator has accepted.
+// oldest is for how long an effect has been in a state; 0 if none is. Of what nobody knows the
+// outcome, that counts which no operator has accepted.
 func (v *View) oldest(in wire.State) (age time.Duration) {
 	v.State.Longest(in, func(e *aggregate.Effect, since events.Instant) bool {
 		if e.Acknowledged != nil {

@@ -17,8 +17,8 @@ var (
 		events.ReasonRevoked, events.ReasonTaskClosed, events.ReasonRunCancelled, events.ReasonOperationRetired, events.ReasonCredentialChanged}
 )
 
-// declare creates the counters of every operation at zero. Prometheus computes no rate for the first
-// sample of a series, so it would miss the first event of a series that started at 1.
+// declare creates the counters of every operation at zero. Prometheus computes no rate for the
+// first sample of a series, so it would miss the first event of a series that started at 1.
 func (m *Monitor) declare(s *aggregate.State) {
 	for code := range wire.Codes() {
 		m.refused.WithLabelValues(string(code))

@@ -24,7 +24,8 @@ func (d *fakeDelivery) Data() []byte                     { return []byte(d.id) }
 func (d *fakeDelivery) Ack() error                       { d.acked = true; return nil }
 func (d *fakeDelivery) NakWithDelay(time.Duration) error { d.naked = true; return nil }
 
-// N1, N5: a burst leads to a few messages and one summary, and only a delivered one is acknowledged.
+// N1, N5: a burst leads to a few messages and one summary, and only a delivered one is
+// acknowledged.
 func TestBurstIsSummarized(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("down")} {
 		synctest.Test(t, func(t *testing.T) {

@@ -87,7 +87,8 @@ func (n *Notifier) lasting() map[string]*Notice {
 		return all
 	}
 	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
-		for _, f := range monitor.Failing(n.State(), n.Now()) { // the detail may contain a resource (N3)
+		// the detail may contain a resource (N3)
+		for _, f := range monitor.Failing(n.State(), n.Now()) {
 			all[fmt.Sprint(onFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: onFailing, Title: "An operation is failing",
 				Operation: f.Operation, At: n.Now(), Link: n.Link("/"),
 				Text: fmt.Sprintf("The last %d sends of %s have failed, since %s. effectd ledger status reports the cause.",

@@ -22,11 +22,12 @@ type Notice struct {
 	At        events.Instant       `json:"at"`
 }
 
-// mostText bounds what people read, in bytes. ntfy makes a file of more than 4,096, and Slack two messages of
-// more than 4,000 characters.
+// mostText bounds what people read, in bytes. ntfy makes a file of more than 4,096, and Slack two
+// messages of more than 4,000 characters.
 const mostText = 3000
 
-// slackText has the three characters that are markup in Slack's texts as text: "<!channel>" would call everybody.
+// slackText has the three characters that are markup in Slack's texts as text: "<!channel>" would
+// call everybody.
 var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // body is the message in a format, and its headers.

@@ -18,8 +18,8 @@ import (
 // shown is a message as people get it.
 type shown struct{ title, text, link string }
 
-// ntfy takes messages as its server does: headers are ASCII or encoded words (RFC 2047), and a text of more than
-// 4,096 bytes becomes a file.
+// ntfy takes messages as its server does: headers are ASCII or encoded words (RFC 2047), and a text
+// of more than 4,096 bytes becomes a file.
 func ntfy(t *testing.T, r *http.Request, body string) shown {
 	t.Helper()
 	for name, values := range r.Header {
@@ -41,8 +41,8 @@ func ntfy(t *testing.T, r *http.Request, body string) shown {
 
 var slackLink = regexp.MustCompile(`<(https?://[^<>|]+)\|[^<>|]+>`)
 
-// slack takes messages as an incoming webhook does: what stands between < and > is a link or a command, and more
-// than 4,000 characters are several messages.
+// slack takes messages as an incoming webhook does: what stands between < and > is a link or a
+// command, and more than 4,000 characters are several messages.
 func slack(t *testing.T, r *http.Request, body string) shown {
 	t.Helper()
 	var m struct {

@@ -68,7 +68,8 @@ const (
 	fetchWait  = time.Second      // for the next events, before bursts are checked
 	// maxAckPending bounds the effects that wait for min_age or for the receiver.
 	maxAckPending = 1 << 16
-	// feedGrace is how long the feed may be unavailable, as it is in a new ledger or during a failover.
+	// feedGrace is how long the feed may be unavailable, as it is in a new ledger or during a
+	// failover.
 	feedGrace = 10 * time.Second
 )
 
@@ -100,8 +101,8 @@ func (n *Notifier) Effects(ctx context.Context) {
 	}
 }
 
-// openConsumer creates or updates the consumer, within the max_ack_pending that the server allows. A
-// new consumer skips earlier events.
+// openConsumer creates or updates the consumer, within the max_ack_pending that the server allows.
+// A new consumer skips earlier events.
 func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
 	for limit := maxAckPending; ; limit /= 2 {
 		c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, jetstream.ConsumerConfig{Durable: consumer, FilterSubjects: subjects,
@@ -131,7 +132,8 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 			return err
 		}
 		var failed error
-		late := time.Now().Add(answerWait / 2) // later, the server could redeliver a message during its post
+		// later, the server could redeliver a message during its post
+		late := time.Now().Add(answerWait / 2)
 		for m := range batch.Messages() {
 			if failed != nil || ctx.Err() != nil || time.Now().After(late) {
 				_ = m.NakWithDelay(firstTry) // without a delay, this same fetch receives it again

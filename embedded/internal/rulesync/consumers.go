@@ -81,9 +81,9 @@ const (
 	maxConsumers  = 100_000 // more than a user list can contain
 )
 
-// allowManyConsumers gives a stream without a consumer limit one that replaces the server's default.
-// It ignores errors. Older servers refuse the change but have no default, and otherwise creating a
-// consumer reports the limit.
+// allowManyConsumers gives a stream without a consumer limit one that replaces the server's
+// default. It ignores errors. Older servers refuse the change but have no default, and otherwise
+// creating a consumer reports the limit.
 func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream string) {
 	s, err := js.Stream(ctx, stream)
 	if err != nil {

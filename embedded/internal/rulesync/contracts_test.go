@@ -19,7 +19,7 @@ adapter: {kind: nats}
 
 // A contract that an editor has only saved again still matches the registered one, even if its line
 // endings were part of a value when it was registered.
-func TestContractsSavedAgain(t *testing.T) {
+func TestResavedContractKeepsDigest(t *testing.T) {
 	text := strings.Replace(noteFile, "NAME", "note", 1) + "description: |\n  two\n  lines\n"
 	quoted := strings.Replace(noteFile, "NAME", "note", 1) + "description: \"two\n  lines\"\n"
 	saved := func(text string) map[string]string {

@@ -40,7 +40,8 @@ func (s *Syncer) removeLostPasskeys(ctx context.Context) error {
 		return err
 	}
 	for _, p := range basis.LostPasskeys {
-		if _, known := s.cfg.Ledger.State().User(p.User); !known { // removing the user removed the passkeys
+		// removing the user removed the passkeys
+		if _, known := s.cfg.Ledger.State().User(p.User); !known {
 			continue
 		}
 		if err := s.submit(ctx, aggregate.RemovePasskey{User: p.User, ID: p.ID}); err != nil {

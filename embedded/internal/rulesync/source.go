@@ -77,10 +77,12 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 		}, fetch: fetch}
 	files.limits = source{file: s.cfg.Home.ConfigFile(), digest: events.DigestOf(p.limits), logged: events.DigestOf(head.Limits), revision: max(head.LimitsRevision, 1), base: basis.Limits,
 		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "copy the log's limits into the file"}
-	if files.limits.base.SHA256 == files.limits.logged { // a log of format 1 does not count revisions
+	// a log of format 1 does not count revisions
+	if files.limits.base.SHA256 == files.limits.logged {
 		files.limits.base.Number = files.limits.revision
 	}
-	if basis.Policy != (home.Revision{}) && basis.Config != s.cfg.Home.ConfigName() { // the directory may hold a copy of any age
+	// the directory may hold a copy of any age
+	if basis.Policy != (home.Revision{}) && basis.Config != s.cfg.Home.ConfigName() {
 		files.policy.base, files.limits.base = home.Revision{}, home.Revision{}
 		files.policy.copied, files.limits.copied = true, true
 	}
@@ -131,7 +133,8 @@ func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 			switch d := ev.Data.(type) {
 			case events.LedgerOpened:
 				nodes[d.Writer] = d.Node
-				if digest := events.DigestOf(d.Limits); d.Format < 2 || e.Seq == 1 { // this opening set the limits
+				// this opening set the limits
+				if digest := events.DigestOf(d.Limits); d.Format < 2 || e.Seq == 1 {
 					match(&of.limits, e, of.limits.revisionOf(digest), digest)
 				}
 			case events.LimitsChanged:

@@ -102,8 +102,8 @@ func local(r *http.Request) bool {
 	return loopback(from) && (host == "localhost" || loopback(host))
 }
 
-// proxied reports whether a proxy has passed a request on: it says so, or speaks HTTP 1.0, as nginx does where
-// its owner has set nothing, and programs of this machine do not.
+// proxied reports whether a proxy has passed a request on: it says so, or speaks HTTP 1.0, as nginx
+// does where its owner has set nothing, and programs of this machine do not.
 func proxied(r *http.Request) bool {
 	if !r.ProtoAtLeast(1, 1) {
 		return true

@@ -100,7 +100,8 @@ func TestWhoSeesWhat(t *testing.T) {
 	}
 }
 
-// A proxy that says nothing of itself, as nginx does unless it is told to, does not show everybody the numbers.
+// A proxy that says nothing of itself, as nginx does unless it is told to, does not show everybody
+// the numbers.
 func TestSilentProxy(t *testing.T) {
 	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
 	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
