@@ -1,4 +1,4 @@
-// Package alerttest judges running nodes by alert rules, with a real Prometheus. It is for tests.
+// Package alerttest evaluates alert rules against running nodes with a real Prometheus, for tests.
 package alerttest
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events/porttest"
 )
 
-// patience is what any wait may take before it is a failure.
+// waitTimeout limits every wait.
 const patience = 3 * time.Minute
 
 // Prometheus is a server that scrapes nodes.
@@ -27,8 +27,8 @@ type Prometheus struct {
 	URL string
 }
 
-// Watch starts a server that judges nodes by rules until the test ends. An alert fires as soon as
-// its expression holds. Without Prometheus the test is skipped.
+// Watch starts a Prometheus server that evaluates rules until the test ends. It removes the rules'
+// "for" clauses, so alerts fire immediately. It skips the test if Prometheus is not installed.
 func Watch(t testing.TB, rules string, metricsURLs ...string) *Prometheus {
 	t.Helper()
 	program, err := exec.LookPath("prometheus")
@@ -67,7 +67,7 @@ func Watch(t testing.TB, rules string, metricsURLs ...string) *Prometheus {
 	return &Prometheus{t, fmt.Sprintf("http://127.0.0.1:%d", port)}
 }
 
-// ask gives the alerts that an expression finds in ALERTS; false if there is no answer.
+// query returns the alert names in the result of expression, or false if the query fails.
 func (p *Prometheus) ask(expression string) (names []string, ok bool) {
 	answer, err := http.Get(p.URL + "/api/v1/query?query=" + url.QueryEscape(expression))
 	if err != nil {
@@ -91,13 +91,13 @@ func (p *Prometheus) ask(expression string) (names []string, ok bool) {
 	return slices.Compact(names), true
 }
 
-// Fires waits until these alerts fire, and no others.
+// Fires waits until exactly the wanted alerts are firing.
 func (p *Prometheus) Fires(when string, want ...string) {
 	p.Helper()
 	p.until(when, `ALERTS{alertstate="firing"}`, func(got []string) bool { return slices.Equal(got, want) }, want)
 }
 
-// Fired waits until an alert has fired, if only for a moment.
+// Fired waits until the alert has fired at least once, however briefly.
 func (p *Prometheus) Fired(when, want string) {
 	p.Helper()
 	p.until(when, `count_over_time(ALERTS{alertstate="firing"}[5m])`, func(got []string) bool { return slices.Contains(got, want) }, []string{want})
@@ -111,12 +111,12 @@ func (p *Prometheus) until(when, expression string, is func([]string) bool, want
 			return
 		}
 		if time.Now().After(over) {
-			p.Fatalf("%s: %v fire, want %v", when, got, want)
+			p.Fatalf("%s: firing alerts are %v, want %v", when, got, want)
 		}
 	}
 }
 
-// scraped reports whether a node was looked at: before that nothing fires.
+// hasScraped reports whether a node has been scraped. No alert can fire before then.
 func (p *Prometheus) scraped() bool {
 	names, ok := p.ask("up")
 	return ok && len(names) > 0

@@ -21,9 +21,9 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// bare is the pipeline without the rules: a request becomes three events of one
-// entry, the consumer delivers the entry, a claim is recorded and its position
-// fsynced in the anchor, a result is recorded, the request is answered.
+// bare is the baseline pipeline, without the ledger's rules. It writes each request as three events
+// in one entry. When the consumer delivers that entry, it records a claim, fsyncs the claim's
+// position to the anchor, records a result, and replies.
 type bare struct {
 	shape      shape
 	server     *server
@@ -34,13 +34,13 @@ type bare struct {
 	producers  []*client.Client
 
 	queue queue
-	last  events.Stored // the writer's
-	made  atomic.Int64  // effects
+	last  events.Stored // owned by the writer
+	made  atomic.Int64  // number of effects submitted
 	stop  context.CancelCauseFunc
 	ended sync.WaitGroup // the writer and the consumer
 
 	mu      sync.Mutex
-	waiting map[events.EffectID]chan struct{} // effects whose request is not answered
+	waiting map[events.EffectID]chan struct{} // effects whose request awaits a reply
 }
 
 func openBare(ctx context.Context, dir string, s shape) (*bare, error) {
@@ -93,10 +93,10 @@ func (b *bare) open(ctx context.Context, dir string) error {
 
 const bareLedger events.LedgerID = "bare"
 
-// unmarked is the mark of a log without entries.
+// emptyMark is the anchor mark of an empty log.
 var unmarked = anchor.Mark{LedgerID: bareLedger, Fingerprint: events.ZeroDigest, SHA256: events.ZeroDigest}
 
-// fail ends the pipeline, and with it the measurement.
+// fail stops the pipeline, which aborts the measurement.
 func (b *bare) fail(err error) {
 	b.stop(err)
 	b.queue.fail()
@@ -125,10 +125,10 @@ func (b *bare) submit(ctx context.Context, r endpoint.Request) (any, *wire.Error
 }
 
 func ended(ctx context.Context) *wire.Error {
-	return wire.NewError(wire.LedgerUnavailable, fmt.Sprint("the bare pipeline ended: ", context.Cause(ctx)))
+	return wire.NewError(wire.LedgerUnavailable, fmt.Sprint("the bare pipeline stopped: ", context.Cause(ctx)))
 }
 
-// consume dispatches what the entries admit.
+// consume dispatches each admitted effect.
 func (b *bare) consume(ctx context.Context) {
 	for {
 		d, err := b.deliveries.Next(ctx)
@@ -147,8 +147,7 @@ func (b *bare) consume(ctx context.Context) {
 	}
 }
 
-// dispatch claims, fsyncs the claim's position, records the result and has the
-// request answered.
+// dispatch writes the claim, fsyncs its position, records the result and releases the reply.
 func (b *bare) dispatch(effect events.EffectID) {
 	claim := about(effect, b.shape.claimed)
 	if !b.queue.do(claim) {
@@ -177,12 +176,12 @@ func (b *bare) used(ctx context.Context) (used, error) {
 	return used{entries: int64(s.LastSeq), bytes: int64(s.Bytes)}, err
 }
 
-// settled checks that nothing is left behind.
+// checkSettled verifies that every request has received a reply.
 func (b *bare) settled(_ context.Context, effects int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if left, made := len(b.waiting), b.made.Load(); left > 0 || made != int64(effects) {
-		return fmt.Errorf("bare pipeline: %d requests, %d answered, %d left", made, effects, left)
+		return fmt.Errorf("bare pipeline: %d requests, %d replies, %d pending", made, effects, left)
 	}
 	return nil
 }

@@ -11,24 +11,25 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// side is one of the two pipelines that are compared.
+// A pipeline is one of the two systems under comparison.
 type side interface {
 	clients() []*client.Client
 	used(ctx context.Context) (used, error)
-	// settled checks that exactly so many effects were served, and none is left.
+	// checkSettled verifies that exactly the given number of effects were served and none is
+	// pending.
 	settled(ctx context.Context, effects int) error
 	close(ctx context.Context) error
 }
 
-// bench is one run.
+// bench is the state of one benchmark run.
 type bench struct {
 	Options
 	shape shape
-	done  int // steps
+	done  int // completed steps
 	all   int
 }
 
-// Run measures, on scratch directories that it removes.
+// Run runs the benchmark in temporary directories and removes them afterwards.
 func Run(ctx context.Context, o Options) (Result, error) {
 	if err := o.Validate(); err != nil {
 		return Result{}, err
@@ -66,26 +67,26 @@ func (b *bench) run(ctx context.Context) (Result, error) {
 	return result, nil
 }
 
-// step tells what is measured now.
+// step reports progress at the start of a step.
 func (b *bench) step(format string, args ...any) {
 	b.Progress(fmt.Sprintf(format, args...), b.done, b.all)
 	b.done++
 }
 
-// scratched runs f in a scratch directory.
+// withScratchDir runs f in a temporary directory.
 func (b *bench) scratched(f func(dir string) error) error {
 	dir, remove, err := b.scratch()
 	if err != nil {
 		return err
 	}
 	err = errors.Join(f(dir), remove())
-	runtime.GC() // what one round leaves is not the next one's work
+	runtime.GC() // keep this round's garbage out of the next round
 	return err
 }
 
-// learn has one effect settled.
+// learn settles one effect to capture its shape.
 func (b *bench) learn(ctx context.Context) error {
-	b.step("what one effect writes")
+	b.step("sampling one effect")
 	return b.scratched(func(dir string) (err error) {
 		r, err := openReal(ctx, dir, b.sent)
 		if err != nil {
@@ -96,15 +97,15 @@ func (b *bench) learn(ctx context.Context) error {
 	})
 }
 
-// tally is what the rounds of one side add up to.
+// A tally accumulates the rounds of one pipeline.
 type tally struct {
 	settled  sample
 	admitted sample
 	used     used
 }
 
-// alternate runs the rounds of two sides in the order A B B A, so that a steady drift of the
-// machine cancels out.
+// alternate runs the rounds in the order A B B A, so that a steady drift in machine speed cancels
+// out.
 func alternate(a, b func() error) error {
 	for range rounds {
 		if err := a(); err != nil {
@@ -118,7 +119,7 @@ func alternate(a, b func() error) error {
 	return nil
 }
 
-// row measures one number of requests in flight, on the real and on the bare pipeline.
+// row measures both pipelines with n requests in flight.
 func (b *bench) row(ctx context.Context, n int) (Row, error) {
 	var real, bare tally
 	err := alternate(func() error { return b.realRound(ctx, n, &real) }, func() error { return b.bareRound(ctx, n, &bare) })
@@ -150,7 +151,7 @@ func (b *bench) realRound(ctx context.Context, n int, t *tally) error {
 	})
 }
 
-// realLoads measures settled effects, then admissions alone.
+// realLoads measures effects until settlement, and then only until admission.
 func (b *bench) realLoads(ctx context.Context, r *real, n int, t *tally) error {
 	served, err := b.settle(ctx, r, n, t)
 	if err != nil {
@@ -177,7 +178,7 @@ func (b *bench) bareRound(ctx context.Context, n int, t *tally) error {
 	})
 }
 
-// settle measures effects from request to settled. It returns how many there were.
+// settle measures effects from request to settlement, and returns their number.
 func (b *bench) settle(ctx context.Context, s side, n int, t *tally) (int, error) {
 	before, err := s.used(ctx)
 	if err != nil {
@@ -201,13 +202,13 @@ func (b *bench) settle(ctx context.Context, s side, n int, t *tally) (int, error
 	return sample.all, nil
 }
 
-// published is a number of durable messages.
+// published is the result of a raw publish measurement.
 type published struct {
 	published int
 	elapsed   time.Duration
 }
 
-// raw publishes 1 KiB at a time, each durable before the next.
+// raw measures sequential durable publishes of 1 KiB.
 func (b *bench) raw(ctx context.Context) (out published, err error) {
 	b.step("durable publishes")
 	err = b.scratched(func(dir string) error {

@@ -1,22 +1,21 @@
-// Package bench measures the ledger on scratch directories, against the same
-// pipeline without the rules.
+// Package bench measures a scratch ledger against the same pipeline without the ledger's rules.
 //
-//	producers (the real client, TCP) ──▶ node with a service that answers at once   effects_per_s
-//	producers (the real client, TCP) ──▶ bare: queue ▶ entry ▶ consumer ▶ claim     bare_per_s
-//	                                           ▶ anchor ▶ result ▶ reply
-//	one publisher ──▶ stream, expected last sequence, 1 KiB                         raw_publish_per_s
+//	producers (real client, TCP) ──▶ node with a zero-latency service         effects_per_s
+//	producers (real client, TCP) ──▶ bare: queue ▶ entry ▶ consumer ▶ claim   bare_per_s
+//	                                       ▶ anchor ▶ result ▶ reply
+//	one publisher ──▶ stream, expected last sequence, 1 KiB                   raw_publish_per_s
 //
-// Both sides have the same server, accounts, permissions, streams, subjects,
-// requests, events, entries and replies, by the same code. The bare one decides
-// nothing, digests nothing but the chain, keeps no state and projects nothing.
+// Both pipelines use the same code for the server, accounts, permissions, streams, subjects,
+// requests, events, entries and replies. The bare pipeline makes no decisions, hashes only the
+// entry chain, and has no state or projection.
 //
 // [RunTransport] instead compares two nodes that send to a web server on loopback.
 //
 // Invariants:
 //
-//	B1  Only one side exists at a time, and each round begins with an empty one;
-//	    rounds of both alternate, so that a machine that drifts favours neither.
-//	B2  Everything that a round counts was checked: each effect settled, succeeded,
-//	    sent once, and none left behind.
-//	B3  Nothing stays on disk.
+//	B1  Only one pipeline exists at a time, and each round starts empty. Rounds alternate, so
+//	    that drift in machine speed favors neither pipeline.
+//	B2  Every counted effect is verified to have succeeded after exactly one send, and no effect
+//	    is left pending.
+//	B3  No files are left on disk.
 package bench

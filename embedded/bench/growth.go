@@ -22,40 +22,40 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// GrowthOptions is how far a ledger is to grow. Zero means default.
+// GrowthOptions configures [Grow]. Zero values select the defaults.
 type GrowthOptions struct {
-	Effects  int    // that it keeps in the end
-	InFlight int    // requests kept open (default 256)
-	Program  string // effectd, as a file
-	Dir      string // as that of [Options]
-	// Compression is that of the log, as effectd.yaml names it (default none).
+	Effects  int    // final number of effects
+	InFlight int    // concurrent requests (default 256)
+	Program  string // path of the effectd binary
+	Dir      string // see [Options]
+	// Compression is the compression setting for effectd.yaml (default none).
 	Compression string
 	Progress    func(step string, done, total int)
 }
 
-// Growth is what one ledger needed while it grew.
+// Growth reports a ledger's performance and resource usage as it grows.
 type Growth struct {
 	InFlight int     `json:"in_flight"`
 	Tenths   []Tenth `json:"tenths"`
-	// FreshPerS is the rate of a new ledger over its first 10,000 effects, or a tenth if that is
-	// less. New ledgers take turns with the last tenth, since machines drift.
+	// FreshPerS is the throughput of a new ledger over its first 10,000 effects, or over a tenth of
+	// Effects if that is fewer. These runs are interleaved with the last tenth to cancel out drift.
 	FreshPerS         float64 `json:"fresh_per_s"`
-	PeakResidentBytes int64   `json:"peak_resident_bytes"`  // of the process of the node
+	PeakResidentBytes int64   `json:"peak_resident_bytes"`  // peak RSS of the node
 	LogBytesPerEffect float64 `json:"log_bytes_per_effect"` // on disk
-	// StartMS is from the start of the process until the node serves, after it was killed;
-	// BareStartMS what the NATS server needs alone for the same store.
+	// StartMS is the time from process start to ready after a kill. BareStartMS is the startup time
+	// of the NATS server alone on the same store.
 	StartMS     float64 `json:"start_ms"`
 	BareStartMS float64 `json:"bare_start_ms"`
 	VerifyMS    float64 `json:"verify_ms"`
 }
 
-// Tenth is a tenth of the effects, and how the node stood behind it.
+// A Tenth contains the measurements for one tenth of the effects.
 type Tenth struct {
-	Effects       int       `json:"effects"` // kept by then
+	Effects       int       `json:"effects"` // cumulative
 	EffectsPerS   float64   `json:"effects_per_s"`
 	SettledMS     Quantiles `json:"settled_ms"`
-	ResidentBytes int64     `json:"resident_bytes"` // of the process of the node
-	DiskBytes     int64     `json:"disk_bytes"`     // of its data directory
+	ResidentBytes int64     `json:"resident_bytes"` // RSS of the node
+	DiskBytes     int64     `json:"disk_bytes"`     // size of the data directory
 }
 
 const (
@@ -63,14 +63,14 @@ const (
 	freshEffects = 10_000
 )
 
-// Grow runs one ledger, as a process of its own with a service over HTTP, to a number of
-// effects, kills it and starts it again.
+// Grow runs a node in a child process with an HTTP service until the ledger has o.Effects effects.
+// It then kills the node and measures the restart.
 func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 	if o.InFlight == 0 {
 		o.InFlight = 256
 	}
 	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
-		return result, fmt.Errorf("want at least %d effects, and 1 to %d in flight", tenths, MaxInFlight)
+		return result, fmt.Errorf("the run needs at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
 	}
 	dir, remove, err := Options{Dir: o.Dir}.scratch()
 	if err != nil {
@@ -144,7 +144,7 @@ func (g *growing) fresh(ctx context.Context, sum *sample) error {
 	return errors.Join(err, other.end(), os.RemoveAll(other.data))
 }
 
-// open makes the ledger and starts its node, with a service that answers at once.
+// open creates the ledger and starts its node with a zero-latency service.
 func (g *growing) open(ctx context.Context) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -179,7 +179,7 @@ func (g *growing) start(ctx context.Context) (err error) {
 	return err
 }
 
-// settle has so many effects settled, each sent once.
+// settle submits the given number of effects and verifies that each was sent once.
 func (g *growing) settle(ctx context.Context, name string, effects int) (sample, error) {
 	clients, err := dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
 	if err != nil {
@@ -194,7 +194,8 @@ func (g *growing) settle(ctx context.Context, name string, effects int) (sample,
 	return s, err
 }
 
-// grow has a tenth of the effects settled. The last one takes turns with new ledgers.
+// grow settles the nth tenth of the effects. The last tenth is interleaved with runs on new
+// ledgers.
 func (g *growing) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err error) {
 	var s sample
 	for left := g.Effects / tenths; left > 0; {
@@ -220,10 +221,9 @@ func (g *growing) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err 
 	return t, err
 }
 
-// restart measures how long the server needs after the kill, how long the node does, and verify.
+// restart measures the startup of the NATS server and of the node after a kill, and then verify.
 func (g *growing) restart(ctx context.Context, out *Growth) error {
-	// the first one brings the store into the cache of the system, as it is for the node
-	for range 2 {
+	for range 2 { // the first start warms the page cache, as it is warm for the node
 		if err := g.bareStart(ctx, out); err != nil {
 			return err
 		}
@@ -242,8 +242,8 @@ func (g *growing) restart(ctx context.Context, out *Growth) error {
 	return nil
 }
 
-// bareStart starts the server alone, and leaves its store as it was: what a server writes at its
-// end spares the next one most of the work that a kill leaves behind.
+// bareStart starts only the NATS server and then restores its index files. Otherwise its clean
+// shutdown would spare the next start most of the crash recovery.
 func (g *growing) bareStart(ctx context.Context, out *Growth) error {
 	store := filepath.Join(g.data, "nats")
 	before, err := indexOf(store)
@@ -271,7 +271,7 @@ func (g *growing) bareStart(ctx context.Context, out *Growth) error {
 	return err
 }
 
-// indexOf are the files of a store but those with messages.
+// readIndexFiles reads all files of a store except the message blocks.
 func indexOf(store string) (map[string][]byte, error) {
 	all := map[string][]byte{}
 	return all, filepath.WalkDir(store, func(path string, d fs.DirEntry, err error) error {
@@ -293,7 +293,7 @@ func sizeOf(dir string) (sum int64, err error) {
 				sum += info.Size()
 			}
 		}
-		if errors.Is(err, fs.ErrNotExist) { // it has gone meanwhile
+		if errors.Is(err, fs.ErrNotExist) { // deleted concurrently
 			return nil
 		}
 		return err

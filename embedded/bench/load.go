@@ -15,23 +15,23 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// load is requests kept open in a closed loop: who has its reply asks again.
+// A load is a closed-loop workload, in which each worker sends its next request after a reply.
 type load struct {
 	clients  []*client.Client
 	inFlight int
 	wait     string
-	name     string // begins the run ids: no two loads of a ledger share them
+	name     string // run ID prefix, unique within a ledger
 	warmUp   time.Duration
 	measured time.Duration
-	left     *atomic.Int64 // requests to be made; nil: as many as there is time for
+	left     *atomic.Int64 // remaining requests; if nil, the load is limited only by time
 }
 
-// sample is what a load measured.
+// A sample contains the measurements of a load.
 type sample struct {
-	all       int // requests, those of the warm-up and of the end too
-	within    int // that ended within the measured time
+	all       int // all requests, including warm-up and drain
+	within    int // requests that completed in the measurement window
 	elapsed   time.Duration
-	latencies []time.Duration // of those within
+	latencies []time.Duration // latencies of the requests in the window
 }
 
 func (s *sample) add(o sample) {
@@ -41,8 +41,8 @@ func (s *sample) add(o sample) {
 	s.latencies = append(s.latencies, o.latencies...)
 }
 
-// drive runs the load, again and longer if the machine was too busy for a single reply
-// within the measured time.
+// drive runs the load. If a busy machine completes no request in the window, it retries with a
+// longer window.
 func (l load) drive(ctx context.Context) (sample, error) {
 	total, err := l.once(ctx)
 	for err == nil && total.within == 0 {
@@ -54,7 +54,7 @@ func (l load) drive(ctx context.Context) (sample, error) {
 	return total, err
 }
 
-// all runs the load for a number of requests, however long that takes.
+// all runs the load for a fixed number of requests, with no time limit.
 func (l load) all(ctx context.Context, requests int) (sample, error) {
 	l.measured, l.left = 1000*time.Hour, new(atomic.Int64)
 	l.left.Store(int64(requests))
@@ -64,8 +64,7 @@ func (l load) all(ctx context.Context, requests int) (sample, error) {
 	return s, err
 }
 
-// once runs the load. When it returns nothing is in flight. The first reply that
-// is not what it should be ends it.
+// once runs the load and waits for all requests to finish. It stops at the first unexpected reply.
 func (l load) once(ctx context.Context) (sample, error) {
 	begin := time.Now().Add(l.warmUp)
 	end := begin.Add(l.measured)
@@ -85,7 +84,7 @@ func (l load) once(ctx context.Context) (sample, error) {
 	return total, err
 }
 
-// work is one request after another until the end.
+// work sends requests sequentially until the load ends.
 func (l load) work(ctx context.Context, worker int, begin, end time.Time) (sample, error) {
 	c := l.clients[worker%len(l.clients)]
 	var s sample
@@ -109,10 +108,10 @@ func (l load) work(ctx context.Context, worker int, begin, end time.Time) (sampl
 	}
 }
 
-// effectsPerRun is how many effects one invocation asks for.
+// effectsPerRun is the number of effects that share a run ID.
 const effectsPerRun = 10
 
-// request is one charge; runs of a few effects each, as invocations are.
+// request builds a charge request. It groups requests into short runs, as real producers do.
 func (l load) request(worker, n int) wire.SubmitRequest {
 	run := events.RunID(fmt.Sprintf("%s-%d-%d", l.name, worker, n/effectsPerRun))
 	step := events.CausalID(fmt.Sprintf("step-%d", n%effectsPerRun))
@@ -123,7 +122,7 @@ func (l load) request(worker, n int) wire.SubmitRequest {
 	}
 }
 
-// longestReply is when a load gives up on one reply.
+// replyTimeout limits the wait for one reply.
 const longestReply = time.Minute
 
 var payload = events.CanonicalOf(struct {
@@ -134,13 +133,13 @@ var payload = events.CanonicalOf(struct {
 
 const amount = 5
 
-var errReply = errors.New("the reply is not what was asked for")
+var errReply = errors.New("unexpected reply")
 
-// check is what a reply must say (B2).
+// check validates a reply (B2).
 func (l load) check(e *wire.Effect) error {
 	switch {
 	case e.EffectID == "" || e.Repeat || e.Receipt == nil:
-		return fmt.Errorf("%w: no new effect with a receipt", errReply)
+		return fmt.Errorf("%w: expected a new effect with a receipt", errReply)
 	case l.wait == wire.WaitTerminal && (e.State != wire.StateSettled || e.Outcome != events.OutcomeSucceeded):
 		return fmt.Errorf("%w: the effect is %s %s", errReply, e.State, e.Outcome)
 	}

@@ -11,48 +11,47 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Options is what is measured. Zero means default.
+// Options configures a benchmark. Zero values select the defaults.
 type Options struct {
-	// InFlight is how many requests are kept open, one row each (default 1, 64, 512).
+	// InFlight lists the concurrency levels to measure, one per row (default 1, 64, 512).
 	InFlight []int
-	// Duration is how long a row is measured on each side (default 5 s).
+	// Duration is the measurement time per row and pipeline (default 5 s).
 	Duration time.Duration
-	// WarmUp comes before each measurement and is not counted (default 1 s).
+	// WarmUp is the unmeasured time before each measurement (default 1 s).
 	WarmUp time.Duration
-	// Dir is where the scratch directories are made (default: the system's
-	// directory for temporary files). Its disk is what is measured.
+	// Dir is the parent of the scratch directories, and so selects the disk under test (default:
+	// the system's temporary directory).
 	Dir string
-	// Progress is told what is measured now, and how many steps of all are done.
+	// Progress is called at the start of each step.
 	Progress func(step string, done, total int)
 
-	sent func(events.EffectID) // told of each send; for tests
+	sent func(events.EffectID) // test hook, called on each send
 }
 
-// MaxInFlight is the largest row: as many requests as the scratch ledger lets one
-// principal have.
+// MaxInFlight is the highest concurrency level. It equals the scratch ledger's per-principal limit.
 const MaxInFlight = 4096
 
 const (
-	rounds      = 2 // of each side in a row
-	connections = 4 // of producers
+	rounds      = 2 // per pipeline and row
+	connections = 4 // producer connections
 	minDuration = time.Millisecond
 	maxDuration = 10 * time.Minute
 )
 
-// Validate reports every fault at once.
+// Validate checks the options and returns all errors joined.
 func (o Options) Validate() error {
 	var faults []error
 	for _, n := range o.InFlight {
 		if n < 1 || n > MaxInFlight {
-			faults = append(faults, fmt.Errorf("in flight: want 1 to %d", MaxInFlight))
+			faults = append(faults, fmt.Errorf("in flight: must be between 1 and %d", MaxInFlight))
 			break
 		}
 	}
 	if d := o.Duration; d != 0 && (d < minDuration || d > maxDuration) {
-		faults = append(faults, fmt.Errorf("duration: want %v to %v", minDuration, maxDuration))
+		faults = append(faults, fmt.Errorf("duration: must be between %v and %v", minDuration, maxDuration))
 	}
 	if o.WarmUp < 0 || o.WarmUp > maxDuration {
-		faults = append(faults, fmt.Errorf("warm-up: want at most %v", maxDuration))
+		faults = append(faults, fmt.Errorf("warm-up: must be between 0 and %v", maxDuration))
 	}
 	return errors.Join(faults...)
 }
@@ -73,10 +72,10 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// scratch makes a directory and returns what removes it (B3).
+// scratch creates a temporary directory and returns a function that removes it (B3).
 func (o Options) scratch() (dir string, remove func() error, err error) {
 	if dir, err = os.MkdirTemp(o.Dir, "effectd-bench-"); err != nil {
-		return "", nil, fmt.Errorf("scratch directory: %w", err)
+		return "", nil, fmt.Errorf("create scratch directory: %w", err)
 	}
 	return dir, func() error { return os.RemoveAll(dir) }, nil
 }

@@ -10,17 +10,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// command is events that belong into one entry.
+// A command is a group of events that must be written in the same entry.
 type command struct {
 	events  []events.Event
 	encoded [][]byte
 	bytes   int
-	entry   events.Stored // that holds them, once done
-	// gets the entry once it is durable; an empty one says that it never will be
-	done chan events.Stored
+	entry   events.Stored      // the entry that contains the events, once written
+	done    chan events.Stored // receives the durable entry, or a zero entry on failure
 }
 
-// about is a command that writes events like these about another effect.
+// newCommand returns a command that writes copies of the events in like for the given effect.
 func about(effect events.EffectID, like []events.Event) *command {
 	c := &command{done: make(chan events.Stored, 1)}
 	for _, ev := range like {
@@ -31,9 +30,9 @@ func about(effect events.EffectID, like []events.Event) *command {
 	return c
 }
 
-// queue holds commands until the writer is free.
+// queue buffers commands until the writer is free.
 type queue struct {
-	ready chan struct{} // holds a token while commands wait
+	ready chan struct{} // signaled when commands are pending
 
 	mu     sync.Mutex
 	lines  []*command
@@ -42,7 +41,7 @@ type queue struct {
 
 func newQueue() queue { return queue{ready: make(chan struct{}, 1)} }
 
-// do waits until the command is durable; false if it never will be.
+// do enqueues c and waits until it is durable. It returns false if the pipeline has failed.
 func (q *queue) do(c *command) bool {
 	q.mu.Lock()
 	if q.failed {
@@ -59,13 +58,13 @@ func (q *queue) do(c *command) bool {
 	return c.entry.Seq > 0
 }
 
-// The bounds of an entry, as the ledger has them.
+// Entry size limits, which match the ledger's.
 const (
 	maxEvents = 256
 	maxBytes  = 512 << 10
 )
 
-// next takes as many commands as fit an entry, in their order.
+// next dequeues as many commands as fit in one entry.
 func (q *queue) next() []*command {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -85,7 +84,7 @@ func (q *queue) next() []*command {
 	return batch
 }
 
-// fail ends everything that waits or comes.
+// fail rejects all pending and future commands.
 func (q *queue) fail() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -96,7 +95,7 @@ func (q *queue) fail() {
 	q.lines = nil
 }
 
-// write appends one entry at a time, until ctx ends or an append fails.
+// write appends one entry at a time, until ctx is canceled or an append fails.
 func (b *bare) write(ctx context.Context) {
 	defer b.queue.fail()
 	for {
@@ -123,7 +122,7 @@ func (b *bare) write(ctx context.Context) {
 	}
 }
 
-// entry joins the events of a batch.
+// entry builds the next entry from a batch.
 func (b *bare) entry(batch []*command) events.Stored {
 	e := events.Entry{V: events.Format, LedgerID: bareLedger, Seq: b.last.Seq + 1, Prev: b.last.SHA256, Time: events.InstantOf(time.Now()), Writer: "bare"}
 	var encoded [][]byte

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// settings let the ledger hold whatever a load brings.
+// settings raises the ledger's limits so that no load reaches them.
 const settings = `limits:
   effect_records: 100000000
   live_bytes: 1024GiB
@@ -36,17 +36,17 @@ const (
 	pollEvery = 10 * time.Millisecond
 )
 
-// real is a scratch ledger with its node, and the connections of its users.
+// real is a scratch ledger with its node and client connections.
 type real struct {
 	node      *embedded.Node
 	service   *service
 	web       *webService // if set, the real HTTP adapter sends to it
 	operator  *client.Client
 	producers []*client.Client
-	without   embedded.Options // what it has not: a feed, or metrics
+	without   embedded.Options // only NoFeed and NoMetrics are used
 }
 
-// openReal makes a ledger in an empty directory and runs its node.
+// openReal creates a ledger in an empty directory and starts its node.
 func openReal(ctx context.Context, dir string, sent func(events.EffectID)) (*real, error) {
 	return openRealAs(ctx, dir, &real{service: &service{sent: sent}})
 }
@@ -82,7 +82,7 @@ func (r *real) open(ctx context.Context, data string) error {
 	return r.connect(ctx, data, r.node.Ready().NATSURL)
 }
 
-// connect connects the users, and opens the task that pays.
+// connect connects the clients and opens the task that funds the effects.
 func (r *real) connect(ctx context.Context, data, url string) (err error) {
 	seed := func(who events.Principal) string { return filepath.Join(data, "keys", string(who)+".nk") }
 	if r.operator, err = client.Dial(url, seed(operator), home.DefaultTenant, operator); err != nil {
@@ -96,7 +96,7 @@ func (r *real) connect(ctx context.Context, data, url string) (err error) {
 	return err
 }
 
-// dialProducers connects the processes of one producer.
+// dialProducers opens several connections for the same producer.
 func dialProducers(url, seedFile string) ([]*client.Client, error) {
 	var out []*client.Client
 	for range connections {
@@ -116,7 +116,7 @@ func closeAll(clients []*client.Client) {
 	}
 }
 
-// used is how much of the log there is.
+// logUsage is the size of the log.
 type used struct{ entries, bytes int64 }
 
 func (r *real) clients() []*client.Client { return r.producers }
@@ -126,8 +126,8 @@ func (r *real) used(ctx context.Context) (used, error) {
 	return used{entries: int64(s.Seq), bytes: s.Usage.LogBytes}, err
 }
 
-// settled waits until the ledger holds exactly so many effects, all settled, and
-// checks that each was sent once (B2).
+// checkSettled waits until the ledger has exactly the given number of effects, all settled. It then
+// verifies that each was sent once (B2).
 func (r *real) settled(ctx context.Context, effects int) error {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()

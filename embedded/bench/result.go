@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Result is what was measured (SPEC 20).
+// Result contains the measurements of a benchmark (SPEC 20).
 type Result struct {
-	// RawPublishPerS is durable publishes of 1 KiB, one at a time, each with its
-	// expected last sequence.
+	// RawPublishPerS is the rate of sequential durable 1 KiB publishes, each with an expected last
+	// sequence.
 	RawPublishPerS float64 `json:"raw_publish_per_s"`
 	Rows           []Row   `json:"rows"`
 }
 
-// Row is one number of requests in flight.
+// A Row contains the measurements for one concurrency level.
 type Row struct {
 	InFlight             int       `json:"in_flight"`
-	EffectsPerS          float64   `json:"effects_per_s"` // settled
+	EffectsPerS          float64   `json:"effects_per_s"` // settled effects per second
 	BarePerS             float64   `json:"bare_per_s"`
-	Ratio                float64   `json:"ratio"` // effects_per_s by bare_per_s
+	Ratio                float64   `json:"ratio"` // effects_per_s divided by bare_per_s
 	AdmittedMS           Quantiles `json:"admitted_ms"`
 	SettledMS            Quantiles `json:"settled_ms"`
 	EntriesPerEffect     float64   `json:"entries_per_effect"`
@@ -33,8 +33,7 @@ type Quantiles struct {
 	P99 float64 `json:"p99"`
 }
 
-// quantilesOf takes the exact quantiles, by nearest rank; it sorts what it is
-// given.
+// quantilesOf computes exact nearest-rank quantiles. It sorts latencies in place.
 func quantilesOf(latencies []time.Duration) Quantiles {
 	if len(latencies) == 0 {
 		return Quantiles{}
@@ -47,7 +46,7 @@ func quantilesOf(latencies []time.Duration) Quantiles {
 	return Quantiles{P50: at(0.50), P99: at(0.99)}
 }
 
-// rate is per second, and 0 of no time.
+// rate returns n per second, or 0 if no time has elapsed.
 func rate(n int, elapsed time.Duration) float64 {
 	if elapsed <= 0 {
 		return 0

@@ -17,11 +17,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// server is the NATS server that a node embeds, without a node: its two
-// connections and one producer.
+// server is an embedded NATS server without a node. It has two service connections and one
+// producer.
 type server struct {
 	nats   *natsserver.Server
-	seed   string // file of the producer's seed
+	seed   string // path of the producer's seed
 	ledger *nats.Conn
 	answer *nats.Conn
 }

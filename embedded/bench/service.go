@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// contract is the operation that is measured: an HTTP call in every respect, but
-// the adapter is [service].
+// contract defines the benchmarked operation. It is an HTTP operation, but [service] replaces its
+// adapter.
 const contract = `name: charge
 version: 1
 description: Charge a card account.
@@ -37,12 +37,12 @@ outcomes:
   - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}}
 `
 
-// answered is what the service says to everything.
+// cannedResponse is the service's response to every request.
 var answered = operation.Response{Status: 201, Headers: map[string]string{"content-type": "application/json"},
 	Body: []byte(`{"id":"ch_4eC39HqLyjWDarjtT1zdp7dc","amount":5}`)}
 
-// service is the outside world without its time: the request is rendered and the
-// answer classified by the contract, but nothing is connected to.
+// service is a zero-latency adapter. It renders the request and classifies the response with the
+// contract, but opens no connection.
 type service struct {
 	sends atomic.Int64
 	sent  func(events.EffectID)
@@ -64,7 +64,7 @@ type shot struct {
 	in       operation.Input
 }
 
-// Fire counts the send and reads the answer.
+// Fire counts the send and classifies the canned response.
 func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 	s.sends.Add(1)
 	s.sent(s.in.EffectID)

@@ -14,16 +14,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shape is what the ledger wrote and answered for one effect: the bare pipeline
-// writes and answers the same for each.
+// shape contains the events and the reply that the ledger produced for one effect. The bare
+// pipeline reproduces them for every request.
 type shape struct {
-	submitted []events.Event // prepared, permitted, admitted: decided together
+	submitted []events.Event // prepared, permitted and admitted, in one entry
 	claimed   []events.Event
 	settled   []events.Event
 	reply     events.Raw
 }
 
-// learn submits one effect to a ledger and reads what became of it.
+// learn submits one effect to a ledger and captures its events and reply.
 func learn(ctx context.Context, r *real) (shape, error) {
 	one := load{wait: wire.WaitTerminal, name: "learn"}
 	effect, err := r.producers[0].Submit(ctx, one.request(0, 0))
@@ -38,13 +38,13 @@ func learn(ctx context.Context, r *real) (shape, error) {
 		return shape{}, err
 	}
 	if len(entries) != 3 || len(entries[0]) != 3 || len(entries[1]) != 1 || len(entries[2]) != 1 {
-		return shape{}, fmt.Errorf("a settled effect is not 5 events in 3 entries: %d entries", len(entries))
+		return shape{}, fmt.Errorf("expected a settled effect to have 5 events in 3 entries, got %d entries", len(entries))
 	}
-	// As the client decodes it: encoded again it has the members of the real reply.
+	// Re-encoding the decoded effect yields the same members as the real reply.
 	return shape{entries[0], entries[1], entries[2], events.CanonicalOf(effect)}, nil
 }
 
-// entriesOf reads the events of an effect from the log, entry by entry.
+// entriesOf reads an effect's events from the log, grouped by entry.
 func (r *real) entriesOf(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
 	ready := r.node.Ready()
 	auditor, err := client.Dial(ready.NATSURL, filepath.Join(ready.Data, "keys", "auditor.nk"), home.DefaultTenant, "auditor")

@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// stream is the log's stream with a publisher that has one message in flight. It
-// is used by one goroutine.
+// stream publishes to the log's stream with one message in flight. It is not safe for concurrent
+// use.
 type stream struct {
 	js      jetstream.JetStream
 	nc      *nats.Conn
@@ -26,7 +26,7 @@ type stream struct {
 	seq     uint64
 }
 
-// openStream makes the stream as a ledger's is made.
+// openStream creates a stream with the same configuration as a ledger's log.
 func openStream(ctx context.Context, nc *nats.Conn) (*stream, error) {
 	js, err := jetstream.New(nc)
 	if err != nil {
@@ -40,10 +40,10 @@ func openStream(ctx context.Context, nc *nats.Conn) (*stream, error) {
 	return s, err
 }
 
-// ackWithin is when a publisher gives up.
+// ackTimeout limits the wait for a publish acknowledgement.
 const ackWithin = 30 * time.Second
 
-// append publishes one message behind the last one and waits until it is durable.
+// append publishes the next message and waits until it is durable.
 func (s *stream) append(ctx context.Context, body []byte) error {
 	err := s.nc.PublishMsg(&nats.Msg{Subject: wire.LogSubject, Reply: s.inbox, Data: body, Header: nats.Header{
 		nats.MsgIdHdr:           {ulid.Make().String()},
@@ -68,7 +68,7 @@ func (s *stream) append(ctx context.Context, body []byte) error {
 		s.seq = ack.Seq
 		return nil
 	case <-timer.C:
-		return errors.New("publish: no acknowledgement")
+		return errors.New("publish: timed out waiting for the acknowledgement")
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

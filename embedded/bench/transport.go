@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// A Transport is the way in which effects reach the service.
+// A Transport specifies how effects reach the service.
 type Transport struct {
 	Service   string `json:"service"`    // "http" or "https"
 	KeepAlive bool   `json:"keep_alive"` // the operation sets keep_alive
@@ -40,7 +40,7 @@ func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult,
 		return TransportResult{}, err
 	}
 	if t.Service != "http" && t.Service != "https" {
-		return TransportResult{}, errors.New("service: want http or https")
+		return TransportResult{}, errors.New("service: must be http or https")
 	}
 	b := &bench{Options: o.withDefaults()}
 	b.all = len(b.InFlight) * 2 * rounds

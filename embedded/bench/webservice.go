@@ -21,8 +21,8 @@ type webService struct {
 	connections, fullHandshakes atomic.Int64
 
 	server   *http.Server
-	contract string         // of an operation that calls the server
-	roots    *x509.CertPool // trust the server in place of the system's roots; nil without TLS
+	contract string         // an operation that calls this server
+	roots    *x509.CertPool // replaces the system roots; nil without TLS
 }
 
 func startWebService(t Transport) (*webService, error) {

@@ -1,4 +1,4 @@
-// Package certtest makes certificate authorities for tests.
+// Package certtest creates certificate authorities for tests.
 package certtest
 
 import (
@@ -16,14 +16,14 @@ import (
 	"time"
 )
 
-// Authority signs server certificates. File holds its own.
+// An Authority issues server certificates. File is the path of its root certificate.
 type Authority struct {
 	File string
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// New makes an authority and writes its certificate to a directory of the test.
+// New creates an authority and writes its certificate to a temporary directory.
 func New(t testing.TB) *Authority {
 	t.Helper()
 	a := &Authority{File: filepath.Join(t.TempDir(), "ca.pem"), key: newKey(t)}
@@ -37,8 +37,8 @@ func New(t testing.TB) *Authority {
 	return a
 }
 
-// Issue writes server.pem and server.key to dir: a certificate for the name and
-// for 127.0.0.1, until an instant.
+// Issue writes server.pem and server.key to dir. The certificate is valid for name and 127.0.0.1
+// until the given time.
 func (a *Authority) Issue(t testing.TB, dir, name string, until time.Time) {
 	t.Helper()
 	key := newKey(t)

@@ -10,24 +10,24 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// send is where a contract sends a payload, and how its sends are told apart.
+// send describes where a contract sends its requests and how to identify them.
 type send struct {
 	url    *url.URL
 	method string
-	key    string         // header of the idempotency key
-	bound  events.Amounts // what one costs at most
+	key    string         // name of the idempotency key header
+	bound  events.Amounts // maximum cost of one effect
 }
 
-// errNotTried: this contract cannot be tried out.
-var errNotTried = errors.New("this contract cannot be tried out")
+// errUntestable is returned for a contract that a chaos run does not support.
+var errNotTried = errors.New("this contract cannot be tested")
 
-// sendOf renders the send of a payload, without its secrets.
+// renderSend renders the request for a payload, with placeholder secrets.
 func sendOf(c *operation.Contract, payload, precondition events.Raw) (send, error) {
 	if c.Kind != operation.KindHTTP {
-		return send{}, fmt.Errorf("%w: its adapter is %s; faults are made between the node and a service over HTTP", errNotTried, c.Kind)
+		return send{}, fmt.Errorf("%w: its adapter is %s, but faults can only be injected into HTTP requests", errNotTried, c.Kind)
 	}
 	if c.KeyHeader() == "" {
-		return send{}, fmt.Errorf("%w: its sends have no idempotency key of the ledger, by which they are counted", errNotTried)
+		return send{}, fmt.Errorf("%w: its requests have no idempotency key header, which is needed to count sends", errNotTried)
 	}
 	p, err := operation.ParsePayload(payload)
 	if err == nil {
@@ -52,7 +52,8 @@ func sendOf(c *operation.Contract, payload, precondition events.Raw) (send, erro
 	if err != nil {
 		return send{}, err
 	}
-	// The gateway forwards plain HTTP under another host name, with its own connection.
+	// The gateway accepts plain HTTP under a different host name and opens its own upstream
+	// connection.
 	if t := call.Transport; t != nil && (t.TLS != operation.TLS{} || t.Proxy != "" || t.Auth != nil && t.Auth.Kind == operation.AuthSigV4) {
 		return send{}, fmt.Errorf("%w: faults are injected by a gateway that cannot forward adapter.tls, adapter.proxy or aws_sigv4", errNotTried)
 	}
@@ -60,18 +61,18 @@ func sendOf(c *operation.Contract, payload, precondition events.Raw) (send, erro
 	return send{url: at, method: call.Method, key: c.KeyHeader(), bound: bound}, err
 }
 
-// through is the text of a contract whose requests go to a gateway instead of the
+// routeThroughGateway rewrites a contract to send its requests to the gateway instead of the
 // service.
 func through(text string, s send, payload, precondition events.Raw, gateway string) (string, error) {
 	origin := s.url.Scheme + "://" + s.url.Host
 	text = strings.ReplaceAll(text, origin, "http://"+gateway)
-	c, err := operation.Compile("the contract through the gateway", []byte(text))
+	c, err := operation.Compile("the contract rewritten for the gateway", []byte(text))
 	if err != nil {
 		return "", err
 	}
 	got, err := sendOf(c, payload, precondition)
 	if err == nil && got.url.Host != gateway {
-		err = fmt.Errorf("%w: %s does not stand in it as one text", errNotTried, origin)
+		err = fmt.Errorf("%w: the origin %s must appear literally in the contract", errNotTried, origin)
 	}
 	return text, err
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// crossing accepts connections on loopback and can cut all of them.
+// A tcpServer accepts connections on loopback and can close all of them at once.
 type crossing struct {
 	listener net.Listener
 	serving  sync.WaitGroup
@@ -15,8 +15,8 @@ type crossing struct {
 	closed bool
 }
 
-// listen serves every connection on a free port until close. serve owns its connection,
-// which ends with it.
+// listen serves connections on a free port until the server is closed. Each connection is closed
+// when serve returns.
 func listen(serve func(net.Conn)) (*crossing, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -44,7 +44,7 @@ func listen(serve func(net.Conn)) (*crossing, error) {
 
 func (x *crossing) address() string { return x.listener.Addr().String() }
 
-// enter counts a connection in, so that it is cut with the others.
+// track registers conn so that cut closes it. It returns false if the server is closed.
 func (x *crossing) enter(conn net.Conn) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -62,7 +62,7 @@ func (x *crossing) leave(conn net.Conn) {
 	delete(x.open, conn)
 }
 
-// cut ends every connection; new ones are taken.
+// cut closes all open connections. The server still accepts new ones.
 func (x *crossing) cut() {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -11,22 +11,22 @@ import (
 	"time"
 )
 
-// gateway stands between the node and the service, and counts what passes (H2).
+// A gateway is an HTTP proxy between the node and the service that counts sends (H2).
 type gateway struct {
 	*crossing
 	origin url.URL // scheme and host of the service
-	method string  // of a send
-	key    string  // header of the idempotency key
+	method string  // HTTP method of a send
+	key    string  // name of the idempotency key header
 	trap   *trap
 	http   *http.Client
 
 	mu     sync.Mutex
-	begun  map[string]int // sends, by key
-	done   map[string]int // those that the service has answered
-	losing bool           // the next answer of the service
+	begun  map[string]int // started sends per key
+	done   map[string]int // sends per key that the service responded to
+	losing bool           // drop the next response to a send
 }
 
-// Bounds of one call.
+// Limits of one HTTP call.
 const (
 	maxBody       = 16 << 20
 	serviceWithin = time.Minute
@@ -42,21 +42,22 @@ func openGateway(s send, t *trap) (*gateway, error) {
 	return g, err
 }
 
-// lose has the next answer to a send lost: the service has done its work.
+// dropNextResponse makes the gateway discard the response to the next send, after the service has
+// processed it.
 func (g *gateway) lose() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.losing = true
 }
 
-// sends counts the sends under a key, and those that the service has answered.
+// sends returns how many sends with key were started, and how many the service responded to.
 func (g *gateway) sends(key string) (begun, done int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.begun[key], g.done[key]
 }
 
-// serve takes one request. An ended connection is all that the node learns of a fault.
+// serve handles one request. The node observes an injected fault only as a closed connection.
 func (g *gateway) serve(node net.Conn) {
 	if g.trap.hold(Connected) {
 		return
@@ -94,7 +95,7 @@ func (g *gateway) send(node net.Conn, request *http.Request, key string) {
 	_, _ = node.Write(answer[half:])
 }
 
-// answered counts what the service has done; true if its answer is to be lost.
+// recordResponse counts a response from the service and reports whether to drop it.
 func (g *gateway) answered(key string) (lost bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -115,8 +116,7 @@ func (g *gateway) question(node net.Conn, request *http.Request) {
 	_, _ = node.Write(answer)
 }
 
-// forward has the service serve a request, and returns its answer as it stands on the
-// wire.
+// forward sends a request to the service and returns the response in wire format.
 func (g *gateway) forward(request *http.Request, body []byte) ([]byte, error) {
 	out := request.Clone(request.Context())
 	out.RequestURI, out.Host = "", g.origin.Host

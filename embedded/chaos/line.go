@@ -13,10 +13,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// line stands between the node and the NATS server, and knows the entries that pass.
+// A natsProxy sits between the node and the NATS server, and inspects the entries that pass.
 type line struct {
 	*crossing
-	server string // address
+	server string // address of the NATS server
 	trap   *trap
 }
 
@@ -27,7 +27,7 @@ func openLine(server string, t *trap) (*line, error) {
 	return l, err
 }
 
-// serve passes one connection on, both ways.
+// serve proxies one connection in both directions.
 func (l *line) serve(node net.Conn) {
 	server, err := net.Dial("tcp", l.server)
 	if err != nil {
@@ -48,8 +48,7 @@ func (l *line) serve(node net.Conn) {
 	both.Wait()
 }
 
-// pass copies what the node sends, protocol line by protocol line, until one side
-// ends or an entry is held.
+// pass forwards the node's protocol messages until either side closes or an entry is trapped.
 func (l *line) pass(server io.Writer, node io.Reader, a *answers) {
 	in := bufio.NewReaderSize(node, 64<<10)
 	for {
@@ -83,7 +82,7 @@ func (l *line) pass(server io.Writer, node io.Reader, a *answers) {
 	}
 }
 
-// entryTypes are the types of the events in a published entry; none of anything else.
+// entryTypes returns the event types in a published entry, or nil for any other message.
 func entryTypes(words [][]byte, body []byte) (types []events.Type) {
 	if string(words[0]) != "HPUB" || string(words[1]) != wire.LogSubject {
 		return nil
@@ -102,12 +101,13 @@ func entryTypes(words [][]byte, body []byte) (types []events.Type) {
 	return types
 }
 
-// answers is the way back. Once an entry that is to be held has gone out it keeps
-// everything, and is at the boundary when the log's answer is in what it keeps.
+// A replyPipe forwards traffic from the server to the node. After a trapped entry has been
+// published, it buffers all traffic, and reaches the boundary once the buffer contains the log's
+// acknowledgement.
 type answers struct {
 	trap *trap
 	mu   sync.Mutex
-	at   Boundary // empty: all passes
+	at   Boundary // if empty, all traffic passes
 	kept []byte
 }
 
@@ -117,7 +117,7 @@ func (a *answers) holdAt(b Boundary) {
 	a.at = b
 }
 
-// stored is how the log's answer begins.
+// ackPrefix is the start of the log's publish acknowledgement.
 var stored = fmt.Appendf(nil, `{"stream":%q,`, wire.LogStream)
 
 func (a *answers) pass(node io.Writer, server io.Reader) {
@@ -137,7 +137,7 @@ func (a *answers) pass(node io.Writer, server io.Reader) {
 	}
 }
 
-// keeps keeps a part of the answers if they are held.
+// buffer appends part to the buffer if a boundary is set, and returns the boundary.
 func (a *answers) keeps(part []byte) (at Boundary) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -9,38 +9,39 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Options say what is tried out.
+// Options configures a chaos run.
 type Options struct {
-	// Program is the effectd binary whose processes are struck.
+	// Program is the path of the effectd binary under test.
 	Program string
 	// Dir is an empty directory for the scratch ledger.
 	Dir string
-	// Contract is the text of an operation file, File where it stands; empty: the
-	// built-in payment service and its contract.
+	// Contract is the content of an operation file, and File is its path. If Contract is empty, the
+	// run uses the built-in payment service and its contract.
 	Contract, File string
-	// Payload of every effect: JSON that the contract allows. Each run makes about
-	// sixty effects with it.
+	// Payload is the JSON payload of every effect, and must be valid for the contract. A run
+	// creates about sixty effects.
 	Payload events.Raw
-	// Precondition of every effect, for a contract that takes one.
+	// Precondition is the precondition of every effect, if the contract accepts one.
 	Precondition events.Raw
 	// Secrets is the directory with one file per secret that is not in the environment.
 	Secrets string
-	// Version of this program, for the report.
+	// Version is the effectd version to put in the report.
 	Version string
-	// Now is the clock of the report.
+	// Now is the clock for the report's timestamps.
 	Now func() time.Time
-	// Progress is told which trial begins, how many are done, and how many there are.
+	// Progress is called at the start of each trial.
 	Progress func(trial string, done, total int)
 }
 
-// Validate reports every fault at once.
+// Validate checks the options and returns all errors joined.
 func (o Options) Validate() error {
 	var faults []error
 	if o.Contract == "" && len(o.Payload) > 0 {
-		faults = append(faults, errors.New("payload: the built-in service has its own; name a contract"))
+		faults = append(faults, errors.New("payload: a custom payload requires a contract, because the built-in service uses "+
+			"its own payload"))
 	}
 	if o.Contract != "" && len(o.Payload) == 0 {
-		faults = append(faults, errors.New("payload: a contract of one's own needs one"))
+		faults = append(faults, errors.New("payload: required with a custom contract"))
 	}
 	if o.Contract != "" {
 		c, err := operation.Compile(o.File, []byte(o.Contract))
@@ -55,15 +56,14 @@ func (o Options) Validate() error {
 }
 
 const (
-	// maxEffects bounds the effects of a run, for the budgets of its task.
+	// maxEffects is the number of effects that the task's budget covers.
 	maxEffects = 256
-	// answerWithin bounds one call of a user.
+	// callTimeout limits one client call.
 	answerWithin = 10 * time.Second
-	// trialWithin bounds one trial. What has no end by then is lost.
+	// trialTimeout limits one trial. An effect that has not finished by then counts as lost.
 	trialWithin = 2 * time.Minute
-	// retryAfter is the pause before a call is repeated.
+	// retryAfter is the delay before a call is retried.
 	retryAfter = 50 * time.Millisecond
-	// reachWithin is how long a boundary may be reached after the answer that came
-	// past it.
+	// reachTimeout is how long to wait for the boundary to be reached after the call has returned.
 	reachWithin = 20 * time.Second
 )

@@ -14,40 +14,40 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Verdict is what is said of one effect.
+// A Verdict is the result of one trial.
 type Verdict string
 
-// The verdicts. Only the first two are good.
+// Verdicts. Only Proven and Held are passes.
 const (
-	Proven    Verdict = "proven"     // settled as it happened
-	Held      Verdict = "held"       // unknown: nothing was proven, nothing is sent again
+	Proven    Verdict = "proven"     // settled with the true outcome
+	Held      Verdict = "held"       // unknown, and not resent
 	SentTwice Verdict = "sent twice" //
-	Lost      Verdict = "lost"       // it came to no end
-	Misjudged Verdict = "misjudged"  // settled otherwise than it happened
+	Lost      Verdict = "lost"       // neither settled nor unknown
+	Misjudged Verdict = "misjudged"  // settled with the wrong outcome
 )
 
-// Good reports whether that is what the contract of effectd promises.
+// Good reports whether the verdict is consistent with effectd's guarantees.
 func (v Verdict) Good() bool { return v == Proven || v == Held }
 
-// Tried is one fault at one boundary, and what became of the effect.
+// Tried records one fault at one boundary, and the outcome of the effect.
 type Tried struct {
 	Boundary   Boundary        `json:"boundary"`
 	Fault      Fault           `json:"fault"`
-	Reached    bool            `json:"reached"` // false: nothing was struck (H3)
+	Reached    bool            `json:"reached"` // if false, no fault was injected (H3)
 	EffectID   events.EffectID `json:"effect_id,omitzero"`
 	State      wire.State      `json:"state,omitzero"`
 	Outcome    events.Outcome  `json:"outcome,omitzero"`
-	Reason     events.Reason   `json:"reason,omitzero"` // why it is unknown
-	Sends      int             `json:"sends"`           // that began at the service's door
-	Served     int             `json:"served"`          // that the service answered
-	Reconciled bool            `json:"reconciled"`      // settled by asking the service
+	Reason     events.Reason   `json:"reason,omitzero"` // why the effect is unknown
+	Sends      int             `json:"sends"`           // sends that reached the gateway
+	Served     int             `json:"served"`          // sends that the service responded to
+	Reconciled bool            `json:"reconciled"`      // settled by querying the service
 	Verdict    Verdict         `json:"verdict"`
-	Error      string          `json:"error,omitzero"` // the last answer of one that was lost
+	Error      string          `json:"error,omitzero"` // last error of a lost effect
 
-	holds []events.ReservationLine // while it is unknown
+	holds []events.ReservationLine // reservation of an unknown effect
 }
 
-// judge compares what the ledger says with what happened.
+// judge sets the verdict by comparing the ledger's record with the actual sends.
 func (t *Tried) judge(x wire.Effect, w *world) {
 	t.EffectID, t.State, t.Outcome = x.EffectID, x.State, x.Outcome
 	if x.Unknown != nil && x.State == wire.StateUnknown {
@@ -73,41 +73,41 @@ func (t *Tried) judge(x wire.Effect, w *world) {
 	}
 }
 
-// ReportFormat is the format of a report.
+// ReportFormat identifies the report's format version.
 const ReportFormat = "effectd-chaos/1"
 
-// Report is what a run found.
+// A Report contains the results of a run.
 type Report struct {
-	Format         string               `json:"format"`
-	Version        string               `json:"version"` // of effectd
-	Operation      events.OperationName `json:"operation"`
-	ContractDigest events.Digest        `json:"contract_digest"` // as the owner wrote it
-	Service        string               `json:"service"`         // origin, or "built in"
-	BeganAt        events.Instant       `json:"began_at"`
-	EndedAt        events.Instant       `json:"ended_at"`
+	Format    string               `json:"format"`
+	Version   string               `json:"version"` // effectd version
+	Operation events.OperationName `json:"operation"`
+	// of the original contract, before rewriting
+	ContractDigest events.Digest  `json:"contract_digest"`
+	Service        string         `json:"service"` // origin, or "built in"
+	BeganAt        events.Instant `json:"began_at"`
+	EndedAt        events.Instant `json:"ended_at"`
 
-	Boundaries int `json:"boundaries"` // distinct ones at which something was struck
-	Struck     int `json:"struck"`     // faults that struck
+	Boundaries int `json:"boundaries"` // distinct boundaries at which a fault was injected
+	Struck     int `json:"struck"`     // injected faults
 	NotReached int `json:"not_reached"`
 	Effects    int `json:"effects"`
 	SentTwice  int `json:"sent_twice"`
 	Lost       int `json:"lost"`
 	Misjudged  int `json:"misjudged"`
-	Unknown    int `json:"unknown"` // held at the end
+	Unknown    int `json:"unknown"` // effects still unknown at the end
 	Reconciled int `json:"reconciled"`
 
-	Entries    int64          `json:"entries"`    // of the log, audited
-	Violations int64          `json:"violations"` // of all rules of the audit
+	Entries    int64          `json:"entries"`    // audited log entries
+	Violations int64          `json:"violations"` // total over all audit rules
 	First      *audit.Finding `json:"first_violation,omitzero"`
-	// held by the task beyond what its unknown effects hold
-	Leaked events.Amounts `json:"leaked"`
+	Leaked     events.Amounts `json:"leaked"` // reserved budget that no unknown effect accounts for
 
 	Tried []Tried `json:"tried"`
 	// NotTried lists the promises of the contract about which the run proves nothing.
 	NotTried []string `json:"not_tried,omitzero"`
 }
 
-// builtIn names the service that the program brings itself.
+// builtIn is the report's name for the built-in service.
 const builtIn = "built in"
 
 func (w *world) report(began time.Time) Report {
@@ -137,7 +137,7 @@ func notTried(c *operation.Contract) []string {
 	return append(all, "retries: no step was retried, and no failure of the service was injected")
 }
 
-// Passed reports whether no promise was broken and something was struck.
+// Passed reports whether at least one fault was injected and no guarantee was violated.
 func (r *Report) Passed() bool {
 	return r.Struck > 0 && r.SentTwice+r.Lost+r.Misjudged == 0 && r.Violations == 0 && len(r.Leaked) == 0
 }
@@ -166,7 +166,7 @@ func one(yes bool) int {
 	return 0
 }
 
-// check audits the log, and holds the task's accounts against the effects.
+// check audits the log and compares the task's reservations with the unknown effects.
 func (w *world) check(ctx context.Context, r *Report) error {
 	budgets, err := w.budgets(ctx)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Run tries a contract out. An error means that it could not be tried; what was
-// found is in the report.
+// Run tests a contract under fault injection. It returns an error only if the test could not be
+// run. Violations are in the report.
 func Run(ctx context.Context, o Options) (r Report, err error) {
 	if err := o.Validate(); err != nil {
 		return r, err
@@ -40,8 +40,8 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 	return r, err
 }
 
-// try makes one effect and has the fault strike it. An error is one of this
-// machinery, or the end of ctx.
+// try creates one effect and injects the trial's fault. It returns an error only if the harness
+// fails or ctx is canceled.
 func (w *world) try(ctx context.Context, t trial, n int) (Tried, error) {
 	tried := Tried{Boundary: t.at, Fault: t.fault}
 	trial, cancel := context.WithTimeout(ctx, trialWithin)
@@ -53,7 +53,7 @@ func (w *world) try(ctx context.Context, t trial, n int) (Tried, error) {
 		w.gateway.lose()
 	}
 	x, err := w.live(trial, t, request, &tried)
-	w.trap.spring() // whoever comes late
+	w.trap.spring() // release any late arrival
 	switch {
 	case ctx.Err() != nil:
 		return tried, context.Cause(ctx)
@@ -66,8 +66,8 @@ func (w *world) try(ctx context.Context, t trial, n int) (Tried, error) {
 	return tried, nil
 }
 
-// live leads an effect to its end: prepared, admitted and sent, and the service
-// asked if that proved nothing.
+// driveEffect prepares, admits and sends an effect. If the outcome is unknown, it reconciles the
+// effect.
 func (w *world) live(ctx context.Context, t trial, request wire.PrepareRequest, tried *Tried) (wire.Effect, error) {
 	f := &faced{world: w, fault: t.fault}
 	defer func() { tried.Reached = f.struck }()
@@ -84,13 +84,13 @@ func (w *world) live(ctx context.Context, t trial, request wire.PrepareRequest, 
 	struck := f.struck
 	x, err = f.reconciled(ctx, x.EffectID)
 	if err == nil && x.State == wire.StateUnknown && f.struck != struck {
-		x, err = f.reconciled(ctx, x.EffectID) // the fault was in the way
+		x, err = f.reconciled(ctx, x.EffectID) // the fault interrupted the first attempt
 	}
 	tried.Reconciled = err == nil && x.State == wire.StateSettled
 	return x, err
 }
 
-// asked is the effect when nothing follows by itself.
+// submit submits the effect and returns it once it makes no more progress on its own.
 func (f *faced) asked(ctx context.Context, request wire.PrepareRequest) (x wire.Effect, err error) {
 	if err = f.until(ctx, func(ctx context.Context) (err error) {
 		x, err = f.producer.Prepare(ctx, request)
@@ -108,14 +108,14 @@ func (f *faced) asked(ctx context.Context, request wire.PrepareRequest) (x wire.
 	return f.read(ctx, f.producer, x, err)
 }
 
-// reconciled is the effect after one attempt.
+// reconcile makes one reconciliation attempt and returns the effect.
 func (f *faced) reconciled(ctx context.Context, id events.EffectID) (x wire.Effect, err error) {
 	x.EffectID = id
 	if err = f.until(ctx, func(ctx context.Context) error {
 		got, err := f.operator.Reconcile(ctx, wire.ReconcileRequest{EffectID: id, Method: events.MethodQuery})
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.IllegalTransition {
-			return nil // settled by an attempt whose answer was held
+			return nil // already settled by an attempt whose reply was blocked
 		}
 		x = got
 		return err
@@ -126,7 +126,7 @@ func (f *faced) reconciled(ctx context.Context, id events.EffectID) (x wire.Effe
 	return f.read(ctx, f.operator, x, err)
 }
 
-// read is the effect as it stands, whatever an answer on its way said.
+// read returns the effect's current state, which may be newer than the last reply.
 func (f *faced) read(ctx context.Context, c *client.Client, x wire.Effect, err error) (wire.Effect, error) {
 	if err != nil {
 		return x, err
@@ -141,16 +141,16 @@ func (f *faced) read(ctx context.Context, c *client.Client, x wire.Effect, err e
 	return x, err
 }
 
-// faced are the calls of a trial: a user repeats each until it is answered, whatever
-// strikes meanwhile.
+// An injector makes a trial's client calls and injects its fault. It retries each call until it
+// gets a reply.
 type faced struct {
 	*world
 	fault   Fault
-	reached <-chan struct{} // nil: nothing is to strike any more
+	reached <-chan struct{} // nil if no fault is pending
 	struck  bool
 }
 
-// until makes a call until it is answered.
+// retry repeats call until it succeeds or fails permanently.
 func (f *faced) until(ctx context.Context, call func(context.Context) error) error {
 	for {
 		err := f.once(ctx, call)
@@ -169,12 +169,11 @@ func (f *faced) until(ctx context.Context, call func(context.Context) error) err
 	}
 }
 
-// passing are the refusals that a user waits out.
+// transientCodes are the error codes that a client retries.
 var passing = map[wire.Code]bool{wire.CommitUnknown: true, wire.LedgerUnavailable: true, wire.NotDispatching: true, wire.WaitTimeout: true,
 	wire.AttemptInProgress: true, wire.CapacityExhausted: true, wire.QuotaExceeded: true}
 
-// once makes a call, and has the fault strike if somebody comes to the boundary
-// meanwhile.
+// once makes one call, and injects the fault if traffic reaches the boundary during the call.
 func (f *faced) once(ctx context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin+client.Patience)
 	defer cancel()
@@ -185,14 +184,14 @@ func (f *faced) once(ctx context.Context, call func(context.Context) error) erro
 		return err
 	case <-f.reached:
 		err := f.strike(ctx)
-		if err != nil || f.fault == Kill { // the answer will not come
+		if err != nil || f.fault == Kill { // no reply will arrive
 			cancel()
 		}
 		return errors.Join(err, <-answered)
 	}
 }
 
-// awaited lets the fault strike who comes to the boundary only after the answer.
+// awaitBoundary injects the fault if traffic reaches the boundary only after the reply.
 func (f *faced) awaited(ctx context.Context) error {
 	if f.reached == nil {
 		return nil
@@ -205,10 +204,10 @@ func (f *faced) awaited(ctx context.Context) error {
 	}
 }
 
-// errNode: the node could not be started again.
-var errNode = errors.New("the node did not come back")
+// errRestart is returned when the node cannot be restarted.
+var errNode = errors.New("cannot restart the node")
 
-// strike strikes while the boundary is held (H1).
+// inject injects the fault while traffic is blocked at the boundary (H1).
 func (f *faced) strike(ctx context.Context) error {
 	f.struck, f.reached = true, nil
 	if f.fault == Cut {
@@ -223,16 +222,16 @@ func (f *faced) strike(ctx context.Context) error {
 	return nil
 }
 
-// budgets are the accounts of the task.
+// budgets returns the task's budgets.
 func (w *world) budgets(ctx context.Context) (map[events.Unit]wire.Budget, error) {
 	t, err := w.operator.TaskGet(ctx, wire.TaskGetRequest{TaskID: tasks})
 	return t.Budgets, err
 }
 
-// auditor is who reads the log.
+// auditor is the principal that reads the log.
 const auditor = events.Principal(events.RoleAuditor)
 
-// reader connects the auditor.
+// dialAuditor connects as the auditor.
 func (w *world) reader() (*client.Client, error) {
 	return client.Dial(w.server.ClientURL(), w.userKey(auditor), home.DefaultTenant, auditor)
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Signed is a report as it is handed on.
+// Signed is a report with its signature.
 type Signed struct {
-	Report    string `json:"report"`     // canonical JSON text: what is signed
+	Report    string `json:"report"`     // the signed canonical JSON
 	Signature string `json:"signature"`  // Ed25519, base64
 	PublicKey string `json:"public_key"` // user nkey, "U…"
 }
@@ -25,16 +25,16 @@ func Sign(r Report, seed []byte) (Signed, error) {
 	return Signed{Report: s.Statement, Signature: s.Signature, PublicKey: s.PublicKey}, err
 }
 
-// Open answers with the report if the holder of its public key signed it so. Whose
-// key that is, the reader must know.
+// Open verifies the signature and returns the report. The caller must check that PublicKey belongs
+// to a trusted signer.
 func (s Signed) Open() (Report, error) {
 	key, err := nkeys.FromPublicKey(s.PublicKey)
 	if err != nil || !nkeys.IsValidPublicUserKey(s.PublicKey) {
-		return Report{}, errors.New("public_key: want the public half of a user nkey")
+		return Report{}, errors.New("public_key: must be the public key of a user nkey")
 	}
 	signature, err := base64.StdEncoding.Strict().DecodeString(s.Signature)
 	if err != nil {
-		return Report{}, errors.New("signature: want standard base64")
+		return Report{}, errors.New("signature: must be standard base64")
 	}
 	if key.Verify([]byte(s.Report), signature) != nil {
 		return Report{}, errors.New("signature: does not match the report")
@@ -44,7 +44,7 @@ func (s Signed) Open() (Report, error) {
 		return Report{}, fmt.Errorf("report: %w", err)
 	}
 	if r.Format != ReportFormat {
-		return Report{}, fmt.Errorf("format: want %s", ReportFormat)
+		return Report{}, fmt.Errorf("format: must be %s", ReportFormat)
 	}
 	return r, nil
 }

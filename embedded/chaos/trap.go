@@ -6,36 +6,37 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Boundary is a place of the protocol where a process can be struck.
+// A Boundary is a point in the protocol at which a fault can be injected.
 type Boundary string
 
-// Boundaries at the service and at a question about an effect.
+// Boundaries of a send and of a reconciliation query.
 const (
-	Connected Boundary = "service connected" // nothing was read
-	Asked     Boundary = "request begun"     // its header arrived, its body is not read
-	Received  Boundary = "request received"  // all of it; the service has not got it
-	Done      Boundary = "answer held"       // the service has done its work
+	Connected Boundary = "service connected" // nothing has been read yet
+	Asked     Boundary = "request begun"     // headers read, body not yet read
+	Received  Boundary = "request received"  // fully read, not yet forwarded
+	Done      Boundary = "answer held"       // the service has processed the request
 	Half      Boundary = "half answered"
 
-	Questioned Boundary = "question received" // the service has not got it
-	Found      Boundary = "finding held"      // the service has answered
+	Questioned Boundary = "question received" // not yet forwarded
+	Found      Boundary = "finding held"      // the service has responded
 )
 
-// Offered is an entry with an event of that type on its way to the log.
+// Offered returns the boundary just before an entry with an event of type t reaches the log.
 func Offered(t events.Type) Boundary { return Boundary(string(t) + " offered") }
 
-// Stored is that entry in the log, the log's answer on its way back.
+// Stored returns the boundary after that entry is stored, but before the node receives the
+// acknowledgement.
 func Stored(t events.Type) Boundary { return Boundary(string(t) + " stored") }
 
-// trap holds who comes to one boundary, once.
+// A trap blocks the first goroutine that reaches one boundary.
 type trap struct {
 	mu      sync.Mutex
-	at      Boundary // empty: not set
+	at      Boundary // empty if the trap is not set
 	reached chan struct{}
 	sprung  chan struct{}
 }
 
-// set sets the trap; the channel is closed when somebody is held.
+// set arms the trap. The returned channel is closed when a goroutine is blocked.
 func (t *trap) set(b Boundary) (reached <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -43,7 +44,7 @@ func (t *trap) set(b Boundary) (reached <-chan struct{}) {
 	return t.reached
 }
 
-// spring lets go whom it holds, and holds nobody else.
+// release disarms the trap and unblocks any blocked goroutine.
 func (t *trap) spring() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -54,15 +55,15 @@ func (t *trap) spring() {
 	}
 }
 
-// waits reports whether the trap is set at a boundary.
+// isSetAt reports whether the trap is set at b.
 func (t *trap) waits(b Boundary) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.at == b
 }
 
-// hold returns true, once the trap has sprung, for the first who comes to the
-// boundary that it is set at: the connection has failed. Others pass at once.
+// hold blocks the first caller at the armed boundary until release, and then returns true to signal
+// that its connection must fail. For all other callers it returns false immediately.
 func (t *trap) hold(b Boundary) bool {
 	t.mu.Lock()
 	if t.at != b {

@@ -5,25 +5,25 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Fault is what strikes.
+// A Fault is a kind of injected failure.
 type Fault string
 
-// The faults.
+// Supported faults.
 const (
-	Kill Fault = "kill -9"        // the node's process, which is started again
-	Cut  Fault = "connection cut" // the one that is held; the node lives on
+	Kill Fault = "kill -9"        // kill and restart the node
+	Cut  Fault = "connection cut" // close the blocked connection; the node keeps running
 )
 
-// step of an effect's life during which a fault strikes.
+// A phase is the part of an effect's lifecycle in which a fault is injected.
 type step int
 
 const (
-	asking      step = iota // the producer asks for it and it is sent
-	losing                  // the same, and the service's answer is lost
-	reconciling             // its answer was lost, the operator has the service asked
+	asking      step = iota // the effect is submitted and sent
+	losing                  // as above, but the service's response is dropped
+	reconciling             // the operator reconciles after a dropped response
 )
 
-// trial is one fault at one boundary in the life of one effect.
+// A trial is one fault at one boundary, applied to one effect.
 type trial struct {
 	at     Boundary
 	fault  Fault
@@ -32,7 +32,7 @@ type trial struct {
 
 func (t trial) String() string { return string(t.fault) + " at " + string(t.at) }
 
-// trials are all of a contract, in the order of an effect's life.
+// trials returns all trials for a contract, in lifecycle order.
 func trials(c *operation.Contract) []trial {
 	var all []trial
 	add := func(during step, at ...Boundary) {

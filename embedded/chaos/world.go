@@ -30,25 +30,25 @@ const (
 	settings    = "replicas: 1\n"
 )
 
-// world is the scratch ledger and all around it.
+// A harness contains the scratch ledger and its servers, proxies and clients.
 type world struct {
 	opts     Options
-	contract *operation.Contract // as the owner wrote it
+	contract *operation.Contract // the original contract, before rewriting
 	data     string
 	keyFile  string
 
-	service *payments.Service // nil: the owner's own
+	service *payments.Service // nil with a custom contract
 	server  *server.Server
 	trap    trap
 	line    *line
 	gateway *gateway
-	errors  *os.File    // what the nodes say
-	node    *child.Node // nil while none runs
+	errors  *os.File    // receives the nodes' stderr
+	node    *child.Node // nil while no node is running
 
 	producer, operator *client.Client
 }
 
-// open builds all of it, in an empty directory. Close it in any case.
+// open sets up the harness in an empty directory. The caller must call close even if open fails.
 func (w *world) open(ctx context.Context, dir string) error {
 	w.data = filepath.Join(dir, "data")
 	err := w.outside()
@@ -77,7 +77,8 @@ func (w *world) open(ctx context.Context, dir string) error {
 	return w.users(ctx, s)
 }
 
-// outside opens the built-in service, unless the owner brought a contract.
+// loadContract compiles the contract. Without a custom contract, it first starts the built-in
+// service.
 func (w *world) outside() (err error) {
 	if w.opts.Contract == "" {
 		if w.service, err = payments.Open(builtInToken); err != nil {
@@ -91,11 +92,11 @@ func (w *world) outside() (err error) {
 
 const builtInToken = "chaos"
 
-// found makes the ledger, on a server that knows its keys.
+// initLedger creates the ledger on a NATS server that is configured with the ledger's keys.
 func (w *world) found(ctx context.Context, dir string) (err error) {
 	init := embedded.InitOptions{Data: w.data, NATSURL: "nats://127.0.0.1:1"}
 	if _, err = embedded.Init(ctx, init); !errors.Is(err, embedded.ErrServer) {
-		return errors.Join(errors.New("init without a server"), err)
+		return errors.Join(errors.New("init without a NATS server did not fail as expected"), err)
 	}
 	h, err := home.OpenBegun(w.data)
 	if err != nil {
@@ -118,7 +119,7 @@ func (w *world) found(ctx context.Context, dir string) (err error) {
 	return err
 }
 
-// openServer runs the NATS server in this process: it outlives the nodes.
+// openServer runs the NATS server in this process, so that it outlives the nodes.
 func (w *world) openServer(h *home.Home, store string) error {
 	text, err := h.ServerConfig(w.keyFile, store)
 	if err != nil {
@@ -139,7 +140,7 @@ func (w *world) openServer(h *home.Home, store string) error {
 	return nil
 }
 
-// configure writes the contract, through the gateway, and its secrets.
+// configure writes the rewritten contract and its secrets.
 func (w *world) configure(s send) error {
 	text, err := through(w.opts.Contract, s, w.opts.Payload, w.opts.Precondition, w.gateway.address())
 	if err != nil {
@@ -171,18 +172,18 @@ func (w *world) secret(name string) ([]byte, error) {
 	}
 	value, err := home.Secret(w.opts.Secrets, name)
 	if err != nil && w.opts.Secrets == "" {
-		return nil, fmt.Errorf("secret %s: not in the environment, and no directory of secrets is named", name)
+		return nil, fmt.Errorf("secret %s is not set in the environment, and no secrets directory was specified", name)
 	}
 	return []byte(value), err
 }
 
-// start runs a node.
+// start starts a node.
 func (w *world) start(ctx context.Context) (err error) {
 	w.node, err = child.Serve(ctx, w.opts.Program, w.errors, "--data", w.data, "--nats", "nats://"+w.line.address(), "--nkey", w.keyFile)
 	return err
 }
 
-// users connects a producer and an operator, past the line, and opens the task.
+// connectUsers connects a producer and an operator directly to the NATS server, and opens the task.
 func (w *world) users(ctx context.Context, s send) (err error) {
 	dial := func(who events.Principal) (*client.Client, error) {
 		return client.Dial(w.server.ClientURL(), w.userKey(who), home.DefaultTenant, who)
@@ -202,12 +203,12 @@ func (w *world) users(ctx context.Context, s send) (err error) {
 	return err
 }
 
-// userKey is the file with the key of a user that init made.
+// userKey returns the path of the seed of a user that init created.
 func (w *world) userKey(who events.Principal) string {
 	return filepath.Join(w.data, "keys", string(who)+".nk")
 }
 
-// close ends everything that open began.
+// close releases all resources of the harness.
 func (w *world) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopBound)
 	defer cancel()

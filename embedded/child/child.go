@@ -1,4 +1,4 @@
-// Package child runs "effectd serve" as a process of its own, for who wants to kill it.
+// Package child runs "effectd serve" as a child process, so that callers can kill it.
 package child
 
 import (
@@ -18,9 +18,9 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// Node is one life of "effectd serve". It does not outlive who started it.
+// A Node is one "effectd serve" process. It does not outlive its parent.
 type Node struct {
-	Ready embedded.Ready // what it said when it served
+	Ready embedded.Ready // the node's ready message
 
 	cmd  *exec.Cmd
 	over chan struct{}
@@ -28,8 +28,8 @@ type Node struct {
 
 const readyWithin = time.Minute
 
-// Serve starts the program and waits until it serves. Its log goes to stderr, or
-// nowhere.
+// Serve starts the program and waits until it is ready. If stderr is nil, the node's log is
+// discarded.
 func Serve(ctx context.Context, program string, stderr *os.File, args ...string) (*Node, error) {
 	c := &Node{cmd: exec.Command(program, append([]string{"serve", "--json"}, args...)...), over: make(chan struct{})}
 	if stderr != nil {
@@ -43,7 +43,7 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 	started, first := make(chan error, 1), make(chan string, 1)
 	go func() {
 		defer close(c.over)
-		runtime.LockOSThread() // with this thread the kernel ends it, too
+		runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
 		defer runtime.UnlockOSThread()
 		err := c.cmd.Start()
 		started <- err
@@ -68,19 +68,19 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 	case line := <-first:
 		if err := json.Unmarshal([]byte(line), &c.Ready); err != nil || !c.Ready.Ready || !c.Ready.Trusted {
 			c.Kill()
-			return nil, fmt.Errorf("the node does not serve: %s", line)
+			return nil, fmt.Errorf("the node did not become ready: %s", line)
 		}
 		return c, nil
 	case <-ctx.Done():
 		c.Kill()
-		return nil, fmt.Errorf("the node does not serve: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("the node did not become ready: %w", context.Cause(ctx))
 	}
 }
 
-// Resident is how many bytes of memory it holds.
+// Resident returns the process's resident set size in bytes.
 func (c *Node) Resident() (int64, error) { return c.memory("VmRSS:") }
 
-// Peak is the most that [Node.Resident] has ever been.
+// Peak returns the process's peak resident set size in bytes.
 func (c *Node) Peak() (int64, error) { return c.memory("VmHWM:") }
 
 func (c *Node) memory(name string) (int64, error) {
@@ -91,18 +91,18 @@ func (c *Node) memory(name string) (int64, error) {
 		_, err = fmt.Sscan(rest, &kib)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("memory of the node: %w", err)
+		return 0, fmt.Errorf("read the node's memory usage: %w", err)
 	}
 	return kib << 10, nil
 }
 
-// Kill ends it without a chance to clean up.
+// Kill sends SIGKILL and waits for the process to exit.
 func (c *Node) Kill() {
 	_ = c.cmd.Process.Kill()
 	<-c.over
 }
 
-// Stop ends it gracefully.
+// Stop shuts the node down gracefully, and kills it if ctx is done first.
 func (c *Node) Stop(ctx context.Context) error {
 	if err := c.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("stop the node: %w", err)

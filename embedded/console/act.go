@@ -13,15 +13,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// deed is a change that a page asks for. None of them needs a signature.
-type deed struct {
-	Name    string // as the form names it
-	Label   string // of the button
-	Verb    wire.Verb
-	Reasons bool // it wants a reason
-	Means   string
-	request func(events.EffectID, url.Values) any
-	fits    func(*wire.Effect) bool
+// An action is a change that a form can request without a signature.
+type action struct {
+	Name        string // value of the form's "do" field
+	Label       string // button text
+	Verb        wire.Verb
+	NeedsReason bool // the action requires a reason
+	Description string
+	request     func(events.EffectID, url.Values) any
+	appliesTo   func(*wire.Effect) bool
 }
 
 func withReason(id events.EffectID, form url.Values) any {
@@ -34,83 +34,86 @@ func isUnsent(x *wire.Effect) bool {
 	return x.State == wire.StatePrepared || x.State == wire.StatePermitted || x.State == wire.StateAdmitted
 }
 
-var deeds = []deed{
-	{Name: "reconcile", Label: "Ask the service", Verb: wire.EffectReconcile, Means: "The service is asked once what became of each. Nothing is sent again.", fits: isUnknown,
+var actions = []action{
+	{Name: "reconcile", Label: "Query the service", Verb: wire.EffectReconcile, Description: "Queries the service once for the outcome of " +
+		"each effect. Nothing is resent.", appliesTo: isUnknown,
 		request: func(id events.EffectID, _ url.Values) any { return wire.ReconcileRequest{EffectID: id} }},
-	{Name: "resubmit", Label: "Send again under the same key", Verb: wire.EffectReconcile, Means: "The contract says that the service acts once for a key, also when it is asked twice.", fits: isUnknown,
+	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "The contract guarantees that the service " +
+		"acts only once per key, even if it receives the request twice.", appliesTo: isUnknown,
 		request: func(id events.EffectID, _ url.Values) any {
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}
 		}},
-	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, Reasons: true, Means: "It proves nothing: each stays unknown, and its budget held.", fits: isUnknown, request: withReason},
-	{Name: "settle", Label: "State the outcome", Verb: wire.EffectSettle, fits: isUnknown, request: stated},
-	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, Reasons: true, Means: "Each ends without being sent, for good. Who asked is told the reason.", fits: isUnsent, request: withReason},
-	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, Reasons: true, Means: "Each ends without being sent, for good.", fits: isUnsent, request: withReason},
+	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Accepting the risk proves nothing: each " +
+		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: withReason},
+	{Name: "settle", Label: "Record the outcome", Verb: wire.EffectSettle, appliesTo: isUnknown, request: settleRequest},
+	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: "Each effect is permanently canceled and " +
+		"never sent. Its producer can see your reason.", appliesTo: isUnsent, request: withReason},
+	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "Each effect is permanently canceled and never sent.", appliesTo: isUnsent, request: withReason},
 }
 
-// stated is an outcome that an operator has found out, and where.
-func stated(id events.EffectID, form url.Values) any {
-	return wire.SettleRequest{EffectID: id, Outcome: events.Outcome(form.Get("outcome")), Evidence: evidenceIn(form)}
+// settleRequest builds a request to settle an effect with the operator's outcome and evidence.
+func settleRequest(id events.EffectID, form url.Values) any {
+	return wire.SettleRequest{EffectID: id, Outcome: events.Outcome(form.Get("outcome")), Evidence: parseEvidence(form)}
 }
 
-// evidenceIn is the document that a form makes.
-func evidenceIn(form url.Values) events.Raw {
+// parseEvidence builds the evidence document from a form.
+func parseEvidence(form url.Values) events.Raw {
 	return events.CanonicalOf(map[string]string{"source": strings.TrimSpace(form.Get("source")), "reference": strings.TrimSpace(form.Get("reference")), "who": form.Get("who")})
 }
 
-// deedNamed is the deed of a form; nil if there is none of that name, or the user's role has it
-// not.
-func (v *visit) deedNamed(name string) *deed {
-	i := slices.IndexFunc(deeds, func(d deed) bool { return d.Name == name && v.may(d.Verb) })
+// findAction returns the named action, or nil if it does not exist or the user's role lacks it.
+func (v *visit) findAction(name string) *action {
+	i := slices.IndexFunc(actions, func(d action) bool { return d.Name == name && v.may(d.Verb) })
 	if i < 0 {
 		return nil
 	}
-	return &deeds[i]
+	return &actions[i]
 }
 
-// Deeds are what the user may ask for about effects like one.
-func (p *page) Deeds(x *wire.Effect) (all []deed) {
-	for _, d := range deeds {
+// Actions returns the actions that the user may apply to effects in the same state as x.
+func (p *page) Actions(x *wire.Effect) (all []action) {
+	for _, d := range actions {
 		mute := d.Name == "reconcile" && x.Operation != "" && !p.supports(x)["query"]
-		if d.Name != "resubmit" && d.Name != "settle" && p.may(d.Verb) && d.fits(x) && p.past == nil && !mute {
+		if d.Name != "resubmit" && d.Name != "settle" && p.may(d.Verb) && d.appliesTo(x) && p.past == nil && !mute {
 			all = append(all, d)
 		}
 	}
 	return all
 }
 
-// AsksServices reports whether the user may have services asked about what is unknown.
-func (p *page) AsksServices() bool { return p.past == nil && p.may(wire.EffectReconcile) }
+// CanReconcile reports whether the user may query services about unknown effects.
+func (p *page) CanReconcile() bool { return p.past == nil && p.may(wire.EffectReconcile) }
 
-// Bounds of what is done at once.
+// Limits of a bulk action.
 const (
-	mostAtOnce = 500
-	atOnce     = 8
-	longestAct = time.Minute // then no further one is begun
+	maxBulkEffects  = 500
+	bulkConcurrency = 8
+	bulkTimeout     = time.Minute // no new request starts after this
 )
 
-// actPage asks whether something is to be done to many effects, and then says what became of each.
+// actPage is the confirmation page of a bulk action, and afterwards its result page.
 type actPage struct {
-	*deed
-	Form  url.Values
-	Items []*wire.Effect
-	Held  events.Amounts
-	More  bool // more than can be done at once
-	Ends  []end
-	Done  int
+	*action
+	Form    url.Values
+	Items   []*wire.Effect
+	Held    events.Amounts
+	More    bool // the selection exceeded maxBulkEffects
+	Results []actionResult
+	Done    int
 }
 
-// end is what became of one effect of many.
-type end struct {
+// An actionResult is the result of a bulk action for one effect.
+type actionResult struct {
 	*wire.Effect
 	Refusal *wire.Error
 }
 
-// act does something to one effect, or asks first whether to do it to many.
+// act applies an action to a single effect immediately. A bulk action is confirmed first.
 func (v *visit) act() {
 	form := v.r.PostForm
-	d := v.deedNamed(form.Get("do"))
+	d := v.findAction(form.Get("do"))
 	if d == nil {
-		v.refuse(wire.NewError(wire.Forbidden, "the role "+string(v.user.Role)+" does not have this action"))
+		v.refuse(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to perform this action"))
 		return
 	}
 	ids := form["effect"]
@@ -118,15 +121,15 @@ func (v *visit) act() {
 		v.actOn(d, events.EffectID(ids[0]), form)
 		return
 	}
-	body := actPage{deed: d, Form: form, Held: events.Amounts{}}
-	if refusal := v.chosen(&body); refusal != nil {
+	body := actPage{action: d, Form: form, Held: events.Amounts{}}
+	if refusal := v.loadSelection(&body); refusal != nil {
 		v.refuse(refusal)
 		return
 	}
 	if form.Get("sure") != "" {
-		body.Ends = v.each(d, body.Items, form)
-		for _, e := range body.Ends {
-			if e.Refusal == nil && !d.fits(e.Effect) || d.Name == "acknowledge" && e.Refusal == nil {
+		body.Results = v.actOnAll(d, body.Items, form)
+		for _, e := range body.Results {
+			if e.Refusal == nil && !d.appliesTo(e.Effect) || d.Name == "acknowledge" && e.Refusal == nil {
 				body.Done++
 			}
 		}
@@ -134,44 +137,44 @@ func (v *visit) act() {
 	v.show("act", page{Title: d.Label, Here: "/effects", Body: body})
 }
 
-// actOn does something to one effect, and shows it.
-func (v *visit) actOn(d *deed, id events.EffectID, form url.Values) {
-	x, refusal := ask[*wire.Effect](v, d.Verb, d.request(id, form))
+// actOn applies an action to one effect and redirects to the effect's page.
+func (v *visit) actOn(d *action, id events.EffectID, form url.Values) {
+	x, refusal := call[*wire.Effect](v, d.Verb, d.request(id, form))
 	if refusal != nil {
-		v.session.tell(&notice{Text: policy.Legible(refusal.Error())})
+		v.session.setNotice(&notice{Text: policy.Legible(refusal.Error())})
 	} else {
-		v.session.tell(&notice{Good: x.State != wire.StateUnknown || d.Name == "acknowledge", Text: policy.Legible(became(d, x))})
+		v.session.setNotice(&notice{Good: x.State != wire.StateUnknown || d.Name == "acknowledge", Text: policy.Legible(describeResult(d, x))})
 	}
-	v.goTo("/effects/" + url.PathEscape(string(id)))
+	v.redirect("/effects/" + url.PathEscape(string(id)))
 }
 
-// became says what a deed has led to.
-func became(d *deed, x *wire.Effect) string {
+// describeResult returns the notice to show after an action.
+func describeResult(d *action, x *wire.Effect) string {
 	if n := len(x.Attempts); d.Verb == wire.EffectReconcile && x.State == wire.StateUnknown && n > 0 {
-		return "Asked, and nothing is proven yet: " + words.Attempt(&x.Attempts[n-1], string(x.Attempts[n-1].Result)) + "."
+		return "The outcome is still unknown: " + words.Attempt(&x.Attempts[n-1], string(x.Attempts[n-1].Result)) + "."
 	}
 	return "Done: " + words.State(x) + "."
 }
 
-// chosen are the effects that a form names or, with "all", those that its filter finds now. Of each
-// the page shows what it is.
-func (v *visit) chosen(p *actPage) *wire.Error {
+// loadSelection loads into p the effects that the form lists or, if "all" is set, the effects that
+// currently match its filter.
+func (v *visit) loadSelection(p *actPage) *wire.Error {
 	take := func(x *wire.Effect) {
-		if !p.fits(x) {
+		if !p.appliesTo(x) {
 			return
 		}
-		if len(p.Items) == mostAtOnce {
+		if len(p.Items) == maxBulkEffects {
 			p.More = true
 			return
 		}
 		p.Items = append(p.Items, x)
-		for u, n := range holds(x) {
+		for u, n := range displayCost(x) {
 			p.Held[u] += n
 		}
 	}
 	if p.Form.Get("all") == "" {
 		for _, id := range p.Form["effect"] {
-			x, refusal := ask[*wire.Effect](v, wire.EffectGet, wire.GetRequest{EffectID: events.EffectID(id)})
+			x, refusal := call[*wire.Effect](v, wire.EffectGet, wire.GetRequest{EffectID: events.EffectID(id)})
 			if refusal != nil {
 				return refusal
 			}
@@ -179,10 +182,10 @@ func (v *visit) chosen(p *actPage) *wire.Error {
 		}
 		return nil
 	}
-	r := filterIn(p.Form)
-	r.Reason = events.Reason(p.Form.Get("seen")) // "reason" is why it is done
+	r := parseFilter(p.Form)
+	r.Reason = events.Reason(p.Form.Get("seen")) // the "reason" field is the reason for the action
 	for !p.More {
-		r.Limit = mostAtOnce
+		r.Limit = maxBulkEffects
 		list, refusal := v.list(r)
 		if refusal != nil {
 			return refusal
@@ -197,28 +200,28 @@ func (v *visit) chosen(p *actPage) *wire.Error {
 	return nil
 }
 
-// each does something to many effects, a few at a time.
-func (v *visit) each(d *deed, items []*wire.Effect, form url.Values) []end {
-	ends := make([]end, len(items))
+// actOnAll applies an action to each effect, with bounded concurrency.
+func (v *visit) actOnAll(d *action, items []*wire.Effect, form url.Values) []actionResult {
+	results := make([]actionResult, len(items))
 	began := time.Now()
-	room := make(chan struct{}, atOnce)
+	sem := make(chan struct{}, bulkConcurrency)
 	var all sync.WaitGroup
 	for i, x := range items {
-		room <- struct{}{}
-		if time.Since(began) > longestAct {
-			<-room
-			ends[i] = end{x, wire.NewError(wire.WaitTimeout, "not done: the others have taken too long; try again")}
+		sem <- struct{}{}
+		if time.Since(began) > bulkTimeout {
+			<-sem
+			results[i] = actionResult{x, wire.NewError(wire.WaitTimeout, "not attempted because the bulk action ran out of time; try again")}
 			continue
 		}
 		all.Go(func() {
-			defer func() { <-room }()
-			became, refusal := ask[*wire.Effect](v, d.Verb, d.request(x.EffectID, form))
+			defer func() { <-sem }()
+			updated, refusal := call[*wire.Effect](v, d.Verb, d.request(x.EffectID, form))
 			if refusal != nil {
-				became = x
+				updated = x
 			}
-			ends[i] = end{became, refusal}
+			results[i] = actionResult{updated, refusal}
 		})
 	}
 	all.Wait()
-	return ends
+	return results
 }

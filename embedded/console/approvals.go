@@ -7,17 +7,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// approvalsPage is what waits for a person.
+// approvalsPage lists the effects that await approval.
 type approvalsPage struct {
-	Signs   bool // the user approves
+	Signs   bool // the user is an approver
 	Items   []wire.Pending
 	Older   string
-	Chosen  []events.EffectID                // for which the commands are shown together
-	Waiting group                            // for who does not approve
-	Denied  map[events.EffectID]*wire.Effect // before, with the same payload
+	Chosen  []events.EffectID                // effects to combine in one command
+	Waiting group                            // shown to users who are not approvers
+	Denied  map[events.EffectID]*wire.Effect // earlier denials of the same payload
 }
 
-// Cost is what an effect takes of its budget at most.
+// Cost returns the maximum amount that x can charge to its budget.
 func (approvalsPage) Cost(x wire.Pending) events.Amounts {
 	out := events.Amounts{}
 	for u, b := range x.Budget {
@@ -26,16 +26,16 @@ func (approvalsPage) Cost(x wire.Pending) events.Amounts {
 	return out
 }
 
-// approvals shows an approver exactly what is to be signed; everybody else, what waits.
+// approvals shows approvers exactly what they would sign. Other users see only the waiting effects.
 func (v *visit) approvals() {
 	body := approvalsPage{Signs: v.may(wire.PermitPending) && v.past == nil}
 	if !body.Signs {
-		body.Waiting = v.longest(wire.StatePrepared)
+		body.Waiting = v.oldestInState(wire.StatePrepared)
 		v.show("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
 		return
 	}
 	q := v.r.URL.Query()
-	list, refusal := ask[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{Limit: 50, Cursor: q.Get("cursor")})
+	list, refusal := call[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{Limit: 50, Cursor: q.Get("cursor")})
 	if refusal != nil {
 		v.refuse(refusal)
 		return
@@ -44,7 +44,7 @@ func (v *visit) approvals() {
 	if list.Cursor != "" {
 		body.Older = "/approvals?cursor=" + list.Cursor
 	}
-	// a command names what waits, and nothing else that an address may hold
+	// only pending IDs may reach the command, never arbitrary URL input
 	for _, x := range body.Items {
 		if slices.Contains(q["effect"], string(x.EffectID)) {
 			body.Chosen = append(body.Chosen, x.EffectID)
@@ -53,8 +53,8 @@ func (v *visit) approvals() {
 	v.show("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
 }
 
-// Amount is a number of a unit, in words.
+// Amount formats n units of u.
 func (approvalsPage) Amount(u events.Unit, n int64) string { return amount(u, n) }
 
-// Statement is what an approval signs.
+// Statement returns the statement that an approval of x signs.
 func (approvalsPage) Statement(x wire.Pending) events.Raw { return events.Raw(x.Statement) }

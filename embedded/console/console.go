@@ -16,45 +16,44 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// Node is what the console knows of the node that serves it.
+// Node is the console's interface to the node that serves it.
 type Node interface {
-	// Ask serves a request as one that its user has sent by NATS. What another node has answered is
-	// JSON, an [events.Raw].
+	// Ask handles a request as if its user had sent it over NATS. A reply from another node is
+	// returned as JSON in an [events.Raw].
 	Ask(endpoint.Request) (any, *wire.Error)
-	// State is the ledger as this node knows it, of all tenants and users. It does not change.
+	// State returns an immutable snapshot of this node's ledger state, for all tenants and users.
 	State() *aggregate.State
-	// Fresh waits, for some seconds at most, until State has all that anybody was told of.
+	// Fresh waits, for a few seconds at most, until State includes every acknowledged write.
 	Fresh(ctx context.Context)
-	// Now is ledger time.
+	// Now returns the ledger time.
 	Now() events.Instant
 	Health() Health
-	// Await returns when State has an entry, with an error if it never will.
+	// Await blocks until State includes entry seq. It returns an error if that can never happen.
 	Await(ctx context.Context, seq uint64) error
 	registrar
-	// Read returns entries of the log from a sequence on.
+	// Read returns log entries starting at sequence number from.
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 }
 
-// Health is what is wrong with a node and its ledger.
+// Health describes the problems of a node and its ledger.
 type Health struct {
 	Node     string
-	Standby  bool              // another node decides
-	Lacks    []string          // what keeps the node from doing its part
-	Warnings []string          // what else needs somebody, and is on no other part of the page
-	Failing  []monitor.Failure // operations of which nothing has worked lately
+	Standby  bool              // another node is the leader
+	Lacks    []string          // problems that stop the node from working
+	Warnings []string          // other problems that the page does not show elsewhere
+	Failing  []monitor.Failure // operations whose recent sends all failed
 }
 
-// Config is how a console is served.
+// Config configures a [Console].
 type Config struct {
-	Node  Node
-	Hosts []string // names that it is reached by, beside those of this machine
-	// the origin by which people reach it, as browsers spell it; empty: only by Hosts
-	Public string
+	Node   Node
+	Hosts  []string // host names to accept in addition to loopback names
+	Public string   // public origin as browsers serialize it; if empty, only Hosts apply
 	Logger *slog.Logger
 	Now    func() time.Time // the wall clock; default: time.Now
 }
 
-// Console serves the pages. It is safe for concurrent use.
+// A Console serves the web console's pages. It is safe for concurrent use.
 type Console struct {
 	node      Node
 	hosts     []string
@@ -65,8 +64,8 @@ type Console struct {
 	followers followers
 	pages     map[string]*template.Template
 	handler   http.Handler
-	ctx       context.Context // ends with the console
-	end       context.CancelFunc
+	ctx       context.Context // canceled by Close
+	cancel    context.CancelFunc
 }
 
 //go:embed pages
@@ -75,16 +74,16 @@ var pageFiles embed.FS
 //go:embed static
 var staticFiles embed.FS
 
-// New is a console for a node.
+// New returns a console for c.Node.
 func New(c Config) (*Console, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
 	s := &Console{node: c.Node, hosts: c.Hosts, public: c.Public, logger: c.Logger, sessions: newSessions(c.Now)}
 	if c.Public != "" {
-		s.hosts = append(slices.Clone(c.Hosts), nameOf(c.Public))
+		s.hosts = append(slices.Clone(c.Hosts), hostOf(c.Public))
 	}
-	s.ctx, s.end = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.history = &history{node: c.Node, now: c.Now, ctx: s.ctx}
 	var err error
 	if s.pages, err = parsePages(); err != nil {
@@ -105,30 +104,30 @@ func New(c Config) (*Console, error) {
 		"GET /effects":                 (*visit).effects,
 		"GET /effects/{id}":            (*visit).effect,
 		"GET /effects/{id}/proof":      (*visit).proof,
-		"POST /effects/{id}/no-effect": (*visit).nothing,
+		"POST /effects/{id}/no-effect": (*visit).settleNoEffect,
 		"GET /approvals":               (*visit).approvals,
 		"GET /approvals/sign":          (*visit).sign,
-		"POST /approvals/sign":         (*visit).signed,
+		"POST /approvals/sign":         (*visit).submitSigned,
 		"GET /tasks":                   (*visit).tasks,
 		"GET /operations":              (*visit).operations,
 		"GET /operations/{name}":       (*visit).operation,
 		"GET /log":                     (*visit).log,
 		"GET /live":                    (*visit).live,
-		"GET /":                        (*visit).nowhere,
+		"GET /":                        (*visit).notFound,
 		"GET /policy":                  (*visit).policy,
 		"POST /policy":                 (*visit).policy,
 		"POST /act":                    (*visit).act,
 		"POST /switch":                 (*visit).switchUser,
 		"POST /sign-out":               (*visit).signOut,
 	} {
-		mux.Handle(pattern, s.visited(show))
+		mux.Handle(pattern, s.requireSession(show))
 	}
 	s.handler = s.guard(mux)
 	return s, nil
 }
 
-// Close ends the pages that follow the ledger, and what is read of the past.
-func (s *Console) Close() { s.end() }
+// Close disconnects live pages and stops all replays of the log.
+func (s *Console) Close() { s.cancel() }
 
 // ServeHTTP implements [http.Handler].
 func (s *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }

@@ -1,21 +1,21 @@
-// Package console is the web console of a node: what is unknown, what waits for a person, who
-// allowed what.
+// Package console implements a node's web console. It shows unknown effects, pending approvals, and
+// who authorized each effect.
 //
-//	browser ─▶ Host and Origin are ours? ─▶ session ─▶ page ─▶ reads and commands of the user
-//	                                           ▲                        │ the same steps as for requests by NATS
+//	browser ─▶ check Host and Origin ─────▶ session ─▶ page ─▶ the user's reads and commands
+//	                                           ▲                        │ same path as NATS requests
 //	effectd console ─ signs a challenge ─▶ link ┘                        ▼
 //	                                                                 the ledger
 //
 // Invariants:
 //
-//	C1  The console has no authority of its own. It asks as the user who is signed in, and shows what
-//	    that user may see; what the ledger refuses, it refuses in the same words.
-//	C2  Every change is a POST that names a secret which only a page of the console has.
-//	C3  A link signs in once, by a POST: whoever only opens it uses nothing up.
-//	C4  A session ends with its time, with the removal of its user, and with the key it was opened by.
-//	C5  What users wrote is shown as text, and never decides how a page looks or what it does.
-//	C6  Reading works without script. What a page costs does not grow with the ledger.
-//	C7  A page on which a passkey signs shows all that the signature covers, and cuts nothing short.
-//	C8  A page is as fresh as a read by NATS: it has what was acknowledged before it was asked for.
-//	C9  A page that follows the ledger is also told of what has changed while it was not connected.
+//	C1  The console has no authority of its own. It acts as the signed-in user, shows only data
+//	    that the user may see, and reports the ledger's refusals verbatim.
+//	C2  Every change is a POST with a CSRF token that only console pages contain.
+//	C3  A sign-in link works once, through a POST. Opening it does not consume it.
+//	C4  A session ends when it expires, or when its user or the key that opened it is removed.
+//	C5  User input is rendered as text and never affects a page's layout or behavior.
+//	C6  Reading works without JavaScript. The cost of a page does not grow with the ledger.
+//	C7  A passkey signing page shows everything that the signature covers, untruncated.
+//	C8  A page is as fresh as a NATS read: it includes every write acknowledged before the request.
+//	C9  A live page is also notified of changes that happened while it was disconnected.
 package console

@@ -10,22 +10,22 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// effectPage is all that is known of one effect.
+// effectPage shows the details and history of one effect.
 type effectPage struct {
 	*wire.Effect
 	Steps    []step
-	Asked    *events.Prepared      // nil where its events cannot be read
-	Allowed  *events.Authorization // nil while nobody has
-	Redacted bool                  // the user sees no payloads
-	Missing  *wire.Error           // why there is no history
-	Supports map[string]bool       // what its contract guarantees
+	Request  *events.Prepared      // nil if the effect's events cannot be read
+	Allowed  *events.Authorization // nil until the effect is permitted
+	Redacted bool                  // the user may not see payloads
+	Missing  *wire.Error           // the error from reading the history
+	Supports map[string]bool       // the contract's guarantees
 }
 
-// step is one event of the timeline.
+// A step is one event in the timeline.
 type step struct {
 	At    events.Position
 	Time  events.Instant
-	After time.Duration // since the one before
+	After time.Duration // time since the previous step
 	First bool
 	Type  events.Type
 	Words string
@@ -33,7 +33,7 @@ type step struct {
 	Raw   events.Raw
 }
 
-// effect shows one effect.
+// effect serves the page of one effect.
 func (v *visit) effect() {
 	x, refusal := v.get(events.EffectID(v.r.PathValue("id")))
 	if refusal != nil {
@@ -45,7 +45,7 @@ func (v *visit) effect() {
 	v.show("effect", page{Title: string(x.Operation) + " " + policy.Legible(x.Resource), Here: "/effects", Live: true, Body: body})
 }
 
-// supports is what the contract of an effect guarantees.
+// supports returns the guarantees of x's contract.
 func (v *visit) supports(x *wire.Effect) map[string]bool {
 	if o := v.state().Operation(x.Operation, x.Version); o != nil {
 		return v.state().OperationView(o).Supports
@@ -53,10 +53,10 @@ func (v *visit) supports(x *wire.Effect) map[string]bool {
 	return nil
 }
 
-// timeline reads the events of an effect, and what they say of its request and its permit.
+// timeline reads the effect's events into p, and extracts the request and the authorization.
 func (v *visit) timeline(p *effectPage) *wire.Error {
 	for r := (wire.HistoryRequest{EffectID: p.EffectID}); ; {
-		history, refusal := ask[*wire.History](v, wire.EffectHistory, r)
+		history, refusal := call[*wire.History](v, wire.EffectHistory, r)
 		if refusal != nil {
 			return refusal
 		}
@@ -78,38 +78,38 @@ func (v *visit) timeline(p *effectPage) *wire.Error {
 }
 
 func (p *effectPage) add(item wire.HistoryItem, ev *events.Event) {
-	s := step{At: item.Position, Time: ev.Time, First: len(p.Steps) == 0, Type: ev.Type, Words: policy.Legible(words.Event(ev)), By: by(ev.Actor), Raw: item.Event}
+	s := step{At: item.Position, Time: ev.Time, First: len(p.Steps) == 0, Type: ev.Type, Words: policy.Legible(words.Event(ev)), By: actorLabel(ev.Actor), Raw: item.Event}
 	if !s.First {
 		s.After = ev.Time.Sub(p.Steps[len(p.Steps)-1].Time)
 	}
 	p.Steps = append(p.Steps, s)
 	switch d := ev.Data.(type) {
 	case events.Prepared:
-		p.Asked = &d
+		p.Request = &d
 	case events.Permitted:
 		p.Allowed = &d.Permit.Authorization
-	default: // the effect itself says what became of it
+	default: // the effect's view already has the rest
 	}
 }
 
-func by(a events.Actor) string {
+func actorLabel(a events.Actor) string {
 	if a == events.SystemActor {
 		return "the ledger"
 	}
 	return string(a)
 }
 
-// Waits reports whether the effect waits for an approval.
+// Waits reports whether the effect awaits approval.
 func (p effectPage) Waits() bool {
 	return p.State == wire.StatePrepared && p.Permit != nil && p.Permit.State == wire.PermitPendingState
 }
 
-// Unsent reports whether the effect can still be kept from being sent.
+// Unsent reports whether the effect can still be canceled before it is sent.
 func (p effectPage) Unsent() bool {
 	return p.State == wire.StatePrepared || p.State == wire.StatePermitted || p.State == wire.StateAdmitted
 }
 
-// OpenJob reports a job that the service has accepted and that is not known to be over.
+// OpenJob reports whether the service has accepted a job whose completion is not yet known.
 func (p effectPage) OpenJob() bool {
 	return p.State == wire.StateSettled && p.Means == events.MeansAccepted && p.Completion == nil
 }
@@ -119,10 +119,10 @@ func (p effectPage) RetryAfter() time.Duration {
 	return time.Duration(p.RetryAfterMS) * time.Millisecond
 }
 
-// Sealed reports whether the payload is kept outside of the log.
-func (p effectPage) Sealed() bool { return p.Asked != nil && p.Asked.PayloadRef != "" }
+// Sealed reports whether the payload is stored outside the log.
+func (p effectPage) Sealed() bool { return p.Request != nil && p.Request.PayloadRef != "" }
 
-// Errors are the policies that could not be evaluated.
+// Errors describes the policies that could not be evaluated.
 func (p effectPage) Errors() string {
 	if p.Allowed == nil {
 		return ""
@@ -130,25 +130,27 @@ func (p effectPage) Errors() string {
 	return aggregate.ErrorWords(p.Allowed.Errors)
 }
 
-// acting is what the user may do to one effect.
-type acting struct {
+// effectActions is the template data for the actions that the user may apply to one effect.
+type effectActions struct {
 	*page
-	Effect effectPage
-	Deeds  []deed
+	Effect  effectPage
+	Actions []action
 }
 
-// Acting is what the user may do to the effect of a page.
-func (p *page) Acting(x effectPage) acting { return acting{p, x, p.Deeds(x.Effect)} }
+// Acting returns the actions that the user may apply to x.
+func (p *page) Acting(x effectPage) effectActions { return effectActions{p, x, p.Actions(x.Effect)} }
 
-// Mute reports an unknown effect whose service cannot be asked.
-func (a acting) Mute() bool { return isUnknown(a.Effect.Effect) && !a.Effect.Supports["query"] }
+// Unqueryable reports whether the effect is unknown and its contract has no query.
+func (a effectActions) Unqueryable() bool {
+	return isUnknown(a.Effect.Effect) && !a.Effect.Supports["query"]
+}
 
-// Settles reports whether the user may state an outcome.
-func (a acting) Settles() bool {
+// Settles reports whether the user may settle the effect manually.
+func (a effectActions) Settles() bool {
 	return a.past == nil && a.may(wire.EffectSettle) && (isUnknown(a.Effect.Effect) || a.Effect.OpenJob())
 }
 
-// Resubmits reports whether the contract allows to send again under the same key.
-func (a acting) Resubmits() bool {
+// Resubmits reports whether the user may resend the effect with the same idempotency key.
+func (a effectActions) Resubmits() bool {
 	return a.past == nil && a.may(wire.EffectReconcile) && isUnknown(a.Effect.Effect) && a.Effect.Supports["resubmit_same_key"]
 }

@@ -8,51 +8,51 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// effectsPage is a page of the list of effects.
+// effectsPage is one page of the effect list.
 type effectsPage struct {
 	Filter     wire.ListRequest
 	Operations []events.OperationName
 	Items      []*wire.Effect
-	Older      string // the address of the next page; empty if there is none
-	Narrowed   bool   // a filter is set
+	Older      string // URL of the next page, if any
+	Filtered   bool   // a filter is set
 	Refusal    *wire.Error
 }
 
-// States and outcomes that one can ask for.
+// States returns the choices for the state filter.
 func (effectsPage) States() []wire.State { return wire.States() }
 
-// Outcomes that one can ask for.
+// Outcomes returns the choices for the outcome filter.
 func (effectsPage) Outcomes() []events.Outcome {
 	return []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect}
 }
 
-// filterIn reads the filter that an address or a form has.
-func filterIn(q url.Values) wire.ListRequest {
+// parseFilter reads the list filter from a query string or form.
+func parseFilter(q url.Values) wire.ListRequest {
 	return wire.ListRequest{State: q.Get("state"), Operation: events.OperationName(q.Get("operation")), TaskID: events.TaskID(q.Get("task")),
 		Since: q.Get("since"), Until: q.Get("until"), Cursor: q.Get("cursor"),
 		EffectFilter: wire.EffectFilter{RunID: events.RunID(q.Get("run")), Resource: q.Get("resource"), Outcome: events.Outcome(q.Get("outcome")),
 			Reason: events.Reason(q.Get("reason")), Principal: events.Principal(q.Get("principal")), Subject: q.Get("subject")}}
 }
 
-// Acts are what can be done to many effects of a list at once: to those of one state.
-func (b effectsPage) Acts(p *page) []deed {
+// Acts returns the available bulk actions. They require a list that is filtered by state.
+func (b effectsPage) Acts(p *page) []action {
 	if b.Filter.State == "" || len(b.Items) == 0 {
 		return nil
 	}
-	return p.Deeds(&wire.Effect{State: wire.State(b.Filter.State)})
+	return p.Actions(&wire.Effect{State: wire.State(b.Filter.State)})
 }
 
 // effects lists effects, newest first.
 func (v *visit) effects() {
 	q := v.r.URL.Query()
 	q.Set("resource", strings.TrimSpace(q.Get("resource")))
-	if id := v.named(q.Get("resource")); id != "" && v.past == nil {
-		v.goTo("/effects/" + url.PathEscape(string(id)))
+	if id := v.findEffect(q.Get("resource")); id != "" && v.past == nil {
+		v.redirect("/effects/" + url.PathEscape(string(id)))
 		return
 	}
-	body := effectsPage{Filter: filterIn(q), Operations: v.operationNames()}
+	body := effectsPage{Filter: parseFilter(q), Operations: v.operationNames()}
 	none := wire.ListRequest{Cursor: body.Filter.Cursor}
-	body.Narrowed = body.Filter != none
+	body.Filtered = body.Filter != none
 	list, refusal := v.list(body.Filter)
 	if refusal != nil {
 		body.Refusal = refusal
@@ -66,7 +66,7 @@ func (v *visit) effects() {
 	v.show("effects", page{Title: "Effects", Here: "/effects", Live: body.Filter.Cursor == "", Body: body})
 }
 
-// operationNames are those that the ledger knows.
+// operationNames returns the names of all operations in the ledger.
 func (v *visit) operationNames() (all []events.OperationName) {
 	for _, o := range v.state().Operations() {
 		if len(all) == 0 || all[len(all)-1] != o.Contract.Name {

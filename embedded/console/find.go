@@ -9,37 +9,36 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// named is the effect that a text names: by its id, its idempotency key, as the service shows it
-// too, or the digest of its intent; empty if none.
-func (v *visit) named(text string) events.EffectID {
+// findEffect looks up an effect by ID, by idempotency key (also in the form that the service
+// displays) or by intent digest. It returns "" if there is no match.
+func (v *visit) findEffect(text string) events.EffectID {
 	r := wire.GetRequest{EffectID: events.EffectID(text)}
 	switch {
-	case len(text) < lengthOfID || strings.ContainsAny(text, "/ "):
+	case len(text) < idLength || strings.ContainsAny(text, "/ "):
 		return ""
 	case events.ValidDigest(text):
 		r = wire.GetRequest{IntentSHA256: events.Digest(text)}
 	case len(operation.KeyHeads(text)) > 0:
 		r = wire.GetRequest{IdempotencyKey: text}
 	}
-	x, refusal := ask[*wire.Effect](v, wire.EffectGet, r)
+	x, refusal := call[*wire.Effect](v, wire.EffectGet, r)
 	if refusal != nil {
 		return ""
 	}
 	return x.EffectID
 }
 
-// lengthOfID is that of a ULID.
-const lengthOfID = 26
+// idLength is the length of a ULID.
+const idLength = 26
 
-// proof is the file that proves to anybody, with the public key of the ledger, what the log has of
-// an effect.
+// proof serves the effect's passport, which anyone can verify with the ledger's public key.
 func (v *visit) proof() {
 	id := events.EffectID(v.r.PathValue("id"))
-	proof, refusal := ask[*wire.Inclusion](v, wire.ProofInclusion, wire.InclusionRequest{EffectID: id, TimeoutMS: wire.DefaultWait.Milliseconds()})
+	proof, refusal := call[*wire.Inclusion](v, wire.ProofInclusion, wire.InclusionRequest{EffectID: id, TimeoutMS: wire.DefaultWait.Milliseconds()})
 	passport := wire.Passport{V: events.Format}
 	for r := (wire.HistoryRequest{EffectID: id}); refusal == nil; {
 		var page *wire.History
-		if page, refusal = ask[*wire.History](v, wire.EffectHistory, r); refusal != nil {
+		if page, refusal = call[*wire.History](v, wire.EffectHistory, r); refusal != nil {
 			break
 		}
 		for _, item := range page.Items {
@@ -47,7 +46,8 @@ func (v *visit) proof() {
 			case !slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }):
 				// newer than the signed head
 			case item.Redacted:
-				refusal = wire.NewError(wire.Forbidden, "you do not read payloads, so your copy of the events would prove nothing: an operator or the producer can export the effect")
+				refusal = wire.NewError(wire.Forbidden, "cannot export the proof: you may not read payloads, and redacted "+
+					"events cannot be verified; ask an operator or the producer to export the effect")
 			default:
 				passport.Events = append(passport.Events, item)
 			}

@@ -9,10 +9,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// logPage are entries of the log, the newest first.
+// logPage lists log entries, newest first.
 type logPage struct {
 	Entries []logEntry
-	Older   uint64 // the page of entries before these; 0 if there are none
+	Older   uint64 // last entry of the next older page, or 0
 	Newest  bool
 }
 
@@ -29,21 +29,22 @@ type logEvent struct {
 	Raw   events.Raw
 }
 
-// entriesShown is how many stand on a page.
+// entriesShown is the number of entries per page.
 const entriesShown = 40
 
-// readsLog reports whether the user reads every entry of the log, as by NATS.
+// readsLog reports whether the user may read the whole log. The same rule applies over NATS.
 func (v *visit) readsLog() bool { return v.user.Role == events.RoleAuditor && v.user.ReadsLog() }
 
-// notReader refuses the log to who does not read it.
-func notReader() *wire.Error {
-	return wire.NewError(wire.Forbidden, "the log, and the past, are for auditors who read it: effectd console --as auditor")
+// logForbidden returns the error for a user who may not read the log.
+func logForbidden() *wire.Error {
+	return wire.NewError(wire.Forbidden, "only auditors with log access can view the log and past states; sign in with "+
+		"effectd console --as auditor")
 }
 
-// log shows the entries as they are stored, up to one of them.
+// log serves a page of stored entries that ends at the "until" parameter.
 func (v *visit) log() {
 	if !v.readsLog() {
-		v.refuse(notReader())
+		v.refuse(logForbidden())
 		return
 	}
 	last := v.state().Seq()
@@ -59,8 +60,8 @@ func (v *visit) log() {
 	for next := from; next <= until; {
 		entries, err := v.node.Read(v.r.Context(), next, int(until-next+1))
 		if err != nil || len(entries) == 0 {
-			v.logger.Warn("the console cannot read the log", "from", next, "error", err)
-			v.refuse(wire.NewError(wire.LedgerUnavailable, "the log does not answer at present"))
+			v.logger.Warn("console cannot read the log", "from", next, "error", err)
+			v.refuse(wire.NewError(wire.LedgerUnavailable, "the log is currently unavailable"))
 			return
 		}
 		for i := range entries {
@@ -75,7 +76,7 @@ func shownEntry(e *events.Stored) logEntry {
 	out := logEntry{Stored: e}
 	for i := range e.Events {
 		ev := &e.Events[i]
-		out.Events = append(out.Events, logEvent{Event: *ev, At: events.Position{Seq: e.Seq, Index: i}, Words: policy.Legible(words.Event(ev)), By: by(ev.Actor), Raw: events.CanonicalOf(ev)})
+		out.Events = append(out.Events, logEvent{Event: *ev, At: events.Position{Seq: e.Seq, Index: i}, Words: policy.Legible(words.Event(ev)), By: actorLabel(ev.Actor), Raw: events.CanonicalOf(ev)})
 	}
 	return out
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// needsPage is what waits for a person.
+// needsPage lists everything that needs human attention.
 type needsPage struct {
 	Health  Health
 	Unknown group
@@ -19,47 +19,46 @@ type needsPage struct {
 	Stalled []wire.Held // admitted effects that wait for their service
 }
 
-// Calm reports that there is nothing to do.
+// Calm reports whether nothing needs attention.
 func (p needsPage) Calm() bool {
 	return p.Unknown.Count+p.Waiting.Count+len(p.Budgets)+len(p.Stalled)+len(p.Health.Failing)+len(p.Health.Lacks)+len(p.Health.Warnings) == 0
 }
 
-// group are the effects that have been in a state longest.
+// A group summarizes the effects that have been in one state the longest.
 type group struct {
-	Items []*wire.Effect // the first of them
+	Items []*wire.Effect // the oldest maxShown effects
 	Count int
-	More  bool // there are more than were counted
+	More  bool // counting stopped at maxCounted
 	Held  events.Amounts
 }
 
-// Bounds of a [group].
+// Limits of a [group].
 const (
-	mostShown   = 10
-	mostCounted = 1000
+	maxShown   = 10
+	maxCounted = 1000
 )
 
-// longest are the effects in a state that the user may see, those that have been in it longest
-// first.
-func (v *visit) longest(in wire.State) group {
+// oldestInState returns the effects in a state that the user may see, longest-waiting first.
+func (v *visit) oldestInState(in wire.State) group {
 	g, s, now := group{Held: events.Amounts{}}, v.state(), v.now()
 	looked := 0
 	s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
-		if looked++; looked > mostCounted {
+		if looked++; looked > maxCounted {
 			g.More = true
 			return false
 		}
-		if !v.sees(e) {
+		if !v.canSee(e) {
 			return true
 		}
 		x := s.View(e, now)
-		if x.State != in { // time has ended it
+		if x.State != in { // expired
 			return true
 		}
 		g.Count++
-		for u, n := range holds(x) {
+		for u, n := range displayCost(x) {
 			g.Held[u] += n
 		}
-		if len(g.Items) < mostShown {
+		if len(g.Items) < maxShown {
 			g.Items = append(g.Items, x)
 		}
 		return true
@@ -67,7 +66,7 @@ func (v *visit) longest(in wire.State) group {
 	return g
 }
 
-// budget is how much of one unit of a task is used.
+// budget is a task's usage of one unit.
 type budget struct {
 	Task  events.TaskID
 	Unit  events.Unit
@@ -76,33 +75,33 @@ type budget struct {
 	Held  int64
 }
 
-// Percent of the budget that is used.
+// Percent returns the percentage of the budget that is spent or reserved.
 func (b budget) Percent() int64 { return percent(b.Spent+b.Held, b.Max) }
 
-// SpentPercent is the part that is spent, and not only held.
+// SpentPercent returns the percentage that is spent, excluding reservations.
 func (b budget) SpentPercent() int64 { return percent(b.Spent, b.Max) }
 
-// Left is what nobody holds or has spent.
+// Left formats the amount that is neither spent nor reserved.
 func (b budget) Left() string { return amount(b.Unit, b.Max-b.Spent-b.Held) }
 
-// Holding is what effects hold that are not settled.
+// Holding formats the amount that unsettled effects have reserved.
 func (b budget) Holding() string { return amount(b.Unit, b.Held) }
 
-// All is the whole budget.
+// All formats the total budget.
 func (b budget) All() string { return amount(b.Unit, b.Max) }
 
-// nearly is how much of a budget may be used before somebody should look, in percent.
-const nearly = 80
+// budgetWarnPercent is the usage at which a budget needs attention.
+const budgetWarnPercent = 80
 
-// tight are the open root tasks of which little is left, the fullest first.
-func (v *visit) tight() (all []budget) {
+// lowBudgets returns the nearly exhausted budgets of open root tasks, highest usage first.
+func (v *visit) lowBudgets() (all []budget) {
 	s, now := v.state(), v.now()
 	s.EachOpenTask(now, func(t *aggregate.Task) bool {
-		if t.Parent != "" || !v.seesTask(t) {
+		if t.Parent != "" || !v.canSeeTask(t) {
 			return true
 		}
 		for unit, a := range t.Accounts {
-			if b := (budget{t.ID, unit, a.Max, a.Spent, a.Reserved}); a.Max > 0 && b.Percent() >= nearly {
+			if b := (budget{t.ID, unit, a.Max, a.Spent, a.Reserved}); a.Max > 0 && b.Percent() >= budgetWarnPercent {
 				all = append(all, b)
 			}
 		}
@@ -111,7 +110,7 @@ func (v *visit) tight() (all []budget) {
 	slices.SortFunc(all, func(a, b budget) int {
 		return cmp.Or(cmp.Compare(b.Percent(), a.Percent()), cmp.Compare(a.Task, b.Task), cmp.Compare(a.Unit, b.Unit))
 	})
-	return all[:min(len(all), mostShown)]
+	return all[:min(len(all), maxShown)]
 }
 
 func percent(part, of int64) int64 {
@@ -129,9 +128,9 @@ func (v *visit) stalled() (all []wire.Held) {
 	if !admitted || v.past != nil {
 		return nil
 	}
-	status, refusal := ask[*wire.Status](v, wire.LedgerStatus, wire.EmptyRequest{})
+	status, refusal := call[*wire.Status](v, wire.LedgerStatus, wire.EmptyRequest{})
 	if refusal != nil {
-		return nil // the node's health shows why it does not reply
+		return nil // the node's health reports the cause
 	}
 	for _, h := range status.Held {
 		if h.HeldBy == wire.HeldByUnreachable || h.HeldBy == wire.HeldByRetryAfter {
@@ -141,15 +140,15 @@ func (v *visit) stalled() (all []wire.Held) {
 	return all
 }
 
-// needs shows what waits for a person.
+// needs serves the "Needs you" page.
 func (v *visit) needs() {
-	var health Health // of the past nothing is known
+	var health Health // past health is not recorded
 	if v.past == nil {
 		health = v.node.Health()
 	}
-	body := needsPage{Health: health, Unknown: v.longest(wire.StateUnknown), Waiting: v.longest(wire.StatePrepared), Budgets: v.tight(), Stalled: v.stalled()}
+	body := needsPage{Health: health, Unknown: v.oldestInState(wire.StateUnknown), Waiting: v.oldestInState(wire.StatePrepared), Budgets: v.lowBudgets(), Stalled: v.stalled()}
 	title := "Needs you"
-	if n := body.Unknown.Count + body.Waiting.Count; n > 0 { // seen where the page is one of many
+	if n := body.Unknown.Count + body.Waiting.Count; n > 0 { // visible in the browser tab
 		title = fmt.Sprintf("(%d) %s", n, title)
 	}
 	v.show("needs", page{Title: title, Here: "/", Live: true, Body: body})

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// operationsPage are the contracts in force.
+// operationsPage lists the current contracts.
 type operationsPage struct {
 	Items []operationRow
 }
@@ -21,7 +21,7 @@ type operationRow struct {
 	Recent  tally
 }
 
-// Guarantees are what the contract promises.
+// Guarantees returns the sorted names of the contract's guarantees.
 func (o operationRow) Guarantees() (all []string) {
 	for name, has := range o.Supports {
 		if has {
@@ -32,7 +32,7 @@ func (o operationRow) Guarantees() (all []string) {
 	return all
 }
 
-// tally counts effects by what became of them.
+// A tally counts effects by outcome.
 type tally struct {
 	Good, Bad, Unknown, Over, Open int64
 }
@@ -52,10 +52,10 @@ func (t *tally) add(x *wire.Effect) {
 	}
 }
 
-// All is how many were counted.
+// All returns the total count.
 func (t tally) All() int64 { return t.Good + t.Bad + t.Unknown + t.Over + t.Open }
 
-// Parts are the shares of a bar of 100, one after the other.
+// Parts returns the consecutive segments of a stacked bar of width 100.
 func (t tally) Parts() (all []part) {
 	from := 0.0
 	for _, p := range []struct {
@@ -77,10 +77,10 @@ type part struct {
 	Count       int64
 }
 
-// recent is how many effects say how things go lately.
-const recent = 500
+// recentEffects is the number of effects that the statistics cover.
+const recentEffects = 500
 
-// operations lists the contracts, with how their last effects went.
+// operations lists the contracts with the outcomes of their recent effects.
 func (v *visit) operations() {
 	failing := map[events.OperationName]*monitor.Failure{}
 	if v.past == nil {
@@ -89,9 +89,9 @@ func (v *visit) operations() {
 		}
 	}
 	tallies := map[events.OperationName]*tally{}
-	list, refusal := v.list(wire.ListRequest{Limit: recent})
+	list, refusal := v.list(wire.ListRequest{Limit: recentEffects})
 	if refusal != nil {
-		list = &wire.List[*wire.Effect]{} // a role that sees no effects sees contracts
+		list = &wire.List[*wire.Effect]{} // a role that cannot list effects can still see contracts
 	}
 	for _, x := range list.Items {
 		if tallies[x.Operation] == nil {
@@ -101,7 +101,7 @@ func (v *visit) operations() {
 	}
 	body := operationsPage{}
 	s := v.state()
-	for _, o := range newestOf(s.Operations()) {
+	for _, o := range latestVersions(s.Operations()) {
 		row := operationRow{Operation: s.OperationView(o), Failing: failing[o.Contract.Name]}
 		if t := tallies[o.Contract.Name]; t != nil {
 			row.Recent = *t
@@ -111,8 +111,8 @@ func (v *visit) operations() {
 	v.show("operations", page{Title: "Operations", Here: "/operations", Live: true, Body: body})
 }
 
-// newestOf is the newest version of each contract.
-func newestOf(all []*aggregate.Operation) (out []*aggregate.Operation) {
+// latestVersions returns the latest version of each contract.
+func latestVersions(all []*aggregate.Operation) (out []*aggregate.Operation) {
 	for _, o := range all {
 		if n := len(out); n > 0 && out[n-1].Contract.Name == o.Contract.Name {
 			if o.Contract.Version > out[n-1].Contract.Version {
@@ -125,35 +125,35 @@ func newestOf(all []*aggregate.Operation) (out []*aggregate.Operation) {
 	return out
 }
 
-// operationPage is one contract, and how its last effects went.
+// operationPage shows one contract and the outcomes of its recent effects.
 type operationPage struct {
 	operationRow
 	Text    string
-	Slots   int // sends at a time
+	Slots   int // maximum concurrent sends
 	Sending int64
 	Columns []column // outcomes over time
 	From    events.Instant
-	Half    time.Duration // half of the effects took no longer than this
-	Most    time.Duration // and nine of ten no longer than this
+	Median  time.Duration // median duration
+	P90     time.Duration // 90th percentile duration
 }
 
-// column are the effects of one part of the time.
+// A column is one time bucket of the chart.
 type column struct {
 	X    int
-	Bars []part // heights of 100, from below
+	Bars []part // stacked from the bottom, on a scale of 100
 	tally
 }
 
-// Left is where the column stands.
+// Left returns the column's x coordinate.
 func (c column) Left() int { return 10 * c.X }
 
-// columns is into how many parts the time is cut.
+// columns is the number of time buckets in the chart.
 const columns = 48
 
-// operation shows one contract.
+// operation serves the page of one contract.
 func (v *visit) operation() {
 	s, name := v.state(), events.OperationName(v.r.PathValue("name"))
-	all := newestOf(s.Operations())
+	all := latestVersions(s.Operations())
 	i := slices.IndexFunc(all, func(o *aggregate.Operation) bool { return o.Contract.Name == name })
 	if i < 0 {
 		v.refuse(wire.FieldError(wire.UnknownOperation, "operation", "no such operation"))
@@ -161,15 +161,15 @@ func (v *visit) operation() {
 	}
 	o := all[i]
 	body := operationPage{operationRow: operationRow{Operation: s.OperationView(o)}, Text: o.Contract.Text, Slots: o.Contract.Concurrency}
-	list, refusal := v.list(wire.ListRequest{Operation: name, Limit: recent})
+	list, refusal := v.list(wire.ListRequest{Operation: name, Limit: recentEffects})
 	if refusal == nil {
-		body.over(list.Items, v.now())
+		body.summarize(list.Items, v.now())
 	}
 	v.show("operation", page{Title: string(name), Here: "/operations", Live: true, Body: body})
 }
 
-// over counts effects by when they were asked for, and measures how long they took.
-func (p *operationPage) over(items []*wire.Effect, now events.Instant) {
+// summarize buckets effects by creation time and computes their duration percentiles.
+func (p *operationPage) summarize(items []*wire.Effect, now events.Instant) {
 	if len(items) == 0 {
 		return
 	}
@@ -200,6 +200,6 @@ func (p *operationPage) over(items []*wire.Effect, now events.Instant) {
 		}
 	}
 	if slices.Sort(took); len(took) > 0 {
-		p.Half, p.Most = took[len(took)/2], took[len(took)*9/10]
+		p.Median, p.P90 = took[len(took)/2], took[len(took)*9/10]
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// origin is what the browser that asks calls the console. Where a proxy ends TLS for the public
-// name, only the owner's word says that it is https.
+// origin returns the console's origin as the browser sees it. If a proxy terminates TLS for the
+// public name, only the configured URL shows that the scheme is https.
 func (s *Console) origin(r *http.Request) string {
 	if _, host, _ := strings.Cut(s.public, "://"); host != "" && strings.EqualFold(r.Host, host) {
 		return s.public
@@ -19,26 +19,26 @@ func (s *Console) origin(r *http.Request) string {
 	return "http://" + r.Host
 }
 
-// cookieOf is the name of the session's cookie. Browsers send the cookies of a host to all its
-// ports, so two nodes of one machine have each their own.
-func (s *Console) cookieOf(r *http.Request) string {
+// cookieName returns the name of the session cookie. Browsers share cookies between the ports of a
+// host, so the name includes the port to keep two nodes on one machine apart.
+func (s *Console) cookieName(r *http.Request) string {
 	name := "effectd"
 	if _, port, err := net.SplitHostPort(r.Host); err == nil {
 		name += "-" + port
 	}
-	if s.encrypted(r) {
+	if s.isHTTPS(r) {
 		return "__Host-" + name
 	}
 	return name
 }
 
-// encrypted reports whether the browser that asks came by TLS.
-func (s *Console) encrypted(r *http.Request) bool {
+// isHTTPS reports whether the browser connected over TLS.
+func (s *Console) isHTTPS(r *http.Request) bool {
 	return strings.HasPrefix(s.origin(r), "https://")
 }
 
-// nameOf is the host of an origin: the RP ID of the passkeys that sign there.
-func nameOf(origin string) string {
+// hostOf returns the host name of an origin, which is the RP ID of its passkeys.
+func hostOf(origin string) string {
 	at, err := url.Parse(origin)
 	if err != nil {
 		return ""

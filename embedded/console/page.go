@@ -17,28 +17,28 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// page is what a template shows. Its methods are for templates.
+// page is the data passed to a template. Templates call its exported methods.
 type page struct {
-	Title string
-	Here  string // the entry of the navigation that it belongs to
-	Live  bool   // it follows the ledger
-	Body  any
-	Said  *notice
+	Title  string
+	Here   string // path of the active navigation entry
+	Live   bool   // the page refreshes when the ledger changes
+	Body   any
+	Notice *notice
 
-	*visit // nil for who is not signed in
+	*visit // nil if the user is not signed in
 }
 
-// notice is what became of a change.
+// A notice is a flash message with the result of an action.
 type notice struct {
 	Good bool
 	Text string
 }
 
-// parsePages reads every page with the frame around it.
+// parsePages parses each page template together with the shared frame.
 func parsePages() (map[string]*template.Template, error) {
-	frame, err := template.New("").Funcs(inWords).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html")
+	frame, err := template.New("").Funcs(templateFuncs).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html")
 	if err != nil {
-		return nil, fmt.Errorf("the frame of the console: %w", err)
+		return nil, fmt.Errorf("parse console frame template: %w", err)
 	}
 	files, err := fs.Glob(pageFiles, "pages/*.html")
 	if err != nil {
@@ -52,85 +52,84 @@ func parsePages() (map[string]*template.Template, error) {
 			one, err = one.ParseFS(pageFiles, file)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("page %s of the console: %w", name, err)
+			return nil, fmt.Errorf("parse console page %s: %w", name, err)
 		}
 		all[name] = one
 	}
 	return all, nil
 }
 
-// render writes a page, or nothing of it.
+// render buffers a page and then writes it, so that a failure never sends a partial page.
 func (s *Console) render(w http.ResponseWriter, status int, name string, p *page) {
 	var text bytes.Buffer
 	if err := s.pages[name].ExecuteTemplate(&text, "frame", p); err != nil {
-		s.logger.Error("a page of the console cannot be shown", "page", name, "error", err)
-		http.Error(w, "this page cannot be shown: the log of the node says why", http.StatusInternalServerError)
+		s.logger.Error("cannot render console page", "page", name, "error", err)
+		http.Error(w, "cannot render this page; see the node's log for the cause", http.StatusInternalServerError)
 		return
 	}
 	body := text.Bytes()
 	if then := p.Then(); then != nil {
-		// the page may lack something, and does not say so
-		if err := then.then.State.Unread(); err != nil {
+		if err := then.then.State.Unread(); err != nil { // the page may be silently incomplete
 			p.history.forget(then)
 			p.past = nil
-			p.refuse(wire.NewError(wire.LedgerUnavailable, "the past cannot be shown, since the node cannot read what it has put into its temporary directory: open the page again to have the log read anew ("+err.Error()+")"))
+			p.refuse(wire.NewError(wire.LedgerUnavailable, "cannot show the past state because the node cannot read its temporary store ("+err.Error()+"); reload the page to replay the log again"))
 			return
 		}
-		body = stayThere(body, then.at)
+		body = pinLinks(body, then.at)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	_, _ = w.Write(body)
 }
 
-// show writes a page of the user's.
+// show renders a page for the signed-in user.
 func (v *visit) show(name string, p page) {
 	p.visit = v
 	if p.Live {
-		defer func(began time.Time) { v.followers.took(time.Since(began)) }(v.began)
+		defer func(began time.Time) { v.followers.recordCost(time.Since(began)) }(v.began)
 	}
-	if !again(v.r) {
-		p.Said = v.session.told()
+	if !isRefresh(v.r) {
+		p.Notice = v.session.takeNotice()
 	}
 	p.Live = p.Live && v.past == nil
 	v.render(v.w, http.StatusOK, name, &p)
 }
 
-// refuse says why something is not done or shown, in the words of the ledger.
+// refuse renders an error page with the ledger's message.
 func (v *visit) refuse(e *wire.Error) {
 	v.render(v.w, e.Code.Status(), "refused", &page{Title: "Refused", visit: v, Body: e})
 }
 
-// nowhere answers for a page that there is not.
-func (v *visit) nowhere() {
+// notFound renders the 404 page.
+func (v *visit) notFound() {
 	v.render(v.w, http.StatusNotFound, "nowhere", &page{Title: "No such page", visit: v})
 }
 
-// entry is one of the navigation.
-type entry struct{ Name, Path, Key string }
+// A navEntry is a link in the navigation bar.
+type navEntry struct{ Name, Path, Key string }
 
-// Entries are the pages that the user's role has.
-func (p *page) Entries() []entry {
-	all := []entry{{"Needs you", "/", "h"}}
+// Entries returns the navigation links for the user's role.
+func (p *page) Entries() []navEntry {
+	all := []navEntry{{"Needs you", "/", "h"}}
 	if p.may(wire.EffectList) {
-		all = append(all, entry{"Effects", "/effects", "e"}, entry{"Approvals", "/approvals", "a"})
+		all = append(all, navEntry{"Effects", "/effects", "e"}, navEntry{"Approvals", "/approvals", "a"})
 	}
 	if p.may(wire.TaskList) {
-		all = append(all, entry{"Tasks", "/tasks", "t"})
+		all = append(all, navEntry{"Tasks", "/tasks", "t"})
 	}
-	all = append(all, entry{"Operations", "/operations", "o"})
+	all = append(all, navEntry{"Operations", "/operations", "o"})
 	if p.readsLog() {
-		all = append(all, entry{"Policy", "/policy", "p"}, entry{"Log", "/log", "l"})
+		all = append(all, navEntry{"Policy", "/policy", "p"}, navEntry{"Log", "/log", "l"})
 	}
 	return all
 }
 
-// Follows is the address that tells the page when to read itself again.
+// Follows returns the URL of the event stream that triggers the page's refreshes.
 func (p *page) Follows() string {
 	return p.To("/live", "after", p.seq, "effect", p.r.PathValue("id"))
 }
 
-// Then is the point of the log that the page shows; nil: now.
+// Then returns the past state that the page shows, or nil for the present.
 func (p *page) Then() *moment {
 	if p.visit == nil {
 		return nil
@@ -138,7 +137,7 @@ func (p *page) Then() *moment {
 	return p.past
 }
 
-// At is that point as addresses name it; empty: now.
+// At returns the page's "at" parameter, or "" for the present.
 func (p *page) At() string {
 	if m := p.Then(); m != nil {
 		return m.at
@@ -146,18 +145,18 @@ func (p *page) At() string {
 	return ""
 }
 
-// Present is the address of the same page as it is now.
+// Present returns the URL of the same page in the present.
 func (p *page) Present() string {
 	q := p.r.URL.Query()
 	q.Del("at")
 	return (&url.URL{Path: p.r.URL.Path, RawQuery: q.Encode()}).String()
 }
 
-// field is a name and a value of an address.
+// A field is a query parameter.
 type field struct{ Name, Value string }
 
-// Asked is what the address of the page asks for, beside its point and its cursor.
-func (p *page) Asked() (all []field) {
+// Params returns the page's query parameters, except "at" and "cursor".
+func (p *page) Params() (all []field) {
 	for name, values := range p.r.URL.Query() {
 		if name != "at" && name != "cursor" && values[0] != "" {
 			all = append(all, field{name, values[0]})
@@ -167,16 +166,16 @@ func (p *page) Asked() (all []field) {
 	return all
 }
 
-// Travels reports whether the user may look into the past.
-func (p *page) Travels() bool { return p.readsLog() }
+// CanViewPast reports whether the user may view past states.
+func (p *page) CanViewPast() bool { return p.readsLog() }
 
-// SignedIn reports whether somebody is.
+// SignedIn reports whether a user is signed in.
 func (p *page) SignedIn() bool { return p.visit != nil }
 
-// User is who is signed in.
+// User returns the signed-in user.
 func (p *page) User() events.User { return p.user }
 
-// Name is the user's, with its tenant where that is not the usual one.
+// Name returns the user's name, including the tenant unless it is the default.
 func (p *page) Name() string {
 	if p.user.Tenant == "main" {
 		return string(p.user.Principal)
@@ -184,24 +183,24 @@ func (p *page) Name() string {
 	return string(events.ActorOf(p.user.Tenant, p.user.Principal))
 }
 
-// Others are who else has signed in with this browser.
+// Others returns the other users who are signed in with this browser.
 func (p *page) Others() (all []events.Actor) {
-	for _, mate := range p.sessions.mates(p.session) {
+	for _, mate := range p.sessions.siblings(p.session) {
 		all = append(all, mate.name())
 	}
 	return all
 }
 
-// Token is what every form of the page names.
+// Token returns the CSRF token that every form must include.
 func (p *page) Token() string { return p.session.token }
 
-// Ledger is the id of the ledger.
+// Ledger returns the ledger ID.
 func (p *page) Ledger() events.LedgerID { return p.node.State().Head().LedgerID }
 
-// Health is how the node stands.
+// Health returns the node's health.
 func (p *page) Health() Health { return p.node.Health() }
 
-// To is the address of a page, with names and values of its query.
+// To builds a URL from a path and alternating query names and values.
 func (p *page) To(to string, query ...any) string {
 	q := url.Values{}
 	for i := 0; i+1 < len(query); i += 2 {
@@ -215,16 +214,16 @@ func (p *page) To(to string, query ...any) string {
 	return to + "?" + q.Encode()
 }
 
-// Ago shows a time by its distance from now, with the exact one behind.
+// Ago renders a time relative to now, with the exact time as a tooltip.
 func (p *page) Ago(at events.Instant) template.HTML {
 	if at.IsZero() {
 		return ""
 	}
 	d := p.now().Sub(at)
-	text := distance(d) + " ago"
+	text := approxDuration(d) + " ago"
 	switch {
 	case d < 0:
-		text = "in " + distance(-d)
+		text = "in " + approxDuration(-d)
 	case d < 1e9:
 		text = "just now"
 	}

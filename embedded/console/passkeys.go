@@ -15,31 +15,32 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// Invited is who may register a passkey by a link.
+// Invited identifies the user whom an invitation link allows to register a passkey.
 type Invited struct {
 	User events.Actor
 	Role events.Role
-	By   string // who invited, in words
+	By   string // description of the inviter
 }
 
-// registrar has passkeys registered.
+// A registrar registers passkeys.
 type registrar interface {
-	// Invited is whom the secret of a link is for. It uses nothing up.
+	// Invited returns the user that an invitation is for, without consuming the invitation.
 	Invited(secret string) (Invited, bool)
-	// Register uses the link up, and returns when State has the passkey.
+	// Register consumes the invitation and returns once State includes the passkey.
 	Register(ctx context.Context, secret string, p events.Passkey) error
 }
 
-const invitationOver = "This invitation was used already, is older than an hour, or was made on another node. Ask the owner of the ledger for another one."
+const invitationInvalid = "This invitation was already used, is more than an hour old, or was created on another node. Ask the " +
+	"ledger's owner for a new one."
 
-// invitation is the page on which a passkey is registered.
+// invitation is the data for the passkey registration page.
 type invitation struct {
 	Invited
 	Ledger    events.LedgerID
-	Statement string // that the device is asked with
+	Statement string // hashed to form the WebAuthn challenge
 	Link      string
-	Origin    string // on which the passkey will sign
-	Unnamed   bool   // browsers register none for an IP address
+	Origin    string // the only origin where the passkey will work
+	Unnamed   bool   // the host is an IP address, which WebAuthn rejects
 	// Handle is hashed to the user handle. A device keeps one passkey for each host name and user
 	// handle, so the handle differs between ledgers, users and origins.
 	Handle string
@@ -47,103 +48,103 @@ type invitation struct {
 	Existing []string
 }
 
-// invited shows what a link is for (C3).
+// invited serves the registration page without consuming the invitation (C3).
 func (s *Console) invited(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
 	who, ok := s.node.Invited(link)
 	if !ok {
-		s.signedOut(w, http.StatusGone, invitationOver)
+		s.signedOut(w, http.StatusGone, invitationInvalid)
 		return
 	}
 	here, state := s.origin(r), s.node.State()
 	user, _ := state.User(who.User)
 	ledger := state.Head().LedgerID
 	s.render(w, http.StatusOK, "invited", &page{Title: "Register a passkey", Body: invitation{Invited: who, Ledger: ledger, Statement: link, Link: link,
-		Origin: here, Unnamed: net.ParseIP(nameOf(here)) != nil,
+		Origin: here, Unnamed: net.ParseIP(hostOf(here)) != nil,
 		Handle: strings.Join([]string{string(ledger), string(who.User), user.Identity(), here}, " "), Existing: passkeysOn(here, state.Passkeys(user))}})
 }
 
-// register keeps the passkey of who was invited, and signs the user in.
+// register stores the invited user's passkey and signs the user in.
 func (s *Console) register(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, mostSent)
+	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	link := r.PathValue("link")
-	p, err := policy.Registered(link, webAuthnOf(r), r.PostFormValue("public_key"), s.origin(r))
+	p, err := policy.Registered(link, parseWebAuthn(r), r.PostFormValue("public_key"), s.origin(r))
 	if err == nil {
 		err = s.node.Register(r.Context(), link, p)
 	}
 	if err != nil {
-		s.signedOut(w, http.StatusBadRequest, "The passkey is not registered: "+policy.Legible(err.Error()))
+		s.signedOut(w, http.StatusBadRequest, "The passkey was not registered: "+policy.Legible(err.Error()))
 		return
 	}
-	s.letIn(w, r, p.ID, "/approvals")
+	s.startPasskeySession(w, r, p.ID, "/approvals")
 }
 
-// letIn opens a session of the user who has a passkey.
-func (s *Console) letIn(w http.ResponseWriter, r *http.Request, passkey, to string) {
+// startPasskeySession starts a session for the owner of a passkey.
+func (s *Console) startPasskeySession(w http.ResponseWriter, r *http.Request, passkey, to string) {
 	user, known := s.node.State().HolderOf(passkey)
 	if !known || user.Expired(s.node.Now()) {
-		s.signedOut(w, http.StatusForbidden, "The ledger knows nobody with this passkey any more.")
+		s.signedOut(w, http.StatusForbidden, "This passkey no longer belongs to a user of the ledger.")
 		return
 	}
 	link, ok := s.sessions.offer(endpoint.Caller{Tenant: user.Tenant, Principal: user.Principal}, passkey)
 	if !ok {
-		s.signedOut(w, http.StatusTooManyRequests, "Too many sign in at present: try again in a minute.")
+		s.signedOut(w, http.StatusTooManyRequests, "Too many sign-ins are in progress. Try again in a minute.")
 		return
 	}
 	s.begin(w, r, link, to)
 }
 
-// passkeyChallenge gives a text to sign in with.
+// passkeyChallenge issues a sign-in statement for a passkey to sign.
 func (s *Console) passkeyChallenge(w http.ResponseWriter, r *http.Request) {
 	challenge, ok := s.sessions.challenge()
 	if !ok {
-		http.Error(w, "too many ask to sign in at present: try again in half a minute", http.StatusTooManyRequests)
+		http.Error(w, "too many pending sign-in requests; try again in 30 seconds", http.StatusTooManyRequests)
 		return
 	}
-	answer(w, string(events.CanonicalOf(wish{V: 1, Purpose: purpose, Console: r.Host, Challenge: challenge})))
+	writeJSON(w, string(events.CanonicalOf(signInStatement{V: 1, Purpose: purpose, Console: r.Host, Challenge: challenge})))
 }
 
-// signInWithPasskey opens a session of who has signed such a text.
+// signInWithPasskey verifies a signed statement from passkeyChallenge and starts a session.
 func (s *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, mostSent)
-	text, signed := r.PostFormValue("statement"), webAuthnOf(r)
-	var wanted wish
+	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
+	text, signed := r.PostFormValue("statement"), parseWebAuthn(r)
+	var wanted signInStatement
 	err := json.Unmarshal([]byte(text), &wanted, json.RejectUnknownMembers(true))
-	if err != nil || wanted.V != 1 || wanted.Purpose != purpose || wanted.Console != r.Host || !s.sessions.signed(wanted.Challenge) {
-		s.signedOut(w, http.StatusForbidden, "This took too long, or was signed for another page: sign in again.")
+	if err != nil || wanted.V != 1 || wanted.Purpose != purpose || wanted.Console != r.Host || !s.sessions.consumeChallenge(wanted.Challenge) {
+		s.signedOut(w, http.StatusForbidden, "The sign-in request has expired or was signed for another site. Sign in again.")
 		return
 	}
-	state := s.node.State() // which the passkey may leave meanwhile
+	state := s.node.State() // use one snapshot, because the passkey may be removed concurrently
 	user, known := state.HolderOf(signed.CredentialID)
 	if !known {
-		s.signedOut(w, http.StatusForbidden, "The ledger does not know this passkey. The owner of the ledger can invite you to register it.")
+		s.signedOut(w, http.StatusForbidden, "This passkey is not registered with the ledger. Ask the ledger's owner for an invitation.")
 		return
 	}
 	has := state.Passkeys(user)
 	i := slices.IndexFunc(has, func(p events.Passkey) bool { return p.ID == signed.CredentialID })
 	if at := has[i].Origin; at != s.origin(r) {
-		s.signedOut(w, http.StatusForbidden, "This passkey was registered on "+at+", and signs there alone. Sign in there or, if the console has moved from there, ask the owner of the ledger for another invitation.")
+		s.signedOut(w, http.StatusForbidden, "This passkey was registered on "+at+" and works only there. Sign in there or, if the console has moved, ask the ledger's owner for a new invitation.")
 		return
 	}
 	if err := policy.VerifyPasskey(text, signed, has[i]); err != nil {
-		s.signedOut(w, http.StatusForbidden, "You are not signed in: "+policy.Legible(err.Error()))
+		s.signedOut(w, http.StatusForbidden, "Sign-in failed: "+policy.Legible(err.Error()))
 		return
 	}
-	s.letIn(w, r, signed.CredentialID, "/")
+	s.startPasskeySession(w, r, signed.CredentialID, "/")
 }
 
-// webAuthnOf is what a form has of a passkey.
-func webAuthnOf(r *http.Request) events.WebAuthn {
+// parseWebAuthn reads the WebAuthn fields from a form.
+func parseWebAuthn(r *http.Request) events.WebAuthn {
 	return events.WebAuthn{AuthenticatorData: r.PostFormValue("authenticator_data"), ClientDataJSON: r.PostFormValue("client_data_json"),
 		CredentialID: r.PostFormValue("credential_id"), Signature: r.PostFormValue("signature")}
 }
 
-// opens reports whether a session may go on that was opened by a key: the user still has it.
-func (s *Console) opens(u events.User, key string) bool {
+// hasKey reports whether u still has the public key or passkey that opened a session.
+func (s *Console) hasKey(u events.User, key string) bool {
 	return u.PublicKey == key || slices.ContainsFunc(s.node.State().Passkeys(u), func(p events.Passkey) bool { return p.ID == key })
 }
 
-// Passkeys are those of the user that sign on this page.
+// Passkeys returns the IDs of the user's passkeys for this origin.
 func (p *page) Passkeys() []string {
 	return passkeysOn(p.origin(p.r), p.node.State().Passkeys(p.user))
 }
@@ -158,12 +159,12 @@ func passkeysOn(origin string, all []events.Passkey) (ids []string) {
 	return ids
 }
 
-// Approves reports whether the user decides here with a passkey.
+// Approves reports whether the user can approve effects here with a passkey.
 func (p *page) Approves() bool {
 	return p.past == nil && p.may(wire.PermitApprove) && len(p.Passkeys()) > 0
 }
 
-// Elsewhere is where the user's passkeys sign, if they do not on this page.
+// Elsewhere returns the origin of the user's latest passkey if none is registered for this origin.
 func (p *page) Elsewhere() string {
 	if has := p.node.State().Passkeys(p.user); len(has) > 0 && len(p.Passkeys()) == 0 {
 		return has[len(has)-1].Origin
@@ -171,7 +172,7 @@ func (p *page) Elsewhere() string {
 	return ""
 }
 
-// Invite is the command by which the owner lets the user register a passkey here.
+// Invite returns the command with which the owner invites the user to register a passkey.
 func (p *page) Invite() string {
 	if p.user.Tenant == "main" {
 		return "effectd user invite " + string(p.user.Principal)

@@ -19,104 +19,105 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// moment is the ledger at a point of its log, once it is folded up to there.
+// A moment is the ledger state at a past point of the log. It is folded in the background.
 type moment struct {
-	at     string // the point, as addresses name it
-	point  replay.Point
-	trial  *replay.Trial // of another policy, up to the end; else nil
-	folded atomic.Uint64 // entries
-	ready  chan struct{}
-	then   replay.Moment // valid once ready, unless there is an err
-	found  *wire.Retrial // of the trial
-	shown  atomic.Bool   // the result of the trial, to somebody
-	err    error
-	wanted atomic.Int64 // when somebody has asked for it last, in nanoseconds
+	at       string // the point as it appears in URLs
+	point    replay.Point
+	trial    *replay.Trial // set when testing a candidate policy against the whole log
+	folded   atomic.Uint64 // number of entries folded so far
+	ready    chan struct{}
+	then     replay.Moment // valid once ready is closed, if err is nil
+	found    *wire.Retrial // result of the trial
+	shown    atomic.Bool   // the trial's result has been displayed
+	err      error
+	lastUsed atomic.Int64 // time of the last request, in Unix nanoseconds
 }
 
-// Progress is how much of the log is folded, in percent.
+// Progress returns the percentage of the log that has been folded.
 func (m *moment) Progress(of uint64) int64 {
 	return min(99, percent(int64(m.folded.Load()), int64(of)))
 }
 
-// At is the point, as addresses name it.
+// At returns the point as it appears in URLs.
 func (m *moment) At() string { return m.at }
 
-// Time is the ledger time that is shown.
+// Time returns the ledger time of the moment.
 func (m *moment) Time() events.Instant { return m.then.Time }
 
-// Position is that of the last event.
+// Position returns the position of the last folded event.
 func (m *moment) Position() events.Position { return m.then.Position() }
 
-// Bounds of what the past may cost: each moment is a ledger of its own, with a temporary store.
+// Limits on past states. Each moment is a complete ledger state with its own temporary store.
 const (
-	momentsKept = 2
-	momentIdle  = 10 * time.Minute // after which one that nobody asks for is dropped
-	// after which one is dropped that the log may change: long enough for who waits for it
-	momentOpen = 10 * time.Second
-	atOncePast = 300 * time.Millisecond
+	maxMoments = 2
+	momentIdle = 10 * time.Minute // an unused moment is evicted after this
+	// lifetime of a moment that new entries may change; long enough for a waiting client
+	provisionalTTL    = 10 * time.Second
+	progressPageDelay = 300 * time.Millisecond
 )
 
-// history folds the log up to points that users ask for: one at a time, for half of the time.
+// history folds and caches the past states that users request. It runs one fold at a time, at a
+// duty cycle of 50% on long logs.
 type history struct {
 	node    Node
 	now     func() time.Time
 	ctx     context.Context
 	folding sync.Mutex
 
-	mu   sync.Mutex
-	kept []*moment // the one that was asked for last stands last
+	mu    sync.Mutex
+	cache []*moment // least recently used first
 }
 
-// moment is the one of a name, which begin prepares if it is new. It may not be ready yet.
+// moment returns the cached moment for at, or creates one and initializes it with begin. The moment
+// may not be ready yet.
 func (h *history) moment(at string, begin func(*moment)) *moment {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	i := slices.IndexFunc(h.kept, func(m *moment) bool { return m.at == at })
+	i := slices.IndexFunc(h.cache, func(m *moment) bool { return m.at == at })
 	var m *moment
 	if i >= 0 {
-		m = h.kept[i]
-		h.kept = slices.Delete(h.kept, i, i+1)
+		m = h.cache[i]
+		h.cache = slices.Delete(h.cache, i, i+1)
 	} else {
 		m = &moment{at: at, ready: make(chan struct{})}
 		begin(m)
 		go h.fold(m)
-		if len(h.kept) == momentsKept {
-			h.kept = slices.Delete(h.kept, 0, 1)
+		if len(h.cache) == maxMoments {
+			h.cache = slices.Delete(h.cache, 0, 1)
 		}
 	}
-	m.wanted.Store(h.now().UnixNano())
-	h.kept = append(h.kept, m)
+	m.lastUsed.Store(h.now().UnixNano())
+	h.cache = append(h.cache, m)
 	return m
 }
 
-// wants reports whether somebody may still ask for a moment.
-func (h *history) wants(m *moment) bool {
+// isCached reports whether m is still in the cache and the console is still open.
+func (h *history) isCached(m *moment) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Contains(h.kept, m) && h.ctx.Err() == nil
+	return slices.Contains(h.cache, m) && h.ctx.Err() == nil
 }
 
-// errLeft ends a fold that nobody waits for.
-var errLeft = errors.New("somebody asked for other moments meanwhile: open the page again")
+// errEvicted aborts the fold of a moment that was evicted from the cache.
+var errEvicted = errors.New("the replay was canceled by requests for other points in time; reload the page")
 
 func (h *history) fold(m *moment) {
 	defer close(m.ready)
 	h.folding.Lock()
 	defer h.folding.Unlock()
 	defer func() {
-		// what the log does not have yet, it may have soon
-		if m.err != nil || m.then.Time > h.node.Now() {
-			time.AfterFunc(momentOpen, func() { h.forget(m) })
+		if m.err != nil || m.then.Time > h.node.Now() { // the log may soon reach this point
+			time.AfterFunc(provisionalTTL, func() { h.forget(m) })
 		}
 	}()
 	fold := replay.New(m.point)
 	if m.trial != nil {
 		fold = m.trial.Fold
 	}
-	h.relieve(m, fold)
+	h.attachScratch(m, fold)
 	for next := uint64(1); !fold.Done(); {
-		if !h.wants(m) {
-			m.err = errLeft
+		if !h.isCached(m) {
+			m.err = errEvicted
 			return
 		}
 		began := time.Now()
@@ -135,7 +136,7 @@ func (h *history) fold(m *moment) {
 			break
 		}
 		m.folded.Store(next - 1)
-		if next > 10_000 { // a long log leaves the ledger its part of the machine
+		if next > 10_000 { // on a long log, leave CPU time for the ledger
 			time.Sleep(time.Since(began))
 		}
 	}
@@ -148,65 +149,67 @@ func (h *history) fold(m *moment) {
 	if m.trial != nil {
 		m.found = m.trial.Result(m.then)
 	}
-	time.AfterFunc(momentIdle, func() { h.drop(m) })
+	time.AfterFunc(momentIdle, func() { h.evictWhenIdle(m) })
 }
 
-// relieve has a fold keep outside of memory what is over, until nobody has the moment any more.
-func (h *history) relieve(m *moment, fold *replay.Fold) {
+// attachScratch makes fold evict terminal records to a scratch store. The store is closed when m is
+// garbage-collected.
+func (h *history) attachScratch(m *moment, fold *replay.Fold) {
 	scratch := home.ScratchStore()
 	fold.Relieve = scratch.Relieve
 	stop := context.AfterFunc(h.ctx, func() { _ = scratch.Close() })
 	runtime.AddCleanup(m, func(s *projector.Scratch) {
-		go func() { // the collector must not wait for a disk
+		go func() { // cleanups must not block on disk I/O
 			stop()
 			_ = s.Close()
 		}()
 	}, scratch)
 }
 
-// drop forgets a moment that nobody has asked for lately.
-func (h *history) drop(m *moment) {
-	idle := time.Duration(h.now().UnixNano() - m.wanted.Load())
+// evictWhenIdle evicts m once it has been unused for momentIdle.
+func (h *history) evictWhenIdle(m *moment) {
+	idle := time.Duration(h.now().UnixNano() - m.lastUsed.Load())
 	if idle < momentIdle && h.ctx.Err() == nil {
-		time.AfterFunc(momentIdle-idle, func() { h.drop(m) })
+		time.AfterFunc(momentIdle-idle, func() { h.evictWhenIdle(m) })
 		return
 	}
 	h.forget(m)
 }
 
-// forget has the log read anew when somebody asks for the same moment again.
+// forget evicts m, so that the next request for it replays the log again.
 func (h *history) forget(m *moment) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.kept = slices.DeleteFunc(h.kept, func(k *moment) bool { return k == m })
+	h.cache = slices.DeleteFunc(h.cache, func(k *moment) bool { return k == m })
 }
 
-// travel takes the visit to the point that its address names. It reports false when it has answered
-// otherwise: the log is still read, or there is no such point.
-func (v *visit) travel() bool {
+// loadPast loads the past state that the "at" parameter specifies, if any. It returns false if it
+// has already written a response, for example because the replay is still running or the point does
+// not exist.
+func (v *visit) loadPast() bool {
 	at := v.r.URL.Query().Get("at")
 	if at == "" || v.r.Method != http.MethodGet {
 		return true
 	}
 	if !v.readsLog() {
-		v.refuse(notReader())
+		v.refuse(logForbidden())
 		return false
 	}
-	point, exact, err := pointOf(at, v.node.Now())
+	point, exact, err := parsePoint(at, v.node.Now())
 	if err != nil {
 		v.refuse(wire.FieldError(wire.InvalidRequest, "at", err.Error()))
 		return false
 	}
-	if exact != at { // so that the page stays the same when it is read again
+	if exact != at { // pin the time, so that a reload shows the same state
 		q := v.r.URL.Query()
 		q.Set("at", exact)
-		v.goTo(v.r.URL.Path + "?" + q.Encode())
+		v.redirect(v.r.URL.Path + "?" + q.Encode())
 		return false
 	}
 	m := v.history.moment(at, func(m *moment) { m.point = point })
 	select {
 	case <-m.ready:
-	case <-time.After(atOncePast):
+	case <-time.After(progressPageDelay):
 		v.render(v.w, http.StatusOK, "traveling", &page{Title: "Reading the log", visit: v, Body: m.Progress(v.node.State().Seq())})
 		return false
 	}
@@ -218,16 +221,17 @@ func (v *visit) travel() bool {
 	return true
 }
 
-// pointOf reads a position, a time, a time as a browser's form gives it, in UTC, or how long ago.
-func pointOf(text string, now events.Instant) (point replay.Point, exact string, err error) {
-	text = absolute(text, now)
+// parsePoint parses a log position, a timestamp, a datetime-local value in UTC, or a duration
+// before now.
+func parsePoint(text string, now events.Instant) (point replay.Point, exact string, err error) {
+	text = absoluteTime(text, now)
 	point, err = replay.ParsePoint(text)
 	return point, text, err
 }
 
-// absolute is the time that people mean by how long ago, or by a time without its zone: UTC. Other
-// text stays.
-func absolute(text string, now events.Instant) string {
+// absoluteTime converts a duration before now, or a time without a zone, to a UTC timestamp. It
+// returns other input unchanged.
+func absoluteTime(text string, now events.Instant) string {
 	if d, err := time.ParseDuration(text); err == nil && !digits.MatchString(text) {
 		return now.Add(-d).String()
 	}
@@ -245,11 +249,11 @@ var (
 	local  = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
 )
 
-// links are those of a page to pages of the console; users' text has no quotes left in it.
+// links matches a page's internal links. User text cannot match, because its quotes are escaped.
 var links = regexp.MustCompile(`(<a [^>]*?href="/[^"?]*)(\?)?([^"]*")`)
 
-// stayThere has the links of a page lead to others of the same point.
-func stayThere(text []byte, at string) []byte {
+// pinLinks adds the "at" parameter to a page's internal links.
+func pinLinks(text []byte, at string) []byte {
 	return links.ReplaceAllFunc(text, func(link []byte) []byte {
 		parts := links.FindSubmatch(link)
 		out := append(slices.Clone(parts[1]), "?at="+url.QueryEscape(at)...)

@@ -75,7 +75,7 @@ func TestPastIsWhole(t *testing.T) {
 	if answer := get(); answer.Code != http.StatusOK || !strings.Contains(answer.Body.String(), string(id)) {
 		t.Fatalf("%d %s", answer.Code, answer.Body)
 	}
-	then := s.history.kept[0].then.State
+	then := s.history.cache[0].then.State
 	then.Evict(lost{of: then.Head()}, 0)
 	if answer := get(); answer.Code != http.StatusServiceUnavailable || !strings.Contains(answer.Body.String(), errLost.Error()) {
 		t.Errorf("%d %s", answer.Code, answer.Body)
@@ -137,7 +137,7 @@ func TestPastThatWasAhead(t *testing.T) {
 			t.Fatal("the log has no such entry")
 		}
 		w.Restart()
-		time.Sleep(momentOpen)
+		time.Sleep(provisionalTTL)
 		synctest.Wait()
 		if err := ask(); err != nil {
 			t.Error(err)
@@ -151,14 +151,14 @@ func TestAnotherUserOfTheName(t *testing.T) {
 	w := rehearsal.New()
 	user, _ := w.State.User(rehearsal.Operator.Actor())
 	v := &visit{Console: &Console{node: pastNode{World: w}}, who: endpoint.Caller{Tenant: "main", Principal: "operator"}, user: user}
-	if _, refusal := ask[int](v, wire.EffectGet, nil); refusal != nil {
+	if _, refusal := call[int](v, wire.EffectGet, nil); refusal != nil {
 		t.Fatal(refusal)
 	}
 	users := rehearsal.Users()
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.PublicKey == user.PublicKey })
 	users[i].PublicKey, _ = rehearsal.Key(aggregate.Caller{Principal: "successor"}).PublicKey()
 	w.Do(aggregate.ChangeAccess{Users: users})
-	if _, refusal := ask[int](v, wire.EffectGet, nil); refusal == nil {
+	if _, refusal := call[int](v, wire.EffectGet, nil); refusal == nil {
 		t.Error("it goes on as another user")
 	}
 }

@@ -11,36 +11,37 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// policyPage is the policy in force, and what another one would have decided.
+// policyPage shows the current policy, or the decisions that a candidate policy would have made.
 type policyPage struct {
 	Revision int64
 	Text     string
-	Faults   error // of the other policy
+	Err      error // error from parsing or testing the candidate policy
 	Found    *wire.Retrial
-	Turns    []turn
+	Changes  []decisionChange
 }
 
-// turn counts effects that are decided otherwise in the same way.
-type turn struct {
+// A decisionChange counts the effects whose decision changes from From to To.
+type decisionChange struct {
 	From, To string
 	Count    int
 }
 
-// mostOtherwise bounds the effects that a page shows one by one.
-const mostOtherwise = 200
+// maxChangesShown limits the effects that the page lists individually.
+const maxChangesShown = 200
 
-// More is how many are not shown.
-func (p policyPage) More() int { return max(0, len(p.Found.Otherwise)-mostOtherwise) }
+// More returns the number of changed effects that are not listed.
+func (p policyPage) More() int { return max(0, len(p.Found.Otherwise)-maxChangesShown) }
 
-// Shown are those that are.
+// Shown returns the changed effects that are listed.
 func (p policyPage) Shown() []wire.Otherwise {
-	return p.Found.Otherwise[:min(mostOtherwise, len(p.Found.Otherwise))]
+	return p.Found.Otherwise[:min(maxChangesShown, len(p.Found.Otherwise))]
 }
 
-// policy shows the policy, and tries another one on every effect of the log.
+// policy shows the current policy. On POST, it tests a candidate policy against every logged
+// effect.
 func (v *visit) policy() {
 	if !v.readsLog() {
-		v.refuse(notReader())
+		v.refuse(logForbidden())
 		return
 	}
 	s := v.state()
@@ -48,16 +49,16 @@ func (v *visit) policy() {
 	body.Text, _, body.Revision = s.Policy()
 	if v.r.Method == http.MethodPost {
 		body.Text = v.r.PostFormValue("policy")
-		if !v.try(&body) {
+		if !v.runTrial(&body) {
 			return
 		}
 	}
 	v.show("policy", page{Title: "Policy", Here: "/policy", Body: body})
 }
 
-// try judges the effects of the log by the policy of a page. It reports false while the log is
-// still read: then the browser has been told to ask again.
-func (v *visit) try(p *policyPage) bool {
+// runTrial evaluates the logged effects against the policy in p. It returns false if the request is
+// canceled.
+func (v *visit) runTrial(p *policyPage) bool {
 	var known []policy.Operation
 	for _, o := range v.node.State().Operations() {
 		known = append(known, policy.Operation{Name: o.Contract.Name, Exposes: o.Contract.Exposes, Units: o.Contract.Units})
@@ -68,50 +69,50 @@ func (v *visit) try(p *policyPage) bool {
 		if errors.As(err, &faults) {
 			err = faults.In("policy")
 		}
-		p.Faults = err
+		p.Err = err
 		return true
 	}
 	name := "policy " + string(v.who.Tenant) + " " + string(events.DigestBytes([]byte(p.Text)))
 	begin := func(m *moment) { m.trial = replay.Try(other, replay.Point{}, replay.Part{Tenant: v.who.Tenant}) }
 	m := v.history.moment(name, begin)
-	if m.outdated(v.node.State().Seq()) {
+	if m.isStale(v.node.State().Seq()) {
 		v.history.forget(m)
 		m = v.history.moment(name, begin)
 	}
 	select {
 	case <-m.ready:
-	case <-time.After(patienceForTrial):
-		p.Faults = errors.New("the log is still read: try again in a moment, and it goes on where it is")
+	case <-time.After(trialTimeout):
+		p.Err = errors.New("the log is still being replayed; try again in a moment to see the result")
 		return true
 	case <-v.r.Context().Done():
 		return false
 	}
-	if p.Faults = m.err; m.err != nil {
+	if p.Err = m.err; m.err != nil {
 		return true
 	}
 	p.Found = m.found
 	m.shown.Store(true)
-	counts := map[turn]int{}
+	counts := map[decisionChange]int{}
 	for _, o := range p.Found.Otherwise {
-		counts[turn{From: o.Logged.Decision, To: o.Other.Decision}]++
+		counts[decisionChange{From: o.Logged.Decision, To: o.Other.Decision}]++
 	}
 	for _, from := range decisions {
 		for _, to := range decisions {
-			if n := counts[turn{From: from, To: to}]; n > 0 {
-				p.Turns = append(p.Turns, turn{from, to, n})
+			if n := counts[decisionChange{From: from, To: to}]; n > 0 {
+				p.Changes = append(p.Changes, decisionChange{from, to, n})
 			}
 		}
 	}
 	return true
 }
 
-// outdated reports whether a trial says nothing of what the log has by now. Its result is shown
-// once all the same: on a busy ledger the log has always grown while it was read.
-func (m *moment) outdated(seq uint64) bool {
+// isStale reports whether a trial's result has been shown and the log has grown since. Every result
+// is shown at least once, because on a busy ledger the log always grows during the replay.
+func (m *moment) isStale(seq uint64) bool {
 	return m.shown.Load() && m.found.Position.Seq < seq
 }
 
-// patienceForTrial is how long a browser waits for the log to be read.
-const patienceForTrial = 20 * time.Second
+// trialTimeout is how long a request waits for the replay.
+const trialTimeout = 20 * time.Second
 
 var decisions = []string{"commit", "request_approval", "deny"}

@@ -7,10 +7,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What a page shows is the ledger as it is, which the user asks for, or as it was: then the user
-// reads the log, and with it all of the tenant.
+// A page shows either the present or a past state. For the present, it queries the ledger as the
+// user. A past state requires log access, so the user may see the whole tenant.
 
-// state is the ledger in memory.
+// state returns the ledger state that the page shows.
 func (v *visit) state() *aggregate.State {
 	if v.past != nil {
 		return v.past.then.State
@@ -18,7 +18,7 @@ func (v *visit) state() *aggregate.State {
 	return v.node.State()
 }
 
-// now is the ledger time of the page.
+// now returns the ledger time of the page.
 func (v *visit) now() events.Instant {
 	if v.past != nil {
 		return v.past.then.Time
@@ -26,27 +26,27 @@ func (v *visit) now() events.Instant {
 	return v.node.Now()
 }
 
-// sees reports whether the user may see an effect.
-func (v *visit) sees(e *aggregate.Effect) bool {
+// canSee reports whether the user may see an effect.
+func (v *visit) canSee(e *aggregate.Effect) bool {
 	if v.past != nil {
 		return e.Tenant == v.who.Tenant
 	}
 	return v.node.State().MaySee(v.caller(), e)
 }
 
-// seesTask reports whether the user may see a task.
-func (v *visit) seesTask(t *aggregate.Task) bool {
+// canSeeTask reports whether the user may see a task.
+func (v *visit) canSeeTask(t *aggregate.Task) bool {
 	if v.past != nil {
 		return t.Tenant == v.who.Tenant
 	}
 	return v.node.State().MaySeeTask(v.caller(), t)
 }
 
-// list is a page of effects, newest first.
+// list returns a page of effects, newest first.
 func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
-	r.Since, r.Until = absolute(r.Since, v.now()), absolute(r.Until, v.now())
+	r.Since, r.Until = absoluteTime(r.Since, v.now()), absoluteTime(r.Until, v.now())
 	if v.past == nil {
-		return ask[*wire.List[*wire.Effect]](v, wire.EffectList, r)
+		return call[*wire.List[*wire.Effect]](v, wire.EffectList, r)
 	}
 	part := replay.Part{Tenant: v.who.Tenant, Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
 	for field, at := range map[string]*events.Instant{r.Since: &part.Since, r.Until: &part.Until} {
@@ -65,10 +65,10 @@ func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error)
 	return v.past.then.List(part, events.EffectID(r.Cursor), limit), nil
 }
 
-// get is one effect.
+// get returns one effect.
 func (v *visit) get(id events.EffectID) (*wire.Effect, *wire.Error) {
 	if v.past == nil {
-		return ask[*wire.Effect](v, wire.EffectGet, wire.GetRequest{EffectID: id})
+		return call[*wire.Effect](v, wire.EffectGet, wire.GetRequest{EffectID: id})
 	}
 	x, refusal := v.past.then.Effect(id)
 	if refusal == nil && x.Tenant != v.who.Tenant {
@@ -77,10 +77,10 @@ func (v *visit) get(id events.EffectID) (*wire.Effect, *wire.Error) {
 	return x, refusal
 }
 
-// taskList is a page of tasks, in the order of their ids.
+// taskList returns a page of tasks, ordered by ID.
 func (v *visit) taskList(r wire.TaskListRequest) (*wire.List[*wire.Task], *wire.Error) {
 	if v.past == nil {
-		return ask[*wire.List[*wire.Task]](v, wire.TaskList, r)
+		return call[*wire.List[*wire.Task]](v, wire.TaskList, r)
 	}
 	return v.past.then.Tasks(v.who.Tenant, r.Under)
 }

@@ -12,83 +12,85 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// How long things live, and how many there may be: who asks for more waits until others end.
+// Lifetimes of sessions, links and challenges, and the maximum number of each. At the maximum, new
+// requests fail until old entries expire.
 const (
-	sessionLife   = 12 * time.Hour
-	linkLife      = time.Minute
-	challengeLife = 30 * time.Second
-	mostKept      = 10_000
+	sessionTTL        = 12 * time.Hour
+	linkTTL           = time.Minute
+	challengeTTL      = 30 * time.Second
+	maxSessionEntries = 10_000
 )
 
-// session is one user who has signed in with a browser. A browser may have several, and is one of
-// them at a time.
+// A session is one user signed in with one browser. A browser can have several sessions, of which
+// one is active.
 type session struct {
-	secret  string // of the cookie
+	secret  string // cookie value
 	browser string
 	who     endpoint.Caller
-	key     string // public key, or id of the passkey, that it was opened by
-	token   string // that its POSTs name (C2)
+	key     string // public key or passkey ID that opened the session
+	token   string // CSRF token (C2)
 	until   time.Time
 
-	mu   sync.Mutex
-	said *notice // what the next page tells of the last change
+	mu     sync.Mutex
+	notice *notice // flash message for the next page
 }
 
-// name is the user's.
+// name returns the user's tenant and principal.
 func (s *session) name() events.Actor { return events.ActorOf(s.who.Tenant, s.who.Principal) }
 
-// tell leaves word for the next page.
-func (s *session) tell(n *notice) {
+// setNotice stores a flash message for the next page.
+func (s *session) setNotice(n *notice) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.said = n
+	s.notice = n
 }
 
-// told takes it.
-func (s *session) told() *notice {
+// takeNotice returns and clears the flash message.
+func (s *session) takeNotice() *notice {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n := s.said
-	s.said = nil
+	n := s.notice
+	s.notice = nil
 	return n
 }
 
-// names reports whether a form has the session's token.
-func (s *session) names(token string) bool {
+// hasToken reports whether token is the session's CSRF token.
+func (s *session) hasToken(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(s.token), []byte(token)) == 1
 }
 
-// offer is a link that signs a user in.
+// An offer is an unused sign-in link.
 type offer struct {
 	who   endpoint.Caller
 	key   string
 	until time.Time
 }
 
-// sessions are who is signed in, and what lets one sign in. They end with the process.
+// sessions stores sessions, sign-in links and challenges in memory. They do not survive a restart.
 type sessions struct {
 	now func() time.Time
 
 	mu         sync.Mutex
-	open       map[string]*session  // by the secret of the cookie
-	offers     map[string]offer     // by the secret of the link
-	challenges map[string]time.Time // that were not signed yet, and until when they may be
+	open       map[string]*session  // keyed by cookie value
+	offers     map[string]offer     // keyed by link secret
+	challenges map[string]time.Time // expiry time of each unused challenge
 }
 
 func newSessions(now func() time.Time) *sessions {
 	return &sessions{now: now, open: map[string]*session{}, offers: map[string]offer{}, challenges: map[string]time.Time{}}
 }
 
-// put keeps something under a new secret, if there is room; the caller holds the lock.
-func put[T any](all map[string]T, v T, over func(T) bool) (secret string, ok bool) {
-	if len(all) >= mostKept {
+// put stores v under a new random secret. It fails if the map is full of unexpired entries. The
+// caller must hold the lock.
+func put[T any](all map[string]T, v T, expired func(T) bool) (secret string, ok bool) {
+	if len(all) >= maxSessionEntries {
 		for k, old := range all {
-			if over(old) {
+			if expired(old) {
 				delete(all, k)
 			}
 		}
 	}
-	if len(all) >= mostKept {
+	if len(all) >= maxSessionEntries {
 		return "", false
 	}
 	secret = rand.Text()
@@ -96,16 +98,16 @@ func put[T any](all map[string]T, v T, over func(T) bool) (secret string, ok boo
 	return secret, true
 }
 
-// challenge is a text that nobody has signed before.
+// challenge creates a single-use challenge.
 func (s *sessions) challenge() (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	return put(s.challenges, now.Add(challengeLife), func(until time.Time) bool { return now.After(until) })
+	return put(s.challenges, now.Add(challengeTTL), func(until time.Time) bool { return now.After(until) })
 }
 
-// signed uses a challenge up, and reports whether it was one.
-func (s *sessions) signed(challenge string) bool {
+// consumeChallenge deletes a challenge and reports whether it was valid.
+func (s *sessions) consumeChallenge(challenge string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	until, known := s.challenges[challenge]
@@ -113,23 +115,23 @@ func (s *sessions) signed(challenge string) bool {
 	return known && !s.now().After(until)
 }
 
-// offer makes a link for a user.
+// offer creates a sign-in link for a user.
 func (s *sessions) offer(who endpoint.Caller, key string) (link string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	return put(s.offers, offer{who, key, now.Add(linkLife)}, func(o offer) bool { return now.After(o.until) })
+	return put(s.offers, offer{who, key, now.Add(linkTTL)}, func(o offer) bool { return now.After(o.until) })
 }
 
-// offered is whom a link signs in. It uses nothing up (C3).
-func (s *sessions) offered(link string) (offer, bool) {
+// peekOffer looks up a sign-in link without consuming it (C3).
+func (s *sessions) peekOffer(link string) (offer, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o, known := s.offers[link]
 	return o, known && !s.now().After(o.until)
 }
 
-// begin uses a link up, and opens a session, beside those that the browser has already.
+// begin consumes a link and starts a session. The browser keeps its sessions for other users.
 func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,7 +141,7 @@ func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 	if !known || now.After(o.until) {
 		return "", false
 	}
-	x := &session{browser: rand.Text(), who: o.who, key: o.key, token: rand.Text(), until: now.Add(sessionLife)}
+	x := &session{browser: rand.Text(), who: o.who, key: o.key, token: rand.Text(), until: now.Add(sessionTTL)}
 	if before := s.open[cookie]; before != nil && !now.After(before.until) {
 		x.browser = before.browser
 	}
@@ -152,8 +154,8 @@ func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 	return x.secret, ok
 }
 
-// mates are the other sessions of the same browser, in the order of their users.
-func (s *sessions) mates(of *session) (all []*session) {
+// siblings returns the other sessions of the same browser, sorted by user.
+func (s *sessions) siblings(of *session) (all []*session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.open {
@@ -165,8 +167,8 @@ func (s *sessions) mates(of *session) (all []*session) {
 	return all
 }
 
-// of is the session of a cookie; nil if there is none any more.
-func (s *sessions) of(secret string) *session {
+// lookup returns the session for a cookie, or nil if it does not exist or has expired.
+func (s *sessions) lookup(secret string) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := s.open[secret]

@@ -14,7 +14,7 @@ func TestLives(t *testing.T) {
 	who := endpoint.Caller{Tenant: "main", Principal: "operator"}
 	late, _ := s.offer(who, "key")
 	now = now.Add(time.Minute + 1)
-	if _, ok := s.offered(late); ok {
+	if _, ok := s.peekOffer(late); ok {
 		t.Error("a link older than a minute is offered")
 	}
 	if _, ok := s.begin(late, ""); ok {
@@ -27,15 +27,15 @@ func TestLives(t *testing.T) {
 		t.Fatal("a link that is a minute old does not sign in")
 	}
 	now = now.Add(12 * time.Hour)
-	if s.of(secret) == nil {
+	if s.lookup(secret) == nil {
 		t.Error("a session ended before its time")
 	}
 	now = now.Add(1)
-	if s.of(secret) != nil {
+	if s.lookup(secret) != nil {
 		t.Error("a session outlives twelve hours")
 	}
 	challenge, _ := s.challenge()
-	if now = now.Add(time.Minute); s.signed(challenge) {
+	if now = now.Add(time.Minute); s.consumeChallenge(challenge) {
 		t.Error("a challenge is open for ever")
 	}
 }

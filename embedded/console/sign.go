@@ -11,27 +11,26 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// signPage is what one signature of a passkey decides about, whole.
+// signPage shows everything that one passkey signature covers.
 type signPage struct {
 	approvalsPage
 	Deny      bool
-	Stated    []wire.Stated // of each effect
-	Statement string        // that is signed
-	Gone      int           // that were chosen, and do not wait any more
+	Stated    []wire.Stated // one statement per effect
+	Statement string        // the statement to be signed
+	Gone      int           // number of selected effects that are no longer pending
 }
 
-// sign shows all that a signature would decide about. Nothing in it is cut short: who signs has
-// seen it.
+// sign serves the signing page. Nothing on it is truncated, so the signer sees all signed data.
 func (v *visit) sign() {
 	q := v.r.URL.Query()
 	body := signPage{Deny: q.Get("do") == "deny"}
 	ids := q["effect"]
 	if len(ids) == 0 || len(ids) > events.MaxBatch || !v.may(wire.PermitApprove) || v.past != nil {
-		v.goTo("/approvals")
+		v.redirect("/approvals")
 		return
 	}
 	for _, id := range ids {
-		list, refusal := ask[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{EffectID: events.EffectID(id)})
+		list, refusal := call[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{EffectID: events.EffectID(id)})
 		if refusal != nil {
 			v.refuse(refusal)
 			return
@@ -50,7 +49,7 @@ func (v *visit) sign() {
 	if len(body.Items) > 0 {
 		var err error
 		if body.Statement, err = v.statement(&body); err != nil {
-			v.refuse(wire.NewError(wire.LedgerUnavailable, "the ledger offers a statement that this page does not understand, so nothing can be signed: "+err.Error()))
+			v.refuse(wire.NewError(wire.LedgerUnavailable, "cannot sign, because the console cannot parse the ledger's approval statement: "+err.Error()))
 			return
 		}
 	}
@@ -58,8 +57,8 @@ func (v *visit) sign() {
 	v.show("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
 }
 
-// statement is what is signed: that of the one effect, or one that names those of all. Its nonce is
-// new.
+// statement returns the statement to sign, with a fresh nonce. For several effects it is a batch
+// statement that lists the digests of their statements.
 func (v *visit) statement(p *signPage) (string, error) {
 	nonce := newNonce()
 	if len(p.Stated) == 1 {
@@ -77,22 +76,22 @@ func (v *visit) statement(p *signPage) (string, error) {
 	return b.Text(), nil
 }
 
-// newNonce is of 32 bytes, which nobody can tell before.
+// newNonce returns 32 random bytes in base64.
 func newNonce() string {
 	var random [32]byte
-	_, _ = rand.Read(random[:]) // it never fails
+	_, _ = rand.Read(random[:]) // never fails
 	return base64.RawURLEncoding.EncodeToString(random[:])
 }
 
-// mostDenials is how many of the newest denials are looked at.
-const mostDenials = 500
+// maxDenials is the number of recent denials to search.
+const maxDenials = 500
 
-// denials are, of each effect, the newest one with the same payload that an approver has denied.
+// denials maps each pending effect to the most recently denied effect with the same payload.
 func (v *visit) denials(of []wire.Pending) map[events.EffectID]*wire.Effect {
-	r := wire.ListRequest{State: string(wire.StateRefused), Limit: mostDenials}
+	r := wire.ListRequest{State: string(wire.StateRefused), Limit: maxDenials}
 	r.Reason = events.ReasonApprovalDenied
-	list, refusal := ask[*wire.List[*wire.Effect]](v, wire.EffectList, r)
-	if refusal != nil || len(of) == 0 { // who may not see them decides without
+	list, refusal := call[*wire.List[*wire.Effect]](v, wire.EffectList, r)
+	if refusal != nil || len(of) == 0 { // a user who cannot list denials decides without them
 		return nil
 	}
 	payload := func(id events.EffectID) string {
@@ -116,10 +115,10 @@ func (v *visit) denials(of []wire.Pending) map[events.EffectID]*wire.Effect {
 	return out
 }
 
-// signed has the ledger decide by what a passkey has signed.
-func (v *visit) signed() {
+// submitSigned submits an approval or denial that was signed with a passkey.
+func (v *visit) submitSigned() {
 	form := v.r.PostForm
-	by := webAuthnOf(v.r)
+	by := parseWebAuthn(v.r)
 	r := wire.ApprovalRequest{Statement: form.Get("statement"), WebAuthn: &by}
 	verb, label := wire.PermitApprove, "Approve"
 	if form.Get("do") == "deny" {
@@ -128,18 +127,18 @@ func (v *visit) signed() {
 	}
 	ids, texts := form["effect"], form["stated"]
 	if len(ids) != len(texts) || len(ids) == 0 {
-		v.refuse(wire.NewError(wire.InvalidRequest, "this form is not whole: open the page again"))
+		v.refuse(wire.NewError(wire.InvalidRequest, "the form is incomplete; reload the page"))
 		return
 	}
 	if len(ids) == 1 {
 		r.EffectID = events.EffectID(ids[0])
-		x, refusal := ask[*wire.Effect](v, verb, r)
+		x, refusal := call[*wire.Effect](v, verb, r)
 		if refusal != nil {
-			v.session.tell(&notice{Text: policy.Legible(refusal.Error())})
+			v.session.setNotice(&notice{Text: policy.Legible(refusal.Error())})
 		} else {
-			v.session.tell(&notice{Good: true, Text: policy.Legible(became(&deed{Verb: verb}, x))})
+			v.session.setNotice(&notice{Good: true, Text: policy.Legible(describeResult(&action{Verb: verb}, x))})
 		}
-		v.goTo("/effects/" + url.PathEscape(ids[0]))
+		v.redirect("/effects/" + url.PathEscape(ids[0]))
 		return
 	}
 	several := make([]wire.Stated, len(ids))
@@ -147,26 +146,26 @@ func (v *visit) signed() {
 		several[i] = wire.Stated{EffectID: events.EffectID(ids[i]), Statement: texts[i]}
 	}
 	r.Effects = &several
-	all, refusal := ask[*wire.Decisions](v, verb, r)
+	all, refusal := call[*wire.Decisions](v, verb, r)
 	if refusal != nil {
 		v.refuse(refusal)
 		return
 	}
-	body := actPage{deed: &deed{Label: label}}
+	body := actPage{action: &action{Label: label}}
 	for i, x := range all.Items {
-		e := end{x.Effect, x.Error}
+		e := actionResult{x.Effect, x.Error}
 		if e.Effect == nil {
 			e.Effect = &wire.Effect{EffectID: several[i].EffectID}
 		}
 		if e.Refusal == nil {
 			body.Done++
 		}
-		body.Ends = append(body.Ends, e)
+		body.Results = append(body.Results, e)
 	}
 	v.show("act", page{Title: label, Here: "/approvals", Body: body})
 }
 
-// Verb is what the button does.
+// Verb returns the label of the button.
 func (p signPage) Verb() string {
 	if p.Deny {
 		return "Deny"
@@ -174,7 +173,7 @@ func (p signPage) Verb() string {
 	return "Approve"
 }
 
-// Total is what the effects cost at most.
+// Total returns the maximum total cost of the effects.
 func (p signPage) Total() events.Amounts {
 	sum := events.Amounts{}
 	for _, x := range p.Items {
@@ -185,8 +184,8 @@ func (p signPage) Total() events.Amounts {
 	return sum
 }
 
-// Of is the statement about the n-th effect, to be read.
+// Of returns the statement of the nth effect, for display.
 func (p signPage) Of(n int) events.Raw { return events.Raw(p.Stated[n].Statement) }
 
-// Exactly is what is signed, to be read.
+// Exactly returns the statement to be signed, for display.
 func (p signPage) Exactly() events.Raw { return events.Raw(p.Statement) }

@@ -8,14 +8,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// tasksPage are budgets, each below the one that it is a part of.
+// tasksPage shows the task tree with its budgets.
 type tasksPage struct {
 	Rows  []taskRow
 	Under events.TaskID
 	Older string
 }
 
-// taskRow is one task of the tree.
+// A taskRow is one task in the tree.
 type taskRow struct {
 	*wire.Task
 	Depth   int
@@ -23,7 +23,7 @@ type taskRow struct {
 	Over    bool // closed or expired
 }
 
-// tasks draws the tree of budgets.
+// tasks serves the task tree.
 func (v *visit) tasks() {
 	q := v.r.URL.Query()
 	r := wire.TaskListRequest{Under: events.TaskID(q.Get("under")), Cursor: events.TaskID(q.Get("cursor")), Limit: 500}
@@ -40,8 +40,8 @@ func (v *visit) tasks() {
 	v.show("tasks", page{Title: "Tasks", Here: "/tasks", Live: true, Body: body})
 }
 
-// tree puts tasks below their parents, those that are open first. One whose parent is not among
-// them stands at the top.
+// tree orders tasks depth-first, with open tasks first. A task whose parent is not in the list
+// becomes a root.
 func (v *visit) tree(tasks []*wire.Task) (rows []taskRow) {
 	below, there := map[events.TaskID][]*wire.Task{}, map[events.TaskID]bool{}
 	for _, t := range tasks {
@@ -71,13 +71,13 @@ func (v *visit) tree(tasks []*wire.Task) (rows []taskRow) {
 	return rows
 }
 
-// budgetsOf are the budgets of a task. That of the number of effects is shown when it is short, or
-// alone.
+// budgetsOf returns a task's budgets. The effect count is included only if it is nearly exhausted
+// or is the only budget.
 func budgetsOf(t *wire.Task) (all []budget) {
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		b := t.Budgets[u]
 		one := budget{t.TaskID, u, b.Max, b.Spent, b.Reserved}
-		if u != countOfEffects || len(t.Budgets) == 1 || one.Percent() >= nearly {
+		if u != countOfEffects || len(t.Budgets) == 1 || one.Percent() >= budgetWarnPercent {
 			all = append(all, one)
 		}
 	}

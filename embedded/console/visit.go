@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// visit is one request of a user who is signed in.
+// A visit is one HTTP request from a signed-in user.
 type visit struct {
 	*Console
 	w       http.ResponseWriter
@@ -23,72 +23,73 @@ type visit struct {
 	who     endpoint.Caller
 	user    events.User
 	began   time.Time
-	seq     uint64  // of the ledger when the visit began: the page has all up to there
-	past    *moment // that the page shows; nil: now
+	seq     uint64  // last entry when the request began; the page includes it
+	past    *moment // past state to show, or nil for the present
 }
 
-// mostSent bounds a form, in bytes.
-const mostSent = 1 << 20
+// maxFormBytes limits the size of a form.
+const maxFormBytes = 1 << 20
 
-// visited serves a page to who is signed in.
-func (s *Console) visited(show func(*visit)) http.Handler {
+// requireSession wraps a page handler with the session and CSRF checks.
+func (s *Console) requireSession(show func(*visit)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v := s.visit(w, r)
 		switch {
-		case v == nil && arrived(r):
-			s.openAgain(w, r)
+		case v == nil && isCrossSiteNavigation(r):
+			s.reloadSameSite(w, r)
 		case v == nil:
 			s.signedOut(w, http.StatusUnauthorized, "")
-		case r.Method == http.MethodPost && !v.authentic():
-			v.refuse(wire.NewError(wire.Forbidden, "this form is of a session that has ended: open the page again"))
-		case v.travel():
+		case r.Method == http.MethodPost && !v.hasValidToken():
+			v.refuse(wire.NewError(wire.Forbidden, "this form belongs to a session that has ended; reload the page"))
+		case v.loadPast():
 			show(v)
 		}
 	})
 }
 
-// visit finds the session of a request; nil without one. A session ends with its user, and with the
-// key that it was opened by (C4).
+// visit authenticates a request, and returns nil if it has no valid session. A session ends when
+// its user or the key that opened it is removed (C4).
 func (s *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
-	cookie, err := r.Cookie(s.cookieOf(r))
+	cookie, err := r.Cookie(s.cookieName(r))
 	if err != nil {
 		return nil
 	}
-	open := s.sessions.of(cookie.Value)
+	open := s.sessions.lookup(cookie.Value)
 	if open == nil {
 		return nil
 	}
 	s.node.Fresh(r.Context()) // C8
 	state := s.node.State()
 	user, known := state.User(events.ActorOf(open.who.Tenant, open.who.Principal))
-	if !known || !s.opens(user, open.key) || user.Expired(s.node.Now()) {
+	if !known || !s.hasKey(user, open.key) || user.Expired(s.node.Now()) {
 		s.sessions.end(cookie.Value)
 		return nil
 	}
 	return &visit{Console: s, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq()}
 }
 
-// authentic reports whether a form is one of this session (C2).
-func (v *visit) authentic() bool {
-	v.r.Body = http.MaxBytesReader(v.w, v.r.Body, mostSent)
-	return v.session.names(v.r.PostFormValue("token"))
+// hasValidToken reports whether the form has this session's CSRF token (C2).
+func (v *visit) hasValidToken() bool {
+	v.r.Body = http.MaxBytesReader(v.w, v.r.Body, maxFormBytes)
+	return v.session.hasToken(v.r.PostFormValue("token"))
 }
 
-// may reports whether the role of the user asks a verb at all.
+// may reports whether the user's role is allowed to use verb.
 func (v *visit) may(verb wire.Verb) bool { return slices.Contains(natsserver.Verbs(v.user.Role), verb) }
 
-// goTo has the browser open another page.
-func (v *visit) goTo(path string) { http.Redirect(v.w, v.r, path, http.StatusSeeOther) }
+// redirect sends the browser to path.
+func (v *visit) redirect(path string) { http.Redirect(v.w, v.r, path, http.StatusSeeOther) }
 
-// caller is the user, as the rules name them.
+// caller returns the user's identity for authorization checks.
 func (v *visit) caller() aggregate.Caller {
 	return aggregate.Caller{Tenant: v.who.Tenant, Principal: v.who.Principal}
 }
 
-// ask asks the ledger as the user (C1), and not as another one who has got the name meanwhile.
-func ask[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error) {
+// call sends a request to the ledger as the signed-in user (C1). It fails if the name has since
+// been reassigned to another user.
+func call[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error) {
 	var none Reply
-	// since the visit began
+	// changed since the request began
 	if user, known := v.node.State().User(v.caller().Actor()); !known || user.Identity() != v.user.Identity() {
 		return none, wire.NotInTable()
 	}
@@ -97,12 +98,12 @@ func ask[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error) 
 		return none, refusal
 	}
 	reply, ok := answer.(Reply)
-	if text, far := answer.(events.Raw); far {
+	if text, remote := answer.(events.Raw); remote {
 		ok = json.Unmarshal(text, &reply) == nil
 	}
-	if !ok { // a defect of the program, or a leader of another version
-		v.logger.Error("the console does not know this answer", "verb", verb)
-		return none, wire.NewError(wire.LedgerUnavailable, "the console does not understand the answer of the ledger")
+	if !ok { // a bug, or the leader runs another version
+		v.logger.Error("console received an unexpected reply", "verb", verb)
+		return none, wire.NewError(wire.LedgerUnavailable, "the console cannot parse the ledger's reply")
 	}
 	return reply, nil
 }

@@ -22,31 +22,31 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// countOfEffects is the unit that every effect costs.
+// countOfEffects is the budget unit that every effect is charged in.
 const countOfEffects = aggregate.UnitEffects
 
-// inWords are the functions of the templates.
-var inWords = template.FuncMap{
+// templateFuncs are the functions available to templates.
+var templateFuncs = template.FuncMap{
 	"clock":    func(at events.Instant) template.HTML { return timeElement(at, at.Time().Format("15:04:05 UTC")) },
 	"badge":    badgeOf,
 	"money":    money,
 	"exact":    words.Amounts,
 	"plain":    policy.Legible,
-	"short":    func(s string) string { return shortened(policy.Legible(s), 120) },
+	"short":    func(s string) string { return truncate(policy.Legible(s), 120) },
 	"pretty":   pretty,
 	"lines":    lines,
 	"evidence": func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
-	"why":      why,
+	"why":      explainUnknown,
 	"heldBy":   heldBy,
 	"length":   func(d time.Duration) string { return words.Duration(d) },
-	"holds":    holds,
+	"holds":    displayCost,
 	"moment": func(at events.Instant) template.HTML {
 		return timeElement(at, at.Time().Format("2006-01-02 15:04:05 UTC"))
 	},
 	"words": func(s any) string { return strings.ReplaceAll(fmt.Sprint(s), "_", " ") },
 }
 
-// staticTag changes with the style sheet and the scripts.
+// staticTag is the ETag of the static files.
 var staticTag = func() string {
 	sum := sha256.New()
 	_ = fs.WalkDir(staticFiles, ".", func(path string, d fs.DirEntry, err error) error {
@@ -59,14 +59,14 @@ var staticTag = func() string {
 	return `"` + hex.EncodeToString(sum.Sum(nil)[:8]) + `"`
 }()
 
-// badge is where an effect stands, at a glance: by a colour, a mark and a word.
+// A badge summarizes an effect's state with a color, a symbol and a word.
 type badge struct{ Kind, Mark, Word string }
 
 func badgeOf(x *wire.Effect) badge {
 	switch x.State {
 	case wire.StatePrepared:
 		if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-			return badge{"waits", "…", "waits for approval"}
+			return badge{"waits", "…", "awaiting approval"}
 		}
 		return badge{"waits", "…", "prepared"}
 	case wire.StatePermitted:
@@ -104,23 +104,23 @@ func outcomeBadge(x *wire.Effect) badge {
 	return badge{"over", "–", "no effect"}
 }
 
-// why says in a sentence why nothing is proven.
-func why(r events.Reason) string {
+// explainUnknown returns a sentence that explains why an outcome is unknown.
+func explainUnknown(r events.Reason) string {
 	switch r {
 	case events.ReasonResponseLost:
-		return "The service had the request, and its answer was lost."
+		return "The request reached the service, but the response was lost."
 	case events.ReasonTimeout:
-		return "The service did not answer in time."
+		return "The service did not respond in time."
 	case events.ReasonAdapterError:
-		return "The send broke off."
+		return "The send was interrupted."
 	case events.ReasonDispatcherLost:
-		return "The node that sent it ended before it had an answer."
+		return "The sending node stopped before it received a response."
 	case events.ReasonUnclassified:
-		return "The service gave an answer that the contract does not know."
+		return "The service's response matched no rule in the contract."
 	case events.ReasonShutdown:
-		return "The node was stopped while the service worked."
+		return "The node was shut down while the request was in flight."
 	case events.ReasonHistoryMissing:
-		return "A part of the ledger's history is missing, and it may have been sent there."
+		return "Part of the ledger's history is missing, and the effect may have been sent during that time."
 	}
 	return strings.ReplaceAll(string(r), "_", " ")
 }
@@ -140,11 +140,11 @@ func heldBy(by wire.HeldBy) string {
 	return strings.ReplaceAll(string(by), "_", " ")
 }
 
-// cents are units such as usd_cents.
+// cents matches currency units such as usd_cents.
 var cents = regexp.MustCompile(`^([a-z]{3})_cents$`)
 
-// money are amounts as people write them: "USD 12.50, 3 calls". The number of effects is said only
-// where nothing else is.
+// money formats amounts for display, such as "USD 12.50, 3 calls". It includes the effect count
+// only if that is the only unit.
 func money(a events.Amounts) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(a)) {
@@ -165,13 +165,13 @@ func amount(u events.Unit, n int64) string {
 			sign, n = "−", -n
 		}
 		rest := strconv.FormatInt(100+n%100, 10)[1:]
-		return strings.ToUpper(m[1]) + " " + sign + grouped(n/100) + "." + rest
+		return strings.ToUpper(m[1]) + " " + sign + groupDigits(n/100) + "." + rest
 	}
-	return grouped(n) + " " + strings.ReplaceAll(string(u), "_", " ")
+	return groupDigits(n) + " " + strings.ReplaceAll(string(u), "_", " ")
 }
 
-// grouped is a number with a thin space between thousands.
-func grouped(n int64) string {
+// groupDigits formats n with a thin space as the thousands separator.
+func groupDigits(n int64) string {
 	text, sign := strconv.FormatInt(n, 10), ""
 	if n < 0 {
 		text, sign = text[1:], "−"
@@ -182,8 +182,8 @@ func grouped(n int64) string {
 	return sign + text
 }
 
-// holds is what an effect holds or has cost, or may cost at most.
-func holds(x *wire.Effect) events.Amounts {
+// displayCost returns an effect's final cost, its reservation, or else its maximum cost.
+func displayCost(x *wire.Effect) events.Amounts {
 	switch {
 	case x.State == wire.StateSettled:
 		return x.Cost
@@ -193,8 +193,8 @@ func holds(x *wire.Effect) events.Amounts {
 	return x.MaxCost
 }
 
-// distance is how far a time is away, as people say it.
-func distance(d time.Duration) string {
+// approxDuration formats d in a single unit, such as "3 hours".
+func approxDuration(d time.Duration) string {
 	for _, unit := range []struct {
 		size time.Duration
 		name string
@@ -206,7 +206,7 @@ func distance(d time.Duration) string {
 	return words.Count(int(d/time.Second), "second", "seconds")
 }
 
-// timeElement is a time that a browser shows in words, and exactly when it is pointed at.
+// timeElement returns a time element that displays words, with the exact time as a tooltip.
 func timeElement(at events.Instant, words string) template.HTML {
 	if at.IsZero() {
 		return ""
@@ -215,7 +215,7 @@ func timeElement(at events.Instant, words string) template.HTML {
 	return template.HTML(`<time datetime="` + at.Time().Format(time.RFC3339Nano) + `" title="` + exact + `">` + template.HTMLEscapeString(words) + `</time>`) //nolint:gosec // it holds no text of others
 }
 
-// pretty is JSON on lines, with nothing in it that steers how it is read.
+// pretty indents JSON and escapes characters that could alter how it is displayed.
 func pretty(raw events.Raw) string {
 	if len(raw) == 0 {
 		return ""
@@ -227,7 +227,7 @@ func pretty(raw events.Raw) string {
 	return lines(string(v))
 }
 
-// lines is text of several lines, with nothing in it that steers how it is read.
+// lines escapes characters that could alter how text is displayed, but keeps line breaks.
 func lines(text string) string {
 	all := strings.Split(text, "\n")
 	for i, line := range all {
@@ -236,11 +236,11 @@ func lines(text string) string {
 	return strings.Join(all, "\n")
 }
 
-// shortened keeps the beginning of a long text.
-func shortened(s string, most int) string {
+// truncate shortens s to limit runes and appends an ellipsis if it removed any.
+func truncate(s string, limit int) string {
 	n := 0
 	for i := range s {
-		if n++; n > most {
+		if n++; n > limit {
 			return s[:i] + "…"
 		}
 	}

@@ -15,35 +15,35 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// Basis is what the owner's files in this place were made from. It is kept in the data
-// directory: the configuration directory may be read-only, or belong to several nodes.
+// Basis records which log revisions the owner's files are based on. It is stored in the data
+// directory, because the configuration directory may be read-only or shared by several nodes.
 type Basis struct {
 	V int `json:"v"`
-	// Config is the configuration directory that policy and limits were loaded from, as
-	// [Home.ConfigName] says it: files elsewhere may be older, and nobody's change.
+	// Config is the [Home.ConfigName] of the directory from which the policy and limits were
+	// loaded. Files in another directory may differ because they are stale, not because they were
+	// edited.
 	Config string   `json:"config,omitzero"`
 	Policy Revision `json:"policy"`
 	Users  Revision `json:"users"`
-	Limits Revision `json:"limits,omitzero"` // those in effectd.yaml
-	// Rotated names, by a new key, the one whose place it took in the table of users. So the
-	// log hears that it is the same user. What the log has heard is left out.
+	Limits Revision `json:"limits,omitzero"` // the limits in effectd.yaml
+	// Rotated maps each new public key to the key that it replaced, so that the log records a
+	// rotation and not a new user. An entry is removed once the log has the rotation.
 	Rotated map[string]string `json:"rotated,omitempty"`
-	// LostPasskeys are those that the log still has to lose.
+	// LostPasskeys lists the passkeys that have yet to be removed from the log.
 	LostPasskeys []LostPasskey `json:"lost_passkeys,omitempty"`
 	// Inherited has the digests of the files with ambiguous values that an earlier version left. It
 	// is nil until [Home.Inherit] has checked such a directory.
 	Inherited *[]events.Digest `json:"inherited,omitzero"`
 }
 
-// Revision is one of the log, and the file that it was loaded from. The zero value says
-// that nothing is known; number 0 with a digest, that the file as it is was never meant
-// for the log.
+// A Revision pairs a revision in the log with the file that it was loaded from. The zero value
+// means unknown. Number 0 with a digest means that this file content was never meant to be loaded.
 type Revision struct {
 	Number int64         `json:"revision"`
-	SHA256 events.Digest `json:"sha256,omitzero"` // of what the file said then
+	SHA256 events.Digest `json:"sha256,omitzero"` // digest of the file's content at that time
 }
 
-// Basis reads what the files were made from.
+// Basis reads basis.json. It returns an empty basis if the file does not exist.
 func (h *Home) Basis() (Basis, error) {
 	b := Basis{V: events.Format}
 	text, err := os.ReadFile(h.basisFile())
@@ -62,7 +62,7 @@ func (h *Home) Basis() (Basis, error) {
 	return b, nil
 }
 
-// Rebase changes what is kept of that.
+// Rebase applies change to the stored basis while holding the keys lock.
 func (h *Home) Rebase(change func(*Basis)) error {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -72,7 +72,7 @@ func (h *Home) Rebase(change func(*Basis)) error {
 	return h.rebase(change)
 }
 
-// rebase is [Home.Rebase] for who holds the lock of the users.
+// rebase is like [Home.Rebase], but the caller must hold the keys lock.
 func (h *Home) rebase(change func(*Basis)) error {
 	before, err := h.Basis()
 	if err != nil {
@@ -90,8 +90,8 @@ func (h *Home) rebase(change func(*Basis)) error {
 	return atomicfile.Write(h.basisFile(), append(text, '\n'), fileMode)
 }
 
-// ConfigName names the configuration directory: as it lies in the data directory, empty if it
-// is that, and else by its whole path.
+// ConfigName identifies the configuration directory. It returns "" for the data directory itself, a
+// relative path for a directory inside it, and an absolute path otherwise.
 func (h *Home) ConfigName() string {
 	data, err := filepath.Abs(h.dir)
 	config, configErr := filepath.Abs(h.config)

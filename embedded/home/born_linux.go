@@ -2,9 +2,9 @@ package home
 
 import "golang.org/x/sys/unix"
 
-// born is when a file was made, in Unix nanoseconds, which no copy keeps; 0 if the file
-// system does not say.
-func born(path string) int64 {
+// birthTime returns a file's creation time in Unix nanoseconds, or 0 if the file system does not
+// record it. Copying a file never preserves this time.
+func birthTime(path string) int64 {
 	var s unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &s); err != nil || s.Mask&unix.STATX_BTIME == 0 {
 		return 0

@@ -2,5 +2,5 @@
 
 package home
 
-// born is when a file was made; 0: not asked here.
-func born(string) int64 { return 0 }
+// birthTime returns 0, because file creation times are only read on Linux.
+func birthTime(string) int64 { return 0 }

@@ -13,71 +13,73 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Config is effectd.yaml. Zero means default; [Config.WithDefaults] fills them in.
+// Config is the content of effectd.yaml. [Config.WithDefaults] replaces zero values with defaults.
 type Config struct {
-	// Format is that of the file (default: 1). Of a later one, what this program does not know is
-	// left out.
+	// Format is the file's format version (default 1). In a newer format, unknown keys are ignored.
 	Format int `yaml:"format"`
-	// Node names this node in the log (default: the host's name).
+	// Node is this node's name in the log (default: the host name).
 	Node string `yaml:"node"`
-	// Limits are the bounds of the ledger, proposed to the log as the owner's other files are.
+	// Limits are the ledger's limits. Like the policy, they apply once they are loaded into the
+	// log.
 	Limits LimitsConfig `yaml:"limits"`
-	// PermitTTL is from issue to expiry of a permit, at most (default 300 s).
+	// PermitTTL is the maximum lifetime of a permit (default 300 s).
 	PermitTTL Duration `yaml:"permit_ttl"`
-	// ShutdownBudget is what running sends get at a stop (default 30 s).
+	// ShutdownBudget is how long in-flight sends may continue during shutdown (default 30 s).
 	ShutdownBudget Duration `yaml:"shutdown_budget"`
-	// ScrubEvery is how often the whole log is read again (default 24 h).
+	// ScrubEvery is the interval between background checks of the whole log (default 24 h).
 	ScrubEvery Duration `yaml:"scrub_every"`
-	// DiskReserve is the free space below which no new effect is written (default 256 MiB).
+	// DiskReserve is the free disk space below which new effects are refused (default 256 MiB).
 	DiskReserve Size `yaml:"disk_reserve"`
-	// SpoolBytes bounds the results that wait for the ledger (default 64 MiB).
+	// SpoolBytes limits the size of results waiting to be written to the log (default 64 MiB).
 	SpoolBytes Size `yaml:"spool_bytes"`
-	// FeedBytes bounds the feed, oldest dropped (default 1 GiB).
+	// FeedBytes limits the size of the feed, which drops its oldest events (default 1 GiB).
 	FeedBytes Size `yaml:"feed_bytes"`
-	// FeedAge is how long the feed keeps an event (default: as long as there is room).
+	// FeedAge is how long the feed keeps an event (default: no age limit).
 	FeedAge Duration `yaml:"feed_age"`
-	// DenialBytes bounds the denials, oldest dropped (default 64 MiB).
+	// DenialBytes limits the size of the denial stream, which drops its oldest messages (default 64
+	// MiB).
 	DenialBytes Size `yaml:"denial_bytes"`
-	// RequestBytes bounds the intake that waits (default 256 MiB).
+	// RequestBytes limits the size of queued requests (default 256 MiB).
 	RequestBytes Size `yaml:"request_bytes"`
-	// PayloadBytes bounds the protected payloads (default 1 GiB).
+	// PayloadBytes limits the total size of protected payloads (default 1 GiB).
 	PayloadBytes Size `yaml:"payload_bytes"`
-	// PayloadKeep is how long a protected payload outlives its effect's end (default 720 h).
+	// PayloadKeep is how long a protected payload is kept after its effect ends (default 720 h).
 	PayloadKeep Duration `yaml:"payload_keep"`
 	// ResponseBytes limits the size of all kept responses (default 256 MiB).
 	ResponseBytes Size `yaml:"response_bytes"`
 	// ResponseKeep is how long a service's response is kept (default 168 h).
 	ResponseKeep Duration `yaml:"response_keep"`
-	// CheckpointEvents is after how many events a head of the log is signed (default 10,000).
+	// CheckpointEvents is the number of events after which a new head is signed (default 10,000).
 	CheckpointEvents int64 `yaml:"checkpoint_events"`
-	// CheckpointEvery is after how long one is, if there is anything new (default 10 s).
+	// CheckpointEvery is the interval at which a new head is signed if the log has grown (default
+	// 10 s).
 	CheckpointEvery Duration `yaml:"checkpoint_every"`
-	// Place is the owner's word for where the directory is, instead of machine and path.
+	// Place is a name that identifies the directory's location, instead of its machine and path.
 	Place string `yaml:"place"`
-	// Console is where people reach the web console.
+	// Console configures the web console.
 	Console ConsoleConfig `yaml:"console"`
-	// Notify is whom to tell what waits for a person.
+	// Notify configures notifications.
 	Notify NotifyConfig `yaml:"notify"`
-	// Compression is how new blocks of the log are stored: none (default), or s2.
+	// Compression selects the compression of new log blocks: none (default) or s2.
 	Compression string `yaml:"compression"`
-	// Replicas is the least number of copies of the log on an external server
-	// (default 3); the embedded server keeps one.
+	// Replicas is the minimum number of log replicas on an external NATS server (default 3). The
+	// embedded server keeps one copy.
 	Replicas int `yaml:"replicas"`
 	// FailoverTimeout is how long the leader of several nodes may be silent before a standby takes
 	// over (default 2 s). The other timeouts between nodes grow in proportion.
 	FailoverTimeout Duration `yaml:"failover_timeout"`
-	// Backup is a directory, best on another machine's disk, that the node keeps a copy of log,
-	// protected payloads and waiting requests in (default: none), and BackupEvery how often
-	// (default 1 min).
+	// Backup is a directory in which the node keeps a copy of the log, protected payloads and
+	// queued requests (default: none). It should be on another machine's disk. BackupEvery is the
+	// interval between updates (default 1 min).
 	Backup      string   `yaml:"backup"`
 	BackupEvery Duration `yaml:"backup_every"`
-	// TLS encrypts the connections of users.
+	// TLS configures encryption for client connections.
 	TLS TLSConfig `yaml:"tls"`
 
-	limited bool // the file names a limit
+	limited bool // the file sets at least one limit
 }
 
-// LimitsConfig is the profile and what differs from it (SPEC 14).
+// LimitsConfig selects a limits profile and overrides its values (SPEC 14).
 type LimitsConfig struct {
 	Profile              string `yaml:"profile"`
 	EffectRecords        int64  `yaml:"effect_records"`
@@ -94,17 +96,17 @@ const (
 	gib = 1 << 30
 	tib = 1 << 40
 
-	// maxRecordBytes keeps an event of the largest kind within one entry of 512 KiB.
+	// maxRecordBytes ensures that the largest event fits in one 512 KiB entry.
 	maxRecordBytes = 256 * kib
 	minLogBytes    = 1 * mib
 	maxRecords     = 100_000_000
 )
 
-// LoadConfig reads effectd.yaml, which may be missing, and fills in the defaults.
+// LoadConfig reads effectd.yaml, if it exists, and applies the defaults.
 func (h *Home) LoadConfig() (Config, error) {
 	text, err := os.ReadFile(h.ConfigFile())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return Config{}, fmt.Errorf("configuration: %w", err)
+		return Config{}, fmt.Errorf("read configuration: %w", err)
 	}
 	c, err := parseConfig(h.ConfigFile(), text, h.parseFile)
 	for _, file := range []*string{&c.TLS.Cert, &c.TLS.Key, &c.TLS.CA, &c.Backup} {
@@ -115,15 +117,15 @@ func (h *Home) LoadConfig() (Config, error) {
 	return c, err
 }
 
-// ParseConfig reads a configuration. An unknown key, or a value of the wrong
-// kind, is an error that names file, line and key. file is only a name.
+// ParseConfig parses a configuration. For an unknown key or a value of the wrong type, the error
+// includes the file, line and key. The file argument is used only in errors.
 func ParseConfig(file string, text []byte) (Config, error) {
 	return parseConfig(file, text, ParseYAML)
 }
 
 func parseConfig(file string, text []byte, parse func(file string, text []byte, into any) error) (Config, error) {
 	var c Config
-	if err := wholeNumbers(file, text); err != nil {
+	if err := checkIntegers(file, text); err != nil {
 		return Config{}, err
 	}
 	if err := parse(file, text, &c); err != nil {
@@ -136,29 +138,29 @@ func parseConfig(file string, text []byte, parse func(file string, text []byte, 
 	return c.WithDefaults(), nil
 }
 
-// NamesLimits says that the file names a limit of the ledger, so that the others are meant
-// to have their defaults.
+// NamesLimits reports whether the file sets any ledger limit. If so, the omitted limits use their
+// defaults.
 func (c Config) NamesLimits() bool { return c.limited }
 
-// Validate reports every fault at once.
+// Validate checks the configuration and returns all errors joined.
 func (c Config) Validate() error {
-	var faults []error
+	var errs []error
 	within := func(key string, v, least, most int64) {
 		if v != 0 && (v < least || v > most) {
-			faults = append(faults, fmt.Errorf("%s: want %d to %d", key, least, most))
+			errs = append(errs, fmt.Errorf("%s: must be between %d and %d", key, least, most))
 		}
 	}
 	if c.Node != "" && !events.ValidToken(c.Node) {
-		faults = append(faults, errors.New("node: want 1 to 64 characters of a-z 0-9 - _"))
+		errs = append(errs, errors.New("node: must be 1 to 64 characters from a-z 0-9 - _"))
 	}
 	if len(c.Place) > 256 || strings.ContainsFunc(c.Place, unicode.IsControl) {
-		faults = append(faults, errors.New("place: want one line of at most 256 bytes"))
+		errs = append(errs, errors.New("place: must be a single line of at most 256 bytes"))
 	}
 	if l := c.Limits; l.Profile != "" && l.Profile != ProfileLocal && l.Profile != ProfileService {
-		faults = append(faults, errors.New("limits.profile: want local or service"))
+		errs = append(errs, errors.New("limits.profile: must be local or service"))
 	}
 	if c.Compression != "" && c.Compression != "none" && c.Compression != CompressionS2 {
-		faults = append(faults, errors.New("compression: want none or s2"))
+		errs = append(errs, errors.New("compression: must be none or s2"))
 	}
 	within("limits.effect_records", c.Limits.EffectRecords, 1, maxRecords)
 	within("limits.live_bytes", int64(c.Limits.LiveBytes), mib, 1<<40)
@@ -188,79 +190,79 @@ func (c Config) Validate() error {
 		{"notify.min_age", c.Notify.MinAge, time.Millisecond, 365 * 24 * time.Hour},
 	} {
 		if v := time.Duration(d.v); v != 0 && (v < d.least || v > d.most) {
-			faults = append(faults, fmt.Errorf("%s: want %v to %v", d.key, d.least, d.most))
+			errs = append(errs, fmt.Errorf("%s: must be between %v and %v", d.key, d.least, d.most))
 		}
 	}
-	faults = append(faults, c.Notify.validate()...)
+	errs = append(errs, c.Notify.validate()...)
 	if err := c.Console.validate(); err != nil {
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
 	within("checkpoint_events", c.CheckpointEvents, 1, events.MaxAmount)
 	within("replicas", int64(c.Replicas), 1, 5)
 	if (c.TLS.Cert == "") != (c.TLS.Key == "") {
-		faults = append(faults, errors.New("tls: cert and key go together"))
+		errs = append(errs, errors.New("tls: cert and key must be set together"))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-// The profiles of limits.
+// Limits profiles.
 const (
-	ProfileLocal   = "local"   // bounded by records: for one machine and its tests
-	ProfileService = "service" // bounded by the log and the disk
+	ProfileLocal   = "local"   // limits the number of records; for development and tests
+	ProfileService = "service" // limited only by log size and disk space
 )
 
 // DefaultFailoverTimeout is the default, and the minimum, of [Config.FailoverTimeout].
 const DefaultFailoverTimeout = 2 * time.Second
 
-// CompressionS2 has the server compress blocks of the log that are full.
+// CompressionS2 makes the NATS server compress full log blocks with S2.
 const CompressionS2 = "s2"
 
-// WithDefaults replaces every zero by its default.
+// WithDefaults returns a copy of c with every zero value replaced by its default.
 func (c Config) WithDefaults() Config {
-	or(&c.Format, FileFormat)
+	setDefault(&c.Format, FileFormat)
 	c.Node = cmp.Or(c.Node, hostName())
 	l := &c.Limits
 	l.Profile = cmp.Or(l.Profile, ProfileLocal)
 	if l.Profile == ProfileLocal {
-		or(&l.EffectRecords, 10_000)
-		or(&l.LiveBytes, 64*mib)
+		setDefault(&l.EffectRecords, 10_000)
+		setDefault(&l.LiveBytes, 64*mib)
 	}
-	or(&l.RecordBytes, 64*kib)
-	or(&l.LogBytes, 1*gib)
-	or(&l.PreparedPerPrincipal, 1000)
-	or(&l.RequestsInFlight, 1024)
-	or(&c.PermitTTL, Duration(300*time.Second))
-	or(&c.ShutdownBudget, Duration(30*time.Second))
-	or(&c.FailoverTimeout, Duration(DefaultFailoverTimeout))
-	or(&c.BackupEvery, Duration(time.Minute))
-	or(&c.ScrubEvery, Duration(24*time.Hour))
-	or(&c.DiskReserve, 256*mib)
-	or(&c.SpoolBytes, 64*mib)
-	or(&c.FeedBytes, 1*gib)
-	or(&c.DenialBytes, 64*mib)
-	or(&c.RequestBytes, 256*mib)
-	or(&c.PayloadBytes, 1*gib)
-	or(&c.PayloadKeep, Duration(720*time.Hour))
-	or(&c.ResponseBytes, 256*mib)
-	or(&c.ResponseKeep, Duration(168*time.Hour))
-	or(&c.CheckpointEvents, 10_000)
-	or(&c.CheckpointEvery, Duration(10*time.Second))
-	or(&c.Replicas, 3)
-	or(&c.Compression, "none")
+	setDefault(&l.RecordBytes, 64*kib)
+	setDefault(&l.LogBytes, 1*gib)
+	setDefault(&l.PreparedPerPrincipal, 1000)
+	setDefault(&l.RequestsInFlight, 1024)
+	setDefault(&c.PermitTTL, Duration(300*time.Second))
+	setDefault(&c.ShutdownBudget, Duration(30*time.Second))
+	setDefault(&c.FailoverTimeout, Duration(DefaultFailoverTimeout))
+	setDefault(&c.BackupEvery, Duration(time.Minute))
+	setDefault(&c.ScrubEvery, Duration(24*time.Hour))
+	setDefault(&c.DiskReserve, 256*mib)
+	setDefault(&c.SpoolBytes, 64*mib)
+	setDefault(&c.FeedBytes, 1*gib)
+	setDefault(&c.DenialBytes, 64*mib)
+	setDefault(&c.RequestBytes, 256*mib)
+	setDefault(&c.PayloadBytes, 1*gib)
+	setDefault(&c.PayloadKeep, Duration(720*time.Hour))
+	setDefault(&c.ResponseBytes, 256*mib)
+	setDefault(&c.ResponseKeep, Duration(168*time.Hour))
+	setDefault(&c.CheckpointEvents, 10_000)
+	setDefault(&c.CheckpointEvery, Duration(10*time.Second))
+	setDefault(&c.Replicas, 3)
+	setDefault(&c.Compression, "none")
 	c.Console = c.Console.withDefaults()
-	or(&c.Notify.Format, formatJSON)
-	or(&c.Notify.On, Names(strings.Join(NotifyKinds(), " ")))
+	setDefault(&c.Notify.Format, formatJSON)
+	setDefault(&c.Notify.On, Names(strings.Join(NotifyKinds(), " ")))
 	return c
 }
 
-func or[T comparable](v *T, def T) {
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def
 	}
 }
 
-// LedgerLimits are the limits as the log records them.
+// LedgerLimits returns the limits in the form that the log records.
 func (c Config) LedgerLimits() events.Limits {
 	c = c.WithDefaults()
 	return events.Limits{
@@ -271,7 +273,7 @@ func (c Config) LedgerLimits() events.Limits {
 	}
 }
 
-// hostName is the host's name as a token.
+// hostName returns the host name, converted to a valid token.
 func hostName() string {
 	name, err := os.Hostname()
 	if err != nil {

@@ -8,25 +8,25 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// CredentialKey derives the key of the fingerprints that the log has of secrets. It comes
-// from the ledger's own key, which every node has: in a file, or, with an embedded server,
-// in the data directory, where it is made when it is missing. Another ledger key makes
-// other fingerprints: what is permitted then, and not sent, ends unsent.
+// CredentialKey derives the key for the secret fingerprints in the log from the ledger key, which
+// every node has. If file is empty, as with an embedded server, it uses the ledger key in the data
+// directory and creates it if necessary. A different ledger key yields different fingerprints, so
+// effects that are permitted but not yet sent would end unsent.
 func (h *Home) CredentialKey(file string) ([]byte, error) {
 	var err error
 	if file == "" {
 		if file, err = h.LedgerKeyFile(); err != nil {
-			return nil, fmt.Errorf("the key for fingerprints of secrets: %w", err)
+			return nil, fmt.Errorf("load the key for secret fingerprints: %w", err)
 		}
 	}
-	if kept, err := keptFingerprints(file); err != nil || kept != nil {
+	if kept, err := readFingerprintKey(file); err != nil || kept != nil {
 		return kept, err
 	}
 	key, err := LoadKey(file)
 	if err != nil {
 		return nil, err
 	}
-	defer key.Wipe() // also what Seed returns
+	defer key.Wipe() // also wipes the slice that Seed returns
 	seed, err := key.Seed()
 	if err != nil {
 		return nil, fmt.Errorf("key %s: %w", file, err)

@@ -15,7 +15,7 @@ const (
 	secretMode = 0o600
 )
 
-// makeDir makes a directory whose parent exists.
+// makeDir durably creates a directory. Its parent must exist.
 func makeDir(path string) error {
 	if err := os.Mkdir(path, dirMode); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
@@ -28,7 +28,7 @@ func makeDir(path string) error {
 	return atomicfile.Sync(filepath.Dir(path))
 }
 
-// removeFile removes a file durably; a missing one is removed already.
+// removeFile durably removes a file. A missing file is not an error.
 func removeFile(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

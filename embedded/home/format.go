@@ -10,13 +10,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// FileFormat is the newest format of the owner's files that this program reads. A file names its
-// own in `format`; one that does not is in the first.
+// FileFormat is the newest format of the owner's files that this version can read. A file declares
+// its format with the `format` key, which defaults to 1.
 const FileFormat = 1
 
 var namedFormat = regexp.MustCompile(`(?m)^format:[ \t]*([0-9]+)`)
 
-// formatOf is the format that a file says it is in; 0 if it does not.
+// formatOf returns the format that a file declares, or 0.
 func formatOf(text []byte) int {
 	m := namedFormat.FindSubmatch(text)
 	if m == nil {
@@ -24,30 +24,30 @@ func formatOf(text []byte) int {
 	}
 	format, err := strconv.Atoi(string(m[1]))
 	if err != nil {
-		return FileFormat + 1 // more digits than any format has
+		return FileFormat + 1 // overflow, so newer than any known format
 	}
 	return format
 }
 
-// NewerFiles names those of the owner's rules that are in a later format: without knowing all that
-// they say, nobody can tell whom or what they would allow.
+// NewerFiles returns an error for each contract or user file in a newer format. Such a file cannot
+// be applied safely, because its unknown keys may affect authorization.
 func (h *Home) NewerFiles() error {
 	files, _, err := h.OperationFiles()
 	if err != nil {
 		return err
 	}
-	var faults []error
+	var errs []error
 	for _, file := range append(files, h.UsersFile()) {
 		text, err := os.ReadFile(file)
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
 		if err == nil && formatOf(text) > FileFormat {
-			err = fmt.Errorf("%s: %w: its format is %d, and this program knows %d", file, events.ErrNewer, formatOf(text), FileFormat)
+			err = fmt.Errorf("%s: %w: the file has format %d, but this version supports up to format %d", file, events.ErrNewer, formatOf(text), FileFormat)
 		}
 		if err != nil {
-			faults = append(faults, err)
+			errs = append(errs, err)
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }

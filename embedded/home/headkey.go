@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// HeadKeyFile is where the key lies that signs the heads of the log. Every node that
-// is to sign them has a copy of the one file.
+// HeadKeyFile returns the path of the key that signs the log's heads. Every node that signs heads
+// needs a copy of the same file.
 func (h *Home) HeadKeyFile() string { return filepath.Join(h.KeysDir(), "heads.key") }
 
-// HeadKey reads the key that signs the heads; [os.ErrNotExist] if there is none here.
+// HeadKey reads the head signing key. It returns [os.ErrNotExist] if this directory has none.
 func (h *Home) HeadKey() (*checkpoint.Key, error) {
 	text, err := ReadText(h.HeadKeyFile())
 	if err != nil {
-		return nil, fmt.Errorf("key of the heads: %w", err)
+		return nil, fmt.Errorf("read head signing key: %w", err)
 	}
 	defer clear(text)
 	key, err := checkpoint.ParseKey(string(text))
@@ -28,12 +28,12 @@ func (h *Home) HeadKey() (*checkpoint.Key, error) {
 		return nil, fmt.Errorf("%s: %w", h.HeadKeyFile(), err)
 	}
 	if key.Verifier.Ledger != h.LedgerID() {
-		return nil, fmt.Errorf("%s: it is another ledger's", h.HeadKeyFile())
+		return nil, fmt.Errorf("%s: the key belongs to a different ledger", h.HeadKeyFile())
 	}
 	return key, nil
 }
 
-// MakeHeadKey makes the key, once: a ledger has one.
+// MakeHeadKey creates the head signing key unless it already exists.
 func (h *Home) MakeHeadKey() error {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -50,9 +50,9 @@ func (h *Home) MakeHeadKey() error {
 	return atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
-// RenewHeadKey makes another key, and puts the present one aside: it may have signed a part of
-// the history that is missing here, and one key never signs two histories. It returns the
-// public key; empty if there was none, since one is made when it is first needed.
+// RenewHeadKey archives the head signing key and creates a new one. The old key may have signed
+// history that is missing here, and a key must never sign two histories. RenewHeadKey returns the
+// new public key, or "" if there was no key, in which case one is created on first use.
 func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -69,7 +69,7 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 		err = atomicfile.Write(aside, former, secretMode)
 	}
 	if err != nil {
-		return "", fmt.Errorf("key of the heads: %w", err)
+		return "", fmt.Errorf("archive head signing key: %w", err)
 	}
 	secret, err := checkpoint.NewKey(rand.Reader, h.LedgerID())
 	if err != nil {
@@ -81,7 +81,7 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 	}
 	before, err := h.HeadKey()
 	if err == nil {
-		err = h.noteChange(events.KeyChanged{Key: events.KeyOfHeads, Former: before.Verifier.String(), PublicKey: key.Verifier.String()})
+		err = h.recordKeyChange(events.KeyChanged{Key: events.KeyOfHeads, Former: before.Verifier.String(), PublicKey: key.Verifier.String()})
 	}
 	if err != nil {
 		return "", err
@@ -89,7 +89,7 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 	return key.Verifier.String(), atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
-// FormerHeadKey undoes [Home.RenewHeadKey], as long as nothing was signed with the new key.
+// FormerHeadKey undoes [Home.RenewHeadKey]. Call it only if the new key has signed nothing.
 func (h *Home) FormerHeadKey(renewed string) error {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -103,15 +103,15 @@ func (h *Home) FormerHeadKey(renewed string) error {
 	if err != nil {
 		return err
 	}
-	aside, err := filepath.Glob(h.HeadKeyFile() + ".until-*") // in the order of time
+	aside, err := filepath.Glob(h.HeadKeyFile() + ".until-*") // sorted by time
 	if err == nil && len(aside) > 0 {
 		err = os.Rename(aside[len(aside)-1], h.HeadKeyFile())
 	}
 	if err != nil {
-		return fmt.Errorf("key of the heads: %w", err)
+		return fmt.Errorf("restore head signing key: %w", err)
 	}
 	return atomicfile.Sync(h.KeysDir())
 }
 
-// Joined says that the ledger was made elsewhere, and this is a further node of it.
+// Joined reports whether this node joined a ledger that was created elsewhere.
 func (h *Home) Joined() bool { return h.identity.Joined }

@@ -11,50 +11,50 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The decisions that an error of this package leaves to the caller.
+// Errors that callers can test for.
 var (
-	// ErrNotLedger: the directory holds no ledger.
+	// ErrNotLedger is returned when the directory does not contain a ledger.
 	ErrNotLedger = errors.New("not a ledger")
-	// ErrUnfinished: an init was interrupted here; nothing was served from it.
-	ErrUnfinished = errors.New("its init did not finish")
-	// ErrExists: the directory holds a ledger or files that init would replace.
-	ErrExists = errors.New("exists already")
+	// ErrUnfinished is returned when init was interrupted. The directory has never served requests.
+	ErrUnfinished = errors.New("init did not finish")
+	// ErrExists is returned when the directory contains a ledger, or files that init would replace.
+	ErrExists = errors.New("already exists")
 )
 
-// Home is a data directory that holds a ledger.
+// A Home is a data directory that contains a ledger.
 type Home struct {
 	dir      string
 	config   string
 	identity identity
 }
 
-// identity is ledger.json.
+// identity is the content of ledger.json.
 type identity struct {
 	V        int             `json:"v"`
 	LedgerID events.LedgerID `json:"ledger_id"`
 	Created  events.Instant  `json:"created"`
-	// NodeID makes the node's name unique: no other data directory, on this host or
-	// another, may be taken for an earlier life of this one.
+	// NodeID makes the node's name unique, so that no other data directory on any host is mistaken
+	// for an earlier incarnation of this node.
 	NodeID string `json:"node_id"`
-	// External: the log was made on an external server, or is there since.
+	// External is set if the log was created on, or moved to, an external NATS server.
 	External bool `json:"external,omitzero"`
-	// Joined: the ledger was made elsewhere, and its users are there.
+	// Joined is set if the ledger was created on another node, which has the user list.
 	Joined bool `json:"joined,omitzero"`
 }
 
-// Open finds the ledger in a data directory. An empty configuration directory
-// means the data directory. It takes no lock.
+// Open opens the ledger in a data directory without locking it. If configDir is empty, it defaults
+// to dir.
 func Open(dir, configDir string) (*Home, error) {
-	h := at(dir, configDir)
+	h := newHome(dir, configDir)
 	if _, err := os.Lstat(h.identityFile()); errors.Is(err, os.ErrPermission) {
-		return nil, fmt.Errorf("%s: this user may not read it: run the command as the owner of the directory: %w", dir, os.ErrPermission)
+		return nil, fmt.Errorf("cannot read %s: %w; run the command as the owner of the directory", dir, os.ErrPermission)
 	}
 	if !exists(h.identityFile()) {
 		if exists(h.unfinishedFile()) {
 			return nil, fmt.Errorf("%s: %w: run effectd init --data %s again", dir, ErrUnfinished, dir)
 		}
 		if !exists(dir) {
-			return nil, fmt.Errorf("%s: there is no such directory: %w", dir, ErrNotLedger)
+			return nil, fmt.Errorf("%s: the directory does not exist: %w", dir, ErrNotLedger)
 		}
 		return nil, fmt.Errorf("%s: %w", dir, ErrNotLedger)
 	}
@@ -64,14 +64,14 @@ func Open(dir, configDir string) (*Home, error) {
 	return h, nil
 }
 
-// OpenBegun is [Open] for a directory whose init may be unfinished, if it has made
-// all keys: an external server is configured from them before init can finish.
+// OpenBegun is like [Open], but also accepts an unfinished init that has created all keys. An
+// external NATS server must be configured with those keys before init can finish.
 func OpenBegun(dir string) (*Home, error) {
 	h, err := Open(dir, "")
 	if !errors.Is(err, ErrUnfinished) {
 		return h, err
 	}
-	if h = at(dir, ""); !exists(h.ConfigFile()) {
+	if h = newHome(dir, ""); !exists(h.ConfigFile()) {
 		return nil, err
 	}
 	if err := h.readIdentity(h.unfinishedFile()); err != nil {
@@ -92,33 +92,32 @@ func (h *Home) readIdentity(file string) error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	if h.identity.V != events.Format || h.identity.LedgerID == "" {
-		return fmt.Errorf("%s: unknown version or no ledger_id", file)
+		return fmt.Errorf("%s: unknown version or missing ledger_id", file)
 	}
 	return nil
 }
 
-func at(dir, configDir string) *Home {
+func newHome(dir, configDir string) *Home {
 	if configDir == "" {
 		configDir = dir
 	}
 	return &Home{dir: dir, config: configDir}
 }
 
-// LedgerID names the ledger.
+// LedgerID returns the ledger's ID.
 func (h *Home) LedgerID() events.LedgerID { return h.identity.LedgerID }
 
-// Node names this data directory in the log: the configured name and an id of its
-// own.
+// Node returns this node's name in the log: the configured name plus the directory's unique ID.
 func (h *Home) Node(c Config) string { return c.Node + "-" + h.identity.NodeID }
 
-// Created is when the ledger was made.
+// Created returns the ledger's creation time.
 func (h *Home) Created() events.Instant { return h.identity.Created }
 
-// Elsewhere says that the log is on an external server and no store is here.
+// Elsewhere reports whether the log is on an external NATS server and there is no local store.
 func (h *Home) Elsewhere() bool { return h.identity.External && !exists(h.NATSDir()) }
 
-// NoteElsewhere remembers that the log is on an external server, once it was found whole there: its
-// owner has taken the store away.
+// NoteElsewhere records that the log is on an external NATS server, if the owner has removed the
+// local store. Call it once the complete log has been found on that server.
 func (h *Home) NoteElsewhere() error {
 	if h.identity.External || exists(h.NATSDir()) {
 		return nil
@@ -127,15 +126,15 @@ func (h *Home) NoteElsewhere() error {
 	return h.writeIdentity(h.identityFile())
 }
 
-// HoldsFiles says that the owner's files are here: users, operations and policy.
+// HoldsFiles reports whether this directory has the owner's files: users, operations and policy.
 func (h *Home) HoldsFiles() bool { return !h.identity.Joined || exists(h.UsersFile()) }
 
-// HoldsLaw is [Home.HoldsFiles].
+// HoldsLaw is the former name of [Home.HoldsFiles].
 //
 // Deprecated: use [Home.HoldsFiles].
 func (h *Home) HoldsLaw() bool { return h.HoldsFiles() }
 
-// Where things lie in the data directory.
+// Paths in the data directory.
 func (h *Home) Dir() string           { return h.dir }
 func (h *Home) KeysDir() string       { return filepath.Join(h.dir, "keys") }
 func (h *Home) NATSDir() string       { return filepath.Join(h.dir, "nats") }
@@ -146,7 +145,7 @@ func (h *Home) TreeDir() string       { return filepath.Join(h.dir, "tree") }
 func (h *Home) SpoolDir() string      { return filepath.Join(h.dir, "spool") }
 func (h *Home) UsersFile() string     { return filepath.Join(h.dir, "users.yaml") }
 
-// Where things lie in the configuration directory.
+// Paths in the configuration directory.
 func (h *Home) ConfigDir() string     { return h.config }
 func (h *Home) ConfigFile() string    { return filepath.Join(h.config, "effectd.yaml") }
 func (h *Home) PolicyFile() string    { return filepath.Join(h.config, "policy.cedar") }

@@ -11,13 +11,13 @@ import (
 // Earlier versions accepted ambiguous values in the YAML files of a data directory. Such a file
 // must not prevent a start after an upgrade, so it keeps its meaning until it is edited.
 
-// isInherited reports whether text is a file as an earlier version left it.
+// isInherited reports whether text is the unedited content of a file from an earlier version.
 func (h *Home) isInherited(text []byte) bool {
 	b, err := h.Basis()
 	return err == nil && (b.Inherited == nil || slices.Contains(*b.Inherited, events.DigestBytes(text)))
 }
 
-// parseFile is [ParseYAML] for a file of this directory, which may be inherited.
+// parseFile is like [ParseYAML], but tolerates ambiguous values in an inherited file.
 func (h *Home) parseFile(file string, text []byte, into any) error {
 	err := ParseYAML(file, text, into)
 	if err == nil || !h.isInherited(text) {
@@ -40,7 +40,7 @@ func (h *Home) Inherit() (tolerated []error, err error) {
 	}{{h.ConfigFile(), new(Config)}, {h.UsersFile(), new(usersFile)}, {h.RetiredFile(), new(retiredFile)}} {
 		text, err := os.ReadFile(f.name)
 		if err != nil {
-			continue // its reader reports this
+			continue // reported when the file is loaded
 		}
 		if err := ParseYAML(f.name, text, f.into); err != nil && h.parseFile(f.name, text, f.into) == nil {
 			tolerated, digests = append(tolerated, err), append(digests, events.DigestBytes(text))

@@ -17,35 +17,33 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// InitOptions is what a new ledger begins with.
+// InitOptions configures a new ledger.
 type InitOptions struct {
-	Policy   string        // the text of policy.cedar
-	Now      time.Time     // when it is made
-	Tenant   events.Tenant // of the first users, default main
-	External bool          // the log will be on an external server
-	// Joins is the ledger that was made elsewhere, for a node of which this is the
-	// directory; its users, operations and policy stay there. Empty: a new ledger.
+	Policy   string        // content of policy.cedar
+	Now      time.Time     // creation time
+	Tenant   events.Tenant // tenant of the initial users; default main
+	External bool          // the log will be on an external NATS server
+	// Joins is the ID of an existing ledger that this node joins. The users, operations and policy
+	// stay on the original node. If Joins is empty, Init creates a new ledger.
 	Joins events.LedgerID
-	// Settings is the text of effectd.yaml (default: [ConfigTemplate]).
+	// Settings is the content of effectd.yaml (default: [ConfigTemplate]).
 	Settings string
 }
 
-// DefaultTenant is the tenant of the users that init makes.
+// DefaultTenant is the tenant of the users that init creates.
 const DefaultTenant events.Tenant = "main"
 
-// firstRoles are the users that init makes; each is named as its role.
-var firstRoles = []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
+// initialRoles lists the users that init creates. Each user is named after its role.
+var initialRoles = []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
 
-// Init makes a ledger in dir, which need not exist. Once the files are there it
-// calls establish, which makes the stream and the anchor; only when that has
-// returned nil is the directory a ledger (H1). Until then a crash or an error
-// leaves a directory that [Open] refuses with [ErrUnfinished] and that Init goes on
-// with (H2). It refuses with [ErrExists] a directory that has a ledger, or files in
-// the places it would write.
+// Init creates a ledger in dir, creating dir if necessary. After writing the files, it calls
+// establish to create the stream and the anchor. The directory becomes a ledger only if establish
+// returns nil (H1). After an earlier crash or error, [Open] returns [ErrUnfinished] and Init
+// resumes (H2). Init returns [ErrExists] if dir contains a ledger or files that it would overwrite.
 func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error) {
 	o.Tenant = cmp.Or(o.Tenant, DefaultTenant)
 	o.Settings = cmp.Or(o.Settings, ConfigTemplate)
-	h := at(dir, "")
+	h := newHome(dir, "")
 	if err := os.MkdirAll(dir, dirMode); err != nil {
 		return nil, fmt.Errorf("init: %w", err)
 	}
@@ -65,8 +63,8 @@ func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error)
 	return h, nil
 }
 
-// begin takes up the identity of an unfinished init, or makes sure that nothing is
-// in the way and draws one.
+// begin resumes with the identity of an unfinished init. Otherwise it checks that no file would be
+// overwritten and generates a new identity.
 func (h *Home) begin(o InitOptions) error {
 	if exists(h.identityFile()) {
 		return fmt.Errorf("%s: a ledger %w", h.dir, ErrExists)
@@ -76,24 +74,24 @@ func (h *Home) begin(o InitOptions) error {
 			return err
 		}
 		if joins := h.identity.Joined; joins != (o.Joins != "") || joins && h.identity.LedgerID != o.Joins {
-			return fmt.Errorf("%s: %w: it was begun for another ledger; name another directory", h.dir, ErrUnfinished)
+			return fmt.Errorf("%s: %w: it was started for a different ledger; use another directory", h.dir, ErrUnfinished)
 		}
 		if h.identity.External != o.External {
 			with := map[bool]string{true: "with", false: "without"}[h.identity.External]
-			return fmt.Errorf("%s: %w: it was begun %s --nats; do so again, or name another directory", h.dir, ErrUnfinished, with)
+			return fmt.Errorf("%s: %w: it was started %s --nats; run it the same way again, or use another directory", h.dir, ErrUnfinished, with)
 		}
 		return nil
 	}
-	for _, path := range h.initWrites() {
+	for _, path := range h.initPaths() {
 		if exists(path) {
-			return fmt.Errorf("%s %w, though %s is not a ledger: move it away, or name another directory", path, ErrExists, h.dir)
+			return fmt.Errorf("%s %w, but %s is not a ledger; move it away, or use another directory", path, ErrExists, h.dir)
 		}
 	}
-	return h.draw(o)
+	return h.generateIdentity(o)
 }
 
-// draw makes the identity of a new ledger.
-func (h *Home) draw(o InitOptions) error {
+// generateIdentity generates the identity of a new ledger.
+func (h *Home) generateIdentity(o InitOptions) error {
 	id, err := ulid.New(ulid.Timestamp(o.Now), rand.Reader)
 	if err != nil {
 		return err
@@ -105,22 +103,22 @@ func (h *Home) draw(o InitOptions) error {
 	return nil
 }
 
-// nodeID is 40 random bits as a token.
+// nodeID returns 40 random bits in hex.
 func nodeID() string {
 	b := make([]byte, 5)
 	_, _ = rand.Read(b) // never fails
 	return hex.EncodeToString(b)
 }
 
-// initWrites are the places that init fills. The owner may have put contracts
-// into operations/ already: that is no place of ours.
-func (h *Home) initWrites() []string {
+// initPaths returns the paths that init writes. It omits operations/, where the owner may already
+// have put contracts.
+func (h *Home) initPaths() []string {
 	return []string{h.KeysDir(), h.NATSDir(), h.ProjectionDir(), h.AnchorDir(), h.SpoolDir(), h.UsersFile(), h.PolicyFile(), h.ConfigFile()}
 }
 
-// initSteps are durable one by one, in this order; a crash may come between any
-// two, and each may be done again. What other steps made stays: a server may be
-// configured from it already. What establish made is begun again.
+// initSteps returns the steps of init in order. Each step is durable and idempotent, because a
+// crash can occur between any two. A repeated init discards the output of establish but keeps the
+// other files, because a server may already be configured from them.
 func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() error {
 	steps := []func() error{
 		func() error { return h.writeIdentity(h.unfinishedFile()) },
@@ -134,7 +132,7 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 	for _, dir := range stores {
 		steps = append(steps, func() error { return errors.Join(os.RemoveAll(dir), makeDir(dir)) })
 	}
-	for _, role := range o.firstRoles() {
+	for _, role := range o.initialRoles() {
 		u := NewUser{Tenant: o.Tenant, Principal: events.Principal(role), Role: role}
 		if role == events.RoleExecutor {
 			u.Operations = []string{natsserver.AllOperations}
@@ -152,36 +150,36 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 	}
 	return append(steps,
 		func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) },
-		// the last file: see OpenBegun
+		// must be the last file; see OpenBegun
 		func() error { return writeOnce(h.ConfigFile(), o.Settings) },
 		func() error { return establish(h) },
-		h.settleFirst,
+		h.recordInitialPlace,
 		func() error { return h.writeIdentity(h.identityFile()) },
 		func() error { return removeFile(h.unfinishedFile()) },
 	)
 }
 
-// settleFirst has the new directory be at its place.
-func (h *Home) settleFirst() error {
+// recordInitialPlace records the location of the new directory.
+func (h *Home) recordInitialPlace() error {
 	c, err := h.LoadConfig()
 	if err != nil {
 		return err
 	}
-	// by an init that was interrupted
+	// already recorded by an interrupted init
 	if was, is, _, err := h.Place(c); err != nil || was.Same(is) {
 		return err
 	}
 	return h.Settle(c, nil)
 }
 
-func (o InitOptions) firstRoles() []events.Role {
+func (o InitOptions) initialRoles() []events.Role {
 	if o.Joins != "" {
 		return nil
 	}
-	return firstRoles
+	return initialRoles
 }
 
-// writeOnce writes a file that is the owner's from then on.
+// writeOnce creates a file unless it exists, so that the owner's edits are kept.
 func writeOnce(path, text string) error {
 	if exists(path) {
 		return nil
@@ -197,8 +195,8 @@ func (h *Home) writeIdentity(file string) error {
 	return atomicfile.Write(file, append(text, '\n'), fileMode)
 }
 
-// Renew makes the directory that of another node: the one it was copied from may still run,
-// and nothing that is said here is about its life.
+// Renew gives a copied directory a new node ID. The original node may still be running, and must
+// not be mistaken for an earlier incarnation of this node.
 func (h *Home) Renew() error {
 	h.identity.NodeID = nodeID()
 	return h.writeIdentity(h.identityFile())

@@ -119,7 +119,7 @@ func TestInitCutAfterEveryStep(t *testing.T) {
 	for cut := 0; cut <= total; cut++ {
 		dir := t.TempDir()
 		o := InitOptions{Policy: policyText, Now: made, Tenant: DefaultTenant}
-		h := at(dir, "")
+		h := newHome(dir, "")
 		if err := h.begin(o); err != nil {
 			t.Fatal(err)
 		}

@@ -18,13 +18,14 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// The changes of the ledger's own keys. One that is needed later is noted before the key takes the
-// place of the former one: a crash leaves a note about a key that never was, which is dropped.
+// This file rotates the ledger's own keys. If a change record is needed later, it is written before
+// the key is replaced. A crash in between leaves a record of a key that was never installed, and
+// KeyChanges drops that record.
 
-// changesFile has every change, in order; no seed.
+// changesFile returns the path of the ordered list of key changes. The file contains no seeds.
 func (h *Home) changesFile() string { return filepath.Join(h.KeysDir(), "changes.json") }
 
-// KeyChanges are the changes of the ledger's own keys that were made here.
+// KeyChanges returns the changes to the ledger's own keys that were made in this directory.
 func (h *Home) KeyChanges() ([]events.KeyChanged, error) {
 	text, err := os.ReadFile(h.changesFile())
 	if errors.Is(err, os.ErrNotExist) {
@@ -41,7 +42,7 @@ func (h *Home) KeyChanges() ([]events.KeyChanged, error) {
 	if key, err := h.HeadKey(); err == nil {
 		present[events.KeyOfHeads] = key.Verifier.String()
 	}
-	for i := len(all) - 1; i >= 0; i-- { // the last of each kind must have taken place
+	for i := len(all) - 1; i >= 0; i-- { // drop trailing changes that never took effect
 		if at, open := present[all[i].Key]; open && at != all[i].PublicKey {
 			all = append(all[:i], all[i+1:]...)
 			continue
@@ -51,7 +52,7 @@ func (h *Home) KeyChanges() ([]events.KeyChanged, error) {
 	return all, nil
 }
 
-func (h *Home) noteChange(c events.KeyChanged) error {
+func (h *Home) recordKeyChange(c events.KeyChanged) error {
 	all, err := h.KeyChanges()
 	if err != nil {
 		return err
@@ -63,7 +64,7 @@ func (h *Home) noteChange(c events.KeyChanged) error {
 	return atomicfile.Write(h.changesFile(), append(text, '\n'), fileMode)
 }
 
-// HeadKeys are the public keys that heads of this ledger were signed with, the present one last.
+// HeadKeys returns every public key that has signed this ledger's heads, with the current key last.
 func (h *Home) HeadKeys() (keys []checkpoint.Verifier, err error) {
 	changes, err := h.KeyChanges()
 	if err != nil {
@@ -81,7 +82,7 @@ func (h *Home) HeadKeys() (keys []checkpoint.Verifier, err error) {
 	return append(keys, key.Verifier), nil
 }
 
-// RotateHeads makes another key for the heads, which the former one vouches for.
+// RotateHeads creates a new head signing key and endorses it with the previous key.
 func (h *Home) RotateHeads() (c events.KeyChanged, err error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -102,7 +103,7 @@ func (h *Home) RotateHeads() (c events.KeyChanged, err error) {
 	}
 	c = events.KeyChanged{Key: events.KeyOfHeads, Former: former.Verifier.String(), PublicKey: next.Verifier.String()}
 	if c.Statement, err = former.Succeed(next.Verifier); err == nil {
-		err = h.noteChange(c)
+		err = h.recordKeyChange(c)
 	}
 	if err != nil {
 		return c, err
@@ -110,8 +111,8 @@ func (h *Home) RotateHeads() (c events.KeyChanged, err error) {
 	return c, atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
-// RotatePayloads makes another key for protected payloads. The former one stays behind it in the
-// file, for what it has sealed.
+// RotatePayloads creates a new key for protected payloads. Previous keys stay in the file, after
+// the new key, to decrypt existing payloads.
 func (h *Home) RotatePayloads() (c events.KeyChanged, err error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -120,21 +121,21 @@ func (h *Home) RotatePayloads() (c events.KeyChanged, err error) {
 	defer unlock()
 	before, err := ReadText(h.PayloadKeyFile())
 	if err != nil {
-		return c, fmt.Errorf("key of the payloads: %w", err)
+		return c, fmt.Errorf("read payload key: %w", err)
 	}
 	defer clear(before)
 	key, err := nkeys.CreateCurveKeys()
 	if err != nil {
 		return c, err
 	}
-	defer key.Wipe() // also what Seed returns
+	defer key.Wipe() // also wipes the slice that Seed returns
 	seed, err := key.Seed()
 	if err != nil {
 		return c, err
 	}
 	c = events.KeyChanged{Key: events.KeyOfPayloads, Former: h.payloadKeyName()}
 	if c.PublicKey, err = key.PublicKey(); err == nil {
-		err = h.noteChange(c)
+		err = h.recordKeyChange(c)
 	}
 	if err != nil {
 		return c, err
@@ -158,15 +159,15 @@ func (h *Home) payloadKeyName() string {
 	return name
 }
 
-// fingerprints begins the line of a ledger key that has taken the place of another: the
-// fingerprints of secrets that the log has go on as they were.
-const fingerprints = "# fingerprints "
+// fingerprintPrefix starts the line in a rotated ledger key file that carries over the fingerprint
+// key, so that the secret fingerprints in the log stay valid.
+const fingerprintPrefix = "# fingerprints "
 
-// NextLedgerKeyFile is where the key of effectd itself lies that NATS servers let in beside the
-// present one, until [Home.FinishLedgerKey].
+// NextLedgerKeyFile returns the path of the next ledger key. NATS servers accept both keys until
+// [Home.FinishLedgerKey] is called.
 func (h *Home) NextLedgerKeyFile(file string) string { return file + nextSuffix }
 
-// RotateLedgerKey makes another key for effectd itself beside the one in a file.
+// RotateLedgerKey creates the next ledger key alongside the current key in file.
 func (h *Home) RotateLedgerKey(file string) error {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -174,7 +175,7 @@ func (h *Home) RotateLedgerKey(file string) error {
 	}
 	defer unlock()
 	if exists(h.NextLedgerKeyFile(file)) {
-		return nil // it was made before, and a server may know it
+		return nil // keep it, because a server may already be configured with it
 	}
 	kept, err := h.CredentialKey(file)
 	if err != nil {
@@ -186,10 +187,10 @@ func (h *Home) RotateLedgerKey(file string) error {
 		return err
 	}
 	defer clear(seed)
-	return writeSeed(h.NextLedgerKeyFile(file), append(append(seed, '\n'), fingerprints+base64.StdEncoding.EncodeToString(kept)...))
+	return writeSeed(h.NextLedgerKeyFile(file), append(append(seed, '\n'), fingerprintPrefix+base64.StdEncoding.EncodeToString(kept)...))
 }
 
-// FinishLedgerKey puts the next key in the place of the present one.
+// FinishLedgerKey replaces the current ledger key with the next key.
 func (h *Home) FinishLedgerKey(file string) (c events.KeyChanged, err error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -209,18 +210,18 @@ func (h *Home) FinishLedgerKey(file string) (c events.KeyChanged, err error) {
 	if err != nil {
 		return c, err
 	}
-	return c, h.noteChange(c)
+	return c, h.recordKeyChange(c)
 }
 
-// keptFingerprints is the key for fingerprints that a file names beside its seed; nil if none.
-func keptFingerprints(file string) ([]byte, error) {
+// readFingerprintKey returns the fingerprint key stored in a seed file, or nil if there is none.
+func readFingerprintKey(file string) ([]byte, error) {
 	text, err := ReadText(file)
 	if err != nil {
-		return nil, fmt.Errorf("key: %w", err)
+		return nil, fmt.Errorf("read key: %w", err)
 	}
 	defer clear(text)
 	for line := range strings.Lines(string(text)) {
-		if kept, found := strings.CutPrefix(strings.TrimSpace(line), fingerprints); found {
+		if kept, found := strings.CutPrefix(strings.TrimSpace(line), fingerprintPrefix); found {
 			return base64.StdEncoding.DecodeString(kept)
 		}
 	}

@@ -16,13 +16,12 @@ import (
 
 const keySuffix = ".nk"
 
-// LoadKey reads the seed of a user nkey from a file. The caller wipes the pair
-// when done.
+// LoadKey reads a user nkey from a seed file. The caller must wipe the key pair after use.
 func LoadKey(file string) (nkeys.KeyPair, error) {
 	return client.ReadKey(file)
 }
 
-// PublicKeyOf reads the public half of the seed in a file.
+// PublicKeyOf returns the public key for the seed in a file.
 func PublicKeyOf(file string) (string, error) {
 	key, err := LoadKey(file)
 	if err != nil {
@@ -32,9 +31,8 @@ func PublicKeyOf(file string) (string, error) {
 	return key.PublicKey()
 }
 
-// KeyFile is where the seed of a user lies: keys/NAME.nk, or keys/TENANT.NAME.nk
-// where another tenant has that name already. After a [Rotation] that did not finish it is
-// beside that.
+// KeyFile returns the path of a user's seed: keys/NAME.nk, or keys/TENANT.NAME.nk if another tenant
+// already uses that name. After an unfinished [Rotation], the path has the suffix ".next".
 func (h *Home) KeyFile(t events.Tenant, p events.Principal) (string, error) {
 	users, err := h.Users()
 	if err != nil {
@@ -44,16 +42,16 @@ func (h *Home) KeyFile(t events.Tenant, p events.Principal) (string, error) {
 		if u.Tenant != t || u.Principal != p {
 			continue
 		}
-		if file := h.seedOf(u); file != "" {
+		if file := h.findSeedFile(u); file != "" {
 			return file, nil
 		}
-		return "", fmt.Errorf("no key file in %s fits the public key of %s/%s", h.KeysDir(), t, p)
+		return "", fmt.Errorf("no key file in %s matches the public key of %s/%s", h.KeysDir(), t, p)
 	}
 	return "", fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
 }
 
-// seedOf is the file with the seed of a user's key; empty if it is not here.
-func (h *Home) seedOf(u events.User) string {
+// findSeedFile returns the path of a user's seed, or "" if it is not in this directory.
+func (h *Home) findSeedFile(u events.User) string {
 	for _, file := range h.keyFiles(u.Tenant, u.Principal) {
 		if pub, err := PublicKeyOf(file); err == nil && pub == u.PublicKey {
 			return file
@@ -67,9 +65,8 @@ func (h *Home) keyFiles(t events.Tenant, p events.Principal) []string {
 	return []string{own, ofTenant, own + nextSuffix, ofTenant + nextSuffix}
 }
 
-// LedgerKeyFile is the key of effectd itself on an external server. It is made when first
-// asked for: beside the other keys, or in the data directory if its owner lets nobody write
-// there.
+// LedgerKeyFile returns the path of the key with which effectd connects to an external NATS server.
+// It creates the key on first use in keys/, or in the data directory if keys/ is read-only.
 func (h *Home) LedgerKeyFile() (string, error) {
 	file := filepath.Join(h.KeysDir(), string(events.SystemPrincipal)+keySuffix)
 	unlock, err := h.lockKeys()
@@ -94,13 +91,13 @@ func (h *Home) LedgerKeyFile() (string, error) {
 	return beside, writeSeed(beside, seed)
 }
 
-// newSeed makes a user nkey; the caller clears the seed.
+// newSeed generates a user nkey. The caller must clear the seed.
 func newSeed() (seed []byte, publicKey string, err error) {
 	key, err := nkeys.CreateUser()
 	if err != nil {
 		return nil, "", err
 	}
-	defer key.Wipe() // also what Seed returns
+	defer key.Wipe() // also wipes the slice that Seed returns
 	own, err := key.Seed()
 	if err != nil {
 		return nil, "", err
@@ -109,35 +106,36 @@ func newSeed() (seed []byte, publicKey string, err error) {
 	return bytes.Clone(own), publicKey, err
 }
 
-// writeSeed writes a seed for its owner alone (H5).
+// writeSeed writes a seed to a file that only its owner can read (H5).
 func writeSeed(file string, seed []byte) error {
 	text := append(append(make([]byte, 0, len(seed)+1), seed...), '\n')
 	defer clear(text)
 	return atomicfile.Write(file, text, secretMode)
 }
 
-// PayloadKeyFile is where the key of the protected payloads lies. Every node of the
-// ledger has the same one.
+// PayloadKeyFile returns the path of the key for protected payloads. All nodes of a ledger share
+// this key.
 func (h *Home) PayloadKeyFile() string { return filepath.Join(h.KeysDir(), "payload.xk") }
 
-// PayloadKey reads the seed of that key, from its file or else as a [Credential]; the caller
-// wipes it.
+// PayloadKey reads the payload key's seed from its file, or else from a [Credential]. The caller
+// must wipe it.
 func (h *Home) PayloadKey() ([]byte, error) {
 	text, err := ReadText(h.PayloadKeyFile())
 	if err == nil {
 		return bytes.TrimSpace(text), nil
 	}
 	if errors.Is(err, events.ErrUTF16) {
-		return nil, fmt.Errorf("its key: %w", err)
+		return nil, fmt.Errorf("read payload key: %w", err)
 	}
 	seed, err := Credential(filepath.Base(h.PayloadKeyFile()))
 	if err != nil {
-		return nil, errors.New("its key is missing: keys/payload.xk")
+		return nil, errors.New("the payload key keys/payload.xk is missing")
 	}
 	return []byte(strings.TrimSpace(seed)), nil
 }
 
-// makePayloadKey makes that key once: what was sealed with it opens with no other.
+// makePayloadKey creates the payload key unless it exists. Replacing the key would make existing
+// payloads unreadable.
 func (h *Home) makePayloadKey() error {
 	if exists(h.PayloadKeyFile()) {
 		return nil

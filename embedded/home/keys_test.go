@@ -8,9 +8,8 @@ import (
 
 // A directory of keys in which nobody may write is no reason not to serve.
 func TestKeysThatNobodyMayChange(t *testing.T) {
-	h := at(t.TempDir(), "")
-	// as for who is no root
-	if err := os.MkdirAll(filepath.Join(h.KeysDir(), "ledger.nk.tmp", "x"), 0o700); err != nil {
+	h := newHome(t.TempDir(), "")
+	if err := os.MkdirAll(filepath.Join(h.KeysDir(), "ledger.nk.tmp", "x"), 0o700); err != nil { // as for who is no root
 		t.Fatal(err)
 	}
 	first, err := h.LedgerKeyFile()

@@ -11,21 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrLocked is in the chain of the error of [Acquire] when another process runs
-// on the directory.
-var ErrLocked = errors.New("another effectd process runs on this directory")
+// ErrLocked is wrapped by the error that [Acquire] returns when another process holds the lock.
+var ErrLocked = errors.New("another effectd process is using this directory")
 
-// Lock is the right to run on a directory (H3). The kernel releases it when the
-// process ends, however it ends; child processes do not inherit it.
+// A Lock grants exclusive use of a directory (H3). The kernel releases it when the process exits
+// for any reason. Child processes do not inherit it.
 type Lock struct{ file *os.File }
 
-// Acquire takes the lock of a directory or fails at once.
+// Acquire locks a directory without blocking.
 func Acquire(dir string) (*Lock, error) {
 	f, err := tryLock(dir, unix.LOCK_EX)
 	if err != nil {
 		return nil, err
 	}
-	// The number is for people; the kernel's lock alone decides.
+	// The PID is informational. Only the kernel's lock matters.
 	err = f.Truncate(0)
 	if err == nil {
 		_, err = f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
@@ -36,14 +35,14 @@ func Acquire(dir string) (*Lock, error) {
 	return &Lock{file: f}, nil
 }
 
-// Release gives the lock back. It says so to the kernel: a child process that is
-// being started has the file open too, until it becomes another program.
+// Release releases the lock. It unlocks explicitly, because a forked child shares the open file
+// until it calls exec.
 func (l *Lock) Release() error {
 	return errors.Join(unix.Flock(int(l.file.Fd()), unix.LOCK_UN), l.file.Close())
 }
 
-// Unlocked is nil if no process runs on the directory. It asks the kernel: a killed
-// process may be there as a zombie for long, and its number may be another's.
+// Unlocked returns nil if no process holds the directory's lock. It tests the lock and not the PID,
+// because a killed process may linger as a zombie and PIDs are reused.
 func Unlocked(dir string) error {
 	f, err := tryLock(dir, unix.LOCK_SH)
 	if err != nil {

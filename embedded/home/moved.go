@@ -13,32 +13,34 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// Moved is the tombstone of a ledger: moved.json, in the directory that it has left. A copy
-// of the directory takes it along, and has the whole history if it names that log's end.
+// Moved is the content of moved.json, the tombstone in a directory that a ledger has left. A copy
+// of the directory includes the tombstone, and has the full history if its log ends at the
+// tombstone's entry.
 type Moved struct {
 	V        int             `json:"v"`
 	LedgerID events.LedgerID `json:"ledger_id"`
-	To       string          `json:"to"` // in the owner's words
+	To       string          `json:"to"` // destination, as described by the owner
 	At       events.Instant  `json:"at"`
-	Seq      uint64          `json:"seq"` // of the last entry
+	Seq      uint64          `json:"seq"` // sequence number of the last entry
 	SHA256   events.Digest   `json:"sha256"`
 }
 
-// Ends reports whether the tombstone names this end of the log; nil names none.
+// Ends reports whether the tombstone records this entry as the end of the log. It returns false if
+// m is nil.
 func (m *Moved) Ends(seq uint64, sha events.Digest) bool {
 	return m != nil && m.Seq == seq && m.SHA256 == sha
 }
 
 func (m *Moved) Error() string {
-	return fmt.Sprintf("this ledger was moved to %s on %s: serve it there", m.To, m.At.Time().Format(time.DateOnly))
+	return fmt.Sprintf("this ledger was moved to %s on %s; run it there", m.To, m.At.Time().Format(time.DateOnly))
 }
 
 func movedFile(dir string) string { return filepath.Join(dir, "moved.json") }
 
-// Moved is the tombstone in the directory; nil if there is none.
+// Moved returns the directory's tombstone, or nil if there is none.
 func (h *Home) Moved() (*Moved, error) { return readMoved(h.dir) }
 
-// StoreMoved is the tombstone of the log alone, which has left for another NATS server.
+// StoreMoved returns the tombstone that is written when only the log moves to another NATS server.
 func (h *Home) StoreMoved() (*Moved, error) { return readMoved(h.NATSDir()) }
 
 func readMoved(dir string) (*Moved, error) {
@@ -56,10 +58,10 @@ func readMoved(dir string) (*Moved, error) {
 	return m, nil
 }
 
-// Leave puts the tombstone into the directory.
+// Leave writes the tombstone to the directory.
 func (h *Home) Leave(m Moved) error { return writeMoved(h.dir, m) }
 
-// LeaveStore puts it into the store, if there is one.
+// LeaveStore writes the tombstone to the local NATS store, if there is one.
 func (h *Home) LeaveStore(m Moved) error {
 	if !exists(h.NATSDir()) {
 		return nil
@@ -76,5 +78,5 @@ func writeMoved(dir string, m Moved) error {
 	return atomicfile.Write(movedFile(dir), append(text, '\n'), fileMode)
 }
 
-// Arrived removes the tombstone that a copy has brought along.
+// Arrived removes the tombstone from a copied directory.
 func (h *Home) Arrived() error { return removeFile(movedFile(h.dir)) }

@@ -2,17 +2,17 @@ package home
 
 import "reflect"
 
-// rulesOfTheLog are the settings that the owner proposes to the log: they hold once it has taken
-// them.
-var rulesOfTheLog = map[string]bool{"limits": true, "permit_ttl": true}
+// loggedSettings are the settings that take effect when they are loaded into the log, not at
+// startup.
+var loggedSettings = map[string]bool{"limits": true, "permit_ttl": true}
 
-// FromNextStart names the settings that a node was started with, and that its file has changed
-// since. A node takes them when it starts.
+// FromNextStart returns the keys that differ between the running configuration c and file, and that
+// take effect only after a restart.
 func (c Config) FromNextStart(file Config) (keys []string) {
 	before, now := reflect.ValueOf(c), reflect.ValueOf(file)
 	for i := range before.NumField() {
 		key := before.Type().Field(i).Tag.Get("yaml")
-		if key != "" && !rulesOfTheLog[key] && !reflect.DeepEqual(before.Field(i).Interface(), now.Field(i).Interface()) {
+		if key != "" && !loggedSettings[key] && !reflect.DeepEqual(before.Field(i).Interface(), now.Field(i).Interface()) {
 			keys = append(keys, key)
 		}
 	}

@@ -8,28 +8,28 @@ import (
 	"strings"
 )
 
-// What people can be told.
+// Notification kinds.
 const (
-	NotifyApproval = "approval" // an effect waits for a person
+	NotifyApproval = "approval" // an effect awaits approval
 	NotifyUnknown  = "unknown"  // an effect may have happened
 	NotifyRefused  = "refused"  // an effect was refused
 	NotifyDistrust = "distrust" // the ledger is not trusted
 	NotifyBudget   = "budget"   // a task has nearly spent its budget
 )
 
-// NotifyKinds lists them.
+// NotifyKinds returns all notification kinds.
 func NotifyKinds() []string {
 	return []string{NotifyApproval, NotifyUnknown, NotifyRefused, NotifyDistrust, NotifyBudget}
 }
 
-// What a message can look like.
+// Notification formats.
 const (
 	formatJSON  = "json"
 	FormatNtfy  = "ntfy"
 	FormatSlack = "slack"
 )
 
-// NotifyConfig is whom to tell, and what.
+// NotifyConfig specifies which notifications are sent, and where.
 type NotifyConfig struct {
 	URL    string   `yaml:"url"`
 	Format string   `yaml:"format"`
@@ -37,18 +37,18 @@ type NotifyConfig struct {
 	MinAge Duration `yaml:"min_age"`
 }
 
-func (n NotifyConfig) validate() (faults []error) {
+func (n NotifyConfig) validate() (errs []error) {
 	if at, err := url.Parse(n.URL); n.URL != "" && (err != nil || at.Scheme != "https" && at.Scheme != "http" || at.Host == "") {
-		faults = append(faults, errors.New("notify.url: want an address that begins with https:// or http://"))
+		errs = append(errs, errors.New("notify.url: must be a URL that starts with https:// or http://"))
 	}
 	if formats := []string{formatJSON, FormatNtfy, FormatSlack}; n.Format != "" && !slices.Contains(formats, n.Format) {
-		faults = append(faults, fmt.Errorf("notify.format: want one of %s", strings.Join(formats, ", ")))
+		errs = append(errs, fmt.Errorf("notify.format: must be one of %s", strings.Join(formats, ", ")))
 	}
 	for _, kind := range n.On.All() {
 		if !slices.Contains(NotifyKinds(), kind) {
-			faults = append(faults, fmt.Errorf("notify.on: want some of %s", strings.Join(NotifyKinds(), ", ")))
+			errs = append(errs, fmt.Errorf("notify.on: each item must be one of %s", strings.Join(NotifyKinds(), ", ")))
 			break
 		}
 	}
-	return faults
+	return errs
 }

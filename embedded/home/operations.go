@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// OperationFiles lists the contracts in operations/, which may be missing, and
-// the other files there, which nobody reads. Hidden files and directories are
-// neither: editors and mounts leave them.
+// OperationFiles lists the contracts in operations/ and, separately, the other files there, which
+// effectd ignores. It skips directories and hidden files, which editors and mounts create. A
+// missing directory is not an error.
 func (h *Home) OperationFiles() (contracts, others []string, err error) {
 	entries, err := os.ReadDir(h.OperationsDir())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, nil, fmt.Errorf("operations: %w", err)
+		return nil, nil, fmt.Errorf("list operations: %w", err)
 	}
 	for _, e := range entries {
 		if e.IsDir() || strings.HasPrefix(e.Name(), ".") {

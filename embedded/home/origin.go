@@ -11,51 +11,52 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// ConsoleConfig is where people reach the web console.
+// ConsoleConfig configures the web console.
 type ConsoleConfig struct {
-	// URL is what the browsers of everybody call the console: links begin with it, and passkeys are
-	// registered there (default: the address that the node listens on).
+	// URL is the console's public URL. It is the base of links and the origin of passkeys (default:
+	// the node's listen address).
 	URL string `yaml:"url"`
 }
 
 func (c ConsoleConfig) validate() error {
-	if _, err := originOf(c.URL); c.URL != "" && err != nil {
+	if _, err := parseOrigin(c.URL); c.URL != "" && err != nil {
 		return fmt.Errorf("console.url: %w", err)
 	}
 	return nil
 }
 
-// withDefaults spells the address as browsers do.
+// withDefaults normalizes the URL to an origin.
 func (c ConsoleConfig) withDefaults() ConsoleConfig {
-	if origin, err := originOf(c.URL); err == nil {
+	if origin, err := parseOrigin(c.URL); err == nil {
 		c.URL = origin
 	}
 	return c
 }
 
-// originOf is the origin of an address, as browsers spell it: in lower case and ASCII, without the
-// port that its scheme has anyway. It refuses what no passkey can be registered for.
-func originOf(address string) (string, error) {
+// parseOrigin returns the origin of a URL as browsers serialize it: lowercase ASCII, without a
+// default port. It rejects URLs that cannot be used with passkeys.
+func parseOrigin(address string) (string, error) {
 	at, err := url.Parse(address)
 	if err != nil || at.Host == "" || at.Opaque != "" || at.User != nil {
-		return "", errors.New("want the address that people open, such as https://ledger.example.org")
+		return "", errors.New("must be the URL that users open, such as https://ledger.example.org")
 	}
 	if at.Path != "" && at.Path != "/" || at.RawQuery != "" || at.Fragment != "" {
-		return "", errors.New("want an address without a path: have the proxy serve the console at the root of a name of its own")
+		return "", errors.New("must not have a path; configure the proxy to serve the console at the root of a dedicated host name")
 	}
 	if net.ParseIP(at.Hostname()) != nil {
-		return "", errors.New("want a name, not an IP address: browsers register passkeys for names alone")
+		return "", errors.New("must use a host name, because browsers do not register passkeys for an IP address")
 	}
 	host, err := idna.Lookup.ToASCII(at.Hostname())
 	if err != nil {
-		return "", fmt.Errorf("%q is no name of a host: %w", at.Hostname(), err)
+		return "", fmt.Errorf("%q is not a valid host name: %w", at.Hostname(), err)
 	}
 	if local := host == "localhost" || strings.HasSuffix(host, ".localhost"); at.Scheme != "https" && (at.Scheme != "http" || !local) {
-		return "", errors.New("want https://: without TLS browsers use no passkeys, and others could read what is signed in with")
+		return "", errors.New("must use https://, because without TLS browsers disable passkeys and sign-in credentials can " +
+			"be intercepted")
 	}
 	port := at.Port()
 	if n, err := strconv.ParseUint(port, 10, 16); port != "" && (err != nil || n == 0) {
-		return "", errors.New("want a port from 1 to 65535, or none")
+		return "", errors.New("the port must be between 1 and 65535")
 	}
 	if port == "" || port == map[string]string{"https": "443", "http": "80"}[at.Scheme] {
 		return at.Scheme + "://" + host, nil

@@ -14,59 +14,59 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// Place is where a data directory is: place.json. A ledger that finds itself elsewhere is a
-// copy, or was moved, and another one may have gone on since (H8).
+// Place is the location of a data directory, as recorded in place.json. A directory in a different
+// location was copied or moved, and another copy of the ledger may have advanced since (H8).
 type Place struct {
 	V      int    `json:"v"`
 	NodeID string `json:"node_id"`
-	// Name is the owner's word for the place, from effectd.yaml; it decides alone.
+	// Name is the place setting from effectd.yaml. If set, it overrides the other checks.
 	Name    string        `json:"name,omitzero"`
-	Host    string        `json:"host,omitzero"`    // for people: a machine may change its name
-	Machine events.Digest `json:"machine,omitzero"` // of the machine's id; empty if it has none
+	Host    string        `json:"host,omitzero"`    // informational, because host names change
+	Machine events.Digest `json:"machine,omitzero"` // digest of the machine ID, if there is one
 	Path    string        `json:"path"`
-	// Born is when this very file was made, in Unix nanoseconds: a copy of it, also one that
-	// was put back in its place, is younger than it says. 0 where the file system does not say.
+	// Born is the creation time of place.json in Unix nanoseconds, or 0 if the file system does not
+	// record it. A copy of the file has a later creation time, even if it is restored to the same
+	// path.
 	Born int64 `json:"born,omitzero"`
-	// Anchor is the same of the anchor in the directory, which changes with the log: who puts a
-	// backup over the directory may leave this file alone, since it is as it was, but not that one.
+	// Anchor is the creation time of the anchor file. Restoring a backup over the directory may
+	// skip the unchanged place.json, but not the anchor, which changes with the log.
 	Anchor int64 `json:"anchor,omitzero"`
 
-	// Lost is the time of the last entry before a part of the history that is missing: the
-	// owner has not confirmed yet that the ledger goes on without it.
+	// Lost is the time of the last entry before a gap in the history. It is set until the owner
+	// confirms that the ledger should continue without the missing part.
 	Lost events.Instant `json:"lost,omitzero"`
-	// Confirmed is what the owner has said here, until it is in the log.
+	// Confirmed stores the owner's confirmation until it is written to the log.
 	Confirmed *Confirmation `json:"confirmed,omitzero"`
 }
 
-// Confirmation is the owner's word that a ledger goes on where it is now.
+// A Confirmation records the owner's decision that a ledger continues in its current location.
 type Confirmation struct {
 	Allowed []events.OperationName `json:"allowed,omitzero"`
-	// HistoryMissing: another ledger may have gone on since this log's end.
+	// HistoryMissing is set if another copy of the ledger may have advanced past the end of this
+	// log.
 	HistoryMissing bool           `json:"history_missing,omitzero"`
-	Since          events.Instant `json:"since,omitzero"` // of the last entry that is known
-	// HeadKey is the public key that signs the heads from here on; empty if that is the one
-	// before.
+	Since          events.Instant `json:"since,omitzero"` // time of the last known entry
+	// HeadKey is the new public key for signing heads, or empty if the key is unchanged.
 	HeadKey string `json:"head_key,omitzero"`
 }
 
 func (p Place) String() string {
 	switch {
 	case p.Name != "":
-		return fmt.Sprintf("the place %q", p.Name)
+		return fmt.Sprintf("place %q", p.Name)
 	case p.Host != "":
 		return p.Host + ":" + p.Path
 	}
 	return p.Path
 }
 
-// PlaceFile is where the directory says at which place it is.
+// PlaceFile returns the path of place.json.
 func (h *Home) PlaceFile() string { return filepath.Join(h.dir, "place.json") }
 
-// Place is where the directory was last, and where it is now. They are equal as far as
-// anybody can tell unless apart says what differs. A directory that has never said where it
-// is, is at its place.
+// Place returns the directory's recorded and current locations. If they differ detectably, apart
+// describes the difference. A directory with no recorded location is treated as unmoved.
 func (h *Home) Place(c Config) (was, is Place, apart string, err error) {
-	if is, err = h.here(c); err != nil {
+	if is, err = h.currentPlace(c); err != nil {
 		return was, is, "", err
 	}
 	text, err := os.ReadFile(h.PlaceFile())
@@ -74,70 +74,71 @@ func (h *Home) Place(c Config) (was, is Place, apart string, err error) {
 		return is, is, "", nil
 	}
 	if err != nil {
-		return was, is, "", fmt.Errorf("place: %w", err)
+		return was, is, "", fmt.Errorf("read place.json: %w", err)
 	}
 	if err := json.Unmarshal(text, &was, json.RejectUnknownMembers(true)); err != nil || was.V != events.Format {
-		return was, is, "", fmt.Errorf("%s: it cannot be read: %w", h.PlaceFile(), errors.Join(err, errors.New("want version 1")))
+		return was, is, "", fmt.Errorf("cannot parse %s: %w", h.PlaceFile(), errors.Join(err, errors.New("expected version 1")))
 	}
-	is.Born, is.Anchor, is.Confirmed = born(h.PlaceFile()), born(h.anchorFile()), was.Confirmed
-	apart = was.differs(is)
-	// a name cannot say whether this is where the ledger left, or where it went
+	is.Born, is.Anchor, is.Confirmed = birthTime(h.PlaceFile()), birthTime(h.anchorFile()), was.Confirmed
+	apart = was.difference(is)
+	// a name cannot distinguish the source of a move from its destination
 	if apart == "" && exists(movedFile(h.dir)) {
-		apart = was.unnamed().differs(is.unnamed())
+		apart = was.unnamed().difference(is.unnamed())
 	}
 	return was, is, apart, nil
 }
 
-// here is the place of the directory as it is found.
-func (h *Home) here(c Config) (Place, error) {
+// currentPlace returns the directory's current location.
+func (h *Home) currentPlace(c Config) (Place, error) {
 	path, err := filepath.Abs(h.dir)
 	if err == nil {
 		path, err = filepath.EvalSymlinks(path)
 	}
-	host, _ := os.Hostname() // for people alone
-	return Place{V: events.Format, NodeID: h.identity.NodeID, Name: c.Place, Host: host, Machine: machine(), Path: path}, err
+	host, _ := os.Hostname() // informational only
+	return Place{V: events.Format, NodeID: h.identity.NodeID, Name: c.Place, Host: host, Machine: machineDigest(), Path: path}, err
 }
 
-// differs says what shows that a directory is not where it was; empty if nothing does.
-func (p Place) differs(is Place) string {
+// difference describes the evidence that the directory has moved from p, or returns "".
+func (p Place) difference(is Place) string {
 	switch {
 	case p.Lost != 0:
-		return "what the ledger did since " + p.Lost.Time().UTC().Format(time.RFC3339) + " is missing"
+		return "the ledger's history since " + p.Lost.Time().UTC().Format(time.RFC3339) + " is missing"
 	case p.NodeID != is.NodeID:
-		return "it has the place of another node"
+		return "its place.json belongs to another node"
 	case is.Name != "" && p.Name != "":
 		if p.Name != is.Name {
-			return "it was at " + p.String() + ", and is at " + is.String()
+			return "it was at " + p.String() + " and is now at " + is.String()
 		}
 		return ""
-	case is.Name != "" && p.Born != 0 && !p.copied(is): // the same files, which their owner names
+	case is.Name != "" && p.Born != 0 && !p.wasCopied(is):
+		// same files, and the owner has added a name
 		return ""
 	case p.Machine != is.Machine && (p.Machine != "" && is.Machine != "" || p.Born == 0):
 		return "it was on another machine: " + p.unnamed().String()
 	case p.Path != is.Path && !sameFile(p.Path, is.Path):
-		return "it was at " + p.unnamed().String() + ", and is at " + is.unnamed().String()
-	case is.Born != 0 && p.copied(is):
-		return "it is a copy, such as a backup that was put back"
+		return "it was at " + p.unnamed().String() + " and is now at " + is.unnamed().String()
+	case is.Born != 0 && p.wasCopied(is):
+		return "it is a copy, such as a restored backup"
 	}
 	return ""
 }
 
-// copied reports whether a file that says where the directory is was made anew since.
-func (p Place) copied(is Place) bool {
+// wasCopied reports whether place.json or the anchor has been recreated since p was recorded.
+func (p Place) wasCopied(is Place) bool {
 	return p.Born != 0 && p.Born != is.Born || p.Anchor != 0 && is.Anchor != 0 && p.Anchor != is.Anchor
 }
 
-// Same reports whether a place is written down as it is found.
+// Same reports whether the recorded place p exactly matches the current place.
 func (p Place) Same(is Place) bool {
 	p.Confirmed, is.Confirmed = nil, nil
 	return p.Born != 0 && p == is
 }
 
-// Namable reports whether a name in effectd.yaml is enough for a directory to be at its place:
-// it has the same files as before, so it is no copy.
+// Namable reports whether setting place in effectd.yaml would be enough to accept the current
+// location. That requires the original files, not copies.
 func (p Place) Namable(is Place) bool {
 	is.Name = "any"
-	return p.Name == "" && p.differs(is) == ""
+	return p.Name == "" && p.difference(is) == ""
 }
 
 func (p Place) unnamed() Place {
@@ -145,7 +146,7 @@ func (p Place) unnamed() Place {
 	return p
 }
 
-// sameFile reports whether two paths lead to one directory, as with a bind mount.
+// sameFile reports whether two paths refer to the same directory, as with a bind mount.
 func sameFile(a, b string) bool {
 	x, err := os.Stat(a)
 	if err != nil {
@@ -155,34 +156,34 @@ func sameFile(a, b string) bool {
 	return err == nil && os.SameFile(x, y)
 }
 
-// Settle has the directory be at home where it is now, with what is to be said of that in
-// the log. The caller holds the lock, or the node here waits for it.
-func (h *Home) Settle(c Config, said *Confirmation) error {
-	is, err := h.here(c)
+// Settle records the directory's current location, with an optional confirmation to be written to
+// the log. The caller must hold the lock, unless the node that holds it is waiting for this call.
+func (h *Home) Settle(c Config, confirmed *Confirmation) error {
+	is, err := h.currentPlace(c)
 	if err != nil {
-		return fmt.Errorf("place: %w", err)
+		return fmt.Errorf("determine data directory location: %w", err)
 	}
-	is.Confirmed = said
+	is.Confirmed = confirmed
 	return h.writePlace(is)
 }
 
-// SettleBeside is [Home.Settle] for a directory that gets another name in the same parent
-// afterwards, and is at home only then.
-func (h *Home) SettleBeside(c Config, name string, said *Confirmation) error {
-	is, err := h.here(c)
+// SettleBeside is like [Home.Settle] for a directory that is about to be renamed to name within the
+// same parent. The recorded location is valid only after the rename.
+func (h *Home) SettleBeside(c Config, name string, confirmed *Confirmation) error {
+	is, err := h.currentPlace(c)
 	if err != nil {
-		return fmt.Errorf("place: %w", err)
+		return fmt.Errorf("determine data directory location: %w", err)
 	}
-	is.Path, is.Confirmed = filepath.Join(filepath.Dir(is.Path), name), said
+	is.Path, is.Confirmed = filepath.Join(filepath.Dir(is.Path), name), confirmed
 	return h.writePlace(is)
 }
 
-// Lose has the directory ask its owner before anything is written there again: a part of the
-// history is missing since a time.
+// Lose records that the history after since is missing. The node then writes nothing until the
+// owner confirms.
 func (h *Home) Lose(c Config, since events.Instant) error {
-	is, err := h.here(c)
+	is, err := h.currentPlace(c)
 	if err != nil {
-		return fmt.Errorf("place: %w", err)
+		return fmt.Errorf("determine data directory location: %w", err)
 	}
 	is.Lost = since
 	return h.writePlace(is)
@@ -190,8 +191,7 @@ func (h *Home) Lose(c Config, since events.Instant) error {
 
 func (h *Home) writePlace(is Place) error {
 	err := atomicfile.Replace(h.PlaceFile(), fileMode, func(f *os.File) error {
-		// a rename keeps the creation time
-		is.Born, is.Anchor = born(f.Name()), born(h.anchorFile())
+		is.Born, is.Anchor = birthTime(f.Name()), birthTime(h.anchorFile()) // a rename keeps the creation time
 		text, err := json.Marshal(is)
 		if err == nil {
 			_, err = f.Write(append(text, '\n'))
@@ -199,14 +199,14 @@ func (h *Home) writePlace(is Place) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("place: %w", err)
+		return fmt.Errorf("write place.json: %w", err)
 	}
 	return nil
 }
 
-// machine is the digest of the machine's id, which is nobody's business; empty if there is
-// none, as in many containers.
-func machine() events.Digest {
+// machineDigest returns a digest of the machine ID, which is confidential. It returns "" if there
+// is no ID, as in many containers.
+func machineDigest() events.Digest {
 	for _, file := range []string{"/etc/machine-id", "/var/lib/dbus/machine-id"} {
 		text, err := os.ReadFile(file)
 		id := strings.TrimSpace(string(text))
@@ -217,7 +217,7 @@ func machine() events.Digest {
 	return ""
 }
 
-// Anchored has the directory know an anchor that was made anew there as its own.
+// Anchored records the creation time of a recreated anchor, so that it is not mistaken for a copy.
 func (h *Home) Anchored(c Config) error {
 	was, _, _, err := h.Place(c)
 	if err != nil {
@@ -226,7 +226,7 @@ func (h *Home) Anchored(c Config) error {
 	return h.writePlace(was)
 }
 
-// Unsaid reports whether something was confirmed here that is not in the log yet.
+// Unsaid reports whether there is a confirmation that has not been written to the log yet.
 func (h *Home) Unsaid() bool {
 	var p Place
 	text, err := os.ReadFile(h.PlaceFile())

@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// reachedPrefix begins the name of an empty file that says how far the log has come here. Who
-// copies an earlier state of the directory over this one leaves that file alone: it has another
-// name than the one in the copy.
+// reachedPrefix starts the name of an empty marker file that records the log's high-water mark. The
+// marker survives when an older backup is copied over the directory, because the backup's marker
+// has a different name.
 const reachedPrefix = "reached-"
 
-// Reached is the last entry that the directory is known to have seen; 0 if it does not say.
+// Reached returns the highest sequence number recorded by a marker file, or 0 if there is none.
 func (h *Home) Reached() (last uint64, err error) {
-	names, err := h.reached()
+	names, err := h.markerFiles()
 	for _, name := range names {
 		if seq, err := strconv.ParseUint(strings.TrimPrefix(name, reachedPrefix), 10, 64); err == nil {
 			last = max(last, seq)
@@ -25,9 +25,9 @@ func (h *Home) Reached() (last uint64, err error) {
 	return last, err
 }
 
-// Reach notes the last entry of the log, which the anchor knows already.
+// Reach records seq as the high-water mark. The anchor must already include that entry.
 func (h *Home) Reach(seq uint64) error {
-	names, err := h.reached()
+	names, err := h.markerFiles()
 	if err != nil {
 		return err
 	}
@@ -44,8 +44,9 @@ func (h *Home) Reach(seq uint64) error {
 	return err
 }
 
-// reached are the names of such files: one, unless a copy was put over the directory.
-func (h *Home) reached() (names []string, err error) {
+// markerFiles returns the names of the marker files. There is more than one only if a backup was
+// copied over the directory.
+func (h *Home) markerFiles() (names []string, err error) {
 	all, err := os.ReadDir(h.dir)
 	for _, entry := range all {
 		if strings.HasPrefix(entry.Name(), reachedPrefix) && entry.Type() == fs.FileMode(0) {

@@ -12,12 +12,12 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-const retiredHeader = `# Operation versions that take no new effects any more: a proposal that effectd serve
-# loads into the log. What is retired there stays so, whatever this file says later.
-# Kept by effectd operation retire.
+const retiredHeader = `# Operation versions that no longer accept new effects. effectd serve loads this file into the log.
+# Once loaded, a retirement is permanent, even if you remove it here.
+# Maintained by effectd operation retire.
 `
 
-// Retired is a contract version that takes no new effects.
+// Retired identifies a contract version that accepts no new effects.
 type Retired struct {
 	Operation events.OperationName `yaml:"operation" json:"operation"`
 	Version   int64                `yaml:"version" json:"version"`
@@ -27,14 +27,14 @@ type retiredFile struct {
 	Retired []Retired `yaml:"retired"`
 }
 
-// Retired reads what the owner has retired; none if there is no such file.
+// Retired reads retired.yaml. It returns nil if the file does not exist.
 func (h *Home) Retired() ([]Retired, error) {
 	text, err := os.ReadFile(h.RetiredFile())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("retired operations: %w", err)
+		return nil, fmt.Errorf("read retired operations: %w", err)
 	}
 	var file retiredFile
 	if err := h.parseFile(h.RetiredFile(), text, &file); err != nil {
@@ -43,8 +43,8 @@ func (h *Home) Retired() ([]Retired, error) {
 	return file.Retired, nil
 }
 
-// Retire adds a version to the file, and returns what takes it out again; nil if it
-// was there already.
+// Retire adds a version to retired.yaml and returns a function that removes it again. The function
+// is nil if the version was already listed.
 func (h *Home) Retire(r Retired) (undo func() error, err error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -77,7 +77,7 @@ func (h *Home) writeRetired(all []Retired) error {
 	}
 	text, err := yaml.Marshal(retiredFile{all})
 	if err != nil {
-		return fmt.Errorf("retired operations: %w", err)
+		return fmt.Errorf("encode retired operations: %w", err)
 	}
 	return atomicfile.Write(h.RetiredFile(), append([]byte(retiredHeader), text...), fileMode)
 }

@@ -12,25 +12,26 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// nextSuffix is of the file with a key that has not taken the place of the former one yet.
+// nextSuffix marks a key file that has not yet replaced the current key.
 const nextSuffix = ".next"
 
-// Rotation is a user's change to another key. It is in the table, and both keys are there:
-// [Rotation.Finish] or [Rotation.Undo] ends that.
+// A Rotation is a user's key change in progress. The user list has the new key, and both seeds
+// exist. Call [Rotation.Finish] or [Rotation.Undo] to complete it.
 type Rotation struct {
-	User    events.User // with the new key
-	KeyFile string      // where the new key will lie; empty if it was made elsewhere
+	User    events.User // the user with the new key
+	KeyFile string      // final path of the new seed; empty if the caller supplied the key
 	before  events.User
 	home    *Home
 }
 
-// Rotate gives a user another key: a fresh one, or the public one that is given. It stays
-// the same user. The key is written first, and a crash leaves the user with one of the two.
+// Rotate replaces a user's key with publicKey, or with a generated key if publicKey is empty. The
+// user keeps its identity. The seed is written first, so after a crash one of the two keys works.
 func (h *Home) Rotate(t events.Tenant, p events.Principal, publicKey string) (*Rotation, error) {
 	return h.RotateUntil(t, p, publicKey, 0)
 }
 
-// RotateUntil is [Home.Rotate] with the former key good until a time; 0: it is refused at once.
+// RotateUntil is like [Home.Rotate], but the previous key stays valid until the given time. If
+// until is 0, the previous key is rejected immediately.
 func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string, until events.Instant) (*Rotation, error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -52,12 +53,12 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 			return nil, err
 		}
 		defer clear(seed)
-		if r.KeyFile, err = h.placeOfKey(users[i], users); err != nil {
+		if r.KeyFile, err = h.prepareKeyFile(users[i], users); err != nil {
 			return nil, err
 		}
 	}
 	if r.User.PublicKey == r.before.PublicKey {
-		return nil, fmt.Errorf("%s/%s has this key already", t, p)
+		return nil, fmt.Errorf("%s/%s already has this key", t, p)
 	}
 	if r.User.FormerKey, r.User.FormerUntil = "", 0; until != 0 {
 		r.User.FormerKey, r.User.FormerUntil = r.before.PublicKey, until
@@ -82,11 +83,11 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 	return r, h.writeUsers(users)
 }
 
-// placeOfKey is where the next key of a user comes to lie. What an earlier rotation left
-// beside it takes its place first.
-func (h *Home) placeOfKey(u events.User, users []events.User) (string, error) {
-	now := h.seedOf(u)
-	if now == "" { // the user keeps its key elsewhere
+// prepareKeyFile returns the final path for a user's next seed. It first completes any unfinished
+// rotation.
+func (h *Home) prepareKeyFile(u events.User, users []events.User) (string, error) {
+	now := h.findSeedFile(u)
+	if now == "" { // the user's seed is stored elsewhere
 		return h.freeKeyFile(u, users), nil
 	}
 	place, unfinished := strings.CutSuffix(now, nextSuffix)
@@ -96,7 +97,7 @@ func (h *Home) placeOfKey(u events.User, users []events.User) (string, error) {
 	return place, os.Rename(now, place)
 }
 
-// Finish deletes the former key.
+// Finish deletes the previous key.
 func (r *Rotation) Finish() error {
 	if r.KeyFile == "" {
 		return r.home.DeleteKey(r.before)
@@ -107,7 +108,7 @@ func (r *Rotation) Finish() error {
 	return atomicfile.Sync(r.home.KeysDir())
 }
 
-// Undo gives the user its former key back.
+// Undo restores the user's previous key.
 func (r *Rotation) Undo() error {
 	unlock, err := r.home.lockKeys()
 	if err != nil {
@@ -120,7 +121,7 @@ func (r *Rotation) Undo() error {
 	}
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.PublicKey == r.User.PublicKey })
 	if i < 0 {
-		return errors.New("somebody else has changed the users meanwhile")
+		return errors.New("cannot undo the key rotation: the user list was changed concurrently")
 	}
 	users[i] = r.before
 	if err := r.home.writeUsers(users); err != nil {

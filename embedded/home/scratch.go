@@ -10,55 +10,55 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// scratchName begins the name of every directory that [NewScratch] makes.
-const scratchName = "effectd-copy-"
+// scratchPrefix starts the name of every directory that [NewScratch] creates.
+const scratchPrefix = "effectd-copy-"
 
-// Scratch is a directory that is of use to this process alone. What a killed process
-// leaves is removed by the next one that wants a directory of its own.
+// A Scratch is a temporary directory private to this process. If the process is killed, the next
+// call to [NewScratch] in any process removes the directory.
 type Scratch struct {
 	dir  string
 	lock *Lock
 }
 
-// NewScratch makes an empty directory below the system's temporary one. It gets its
-// name once its lock is held, so that nobody takes it for one that was left.
+// NewScratch creates an empty directory under the system's temporary directory. The directory gets
+// its final name only after it is locked, so that no other process treats it as abandoned.
 func NewScratch() (*Scratch, error) {
-	removeLeft()
+	removeAbandoned()
 	made, err := os.MkdirTemp("", "effectd-new-")
 	if err != nil {
 		return nil, err
 	}
-	s := &Scratch{dir: filepath.Join(filepath.Dir(made), scratchName+filepath.Base(made)[len("effectd-new-"):])}
+	s := &Scratch{dir: filepath.Join(filepath.Dir(made), scratchPrefix+filepath.Base(made)[len("effectd-new-"):])}
 	if s.lock, err = Acquire(made); err == nil {
 		err = errors.Join(os.Mkdir(filepath.Join(made, "store"), dirMode), os.Rename(made, s.dir))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("temporary directory: %w", errors.Join(err, os.RemoveAll(made)))
+		return nil, fmt.Errorf("create temporary directory: %w", errors.Join(err, os.RemoveAll(made)))
 	}
 	return s, nil
 }
 
-// ScratchStore is where the fold of a whole log has what need not be in memory, in such a
-// directory.
+// ScratchStore returns a store, backed by a [Scratch], to which a fold of the whole log can evict
+// records.
 func ScratchStore() *projector.Scratch {
 	return projector.NewScratch(func() (projector.Directory, error) { return NewScratch() })
 }
 
-// Dir is where the process may write.
+// Dir returns the directory that the process may write to.
 func (s *Scratch) Dir() string { return filepath.Join(s.dir, "store") }
 
-// Remove removes the directory with all that is in it, the lock last: until then it can
-// be told that it was made here.
+// Remove deletes the directory and its contents. The lock file goes last, because it identifies the
+// directory as a scratch directory.
 func (s *Scratch) Remove() error {
 	return errors.Join(os.RemoveAll(s.Dir()), os.RemoveAll(s.dir), s.lock.Release())
 }
 
-// removeLeft removes the directories whose process has ended. It is no fault that one
-// cannot be removed: it may be somebody else's.
-func removeLeft() {
-	all, _ := filepath.Glob(filepath.Join(os.TempDir(), scratchName+"*"))
+// removeAbandoned removes the scratch directories of processes that have exited. It ignores errors,
+// because a directory may belong to another user.
+func removeAbandoned() {
+	all, _ := filepath.Glob(filepath.Join(os.TempDir(), scratchPrefix+"*"))
 	for _, dir := range all {
-		if !madeHere(dir) {
+		if !isOwnScratch(dir) {
 			continue
 		}
 		if lock, err := Acquire(dir); err == nil {
@@ -67,9 +67,9 @@ func removeLeft() {
 	}
 }
 
-// madeHere reports whether a directory is one of this user's, with nothing in it but
-// what [NewScratch] puts there.
-func madeHere(dir string) bool {
+// isOwnScratch reports whether dir belongs to this user and contains only the files that
+// [NewScratch] creates.
+func isOwnScratch(dir string) bool {
 	info, err := os.Lstat(dir)
 	if err != nil || !info.IsDir() {
 		return false
@@ -78,7 +78,7 @@ func madeHere(dir string) bool {
 		return false
 	}
 	files, err := os.ReadDir(dir)
-	if err != nil || len(files) == 0 { // killed as it removed the last of it
+	if err != nil || len(files) == 0 { // empty if its process was killed at the end of Remove
 		return err == nil
 	}
 	return files[0].Name() == "lock" && files[0].Type().IsRegular() && (len(files) == 1 || len(files) == 2 && files[1].Name() == "store" && files[1].IsDir())

@@ -13,26 +13,26 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ErrNoSecret: the file of a secret is empty.
-var ErrNoSecret = errors.New("it is empty")
+// ErrNoSecret is returned when a secret's file is empty.
+var ErrNoSecret = errors.New("the secret is empty")
 
-// ReadSecret reads a secret from its file, as a person saved it: see [secretIn].
+// ReadSecret reads a secret from a file. It strips a byte-order mark and surrounding blank lines.
 func ReadSecret(file string) (string, error) {
 	saved, err := os.ReadFile(file)
 	if err != nil {
 		return "", err
 	}
 	defer clear(saved)
-	secret, err := secretIn(saved)
+	secret, err := parseSecret(saved)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", file, err)
 	}
 	return secret, nil
 }
 
-// secretIn is a secret without what editors and shells put around it: a byte-order mark, and the
-// line breaks and blank lines before and behind it. It may have bytes that are no UTF-8.
-func secretIn(saved []byte) (string, error) {
+// parseSecret strips the characters that editors and shells add around a secret: a byte-order mark,
+// line breaks and blank lines. The secret need not be valid UTF-8.
+func parseSecret(saved []byte) (string, error) {
 	text, err := events.PlainText(saved)
 	var other *events.NotUTF8Error
 	if errors.As(err, &other) {
@@ -60,7 +60,8 @@ func secretIn(saved []byte) (string, error) {
 }
 
 // trimPasted removes the invisible characters that copying from a web page or a chat adds around a
-// secret, such as U+00A0 and U+200B. Plain spaces alone stay, because a password may contain them.
+// secret, such as U+00A0 and U+200B. ASCII-only padding is kept, because a password may contain
+// spaces.
 func trimPasted(secret string) string {
 	if !utf8.ValidString(secret) {
 		return secret
@@ -76,11 +77,12 @@ func trimPasted(secret string) string {
 	return secret
 }
 
-// CredentialsEnv names the directory in which the service manager hands secrets to a process.
+// CredentialsEnv is the environment variable that points to the service manager's credentials
+// directory.
 const CredentialsEnv = "CREDENTIALS_DIRECTORY"
 
-// Credential reads the secret that the service manager has handed to this process under a
-// name: systemd.exec(5), LoadCredential=. [os.ErrNotExist] if it has handed over none.
+// Credential reads a named secret that the service manager passed to this process (see
+// LoadCredential= in systemd.exec(5)). It returns [os.ErrNotExist] if there is no such secret.
 func Credential(name string) (string, error) {
 	dir := os.Getenv(CredentialsEnv)
 	if dir == "" {
@@ -93,7 +95,7 @@ func Credential(name string) (string, error) {
 // from a file in dir, unless dir is empty. An empty value counts as missing. Nothing is cached.
 // During a rotation, callers also look up NAME.previous and NAME_PREVIOUS.
 func Secret(dir, name string) (string, error) {
-	if secret, err := secretIn([]byte(os.Getenv(name))); err == nil {
+	if secret, err := parseSecret([]byte(os.Getenv(name))); err == nil {
 		return secret, nil
 	}
 	if name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
@@ -106,19 +108,20 @@ func Secret(dir, name string) (string, error) {
 	return secret, err
 }
 
-// shortestToken is enough for a word that nobody guesses.
-const shortestToken = 16
+// minTokenLength is long enough to make a token impractical to guess.
+const minTokenLength = 16
 
-// Token reads the word by which a service of this program knows who may ask it, or makes the word
-// and its file. A token beside an error is good, and could not be written.
+// Token reads the token with which an effectd service authenticates its clients. If the file does
+// not exist, Token generates a token and writes it. If only that write fails, it returns both the
+// usable token and the error.
 func Token(file string) (string, error) {
 	token, err := ReadSecret(file)
 	if errors.Is(err, os.ErrNotExist) {
 		token = rand.Text()
 		return token, os.WriteFile(file, []byte(token+"\n"), secretMode)
 	}
-	if token = strings.TrimSpace(token); errors.Is(err, ErrNoSecret) || err == nil && len(token) < shortestToken {
-		return "", fmt.Errorf("%s: the token has to have at least %d characters; delete the file to have one made", file, shortestToken)
+	if token = strings.TrimSpace(token); errors.Is(err, ErrNoSecret) || err == nil && len(token) < minTokenLength {
+		return "", fmt.Errorf("%s: the token must have at least %d characters; delete the file to generate a new token", file, minTokenLength)
 	}
 	return token, err
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/embedded/natsserver"
 )
 
-// ServerConfig is the configuration of an external server for this ledger: its
-// users, effectd itself with the seed in keyFile, and the certificate. An empty store is left for
-// the owner to say.
+// ServerConfig returns the configuration for an external NATS server. It includes the ledger's
+// users, the service keys derived from keyFile, and the TLS certificate. If store is empty, the
+// owner must set store_dir.
 func (h *Home) ServerConfig(keyFile, store string) (string, error) {
 	users, err := h.Users()
 	if err != nil {
@@ -41,13 +41,13 @@ func publicServiceKeys(file string) (map[natsserver.Service]string, error) {
 	return natsserver.ServicePublicKeys(keys)
 }
 
-// LoadServiceKeys derives the keys of effectd itself from the seed in a file.
+// LoadServiceKeys derives effectd's service keys from the seed in a file.
 func LoadServiceKeys(file string) (map[natsserver.Service]nkeys.KeyPair, error) {
 	key, err := LoadKey(file)
 	if err != nil {
 		return nil, err
 	}
-	defer key.Wipe() // also what Seed returns
+	defer key.Wipe() // also wipes the slice that Seed returns
 	seed, err := key.Seed()
 	if err != nil {
 		return nil, fmt.Errorf("key %s: %w", file, err)

@@ -5,107 +5,87 @@ import (
 	"strings"
 )
 
-// ServiceSettings is the effectd.yaml of a ledger that is bounded by its log and the disk. The
-// log may have half of what is free; zero leaves it at its default.
+// ServiceSettings returns an effectd.yaml for the service profile. It lets the log use half of the
+// free bytes. If free is 0, the log size keeps its default.
 func ServiceSettings(free int64) string {
 	limits := "limits:\n  profile: service\n"
 	if size := min(free/2, 1*tib) / gib; size > 1 {
-		limits += fmt.Sprintf("  log_bytes: %dGiB   # half of what was free on the disk\n", size)
+		limits += fmt.Sprintf("  log_bytes: %dGiB   # half of the free disk space at init\n", size)
 	}
 	head, rest, _ := strings.Cut(ConfigTemplate, "# limits:\n")
-	return head + limits + "# The limits that can be set, with those of the profile local:\n" + rest
+	return head + limits + "# All available limits, with the defaults of the local profile:\n" + rest
 }
 
-// ConfigTemplate is the effectd.yaml that init writes: every key, commented out,
-// with its default.
-const ConfigTemplate = `# Configuration of effectd. Every key is optional; commented out are the defaults.
-# What you change in limits and permit_ttl holds from effectd policy apply on; all else, and a larger
-# log_bytes, from the next start on.
-
-# The format of this file. An earlier version of effectd leaves out what it does not know of a later one.
+// ConfigTemplate is the effectd.yaml that init writes. It lists every key with its default,
+// commented out.
+const ConfigTemplate = `# effectd configuration. Every key is optional; the commented-out values are the defaults.
+# Changes to limits and permit_ttl take effect when you run effectd policy apply. All other changes,
+# and an increase of log_bytes, take effect after a restart.
+# The format version of this file. If it is newer than effectd supports, unknown keys are ignored.
 # format: 1
-
-# What this node is called in the log, before an id of its own; default: the host's name.
+# This node's name in the log; a unique ID is appended. Default: the host name.
 # node: node
-
-# Where this directory is, in a word of your own, for containers, whose machine and path may
-# change. A directory that finds itself at another place asks before it writes.
-# place:                           # default: its machine and path
-
-# The bounds of the ledger (recorded in the log when a writer takes over).
+# A name for this directory's location. Set it in containers, where the machine ID and the path can
+# change. If the location changes, the node writes nothing until you confirm the new location.
+# place:                           # default: the machine ID and the path
+# Ledger limits (recorded in the log when a node becomes the leader).
 # limits:
-#   profile: local                 # service has no bound but those of the log and the disk
-#   effect_records: 10000          # effects that are kept
-#   live_bytes: 64MiB              # of their encoded records
-#   record_bytes: 64KiB            # of one record with its envelope
-#   log_bytes: 1GiB                # of the whole log
-#   prepared_per_principal: 1000   # effects of one principal that wait
-#   requests_in_flight: 1024       # of one principal
-
-# How long a permit lasts from its issue, at most.
+#   profile: local                 # or service, which is limited only by log size and disk space
+#   effect_records: 10000          # number of retained effects
+#   live_bytes: 64MiB              # total size of their encoded records
+#   record_bytes: 64KiB            # size of one record, including its envelope
+#   log_bytes: 1GiB                # size of the whole log
+#   prepared_per_principal: 1000   # waiting effects per principal
+#   requests_in_flight: 1024       # concurrent requests per principal
+# The maximum lifetime of a permit.
 # permit_ttl: 5m
-
-# How long running sends may take when the node stops.
+# How long in-flight sends may continue during shutdown.
 # shutdown_budget: 30s
-
 # How often the whole log is read and checked in the background.
 # scrub_every: 24h
-
-# A signed head of the log is published after so many events, and after so long if
-# there is anything new.
+# A signed head of the log is published after this many events, and at this interval if the log
+# has grown.
 # checkpoint_events: 10000
 # checkpoint_every: 10s
-
-# A copy of the log, of protected payloads and of waiting requests is kept up to date here. Name a
-# directory on another disk, best of another machine.
+# A directory for a continuous backup of the log, protected payloads and queued requests. Use
+# another disk, preferably on another machine.
 # backup:                          # default: none
 # backup_every: 1m
-
-# Below this much free disk no new effect is taken.
+# New effects are refused when free disk space falls below this.
 # disk_reserve: 256MiB
-
-# Results that wait until the ledger can take them.
+# Space for results that are waiting to be written to the log.
 # spool_bytes: 64MiB
-
-# The other streams.
+# Limits of the auxiliary streams.
 # feed_bytes: 1GiB
-# feed_age:                        # default: as long as there is room
+# feed_age:                        # default: no age limit
 # denial_bytes: 64MiB
 # request_bytes: 256MiB
-# payload_bytes: 1GiB              # protected payloads; full, new protected effects are refused
-
-# How long a protected payload stays after its effect has ended.
+# payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused
+# How long a protected payload is kept after its effect has ended.
 # payload_keep: 720h
-
 # How long the responses of services are kept for effectd response, and how much space they may use.
 # response_keep: 168h
 # response_bytes: 256MiB
-
-# Where people open the web console, if a proxy or a name of its own leads there. Links begin with it,
-# and passkeys sign there alone.
+# The public URL of the web console, if it is behind a proxy or has its own host name. Links use this
+# URL, and passkeys work only there.
 # console:
-#   url:                           # such as https://ledger.example.org; default: where the node listens
-
-# Tell people, by a webhook, ntfy or Slack, what waits for them. No message has a payload.
+#   url:                           # such as https://ledger.example.org; default: the listen address
+# Notifications through a webhook, ntfy or Slack. They never include payloads.
 # notify:
-#   url:                           # default: nobody is told
+#   url:                           # default: no notifications
 #   format: json                   # or ntfy, slack
 #   on: [approval, unknown, refused, distrust, budget]
-#   min_age:                       # of what waits; default: at once
-
-# TLS for users. PEM files, relative to this directory; read again on SIGHUP.
+#   min_age:                       # how long an effect waits before you are notified; default: no delay
+# TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.
 # tls:
-#   cert:                          # of the embedded server, with its chain
+#   cert:                          # the embedded server's certificate chain
 #   key:
-#   ca:                            # what the node trusts of an external server (default: the system's)
-
-# Full blocks of the log can be compressed from now on, with s2, to a fifth of their size.
-# A start after a crash then takes some five times as long.
+#   ca:                            # roots for an external NATS server; default: the system roots
+# Set this to s2 to compress new log blocks to about a fifth of their size once they are full.
+# Startup after a crash then takes about five times as long.
 # compression: none
-
-# Copies of the log that an external server must keep.
+# The minimum number of log replicas on an external NATS server.
 # replicas: 3
-
 # With several nodes, how long the leader may be silent before a standby takes over. Raise it on
 # machines that stall for seconds. Requests then wait longer during a failover. Use the same value on
 # every node.

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ReadText reads a text as a person has saved it: without byte-order mark. One that is not UTF-8
-// is refused with its name.
+// ReadText reads a text file and strips any byte-order mark. If the file is not UTF-8, the error
+// includes the file name.
 func ReadText(file string) ([]byte, error) {
 	saved, err := os.ReadFile(file)
 	if err != nil {
@@ -18,7 +18,7 @@ func ReadText(file string) ([]byte, error) {
 	return plainText(file, saved)
 }
 
-// plainText is what a file says, in which this was saved.
+// plainText is like [ReadText] for content that has already been read.
 func plainText(file string, saved []byte) ([]byte, error) {
 	text, err := events.PlainText(saved)
 	var letter *events.NotUTF8Error
@@ -31,7 +31,7 @@ func plainText(file string, saved []byte) ([]byte, error) {
 	return text, nil
 }
 
-// ReadPolicy reads a policy. Its lines end with LF, whatever editor has saved it.
+// ReadPolicy reads a policy file and normalizes its line endings to LF.
 func ReadPolicy(file string) ([]byte, error) {
 	text, err := ReadText(file)
 	return events.UnixLines(text), err

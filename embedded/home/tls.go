@@ -9,22 +9,22 @@ import (
 	"time"
 )
 
-// TLSConfig names PEM files, relative to the configuration directory.
+// TLSConfig specifies PEM files, relative to the configuration directory.
 type TLSConfig struct {
-	Cert string `yaml:"cert"` // of the embedded server, with its chain; empty: no TLS
+	Cert string `yaml:"cert"` // the embedded server's certificate chain; if empty, TLS is off
 	Key  string `yaml:"key"`
-	// CA is what a node trusts of an external server; default: what the system trusts.
+	// CA contains the roots for verifying an external NATS server (default: the system roots).
 	CA string `yaml:"ca"`
 }
 
-// Certificate is a server certificate and the name it is known by.
+// A Certificate is a server certificate with its key and server name.
 type Certificate struct {
 	tls.Certificate
-	Name     string // a name or address that the certificate is for
+	Name     string // a DNS name or IP address from the certificate
 	NotAfter time.Time
 }
 
-// LoadCertificate reads certificate and key.
+// LoadCertificate reads the certificate and its key.
 func (c TLSConfig) LoadCertificate() (*Certificate, error) {
 	chain, err := ReadText(c.Cert)
 	if err != nil {
@@ -46,27 +46,27 @@ func (c TLSConfig) LoadCertificate() (*Certificate, error) {
 	case len(leaf.IPAddresses) > 0:
 		out.Name = leaf.IPAddresses[0].String()
 	default:
-		return nil, fmt.Errorf("tls: %s is for no name and no address", c.Cert)
+		return nil, fmt.Errorf("tls: certificate %s has no DNS name or IP address in its subject alternative names", c.Cert)
 	}
 	return out, nil
 }
 
-// PEM is the certificate without its key.
+// PEM returns the leaf certificate in PEM format, without its key.
 func (c *Certificate) PEM() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Leaf.Raw}))
 }
 
-// Trust is how to connect to a server whose certificate is among some in PEM, or
-// leads to one, and is for name; empty: the host of the URL.
+// Trust returns a client configuration that uses the PEM certificates as roots and verifies the
+// server as name. If name is empty, the host of the URL is used.
 func Trust(certificates []byte, name string) (*tls.Config, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(certificates) {
-		return nil, errors.New("tls: no certificate to trust")
+		return nil, errors.New("tls: no PEM certificate found")
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool, ServerName: name}, nil
 }
 
-// TrustFile is [Trust] of a file, for the host of the URL.
+// TrustFile is like [Trust] for the certificates in a file, and verifies the host of the URL.
 func TrustFile(file string) (*tls.Config, error) {
 	text, err := ReadText(file)
 	if err != nil {

@@ -16,36 +16,37 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// The decisions about users that an error leaves to the caller.
+// Errors from changing the user list.
 var (
-	// ErrUnknownUser: no such row.
+	// ErrUnknownUser is returned when the user does not exist.
 	ErrUnknownUser = errors.New("unknown user")
-	// ErrUserExists: the principal is in the table already.
+	// ErrUserExists is returned when the principal is already in the user list.
 	ErrUserExists = errors.New("user exists")
-	// ErrLastOperator: nobody else could settle, revoke or open a task.
+	// ErrLastOperator is returned when a removal would leave no operator to settle effects, revoke
+	// permits or open tasks.
 	ErrLastOperator = errors.New("the last operator")
-	// ErrTableTooLong: the log cannot hold the table.
-	ErrTableTooLong = errors.New("the table of users is too long")
+	// ErrTableTooLong is returned when the user list does not fit in a log entry.
+	ErrTableTooLong = errors.New("the user list is too large")
 )
 
-// MaxTable is how long a table of users may be, in bytes of the log: it is one entry, and that
-// is one message of the NATS server.
+// MaxTable is the maximum encoded size of the user list in bytes. The list is stored in one entry,
+// which must fit in one NATS message.
 const MaxTable = natsserver.MaxPayload - 8<<10
 
-const usersHeader = `# The users of this ledger: a proposal that effectd serve loads into the log.
-# Kept by effectd user add, rotate and remove.
+const usersHeader = `# The users of this ledger. Changes take effect when effectd serve loads them into the log.
+# Maintained by effectd user add, rotate and remove.
 `
 
-// NewUser is a user to add.
+// NewUser describes a user to add.
 type NewUser struct {
 	Tenant     events.Tenant // default main
 	Principal  events.Principal
 	Role       events.Role
-	Operations []string       // of an executor
-	PublicKey  string         // empty: a fresh key is made and written to keys/
-	ID         string         // who it is, if the key is not the one that it came with
-	NoLog      bool           // an auditor who does not read the log
-	ExpiresAt  events.Instant // when it ends by itself; 0: never
+	Operations []string       // operations that an executor may run
+	PublicKey  string         // if empty, a key is generated and written to keys/
+	ID         string         // stable identity, if the key is not the user's original key
+	NoLog      bool           // deny an auditor access to the log
+	ExpiresAt  events.Instant // if 0, the user never expires
 }
 
 type usersFile struct {
@@ -66,14 +67,14 @@ type userRow struct {
 	FormerUntil string   `yaml:"former_until,omitempty"`
 }
 
-// Users reads the table, sorted by tenant and principal.
+// Users reads the user list, sorted by tenant and principal.
 func (h *Home) Users() ([]events.User, error) {
 	text, err := os.ReadFile(h.UsersFile())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("users: %w", err)
+		return nil, fmt.Errorf("read users: %w", err)
 	}
 	var file usersFile
 	if err := h.parseFile(h.UsersFile(), text, &file); err != nil {
@@ -96,7 +97,7 @@ func (h *Home) Users() ([]events.User, error) {
 				return nil, fmt.Errorf("%s: %s/%s: former_until: %w", h.UsersFile(), r.Tenant, r.Principal, err)
 			}
 		}
-		if r.Log != nil && !*r.Log { // to say what holds anyway is no difference
+		if r.Log != nil && !*r.Log { // an explicit default must not count as a change
 			users[i].Log = r.Log
 		}
 	}
@@ -107,11 +108,12 @@ func (h *Home) Users() ([]events.User, error) {
 	return users, nil
 }
 
-// FitsLog refuses a table that the log cannot hold: [ErrTableTooLong]. Such a file can be read
-// all the same, so that users can be taken out of it.
+// FitsLog returns [ErrTableTooLong] if users does not fit in a log entry. [Home.Users] still reads
+// such a list, so that users can be removed from it.
 func (h *Home) FitsLog(users []events.User) error {
 	if size := len(events.CanonicalOf(users)); size > MaxTable {
-		return fmt.Errorf("%s: %w: %d users take %d bytes in the log, which holds %d: take some out of the file, then: effectd policy apply",
+		return fmt.Errorf("%s: %w: %d users need %d bytes in the log, but the limit is %d; remove some from the file, then "+
+			"run effectd policy apply",
 			h.UsersFile(), ErrTableTooLong, len(users), size, MaxTable)
 	}
 	return nil
@@ -121,9 +123,9 @@ func compareUsers(a, b events.User) int {
 	return cmp.Or(strings.Compare(string(a.Tenant), string(b.Tenant)), strings.Compare(string(a.Principal), string(b.Principal)))
 }
 
-// AddUser adds a row and, unless a public key is given, makes the key and says
-// where it lies. The key is written first: a crash leaves a key that is nobody's
-// and that the next AddUser replaces (H6), never a user without a key.
+// AddUser adds a user. Unless n has a public key, it generates a key and returns the path of the
+// seed. The seed is written first, so a crash never leaves a user without a key. It can leave an
+// orphaned seed, which the next AddUser overwrites (H6).
 func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	if n.Tenant == "" {
 		n.Tenant = DefaultTenant
@@ -152,7 +154,7 @@ func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 		defer clear(seed)
 	}
 	after := append(users, u)
-	// Before a name becomes a path.
+	// Validate the names before using them in a path.
 	if err := errors.Join(natsserver.CheckUsers(after), h.FitsLog(after)); err != nil {
 		return u, "", err
 	}
@@ -165,9 +167,8 @@ func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	return u, keyFile, h.writeUsers(after)
 }
 
-// RemoveUser takes a row away and deletes its key. The row goes first: from then
-// on the key opens nothing. The last operator of all, or of a tenant that has
-// other users, stays: [ErrLastOperator].
+// RemoveUser removes a user and then deletes its seed, which by then grants no access. It returns
+// [ErrLastOperator] for the last operator of the ledger, or of a tenant that has other users.
 func (h *Home) RemoveUser(t events.Tenant, p events.Principal) error {
 	gone, err := h.TakeOut(t, p)
 	if err != nil {
@@ -176,7 +177,7 @@ func (h *Home) RemoveUser(t events.Tenant, p events.Principal) error {
 	return h.DeleteKey(gone)
 }
 
-// TakeOut is the first half of [Home.RemoveUser]: the row goes, and the key stays.
+// TakeOut is the first half of [Home.RemoveUser]. It removes the user but keeps the seed.
 func (h *Home) TakeOut(t events.Tenant, p events.Principal) (gone events.User, err error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -192,7 +193,7 @@ func (h *Home) TakeOut(t events.Tenant, p events.Principal) (gone events.User, e
 		return gone, fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
 	}
 	gone = users[i]
-	if gone.Role == events.RoleOperator && !operated(slices.Delete(slices.Clone(users), i, i+1), t) {
+	if gone.Role == events.RoleOperator && !hasOperator(slices.Delete(slices.Clone(users), i, i+1), t) {
 		return gone, fmt.Errorf("%s/%s is %w", t, p, ErrLastOperator)
 	}
 	return gone, h.writeUsers(slices.Delete(users, i, i+1))
@@ -216,28 +217,28 @@ func (h *Home) PutBack(u events.User) error {
 	return h.writeUsers(users)
 }
 
-// SetUsers replaces the whole table. The old one stays beside it, as users.yaml.before.
+// SetUsers replaces the user list and saves the previous list as users.yaml.before.
 func (h *Home) SetUsers(users []events.User) error {
 	unlock, err := h.lockKeys()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if err := keepBefore(h.UsersFile()); err != nil {
+	if err := saveBackup(h.UsersFile()); err != nil {
 		return err
 	}
 	return h.writeUsers(slices.Clone(users))
 }
 
-// SetPolicy replaces the policy. The old one stays beside it, as policy.cedar.before.
+// SetPolicy replaces the policy and saves the previous policy as policy.cedar.before.
 func (h *Home) SetPolicy(text string) error {
-	if err := keepBefore(h.PolicyFile()); err != nil {
+	if err := saveBackup(h.PolicyFile()); err != nil {
 		return err
 	}
 	return atomicfile.Write(h.PolicyFile(), []byte(text), fileMode)
 }
 
-func keepBefore(file string) error {
+func saveBackup(file string) error {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -248,17 +249,17 @@ func keepBefore(file string) error {
 	return atomicfile.Write(file+".before", text, fileMode)
 }
 
-// DeleteKey deletes the key of a user who is out of the table.
+// DeleteKey deletes the seed of a removed user.
 func (h *Home) DeleteKey(gone events.User) error {
-	if file := h.seedOf(gone); file != "" {
+	if file := h.findSeedFile(gone); file != "" {
 		return removeFile(file)
 	}
 	return nil
 }
 
-// operated reports whether an operator is left, and one of the tenant if the
-// tenant has users.
-func operated(users []events.User, t events.Tenant) bool {
+// hasOperator reports whether users includes an operator, and whether tenant t has one if it has
+// any users.
+func hasOperator(users []events.User, t events.Tenant) bool {
 	inTenant := slices.DeleteFunc(slices.Clone(users), func(u events.User) bool { return u.Tenant != t })
 	operates := func(u events.User) bool { return u.Role == events.RoleOperator }
 	return slices.ContainsFunc(users, operates) && (len(inTenant) == 0 || slices.ContainsFunc(inTenant, operates))
@@ -279,12 +280,12 @@ func (h *Home) writeUsers(users []events.User) error {
 	}
 	text, err := yaml.Marshal(file)
 	if err != nil {
-		return fmt.Errorf("users: %w", err)
+		return fmt.Errorf("encode users: %w", err)
 	}
 	return atomicfile.Write(h.UsersFile(), append([]byte(usersHeader), text...), fileMode)
 }
 
-// freeKeyFile is the first place that holds no other user's key.
+// freeKeyFile returns the first seed path for u that does not contain another user's key.
 func (h *Home) freeKeyFile(u events.User, users []events.User) string {
 	files := h.keyFiles(u.Tenant, u.Principal)
 	pub, err := PublicKeyOf(files[0])
@@ -294,11 +295,11 @@ func (h *Home) freeKeyFile(u events.User, users []events.User) string {
 	return files[0]
 }
 
-// lockKeys holds other processes off the table of users.
+// lockKeys takes the cross-process lock that guards the keys and the user list.
 func (h *Home) lockKeys() (unlock func(), err error) {
 	f, err := flock(h.KeysDir(), os.O_RDONLY, unix.LOCK_EX)
 	if err != nil {
-		return nil, fmt.Errorf("users: %w", err)
+		return nil, fmt.Errorf("lock the user list: %w", err)
 	}
 	return func() { _ = (&Lock{f}).Release() }, nil
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ParseYAML reads one strict document. An error names file, line and column. In a file of a later
-// format what is not known is left out. It refuses a value that its writer may have meant
-// otherwise, such as 010 or an empty expires_at.
+// ParseYAML strictly decodes a single YAML document. Errors include the file, line and column.
+// Unknown keys are ignored only in a file of a newer format. Ambiguous values, such as 010 or an
+// empty expires_at, are rejected.
 func ParseYAML(file string, text []byte, into any) error {
 	return parseYAML(file, text, into, true)
 }
@@ -29,11 +29,12 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 	if err != nil {
 		return err
 	}
-	if err := bounded(file, text); err != nil {
+	if err := checkExpansion(file, text); err != nil {
 		return err
 	}
 	if line, by := operation.Comments(string(text)); by != "" {
-		return fmt.Errorf("%s:%d: a comment does not end at %s, which is no line break here: save the file with LF or CRLF", file, line, by)
+		return fmt.Errorf("%s:%d: %s is not a line break in YAML, so it does not end this comment; save the file with LF or "+
+			"CRLF line endings", file, line, by)
 	}
 	strict := []yaml.DecodeOption{yaml.Strict()}
 	if formatOf(text) > FileFormat {
@@ -47,7 +48,7 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 	err = dec.Decode(into)
 	if err == nil {
 		if err = dec.Decode(new(any)); err == nil {
-			return fmt.Errorf("%s: more than one document", file)
+			return fmt.Errorf("%s: the file contains more than one YAML document", file)
 		}
 	}
 	if errors.Is(err, io.EOF) {
@@ -66,26 +67,26 @@ func locate(file string, text []byte, err error) error {
 	return fmt.Errorf("%s: %w", file, err)
 }
 
-// Duration is written with a unit: 300s, 5m, 24h.
+// Duration is a duration with a unit, such as 300s, 5m or 24h.
 type Duration time.Duration
 
-// UnmarshalYAML reads a duration.
+// UnmarshalYAML parses a duration.
 func (d *Duration) UnmarshalYAML(node ast.Node) error {
 	v, err := time.ParseDuration(scalar(node))
 	if err != nil {
-		return valueError(node, "want a duration such as 30s, 5m or 24h")
+		return valueError(node, "expected a duration such as 30s, 5m or 24h")
 	}
 	*d = Duration(v)
 	return nil
 }
 
-// Names is a list of names, joined by spaces: a configuration can be compared.
+// Names is a space-separated list of names. It is a string so that [Config] stays comparable.
 type Names string
 
-// All are the names.
+// All returns the names as a slice.
 func (n Names) All() []string { return strings.Fields(string(n)) }
 
-// UnmarshalYAML reads a list of names, or one.
+// UnmarshalYAML accepts a list of names or a single name.
 func (n *Names) UnmarshalYAML(node ast.Node) error {
 	var all []string
 	if list, ok := node.(*ast.SequenceNode); ok {
@@ -107,7 +108,7 @@ var sizeUnits = []struct {
 	bytes  int64
 }{{"KiB", kib}, {"MiB", mib}, {"GiB", gib}, {"TiB", tib}, {"", 1}}
 
-// UnmarshalYAML reads a size.
+// UnmarshalYAML parses a size.
 func (s *Size) UnmarshalYAML(node ast.Node) error {
 	text := scalar(node)
 	for _, u := range sizeUnits {
@@ -122,7 +123,7 @@ func (s *Size) UnmarshalYAML(node ast.Node) error {
 		*s = Size(n * u.bytes)
 		return nil
 	}
-	return valueError(node, "want bytes such as 65536, 64KiB, 64MiB or 1GiB")
+	return valueError(node, "expected a size such as 65536, 64KiB, 64MiB or 1GiB")
 }
 
 func scalar(node ast.Node) string {

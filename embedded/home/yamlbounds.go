@@ -10,50 +10,50 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// Bounds of a text: a short one must not become a large value.
+// Limits that keep a small document from expanding into a huge value.
 const (
 	maxNesting  = 100
-	maxRepeated = 1 << 20 // bytes that aliases stand for
+	maxRepeated = 1 << 20 // total bytes that aliases expand to
 )
 
-// bounded refuses a text that would take more than it is long.
-func bounded(file string, text []byte) error {
+// checkExpansion rejects a document that is nested too deeply or whose aliases expand too far.
+func checkExpansion(file string, text []byte) error {
 	if line, column, deeper := operation.Nested(string(text), maxNesting); deeper {
-		return fmt.Errorf("%s:%d:%d: nested deeper than %d", file, line, column, maxNesting)
+		return fmt.Errorf("%s:%d:%d: nested more than %d levels deep", file, line, column, maxNesting)
 	}
 	if !bytes.ContainsRune(text, '*') {
 		return nil // no aliases
 	}
 	doc, _ := parser.ParseBytes(text, 0)
 	if doc == nil {
-		return nil // whoever decodes it says why
+		return nil // the decoder reports the syntax error
 	}
-	r := &repetition{sizes: map[string]int{}, open: map[string]bool{}}
+	r := &aliasCounter{sizes: map[string]int{}, open: map[string]bool{}}
 	for _, d := range doc.Docs {
 		if d.Body != nil {
 			ast.Walk(r, d.Body)
 		}
 	}
-	if r.fault == "" {
+	if r.problem == "" {
 		return nil
 	}
 	p := r.at.GetToken().Position
-	return fmt.Errorf("%s:%d:%d: %s", file, p.Line, p.Column, r.fault)
+	return fmt.Errorf("%s:%d:%d: %s", file, p.Line, p.Column, r.problem)
 }
 
-// repetition measures what the aliases of a document stand for, without following them.
-type repetition struct {
-	total    int // size of what was seen, with what aliases repeat
+// aliasCounter measures the expanded size of a document's aliases without expanding them.
+type aliasCounter struct {
+	total    int // expanded size of the nodes visited so far
 	repeated int
-	sizes    map[string]int  // of anchors
-	open     map[string]bool // anchors whose value is being seen
-	fault    string
+	sizes    map[string]int  // expanded size of each anchor
+	open     map[string]bool // anchors currently being visited
+	problem  string
 	at       ast.Node
 }
 
 // Visit implements [ast.Visitor].
-func (r *repetition) Visit(n ast.Node) ast.Visitor {
-	if r.fault != "" {
+func (r *aliasCounter) Visit(n ast.Node) ast.Visitor {
+	if r.problem != "" {
 		return nil
 	}
 	switch n := n.(type) {
@@ -70,13 +70,13 @@ func (r *repetition) Visit(n ast.Node) ast.Visitor {
 		r.repeated += r.sizes[name]
 		switch {
 		case r.open[name]:
-			r.at, r.fault = n, "the alias stands within its own anchor"
+			r.at, r.problem = n, "the alias refers to an anchor that contains it"
 		case r.repeated > maxRepeated:
-			r.at, r.fault = n, fmt.Sprintf("aliases repeat more than %d bytes: write the values out, in fewer places", maxRepeated)
+			r.at, r.problem = n, fmt.Sprintf("aliases expand to more than %d bytes; use fewer or smaller aliases", maxRepeated)
 		}
 		return nil
 	}
-	r.total += 8 // what an empty value takes
+	r.total += 8 // overhead of an empty value
 	if t := n.GetToken(); t != nil {
 		r.total += len(t.Value)
 	}

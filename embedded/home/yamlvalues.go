@@ -88,7 +88,7 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 		// person or a script that meant to set it, so it must not mean "never".
 		text, isText := pair.Value.(*ast.StringNode)
 		if omitsEmpty && (pair.Value.Type() == ast.NullType || isText && text.Value == "") {
-			return valueError(pair.Key, key+" is empty: give it a value, or remove it")
+			return valueError(pair.Key, key+" is empty; set a value or remove the key")
 		}
 		if err := checkValue(pair.Value, field, key); err != nil {
 			return err
@@ -120,15 +120,15 @@ func mismatch(n ast.Node, t reflect.Type) string {
 	isText := n.Type() == ast.StringType || n.Type() == ast.LiteralType
 	switch kind := t.Kind(); {
 	case (kind == reflect.Struct || kind == reflect.Map) && n.Type() != ast.MappingType:
-		return "want a mapping of keys to values"
+		return "expected a mapping of keys to values"
 	case kind == reflect.Slice && n.Type() != ast.SequenceType:
-		return "want a list"
+		return "expected a list"
 	case kind == reflect.Bool && n.Type() != ast.BoolType:
-		return "want true or false"
-	case (kind == reflect.Int || kind == reflect.Int64) && !(isScalar && whole.MatchString(written)):
-		return "want a whole number in digits alone, such as 20000"
+		return "expected true or false"
+	case (kind == reflect.Int || kind == reflect.Int64) && !(isScalar && integerPattern.MatchString(written)):
+		return "expected an integer in plain digits, such as 20000"
 	case kind == reflect.String && !isScalar:
-		return "want text"
+		return "expected a string"
 	case kind == reflect.String && !isText && scalar(n) != written:
 		return fmt.Sprintf("YAML reads %s as %s: put it in quotes", written, scalar(n))
 	}

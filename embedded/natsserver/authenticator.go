@@ -14,14 +14,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// authenticator authenticates every connection against a table that is swapped whole
-// (N1, N7). The server's own reload of users races with traffic.
+// authenticator checks every connection against a key table that is replaced atomically (N1, N7).
+// It exists because the server's own reload of users races with traffic.
 type authenticator struct {
 	table atomic.Pointer[table]
-	told  chan struct{} // closed once the table has users that may connect
+	told  chan struct{} // closed once the user list has been loaded
 	tell  func()
 
-	mu       sync.Mutex // serializes changes of the table
+	mu       sync.Mutex // serializes table updates
 	accounts map[string]*server.Account
 	services map[string]*identity
 }
@@ -35,8 +35,8 @@ func newAuthenticator(usersLater bool) *authenticator {
 	return a
 }
 
-// find is who has a key. Before the first table is there it waits for that, as long as the
-// server lets a client take.
+// find returns the identity for a key, or nil. If the user list has not been loaded yet, it waits
+// until the load or until the handshake has timed out.
 func (a *authenticator) find(key string) *identity {
 	if id := (*a.table.Load())[key]; id != nil {
 		return id
@@ -49,15 +49,15 @@ func (a *authenticator) find(key string) *identity {
 }
 
 // table is immutable once published.
-type table map[string]*identity // by public key
+type table map[string]*identity // keyed by public key
 
 type identity struct {
-	key         nkeys.KeyPair // public half
+	key         nkeys.KeyPair // public key only
 	account     *server.Account
 	permissions *server.Permissions
-	user        events.User    // zero: a service
-	until       events.Instant // of the key; 0: it has no end
-	local       bool           // only over a connection inside the process
+	user        events.User    // zero for a service
+	until       events.Instant // expiry of the key, or 0
+	local       bool           // accepted only on in-process connections
 }
 
 // Check implements server.Authentication.
@@ -72,20 +72,20 @@ func (a *authenticator) Check(c server.ClientAuthentication) bool {
 	if addr := c.RemoteAddress(); id.local && (addr == nil || addr.Network() != "pipe") {
 		return false
 	}
-	var deadline time.Time // zero: none
+	var deadline time.Time // zero means no deadline
 	if id.until != 0 {
 		if deadline = id.until.Time(); !time.Now().Before(deadline) {
 			return false
 		}
 	}
-	// Permissions first: joining an account can fail and RegisterUser does not
-	// say so.
+	// Set the permissions first, because RegisterUser does not report a failure to join the
+	// account.
 	c.RegisterUser(&server.User{Permissions: id.permissions})
 	c.RegisterUser(&server.User{Permissions: id.permissions, Account: id.account, ConnectionDeadline: deadline})
 	return true
 }
 
-// signed reports whether sig is the identity's signature over this connection's nonce.
+// verify reports whether sig is the identity's signature of the connection's nonce.
 func (id *identity) signed(nonce []byte, sig string) bool {
 	if len(nonce) == 0 || sig == "" {
 		return false
@@ -99,7 +99,7 @@ func (id *identity) signed(nonce []byte, sig string) bool {
 	return id.key.Verify(nonce, raw) == nil
 }
 
-// set publishes a new table and returns the one before, nil at first.
+// set publishes a new table and returns the previous table, or nil on the first call.
 func (a *authenticator) set(users []events.User) (before table, err error) {
 	if err := CheckUsers(users); err != nil {
 		return nil, err
@@ -129,10 +129,10 @@ func (a *authenticator) set(users []events.User) (before table, err error) {
 	return before, nil
 }
 
-// add lets a key of a user in until a time.
+// add authorizes one of a user's keys until the given time.
 func (a *authenticator) add(to table, u events.User, public string, until events.Instant) error {
 	if a.services[public] != nil {
-		return fmt.Errorf("users: %s/%s: public_key is the ledger's own", u.Tenant, u.Principal)
+		return fmt.Errorf("users: %s/%s: public_key is reserved for the ledger itself", u.Tenant, u.Principal)
 	}
 	key, err := nkeys.FromPublicKey(public)
 	if err != nil {
@@ -142,7 +142,7 @@ func (a *authenticator) add(to table, u events.User, public string, until events
 	return nil
 }
 
-// users are those of the table.
+// users returns the users in the current table.
 func (a *authenticator) users() (users []events.User) {
 	for key, id := range *a.table.Load() {
 		if !id.local && key == id.user.PublicKey {
@@ -152,12 +152,11 @@ func (a *authenticator) users() (users []events.User) {
 	return users
 }
 
-// SetUsers replaces the principal table. Who is gone or changed is disconnected;
-// everybody else notices nothing. It reports every fault at once and then
-// changes nothing.
+// SetUsers replaces the user list. It disconnects users who were removed or changed, and leaves
+// other connections alone. If the list is invalid, it returns all errors and changes nothing.
 //
-// The swap comes before the look at connections: one that was checked against
-// the old table has its nkey noted already, and is seen.
+// The table is swapped before the connections are listed. A connection that was checked against the
+// old table already has its nkey recorded, so the listing includes it.
 func (s *Server) SetUsers(users []events.User) error {
 	s.authenticator.mu.Lock()
 	defer s.authenticator.mu.Unlock()
@@ -169,7 +168,7 @@ func (s *Server) SetUsers(users []events.User) error {
 	after := *s.authenticator.table.Load()
 	running := s.nats.Load()
 	if running == nil {
-		return nil // nobody is connected
+		return nil // no connections to close
 	}
 	conns, err := running.Connz(&server.ConnzOptions{Username: true, Limit: math.MaxInt32})
 	if err != nil {
@@ -179,7 +178,7 @@ func (s *Server) SetUsers(users []events.User) error {
 		key := conns.Conns[i].AuthorizedUser
 		old, was := before[key]
 		if now, is := after[key]; was && (!is || old.until != now.until || !sameUser(old.user, now.user)) {
-			// An error means that it is gone already.
+			// An error means that the client has already disconnected.
 			_ = running.DisconnectClientByID(conns.Conns[i].Cid)
 		}
 	}

@@ -9,37 +9,38 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The accounts. Streams live in the first, users in the second.
+// NATS account names. LedgerAccount contains the streams, and UsersAccount contains the users.
 const (
 	LedgerAccount = "EFFECTD"
 	UsersAccount  = "EFFECTD_USERS"
 )
 
-// MaxPayload is the largest message in bytes: an entry of 512 KiB with room for
-// a reply that carries its effects.
+// MaxPayload is the maximum message size in bytes. It fits a 512 KiB entry, and a reply that
+// includes the entry's effects.
 const MaxPayload = 2 << 20
 
-// Layout is what [Config] writes for an external server.
+// Layout is the input from which [Config] generates an external server's configuration.
 type Layout struct {
 	Users    []events.User
 	Services map[Service]string // public keys
-	// NextServices are let in beside them, to take their place; nil: none.
+	// NextServices are additional public keys that are accepted during a key rotation. It may be
+	// nil.
 	NextServices map[Service]string
-	StoreDir     string // empty: left for the owner to say
-	// Certificate and Key are PEM files on the server's machine; empty: left for the
-	// owner to say.
+	StoreDir     string // if empty, the owner must set store_dir
+	// Certificate and Key are paths of PEM files on the server's machine. If they are empty, the
+	// owner must configure TLS.
 	Certificate, Key string
 }
 
-// Config is the configuration of an external server with the accounts, users and
-// permissions that the embedded one enforces.
+// Config returns a configuration for an external NATS server with the same accounts, users and
+// permissions as the embedded server.
 func Config(l Layout) (string, error) {
 	if err := CheckUsers(l.Users); err != nil {
 		return "", err
 	}
 	for _, s := range Services() {
 		if l.Services[s] == "" {
-			return "", fmt.Errorf("nats configuration: no public key of service %s", s)
+			return "", fmt.Errorf("nats configuration: missing public key for service %s", s)
 		}
 	}
 	members := map[string][]string{}
@@ -47,48 +48,48 @@ func Config(l Layout) (string, error) {
 		a := s.account()
 		members[a] = append(members[a], userText("effectd "+string(s), l.Services[s], PermissionsOfService(s)))
 		if next := l.NextServices[s]; next != "" {
-			members[a] = append(members[a], userText("effectd "+string(s)+", its next key", next, PermissionsOfService(s)))
+			members[a] = append(members[a], userText("effectd "+string(s)+", next key", next, PermissionsOfService(s)))
 		}
 	}
 	for _, u := range l.Users {
 		comment := fmt.Sprintf("%s/%s, %s", u.Tenant, u.Principal, u.Role)
 		if !u.ReadsLog() {
-			comment += " who does not read the log"
+			comment += " without log access"
 		}
 		members[UsersAccount] = append(members[UsersAccount], userText(comment, u.PublicKey, PermissionsOf(u)))
 		if u.FormerKey != "" {
-			members[UsersAccount] = append(members[UsersAccount], userText(comment+", former key: print this again after "+u.FormerUntil.String(), u.FormerKey, PermissionsOf(u)))
+			members[UsersAccount] = append(members[UsersAccount], userText(comment+", previous key; regenerate this file after "+u.FormerUntil.String(), u.FormerKey, PermissionsOf(u)))
 		}
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "# NATS server configuration for effectd.\n# Merge listen and cluster settings of your own.\nmax_payload: %d\n\n", MaxPayload)
+	fmt.Fprintf(&b, "# NATS server configuration for effectd.\n# Add your own listen and cluster settings.\nmax_payload: %d\n\n", MaxPayload)
 	b.WriteString(tlsText(l))
 	b.WriteString("jetstream {\n")
 	b.WriteString("  # An acknowledged entry must be on disk.\n  sync_interval: always\n")
 	if l.StoreDir != "" {
 		fmt.Fprintf(&b, "  store_dir: %s\n", strconv.Quote(l.StoreDir))
 	} else {
-		b.WriteString("  # Without one the streams are in the temporary directory.\n  # store_dir: /var/lib/nats\n")
+		b.WriteString("  # Set store_dir, or the streams are stored in the temporary directory.\n  # store_dir: /var/lib/nats\n")
 	}
 	b.WriteString("}\n\n")
 	b.WriteString(accountsText(members))
 	return b.String(), nil
 }
 
-// service is one service export of the ledger's account.
+// A serviceExport is a service that the ledger's account exports.
 type service struct {
 	subject string
-	stream  bool   // more than one reply
-	within  string // how long a reply may take; empty: the server's default of two minutes
+	stream  bool   // allows more than one reply
+	within  string // response threshold; if empty, the server's default of two minutes
 }
 
-// exports is all that users reach in the ledger's account. What a user may ask
-// of it stands in the user's permissions.
+// exports returns the services that users can reach in the ledger's account. Each user's
+// permissions restrict them further.
 func exports() []service {
 	out := []service{
-		{subject: "effects.api.>", within: "24h"}, // a reply may wait for an effect's end
-		{subject: wire.AuthorityPattern},          // executors ask about what they do
-		{subject: wire.RequestPrefix + ">"},       // the stream takes what a user may publish there
+		{subject: "effects.api.>", within: "24h"}, // a reply may wait until the effect is terminal
+		{subject: wire.AuthorityPattern},          // executors check their authority
+		{subject: wire.RequestPrefix + ">"},       // the intake stream stores these requests
 		{subject: monitorSubject, stream: true},
 		{subject: jetStreamAPI + "INFO"},
 		{subject: jetStreamAPI + "STREAM.NAMES"},
@@ -108,11 +109,11 @@ func exports() []service {
 	return append(out, consumers(wire.DenialStream)...)
 }
 
-// published is what users may listen to in the ledger's account. A message goes this
-// way alone: nothing that a user publishes there gets into that account.
+// streamExports lists the subjects in the ledger's account that users may subscribe to. Messages
+// flow one way, so a user's publish on these subjects never reaches that account.
 var published = []string{eventSubjects}
 
-// consumers are the exports for reads through the consumers of a stream.
+// consumerExports returns the exports needed to read a stream through its consumers.
 func consumers(stream string) []service {
 	return []service{
 		{subject: jetStreamAPI + "CONSUMER.INFO." + stream + ".*"},
@@ -121,15 +122,16 @@ func consumers(stream string) []service {
 	}
 }
 
-// tlsText is the block that encrypts the connections of users.
+// tlsText returns the tls block for client connections.
 func tlsText(l Layout) string {
 	if l.Certificate == "" {
-		return "# Without TLS, what users of other machines send can be read and changed.\n# tls { cert_file: \"server.pem\", key_file: \"server.key\" }\n\n"
+		return "# Without TLS, traffic from other machines can be read and modified.\n# tls { cert_file: \"server.pem\", " +
+			"key_file: \"server.key\" }\n\n"
 	}
 	return fmt.Sprintf("tls {\n  cert_file: %s\n  key_file: %s\n}\n\n", strconv.Quote(l.Certificate), strconv.Quote(l.Key))
 }
 
-// accountsText is the accounts block. The embedded server reads it without users.
+// accountsText returns the accounts block. The embedded server uses it with no members.
 func accountsText(members map[string][]string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "accounts {\n  %s {\n    jetstream: enabled\n    exports: [\n", LedgerAccount)

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/client"
 )
 
-// Conn opens a connection of a service, inside the process. The caller closes it.
+// Conn opens an in-process connection for a service. The caller must close it.
 func (s *Server) Conn(ctx context.Context, svc Service, opts ...nats.Option) (*nats.Conn, error) {
 	key, known := s.keys[svc]
 	if !known {
@@ -23,22 +23,22 @@ func (s *Server) Conn(ctx context.Context, svc Service, opts ...nats.Option) (*n
 	return dial(ctx, "", svc, key, s.log, append([]nats.Option{nats.InProcessServer(s)}, opts...))
 }
 
-// InProcessConn implements [nats.InProcessConnProvider], also for who connects again to a
-// server that was reopened.
+// InProcessConn implements [nats.InProcessConnProvider]. It also serves reconnects after
+// [Server.Reopen].
 func (s *Server) InProcessConn() (net.Conn, error) {
 	if running := s.nats.Load(); running != nil {
 		return running.InProcessConn()
 	}
-	return nil, errors.New("the server does not run")
+	return nil, errors.New("the NATS server is not running")
 }
 
-// Dial opens a connection of a service to an external server. The caller closes it.
+// Dial connects a service to an external NATS server. The caller must close the connection.
 func Dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *slog.Logger, opts ...nats.Option) (*nats.Conn, error) {
 	return dial(ctx, url, svc, key, log, opts)
 }
 
-// dial connects with an inbox of the service's own, and no buffer while
-// disconnected: what could not be sent must not be sent later (SPEC 8).
+// dial connects with the service's own inbox prefix. It disables the reconnect buffer, because a
+// message that could not be sent must never be sent later (SPEC 8).
 func dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *slog.Logger, extra []nats.Option) (*nats.Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("nats connection: service %s: %w", svc, err)
@@ -56,7 +56,7 @@ func dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *
 		nats.MaxReconnects(-1),
 		nats.ReconnectWait(100 * time.Millisecond),
 		nats.IgnoreAuthErrorAbort(),
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { log.Error("nats connection", "err", err) }),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { log.Error("nats connection error", "err", err) }),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
 				log.Warn("nats connection lost", "err", err)

@@ -10,27 +10,27 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// cacheExpire is how long a stream keeps a block in memory that nobody reads or writes. With
-// the server's ten seconds, each stream that has a reader holds all that was written in ten
-// seconds: more than the rest of a busy node.
+// cacheExpire is how long a stream caches an idle block. With the server's default of ten seconds,
+// each stream with a reader caches ten seconds of writes, which is more memory than the rest of a
+// busy node uses.
 const cacheExpire = 500 * time.Millisecond
 
-var errNoSettings = errors.New("this version of the NATS server keeps its settings elsewhere")
+var errNoSettings = errors.New("cannot access the file store settings in this version of the NATS server")
 
-// BoundCaches has the streams that exist give the memory of new blocks back early. It is done at
-// each start; call it again when a stream was made.
+// BoundCaches shortens the block cache expiry of all existing streams. It runs on every start. Call
+// it again after creating a stream.
 func (s *Server) BoundCaches() {
 	running := s.nats.Load()
 	if running == nil {
 		return
 	}
 	if err := eachStore(running, func(c *server.FileStoreConfig) { c.CacheExpire = cacheExpire }); err != nil {
-		s.log.Warn("the NATS server takes more memory under load", "reason", err)
+		s.log.Warn("cannot limit the NATS server's caches; it will use more memory under load", "reason", err)
 	}
 }
 
-// Compress has a stream store its next full blocks with S2, or as they are. By itself the server
-// follows the configuration of a stream in that only when it starts.
+// Compress turns S2 compression on or off for a stream's future full blocks. The server otherwise
+// applies a stream's compression setting only at startup.
 func (s *Server) Compress(stream string, s2 bool) error {
 	running := s.nats.Load()
 	if running == nil {
@@ -47,10 +47,10 @@ func (s *Server) Compress(stream string, s2 bool) error {
 	})
 }
 
-// eachStore calls f with the configuration of each stream on disk, under the lock of its store.
+// eachStore calls f with the configuration of each file-backed stream, holding the store's lock.
 //
-// The server has no option that leads to [server.FileStoreConfig], so the way goes through
-// fields that it does not export. Each is checked by name and type, and read under its lock.
+// The server does not expose [server.FileStoreConfig], so eachStore reaches it through unexported
+// fields. It checks each field's name and type, and reads the field under its lock.
 func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 	account, err := running.LookupAccount(LedgerAccount)
 	if err != nil {
@@ -85,8 +85,9 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 	return nil
 }
 
-// locked calls f with a field of the struct that owner points to, while it holds the mutex mu
-// of that struct. It reports false if the struct lacks one of them. Nil has nothing to call f with.
+// withLockedField calls f with the named field of the struct that owner points to, holding that
+// struct's mu. It returns false if the field or the mutex is missing. For a nil pointer it returns
+// true without calling f.
 func locked(owner any, name string, kind reflect.Kind, f func(reflect.Value)) bool {
 	v := reflect.ValueOf(owner)
 	if v.Kind() != reflect.Pointer || v.Type().Elem().Kind() != reflect.Struct {

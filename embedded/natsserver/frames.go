@@ -12,20 +12,20 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Frames is a connection of a service inside the process that takes messages as the
-// NATS client protocol has them on the wire, for who publishes very many. It hears
-// nothing: a reply goes to an inbox of another connection.
+// Frames is an in-process connection for high-volume publishing. It accepts messages that are
+// already encoded in the NATS client protocol. It has no subscriptions, so replies must go to the
+// inbox of another connection.
 type Frames struct {
 	conn    net.Conn
 	in      *bufio.Reader
 	ended   chan struct{}
-	refusal error // why the server ended it, if it said so; after ended
+	refusal error // the server's -ERR message, if any; valid once ended is closed
 }
 
-// taken bounds how long the server may take for what is written at once.
+// ioTimeout limits each write and the handshake.
 const taken = 10 * time.Second
 
-// Frames opens such a connection. The caller closes it.
+// Frames opens a [Frames] connection for a service. The caller must close it.
 func (s *Server) Frames(svc Service) (*Frames, error) {
 	conn, err := s.InProcessConn()
 	if err != nil {
@@ -39,17 +39,17 @@ func (s *Server) Frames(svc Service) (*Frames, error) {
 	return f, nil
 }
 
-// Write sends whole frames. When it fails the connection has ended: a part of a frame may
-// be out, and nothing can follow that.
+// Write sends complete frames. On failure it closes the connection, because a partial frame may
+// have been sent.
 func (f *Frames) Write(frames []byte) (n int, err error) {
 	if n, err = f.send(frames); err != nil {
 		err = errors.Join(err, f.Close())
-		err = errors.Join(err, f.refusal) // which is there once it is closed
+		err = errors.Join(err, f.refusal) // set by the time Close returns
 	}
 	return n, err
 }
 
-// send gives each write a deadline of its own: one that has passed would end the next.
+// send sets a fresh deadline for each write, because an expired deadline would fail the write.
 func (f *Frames) send(b []byte) (int, error) {
 	if err := f.conn.SetWriteDeadline(time.Now().Add(taken)); err != nil {
 		return 0, err
@@ -57,14 +57,14 @@ func (f *Frames) send(b []byte) (int, error) {
 	return f.conn.Write(b)
 }
 
-// Close ends the connection. What was written may not be taken yet.
+// Close closes the connection. The server may not have processed all written frames yet.
 func (f *Frames) Close() error {
 	err := f.conn.Close()
 	<-f.ended
 	return err
 }
 
-// greet proves who connects, and waits until the server has taken that.
+// handshake authenticates the connection and waits for the server to accept it.
 func (s *Server) greet(svc Service, f *Frames) error {
 	if err := f.conn.SetDeadline(time.Now().Add(taken)); err != nil {
 		return err
@@ -106,8 +106,7 @@ func (s *Server) greet(svc Service, f *Frames) error {
 	return f.conn.SetDeadline(time.Time{})
 }
 
-// listen answers the server, which asks now and then who is there, until the
-// connection ends. An error of the protocol ends it.
+// readLoop replies to the server's pings until the connection closes. A protocol error closes it.
 func (f *Frames) listen() {
 	defer close(f.ended)
 	defer func() { _ = f.conn.Close() }()

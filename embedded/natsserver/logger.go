@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// serverLog passes the server's messages on. A fatal one would end the process
-// with the server's own logger; here it is kept for [Start] to return.
+// serverLog forwards the server's log messages to slog. The server's own logger exits the process
+// on a fatal error, whereas serverLog saves the error for [Start] to return.
 type serverLog struct {
 	log   *slog.Logger
 	fatal atomic.Pointer[error]
@@ -20,7 +20,7 @@ func (l *serverLog) Noticef(format string, v ...any) { l.write(slog.LevelDebug, 
 func (l *serverLog) Debugf(format string, v ...any)  { l.write(slog.LevelDebug, format, v) }
 func (l *serverLog) Warnf(format string, v ...any)   { l.write(slog.LevelWarn, format, v) }
 
-// Errorf passes an error on. What a user may not do is the user's fault.
+// Errorf logs an error. Permission violations are client errors, so they are logged as warnings.
 func (l *serverLog) Errorf(format string, v ...any) {
 	level := slog.LevelError
 	if strings.Contains(strings.ToLower(format), "critical write error") || strings.Contains(format, "will be DISABLED") {
@@ -32,7 +32,7 @@ func (l *serverLog) Errorf(format string, v ...any) {
 	l.write(level, format, v)
 }
 
-// Tracef is never turned on: traces hold payloads.
+// Tracef discards traces, because they contain payloads.
 func (l *serverLog) Tracef(string, ...any) {}
 
 func (l *serverLog) Fatalf(format string, v ...any) {

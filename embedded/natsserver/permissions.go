@@ -7,11 +7,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AllOperations in the operations of an executor stands for every operation of
-// its tenant.
+// AllOperations is the wildcard that lets an executor run every operation of its tenant.
 const AllOperations = "*"
 
-// Subjects that the wire package has no name for.
+// Subjects that package wire does not define.
 const (
 	eventSubjects  = wire.FeedPrefix + ">"
 	deniedSubjects = wire.DeniedPrefix + ">"
@@ -19,14 +18,14 @@ const (
 	monitorSubject = "$SRV.>"
 	jetStreamAPI   = "$JS.API."
 	jetStreamAck   = "$JS.ACK."
-	jetStreamParts = "$JS.SNAPSHOT.>" // of a stream that is backed up or restored
+	jetStreamParts = "$JS.SNAPSHOT.>" // stream backup and restore
 )
 
-// auditedStreams are the streams that an auditor reads, of every tenant.
+// auditedStreams are the streams that an auditor may read, across all tenants.
 var auditedStreams = []string{wire.LogStream, wire.FeedStream, wire.HeadStream}
 
-// AuditedBy lists the streams that an auditor reads. Entries and events hold payloads;
-// signed heads hold none.
+// AuditedBy returns the streams that an auditor may read. An auditor without log access gets only
+// the signed heads, because entries and events contain payloads.
 func AuditedBy(u events.User) []string {
 	if u.ReadsLog() {
 		return auditedStreams
@@ -34,15 +33,15 @@ func AuditedBy(u events.User) []string {
 	return []string{wire.HeadStream}
 }
 
-// Permissions are the subjects that a connection may use; everything else is
-// refused. A subscription "subject queue" is allowed only in a queue group.
+// Permissions lists the subjects that a connection may use. All others are denied. An entry of the
+// form "subject queue" allows a subscription only in that queue group.
 type Permissions struct {
 	Publish   []string
 	Subscribe []string
 }
 
-// PermissionsOf is what a user may do on the wire (SPEC 6, 12). A user of an
-// unknown role may do nothing.
+// PermissionsOf returns a user's NATS permissions (SPEC 6, 12). A user with an unknown role has
+// none.
 func PermissionsOf(u events.User) Permissions {
 	allowed := Verbs(u.Role)
 	if len(allowed) == 0 {
@@ -69,7 +68,8 @@ func PermissionsOf(u events.User) Permissions {
 	case events.RoleExecutor:
 		p.Publish = append(p.Publish, serviceInbox(Dispatch)+".>")
 		for _, op := range u.Operations {
-			// Two plain subscribers would both execute, and so would two queue groups.
+			// Require one queue group. Two plain subscribers, or two groups, would each execute the
+			// effect.
 			p.Subscribe = append(p.Subscribe, wire.ExecSubject(u.Tenant, events.OperationName(op))+" "+wire.ExecQueue)
 			p.Publish = append(p.Publish, wire.AuthoritySubject(u.Tenant, events.OperationName(op)))
 		}
@@ -77,27 +77,26 @@ func PermissionsOf(u events.User) Permissions {
 	return p
 }
 
-// What the names of the consumers begin with that effectd makes for users, and
-// deletes with them.
+// Name prefixes of the consumers that effectd creates and deletes along with their users.
 const (
 	AuditConsumers  = "audit-"
 	DenialConsumers = "denials-"
 )
 
-// AuditConsumer names the durable consumer that effectd creates for an auditor
-// on each of [auditedStreams].
+// AuditConsumer returns the name of the durable consumer that effectd creates for an auditor on
+// each of [auditedStreams].
 func AuditConsumer(t events.Tenant, p events.Principal) string {
 	return AuditConsumers + wire.NameOf(t, p)
 }
 
-// DenialConsumer names the durable consumer that effectd creates for an operator
-// or auditor on the denials. It shows those of the user's tenant alone, which is
-// why nothing else reads that stream.
+// DenialConsumer returns the name of the durable consumer that effectd creates for an operator or
+// auditor on the denial stream. The consumer filters by the user's tenant, so users have no other
+// access to that stream.
 func DenialConsumer(t events.Tenant, p events.Principal) string {
 	return DenialConsumers + wire.NameOf(t, p)
 }
 
-// consumerReads are the reads through one consumer.
+// consumerReads returns the subjects needed to read through one consumer.
 func consumerReads(stream, consumer string) []string {
 	return []string{
 		jetStreamAPI + "CONSUMER.INFO." + stream + "." + consumer,
@@ -106,7 +105,7 @@ func consumerReads(stream, consumer string) []string {
 	}
 }
 
-// auditorSubjects are reads alone: no request that creates, changes or deletes.
+// auditorSubjects returns an auditor's JetStream API subjects, all of which are read-only.
 func auditorSubjects(consumer string, streams []string) []string {
 	out := []string{jetStreamAPI + "INFO", jetStreamAPI + "STREAM.NAMES", jetStreamAPI + "STREAM.LIST"}
 	for _, s := range streams {
@@ -123,8 +122,8 @@ func auditorSubjects(consumer string, streams []string) []string {
 	return out
 }
 
-// enforced is the form that the server enforces. An empty list is written so
-// that it allows nothing: the server reads an empty subscribe list as "all".
+// serverPermissions converts p to the server's type. An empty list becomes an explicit deny-all,
+// because the server treats an empty subscribe list as allow-all.
 func (p Permissions) enforced() *server.Permissions {
 	out := &server.Permissions{
 		Publish:   &server.SubjectPermission{Allow: append([]string{}, p.Publish...)},

@@ -7,11 +7,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// anyRole are the verbs of everybody.
+// commonVerbs are the verbs that every role may use.
 var anyRole = []wire.Verb{wire.OperationList, wire.LedgerStatus}
 
-// verbs is the table of SPEC 6. What a verb does for a principal is decided by
-// the ledger; here is only who may ask.
+// verbs maps each role to the verbs that it may call (SPEC 6). The ledger still authorizes each
+// individual request.
 var verbs = map[events.Role][]wire.Verb{
 	events.RoleProducer: {
 		wire.TaskOpen, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
@@ -31,7 +31,7 @@ var verbs = map[events.Role][]wire.Verb{
 	events.RoleExecutor: {},
 }
 
-// Verbs lists what a role may ask, or nothing for an unknown role.
+// Verbs returns the verbs that a role may call, or nil for an unknown role.
 func Verbs(role events.Role) []wire.Verb {
 	own, known := verbs[role]
 	if !known {

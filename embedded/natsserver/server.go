@@ -18,51 +18,50 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Options is how the server is run. Zero means default.
+// Options configures the server. Zero values select the defaults.
 type Options struct {
-	StoreDir   string        // required: streams are kept below it
+	StoreDir   string        // JetStream storage directory; required
 	Host       string        // default 127.0.0.1
-	Port       int           // 0 picks a free one
+	Port       int           // if 0, a free port is chosen
 	ServerName string        // default effectd
-	MaxStore   int64         // bytes of all streams together, default as much as each may have
-	MaxMemory  int64         // bytes of memory streams, default 64 MiB
-	Users      []events.User // who may connect at first
-	// whoever connects waits for the first SetUsers; clients take a refusal for the last word
+	MaxStore   int64         // total bytes of all streams; by default only per-stream limits apply
+	MaxMemory  int64         // total bytes of memory streams; default 64 MiB
+	Users      []events.User // initial user list
+	// delay connections until the first SetUsers, because clients treat a rejection as final
 	UsersLater bool
-	TLS        *tls.Config   // nil: none
+	TLS        *tls.Config   // if nil, TLS is off
 	Logger     *slog.Logger  // default slog.Default()
-	ReadyIn    time.Duration // longest time to become ready, default 30 s
-	// Unsynced acknowledges before the data is on disk: for filling a store that is
-	// synced as a whole before it is used.
+	ReadyIn    time.Duration // startup timeout; default 30 s
+	// Unsynced acknowledges writes before they are fsynced. Use it only to bulk-load a store that
+	// is synced as a whole before use.
 	Unsynced bool
 }
 
 const (
 	defaultHost = "127.0.0.1"
 	defaultName = "effectd"
-	// defaultMaxStore is no limit: each stream has its own. The server compares it with what
-	// the streams may have, not with what they hold, and refuses every change of a stream
-	// above it, one that makes it smaller too.
+	// defaultMaxStore is effectively unlimited, because each stream has its own limit. The server
+	// compares this value with the sum of the stream limits, not with actual usage. Above it, the
+	// server rejects every stream update, even one that shrinks a stream.
 	defaultMaxStore  = 1 << 60
 	defaultMaxMemory = 64 << 20
 	defaultReadyIn   = 30 * time.Second
 
-	// shakeHands is how many seconds a client may take to say who it is: its machine
-	// may be busy.
+	// handshakeSeconds is the authentication timeout. It allows for clients on busy machines.
 	shakeHands = 10
 )
 
-// Validate reports every fault at once.
+// Validate checks the options and returns all errors joined.
 func (o Options) Validate() error {
 	var faults []error
 	if o.StoreDir == "" {
-		faults = append(faults, errors.New("store directory: missing"))
+		faults = append(faults, errors.New("store directory is required"))
 	}
 	if o.Port < 0 || o.Port > 65535 {
-		faults = append(faults, errors.New("port: want 0 to 65535"))
+		faults = append(faults, errors.New("port must be between 0 and 65535"))
 	}
 	if o.MaxStore < 0 || o.MaxMemory < 0 || o.ReadyIn < 0 {
-		faults = append(faults, errors.New("limits: negative"))
+		faults = append(faults, errors.New("limits must not be negative"))
 	}
 	if err := CheckUsers(o.Users); err != nil {
 		faults = append(faults, err)
@@ -73,19 +72,19 @@ func (o Options) Validate() error {
 	return nil
 }
 
-// Server is the NATS server in this process.
+// A Server is an embedded NATS server.
 type Server struct {
 	opts          Options
-	nats          atomic.Pointer[server.Server] // nil while none runs
+	nats          atomic.Pointer[server.Server] // nil while stopped
 	authenticator *authenticator
 	keys          map[Service]nkeys.KeyPair
 	log           *slog.Logger
 	said          *serverLog
-	port          int // that it had when it was last reopened; under authenticator.mu
+	port          int // port at the last Reopen; guarded by authenticator.mu
 }
 
-// Start runs the server until [Server.Shutdown] and returns when JetStream
-// answers. It never creates a stream.
+// Start starts the server and returns once JetStream is ready. The server runs until
+// [Server.Shutdown]. Start never creates a stream.
 func Start(ctx context.Context, o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -98,7 +97,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	return s, nil
 }
 
-// run builds and starts a server, and returns when it answers.
+// run builds and starts a server, and waits until it is ready.
 func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 	if err := s.build(port, users); err != nil {
 		s.stop()
@@ -121,9 +120,9 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 	return nil
 }
 
-// Reopen has the server begin again on its store, after a write has failed: the same port,
-// users and keys. Every connection is lost, and those of services come back by themselves.
-// After an error no server runs; call it again.
+// Reopen restarts the server on its store after a write failure, with the same port, users and
+// keys. All connections drop, and service connections reconnect automatically. If Reopen fails, the
+// server stays stopped and the caller should retry.
 func (s *Server) Reopen(ctx context.Context) error {
 	s.authenticator.mu.Lock()
 	defer s.authenticator.mu.Unlock()
@@ -152,7 +151,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// build makes the server, its accounts and the first table; nothing listens yet.
+// build creates the server, its accounts and the initial key table. It does not start listening.
 func (s *Server) build(port int, users []events.User) error {
 	o, so := s.opts, &server.Options{}
 	if err := so.ProcessConfigString(accountsText(nil)); err != nil {
@@ -170,7 +169,7 @@ func (s *Server) build(port int, users []events.User) error {
 	so.DisableJetStreamBanner = true
 	so.CustomClientAuthentication, so.AlwaysEnableNonce = s.authenticator, true
 	so.AuthTimeout = shakeHands
-	so.DisableShortFirstPing = true // who is slow to connect takes it for an error
+	so.DisableShortFirstPing = true // a slow client mistakes an early ping for a protocol error
 	if o.TLS != nil {
 		so.TLS, so.TLSConfig, so.TLSTimeout = true, o.TLS, shakeHands
 	}
@@ -182,7 +181,8 @@ func (s *Server) build(port int, users []events.User) error {
 	return s.admit(built, users)
 }
 
-// admit fills the authenticator: fresh keys for the services, if they have none yet, and the users.
+// initAuth loads the service keys and users into the authenticator. It generates the service keys
+// on the first call.
 func (s *Server) admit(built *server.Server, users []events.User) (err error) {
 	if s.keys == nil {
 		if s.keys, err = freshKeys(); err != nil {
@@ -207,7 +207,7 @@ func (s *Server) admit(built *server.Server, users []events.User) (err error) {
 	return err
 }
 
-// freshKeys are those of services that nobody else has to know.
+// generateServiceKeys generates service keys that exist only in this process.
 func freshKeys() (map[Service]nkeys.KeyPair, error) {
 	root, err := nkeys.CreateUser()
 	if err != nil {
@@ -222,12 +222,12 @@ func freshKeys() (map[Service]nkeys.KeyPair, error) {
 	return ServiceKeys(seed)
 }
 
-// ready waits until clients can connect and JetStream answers: the server calls
-// it enabled before that.
+// waitReady waits until clients can connect and JetStream replies. The server reports JetStream as
+// enabled before it can reply.
 func (s *Server) ready(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
 	if !s.nats.Load().ReadyForConnections(time.Until(deadline)) {
-		return errors.New("not ready for connections in time")
+		return errors.New("timed out waiting for the server to accept connections")
 	}
 	nc, err := s.Conn(ctx, Ledger)
 	if err != nil {
@@ -244,11 +244,11 @@ func (s *Server) ready(ctx context.Context) error {
 	return nil
 }
 
-// ClientURL is where clients connect.
+// ClientURL returns the URL that clients connect to.
 func (s *Server) ClientURL() string { return s.nats.Load().ClientURL() }
 
-// Stuck reports whether a write to the store has failed. The server remembers that and
-// writes no more until [Server.Reopen], whatever room there is by then.
+// Stuck reports whether a write to the store has failed. The server then rejects all writes until
+// [Server.Reopen], even if space becomes available.
 func (s *Server) Stuck() bool { return s.said.stuck.Load() }
 
 func (s *Server) stop() {
@@ -258,8 +258,8 @@ func (s *Server) stop() {
 	}
 }
 
-// Shutdown stops the server and waits for it, or for ctx. Close the connections
-// first: what is in flight is dropped. Calling it again waits again.
+// Shutdown stops the server and waits until it has stopped or ctx is done. Close the connections
+// first, because in-flight messages are dropped. It is safe to call Shutdown again.
 func (s *Server) Shutdown(ctx context.Context) error {
 	stopped := make(chan struct{})
 	go func() {

@@ -11,24 +11,24 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Service is a connection of effectd itself. Each has a key, permissions and an
-// inbox of its own.
+// A Service identifies one of effectd's own connections. Each service has a separate key,
+// permissions and inbox.
 type Service string
 
-// The services.
+// Services of a node.
 const (
-	// Ledger writes the log and reads streams. It reads no user's subject.
+	// Ledger writes the log and reads streams. It cannot subscribe to users' subjects.
 	Ledger Service = "ledger"
-	// Answer serves the users' requests. It publishes replies alone.
+	// Answer serves user requests. It can publish only replies.
 	Answer Service = "answer"
-	// Dispatch asks executors, and is all that they can answer.
+	// Dispatch sends requests to executors. It is the only service that they can reply to.
 	Dispatch Service = "dispatch"
 )
 
 // Services lists every service.
 func Services() []Service { return []Service{Ledger, Answer, Dispatch} }
 
-// PermissionsOfService is what a service may do on the wire.
+// PermissionsOfService returns a service's NATS permissions.
 func PermissionsOfService(s Service) Permissions {
 	own := serviceInbox(s) + ".>"
 	switch s {
@@ -39,7 +39,7 @@ func PermissionsOfService(s Service) Permissions {
 			Subscribe: []string{wire.NodePrefix + ">", own},
 		}
 	case Answer:
-		// "_R_." is the server's name for a reply into another account.
+		// The server uses the prefix "_R_." for replies to another account.
 		return Permissions{
 			Publish:   []string{"_R_.>", wire.InboxPrefix + ">"},
 			Subscribe: []string{wire.APIPrefix + ">", wire.AuthorityPattern, monitorSubject, own},
@@ -50,7 +50,8 @@ func PermissionsOfService(s Service) Permissions {
 	return Permissions{}
 }
 
-// account is where a service lives. Executors answer inside the users' account.
+// account returns the service's NATS account. Dispatch shares the users' account with the
+// executors.
 func (s Service) account() string {
 	if s == Dispatch {
 		return UsersAccount
@@ -60,12 +61,12 @@ func (s Service) account() string {
 
 func serviceInbox(s Service) string { return wire.Inbox(events.SystemTenant, events.Principal(s)) }
 
-// ServiceKeys are the keys of the services, all derived from the user seed of
-// [Ledger], so that an owner keeps one key file. The caller wipes the seed.
+// ServiceKeys derives all service keys from the user seed of [Ledger], so that the owner needs only
+// one key file. The caller must wipe the seed.
 func ServiceKeys(seed []byte) (map[Service]nkeys.KeyPair, error) {
 	prefix, raw, err := nkeys.DecodeSeed(seed)
 	if err != nil || prefix != nkeys.PrefixByteUser {
-		return nil, fmt.Errorf("service keys: want the seed of a user nkey")
+		return nil, fmt.Errorf("service keys: expected the seed of a user nkey")
 	}
 	defer clear(raw)
 	keys := make(map[Service]nkeys.KeyPair)
@@ -83,7 +84,7 @@ func ServiceKeys(seed []byte) (map[Service]nkeys.KeyPair, error) {
 	return keys, nil
 }
 
-// ServicePublicKeys are the public keys of [ServiceKeys], as [Config] wants them.
+// ServicePublicKeys returns the public keys for the result of [ServiceKeys], for use with [Config].
 func ServicePublicKeys(keys map[Service]nkeys.KeyPair) (map[Service]string, error) {
 	out := make(map[Service]string, len(keys))
 	for s, k := range keys {

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// CheckUsers reports every fault of a principal table at once: tokens, reserved
-// names, roles, keys, and what stands in it twice.
+// CheckUsers validates the names, roles and keys in a user list, and checks for reserved names and
+// duplicates. It returns all errors joined.
 func CheckUsers(users []events.User) error {
 	var faults []error
 	names, keys, ids := map[events.Actor]bool{}, map[string]bool{}, map[string]bool{}
@@ -20,31 +20,31 @@ func CheckUsers(users []events.User) error {
 			faults = append(faults, fmt.Errorf("user %d (%s/%s): "+format, append([]any{i + 1, u.Tenant, u.Principal}, args...)...))
 		}
 		if !events.ValidToken(string(u.Tenant)) {
-			fault("tenant: want a subject token")
+			fault("tenant: must be 1 to 64 characters from a-z 0-9 - _")
 		}
 		if !events.ValidToken(string(u.Principal)) || u.Principal == events.SystemPrincipal {
-			fault("principal: want a subject token that is not reserved")
+			fault("principal: must be 1 to 64 characters from a-z 0-9 - _, and not a reserved name")
 		}
 		if Verbs(u.Role) == nil {
-			fault("role: unknown")
+			fault("role: unknown role")
 		}
 		if !nkeys.IsValidPublicUserKey(u.PublicKey) {
-			fault("public_key: want the public key of a user nkey")
+			fault("public_key: must be the public key of a user nkey")
 		}
 		if u.ID != "" && !nkeys.IsValidPublicUserKey(u.ID) {
-			fault("user_id: want the public key that the user came with")
+			fault("user_id: must be the user's original public key")
 		}
 		if u.FormerKey != "" && (!nkeys.IsValidPublicUserKey(u.FormerKey) || u.FormerKey == u.PublicKey || keys[u.FormerKey] || u.FormerUntil == 0) {
-			fault("former_key: want another key that the user has had, and former_until")
+			fault("former_key: must be a previous key of this user, and requires former_until")
 		}
 		if keys[u.PublicKey] {
-			fault("public_key: is another user's too")
+			fault("public_key: already used by another user")
 		} else if ids[u.Identity()] {
-			fault("it is another user too: one of them has, or names as user_id, a key that the other one came with")
+			fault("duplicate identity: this user and another user have the same original key as their public_key or user_id")
 		}
 		ids[u.Identity()] = true
 		if name := events.ActorOf(u.Tenant, u.Principal); names[name] {
-			fault("principal: twice in the table")
+			fault("principal: listed twice")
 		} else {
 			names[name] = true
 		}
@@ -53,14 +53,14 @@ func CheckUsers(users []events.User) error {
 			keys[u.FormerKey] = true
 		}
 		if len(u.Operations) > 0 && u.Role != events.RoleExecutor {
-			fault("operations: only an executor has them")
+			fault("operations: allowed only for an executor")
 		}
 		if u.Log != nil && u.Role != events.RoleAuditor {
-			fault("log: only an auditor reads it")
+			fault("log: allowed only for an auditor")
 		}
 		for _, op := range u.Operations {
 			if op != AllOperations && !events.ValidToken(op) {
-				fault("operations: want subject tokens or %q", AllOperations)
+				fault("operations: each item must be an operation name or %q", AllOperations)
 			}
 		}
 	}

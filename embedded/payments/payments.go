@@ -1,5 +1,5 @@
-// Package payments is a payment service over HTTP, for demonstrations and for
-// trying out faults: its book is what really happened, whatever anybody was told.
+// Package payments implements a fake HTTP payment service for demos and fault injection. Its
+// records are the ground truth, regardless of which responses were delivered.
 package payments
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// charge is one line in the book of the payment service.
+// A charge is one recorded payment.
 type charge struct {
 	ID      string `json:"id"`
 	Account string `json:"account"`
@@ -26,21 +26,20 @@ type charge struct {
 
 // Service charges once per idempotency key. It is safe for concurrent use.
 type Service struct {
-	URL    string // where charges are posted, and asked for with ?key=
+	URL    string // POST creates a charge, and GET with ?key= looks it up
 	token  string
 	server *http.Server
 	ended  chan error
 
 	mu     sync.Mutex
 	book   []charge
-	posts  map[string]int // requests to charge, by idempotency key
-	asked  int            // questions about charges
-	losing int            // answers still to be lost
-	held   chan struct{}  // of the next charge; nil: it is answered
+	posts  map[string]int // charge requests per idempotency key
+	asked  int            // number of lookups
+	losing int            // number of responses still to drop
+	held   chan struct{}  // set by HoldNext for the next charge
 }
 
-// Open starts the service on a free port of this machine; it serves who shows the
-// token, until Close.
+// Open starts the service on a free loopback port. Charge requests must present token.
 func Open(token string) (*Service, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -64,17 +63,16 @@ func (s *Service) Close(ctx context.Context) error {
 	return err
 }
 
-// LoseNext makes the service do the work of the next charge and then close the
-// connection without a word.
+// LoseNext makes the service record the next charge and then close the connection without
+// responding.
 func (s *Service) LoseNext() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.losing++
 }
 
-// HoldNext makes the service do the work of the next charge and then keep its answer
-// for as long as somebody waits for it. What is returned is closed when the work is
-// done.
+// HoldNext makes the service record the next charge and then withhold the response until the client
+// disconnects. The returned channel is closed once the charge is recorded.
 func (s *Service) HoldNext() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,7 +80,7 @@ func (s *Service) HoldNext() <-chan struct{} {
 	return s.held
 }
 
-// Charged counts the charges to an account and their sum.
+// Charged returns the number and total amount of an account's charges.
 func (s *Service) Charged(account string) (n int, sum int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,22 +92,22 @@ func (s *Service) Charged(account string) (n int, sum int64) {
 	return n, sum
 }
 
-// Booked reports whether the book has a charge under a key.
+// Booked reports whether a charge with the given key was recorded.
 func (s *Service) Booked(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.book, func(c charge) bool { return c.key == key })
 }
 
-// Sent counts the requests to charge that came with a key.
+// Sent returns the number of charge requests with the given key.
 func (s *Service) Sent(key string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.posts[key]
 }
 
-// Charges counts the charges in the book, and the keys with which more than one
-// request to charge came.
+// Charges returns the number of recorded charges, and the number of keys that were sent more than
+// once.
 func (s *Service) Charges() (all, sentAgain int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +119,7 @@ func (s *Service) Charges() (all, sentAgain int) {
 	return len(s.book), sentAgain
 }
 
-// Questions counts the times that somebody asked what was charged.
+// Questions returns the number of lookups.
 func (s *Service) Questions() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,27 +128,27 @@ func (s *Service) Questions() int {
 
 func (s *Service) post(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Authorization") != "Bearer "+s.token {
-		http.Error(w, "who are you?", http.StatusUnauthorized)
+		http.Error(w, "invalid or missing bearer token", http.StatusUnauthorized)
 		return
 	}
 	wanted := charge{key: r.Header.Get("Idempotency-Key")}
 	if err := json.UnmarshalRead(r.Body, &wanted); err != nil || wanted.key == "" || wanted.Account == "" || wanted.Amount <= 0 {
-		http.Error(w, "no such charge", http.StatusBadRequest)
+		http.Error(w, "invalid charge request", http.StatusBadRequest)
 		return
 	}
 	done, status, lose := s.charge(wanted)
 	if held := s.holds(); held != nil {
 		close(held)
-		<-r.Context().Done() // whoever asked is gone
+		<-r.Context().Done() // wait for the client to disconnect
 		lose = true
 	}
 	if lose {
-		panic(http.ErrAbortHandler) // closes the connection without an answer
+		panic(http.ErrAbortHandler) // closes the connection without a response
 	}
 	reply(w, status, done)
 }
 
-// holds takes the order of [Service.HoldNext].
+// takeHold returns and clears the channel that [Service.HoldNext] set.
 func (s *Service) holds() (held chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -158,7 +156,7 @@ func (s *Service) holds() (held chan struct{}) {
 	return held
 }
 
-// charge does the work, once per key.
+// charge records a charge, at most once per key.
 func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,7 +178,7 @@ func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 	return wanted, http.StatusCreated, lose
 }
 
-// get answers what was charged under a key.
+// get lists the charges with the given key.
 func (s *Service) get(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	s.asked++
@@ -202,10 +200,10 @@ func reply(w http.ResponseWriter, status int, body any) {
 	_ = json.MarshalWrite(w, body)
 }
 
-// Token is the name of the secret that [Contract] shows to the service.
+// Token is the name of the secret that [Contract] sends to the service.
 const Token = "EFFECTD_DEMO_TOKEN"
 
-// Contract is the text of the operation "charge" for a service at a URL.
+// Contract returns the contract of the "charge" operation for a service at url.
 func Contract(url string) string { return strings.ReplaceAll(contract, "SERVICE", url) }
 
 const contract = `name: charge

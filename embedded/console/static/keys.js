@@ -1,14 +1,14 @@
-// What makes a page handy: keys, commands that can be copied, and times of here.
+// Progressive enhancements: keyboard shortcuts, copy buttons and local times.
 const off = "effectd-without-keys";
 const help = document.createElement("dialog");
 help.setAttribute("aria-label", "Keyboard shortcuts");
 help.innerHTML = `<h2>Keyboard shortcuts</h2><dl></dl>
-<p><label><input type="checkbox"> Use them</label></p><form method="dialog"><button autofocus>Close</button></form>`;
+<p><label><input type="checkbox"> Enable shortcuts</label></p><form method="dialog"><button autofocus>Close</button></form>`;
 document.body.append(help);
 
 const entries = [...document.querySelectorAll(".top nav a[data-key]")];
 const list = help.querySelector("dl");
-const keys = [...entries.map((a) => [a.dataset.key, a.textContent]), ["/", "Find an effect"], ["j k", "Next and previous"], ["Enter", "Open"], ["x", "Choose"], ["?", "This list"]];
+const keys = [...entries.map((a) => [a.dataset.key, a.textContent]), ["/", "Find an effect"], ["j k", "Next and previous"], ["Enter", "Open"], ["x", "Select"], ["?", "Show this list"]];
 for (const [key, what] of keys) {
   const dt = document.createElement("dt"), dd = document.createElement("dd"), kbd = document.createElement("kbd");
   kbd.textContent = key;
@@ -50,7 +50,7 @@ document.addEventListener("keydown", (e) => {
   else return;
   e.preventDefault();
 });
-// A menu closes when somebody goes on elsewhere.
+// Close open menus on Escape or on a click outside them.
 function closeMenus(e) {
   for (const menu of document.querySelectorAll(".who[open]")) {
     if (e.key === "Escape" || (e.type === "click" && !menu.contains(e.target))) menu.open = false;
@@ -60,7 +60,7 @@ document.addEventListener("click", closeMenus);
 document.addEventListener("keydown", closeMenus);
 if (location.hash === "#resource") document.getElementById("resource")?.focus();
 
-function copies() {
+function addCopyButtons() {
   for (const pre of document.querySelectorAll(".copy")) {
     if (pre.querySelector("button")) continue;
     const text = pre.textContent, button = document.createElement("button");
@@ -74,13 +74,13 @@ function copies() {
     pre.append(button);
   }
 }
-// Times are said in UTC, as everywhere in effectd; pointed at, in the reader's own time, too.
-function localTimes() {
+// effectd always displays UTC. Add the local time to each tooltip.
+function addLocalTimes() {
   for (const t of document.querySelectorAll("time")) t.title = `${t.title.split(" · ")[0]} · ${new Date(t.dateTime).toLocaleString()}`;
 }
 
-// One box chooses all others of its form.
-function everyBox() {
+// The "All" checkbox toggles every effect in its form.
+function bindSelectAll() {
   for (const label of document.querySelectorAll("label.every")) {
     const box = label.querySelector("input"), all = () => [...label.closest("form").querySelectorAll("input[name=effect]")];
     label.hidden = false;
@@ -88,11 +88,11 @@ function everyBox() {
   }
 }
 
-function finish() {
-  copies();
-  everyBox();
-  localTimes();
+function enhance() {
+  addCopyButtons();
+  bindSelectAll();
+  addLocalTimes();
 }
-finish();
-document.addEventListener("shown", finish);
+enhance();
+document.addEventListener("shown", enhance);
 document.querySelector(".top nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });

@@ -1,25 +1,25 @@
-// A page that follows the ledger: the node says when to read the page again, and what is new is put in
-// its place. What somebody has typed, chosen or opened stays.
-const follows = document.body.dataset.live, says = document.getElementById("follows");
+// Live updates. On each server-sent event, fetch the page again and merge the changes into the DOM.
+// Form input, selections and expanded sections are preserved.
+const follows = document.body.dataset.live, statusLine = document.getElementById("follows");
 let source, reading = false, due = false;
 
-async function read() {
+async function refresh() {
   if (reading) {
     due = true;
     return;
   }
   reading = true;
   try {
-    const answer = await fetch(location.href, { headers: { "X-Live": "1" } });
-    if (answer.status === 401) location.reload(); // signed out: the page says how to go on
-    if (answer.ok) show(new DOMParser().parseFromString(await answer.text(), "text/html"));
+    const response = await fetch(location.href, { headers: { "X-Live": "1" } });
+    if (response.status === 401) location.reload(); // signed out, so show the sign-in page
+    if (response.ok) show(new DOMParser().parseFromString(await response.text(), "text/html"));
   } catch {
-    // There is no connection. The source says when there is one again.
+    // Offline. The event source triggers a refresh after it reconnects.
   }
   reading = false;
   if (due) {
     due = false;
-    read();
+    refresh();
   }
 }
 
@@ -44,21 +44,21 @@ function show(page) {
 function follow() {
   source?.close();
   source = undefined;
-  if (document.hidden) return; // a page that nobody sees costs nothing
+  if (document.hidden) return; // hidden tabs put no load on the node
   source = new EventSource(follows);
-  source.onopen = () => (says.textContent = "follows the ledger");
+  source.onopen = () => (statusLine.textContent = "live updates on");
   source.onerror = () => {
-    says.textContent = "no connection to the node";
-    if (source?.readyState === EventSource.CLOSED) setTimeout(read, 1000); // it has refused: the page says why
+    statusLine.textContent = "no connection to the node";
+    if (source?.readyState === EventSource.CLOSED) setTimeout(refresh, 1000); // the node rejected the stream; refresh to find out why
   };
-  source.onmessage = read;
+  source.onmessage = refresh;
 }
 
 if (follows) {
   follow();
   document.addEventListener("visibilitychange", () => {
     follow();
-    if (!document.hidden) read();
+    if (!document.hidden) refresh();
   });
   addEventListener("pagehide", () => source?.close());
 }

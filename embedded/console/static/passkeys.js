@@ -1,5 +1,5 @@
-// A form that a passkey signs: the device is asked with the SHA-256 of the statement in the form, and what it
-// answers is sent with it. No other text is ever signed.
+// Passkey forms. The WebAuthn challenge is the SHA-256 of the form's statement, and the authenticator's
+// response is submitted with the form. Nothing else is ever signed.
 const encode = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 const decode = (text) => Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (c) => c.charCodeAt(0));
 const digest = (text) => crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
@@ -7,7 +7,7 @@ const credentials = (form) => (form.dataset.credentials ?? "").split(" ").filter
 
 async function register(form) {
   const name = `${form.dataset.user} (ledger ${form.dataset.ledger})`;
-  const made = await navigator.credentials.create({
+  const credential = await navigator.credentials.create({
     publicKey: {
       rp: { name: "effectd" },
       user: { id: await digest(form.dataset.handle), name, displayName: name },
@@ -17,45 +17,45 @@ async function register(form) {
       authenticatorSelection: { residentKey: "required", requireResidentKey: true, userVerification: "required" },
     },
   });
-  return { made, authenticator_data: made.response.getAuthenticatorData(), public_key: made.response.getPublicKey() };
+  return { credential, authenticator_data: credential.response.getAuthenticatorData(), public_key: credential.response.getPublicKey() };
 }
 
 async function sign(form) {
-  const made = await navigator.credentials.get({
+  const credential = await navigator.credentials.get({
     publicKey: {
       challenge: await digest(form.elements.statement.value),
       allowCredentials: credentials(form),
       userVerification: "required",
     },
   });
-  return { made, authenticator_data: made.response.authenticatorData, signature: made.response.signature };
+  return { credential, authenticator_data: credential.response.authenticatorData, signature: credential.response.signature };
 }
 
 async function signIn(form) {
-  const answer = await fetch("/sign-in/passkeys/challenges", { method: "POST" });
-  if (!answer.ok) throw new Error(await answer.text());
-  form.elements.statement.value = await answer.json();
+  const response = await fetch("/sign-in/passkeys/challenges", { method: "POST" });
+  if (!response.ok) throw new Error(await response.text());
+  form.elements.statement.value = await response.json();
   return sign(form);
 }
 
-const ways = { register, sign, "sign-in": signIn };
-const elsewhere = `Try again, with the device that has your passkey. It signs only where it was registered, and this is ${location.origin}.`;
+const ceremonies = { register, sign, "sign-in": signIn };
+const elsewhere = `Try again with the device that has your passkey. A passkey works only on the site where it was registered, and this site is ${location.origin}.`;
 const hints = { register: "Try again.", sign: elsewhere, "sign-in": elsewhere };
 
-function explain(error, way) {
-  if (error.name === "NotAllowedError") return `The device has not signed, and nothing was done. ${hints[way]}`;
-  if (error.name === "InvalidStateError" && way === "register") return "This device already has your passkey for this ledger, so nothing was done. Sign in with it, or open this link on another device.";
+function explain(error, ceremony) {
+  if (error.name === "NotAllowedError") return `The device did not sign, so nothing was done. ${hints[ceremony]}`;
+  if (error.name === "InvalidStateError" && ceremony === "register") return "This device already has your passkey for this ledger, so nothing was done. Sign in with it, or open this link on another device.";
   return `Nothing was done: ${error.message}`;
 }
 
 async function send(event) {
   event.preventDefault();
-  const form = event.target, says = form.querySelector("[role=alert]"), button = form.querySelector("button");
+  const form = event.target, errorBox = form.querySelector("[role=alert]"), button = form.querySelector("button");
   button.disabled = true;
-  says.hidden = true;
+  errorBox.hidden = true;
   try {
-    const { made, ...fields } = await ways[form.dataset.passkey](form);
-    for (const [name, value] of Object.entries({ ...fields, credential_id: made.rawId, client_data_json: made.response.clientDataJSON })) {
+    const { credential, ...fields } = await ceremonies[form.dataset.passkey](form);
+    for (const [name, value] of Object.entries({ ...fields, credential_id: credential.rawId, client_data_json: credential.response.clientDataJSON })) {
       const field = document.createElement("input");
       field.type = "hidden";
       field.name = name;
@@ -64,8 +64,8 @@ async function send(event) {
     }
     form.submit();
   } catch (error) {
-    says.textContent = explain(error, form.dataset.passkey);
-    says.hidden = false;
+    errorBox.textContent = explain(error, form.dataset.passkey);
+    errorBox.hidden = false;
     button.disabled = false;
   }
 }

@@ -13,7 +13,7 @@ type Appends struct {
 	mu      sync.Mutex
 	pending time.Time // when the append in flight began; zero if there is none
 	failed  time.Time
-	seq     uint64 // of the failed entry
+	seq     uint64 // sequence number of the failed entry
 	cause   error  // nil if the last append succeeded
 }
 

@@ -1,18 +1,18 @@
-// Package monitor counts what a node does, and says how it stands: to Prometheus, and in words to
-// whoever asks whether the ledger works.
+// Package monitor reports a node's activity and health, as Prometheus metrics and as readable
+// findings.
 //
-//	entries of the log ─▶ Monitor.Entry ─┐
-//	refusals, durations ─────────────────┼─▶ Handler: /metrics ─▶ alert rules
-//	View, of the node at a moment ───────┤
-//	                                     └─▶ Findings: ledger.status, doctor, console, /readyz
+//	log entries ─▶ Monitor.Entry ─┐
+//	refusals, durations ──────────┼─▶ Handler: /metrics ─▶ alert rules
+//	View, a snapshot of the node ─┤
+//	                              └─▶ Findings: ledger.status, doctor, console, /readyz
 //
 // Invariants:
 //
-//	O1  Nothing waits for a scrape, and a scrape changes nothing.
-//	O2  No label names an effect, a run or a user: the number of series follows from what the
-//	    owner has registered.
-//	O3  What is wrong is found in one place. A finding is there exactly while the expression of its
-//	    alert holds on the metrics of the same view.
+//	O1  A scrape blocks nothing and changes nothing.
+//	O2  No label identifies an effect, a run or a user, so the owner's configuration bounds the
+//	    number of series.
+//	O3  Problems are detected in one place. A finding exists exactly when its alert's expression
+//	    is true for the metrics of the same view.
 //	O4  Appends and requests that fail for a reason that an operator must fix lead to a finding,
-//	    even if no other finding knows their cause.
+//	    even if no other finding explains their cause.
 package monitor

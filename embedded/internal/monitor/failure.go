@@ -10,20 +10,20 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Failure is an operation of which nothing has worked lately.
+// A Failure describes an operation whose recent sends have all failed.
 type Failure struct {
 	Operation events.OperationName
-	Sends     int64 // in a row
+	Sends     int64 // consecutive failed sends
 	Since     events.Instant
-	Detail    string // of the last one
+	Detail    string // detail of the last failure
 }
 
-// Failing are the operations of which nothing has worked lately, as the log says, those that have
-// failed for longest first.
+// Failing returns the operations whose recent sends have all failed, according to the log. The
+// longest failure comes first.
 func Failing(s *aggregate.State, now events.Instant) (all []Failure) {
 	for name, f := range s.Head().FailingAt(now) {
-		if f.Status >= 400 { // no exit code of a program
-			f.Detail = "the service answers " + httpStatus(f.Status)
+		if f.Status >= 400 { // an HTTP status, not an exit code
+			f.Detail = "the service responded with " + httpStatus(f.Status)
 		}
 		all = append(all, Failure{name, f.Sends, f.Since, f.Detail})
 	}

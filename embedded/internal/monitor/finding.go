@@ -8,29 +8,29 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Finding is one thing that is wrong with a ledger, or with the node that says so.
+// A Finding is one problem with a ledger or with the reporting node.
 type Finding struct {
-	Alert   string // the alert that fires for it; empty: none does
-	Says    string // what is wrong, and what to do
+	Alert   string // name of the corresponding alert, if any
+	Says    string // the problem and its remedy
 	Warning bool   // nothing has stopped yet
-	Unready bool   // this node does not do its part
-	Apart   bool   // ledger.status has a member of its own for it
+	Unready bool   // the problem makes this node unready
+	Apart   bool   // ledger.status reports it in a dedicated member
 	Local   bool   // only this node can observe it
-	Listed  bool   // it is about effects or operations, which the console lists
+	Listed  bool   // concerns effects or operations that the console already lists
 }
 
-// From when on something is wrong. The alert rules name the same numbers.
+// Thresholds for findings. The alert rules use the same values.
 const (
-	nearly  = 0.8                 // of a limit
-	silence = 5 * time.Second     // of the log
-	sentBy  = time.Minute         // an admitted effect
-	fedBy   = time.Minute         // an event
-	waits   = time.Hour           // an unknown effect
-	approve = 5 * time.Minute     // half of the default expiry of an effect
-	renewal = 14 * 24 * time.Hour // before a certificate ends
+	nearly  = 0.8                 // fraction of a limit
+	silence = 5 * time.Second     // no reply from the log
+	sentBy  = time.Minute         // an admitted effect is unsent
+	fedBy   = time.Minute         // the feed lacks an event
+	waits   = time.Hour           // an effect stays unknown
+	approve = 5 * time.Minute     // half of an effect's default expiry
+	renewal = 14 * 24 * time.Hour // before a certificate expires
 )
 
-// Findings are what is wrong. Whoever tells that, tells of these (O3).
+// Findings returns all current problems. Every health report is derived from them (O3).
 func (v *View) Findings() []Finding {
 	all := v.ofNode()
 	for i := range all {
@@ -42,12 +42,12 @@ func (v *View) Findings() []Finding {
 	all = append(all, v.ofLimits()...)
 	for _, f := range Failing(v.State, v.Now) {
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
-			Says: fmt.Sprintf("%s: the last %d sends have failed, since %s: %s", f.Operation, f.Sends, moment(f.Since.Time()), f.Detail)})
+			Says: fmt.Sprintf("%s: the last %d sends have failed, starting at %s: %s", f.Operation, f.Sends, moment(f.Since.Time()), f.Detail)})
 	}
 	return append(all, v.ofEffects()...)
 }
 
-// Ready reports whether the node does its part.
+// Ready reports whether no finding makes the node unready.
 func (v *View) Ready() bool {
 	for _, f := range v.Findings() {
 		if f.Unready {
@@ -75,14 +75,15 @@ func (v *View) ofNode() (all []Finding) {
 	}
 	if !v.ClockTrusted {
 		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Apart: true,
-			Says: "the clock is not trusted: set it right, or if it is: effectd ledger confirm-clock"})
+			Says: "the clock is not trusted; correct it or, if it is already correct, run effectd ledger confirm-clock"})
 	}
 	if v.LogSilent > silence {
 		all = append(all, Finding{Alert: "EffectdLogSilent", Unready: true,
-			Says: "the log has not answered for " + rounded(v.LogSilent) + ": nothing is decided or sent until it does; see that most NATS servers of it run"})
+			Says: "the log has not responded for " + rounded(v.LogSilent) + ", so nothing can be decided or sent; check that a majority of its NATS servers are running"})
 	}
 	if v.Leaderless && v.Distrusted == "" && v.ClockTrusted {
-		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Says: "no node leads, and no command is decided: the output of effectd serve says why this one does not"})
+		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Says: "there is no leader, so no commands are " +
+			"processed; see the output of effectd serve for why this node is not leading"})
 	}
 	if v.Held != "" {
 		all = append(all, Finding{Alert: "EffectdNothingSent", Unready: true, Says: v.Held})
@@ -94,9 +95,9 @@ func (v *View) ofNode() (all []Finding) {
 		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Says: "the backup could not be written for " + rounded(v.BackupLate) + ": " + v.Backup.Error()})
 	}
 	if left := v.Certificate.Sub(v.Now.Time()); !v.Certificate.IsZero() && left < renewal {
-		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Says: "the certificate of this node ends at " + moment(v.Certificate) + ": renew it, then: effectd policy apply"}
+		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Says: "this node's certificate expires at " + moment(v.Certificate) + "; renew it, then run effectd policy apply"}
 		if left <= 0 {
-			f = Finding{Alert: "EffectdCertificateEnded", Unready: true, Says: "the certificate of this node has ended at " + moment(v.Certificate) + ": renew it, then: effectd policy apply"}
+			f = Finding{Alert: "EffectdCertificateEnded", Unready: true, Says: "this node's certificate expired at " + moment(v.Certificate) + "; renew it, then run effectd policy apply"}
 		}
 		all = append(all, f)
 	}
@@ -105,10 +106,10 @@ func (v *View) ofNode() (all []Finding) {
 
 func (v *View) feedLate() bool { return v.FeedLate > fedBy }
 
-// FeedReason says why the feed does not have every event; empty while there is nothing to say.
+// FeedReason returns why the feed is behind, or "" if there is nothing to report.
 func (v *View) FeedReason() string {
 	if v.Feed.Reason == "" && v.feedLate() {
-		return "it has lacked an event for " + rounded(v.FeedLate)
+		return "an event has been waiting to be published for " + rounded(v.FeedLate)
 	}
 	return v.Feed.Reason
 }
@@ -118,33 +119,33 @@ func (v *View) ofLimits() (all []Finding) {
 		if r := l.Ratio(); r >= 1 {
 			all = append(all, Finding{Alert: "EffectdLimitReached", Unready: l.Own, Local: l.Own, Says: l.Stops + ": " + l.Says + l.remedy()})
 		} else if r >= nearly {
-			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.Own, Says: fmt.Sprintf("%d %% of the way to where %s: %s%s", int(100*r), l.Stops, l.Says, l.remedy())})
+			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.Own, Says: fmt.Sprintf("%d %% of a limit is used (at the limit, %s): %s%s", int(100*r), l.Stops, l.Says, l.remedy())})
 		}
 	}
 	return all
 }
 
-// remedy says what to do about a limit: the owner's limits hold once they are applied, all others
-// from the next start on.
+// remedy returns the advice for a limit. Ledger limits take effect when they are applied, and all
+// others after a restart.
 func (l Limit) remedy() string {
 	switch l.Name {
 	case "effect_records", "live_bytes", "prepared_per_principal":
-		return "; make room, as effectd ledger usage shows, or raise it in effectd.yaml, then: effectd policy apply"
+		return "; free up space (see effectd ledger usage), or raise the limit in effectd.yaml and run effectd policy apply"
 	}
-	return "; make room, or change it in effectd.yaml and start the node again"
+	return "; free up space, or change the limit in effectd.yaml and restart the node"
 }
 
-// ofEffects are the effects that have been in a state for too long.
+// effectFindings reports effects that have been in one state for too long.
 func (v *View) ofEffects() (all []Finding) {
 	if age := v.oldest(wire.StateAdmitted); age > sentBy {
-		all = append(all, Finding{Alert: "EffectdNothingSent", Says: "an effect was admitted " + rounded(age) + " ago and is not sent: effectd list --state admitted"})
+		all = append(all, Finding{Alert: "EffectdNothingSent", Says: "an effect was admitted " + rounded(age) + " ago and has not been sent; run effectd list --state admitted"})
 	}
 	if age := v.oldest(wire.StateUnknown); age > waits {
 		all = append(all, Finding{Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
-			Says: "an effect has been unknown for " + rounded(age) + ", and holds its budget: effectd list --state unknown, then effectd reconcile"})
+			Says: "an effect has been unknown for " + rounded(age) + " and still reserves its budget; run effectd list --state unknown, then effectd reconcile"})
 	}
 	if age := v.oldest(wire.StatePrepared); age > approve {
-		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Says: "an effect has waited for a person for " + rounded(age) + ": effectd pending"})
+		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Says: "an effect has been awaiting approval for " + rounded(age) + "; run effectd pending"})
 	}
 	return all
 }

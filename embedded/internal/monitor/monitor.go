@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Monitor counts since the start of its node. It is safe for concurrent use.
+// A Monitor collects a node's metrics since startup. It is safe for concurrent use.
 type Monitor struct {
 	Problems
 	Appends  Appends
@@ -39,19 +39,19 @@ type claimed struct {
 	at        events.Instant
 }
 
-// seconds are the bounds of durations, from a quick write to a slow service.
+// durationBuckets are the histogram buckets in seconds. They cover fast writes and slow services.
 var seconds = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300}
 
-// New is a monitor that asks for the view of its node at each scrape.
+// New returns a monitor that calls view on each scrape.
 func New(view func() View) *Monitor {
 	m := &Monitor{view: view, registry: prometheus.NewRegistry(), claimed: map[events.EffectID]claimed{}}
-	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Effects whose outcome was proven."}, []string{"operation", "outcome", "reason"})
-	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects that were possibly done, with nothing to prove it."}, []string{"operation", "reason"})
+	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Effects settled with a proven outcome."}, []string{"operation", "outcome", "reason"})
+	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects whose outcome became unknown."}, []string{"operation", "reason"})
 	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Requests that were refused, by error code."}, []string{"code"})
-	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Times that this node has taken the ledger over."})
-	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "From the request to admit an effect to the durable decision.", Buckets: seconds})
-	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "From writing an entry to its acknowledgement.", Buckets: seconds})
-	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "From the claim of an effect to what is known of it.", Buckets: seconds}, []string{"operation"})
+	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Times that this node has become the leader."})
+	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "Time from an admission request to its durable decision.", Buckets: seconds})
+	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending an entry to its acknowledgement.", Buckets: seconds})
+	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "Time from claiming an effect to recording its result.", Buckets: seconds}, []string{"operation"})
 	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.takeovers, m.admit, m.appends, m.send, standing{view},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
@@ -72,13 +72,13 @@ func (m *Monitor) TookOver() { m.takeovers.Inc() }
 // Refused counts a refusal.
 func (m *Monitor) Refused(code wire.Code) { m.refused.WithLabelValues(string(code)).Inc() }
 
-// Admitted measures a decision about an admission.
+// Admitted records the latency of an admission decision.
 func (m *Monitor) Admitted(took time.Duration) { m.admit.Observe(took.Seconds()) }
 
-// Appended measures an entry that was written.
+// Appended records the latency of an append.
 func (m *Monitor) Appended(took time.Duration) { m.appends.Observe(took.Seconds()) }
 
-// Entry takes in the next entry of the log.
+// Entry updates the metrics with the next log entry.
 func (m *Monitor) Entry(e *events.Stored) {
 	for i := range e.Events {
 		m.event(&e.Events[i])
@@ -97,11 +97,11 @@ func (m *Monitor) event(ev *events.Event) {
 	case events.Unknown:
 		m.unknown.WithLabelValues(string(ev.Operation), string(d.Reason)).Inc()
 		m.sent(ev)
-	default: // what else happens is seen in the state
+	default: // other events are reflected in the state gauges
 	}
 }
 
-// sent measures the send that an event ends, if it ends one.
+// observeSend records the duration of the send that ev completes, if any.
 func (m *Monitor) sent(ev *events.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

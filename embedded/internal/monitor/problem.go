@@ -13,11 +13,11 @@ type Problem struct {
 	// Check identifies the work that fails, such as "append". It is a metric label, so it must come
 	// from a fixed set (O2).
 	Check string
-	// Says gives the cause and the next step.
+	// Message gives the cause and the next step.
 	Says string
 	// Warning is true if nothing has stopped yet. A warning changes no exit code.
 	Warning bool
-	// Unready is true if this node cannot do its part.
+	// Unready is true if the problem makes this node unready.
 	Unready bool
 	// After is how long the check must have failed before the problem is reported.
 	After time.Duration

@@ -14,7 +14,8 @@ import (
 const (
 	// refusalMemory is how long a refusal counts if no later request shows that its cause is gone.
 	refusalMemory = 5 * time.Minute
-	// minUnserved is how many requests in a row must go unserved. Fewer can be due to a failover.
+	// minUnserved is the number of consecutive failed requests to report. A failover can cause
+	// fewer.
 	minUnserved = 3
 	// explainedFor covers the time until the next call of [Refusals.Explain].
 	explainedFor = 3 * time.Second
@@ -29,7 +30,7 @@ type Refusals struct {
 	mu        sync.Mutex
 	unserved  map[wire.Verb]streak
 	full      map[events.OperationName]streak // "" for requests that specify no operation
-	explained time.Time                       // until then, another finding reports the cause
+	explained time.Time                       // until this time, another finding reports the cause
 }
 
 // streak is a series of refusals with no success between them.
@@ -93,8 +94,9 @@ func (r *Refusals) Forget() {
 	clear(r.full)
 }
 
-// Explain drops all refusals and ignores those of the next seconds. Call it every second while
-// another finding reports why requests fail, because that finding ends as soon as its cause does.
+// Explain drops all refusals and ignores new refusals for a few seconds. Call it every second while
+// another finding reports why requests fail, because that finding disappears as soon as its cause
+// does.
 func (r *Refusals) Explain() {
 	r.mu.Lock()
 	r.explained = time.Now().Add(explainedFor)
@@ -108,7 +110,7 @@ func (r *Refusals) Problems() (all []Problem) {
 	defer r.mu.Unlock()
 	if _, s, ok := firstStreak(r.full, 1); ok {
 		all = append(all, Problem{Check: "capacity", Says: fmt.Sprintf(
-			"new work was refused with %s at %s: %s; see what is full: effectd ledger usage", s.cause.Code, moment(s.last), s.cause.Message)})
+			"new work was refused with %s at %s: %s; run effectd ledger usage to see which limit was reached", s.cause.Code, moment(s.last), s.cause.Message)})
 	}
 	if verb, s, ok := firstStreak(r.unserved, minUnserved); ok {
 		all = append(all, Problem{Check: "requests", Says: fmt.Sprintf(

@@ -22,13 +22,14 @@ type Replicas struct {
 	behind map[string]backlog
 }
 
-// backlog records that a server lacked entry seq at a time.
+// backlog records since when a server has been missing entry seq.
 type backlog struct {
 	seq   uint64
 	since time.Time
 }
 
-// Observe takes in the stream's current state, and returns a problem if a copy is missing.
+// Observe records the stream's current state, and returns a problem if too few replicas are
+// current.
 func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 	if info.Config.Replicas <= 1 || info.Cluster == nil || info.Cluster.Leader == "" {
 		return Problem{}, false // only the stream's leader knows its followers

@@ -12,38 +12,38 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// View is how a node stands at a moment. Everything that is said about its health follows from it.
+// A View is a snapshot of a node's status. All health reports are derived from it.
 type View struct {
 	State        *aggregate.State
 	Now          events.Instant
 	Distrusted   string // why the log is not trusted; empty if it is
 	ClockTrusted bool
 	Leads        bool
-	Leaderless   bool // this node knows of nobody who leads
+	Leaderless   bool // this node knows of no leader
 	Dispatching  bool
-	Held         string // why nothing is sent, although log and clock are trusted
+	Held         string // why sends are blocked even though the log and clock are trusted
 	LogBytes     int64
-	LogSilent    time.Duration // since the log has answered last
+	LogSilent    time.Duration // time since the log's last reply
 	Feed         wire.Feed
-	FeedLate     time.Duration // for how long the feed has lacked an event
+	FeedLate     time.Duration // how long the feed has been missing an event
 	Limits       []Limit
 	Problems     []Problem
-	Backup       error         // why it cannot be written
-	BackupLate   time.Duration // since when
-	Certificate  time.Time     // when the node's own ends; zero if it has none
+	Backup       error         // why the backup cannot be written
+	BackupLate   time.Duration // how long the backup has been failing
+	Certificate  time.Time     // expiry of the node's certificate; zero if it has none
 }
 
-// Limit is how much of one of the ledger's bounds is used.
+// A Limit reports the usage of one resource limit.
 type Limit struct {
 	Name  string
 	Used  int64
 	Bound int64
-	Stops string // what happens no more at its end
-	Says  string // how much is used
-	Own   bool   // it is this node's, and another one may have room
+	Stops string // describes the consequence of reaching the limit
+	Says  string // describes the current usage
+	Own   bool   // the limit is per node, so another node may have capacity
 }
 
-// Ratio is 1 where nothing more is taken.
+// Ratio returns the used fraction of the limit. At 1, the limit is reached.
 func (l Limit) Ratio() float64 {
 	if l.Bound <= 0 {
 		return 0
@@ -51,10 +51,10 @@ func (l Limit) Ratio() float64 {
 	return float64(l.Used) / float64(l.Bound)
 }
 
-// fullest is how many root tasks are shown.
+// maxBudgetTasks limits the number of root tasks with budget metrics.
 const fullest = 100
 
-// standing makes metrics of a view when somebody asks for them.
+// viewCollector exports a [View] as gauges on each scrape.
 type standing struct {
 	view func() View
 }
@@ -64,26 +64,29 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	descEffects     = desc("effects", "Effects that the ledger keeps, by state.", "state", "operation")
-	descUnknown     = desc("unknown_oldest_seconds", "How long the oldest unknown effect has been so that nobody has acknowledged; 0 if there is none.")
-	descWaiting     = desc("approvals_waiting", "Effects that wait for a person.")
-	descApproval    = desc("approval_oldest_seconds", "How long the first of them has waited; 0 if there is none.")
-	descAdmitted    = desc("admitted_oldest_seconds", "How long the oldest admitted effect waits to be sent; 0 if there is none.")
-	descBudget      = desc("budget_ratio", "What the fullest root tasks hold and have spent, of their budget.", "task", "unit")
-	descLimit       = desc("limit_ratio", "What is used of the bounds in effectd.yaml; at 1 something is refused.", "limit")
+	descEffects = desc("effects", "Retained effects, by state and operation.", "state", "operation")
+	descUnknown = desc("unknown_oldest_seconds", "Time that the oldest unacknowledged unknown effect has been unknown; 0 "+
+		"if there is none.")
+	descWaiting  = desc("approvals_waiting", "Effects awaiting approval.")
+	descApproval = desc("approval_oldest_seconds", "Longest time that an effect has been awaiting approval; 0 if there is none.")
+	descAdmitted = desc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent; 0 "+
+		"if there is none.")
+	descBudget      = desc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
+	descLimit       = desc("limit_ratio", "Used fraction of each limit in effectd.yaml; at 1, requests are refused.", "limit")
 	descLog         = desc("log_bytes", "Size of the log.")
-	descSilent      = desc("log_silent_seconds", "Since the log has answered this node last.")
-	descTrusted     = desc("trusted", "1 if the log is as this node knows it.")
+	descSilent      = desc("log_silent_seconds", "Time since this node last received a reply from the log.")
+	descTrusted     = desc("trusted", "1 if this node trusts the log, because it is consistent with the history that the node has seen.")
 	descClock       = desc("clock_trusted", "1 if the clock of this node has not stepped.")
-	descDispatching = desc("dispatching", "1 if this node sends.")
-	descHeld        = desc("sends_held", "1 if this node sends nothing, since it could not write what it must before a send.")
-	descLeader      = desc("leader", "1 if this node leads.")
-	descReady       = desc("ready", "1 if this node does its part, as /readyz says.")
-	descFeed        = desc("feed_behind_events", "Events that the feed does not have yet.")
-	descFeedLate    = desc("feed_behind_seconds", "How long the feed has lacked an event; 0 if it does not.")
-	descBackup      = desc("backup_failing_seconds", "How long the backup of this node could not be written; 0 if it is up to date, or none is kept.")
-	descFailing     = desc("failing_sends", "Sends in a row that the service has not answered as its contract expects.", "operation")
-	descCertificate = desc("certificate_expiry_seconds", "Until the certificate of this node ends; absent without one.")
+	descDispatching = desc("dispatching", "1 if this node is sending effects.")
+	descHeld        = desc("sends_held", "1 if this node has stopped sending because a write that must precede a send has failed.")
+	descLeader      = desc("leader", "1 if this node is the leader.")
+	descReady       = desc("ready", "1 if this node is ready, as reported by /readyz.")
+	descFeed        = desc("feed_behind_events", "Events not yet published to the feed.")
+	descFeedLate    = desc("feed_behind_seconds", "How long the feed has been missing an event; 0 if it is up to date.")
+	descBackup      = desc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
+		"not configured.")
+	descFailing     = desc("failing_sends", "Consecutive sends that did not get a response that the contract expects.", "operation")
+	descCertificate = desc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
 	descLedger      = desc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")
 	descProblem     = desc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
 	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descLimit, descLog, descSilent, descTrusted,
@@ -141,8 +144,8 @@ func (s standing) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// oldest is for how long an effect has been in a state; 0 if none is. Of what nobody knows the
-// outcome, that counts which no operator has accepted.
+// oldest returns the longest time that any effect has been in a state, or 0. It ignores unknown
+// effects that an operator has acknowledged.
 func (v *View) oldest(in wire.State) (age time.Duration) {
 	v.State.Longest(in, func(e *aggregate.Effect, since events.Instant) bool {
 		if e.Acknowledged != nil {
@@ -154,14 +157,14 @@ func (v *View) oldest(in wire.State) (age time.Duration) {
 	return age
 }
 
-// budget is how much of one unit of a task is used.
+// budget is a task's usage of one unit.
 type budget struct {
 	task  string
 	unit  events.Unit
 	ratio float64
 }
 
-// budgets are those of the fullest open root tasks.
+// budgets returns the budgets of the open root tasks with the highest usage.
 func (v *View) budgets() (all []budget) {
 	v.State.EachOpenTask(v.Now, func(t *aggregate.Task) bool {
 		if t.Parent != "" {

@@ -21,7 +21,7 @@ const (
 	burstPause    = 3 * time.Second
 	burstAge      = 15 * time.Second
 	maxBurst      = 1000
-	// maxNamed is how many operations the text of a summary lists.
+	// maxListed is the number of operations that a summary's text lists.
 	maxNamed = 10
 )
 
@@ -55,8 +55,8 @@ func (b *burst) isDue() bool {
 
 // outbox posts the notifications about effects, and acknowledges their deliveries afterwards (N1).
 type outbox struct {
-	// about returns the notice for a delivery, or how long to wait for it. Neither is set if the
-	// effect no longer needs anybody.
+	// about returns the notice for a delivery, or how long to wait before retrying. It returns
+	// neither if the effect no longer needs attention.
 	about  func(delivery) (*Notice, time.Duration)
 	post   func(context.Context, *Notice) error
 	link   func(path string) string
@@ -88,7 +88,7 @@ func (o *outbox) add(ctx context.Context, p pending) error {
 	return settle(result, p)
 }
 
-// noticeOf returns the notice for a delivery. If there is none yet or no longer, it settles the
+// noticeOf returns the notice for a delivery. If none is due, it postpones or acknowledges the
 // delivery.
 func (o *outbox) noticeOf(p pending) (*Notice, error) {
 	switch notice, after := o.about(p.delivery); {
@@ -126,13 +126,13 @@ func (o *outbox) flush(ctx context.Context) error {
 // release returns the waiting deliveries to the feed.
 func (o *outbox) release() {
 	for _, b := range o.bursts {
-		_ = settle(errBackoff, b.waiting...) // otherwise they are redelivered after answerWait
+		_ = settle(errBackoff, b.waiting...) // otherwise they are redelivered after ackWait
 		b.waiting = nil
 	}
 }
 
-// settle acknowledges deliveries if their post succeeded, and has them redelivered otherwise. Those
-// of a rejected message wait longer than the others, so that it cannot block them.
+// settle acknowledges the deliveries if their post succeeded, and requests redelivery otherwise. A
+// rejected message gets a longer delay, so that it cannot block other messages.
 func settle(result error, all ...pending) error {
 	var errs []error
 	for _, p := range all {
@@ -161,7 +161,7 @@ func (o *outbox) summarize(notices []*Notice) *Notice {
 	}
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, fmt.Sprintf("%d of %s", counts[name], name))
+		parts = append(parts, fmt.Sprintf("%d for %s", counts[name], name))
 	}
 	if len(parts) > maxNamed {
 		parts = append(parts[:maxNamed], "and others")
@@ -169,7 +169,7 @@ func (o *outbox) summarize(notices []*Notice) *Notice {
 	what, path := "were refused", "/effects?state=refused"
 	switch s.On {
 	case home.NotifyApproval:
-		what, path = "wait for approval", "/approvals"
+		what, path = "are awaiting approval", "/approvals"
 	case home.NotifyUnknown:
 		what, path = "may have happened", "/effects?state=unknown"
 	}

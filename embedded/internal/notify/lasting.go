@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	toldAgain = 24 * time.Hour // while a condition lasts (N2)
-	// onFailing is the kind of a notice about an outage. Receivers of unknown effects get it.
+	toldAgain = 24 * time.Hour // for an ongoing condition (N2)
+	// onFailing is the notice kind for a failing operation. It is enabled together with "unknown".
 	onFailing = "failing"
 )
 
-// told remembers when conditions were told.
+// notifiedAt records when each condition was last notified.
 type told map[string]time.Time
 
 func readTold(file string) (told, error) {
@@ -48,12 +48,12 @@ func (t told) write(file string) error {
 	return atomicfile.Write(file, text, 0o600)
 }
 
-// Conditions tells of what lasts until somebody changes it, until ctx ends: that the ledger is
-// not trusted, on every node; budgets, on the one that leads.
+// Conditions sends notifications about ongoing conditions until ctx is canceled. Every node reports
+// an untrusted ledger. Only the leader reports budgets and failing operations.
 func (n *Notifier) Conditions(ctx context.Context) {
 	was, err := readTold(n.File)
 	if err != nil {
-		n.Logger.Warn("what was told before is told again", "error", err)
+		n.Logger.Warn("cannot read the notification history; notifications may be repeated", "error", err)
 		was = told{}
 	}
 	for ; ctx.Err() == nil; wait.For(ctx, look) {
@@ -70,7 +70,7 @@ func (n *Notifier) Conditions(ctx context.Context) {
 		if changed {
 			maps.DeleteFunc(was, func(_ string, at time.Time) bool { return time.Since(at) >= toldAgain })
 			if err := was.write(n.File); err != nil {
-				n.Logger.Warn("after a restart this is told again", "error", err)
+				n.Logger.Warn("cannot save the notification history; notifications may be repeated after a restart", "error", err)
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func (n *Notifier) Conditions(ctx context.Context) {
 // isNearlySpent reports whether at most a tenth of a budget is left.
 func isNearlySpent(used, budget int64) bool { return budget-used <= budget/10 }
 
-// lasting are the conditions as they are now, each with a name of its own.
+// currentConditions returns a notice for each ongoing condition, under a stable key.
 func (n *Notifier) lasting() map[string]*Notice {
 	all := map[string]*Notice{}
 	if why := n.Distrusted(); why != "" && slices.Contains(n.On, home.NotifyDistrust) {
@@ -91,7 +91,7 @@ func (n *Notifier) lasting() map[string]*Notice {
 		for _, f := range monitor.Failing(n.State(), n.Now()) {
 			all[fmt.Sprint(onFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: onFailing, Title: "An operation is failing",
 				Operation: f.Operation, At: n.Now(), Link: n.Link("/"),
-				Text: fmt.Sprintf("The last %d sends of %s have failed, since %s. effectd ledger status reports the cause.",
+				Text: fmt.Sprintf("The last %d sends of %s have failed, starting at %s. effectd ledger status reports the cause.",
 					f.Sends, f.Operation, f.Since.Time().Format("2006-01-02 15:04 UTC"))}
 		}
 	}
@@ -105,7 +105,7 @@ func (n *Notifier) lasting() map[string]*Notice {
 			}
 			task := string(t.Tenant) + "/" + string(t.ID)
 			all[home.NotifyBudget+" "+task+" "+string(unit)] = &Notice{On: home.NotifyBudget, Title: "A budget is nearly spent", At: n.Now(), Link: n.Link("/tasks"),
-				Text: fmt.Sprintf("Of %d %s the task %s has %d left.", a.Max, unit, task, max(0, a.Max-a.Reserved-a.Spent))}
+				Text: fmt.Sprintf("Task %[3]s has %[4]d of %[1]d %[2]s left.", a.Max, unit, task, max(0, a.Max-a.Reserved-a.Spent))}
 		}
 		return true
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Notice is one message. It says nothing of a payload or a resource (N3).
+// A Notice is one notification. It never includes a payload or a resource (N3).
 type Notice struct {
 	On        string               `json:"on"`
 	Title     string               `json:"title"`
@@ -17,20 +17,19 @@ type Notice struct {
 	Link      string               `json:"link,omitzero"`
 	EffectID  events.EffectID      `json:"effect_id,omitzero"`
 	Operation events.OperationName `json:"operation,omitzero"`
-	Count     int                  `json:"count,omitzero"` // of the effects in a summary
+	Count     int                  `json:"count,omitzero"` // number of effects in a summary
 	EffectIDs []events.EffectID    `json:"effect_ids,omitempty"`
 	At        events.Instant       `json:"at"`
 }
 
-// mostText bounds what people read, in bytes. ntfy makes a file of more than 4,096, and Slack two
-// messages of more than 4,000 characters.
+// maxTextBytes limits a notice's text. ntfy turns more than 4,096 bytes into an attachment, and
+// Slack splits a message of more than 4,000 characters.
 const mostText = 3000
 
-// slackText has the three characters that are markup in Slack's texts as text: "<!channel>" would
-// call everybody.
+// slackText escapes Slack's three markup characters. Unescaped, "<!channel>" would notify everyone.
 var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// body is the message in a format, and its headers.
+// body encodes the notice in the given format and returns the HTTP body and headers.
 func (n *Notice) body(format string) ([]byte, http.Header) {
 	switch format {
 	case home.FormatNtfy:
@@ -54,7 +53,7 @@ func (n *Notice) body(format string) ([]byte, http.Header) {
 	}{1, n}), http.Header{"Content-Type": {"application/json"}}
 }
 
-// short cuts a text that is too long for people.
+// truncate shortens text to maxTextBytes.
 func short(text string) string {
 	if len(text) <= mostText {
 		return text

@@ -18,37 +18,37 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config is whom to tell, and what.
+// Config configures a [Notifier].
 type Config struct {
 	URL    string
-	Format string        // of [home.NotifyConfig]
-	On     []string      // of [home.NotifyKinds]
+	Format string        // see [home.NotifyConfig]
+	On     []string      // a subset of [home.NotifyKinds]
 	MinAge time.Duration // how long an effect must have waited
-	File   string        // remembers the conditions that were told
+	File   string        // records when each condition was last notified
 
 	JetStream  jetstream.JetStream
-	State      func() *aggregate.State // as far as this node has read the log
+	State      func() *aggregate.State // this node's current state
 	Now        func() events.Instant
 	Distrusted func() string // why the ledger is not trusted; empty if it is
 	Leads      func() bool
-	Link       func(path string) string // to a page of the console; empty if there is none
+	Link       func(path string) string // returns a console URL, or "" without a console
 	Problems   *monitor.Problems
 	Logger     *slog.Logger
 }
 
-// Notifier tells people.
+// A Notifier sends notifications.
 type Notifier struct {
 	Config
 	to *receiver
 }
 
-// New returns a notifier; nothing is told before it runs.
+// New returns a notifier. It sends nothing until [Notifier.Effects] or [Notifier.Conditions] runs.
 func New(c Config) *Notifier { return &Notifier{Config: c, to: newReceiver(c.URL, c.Format)} }
 
-// consumer is the durable consumer of the feed that remembers what was told.
+// consumer is the name of the durable feed consumer that tracks delivered notifications.
 const consumer = "notify"
 
-// kindOf says by which event of the feed people learn of a kind.
+// triggerEvents maps each notification kind to the event that triggers it.
 var kindOf = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused}
 
 // The checks under which failures are reported.
@@ -62,10 +62,10 @@ const errAckPendingLimit jetstream.ErrorCode = 10121
 
 const (
 	together   = 256
-	answerWait = 30 * time.Second // until a message comes again that nobody answered for
-	firstTry   = time.Second      // again after a receiver has failed
+	answerWait = 30 * time.Second // before an unacknowledged message is redelivered
+	firstTry   = time.Second      // initial backoff after a failure
 	look       = 5 * time.Second  // between checks of the conditions
-	fetchWait  = time.Second      // for the next events, before bursts are checked
+	fetchWait  = time.Second      // longest wait for events before bursts are checked
 	// maxAckPending bounds the effects that wait for min_age or for the receiver.
 	maxAckPending = 1 << 16
 	// feedGrace is how long the feed may be unavailable, as it is in a new ledger or during a
@@ -73,7 +73,8 @@ const (
 	feedGrace = 10 * time.Second
 )
 
-// Effects tells of effects as the feed has them, until ctx ends. One node does that: who leads.
+// Effects sends notifications about effects from the feed until ctx is canceled. Only the leader
+// runs it.
 func (n *Notifier) Effects(ctx context.Context) {
 	var subjects []string
 	for kind, event := range kindOf {
@@ -85,7 +86,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 		return
 	}
 	slices.Sort(subjects)
-	defer func() { // the next leader posts what is left
+	defer func() { // the next leader posts the remaining notifications
 		n.to.forget()
 		n.Problems.Clear(checkReceiver)
 		n.Problems.Clear(checkFeed)
@@ -177,8 +178,8 @@ func (n *Notifier) aboutDelivery(d delivery) (*Notice, time.Duration) {
 	return n.about(&ev)
 }
 
-// about is what people are to be told of an event, if anything any more; or how long it is to
-// wait before that can be said.
+// about returns the notice for an event, or how long to wait before checking again. It returns
+// neither if the effect no longer needs attention.
 func (n *Notifier) about(ev *events.Event) (*Notice, time.Duration) {
 	s := n.State()
 	if s.Head().Time < ev.Time { // the feed can be ahead
@@ -198,16 +199,16 @@ func (n *Notifier) about(ev *events.Event) (*Notice, time.Duration) {
 	if left := n.MinAge - n.Now().Sub(ev.Time); left > 0 && ev.Type != events.TypeRefused {
 		return nil, left
 	}
-	who := " of " + string(e.Actor())
+	who := " from " + string(e.Actor())
 	notice := &Notice{EffectID: e.ID, Operation: e.Operation(), At: ev.Time, Link: n.Link("/effects/" + string(e.ID))}
 	switch ev.Type {
 	case events.TypePrepared:
-		notice.On, notice.Title = home.NotifyApproval, "An effect waits for approval"
-		notice.Text = fmt.Sprintf("%s%s waits for a person until %s: %s", e.Operation(), who, e.ExpiresAt().Time().Format("2006-01-02 15:04 UTC"), e.ID)
+		notice.On, notice.Title = home.NotifyApproval, "An effect is awaiting approval"
+		notice.Text = fmt.Sprintf("%s%s needs approval by %s: %s", e.Operation(), who, e.ExpiresAt().Time().Format("2006-01-02 15:04 UTC"), e.ID)
 		notice.Link = n.Link("/approvals")
 	case events.TypeUnknown:
 		notice.On, notice.Title = home.NotifyUnknown, "An effect may have happened"
-		notice.Text = fmt.Sprintf("Nothing is proven of %s%s; its budget is held until somebody finds out: %s", e.Operation(), who, e.ID)
+		notice.Text = fmt.Sprintf("The outcome of %s%s is unknown, and its budget stays reserved until it is settled: %s", e.Operation(), who, e.ID)
 	default:
 		notice.On, notice.Title = home.NotifyRefused, "An effect was refused"
 		notice.Text = fmt.Sprintf("%s%s was refused (%s): %s", e.Operation(), who, e.Refused.Reason, e.ID)

@@ -31,7 +31,7 @@ type receiver struct {
 	posting sync.Mutex
 
 	mu        sync.Mutex
-	failures  int // in a row
+	failures  int // consecutive failures
 	cause     error
 	notBefore time.Time
 }
@@ -41,7 +41,7 @@ func newReceiver(to, format string) *receiver {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 }
 
-// backoff returns how long the receiver must still be left alone.
+// backoff returns the time remaining until the next post is allowed.
 func (r *receiver) backoff() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()

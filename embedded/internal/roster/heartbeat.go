@@ -19,7 +19,7 @@ func act(all []due) {
 	}
 }
 
-// Look reassigns the requests whose node is gone or has missed them. Call it several times a
+// Tick reassigns the requests whose node is gone or has missed them. Call it several times a
 // second.
 func (r *Roster) Look() {
 	r.mu.Lock()
@@ -59,8 +59,8 @@ func (r *Roster) claim(q *request) due {
 	return due{q.Act, q.duty}
 }
 
-// stood detects that this process has stalled. It then extends all timeouts, because the silence
-// during a stall proves nothing about the other nodes.
+// detectStall checks whether this process has stalled. If so, it extends all timeouts, because
+// silence during a stall proves nothing about the other nodes.
 func (r *Roster) stood() {
 	now := r.now()
 	gap := now.Sub(r.looked)
@@ -91,7 +91,7 @@ func (r *Roster) Awake() {
 	r.dubious = false
 }
 
-// Told records another node's heartbeat.
+// RecordHeartbeat records another node's heartbeat.
 func (r *Roster) Told(b wire.NodeBeat) {
 	if b.Incarnation == r.self {
 		return
@@ -124,7 +124,7 @@ func (r *Roster) Told(b wire.NodeBeat) {
 	}
 }
 
-// taken records that another node will reply to the given requests.
+// markTaken records that another node will reply to the given requests.
 func (r *Roster) taken(by events.Incarnation, all []ID) {
 	for _, id := range all {
 		if q := r.kept[id]; q != nil {
@@ -152,8 +152,8 @@ func (r *Roster) Alive(i events.Incarnation) {
 	}
 }
 
-// Tell calls send with the next heartbeat. If send fails, the following heartbeat repeats the
-// content.
+// SendHeartbeat calls send with the next heartbeat. If send fails, the following heartbeat repeats
+// the content.
 func (r *Roster) Tell(send func(wire.NodeBeat) error) error {
 	r.mu.Lock()
 	beat := r.news
@@ -188,7 +188,7 @@ func (r *Roster) Leave() {
 	r.absent, r.left, r.news.Leaving = true, true, true
 }
 
-// Leads sets the leader, according to the log.
+// SetLeader sets the leader, according to the log.
 func (r *Roster) Leads(i events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -247,8 +247,8 @@ func (r *Roster) HandingOver(from, to events.Incarnation) {
 	}
 }
 
-// Keep cancels [Roster.Cede]. This node then serves the commands that it had left to the other
-// node.
+// CancelCede cancels [Roster.Cede]. This node then serves the commands that it had left to the
+// other node.
 func (r *Roster) Keep() {
 	r.mu.Lock()
 	to := r.successor
@@ -258,7 +258,7 @@ func (r *Roster) Keep() {
 	act(mine)
 }
 
-// Succeed makes this node the leader after a hand-over. It serves the commands that the former
+// TakeOver makes this node the leader after a hand-over. It serves the commands that the former
 // leader has not taken.
 func (r *Roster) Succeed(from events.Incarnation, taken []ID) {
 	r.mu.Lock()

@@ -39,7 +39,7 @@ type Request struct {
 	Act     func(Duty)
 }
 
-// mostKept bounds the number of requests that are kept for other nodes.
+// maxKept limits the number of requests that are kept for other nodes.
 const mostKept = 1 << 14
 
 // timers are the timeouts of a roster. All derive from silence.
@@ -102,7 +102,7 @@ func New(self events.Incarnation, silence time.Duration, now func() time.Time, w
 		over: map[ID]time.Time{}, own: map[ID]struct{}{}, news: wire.NodeBeat{Incarnation: self}}
 }
 
-// Hear assigns a request to a node. If that is this node, now or later, it calls q.Act.
+// Receive assigns a request to a node. If that is this node, now or later, it calls q.Act.
 func (r *Roster) Hear(q Request) {
 	r.mu.Lock()
 	r.stood()
@@ -123,7 +123,7 @@ func (r *Roster) Hear(q Request) {
 	r.mu.Unlock()
 }
 
-// first returns the node that a new request is assigned to, and its duty.
+// assign returns the node that a new request is assigned to, and its duty.
 func (r *Roster) first(q Request) (events.Incarnation, Duty) {
 	switch {
 	case !q.Command:
@@ -166,7 +166,7 @@ func (r *Roster) Answered(id ID) {
 	r.news.Answered = append(r.news.Answered, id)
 }
 
-// there reports whether another node has sent a message recently.
+// isAlive reports whether another node has sent a message recently.
 func (r *Roster) there(i events.Incarnation) bool {
 	n, known := r.nodes[i]
 	return known && r.now().Sub(n.heard) < r.timers.silence
@@ -182,8 +182,8 @@ func (r *Roster) hasPeers() bool {
 	return false
 }
 
-// pick chooses one of the present nodes, other than but if possible. All nodes make the same
-// choice, and requests are spread evenly.
+// pick chooses a live node by rendezvous hashing, avoiding exclude if possible. All nodes make the
+// same choice, and requests are spread evenly.
 func (r *Roster) pick(id ID, but events.Incarnation) events.Incarnation {
 	var best events.Incarnation
 	var most uint64
@@ -203,7 +203,7 @@ func (r *Roster) pick(id ID, but events.Incarnation) events.Incarnation {
 	return best
 }
 
-// mix spreads a number over all its bits (splitmix64).
+// mix is the splitmix64 finalizer.
 func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb

@@ -1,12 +1,11 @@
-// Package web is the one HTTP address of a node: health, metrics, and what people open in a
-// browser.
+// Package web implements a node's HTTP server for health checks, metrics and the console.
 //
-//	request ─▶ Host is one of ours? ─▶ /livez /readyz  everybody; reasons for who is trusted
-//	                                   /metrics        who is trusted: a process of this machine, or with the token
+//	request ─▶ check Host ─▶ /livez /readyz  public; only trusted clients see the reasons
+//	                         /metrics        trusted clients: local, or with the bearer token
 //
 // Invariants:
 //
-//	W1  Nothing here changes the ledger, or waits for it.
-//	W2  A page of another site that a browser of this machine has open learns nothing: its
-//	    requests name another host, or come by way of a proxy.
+//	W1  No handler in this package changes the ledger or blocks on it.
+//	W2  Another site that is open in a local browser cannot read trusted data, because its
+//	    requests have a different Host or come through a proxy.
 package web

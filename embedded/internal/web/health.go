@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// Health serves /livez, and /readyz by what the node lacks to do its part; nothing if it does
-// it.
+// Health registers /livez and /readyz. The node is ready if problems returns an empty list.
 func (s *Server) Health(lacks func() []string) {
 	s.Handle("GET /livez", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { say(w, http.StatusOK, "ok") }))
 	s.Handle("GET /readyz", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

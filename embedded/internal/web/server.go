@@ -16,16 +16,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Config is where a server listens.
+// Config configures a [Server].
 type Config struct {
 	Listen    string // HOST:PORT
-	AnyPort   bool   // another port will do if this one is taken
-	TokenFile string // with the token for who is not on this machine; made if it is missing
+	AnyPort   bool   // fall back to a free port if the port is in use
+	TokenFile string // bearer token for remote clients; created if missing
 	TLS       *tls.Config
 	Logger    *slog.Logger
 }
 
-// Server answers on one address.
+// A Server serves HTTP on one address.
 type Server struct {
 	url   string
 	token string
@@ -34,11 +34,11 @@ type Server struct {
 	ended chan struct{}
 }
 
-// Start listens. What [Server.Handle] adds later is served from then on.
+// Start starts listening. Handlers can be added afterwards with [Server.Handle].
 func Start(c Config) (*Server, error) {
 	host, _, err := net.SplitHostPort(c.Listen)
 	if err != nil {
-		return nil, fmt.Errorf("the address of health and metrics: %w", err)
+		return nil, fmt.Errorf("invalid listen address for health and metrics: %w", err)
 	}
 	l, err := net.Listen("tcp", c.Listen)
 	if err != nil && c.AnyPort {
@@ -50,10 +50,10 @@ func Start(c Config) (*Server, error) {
 	s := &Server{mux: http.NewServeMux(), ended: make(chan struct{})}
 	s.token, err = home.Token(c.TokenFile)
 	if err != nil && s.token == "" {
-		return nil, errors.Join(fmt.Errorf("the token for metrics: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("load metrics token: %w", err), l.Close())
 	}
-	if err != nil { // where nobody may write: nobody elsewhere has a token
-		c.Logger.Warn("no token for metrics can be written: only this machine can read them", "error", err)
+	if err != nil { // the directory is read-only, so no remote client can have the token
+		c.Logger.Warn("cannot write the metrics token; metrics are readable only from this machine", "error", err)
 	}
 	scheme := "http"
 	if c.TLS != nil {
@@ -66,7 +66,7 @@ func Start(c Config) (*Server, error) {
 	return s, nil
 }
 
-// shown is an address that a program of this machine can use.
+// localAddress returns an address at which local clients can reach the listener.
 func shown(host string, at *net.TCPAddr) string {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = "127.0.0.1"
@@ -74,22 +74,22 @@ func shown(host string, at *net.TCPAddr) string {
 	return net.JoinHostPort(host, fmt.Sprint(at.Port))
 }
 
-// URL is where the server is reached from this machine.
+// URL returns the server's URL for local clients.
 func (s *Server) URL() string { return s.url }
 
-// Handle serves a pattern of [http.ServeMux].
+// Handle registers h for an [http.ServeMux] pattern.
 func (s *Server) Handle(pattern string, h http.Handler) { s.mux.Handle(pattern, h) }
 
-// Trusted reports whether a request may see more than whether all is well: it is one of this
-// machine, or has the token.
+// Trusted reports whether a request may see details. It must be local or have the bearer token.
 func (s *Server) Trusted(r *http.Request) bool {
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	shown := events.WithoutMark([]byte(given)) // of a copy of the file
+	// a copy of the token file may have a byte-order mark
+	shown := events.WithoutMark([]byte(given))
 	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1 || !ok && local(r)
 }
 
-// local reports whether a program of this machine asks for itself, by a name that no other
-// site can have.
+// isLocal reports whether r comes directly from this machine and uses a loopback host name, which
+// no other site can have.
 func local(r *http.Request) bool {
 	from, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil || proxied(r) {
@@ -102,8 +102,8 @@ func local(r *http.Request) bool {
 	return loopback(from) && (host == "localhost" || loopback(host))
 }
 
-// proxied reports whether a proxy has passed a request on: it says so, or speaks HTTP 1.0, as nginx
-// does where its owner has set nothing, and programs of this machine do not.
+// isProxied reports whether r came through a proxy. It checks for forwarding headers and for
+// HTTP/1.0, which nginx uses by default and local clients do not.
 func proxied(r *http.Request) bool {
 	if !r.ProtoAtLeast(1, 1) {
 		return true
@@ -121,22 +121,23 @@ func loopback(host string) bool {
 	return ip != nil && ip.IsLoopback()
 }
 
-// Only serves who is trusted, and tells others how to be.
+// Only restricts h to trusted requests, and responds to others with 401.
 func (s *Server) Only(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !s.Trusted(r) {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "from another machine this needs the bearer token in keys/metrics.token of the node's data directory", http.StatusUnauthorized)
+			http.Error(w, "remote requests need the bearer token from keys/metrics.token in the node's data directory", http.StatusUnauthorized)
 			return
 		}
 		h.ServeHTTP(w, r)
 	})
 }
 
-// OnStop has f called when the server begins to stop: it waits for all that is being answered.
+// OnStop registers f to run when shutdown begins. Use it to end long-lived responses, because
+// shutdown waits for them.
 func (s *Server) OnStop(f func()) { s.http.RegisterOnShutdown(f) }
 
-// Stop ends what is served; what takes longer than ctx is cut off.
+// Stop shuts the server down gracefully, and closes the remaining connections when ctx is done.
 func (s *Server) Stop(ctx context.Context) error {
 	err := s.http.Shutdown(ctx)
 	if err != nil {
