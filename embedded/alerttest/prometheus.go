@@ -19,7 +19,7 @@ import (
 )
 
 // waitTimeout limits every wait.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // Prometheus is a server that scrapes nodes.
 type Prometheus struct {
@@ -68,12 +68,12 @@ func Watch(t testing.TB, rules string, metricsURLs ...string) *Prometheus {
 }
 
 // query returns the alert names in the result of expression, or false if the query fails.
-func (p *Prometheus) ask(expression string) (names []string, ok bool) {
-	answer, err := http.Get(p.URL + "/api/v1/query?query=" + url.QueryEscape(expression))
+func (p *Prometheus) query(expression string) (names []string, ok bool) {
+	resp, err := http.Get(p.URL + "/api/v1/query?query=" + url.QueryEscape(expression))
 	if err != nil {
 		return nil, false
 	}
-	defer func() { _ = answer.Body.Close() }()
+	defer func() { _ = resp.Body.Close() }()
 	var all struct {
 		Data struct {
 			Result []struct {
@@ -81,7 +81,7 @@ func (p *Prometheus) ask(expression string) (names []string, ok bool) {
 			} `json:"result"`
 		} `json:"data"`
 	}
-	if answer.StatusCode != http.StatusOK || json.NewDecoder(answer.Body).Decode(&all) != nil {
+	if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(&all) != nil {
 		return nil, false
 	}
 	for _, r := range all.Data.Result {
@@ -105,19 +105,19 @@ func (p *Prometheus) Fired(when, want string) {
 
 func (p *Prometheus) until(when, expression string, is func([]string) bool, want []string) {
 	p.Helper()
-	for over := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
-		got, ok := p.ask(expression)
-		if ok && is(got) && p.scraped() {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
+		got, ok := p.query(expression)
+		if ok && is(got) && p.hasScraped() {
 			return
 		}
-		if time.Now().After(over) {
+		if time.Now().After(deadline) {
 			p.Fatalf("%s: firing alerts are %v, want %v", when, got, want)
 		}
 	}
 }
 
 // hasScraped reports whether a node has been scraped. No alert can fire before then.
-func (p *Prometheus) scraped() bool {
-	names, ok := p.ask("up")
+func (p *Prometheus) hasScraped() bool {
+	names, ok := p.query("up")
 	return ok && len(names) > 0
 }

@@ -33,11 +33,11 @@ type bare struct {
 	deliveries eventlog.Deliveries
 	producers  []*client.Client
 
-	queue queue
-	last  events.Stored // owned by the writer
-	made  atomic.Int64  // number of effects submitted
-	stop  context.CancelCauseFunc
-	ended sync.WaitGroup // the writer and the consumer
+	queue     queue
+	last      events.Stored // owned by the writer
+	submitted atomic.Int64  // number of effects submitted
+	stop      context.CancelCauseFunc
+	ended     sync.WaitGroup // the writer and the consumer
 
 	mu      sync.Mutex
 	waiting map[events.EffectID]chan struct{} // effects whose request awaits a reply
@@ -65,7 +65,7 @@ func (b *bare) open(ctx context.Context, dir string) error {
 		return err
 	}
 	b.server.nats.BoundCaches()
-	if err := anchor.Create(vfs.Default, filepath.Join(dir, "anchor"), unmarked); err != nil {
+	if err := anchor.Create(vfs.Default, filepath.Join(dir, "anchor"), emptyMark); err != nil {
 		return err
 	}
 	if b.anchor, err = anchor.Open(vfs.Default, filepath.Join(dir, "anchor")); err != nil {
@@ -94,7 +94,7 @@ func (b *bare) open(ctx context.Context, dir string) error {
 const bareLedger events.LedgerID = "bare"
 
 // emptyMark is the anchor mark of an empty log.
-var unmarked = anchor.Mark{LedgerID: bareLedger, Fingerprint: events.ZeroDigest, SHA256: events.ZeroDigest}
+var emptyMark = anchor.Mark{LedgerID: bareLedger, Fingerprint: events.ZeroDigest, SHA256: events.ZeroDigest}
 
 // fail stops the pipeline, which aborts the measurement.
 func (b *bare) fail(err error) {
@@ -107,24 +107,24 @@ func (b *bare) submit(ctx context.Context, r endpoint.Request) (any, *wire.Error
 	if _, refusal := wire.Decode[wire.SubmitRequest](r.Body); refusal != nil {
 		return nil, refusal
 	}
-	b.made.Add(1)
+	b.submitted.Add(1)
 	effect := events.EffectID(ulid.Make().String())
 	settled := make(chan struct{})
 	b.mu.Lock()
 	b.waiting[effect] = settled
 	b.mu.Unlock()
-	if !b.queue.do(about(effect, b.shape.submitted)) {
-		return nil, ended(ctx)
+	if !b.queue.do(newCommand(effect, b.shape.submitted)) {
+		return nil, stoppedError(ctx)
 	}
 	select {
 	case <-settled:
 		return b.shape.reply, nil
 	case <-ctx.Done():
-		return nil, ended(ctx)
+		return nil, stoppedError(ctx)
 	}
 }
 
-func ended(ctx context.Context) *wire.Error {
+func stoppedError(ctx context.Context) *wire.Error {
 	return wire.NewError(wire.LedgerUnavailable, fmt.Sprint("the bare pipeline stopped: ", context.Cause(ctx)))
 }
 
@@ -149,17 +149,17 @@ func (b *bare) consume(ctx context.Context) {
 
 // dispatch writes the claim, fsyncs its position, records the result and releases the reply.
 func (b *bare) dispatch(effect events.EffectID) {
-	claim := about(effect, b.shape.claimed)
+	claim := newCommand(effect, b.shape.claimed)
 	if !b.queue.do(claim) {
 		return
 	}
-	mark := unmarked
+	mark := emptyMark
 	mark.Seq, mark.SHA256 = claim.entry.Seq, claim.entry.SHA256
 	if err := b.anchor.Ensure(context.Background(), mark); err != nil {
 		b.fail(err)
 		return
 	}
-	if !b.queue.do(about(effect, b.shape.settled)) {
+	if !b.queue.do(newCommand(effect, b.shape.settled)) {
 		return
 	}
 	b.mu.Lock()
@@ -171,16 +171,16 @@ func (b *bare) dispatch(effect events.EffectID) {
 
 func (b *bare) clients() []*client.Client { return b.producers }
 
-func (b *bare) used(ctx context.Context) (used, error) {
+func (b *bare) usage(ctx context.Context) (logUsage, error) {
 	s, err := b.log.Status(ctx)
-	return used{entries: int64(s.LastSeq), bytes: int64(s.Bytes)}, err
+	return logUsage{entries: int64(s.LastSeq), bytes: int64(s.Bytes)}, err
 }
 
 // checkSettled verifies that every request has received a reply.
-func (b *bare) settled(_ context.Context, effects int) error {
+func (b *bare) checkSettled(_ context.Context, effects int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if left, made := len(b.waiting), b.made.Load(); left > 0 || made != int64(effects) {
+	if left, made := len(b.waiting), b.submitted.Load(); left > 0 || made != int64(effects) {
 		return fmt.Errorf("bare pipeline: %d requests, %d replies, %d pending", made, effects, left)
 	}
 	return nil
@@ -191,19 +191,19 @@ func (b *bare) close(ctx context.Context) error {
 	if b.stop != nil {
 		b.stop(nil)
 	}
-	var faults []error
+	var errs []error
 	if b.service != nil {
-		faults = append(faults, b.service.Stop())
+		errs = append(errs, b.service.Stop())
 	}
 	b.ended.Wait()
 	if b.deliveries != nil {
 		b.deliveries.Stop()
 	}
 	if b.anchor != nil {
-		faults = append(faults, b.anchor.Close())
+		errs = append(errs, b.anchor.Close())
 	}
 	if b.server != nil {
-		faults = append(faults, b.server.close(ctx))
+		errs = append(errs, b.server.close(ctx))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }

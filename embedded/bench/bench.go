@@ -12,12 +12,12 @@ import (
 )
 
 // A pipeline is one of the two systems under comparison.
-type side interface {
+type pipeline interface {
 	clients() []*client.Client
-	used(ctx context.Context) (used, error)
+	usage(ctx context.Context) (logUsage, error)
 	// checkSettled verifies that exactly the given number of effects were served and none is
 	// pending.
-	settled(ctx context.Context, effects int) error
+	checkSettled(ctx context.Context, effects int) error
 	close(ctx context.Context) error
 }
 
@@ -74,7 +74,7 @@ func (b *bench) step(format string, args ...any) {
 }
 
 // withScratchDir runs f in a temporary directory.
-func (b *bench) scratched(f func(dir string) error) error {
+func (b *bench) withScratchDir(f func(dir string) error) error {
 	dir, remove, err := b.scratch()
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (b *bench) scratched(f func(dir string) error) error {
 // learn settles one effect to capture its shape.
 func (b *bench) learn(ctx context.Context) error {
 	b.step("sampling one effect")
-	return b.scratched(func(dir string) (err error) {
+	return b.withScratchDir(func(dir string) (err error) {
 		r, err := openReal(ctx, dir, b.sent)
 		if err != nil {
 			return err
@@ -101,7 +101,7 @@ func (b *bench) learn(ctx context.Context) error {
 type tally struct {
 	settled  sample
 	admitted sample
-	used     used
+	used     logUsage
 }
 
 // alternate runs the rounds in the order A B B A, so that a steady drift in machine speed cancels
@@ -142,7 +142,7 @@ func (b *bench) row(ctx context.Context, n int) (Row, error) {
 
 func (b *bench) realRound(ctx context.Context, n int, t *tally) error {
 	b.step("%d in flight: effectd", n)
-	return b.scratched(func(dir string) error {
+	return b.withScratchDir(func(dir string) error {
 		r, err := openReal(ctx, dir, b.sent)
 		if err != nil {
 			return err
@@ -163,12 +163,12 @@ func (b *bench) realLoads(ctx context.Context, r *real, n int, t *tally) error {
 		return err
 	}
 	t.admitted.add(admitted)
-	return r.settled(ctx, served+admitted.all)
+	return r.checkSettled(ctx, served+admitted.all)
 }
 
 func (b *bench) bareRound(ctx context.Context, n int, t *tally) error {
 	b.step("%d in flight: bare", n)
-	return b.scratched(func(dir string) error {
+	return b.withScratchDir(func(dir string) error {
 		p, err := openBare(ctx, dir, b.shape)
 		if err != nil {
 			return err
@@ -179,8 +179,8 @@ func (b *bench) bareRound(ctx context.Context, n int, t *tally) error {
 }
 
 // settle measures effects from request to settlement, and returns their number.
-func (b *bench) settle(ctx context.Context, s side, n int, t *tally) (int, error) {
-	before, err := s.used(ctx)
+func (b *bench) settle(ctx context.Context, s pipeline, n int, t *tally) (int, error) {
+	before, err := s.usage(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -189,10 +189,10 @@ func (b *bench) settle(ctx context.Context, s side, n int, t *tally) (int, error
 	if err != nil {
 		return 0, err
 	}
-	if err := s.settled(ctx, sample.all); err != nil {
+	if err := s.checkSettled(ctx, sample.all); err != nil {
 		return 0, err
 	}
-	after, err := s.used(ctx)
+	after, err := s.usage(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -211,7 +211,7 @@ type published struct {
 // raw measures sequential durable publishes of 1 KiB.
 func (b *bench) raw(ctx context.Context) (out published, err error) {
 	b.step("durable publishes")
-	err = b.scratched(func(dir string) error {
+	err = b.withScratchDir(func(dir string) error {
 		server, err := openServer(ctx, dir)
 		if err != nil {
 			return err

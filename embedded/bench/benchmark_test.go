@@ -77,13 +77,13 @@ func BenchmarkBare(b *testing.B) {
 }
 
 // measure has b.N effects settled, so many at a time.
-func measure(b *testing.B, s side, inFlight int) {
+func measure(b *testing.B, s pipeline, inFlight int) {
 	defer func() {
 		if err := s.close(context.Background()); err != nil {
 			b.Error(err)
 		}
 	}()
-	before, err := s.used(b.Context())
+	before, err := s.usage(b.Context())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -91,10 +91,10 @@ func measure(b *testing.B, s side, inFlight int) {
 	b.ResetTimer()
 	spent := submit(b, s, inFlight, "b", b.N)
 	b.StopTimer()
-	if err := s.settled(b.Context(), b.N); err != nil {
+	if err := s.checkSettled(b.Context(), b.N); err != nil {
 		b.Fatal(err)
 	}
-	after, err := s.used(b.Context())
+	after, err := s.usage(b.Context())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func measure(b *testing.B, s side, inFlight int) {
 }
 
 // submit has so many effects settled, and returns the processor time that it took.
-func submit(b *testing.B, s side, inFlight int, name string, effects int) time.Duration {
+func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) time.Duration {
 	l := load{clients: s.clients(), inFlight: inFlight, wait: wire.WaitTerminal, name: name}
 	var group errgroup.Group
 	var taken atomic.Int64
@@ -213,7 +213,7 @@ func fed(b *testing.B, r *real, feed bool) (behind uint64) {
 		if !feed || s.Feed.Behind == 0 && s.Feed.Last > 0 {
 			return behind
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(pollInterval)
 	}
 }
 

@@ -76,15 +76,15 @@ func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 	if err != nil {
 		return result, err
 	}
-	g := growing{GrowthOptions: o, data: filepath.Join(dir, "data")}
+	g := growthRun{GrowthOptions: o, data: filepath.Join(dir, "data")}
 	result, err = g.run(ctx)
-	if err = errors.Join(err, g.end(), remove()); err != nil {
+	if err = errors.Join(err, g.close(), remove()); err != nil {
 		return result, fmt.Errorf("bench: %w", err)
 	}
 	return result, nil
 }
 
-type growing struct {
+type growthRun struct {
 	GrowthOptions
 	data    string
 	service *http.Server
@@ -93,7 +93,7 @@ type growing struct {
 	settled int
 }
 
-func (g *growing) end() error {
+func (g *growthRun) close() error {
 	if g.node != nil {
 		g.node.Kill()
 	}
@@ -103,7 +103,7 @@ func (g *growing) end() error {
 	return nil
 }
 
-func (g *growing) run(ctx context.Context) (out Growth, err error) {
+func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
 	if err := g.open(ctx); err != nil {
 		return out, err
 	}
@@ -133,28 +133,28 @@ func (g *growing) run(ctx context.Context) (out Growth, err error) {
 }
 
 // fresh measures the first effects of a new ledger.
-func (g *growing) fresh(ctx context.Context, sum *sample) error {
-	other := growing{GrowthOptions: g.GrowthOptions, data: g.data + "-fresh"}
+func (g *growthRun) fresh(ctx context.Context, sum *sample) error {
+	other := growthRun{GrowthOptions: g.GrowthOptions, data: g.data + "-fresh"}
 	err := other.open(ctx)
 	if err == nil {
 		var s sample
 		s, err = other.settle(ctx, "fresh", min(freshEffects, g.Effects/tenths))
 		sum.add(s)
 	}
-	return errors.Join(err, other.end(), os.RemoveAll(other.data))
+	return errors.Join(err, other.close(), os.RemoveAll(other.data))
 }
 
 // open creates the ledger and starts its node with a zero-latency service.
-func (g *growing) open(ctx context.Context) error {
+func (g *growthRun) open(ctx context.Context) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
-	g.service = &http.Server{ReadHeaderTimeout: longestReply, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	g.service = &http.Server{ReadHeaderTimeout: replyTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		g.sends.Add(1)
 		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(int(answered.Status))
-		_, _ = w.Write(answered.Body)
+		w.WriteHeader(int(cannedResponse.Status))
+		_, _ = w.Write(cannedResponse.Body)
 	})}
 	go func() { _ = g.service.Serve(l) }()
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: g.data}); err != nil {
@@ -174,13 +174,13 @@ func (g *growing) open(ctx context.Context) error {
 	return r.connect(ctx, g.data, g.node.Ready.NATSURL)
 }
 
-func (g *growing) start(ctx context.Context) (err error) {
+func (g *growthRun) start(ctx context.Context) (err error) {
 	g.node, err = child.Serve(ctx, g.Program, nil, "--data", g.data, "--listen", "127.0.0.1:0", "--console", "off")
 	return err
 }
 
 // settle submits the given number of effects and verifies that each was sent once.
-func (g *growing) settle(ctx context.Context, name string, effects int) (sample, error) {
+func (g *growthRun) settle(ctx context.Context, name string, effects int) (sample, error) {
 	clients, err := dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
 	if err != nil {
 		return sample{}, err
@@ -196,7 +196,7 @@ func (g *growing) settle(ctx context.Context, name string, effects int) (sample,
 
 // grow settles the nth tenth of the effects. The last tenth is interleaved with runs on new
 // ledgers.
-func (g *growing) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err error) {
+func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err error) {
 	var s sample
 	for left := g.Effects / tenths; left > 0; {
 		turn := left
@@ -222,7 +222,7 @@ func (g *growing) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err 
 }
 
 // restart measures the startup of the NATS server and of the node after a kill, and then verify.
-func (g *growing) restart(ctx context.Context, out *Growth) error {
+func (g *growthRun) restart(ctx context.Context, out *Growth) error {
 	for range 2 { // the first start warms the page cache, as it is warm for the node
 		if err := g.bareStart(ctx, out); err != nil {
 			return err
@@ -235,8 +235,8 @@ func (g *growing) restart(ctx context.Context, out *Growth) error {
 	out.StartMS = milliseconds(time.Since(began))
 	g.node.Kill()
 	began = time.Now()
-	if said, err := exec.CommandContext(ctx, g.Program, "verify", "--data", g.data).CombinedOutput(); err != nil {
-		return fmt.Errorf("verify: %w: %s", err, said)
+	if output, err := exec.CommandContext(ctx, g.Program, "verify", "--data", g.data).CombinedOutput(); err != nil {
+		return fmt.Errorf("verify: %w: %s", err, output)
 	}
 	out.VerifyMS = milliseconds(time.Since(began))
 	return nil
@@ -244,9 +244,9 @@ func (g *growing) restart(ctx context.Context, out *Growth) error {
 
 // bareStart starts only the NATS server and then restores its index files. Otherwise its clean
 // shutdown would spare the next start most of the crash recovery.
-func (g *growing) bareStart(ctx context.Context, out *Growth) error {
+func (g *growthRun) bareStart(ctx context.Context, out *Growth) error {
 	store := filepath.Join(g.data, "nats")
-	before, err := indexOf(store)
+	before, err := readIndexFiles(store)
 	if err != nil {
 		return err
 	}
@@ -259,7 +259,7 @@ func (g *growing) bareStart(ctx context.Context, out *Growth) error {
 	if err := server.Shutdown(ctx); err != nil {
 		return err
 	}
-	after, err := indexOf(store)
+	after, err := readIndexFiles(store)
 	for path := range after {
 		if _, was := before[path]; !was {
 			err = errors.Join(err, os.Remove(path))
@@ -272,7 +272,7 @@ func (g *growing) bareStart(ctx context.Context, out *Growth) error {
 }
 
 // readIndexFiles reads all files of a store except the message blocks.
-func indexOf(store string) (map[string][]byte, error) {
+func readIndexFiles(store string) (map[string][]byte, error) {
 	all := map[string][]byte{}
 	return all, filepath.WalkDir(store, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() || filepath.Ext(path) == ".blk" {

@@ -118,12 +118,12 @@ func (l load) request(worker, n int) wire.SubmitRequest {
 	return wire.SubmitRequest{
 		PrepareRequest: wire.PrepareRequest{TaskID: taskID, Operation: "charge", Payload: payload,
 			SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}},
-		Wait: l.wait, TimeoutMS: longestReply.Milliseconds(),
+		Wait: l.wait, TimeoutMS: replyTimeout.Milliseconds(),
 	}
 }
 
 // replyTimeout limits the wait for one reply.
-const longestReply = time.Minute
+const replyTimeout = time.Minute
 
 var payload = events.CanonicalOf(struct {
 	Account string `json:"account"`

@@ -40,20 +40,20 @@ const (
 
 // Validate checks the options and returns all errors joined.
 func (o Options) Validate() error {
-	var faults []error
+	var errs []error
 	for _, n := range o.InFlight {
 		if n < 1 || n > MaxInFlight {
-			faults = append(faults, fmt.Errorf("in flight: must be between 1 and %d", MaxInFlight))
+			errs = append(errs, fmt.Errorf("in flight: must be between 1 and %d", MaxInFlight))
 			break
 		}
 	}
 	if d := o.Duration; d != 0 && (d < minDuration || d > maxDuration) {
-		faults = append(faults, fmt.Errorf("duration: must be between %v and %v", minDuration, maxDuration))
+		errs = append(errs, fmt.Errorf("duration: must be between %v and %v", minDuration, maxDuration))
 	}
 	if o.WarmUp < 0 || o.WarmUp > maxDuration {
-		faults = append(faults, fmt.Errorf("warm-up: must be between 0 and %v", maxDuration))
+		errs = append(errs, fmt.Errorf("warm-up: must be between 0 and %v", maxDuration))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func (o Options) withDefaults() Options {

@@ -20,7 +20,7 @@ type command struct {
 }
 
 // newCommand returns a command that writes copies of the events in like for the given effect.
-func about(effect events.EffectID, like []events.Event) *command {
+func newCommand(effect events.EffectID, like []events.Event) *command {
 	c := &command{done: make(chan events.Stored, 1)}
 	for _, ev := range like {
 		ev.EffectID, ev.ID, ev.Time = effect, events.EventID(ulid.Make().String()), events.InstantOf(time.Now())
@@ -34,9 +34,9 @@ func about(effect events.EffectID, like []events.Event) *command {
 type queue struct {
 	ready chan struct{} // signaled when commands are pending
 
-	mu     sync.Mutex
-	lines  []*command
-	failed bool
+	mu      sync.Mutex
+	pending []*command
+	failed  bool
 }
 
 func newQueue() queue { return queue{ready: make(chan struct{}, 1)} }
@@ -48,7 +48,7 @@ func (q *queue) do(c *command) bool {
 		q.mu.Unlock()
 		return false
 	}
-	q.lines = append(q.lines, c)
+	q.pending = append(q.pending, c)
 	q.mu.Unlock()
 	select {
 	case q.ready <- struct{}{}:
@@ -69,17 +69,17 @@ func (q *queue) next() []*command {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	count, bytes, n := 0, 0, 0
-	for _, c := range q.lines {
+	for _, c := range q.pending {
 		count, bytes = count+len(c.events), bytes+c.bytes
 		if n > 0 && (count > maxEvents || bytes > maxBytes) {
 			break
 		}
 		n++
 	}
-	batch := q.lines[:n:n]
-	q.lines = q.lines[n:]
-	if len(q.lines) == 0 {
-		q.lines = nil
+	batch := q.pending[:n:n]
+	q.pending = q.pending[n:]
+	if len(q.pending) == 0 {
+		q.pending = nil
 	}
 	return batch
 }
@@ -89,10 +89,10 @@ func (q *queue) fail() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.failed = true
-	for _, c := range q.lines {
+	for _, c := range q.pending {
 		c.done <- events.Stored{}
 	}
-	q.lines = nil
+	q.pending = nil
 }
 
 // write appends one entry at a time, until ctx is canceled or an append fails.

@@ -32,8 +32,8 @@ const (
 	producer events.Principal = "producer"
 	operator events.Principal = "operator"
 
-	stopBound = 30 * time.Second
-	pollEvery = 10 * time.Millisecond
+	stopTimeout  = 30 * time.Second
+	pollInterval = 10 * time.Millisecond
 )
 
 // real is a scratch ledger with its node and client connections.
@@ -74,7 +74,7 @@ func (r *real) open(ctx context.Context, data string) error {
 		}
 	}
 	var err error
-	r.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", ShutdownBudget: stopBound, NoFeed: r.without.NoFeed, NoMetrics: r.without.NoMetrics,
+	r.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", ShutdownBudget: stopTimeout, NoFeed: r.without.NoFeed, NoMetrics: r.without.NoMetrics,
 		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: adapter}})
 	if err != nil {
 		return err
@@ -117,21 +117,21 @@ func closeAll(clients []*client.Client) {
 }
 
 // logUsage is the size of the log.
-type used struct{ entries, bytes int64 }
+type logUsage struct{ entries, bytes int64 }
 
 func (r *real) clients() []*client.Client { return r.producers }
 
-func (r *real) used(ctx context.Context) (used, error) {
+func (r *real) usage(ctx context.Context) (logUsage, error) {
 	s, err := r.operator.Status(ctx)
-	return used{entries: int64(s.Seq), bytes: s.Usage.LogBytes}, err
+	return logUsage{entries: int64(s.Seq), bytes: s.Usage.LogBytes}, err
 }
 
 // checkSettled waits until the ledger has exactly the given number of effects, all settled. It then
 // verifies that each was sent once (B2).
-func (r *real) settled(ctx context.Context, effects int) error {
-	tick := time.NewTicker(pollEvery)
+func (r *real) checkSettled(ctx context.Context, effects int) error {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	ctx, cancel := context.WithTimeout(ctx, longestReply)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	for {
 		s, err := r.operator.Status(ctx)
@@ -161,7 +161,7 @@ func (r *real) close(ctx context.Context) error {
 	if r.node == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopBound)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	return r.node.Stop(ctx)
 }

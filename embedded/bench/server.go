@@ -73,7 +73,7 @@ func (s *server) close(ctx context.Context) error {
 	if s.nats == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopBound)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	return s.nats.Shutdown(ctx)
 }

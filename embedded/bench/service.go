@@ -38,7 +38,7 @@ outcomes:
 `
 
 // cannedResponse is the service's response to every request.
-var answered = operation.Response{Status: 201, Headers: map[string]string{"content-type": "application/json"},
+var cannedResponse = operation.Response{Status: 201, Headers: map[string]string{"content-type": "application/json"},
 	Body: []byte(`{"id":"ch_4eC39HqLyjWDarjtT1zdp7dc","amount":5}`)}
 
 // service is a zero-latency adapter. It renders the request and classifies the response with the
@@ -68,7 +68,7 @@ type shot struct {
 func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 	s.sends.Add(1)
 	s.sent(s.in.EffectID)
-	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(time.Now()), Status: answered.Status, SHA256: events.DigestBytes(answered.Body)}
-	verdict, matched := s.contract.Classify(answered, s.in)
+	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(time.Now()), Status: cannedResponse.Status, SHA256: events.DigestBytes(cannedResponse.Body)}
+	verdict, matched := s.contract.Classify(cannedResponse, s.in)
 	return dispatcher.Judge(verdict, matched, evidence, events.ReasonClassified)
 }

@@ -41,7 +41,7 @@ func openStream(ctx context.Context, nc *nats.Conn) (*stream, error) {
 }
 
 // ackTimeout limits the wait for a publish acknowledgement.
-const ackWithin = 30 * time.Second
+const ackTimeout = 30 * time.Second
 
 // append publishes the next message and waits until it is durable.
 func (s *stream) append(ctx context.Context, body []byte) error {
@@ -52,7 +52,7 @@ func (s *stream) append(ctx context.Context, body []byte) error {
 	if err != nil {
 		return fmt.Errorf("publish: %w", err)
 	}
-	timer := time.NewTimer(ackWithin)
+	timer := time.NewTimer(ackTimeout)
 	defer timer.Stop()
 	select {
 	case m := <-s.replies:

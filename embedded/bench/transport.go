@@ -75,7 +75,7 @@ type transportTally struct {
 
 func (b *bench) transportRound(ctx context.Context, t Transport, n int, sum *transportTally) error {
 	b.step("%d in flight: %s, keep-alive %t", n, t.Service, t.KeepAlive)
-	return b.scratched(func(dir string) error {
+	return b.withScratchDir(func(dir string) error {
 		web, err := startWebService(t)
 		if err != nil {
 			return err

@@ -27,7 +27,7 @@ type webService struct {
 
 func startWebService(t Transport) (*webService, error) {
 	w := &webService{}
-	w.server = &http.Server{Handler: w, ReadHeaderTimeout: longestReply, ConnState: func(_ net.Conn, state http.ConnState) {
+	w.server = &http.Server{Handler: w, ReadHeaderTimeout: replyTimeout, ConnState: func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
 			w.connections.Add(1)
 		}
@@ -60,8 +60,8 @@ func (w *webService) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	w.sends.Add(1)
 	out.Header().Set("Content-Type", "application/json")
-	out.WriteHeader(int(answered.Status))
-	_, _ = out.Write(answered.Body)
+	out.WriteHeader(int(cannedResponse.Status))
+	_, _ = out.Write(cannedResponse.Body)
 }
 
 func (w *webService) countHandshake(state tls.ConnectionState) error {

@@ -19,15 +19,15 @@ type send struct {
 }
 
 // errUntestable is returned for a contract that a chaos run does not support.
-var errNotTried = errors.New("this contract cannot be tested")
+var errUntestable = errors.New("this contract cannot be tested")
 
 // renderSend renders the request for a payload, with placeholder secrets.
-func sendOf(c *operation.Contract, payload, precondition events.Raw) (send, error) {
+func renderSend(c *operation.Contract, payload, precondition events.Raw) (send, error) {
 	if c.Kind != operation.KindHTTP {
-		return send{}, fmt.Errorf("%w: its adapter is %s, but faults can only be injected into HTTP requests", errNotTried, c.Kind)
+		return send{}, fmt.Errorf("%w: its adapter is %s, but faults can only be injected into HTTP requests", errUntestable, c.Kind)
 	}
 	if c.KeyHeader() == "" {
-		return send{}, fmt.Errorf("%w: its requests have no idempotency key header, which is needed to count sends", errNotTried)
+		return send{}, fmt.Errorf("%w: its requests have no idempotency key header, which is needed to count sends", errUntestable)
 	}
 	p, err := operation.ParsePayload(payload)
 	if err == nil {
@@ -55,7 +55,7 @@ func sendOf(c *operation.Contract, payload, precondition events.Raw) (send, erro
 	// The gateway accepts plain HTTP under a different host name and opens its own upstream
 	// connection.
 	if t := call.Transport; t != nil && (t.TLS != operation.TLS{} || t.Proxy != "" || t.Auth != nil && t.Auth.Kind == operation.AuthSigV4) {
-		return send{}, fmt.Errorf("%w: faults are injected by a gateway that cannot forward adapter.tls, adapter.proxy or aws_sigv4", errNotTried)
+		return send{}, fmt.Errorf("%w: faults are injected by a gateway that cannot forward adapter.tls, adapter.proxy or aws_sigv4", errUntestable)
 	}
 	at, err := url.Parse(call.URL)
 	return send{url: at, method: call.Method, key: c.KeyHeader(), bound: bound}, err
@@ -63,16 +63,16 @@ func sendOf(c *operation.Contract, payload, precondition events.Raw) (send, erro
 
 // routeThroughGateway rewrites a contract to send its requests to the gateway instead of the
 // service.
-func through(text string, s send, payload, precondition events.Raw, gateway string) (string, error) {
+func routeThroughGateway(text string, s send, payload, precondition events.Raw, gateway string) (string, error) {
 	origin := s.url.Scheme + "://" + s.url.Host
 	text = strings.ReplaceAll(text, origin, "http://"+gateway)
 	c, err := operation.Compile("the contract rewritten for the gateway", []byte(text))
 	if err != nil {
 		return "", err
 	}
-	got, err := sendOf(c, payload, precondition)
+	got, err := renderSend(c, payload, precondition)
 	if err == nil && got.url.Host != gateway {
-		err = fmt.Errorf("%w: the origin %s must appear literally in the contract", errNotTried, origin)
+		err = fmt.Errorf("%w: the origin %s must appear literally in the contract", errUntestable, origin)
 	}
 	return text, err
 }

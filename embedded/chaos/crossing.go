@@ -6,7 +6,7 @@ import (
 )
 
 // A tcpServer accepts connections on loopback and can close all of them at once.
-type crossing struct {
+type tcpServer struct {
 	listener net.Listener
 	serving  sync.WaitGroup
 
@@ -17,24 +17,24 @@ type crossing struct {
 
 // listen serves connections on a free port until the server is closed. Each connection is closed
 // when serve returns.
-func listen(serve func(net.Conn)) (*crossing, error) {
+func listen(serve func(net.Conn)) (*tcpServer, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	x := &crossing{listener: l, open: map[net.Conn]struct{}{}}
+	x := &tcpServer{listener: l, open: map[net.Conn]struct{}{}}
 	x.serving.Go(func() {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			if !x.enter(conn) {
+			if !x.track(conn) {
 				_ = conn.Close()
 				continue
 			}
 			x.serving.Go(func() {
-				defer x.leave(conn)
+				defer x.untrack(conn)
 				serve(conn)
 			})
 		}
@@ -42,10 +42,10 @@ func listen(serve func(net.Conn)) (*crossing, error) {
 	return x, nil
 }
 
-func (x *crossing) address() string { return x.listener.Addr().String() }
+func (x *tcpServer) address() string { return x.listener.Addr().String() }
 
 // track registers conn so that cut closes it. It returns false if the server is closed.
-func (x *crossing) enter(conn net.Conn) bool {
+func (x *tcpServer) track(conn net.Conn) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.closed {
@@ -55,7 +55,7 @@ func (x *crossing) enter(conn net.Conn) bool {
 	return true
 }
 
-func (x *crossing) leave(conn net.Conn) {
+func (x *tcpServer) untrack(conn net.Conn) {
 	_ = conn.Close()
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -63,7 +63,7 @@ func (x *crossing) leave(conn net.Conn) {
 }
 
 // cut closes all open connections. The server still accepts new ones.
-func (x *crossing) cut() {
+func (x *tcpServer) cut() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for conn := range x.open {
@@ -71,7 +71,7 @@ func (x *crossing) cut() {
 	}
 }
 
-func (x *crossing) close() {
+func (x *tcpServer) close() {
 	x.mu.Lock()
 	x.closed = true
 	x.mu.Unlock()

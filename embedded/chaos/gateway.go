@@ -13,41 +13,41 @@ import (
 
 // A gateway is an HTTP proxy between the node and the service that counts sends (H2).
 type gateway struct {
-	*crossing
+	*tcpServer
 	origin url.URL // scheme and host of the service
 	method string  // HTTP method of a send
 	key    string  // name of the idempotency key header
 	trap   *trap
 	http   *http.Client
 
-	mu     sync.Mutex
-	begun  map[string]int // started sends per key
-	done   map[string]int // sends per key that the service responded to
-	losing bool           // drop the next response to a send
+	mu       sync.Mutex
+	begun    map[string]int // started sends per key
+	done     map[string]int // sends per key that the service responded to
+	dropNext bool           // drop the next response to a send
 }
 
 // Limits of one HTTP call.
 const (
-	maxBody       = 16 << 20
-	serviceWithin = time.Minute
+	maxBody        = 16 << 20
+	serviceTimeout = time.Minute
 )
 
 func openGateway(s send, t *trap) (*gateway, error) {
 	g := &gateway{origin: url.URL{Scheme: s.url.Scheme, Host: s.url.Host}, method: s.method, key: s.key, trap: t,
 		begun: map[string]int{}, done: map[string]int{}}
-	g.http = &http.Client{Timeout: serviceWithin, Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},
+	g.http = &http.Client{Timeout: serviceTimeout, Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	var err error
-	g.crossing, err = listen(g.serve)
+	g.tcpServer, err = listen(g.serve)
 	return g, err
 }
 
 // dropNextResponse makes the gateway discard the response to the next send, after the service has
 // processed it.
-func (g *gateway) lose() {
+func (g *gateway) dropNextResponse() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.losing = true
+	g.dropNext = true
 }
 
 // sends returns how many sends with key were started, and how many the service responded to.
@@ -69,7 +69,7 @@ func (g *gateway) serve(node net.Conn) {
 	if key := request.Header.Get(g.key); key != "" && request.Method == g.method {
 		g.send(node, request, key)
 	} else {
-		g.question(node, request)
+		g.query(node, request)
 	}
 }
 
@@ -84,36 +84,36 @@ func (g *gateway) send(node net.Conn, request *http.Request, key string) {
 	if err != nil || g.trap.hold(Received) {
 		return
 	}
-	answer, err := g.forward(request, body)
-	if err != nil || g.answered(key) || g.trap.hold(Done) {
+	response, err := g.forward(request, body)
+	if err != nil || g.recordResponse(key) || g.trap.hold(Done) {
 		return
 	}
-	half := len(answer) / 2
-	if _, err := node.Write(answer[:half]); err != nil || g.trap.hold(Half) {
+	half := len(response) / 2
+	if _, err := node.Write(response[:half]); err != nil || g.trap.hold(Half) {
 		return
 	}
-	_, _ = node.Write(answer[half:])
+	_, _ = node.Write(response[half:])
 }
 
 // recordResponse counts a response from the service and reports whether to drop it.
-func (g *gateway) answered(key string) (lost bool) {
+func (g *gateway) recordResponse(key string) (lost bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.done[key]++
-	lost, g.losing = g.losing, false
+	lost, g.dropNext = g.dropNext, false
 	return lost
 }
 
-func (g *gateway) question(node net.Conn, request *http.Request) {
+func (g *gateway) query(node net.Conn, request *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, request.Body, maxBody))
 	if err != nil || g.trap.hold(Questioned) {
 		return
 	}
-	answer, err := g.forward(request, body)
+	response, err := g.forward(request, body)
 	if err != nil || g.trap.hold(Found) {
 		return
 	}
-	_, _ = node.Write(answer)
+	_, _ = node.Write(response)
 }
 
 // forward sends a request to the service and returns the response in wire format.

@@ -33,7 +33,7 @@ func TestJudge(t *testing.T) {
 		"never heard of":             {wire.Effect{}, 0, 0, Lost},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &world{gateway: &gateway{begun: map[string]int{"k": c.sends}, done: map[string]int{"k": c.served}}}
+			w := &harness{gateway: &gateway{begun: map[string]int{"k": c.sends}, done: map[string]int{"k": c.served}}}
 			var got Tried
 			got.judge(c.x, w)
 			if got.Verdict != c.want {
@@ -79,12 +79,12 @@ func TestTrap(t *testing.T) {
 		t.Error("let go before it sprang")
 	default:
 	}
-	w.spring()
+	w.release()
 	if !<-held {
 		t.Error("the first was not held")
 	}
 	w.set(Asked)
-	w.spring()
+	w.release()
 	if w.hold(Asked) {
 		t.Error("held after it sprang")
 	}

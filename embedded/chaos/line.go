@@ -14,21 +14,21 @@ import (
 )
 
 // A natsProxy sits between the node and the NATS server, and inspects the entries that pass.
-type line struct {
-	*crossing
+type natsProxy struct {
+	*tcpServer
 	server string // address of the NATS server
 	trap   *trap
 }
 
-func openLine(server string, t *trap) (*line, error) {
-	l := &line{server: server, trap: t}
+func openNATSProxy(server string, t *trap) (*natsProxy, error) {
+	l := &natsProxy{server: server, trap: t}
 	var err error
-	l.crossing, err = listen(l.serve)
+	l.tcpServer, err = listen(l.serve)
 	return l, err
 }
 
 // serve proxies one connection in both directions.
-func (l *line) serve(node net.Conn) {
+func (l *natsProxy) serve(node net.Conn) {
 	server, err := net.Dial("tcp", l.server)
 	if err != nil {
 		return
@@ -37,19 +37,19 @@ func (l *line) serve(node net.Conn) {
 		_ = node.Close()
 		_ = server.Close()
 	}
-	answers := answers{trap: l.trap}
+	replies := replyPipe{trap: l.trap}
 	var both sync.WaitGroup
 	both.Go(func() {
 		defer end()
-		answers.pass(node, server)
+		replies.pass(node, server)
 	})
-	l.pass(server, node, &answers)
+	l.pass(server, node, &replies)
 	end()
 	both.Wait()
 }
 
 // pass forwards the node's protocol messages until either side closes or an entry is trapped.
-func (l *line) pass(server io.Writer, node io.Reader, a *answers) {
+func (l *natsProxy) pass(server io.Writer, node io.Reader, a *replyPipe) {
 	in := bufio.NewReaderSize(node, 64<<10)
 	for {
 		head, err := in.ReadBytes('\n')
@@ -72,7 +72,7 @@ func (l *line) pass(server io.Writer, node io.Reader, a *answers) {
 			if l.trap.hold(Offered(t)) {
 				return
 			}
-			if b := Stored(t); l.trap.waits(b) {
+			if b := Stored(t); l.trap.isSetAt(b) {
 				a.holdAt(b)
 			}
 		}
@@ -104,31 +104,31 @@ func entryTypes(words [][]byte, body []byte) (types []events.Type) {
 // A replyPipe forwards traffic from the server to the node. After a trapped entry has been
 // published, it buffers all traffic, and reaches the boundary once the buffer contains the log's
 // acknowledgement.
-type answers struct {
-	trap *trap
-	mu   sync.Mutex
-	at   Boundary // if empty, all traffic passes
-	kept []byte
+type replyPipe struct {
+	trap     *trap
+	mu       sync.Mutex
+	at       Boundary // if empty, all traffic passes
+	buffered []byte
 }
 
-func (a *answers) holdAt(b Boundary) {
+func (a *replyPipe) holdAt(b Boundary) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.at = b
 }
 
 // ackPrefix is the start of the log's publish acknowledgement.
-var stored = fmt.Appendf(nil, `{"stream":%q,`, wire.LogStream)
+var ackPrefix = fmt.Appendf(nil, `{"stream":%q,`, wire.LogStream)
 
-func (a *answers) pass(node io.Writer, server io.Reader) {
+func (a *replyPipe) pass(node io.Writer, server io.Reader) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := server.Read(buf)
-		if at := a.keeps(buf[:n]); at == "" {
+		if at := a.buffer(buf[:n]); at == "" {
 			if _, err := node.Write(buf[:n]); err != nil {
 				return
 			}
-		} else if bytes.Contains(a.kept, stored) && a.trap.hold(at) {
+		} else if bytes.Contains(a.buffered, ackPrefix) && a.trap.hold(at) {
 			return
 		}
 		if err != nil {
@@ -138,11 +138,11 @@ func (a *answers) pass(node io.Writer, server io.Reader) {
 }
 
 // buffer appends part to the buffer if a boundary is set, and returns the boundary.
-func (a *answers) keeps(part []byte) (at Boundary) {
+func (a *replyPipe) buffer(part []byte) (at Boundary) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.at != "" {
-		a.kept = append(a.kept, part...)
+		a.buffered = append(a.buffered, part...)
 	}
 	return a.at
 }

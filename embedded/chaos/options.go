@@ -35,35 +35,35 @@ type Options struct {
 
 // Validate checks the options and returns all errors joined.
 func (o Options) Validate() error {
-	var faults []error
+	var errs []error
 	if o.Contract == "" && len(o.Payload) > 0 {
-		faults = append(faults, errors.New("payload: a custom payload requires a contract, because the built-in service uses "+
+		errs = append(errs, errors.New("payload: a custom payload requires a contract, because the built-in service uses "+
 			"its own payload"))
 	}
 	if o.Contract != "" && len(o.Payload) == 0 {
-		faults = append(faults, errors.New("payload: required with a custom contract"))
+		errs = append(errs, errors.New("payload: required with a custom contract"))
 	}
 	if o.Contract != "" {
 		c, err := operation.Compile(o.File, []byte(o.Contract))
 		if err == nil && len(o.Payload) > 0 {
-			_, err = sendOf(c, o.Payload, o.Precondition)
+			_, err = renderSend(c, o.Payload, o.Precondition)
 		}
 		if err != nil {
-			faults = append(faults, fmt.Errorf("contract: %w", err))
+			errs = append(errs, fmt.Errorf("contract: %w", err))
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 const (
 	// maxEffects is the number of effects that the task's budget covers.
 	maxEffects = 256
 	// callTimeout limits one client call.
-	answerWithin = 10 * time.Second
+	callTimeout = 10 * time.Second
 	// trialTimeout limits one trial. An effect that has not finished by then counts as lost.
-	trialWithin = 2 * time.Minute
+	trialTimeout = 2 * time.Minute
 	// retryAfter is the delay before a call is retried.
 	retryAfter = 50 * time.Millisecond
 	// reachTimeout is how long to wait for the boundary to be reached after the call has returned.
-	reachWithin = 20 * time.Second
+	reachTimeout = 20 * time.Second
 )

@@ -44,14 +44,14 @@ type Tried struct {
 	Verdict    Verdict         `json:"verdict"`
 	Error      string          `json:"error,omitzero"` // last error of a lost effect
 
-	holds []events.ReservationLine // reservation of an unknown effect
+	reservation []events.ReservationLine // reservation of an unknown effect
 }
 
 // judge sets the verdict by comparing the ledger's record with the actual sends.
-func (t *Tried) judge(x wire.Effect, w *world) {
+func (t *Tried) judge(x wire.Effect, w *harness) {
 	t.EffectID, t.State, t.Outcome = x.EffectID, x.State, x.Outcome
 	if x.Unknown != nil && x.State == wire.StateUnknown {
-		t.Reason, t.holds = x.Unknown.Reason, x.Reservation
+		t.Reason, t.reservation = x.Unknown.Reason, x.Reservation
 	}
 	key := string(w.contract.KeySent(x.IdempotencyKey))
 	t.Sends, t.Served = w.gateway.sends(key)
@@ -110,7 +110,7 @@ type Report struct {
 // builtIn is the report's name for the built-in service.
 const builtIn = "built in"
 
-func (w *world) report(began time.Time) Report {
+func (w *harness) report(began time.Time) Report {
 	service := builtIn
 	if w.service == nil {
 		service = w.gateway.origin.String()
@@ -148,18 +148,18 @@ func (r *Report) add(t Tried) {
 		fresh = fresh && !(r.Tried[i].Reached && r.Tried[i].Boundary == t.Boundary)
 	}
 	r.Tried = append(r.Tried, t)
-	r.Boundaries += one(fresh)
-	r.Struck += one(t.Reached)
-	r.NotReached += one(!t.Reached)
-	r.Effects += one(t.EffectID != "")
-	r.SentTwice += one(t.Verdict == SentTwice)
-	r.Lost += one(t.Verdict == Lost)
-	r.Misjudged += one(t.Verdict == Misjudged)
-	r.Unknown += one(t.State == wire.StateUnknown)
-	r.Reconciled += one(t.Reconciled)
+	r.Boundaries += boolToInt(fresh)
+	r.Struck += boolToInt(t.Reached)
+	r.NotReached += boolToInt(!t.Reached)
+	r.Effects += boolToInt(t.EffectID != "")
+	r.SentTwice += boolToInt(t.Verdict == SentTwice)
+	r.Lost += boolToInt(t.Verdict == Lost)
+	r.Misjudged += boolToInt(t.Verdict == Misjudged)
+	r.Unknown += boolToInt(t.State == wire.StateUnknown)
+	r.Reconciled += boolToInt(t.Reconciled)
 }
 
-func one(yes bool) int {
+func boolToInt(yes bool) int {
 	if yes {
 		return 1
 	}
@@ -167,14 +167,14 @@ func one(yes bool) int {
 }
 
 // check audits the log and compares the task's reservations with the unknown effects.
-func (w *world) check(ctx context.Context, r *Report) error {
+func (w *harness) check(ctx context.Context, r *Report) error {
 	budgets, err := w.budgets(ctx)
 	if err != nil {
 		return fmt.Errorf("budgets: %w", err)
 	}
 	held := events.Amounts{}
 	for i := range r.Tried {
-		for _, line := range r.Tried[i].holds {
+		for _, line := range r.Tried[i].reservation {
 			held[line.Unit] += line.Amount
 		}
 	}
@@ -183,7 +183,7 @@ func (w *world) check(ctx context.Context, r *Report) error {
 			r.Leaked[unit] = leaked
 		}
 	}
-	reader, err := w.reader()
+	reader, err := w.dialAuditor()
 	if err != nil {
 		return err
 	}

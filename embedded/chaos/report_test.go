@@ -23,7 +23,7 @@ func TestReportListsWhatWasNotTried(t *testing.T) {
 		rehearsal.Charge(1):      {"idempotency", "resubmit_same_key", "precondition", "query", "retries"},
 		rehearsal.Contracts()[2]: {"idempotency", "query", "retries"},
 	} {
-		w := &world{contract: contract, service: &payments.Service{}}
+		w := &harness{contract: contract, service: &payments.Service{}}
 		signed, err := Sign(w.report(time.Unix(1, 0)), seed)
 		if err != nil {
 			t.Fatal(err)
@@ -53,7 +53,7 @@ func TestRefusesWhatTheGatewayCannotForward(t *testing.T) {
 	} {
 		text := strings.NewReplacer("adapter:\n", "secrets: [ID, KEY]\nadapter:\n  "+setting+"\n", "http://127.0.0.1:8099", "https://127.0.0.1:8099").Replace(rehearsal.Charge(1).Text)
 		err := Options{Contract: text, File: "charge.yaml", Payload: events.Raw(`{"account":"a","amount":1}`)}.Validate()
-		if errors.Is(err, errNotTried) != refused || !refused && err != nil {
+		if errors.Is(err, errUntestable) != refused || !refused && err != nil {
 			t.Errorf("%s: %v", setting, err)
 		}
 	}

@@ -18,7 +18,7 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 	if err := o.Validate(); err != nil {
 		return r, err
 	}
-	w := &world{opts: o}
+	w := &harness{opts: o}
 	defer func() { err = errors.Join(err, w.close(ctx)) }()
 	began := o.Now()
 	if err := w.open(ctx, o.Dir); err != nil {
@@ -42,22 +42,22 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 
 // try creates one effect and injects the trial's fault. It returns an error only if the harness
 // fails or ctx is canceled.
-func (w *world) try(ctx context.Context, t trial, n int) (Tried, error) {
+func (w *harness) try(ctx context.Context, t trial, n int) (Tried, error) {
 	tried := Tried{Boundary: t.at, Fault: t.fault}
-	trial, cancel := context.WithTimeout(ctx, trialWithin)
+	trial, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
-	run, step := events.RunID(tasks), events.CausalID(fmt.Sprintf("trial-%d", n+1))
-	request := wire.PrepareRequest{TaskID: tasks, Operation: w.contract.Name, Payload: w.opts.Payload, Precondition: w.opts.Precondition,
+	run, step := events.RunID(taskID), events.CausalID(fmt.Sprintf("trial-%d", n+1))
+	request := wire.PrepareRequest{TaskID: taskID, Operation: w.contract.Name, Payload: w.opts.Payload, Precondition: w.opts.Precondition,
 		SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}
-	if t.during != asking {
-		w.gateway.lose()
+	if t.during != phaseSend {
+		w.gateway.dropNextResponse()
 	}
-	x, err := w.live(trial, t, request, &tried)
-	w.trap.spring() // release any late arrival
+	x, err := w.driveEffect(trial, t, request, &tried)
+	w.trap.release() // release any late arrival
 	switch {
 	case ctx.Err() != nil:
 		return tried, context.Cause(ctx)
-	case errors.Is(err, errNode):
+	case errors.Is(err, errRestart):
 		return tried, err
 	case err != nil:
 		tried.Error = err.Error()
@@ -68,50 +68,50 @@ func (w *world) try(ctx context.Context, t trial, n int) (Tried, error) {
 
 // driveEffect prepares, admits and sends an effect. If the outcome is unknown, it reconciles the
 // effect.
-func (w *world) live(ctx context.Context, t trial, request wire.PrepareRequest, tried *Tried) (wire.Effect, error) {
-	f := &faced{world: w, fault: t.fault}
-	defer func() { tried.Reached = f.struck }()
-	if t.during != reconciling {
+func (w *harness) driveEffect(ctx context.Context, t trial, request wire.PrepareRequest, tried *Tried) (wire.Effect, error) {
+	f := &injector{harness: w, fault: t.fault}
+	defer func() { tried.Reached = f.injected }()
+	if t.during != phaseReconcile {
 		f.reached = w.trap.set(t.at)
 	}
-	x, err := f.asked(ctx, request)
+	x, err := f.submit(ctx, request)
 	if err != nil || x.State != wire.StateUnknown || w.contract.Reconcile == nil || !w.contract.Reconcile.Query {
 		return x, err
 	}
-	if t.during == reconciling {
+	if t.during == phaseReconcile {
 		f.reached = w.trap.set(t.at)
 	}
-	struck := f.struck
-	x, err = f.reconciled(ctx, x.EffectID)
-	if err == nil && x.State == wire.StateUnknown && f.struck != struck {
-		x, err = f.reconciled(ctx, x.EffectID) // the fault interrupted the first attempt
+	struck := f.injected
+	x, err = f.reconcile(ctx, x.EffectID)
+	if err == nil && x.State == wire.StateUnknown && f.injected != struck {
+		x, err = f.reconcile(ctx, x.EffectID) // the fault interrupted the first attempt
 	}
 	tried.Reconciled = err == nil && x.State == wire.StateSettled
 	return x, err
 }
 
 // submit submits the effect and returns it once it makes no more progress on its own.
-func (f *faced) asked(ctx context.Context, request wire.PrepareRequest) (x wire.Effect, err error) {
-	if err = f.until(ctx, func(ctx context.Context) (err error) {
+func (f *injector) submit(ctx context.Context, request wire.PrepareRequest) (x wire.Effect, err error) {
+	if err = f.retry(ctx, func(ctx context.Context) (err error) {
 		x, err = f.producer.Prepare(ctx, request)
 		return err
 	}); err != nil {
 		return x, err
 	}
-	submit := wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: answerWithin.Milliseconds()}
-	if err = f.until(ctx, func(ctx context.Context) (err error) {
+	submit := wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: callTimeout.Milliseconds()}
+	if err = f.retry(ctx, func(ctx context.Context) (err error) {
 		x, err = f.producer.Submit(ctx, submit)
 		return err
 	}); err == nil {
-		err = f.awaited(ctx)
+		err = f.awaitBoundary(ctx)
 	}
 	return f.read(ctx, f.producer, x, err)
 }
 
 // reconcile makes one reconciliation attempt and returns the effect.
-func (f *faced) reconciled(ctx context.Context, id events.EffectID) (x wire.Effect, err error) {
+func (f *injector) reconcile(ctx context.Context, id events.EffectID) (x wire.Effect, err error) {
 	x.EffectID = id
-	if err = f.until(ctx, func(ctx context.Context) error {
+	if err = f.retry(ctx, func(ctx context.Context) error {
 		got, err := f.operator.Reconcile(ctx, wire.ReconcileRequest{EffectID: id, Method: events.MethodQuery})
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.IllegalTransition {
@@ -120,18 +120,18 @@ func (f *faced) reconciled(ctx context.Context, id events.EffectID) (x wire.Effe
 		x = got
 		return err
 	}); err == nil {
-		err = f.awaited(ctx)
+		err = f.awaitBoundary(ctx)
 	}
 	x.EffectID = id
 	return f.read(ctx, f.operator, x, err)
 }
 
 // read returns the effect's current state, which may be newer than the last reply.
-func (f *faced) read(ctx context.Context, c *client.Client, x wire.Effect, err error) (wire.Effect, error) {
+func (f *injector) read(ctx context.Context, c *client.Client, x wire.Effect, err error) (wire.Effect, error) {
 	if err != nil {
 		return x, err
 	}
-	err = f.until(ctx, func(ctx context.Context) error {
+	err = f.retry(ctx, func(ctx context.Context) error {
 		got, err := c.Get(ctx, wire.GetRequest{EffectID: x.EffectID})
 		if err == nil {
 			x = got
@@ -143,22 +143,22 @@ func (f *faced) read(ctx context.Context, c *client.Client, x wire.Effect, err e
 
 // An injector makes a trial's client calls and injects its fault. It retries each call until it
 // gets a reply.
-type faced struct {
-	*world
-	fault   Fault
-	reached <-chan struct{} // nil if no fault is pending
-	struck  bool
+type injector struct {
+	*harness
+	fault    Fault
+	reached  <-chan struct{} // nil if no fault is pending
+	injected bool
 }
 
 // retry repeats call until it succeeds or fails permanently.
-func (f *faced) until(ctx context.Context, call func(context.Context) error) error {
+func (f *injector) retry(ctx context.Context, call func(context.Context) error) error {
 	for {
 		err := f.once(ctx, call)
 		var refusal *wire.Error
 		switch {
-		case err == nil, errors.Is(err, errNode):
+		case err == nil, errors.Is(err, errRestart):
 			return err
-		case errors.As(err, &refusal) && !passing[refusal.Code]:
+		case errors.As(err, &refusal) && !transientCodes[refusal.Code]:
 			return err
 		}
 		select {
@@ -170,12 +170,12 @@ func (f *faced) until(ctx context.Context, call func(context.Context) error) err
 }
 
 // transientCodes are the error codes that a client retries.
-var passing = map[wire.Code]bool{wire.CommitUnknown: true, wire.LedgerUnavailable: true, wire.NotDispatching: true, wire.WaitTimeout: true,
+var transientCodes = map[wire.Code]bool{wire.CommitUnknown: true, wire.LedgerUnavailable: true, wire.NotDispatching: true, wire.WaitTimeout: true,
 	wire.AttemptInProgress: true, wire.CapacityExhausted: true, wire.QuotaExceeded: true}
 
 // once makes one call, and injects the fault if traffic reaches the boundary during the call.
-func (f *faced) once(ctx context.Context, call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin+client.Patience)
+func (f *injector) once(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout+client.Patience)
 	defer cancel()
 	answered := make(chan error, 1)
 	go func() { answered <- call(ctx) }()
@@ -183,7 +183,7 @@ func (f *faced) once(ctx context.Context, call func(context.Context) error) erro
 	case err := <-answered:
 		return err
 	case <-f.reached:
-		err := f.strike(ctx)
+		err := f.inject(ctx)
 		if err != nil || f.fault == Kill { // no reply will arrive
 			cancel()
 		}
@@ -192,39 +192,39 @@ func (f *faced) once(ctx context.Context, call func(context.Context) error) erro
 }
 
 // awaitBoundary injects the fault if traffic reaches the boundary only after the reply.
-func (f *faced) awaited(ctx context.Context) error {
+func (f *injector) awaitBoundary(ctx context.Context) error {
 	if f.reached == nil {
 		return nil
 	}
 	select {
 	case <-f.reached:
-		return f.strike(ctx)
-	case <-time.After(reachWithin):
+		return f.inject(ctx)
+	case <-time.After(reachTimeout):
 		return nil
 	}
 }
 
 // errRestart is returned when the node cannot be restarted.
-var errNode = errors.New("cannot restart the node")
+var errRestart = errors.New("cannot restart the node")
 
 // inject injects the fault while traffic is blocked at the boundary (H1).
-func (f *faced) strike(ctx context.Context) error {
-	f.struck, f.reached = true, nil
+func (f *injector) inject(ctx context.Context) error {
+	f.injected, f.reached = true, nil
 	if f.fault == Cut {
-		f.trap.spring()
+		f.trap.release()
 		return nil
 	}
 	f.node.Kill()
-	f.trap.spring()
+	f.trap.release()
 	if err := f.start(context.WithoutCancel(ctx)); err != nil {
-		return fmt.Errorf("%w: %w", errNode, err)
+		return fmt.Errorf("%w: %w", errRestart, err)
 	}
 	return nil
 }
 
 // budgets returns the task's budgets.
-func (w *world) budgets(ctx context.Context) (map[events.Unit]wire.Budget, error) {
-	t, err := w.operator.TaskGet(ctx, wire.TaskGetRequest{TaskID: tasks})
+func (w *harness) budgets(ctx context.Context) (map[events.Unit]wire.Budget, error) {
+	t, err := w.operator.TaskGet(ctx, wire.TaskGetRequest{TaskID: taskID})
 	return t.Budgets, err
 }
 
@@ -232,6 +232,6 @@ func (w *world) budgets(ctx context.Context) (map[events.Unit]wire.Budget, error
 const auditor = events.Principal(events.RoleAuditor)
 
 // dialAuditor connects as the auditor.
-func (w *world) reader() (*client.Client, error) {
+func (w *harness) dialAuditor() (*client.Client, error) {
 	return client.Dial(w.server.ClientURL(), w.userKey(auditor), home.DefaultTenant, auditor)
 }

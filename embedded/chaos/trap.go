@@ -30,33 +30,33 @@ func Stored(t events.Type) Boundary { return Boundary(string(t) + " stored") }
 
 // A trap blocks the first goroutine that reaches one boundary.
 type trap struct {
-	mu      sync.Mutex
-	at      Boundary // empty if the trap is not set
-	reached chan struct{}
-	sprung  chan struct{}
+	mu       sync.Mutex
+	at       Boundary // empty if the trap is not set
+	reached  chan struct{}
+	released chan struct{}
 }
 
 // set arms the trap. The returned channel is closed when a goroutine is blocked.
 func (t *trap) set(b Boundary) (reached <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.at, t.reached, t.sprung = b, make(chan struct{}), make(chan struct{})
+	t.at, t.reached, t.released = b, make(chan struct{}), make(chan struct{})
 	return t.reached
 }
 
 // release disarms the trap and unblocks any blocked goroutine.
-func (t *trap) spring() {
+func (t *trap) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.at = ""
-	if t.sprung != nil {
-		close(t.sprung)
-		t.sprung = nil
+	if t.released != nil {
+		close(t.released)
+		t.released = nil
 	}
 }
 
 // isSetAt reports whether the trap is set at b.
-func (t *trap) waits(b Boundary) bool {
+func (t *trap) isSetAt(b Boundary) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.at == b
@@ -72,7 +72,7 @@ func (t *trap) hold(b Boundary) bool {
 	}
 	t.at = ""
 	close(t.reached)
-	sprung := t.sprung
+	sprung := t.released
 	t.mu.Unlock()
 	<-sprung
 	return true

@@ -15,19 +15,19 @@ const (
 )
 
 // A phase is the part of an effect's lifecycle in which a fault is injected.
-type step int
+type phase int
 
 const (
-	asking      step = iota // the effect is submitted and sent
-	losing                  // as above, but the service's response is dropped
-	reconciling             // the operator reconciles after a dropped response
+	phaseSend         phase = iota // the effect is submitted and sent
+	phaseLostResponse              // as above, but the service's response is dropped
+	phaseReconcile                 // the operator reconciles after a dropped response
 )
 
 // A trial is one fault at one boundary, applied to one effect.
 type trial struct {
 	at     Boundary
 	fault  Fault
-	during step
+	during phase
 }
 
 func (t trial) String() string { return string(t.fault) + " at " + string(t.at) }
@@ -35,22 +35,22 @@ func (t trial) String() string { return string(t.fault) + " at " + string(t.at) 
 // trials returns all trials for a contract, in lifecycle order.
 func trials(c *operation.Contract) []trial {
 	var all []trial
-	add := func(during step, at ...Boundary) {
+	add := func(during phase, at ...Boundary) {
 		for _, b := range at {
 			all = append(all, trial{b, Kill, during}, trial{b, Cut, during})
 		}
 	}
-	entry := func(during step, t events.Type) { add(during, Offered(t), Stored(t)) }
-	entry(asking, events.TypePrepared)
-	entry(asking, events.TypeAdmitted)
-	entry(asking, events.TypeDispatched)
-	add(asking, Connected, Asked, Received, Done, Half)
-	entry(asking, events.TypeSettled)
-	entry(losing, events.TypeUnknown)
+	entry := func(during phase, t events.Type) { add(during, Offered(t), Stored(t)) }
+	entry(phaseSend, events.TypePrepared)
+	entry(phaseSend, events.TypeAdmitted)
+	entry(phaseSend, events.TypeDispatched)
+	add(phaseSend, Connected, Asked, Received, Done, Half)
+	entry(phaseSend, events.TypeSettled)
+	entry(phaseLostResponse, events.TypeUnknown)
 	if c.Reconcile != nil && c.Reconcile.Query {
-		entry(reconciling, events.TypeReconcileStarted)
-		add(reconciling, Questioned, Found)
-		entry(reconciling, events.TypeReconcileEnded)
+		entry(phaseReconcile, events.TypeReconcileStarted)
+		add(phaseReconcile, Questioned, Found)
+		entry(phaseReconcile, events.TypeReconcileEnded)
 	}
 	return all
 }

@@ -21,17 +21,17 @@ import (
 )
 
 const (
-	tasks    events.TaskID    = "chaos"
+	taskID   events.TaskID    = "chaos"
 	producer events.Principal = "producer"
 	operator events.Principal = "operator"
 
-	readyWithin = time.Minute
-	stopBound   = 30 * time.Second
-	settings    = "replicas: 1\n"
+	readyTimeout = time.Minute
+	stopTimeout  = 30 * time.Second
+	settings     = "replicas: 1\n"
 )
 
 // A harness contains the scratch ledger and its servers, proxies and clients.
-type world struct {
+type harness struct {
 	opts     Options
 	contract *operation.Contract // the original contract, before rewriting
 	data     string
@@ -40,46 +40,46 @@ type world struct {
 	service *payments.Service // nil with a custom contract
 	server  *server.Server
 	trap    trap
-	line    *line
+	proxy   *natsProxy
 	gateway *gateway
-	errors  *os.File    // receives the nodes' stderr
+	stderr  *os.File    // receives the nodes' stderr
 	node    *child.Node // nil while no node is running
 
 	producer, operator *client.Client
 }
 
 // open sets up the harness in an empty directory. The caller must call close even if open fails.
-func (w *world) open(ctx context.Context, dir string) error {
+func (w *harness) open(ctx context.Context, dir string) error {
 	w.data = filepath.Join(dir, "data")
-	err := w.outside()
+	err := w.loadContract()
 	if err != nil {
 		return err
 	}
-	s, err := sendOf(w.contract, w.opts.Payload, w.opts.Precondition)
+	s, err := renderSend(w.contract, w.opts.Payload, w.opts.Precondition)
 	if err != nil {
 		return err
 	}
 	if w.gateway, err = openGateway(s, &w.trap); err != nil {
 		return err
 	}
-	if err := w.found(ctx, dir); err != nil {
+	if err := w.initLedger(ctx, dir); err != nil {
 		return err
 	}
 	if err := w.configure(s); err != nil {
 		return err
 	}
-	if w.errors, err = os.Create(filepath.Join(dir, "nodes.log")); err != nil {
+	if w.stderr, err = os.Create(filepath.Join(dir, "nodes.log")); err != nil {
 		return err
 	}
 	if err := w.start(ctx); err != nil {
 		return err
 	}
-	return w.users(ctx, s)
+	return w.connectUsers(ctx, s)
 }
 
 // loadContract compiles the contract. Without a custom contract, it first starts the built-in
 // service.
-func (w *world) outside() (err error) {
+func (w *harness) loadContract() (err error) {
 	if w.opts.Contract == "" {
 		if w.service, err = payments.Open(builtInToken); err != nil {
 			return err
@@ -93,7 +93,7 @@ func (w *world) outside() (err error) {
 const builtInToken = "chaos"
 
 // initLedger creates the ledger on a NATS server that is configured with the ledger's keys.
-func (w *world) found(ctx context.Context, dir string) (err error) {
+func (w *harness) initLedger(ctx context.Context, dir string) (err error) {
 	init := embedded.InitOptions{Data: w.data, NATSURL: "nats://127.0.0.1:1"}
 	if _, err = embedded.Init(ctx, init); !errors.Is(err, embedded.ErrServer) {
 		return errors.Join(errors.New("init without a NATS server did not fail as expected"), err)
@@ -115,12 +115,12 @@ func (w *world) found(ctx context.Context, dir string) (err error) {
 	if _, err := embedded.Init(ctx, init); err != nil {
 		return err
 	}
-	w.line, err = openLine(w.server.Addr().String(), &w.trap)
+	w.proxy, err = openNATSProxy(w.server.Addr().String(), &w.trap)
 	return err
 }
 
 // openServer runs the NATS server in this process, so that it outlives the nodes.
-func (w *world) openServer(h *home.Home, store string) error {
+func (w *harness) openServer(h *home.Home, store string) error {
 	text, err := h.ServerConfig(w.keyFile, store)
 	if err != nil {
 		return err
@@ -134,15 +134,15 @@ func (w *world) openServer(h *home.Home, store string) error {
 		return err
 	}
 	w.server.Start()
-	if !w.server.ReadyForConnections(readyWithin) {
+	if !w.server.ReadyForConnections(readyTimeout) {
 		return errors.New("the NATS server is not ready")
 	}
 	return nil
 }
 
 // configure writes the rewritten contract and its secrets.
-func (w *world) configure(s send) error {
-	text, err := through(w.opts.Contract, s, w.opts.Payload, w.opts.Precondition, w.gateway.address())
+func (w *harness) configure(s send) error {
+	text, err := routeThroughGateway(w.opts.Contract, s, w.opts.Payload, w.opts.Precondition, w.gateway.address())
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (w *world) configure(s send) error {
 }
 
 // secret reads a secret of the contract as a node would.
-func (w *world) secret(name string) ([]byte, error) {
+func (w *harness) secret(name string) ([]byte, error) {
 	if w.service != nil {
 		return []byte(builtInToken), nil
 	}
@@ -178,13 +178,13 @@ func (w *world) secret(name string) ([]byte, error) {
 }
 
 // start starts a node.
-func (w *world) start(ctx context.Context) (err error) {
-	w.node, err = child.Serve(ctx, w.opts.Program, w.errors, "--data", w.data, "--nats", "nats://"+w.line.address(), "--nkey", w.keyFile)
+func (w *harness) start(ctx context.Context) (err error) {
+	w.node, err = child.Serve(ctx, w.opts.Program, w.stderr, "--data", w.data, "--nats", "nats://"+w.proxy.address(), "--nkey", w.keyFile)
 	return err
 }
 
 // connectUsers connects a producer and an operator directly to the NATS server, and opens the task.
-func (w *world) users(ctx context.Context, s send) (err error) {
+func (w *harness) connectUsers(ctx context.Context, s send) (err error) {
 	dial := func(who events.Principal) (*client.Client, error) {
 		return client.Dial(w.server.ClientURL(), w.userKey(who), home.DefaultTenant, who)
 	}
@@ -198,22 +198,22 @@ func (w *world) users(ctx context.Context, s send) (err error) {
 	for unit, amount := range s.bound {
 		budgets[unit] = min(events.MaxAmount/maxEffects, amount) * maxEffects
 	}
-	_, err = w.operator.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: tasks, Budgets: budgets, Holders: []events.Actor{events.ActorOf(home.DefaultTenant, producer)},
+	_, err = w.operator.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: taskID, Budgets: budgets, Holders: []events.Actor{events.ActorOf(home.DefaultTenant, producer)},
 		ExpiresAt: events.InstantOf(time.Now().Add(24 * time.Hour)).String()})
 	return err
 }
 
 // userKey returns the path of the seed of a user that init created.
-func (w *world) userKey(who events.Principal) string {
+func (w *harness) userKey(who events.Principal) string {
 	return filepath.Join(w.data, "keys", string(who)+".nk")
 }
 
 // close releases all resources of the harness.
-func (w *world) close(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopBound)
+func (w *harness) close(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	var err error
-	w.trap.spring()
+	w.trap.release()
 	for _, c := range []*client.Client{w.producer, w.operator} {
 		if c != nil {
 			c.Close()
@@ -222,8 +222,8 @@ func (w *world) close(ctx context.Context) error {
 	if w.node != nil {
 		err = w.node.Stop(ctx)
 	}
-	if w.line != nil {
-		w.line.close()
+	if w.proxy != nil {
+		w.proxy.close()
 	}
 	if w.gateway != nil {
 		w.gateway.close()
@@ -231,8 +231,8 @@ func (w *world) close(ctx context.Context) error {
 	if w.service != nil {
 		err = errors.Join(err, w.service.Close(ctx))
 	}
-	if w.errors != nil {
-		err = errors.Join(err, w.errors.Close())
+	if w.stderr != nil {
+		err = errors.Join(err, w.stderr.Close())
 	}
 	if w.server != nil {
 		w.server.Shutdown()

@@ -22,16 +22,16 @@ import (
 type Node struct {
 	Ready embedded.Ready // the node's ready message
 
-	cmd  *exec.Cmd
-	over chan struct{}
+	cmd    *exec.Cmd
+	exited chan struct{}
 }
 
-const readyWithin = time.Minute
+const readyTimeout = time.Minute
 
 // Serve starts the program and waits until it is ready. If stderr is nil, the node's log is
 // discarded.
 func Serve(ctx context.Context, program string, stderr *os.File, args ...string) (*Node, error) {
-	c := &Node{cmd: exec.Command(program, append([]string{"serve", "--json"}, args...)...), over: make(chan struct{})}
+	c := &Node{cmd: exec.Command(program, append([]string{"serve", "--json"}, args...)...), exited: make(chan struct{})}
 	if stderr != nil {
 		c.cmd.Stderr = stderr
 	}
@@ -42,7 +42,7 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 	}
 	started, first := make(chan error, 1), make(chan string, 1)
 	go func() {
-		defer close(c.over)
+		defer close(c.exited)
 		runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
 		defer runtime.UnlockOSThread()
 		err := c.cmd.Start()
@@ -62,7 +62,7 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start the node: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	select {
 	case line := <-first:
@@ -99,7 +99,7 @@ func (c *Node) memory(name string) (int64, error) {
 // Kill sends SIGKILL and waits for the process to exit.
 func (c *Node) Kill() {
 	_ = c.cmd.Process.Kill()
-	<-c.over
+	<-c.exited
 }
 
 // Stop shuts the node down gracefully, and kills it if ctx is done first.
@@ -108,7 +108,7 @@ func (c *Node) Stop(ctx context.Context) error {
 		return fmt.Errorf("stop the node: %w", err)
 	}
 	select {
-	case <-c.over:
+	case <-c.exited:
 		return nil
 	case <-ctx.Done():
 		c.Kill()

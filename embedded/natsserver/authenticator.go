@@ -17,9 +17,9 @@ import (
 // authenticator checks every connection against a key table that is replaced atomically (N1, N7).
 // It exists because the server's own reload of users races with traffic.
 type authenticator struct {
-	table atomic.Pointer[table]
-	told  chan struct{} // closed once the user list has been loaded
-	tell  func()
+	table      atomic.Pointer[table]
+	loaded     chan struct{} // closed once the user list has been loaded
+	markLoaded func()
 
 	mu       sync.Mutex // serializes table updates
 	accounts map[string]*server.Account
@@ -27,10 +27,10 @@ type authenticator struct {
 }
 
 func newAuthenticator(usersLater bool) *authenticator {
-	a := &authenticator{told: make(chan struct{})}
-	a.tell = sync.OnceFunc(func() { close(a.told) })
+	a := &authenticator{loaded: make(chan struct{})}
+	a.markLoaded = sync.OnceFunc(func() { close(a.loaded) })
 	if !usersLater {
-		a.tell()
+		a.markLoaded()
 	}
 	return a
 }
@@ -42,8 +42,8 @@ func (a *authenticator) find(key string) *identity {
 		return id
 	}
 	select {
-	case <-a.told:
-	case <-time.After(2 * shakeHands * time.Second):
+	case <-a.loaded:
+	case <-time.After(2 * handshakeSeconds * time.Second):
 	}
 	return (*a.table.Load())[key]
 }
@@ -66,7 +66,7 @@ func (a *authenticator) Check(c server.ClientAuthentication) bool {
 		return false
 	}
 	id := a.find(c.GetOpts().Nkey)
-	if id == nil || !id.signed(c.GetNonce(), c.GetOpts().Sig) {
+	if id == nil || !id.verify(c.GetNonce(), c.GetOpts().Sig) {
 		return false
 	}
 	if addr := c.RemoteAddress(); id.local && (addr == nil || addr.Network() != "pipe") {
@@ -86,7 +86,7 @@ func (a *authenticator) Check(c server.ClientAuthentication) bool {
 }
 
 // verify reports whether sig is the identity's signature of the connection's nonce.
-func (id *identity) signed(nonce []byte, sig string) bool {
+func (id *identity) verify(nonce []byte, sig string) bool {
 	if len(nonce) == 0 || sig == "" {
 		return false
 	}
@@ -138,7 +138,7 @@ func (a *authenticator) add(to table, u events.User, public string, until events
 	if err != nil {
 		return fmt.Errorf("users: %s/%s: %w", u.Tenant, u.Principal, err)
 	}
-	to[public] = &identity{key: key, account: a.accounts[UsersAccount], permissions: PermissionsOf(u).enforced(), user: u, until: until}
+	to[public] = &identity{key: key, account: a.accounts[UsersAccount], permissions: PermissionsOf(u).serverPermissions(), user: u, until: until}
 	return nil
 }
 
@@ -164,7 +164,7 @@ func (s *Server) SetUsers(users []events.User) error {
 	if err != nil {
 		return err
 	}
-	s.authenticator.tell()
+	s.authenticator.markLoaded()
 	after := *s.authenticator.table.Load()
 	running := s.nats.Load()
 	if running == nil {

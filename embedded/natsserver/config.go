@@ -77,19 +77,19 @@ func Config(l Layout) (string, error) {
 }
 
 // A serviceExport is a service that the ledger's account exports.
-type service struct {
-	subject string
-	stream  bool   // allows more than one reply
-	within  string // response threshold; if empty, the server's default of two minutes
+type serviceExport struct {
+	subject   string
+	stream    bool   // allows more than one reply
+	threshold string // response threshold; if empty, the server's default of two minutes
 }
 
 // exports returns the services that users can reach in the ledger's account. Each user's
 // permissions restrict them further.
-func exports() []service {
-	out := []service{
-		{subject: "effects.api.>", within: "24h"}, // a reply may wait until the effect is terminal
-		{subject: wire.AuthorityPattern},          // executors check their authority
-		{subject: wire.RequestPrefix + ">"},       // the intake stream stores these requests
+func exports() []serviceExport {
+	out := []serviceExport{
+		{subject: "effects.api.>", threshold: "24h"}, // a reply may wait until the effect is terminal
+		{subject: wire.AuthorityPattern},             // executors check their authority
+		{subject: wire.RequestPrefix + ">"},          // the intake stream stores these requests
 		{subject: monitorSubject, stream: true},
 		{subject: jetStreamAPI + "INFO"},
 		{subject: jetStreamAPI + "STREAM.NAMES"},
@@ -97,25 +97,25 @@ func exports() []service {
 	}
 	for _, s := range auditedStreams {
 		out = append(out,
-			service{subject: jetStreamAPI + "STREAM.INFO." + s},
-			service{subject: jetStreamAPI + "STREAM.MSG.GET." + s},
-			service{subject: jetStreamAPI + "DIRECT.GET." + s, stream: true},
-			service{subject: jetStreamAPI + "DIRECT.GET." + s + ".>"},
-			service{subject: jetStreamAPI + "CONSUMER.NAMES." + s},
-			service{subject: jetStreamAPI + "CONSUMER.LIST." + s},
+			serviceExport{subject: jetStreamAPI + "STREAM.INFO." + s},
+			serviceExport{subject: jetStreamAPI + "STREAM.MSG.GET." + s},
+			serviceExport{subject: jetStreamAPI + "DIRECT.GET." + s, stream: true},
+			serviceExport{subject: jetStreamAPI + "DIRECT.GET." + s + ".>"},
+			serviceExport{subject: jetStreamAPI + "CONSUMER.NAMES." + s},
+			serviceExport{subject: jetStreamAPI + "CONSUMER.LIST." + s},
 		)
-		out = append(out, consumers(s)...)
+		out = append(out, consumerExports(s)...)
 	}
-	return append(out, consumers(wire.DenialStream)...)
+	return append(out, consumerExports(wire.DenialStream)...)
 }
 
 // streamExports lists the subjects in the ledger's account that users may subscribe to. Messages
 // flow one way, so a user's publish on these subjects never reaches that account.
-var published = []string{eventSubjects}
+var streamExports = []string{eventSubjects}
 
 // consumerExports returns the exports needed to read a stream through its consumers.
-func consumers(stream string) []service {
-	return []service{
+func consumerExports(stream string) []serviceExport {
+	return []serviceExport{
 		{subject: jetStreamAPI + "CONSUMER.INFO." + stream + ".*"},
 		{subject: jetStreamAPI + "CONSUMER.MSG.NEXT." + stream + ".*", stream: true},
 		{subject: jetStreamAck + stream + ".*.>"},
@@ -140,12 +140,12 @@ func accountsText(members map[string][]string) string {
 		if e.stream {
 			b.WriteString(", response_type: stream")
 		}
-		if e.within != "" {
-			fmt.Fprintf(&b, ", threshold: %q", e.within)
+		if e.threshold != "" {
+			fmt.Fprintf(&b, ", threshold: %q", e.threshold)
 		}
 		b.WriteString("}\n")
 	}
-	for _, subject := range published {
+	for _, subject := range streamExports {
 		fmt.Fprintf(&b, "      {stream: %s, accounts: [%s]}\n", strconv.Quote(subject), UsersAccount)
 	}
 	b.WriteString("    ]\n")
@@ -154,7 +154,7 @@ func accountsText(members map[string][]string) string {
 	for _, e := range exports() {
 		fmt.Fprintf(&b, "      {service: {account: %s, subject: %s}}\n", LedgerAccount, strconv.Quote(e.subject))
 	}
-	for _, subject := range published {
+	for _, subject := range streamExports {
 		fmt.Fprintf(&b, "      {stream: {account: %s, subject: %s}}\n", LedgerAccount, strconv.Quote(subject))
 	}
 	b.WriteString("    ]\n")
@@ -175,7 +175,7 @@ func writeMembers(b *strings.Builder, members []string) {
 }
 
 func userText(comment, publicKey string, p Permissions) string {
-	perms := p.enforced()
+	perms := p.serverPermissions()
 	var b strings.Builder
 	fmt.Fprintf(&b, "      # %s\n      {nkey: %s, permissions: {\n", comment, publicKey)
 	for _, side := range []struct {

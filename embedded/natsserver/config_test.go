@@ -127,11 +127,11 @@ func TestConfigHasTheSamePermissions(t *testing.T) {
 	var l Layout
 	l.Services = pubs
 	for _, svc := range Services() {
-		want[pubs[svc]] = PermissionsOfService(svc).enforced()
+		want[pubs[svc]] = PermissionsOfService(svc).serverPermissions()
 	}
 	for _, p := range everyRole(t) {
 		l.Users = append(l.Users, p.User)
-		want[p.PublicKey] = PermissionsOf(p.User).enforced()
+		want[p.PublicKey] = PermissionsOf(p.User).serverPermissions()
 	}
 	text, err := Config(l)
 	if err != nil {
@@ -170,7 +170,7 @@ func TestNothingAllowedIsNothing(t *testing.T) {
 	if len(p.Publish)+len(p.Subscribe) != 0 {
 		t.Errorf("unknown role: %+v", p)
 	}
-	e := p.enforced()
+	e := p.serverPermissions()
 	if e.Subscribe.Deny[0] != ">" || e.Publish.Deny[0] != ">" {
 		t.Errorf("%+v", e)
 	}

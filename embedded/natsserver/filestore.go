@@ -58,8 +58,8 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 	}
 	var js any
 	var streams []any
-	found := locked(account, "js", reflect.Pointer, func(v reflect.Value) { js = v.Interface() }) &&
-		locked(js, "streams", reflect.Map, func(v reflect.Value) {
+	found := withLockedField(account, "js", reflect.Pointer, func(v reflect.Value) { js = v.Interface() }) &&
+		withLockedField(js, "streams", reflect.Map, func(v reflect.Value) {
 			for _, stream := range v.Seq2() {
 				streams = append(streams, stream.Interface())
 			}
@@ -71,7 +71,7 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 		}
 		if store := has.Store(); store != nil && store.Type() == server.FileStorage {
 			var config *server.FileStoreConfig
-			locked(store, "fcfg", reflect.Struct, func(v reflect.Value) {
+			withLockedField(store, "fcfg", reflect.Struct, func(v reflect.Value) {
 				if config, _ = v.Addr().Interface().(*server.FileStoreConfig); config != nil {
 					f(config)
 				}
@@ -88,7 +88,7 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 // withLockedField calls f with the named field of the struct that owner points to, holding that
 // struct's mu. It returns false if the field or the mutex is missing. For a nil pointer it returns
 // true without calling f.
-func locked(owner any, name string, kind reflect.Kind, f func(reflect.Value)) bool {
+func withLockedField(owner any, name string, kind reflect.Kind, f func(reflect.Value)) bool {
 	v := reflect.ValueOf(owner)
 	if v.Kind() != reflect.Pointer || v.Type().Elem().Kind() != reflect.Struct {
 		return false

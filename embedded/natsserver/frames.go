@@ -23,7 +23,7 @@ type Frames struct {
 }
 
 // ioTimeout limits each write and the handshake.
-const taken = 10 * time.Second
+const ioTimeout = 10 * time.Second
 
 // Frames opens a [Frames] connection for a service. The caller must close it.
 func (s *Server) Frames(svc Service) (*Frames, error) {
@@ -32,10 +32,10 @@ func (s *Server) Frames(svc Service) (*Frames, error) {
 		return nil, fmt.Errorf("nats connection: service %s: %w", svc, err)
 	}
 	f := &Frames{conn: conn, in: bufio.NewReader(conn), ended: make(chan struct{})}
-	if err := s.greet(svc, f); err != nil {
+	if err := s.handshake(svc, f); err != nil {
 		return nil, errors.Join(fmt.Errorf("nats connection: service %s: %w", svc, err), conn.Close())
 	}
-	go f.listen()
+	go f.readLoop()
 	return f, nil
 }
 
@@ -51,7 +51,7 @@ func (f *Frames) Write(frames []byte) (n int, err error) {
 
 // send sets a fresh deadline for each write, because an expired deadline would fail the write.
 func (f *Frames) send(b []byte) (int, error) {
-	if err := f.conn.SetWriteDeadline(time.Now().Add(taken)); err != nil {
+	if err := f.conn.SetWriteDeadline(time.Now().Add(ioTimeout)); err != nil {
 		return 0, err
 	}
 	return f.conn.Write(b)
@@ -65,8 +65,8 @@ func (f *Frames) Close() error {
 }
 
 // handshake authenticates the connection and waits for the server to accept it.
-func (s *Server) greet(svc Service, f *Frames) error {
-	if err := f.conn.SetDeadline(time.Now().Add(taken)); err != nil {
+func (s *Server) handshake(svc Service, f *Frames) error {
+	if err := f.conn.SetDeadline(time.Now().Add(ioTimeout)); err != nil {
 		return err
 	}
 	line, err := f.in.ReadString('\n')
@@ -107,7 +107,7 @@ func (s *Server) greet(svc Service, f *Frames) error {
 }
 
 // readLoop replies to the server's pings until the connection closes. A protocol error closes it.
-func (f *Frames) listen() {
+func (f *Frames) readLoop() {
 	defer close(f.ended)
 	defer func() { _ = f.conn.Close() }()
 	for {

@@ -72,7 +72,7 @@ func TestFramesOfAService(t *testing.T) {
 func TestFramesAnswerPings(t *testing.T) {
 	ours, server := net.Pipe()
 	f := &Frames{conn: ours, in: bufio.NewReader(ours), ended: make(chan struct{})}
-	go f.listen()
+	go f.readLoop()
 	// What was written before had a deadline, which is long over.
 	if err := ours.SetWriteDeadline(time.Unix(1, 0)); err != nil {
 		t.Fatal(err)

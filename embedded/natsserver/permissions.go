@@ -12,13 +12,13 @@ const AllOperations = "*"
 
 // Subjects that package wire does not define.
 const (
-	eventSubjects  = wire.FeedPrefix + ">"
-	deniedSubjects = wire.DeniedPrefix + ">"
-	sealedSubjects = wire.PayloadPrefix + ">"
-	monitorSubject = "$SRV.>"
-	jetStreamAPI   = "$JS.API."
-	jetStreamAck   = "$JS.ACK."
-	jetStreamParts = "$JS.SNAPSHOT.>" // stream backup and restore
+	eventSubjects      = wire.FeedPrefix + ">"
+	deniedSubjects     = wire.DeniedPrefix + ">"
+	sealedSubjects     = wire.PayloadPrefix + ">"
+	monitorSubject     = "$SRV.>"
+	jetStreamAPI       = "$JS.API."
+	jetStreamAck       = "$JS.ACK."
+	jetStreamSnapshots = "$JS.SNAPSHOT.>" // stream backup and restore
 )
 
 // auditedStreams are the streams that an auditor may read, across all tenants.
@@ -124,7 +124,7 @@ func auditorSubjects(consumer string, streams []string) []string {
 
 // serverPermissions converts p to the server's type. An empty list becomes an explicit deny-all,
 // because the server treats an empty subscribe list as allow-all.
-func (p Permissions) enforced() *server.Permissions {
+func (p Permissions) serverPermissions() *server.Permissions {
 	out := &server.Permissions{
 		Publish:   &server.SubjectPermission{Allow: append([]string{}, p.Publish...)},
 		Subscribe: &server.SubjectPermission{Allow: append([]string{}, p.Subscribe...)},

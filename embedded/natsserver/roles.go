@@ -8,7 +8,7 @@ import (
 )
 
 // commonVerbs are the verbs that every role may use.
-var anyRole = []wire.Verb{wire.OperationList, wire.LedgerStatus}
+var commonVerbs = []wire.Verb{wire.OperationList, wire.LedgerStatus}
 
 // verbs maps each role to the verbs that it may call (SPEC 6). The ledger still authorizes each
 // individual request.
@@ -37,5 +37,5 @@ func Verbs(role events.Role) []wire.Verb {
 	if !known {
 		return nil
 	}
-	return slices.Concat(own, anyRole)
+	return slices.Concat(own, commonVerbs)
 }

@@ -48,26 +48,26 @@ const (
 	defaultReadyIn   = 30 * time.Second
 
 	// handshakeSeconds is the authentication timeout. It allows for clients on busy machines.
-	shakeHands = 10
+	handshakeSeconds = 10
 )
 
 // Validate checks the options and returns all errors joined.
 func (o Options) Validate() error {
-	var faults []error
+	var errs []error
 	if o.StoreDir == "" {
-		faults = append(faults, errors.New("store directory is required"))
+		errs = append(errs, errors.New("store directory is required"))
 	}
 	if o.Port < 0 || o.Port > 65535 {
-		faults = append(faults, errors.New("port must be between 0 and 65535"))
+		errs = append(errs, errors.New("port must be between 0 and 65535"))
 	}
 	if o.MaxStore < 0 || o.MaxMemory < 0 || o.ReadyIn < 0 {
-		faults = append(faults, errors.New("limits must not be negative"))
+		errs = append(errs, errors.New("limits must not be negative"))
 	}
 	if err := CheckUsers(o.Users); err != nil {
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
-	if len(faults) > 0 {
-		return fmt.Errorf("nats server: %w", errors.Join(faults...))
+	if len(errs) > 0 {
+		return fmt.Errorf("nats server: %w", errors.Join(errs...))
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ type Server struct {
 	authenticator *authenticator
 	keys          map[Service]nkeys.KeyPair
 	log           *slog.Logger
-	said          *serverLog
+	serverLog     *serverLog
 	port          int // port at the last Reopen; guarded by authenticator.mu
 }
 
@@ -90,7 +90,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 		return nil, err
 	}
 	o = o.withDefaults()
-	s := &Server{opts: o, authenticator: newAuthenticator(o.UsersLater), log: o.Logger, said: &serverLog{log: o.Logger}}
+	s := &Server{opts: o, authenticator: newAuthenticator(o.UsersLater), log: o.Logger, serverLog: &serverLog{log: o.Logger}}
 	if err := s.run(ctx, o.Port, o.Users); err != nil {
 		return nil, err
 	}
@@ -104,13 +104,13 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 		return fmt.Errorf("nats server: %w", err)
 	}
 	running := s.nats.Load()
-	running.SetLoggerV2(s.said, s.log.Enabled(ctx, slog.LevelDebug), false, false)
+	running.SetLoggerV2(s.serverLog, s.log.Enabled(ctx, slog.LevelDebug), false, false)
 	running.Start()
 	ctx, cancel := context.WithTimeout(ctx, s.opts.ReadyIn)
 	defer cancel()
-	err := s.said.err()
+	err := s.serverLog.err()
 	if err == nil {
-		err = s.ready(ctx)
+		err = s.waitReady(ctx)
 	}
 	if err != nil {
 		s.stop()
@@ -132,11 +132,11 @@ func (s *Server) Reopen(ctx context.Context) error {
 		}
 	}
 	s.stop()
-	s.said.fatal.Store(nil)
-	s.said.stuck.Store(false)
+	s.serverLog.fatal.Store(nil)
+	s.serverLog.stuck.Store(false)
 	err := s.run(ctx, s.port, s.authenticator.users())
 	if err != nil {
-		s.said.stuck.Store(true)
+		s.serverLog.stuck.Store(true)
 	}
 	return err
 }
@@ -168,24 +168,24 @@ func (s *Server) build(port int, users []events.User) error {
 	so.JetStreamMaxStore, so.JetStreamMaxMemory = o.MaxStore, o.MaxMemory
 	so.DisableJetStreamBanner = true
 	so.CustomClientAuthentication, so.AlwaysEnableNonce = s.authenticator, true
-	so.AuthTimeout = shakeHands
+	so.AuthTimeout = handshakeSeconds
 	so.DisableShortFirstPing = true // a slow client mistakes an early ping for a protocol error
 	if o.TLS != nil {
-		so.TLS, so.TLSConfig, so.TLSTimeout = true, o.TLS, shakeHands
+		so.TLS, so.TLSConfig, so.TLSTimeout = true, o.TLS, handshakeSeconds
 	}
 	built, err := server.NewServer(so)
 	if err != nil {
 		return err
 	}
 	s.nats.Store(built)
-	return s.admit(built, users)
+	return s.initAuth(built, users)
 }
 
 // initAuth loads the service keys and users into the authenticator. It generates the service keys
 // on the first call.
-func (s *Server) admit(built *server.Server, users []events.User) (err error) {
+func (s *Server) initAuth(built *server.Server, users []events.User) (err error) {
 	if s.keys == nil {
-		if s.keys, err = freshKeys(); err != nil {
+		if s.keys, err = generateServiceKeys(); err != nil {
 			return err
 		}
 	}
@@ -201,14 +201,14 @@ func (s *Server) admit(built *server.Server, users []events.User) (err error) {
 			return err
 		}
 		s.authenticator.services[pub] = &identity{key: key, account: s.authenticator.accounts[svc.account()],
-			permissions: PermissionsOfService(svc).enforced(), local: true}
+			permissions: PermissionsOfService(svc).serverPermissions(), local: true}
 	}
 	_, err = s.authenticator.set(users)
 	return err
 }
 
 // generateServiceKeys generates service keys that exist only in this process.
-func freshKeys() (map[Service]nkeys.KeyPair, error) {
+func generateServiceKeys() (map[Service]nkeys.KeyPair, error) {
 	root, err := nkeys.CreateUser()
 	if err != nil {
 		return nil, err
@@ -224,7 +224,7 @@ func freshKeys() (map[Service]nkeys.KeyPair, error) {
 
 // waitReady waits until clients can connect and JetStream replies. The server reports JetStream as
 // enabled before it can reply.
-func (s *Server) ready(ctx context.Context) error {
+func (s *Server) waitReady(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
 	if !s.nats.Load().ReadyForConnections(time.Until(deadline)) {
 		return errors.New("timed out waiting for the server to accept connections")
@@ -249,7 +249,7 @@ func (s *Server) ClientURL() string { return s.nats.Load().ClientURL() }
 
 // Stuck reports whether a write to the store has failed. The server then rejects all writes until
 // [Server.Reopen], even if space becomes available.
-func (s *Server) Stuck() bool { return s.said.stuck.Load() }
+func (s *Server) Stuck() bool { return s.serverLog.stuck.Load() }
 
 func (s *Server) stop() {
 	if running := s.nats.Swap(nil); running != nil {

@@ -35,7 +35,7 @@ func PermissionsOfService(s Service) Permissions {
 	case Ledger:
 		return Permissions{
 			Publish: []string{wire.LogSubject, eventSubjects, deniedSubjects, sealedSubjects, wire.HeadSubject, wire.NodePrefix + ">",
-				jetStreamAPI + ">", jetStreamAck + ">", jetStreamParts, own},
+				jetStreamAPI + ">", jetStreamAck + ">", jetStreamSnapshots, own},
 			Subscribe: []string{wire.NodePrefix + ">", own},
 		}
 	case Answer:

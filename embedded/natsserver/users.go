@@ -13,38 +13,38 @@ import (
 // CheckUsers validates the names, roles and keys in a user list, and checks for reserved names and
 // duplicates. It returns all errors joined.
 func CheckUsers(users []events.User) error {
-	var faults []error
+	var errs []error
 	names, keys, ids := map[events.Actor]bool{}, map[string]bool{}, map[string]bool{}
 	for i, u := range users {
-		fault := func(format string, args ...any) {
-			faults = append(faults, fmt.Errorf("user %d (%s/%s): "+format, append([]any{i + 1, u.Tenant, u.Principal}, args...)...))
+		addError := func(format string, args ...any) {
+			errs = append(errs, fmt.Errorf("user %d (%s/%s): "+format, append([]any{i + 1, u.Tenant, u.Principal}, args...)...))
 		}
 		if !events.ValidToken(string(u.Tenant)) {
-			fault("tenant: must be 1 to 64 characters from a-z 0-9 - _")
+			addError("tenant: must be 1 to 64 characters from a-z 0-9 - _")
 		}
 		if !events.ValidToken(string(u.Principal)) || u.Principal == events.SystemPrincipal {
-			fault("principal: must be 1 to 64 characters from a-z 0-9 - _, and not a reserved name")
+			addError("principal: must be 1 to 64 characters from a-z 0-9 - _, and not a reserved name")
 		}
 		if Verbs(u.Role) == nil {
-			fault("role: unknown role")
+			addError("role: unknown role")
 		}
 		if !nkeys.IsValidPublicUserKey(u.PublicKey) {
-			fault("public_key: must be the public key of a user nkey")
+			addError("public_key: must be the public key of a user nkey")
 		}
 		if u.ID != "" && !nkeys.IsValidPublicUserKey(u.ID) {
-			fault("user_id: must be the user's original public key")
+			addError("user_id: must be the user's original public key")
 		}
 		if u.FormerKey != "" && (!nkeys.IsValidPublicUserKey(u.FormerKey) || u.FormerKey == u.PublicKey || keys[u.FormerKey] || u.FormerUntil == 0) {
-			fault("former_key: must be a previous key of this user, and requires former_until")
+			addError("former_key: must be a previous key of this user, and requires former_until")
 		}
 		if keys[u.PublicKey] {
-			fault("public_key: already used by another user")
+			addError("public_key: already used by another user")
 		} else if ids[u.Identity()] {
-			fault("duplicate identity: this user and another user have the same original key as their public_key or user_id")
+			addError("duplicate identity: this user and another user have the same original key as their public_key or user_id")
 		}
 		ids[u.Identity()] = true
 		if name := events.ActorOf(u.Tenant, u.Principal); names[name] {
-			fault("principal: listed twice")
+			addError("principal: listed twice")
 		} else {
 			names[name] = true
 		}
@@ -53,19 +53,19 @@ func CheckUsers(users []events.User) error {
 			keys[u.FormerKey] = true
 		}
 		if len(u.Operations) > 0 && u.Role != events.RoleExecutor {
-			fault("operations: allowed only for an executor")
+			addError("operations: allowed only for an executor")
 		}
 		if u.Log != nil && u.Role != events.RoleAuditor {
-			fault("log: allowed only for an auditor")
+			addError("log: allowed only for an auditor")
 		}
 		for _, op := range u.Operations {
 			if op != AllOperations && !events.ValidToken(op) {
-				fault("operations: each item must be an operation name or %q", AllOperations)
+				addError("operations: each item must be an operation name or %q", AllOperations)
 			}
 		}
 	}
-	if len(faults) > 0 {
-		return fmt.Errorf("users: %w", errors.Join(faults...))
+	if len(errs) > 0 {
+		return fmt.Errorf("users: %w", errors.Join(errs...))
 	}
 	return nil
 }

@@ -31,12 +31,12 @@ type Service struct {
 	server *http.Server
 	ended  chan error
 
-	mu     sync.Mutex
-	book   []charge
-	posts  map[string]int // charge requests per idempotency key
-	asked  int            // number of lookups
-	losing int            // number of responses still to drop
-	held   chan struct{}  // set by HoldNext for the next charge
+	mu      sync.Mutex
+	charges []charge
+	posts   map[string]int // charge requests per idempotency key
+	lookups int            // number of lookups
+	toDrop  int            // number of responses still to drop
+	held    chan struct{}  // set by HoldNext for the next charge
 }
 
 // Open starts the service on a free loopback port. Charge requests must present token.
@@ -68,7 +68,7 @@ func (s *Service) Close(ctx context.Context) error {
 func (s *Service) LoseNext() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.losing++
+	s.toDrop++
 }
 
 // HoldNext makes the service record the next charge and then withhold the response until the client
@@ -84,7 +84,7 @@ func (s *Service) HoldNext() <-chan struct{} {
 func (s *Service) Charged(account string) (n int, sum int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, c := range s.book {
+	for _, c := range s.charges {
 		if c.Account == account {
 			n, sum = n+1, sum+c.Amount
 		}
@@ -96,7 +96,7 @@ func (s *Service) Charged(account string) (n int, sum int64) {
 func (s *Service) Booked(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.book, func(c charge) bool { return c.key == key })
+	return slices.ContainsFunc(s.charges, func(c charge) bool { return c.key == key })
 }
 
 // Sent returns the number of charge requests with the given key.
@@ -116,14 +116,14 @@ func (s *Service) Charges() (all, sentAgain int) {
 			sentAgain++
 		}
 	}
-	return len(s.book), sentAgain
+	return len(s.charges), sentAgain
 }
 
 // Questions returns the number of lookups.
 func (s *Service) Questions() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.asked
+	return s.lookups
 }
 
 func (s *Service) post(w http.ResponseWriter, r *http.Request) {
@@ -137,7 +137,7 @@ func (s *Service) post(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	done, status, lose := s.charge(wanted)
-	if held := s.holds(); held != nil {
+	if held := s.takeHold(); held != nil {
 		close(held)
 		<-r.Context().Done() // wait for the client to disconnect
 		lose = true
@@ -149,7 +149,7 @@ func (s *Service) post(w http.ResponseWriter, r *http.Request) {
 }
 
 // takeHold returns and clears the channel that [Service.HoldNext] set.
-func (s *Service) holds() (held chan struct{}) {
+func (s *Service) takeHold() (held chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	held, s.held = s.held, nil
@@ -161,7 +161,7 @@ func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.posts[wanted.key]++
-	for _, c := range s.book {
+	for _, c := range s.charges {
 		if c.key == wanted.key && (c.Account != wanted.Account || c.Amount != wanted.Amount) {
 			return charge{}, http.StatusUnprocessableEntity, false
 		}
@@ -169,10 +169,10 @@ func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 			return c, http.StatusOK, false
 		}
 	}
-	wanted.ID = fmt.Sprintf("ch_%d", len(s.book)+1)
-	s.book = append(s.book, wanted)
-	if s.losing > 0 {
-		s.losing--
+	wanted.ID = fmt.Sprintf("ch_%d", len(s.charges)+1)
+	s.charges = append(s.charges, wanted)
+	if s.toDrop > 0 {
+		s.toDrop--
 		lose = true
 	}
 	return wanted, http.StatusCreated, lose
@@ -181,11 +181,11 @@ func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 // get lists the charges with the given key.
 func (s *Service) get(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
-	s.asked++
+	s.lookups++
 	found := struct {
 		Items []charge `json:"items"`
 	}{[]charge{}}
-	for _, c := range s.book {
+	for _, c := range s.charges {
 		if c.key == r.URL.Query().Get("key") {
 			found.Items = append(found.Items, c)
 		}

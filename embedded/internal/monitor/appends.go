@@ -43,16 +43,15 @@ func (a *Appends) Forget() {
 func (a *Appends) Problems(last uint64) []Problem {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var says string
+	var cause string
 	switch waited := time.Since(a.pending); {
-	case !a.pending.IsZero() && waited > silence:
-		says = "an append has not been acknowledged for " + rounded(waited)
-	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalMemory:
-		// an unready node gets no requests
-		says = fmt.Sprintf("the last append failed at %s (%v)", moment(a.failed), a.cause)
+	case !a.pending.IsZero() && waited > maxLogSilence:
+		cause = "an append has not been acknowledged for " + formatDuration(waited)
+	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalMemory: // an unready node gets no requests
+		cause = fmt.Sprintf("the last append failed at %s (%v)", formatTime(a.failed), a.cause)
 	default:
 		return nil
 	}
 	return []Problem{{Check: "append", Unready: true,
-		Says: "the log accepts no entries: " + says + "; check the disk, the limits and the output of the NATS server"}}
+		Says: "the log accepts no entries: " + cause + "; check the disk, the limits and the output of the NATS server"}}
 }

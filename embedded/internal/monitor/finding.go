@@ -21,30 +21,30 @@ type Finding struct {
 
 // Thresholds for findings. The alert rules use the same values.
 const (
-	nearly  = 0.8                 // fraction of a limit
-	silence = 5 * time.Second     // no reply from the log
-	sentBy  = time.Minute         // an admitted effect is unsent
-	fedBy   = time.Minute         // the feed lacks an event
-	waits   = time.Hour           // an effect stays unknown
-	approve = 5 * time.Minute     // half of an effect's default expiry
-	renewal = 14 * 24 * time.Hour // before a certificate expires
+	nearLimitRatio    = 0.8                 // fraction of a limit
+	maxLogSilence     = 5 * time.Second     // no reply from the log
+	maxSendDelay      = time.Minute         // an admitted effect is unsent
+	maxFeedDelay      = time.Minute         // the feed lacks an event
+	maxUnknownAge     = time.Hour           // an effect stays unknown
+	maxApprovalWait   = 5 * time.Minute     // half of an effect's default expiry
+	certRenewalWindow = 14 * 24 * time.Hour // before a certificate expires
 )
 
 // Findings returns all current problems. Every health report is derived from them (O3).
 func (v *View) Findings() []Finding {
-	all := v.ofNode()
+	all := v.nodeFindings()
 	for i := range all {
 		all[i].Local = true
 	}
-	if v.feedLate() {
+	if v.isFeedLate() {
 		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Apart: true, Says: "the feed is behind: " + v.FeedReason()})
 	}
-	all = append(all, v.ofLimits()...)
+	all = append(all, v.limitFindings()...)
 	for _, f := range Failing(v.State, v.Now) {
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
-			Says: fmt.Sprintf("%s: the last %d sends have failed, starting at %s: %s", f.Operation, f.Sends, moment(f.Since.Time()), f.Detail)})
+			Says: fmt.Sprintf("%s: the last %d sends have failed, starting at %s: %s", f.Operation, f.Sends, formatTime(f.Since.Time()), f.Detail)})
 	}
-	return append(all, v.ofEffects()...)
+	return append(all, v.effectFindings()...)
 }
 
 // Ready reports whether no finding makes the node unready.
@@ -59,7 +59,7 @@ func (v *View) Ready() bool {
 
 // ExplainsAppends reports whether a finding already gives a reason why appends fail.
 func (v *View) ExplainsAppends() bool {
-	return v.Distrusted != "" || v.LogSilent > silence || v.Held != ""
+	return v.Distrusted != "" || v.LogSilent > maxLogSilence || v.Held != ""
 }
 
 // ExplainsRefusals reports whether a finding already gives a reason why requests are refused.
@@ -69,7 +69,7 @@ func (v *View) ExplainsRefusals() bool {
 		slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Unready || p.Check == "projection" })
 }
 
-func (v *View) ofNode() (all []Finding) {
+func (v *View) nodeFindings() (all []Finding) {
 	if v.Distrusted != "" {
 		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Apart: true, Says: "the ledger is not trusted: " + v.Distrusted})
 	}
@@ -77,9 +77,9 @@ func (v *View) ofNode() (all []Finding) {
 		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Apart: true,
 			Says: "the clock is not trusted; correct it or, if it is already correct, run effectd ledger confirm-clock"})
 	}
-	if v.LogSilent > silence {
+	if v.LogSilent > maxLogSilence {
 		all = append(all, Finding{Alert: "EffectdLogSilent", Unready: true,
-			Says: "the log has not responded for " + rounded(v.LogSilent) + ", so nothing can be decided or sent; check that a majority of its NATS servers are running"})
+			Says: "the log has not responded for " + formatDuration(v.LogSilent) + ", so nothing can be decided or sent; check that a majority of its NATS servers are running"})
 	}
 	if v.Leaderless && v.Distrusted == "" && v.ClockTrusted {
 		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Says: "there is no leader, so no commands are " +
@@ -92,33 +92,33 @@ func (v *View) ofNode() (all []Finding) {
 		all = append(all, p.finding())
 	}
 	if v.BackupLate > 0 {
-		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Says: "the backup could not be written for " + rounded(v.BackupLate) + ": " + v.Backup.Error()})
+		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Says: "the backup could not be written for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
 	}
-	if left := v.Certificate.Sub(v.Now.Time()); !v.Certificate.IsZero() && left < renewal {
-		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Says: "this node's certificate expires at " + moment(v.Certificate) + "; renew it, then run effectd policy apply"}
+	if left := v.Certificate.Sub(v.Now.Time()); !v.Certificate.IsZero() && left < certRenewalWindow {
+		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Says: "this node's certificate expires at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
 		if left <= 0 {
-			f = Finding{Alert: "EffectdCertificateEnded", Unready: true, Says: "this node's certificate expired at " + moment(v.Certificate) + "; renew it, then run effectd policy apply"}
+			f = Finding{Alert: "EffectdCertificateEnded", Unready: true, Says: "this node's certificate expired at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
 		}
 		all = append(all, f)
 	}
 	return all
 }
 
-func (v *View) feedLate() bool { return v.FeedLate > fedBy }
+func (v *View) isFeedLate() bool { return v.FeedLate > maxFeedDelay }
 
 // FeedReason returns why the feed is behind, or "" if there is nothing to report.
 func (v *View) FeedReason() string {
-	if v.Feed.Reason == "" && v.feedLate() {
-		return "an event has been waiting to be published for " + rounded(v.FeedLate)
+	if v.Feed.Reason == "" && v.isFeedLate() {
+		return "an event has been waiting to be published for " + formatDuration(v.FeedLate)
 	}
 	return v.Feed.Reason
 }
 
-func (v *View) ofLimits() (all []Finding) {
+func (v *View) limitFindings() (all []Finding) {
 	for _, l := range v.Limits {
 		if r := l.Ratio(); r >= 1 {
 			all = append(all, Finding{Alert: "EffectdLimitReached", Unready: l.Own, Local: l.Own, Says: l.Stops + ": " + l.Says + l.remedy()})
-		} else if r >= nearly {
+		} else if r >= nearLimitRatio {
 			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.Own, Says: fmt.Sprintf("%d %% of a limit is used (at the limit, %s): %s%s", int(100*r), l.Stops, l.Says, l.remedy())})
 		}
 	}
@@ -136,20 +136,20 @@ func (l Limit) remedy() string {
 }
 
 // effectFindings reports effects that have been in one state for too long.
-func (v *View) ofEffects() (all []Finding) {
-	if age := v.oldest(wire.StateAdmitted); age > sentBy {
-		all = append(all, Finding{Alert: "EffectdNothingSent", Says: "an effect was admitted " + rounded(age) + " ago and has not been sent; run effectd list --state admitted"})
+func (v *View) effectFindings() (all []Finding) {
+	if age := v.oldest(wire.StateAdmitted); age > maxSendDelay {
+		all = append(all, Finding{Alert: "EffectdNothingSent", Says: "an effect was admitted " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
 	}
-	if age := v.oldest(wire.StateUnknown); age > waits {
+	if age := v.oldest(wire.StateUnknown); age > maxUnknownAge {
 		all = append(all, Finding{Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
-			Says: "an effect has been unknown for " + rounded(age) + " and still reserves its budget; run effectd list --state unknown, then effectd reconcile"})
+			Says: "an effect has been unknown for " + formatDuration(age) + " and still reserves its budget; run effectd list --state unknown, then effectd reconcile"})
 	}
-	if age := v.oldest(wire.StatePrepared); age > approve {
-		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Says: "an effect has been awaiting approval for " + rounded(age) + "; run effectd pending"})
+	if age := v.oldest(wire.StatePrepared); age > maxApprovalWait {
+		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Says: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
 	}
 	return all
 }
 
-func moment(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-func rounded(d time.Duration) string { return d.Truncate(time.Second).String() }
+func formatDuration(d time.Duration) string { return d.Truncate(time.Second).String() }

@@ -40,7 +40,7 @@ type claimed struct {
 }
 
 // durationBuckets are the histogram buckets in seconds. They cover fast writes and slow services.
-var seconds = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300}
+var durationBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300}
 
 // New returns a monitor that calls view on each scrape.
 func New(view func() View) *Monitor {
@@ -49,10 +49,10 @@ func New(view func() View) *Monitor {
 	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects whose outcome became unknown."}, []string{"operation", "reason"})
 	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Requests that were refused, by error code."}, []string{"code"})
 	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Times that this node has become the leader."})
-	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "Time from an admission request to its durable decision.", Buckets: seconds})
-	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending an entry to its acknowledgement.", Buckets: seconds})
-	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "Time from claiming an effect to recording its result.", Buckets: seconds}, []string{"operation"})
-	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.takeovers, m.admit, m.appends, m.send, standing{view},
+	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "Time from an admission request to its durable decision.", Buckets: durationBuckets})
+	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending an entry to its acknowledgement.", Buckets: durationBuckets})
+	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "Time from claiming an effect to recording its result.", Buckets: durationBuckets}, []string{"operation"})
+	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.takeovers, m.admit, m.appends, m.send, viewCollector{view},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
@@ -93,16 +93,16 @@ func (m *Monitor) event(ev *events.Event) {
 		m.mu.Unlock()
 	case events.Settled:
 		m.settled.WithLabelValues(string(ev.Operation), string(d.Outcome), string(d.Reason)).Inc()
-		m.sent(ev)
+		m.observeSend(ev)
 	case events.Unknown:
 		m.unknown.WithLabelValues(string(ev.Operation), string(d.Reason)).Inc()
-		m.sent(ev)
+		m.observeSend(ev)
 	default: // other events are reflected in the state gauges
 	}
 }
 
 // observeSend records the duration of the send that ev completes, if any.
-func (m *Monitor) sent(ev *events.Event) {
+func (m *Monitor) observeSend(ev *events.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if c, ok := m.claimed[ev.EffectID]; ok {

@@ -34,11 +34,11 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 	if info.Config.Replicas <= 1 || info.Cluster == nil || info.Cluster.Leader == "" {
 		return Problem{}, false // only the stream's leader knows its followers
 	}
-	var faults []string
+	var problems []string
 	behind, last := map[string]backlog{}, info.State.LastSeq
 	for _, server := range info.Cluster.Replicas {
 		if server.Offline || server.Active > replicaSilence {
-			faults = append(faults, "the NATS server "+server.Name+" is offline")
+			problems = append(problems, "the NATS server "+server.Name+" is offline")
 			continue
 		}
 		if server.Current {
@@ -51,18 +51,18 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 		}
 		behind[server.Name] = b
 		if time.Since(b.since) >= replicaCatchUp {
-			faults = append(faults, "the NATS server "+server.Name+" has not caught up")
+			problems = append(problems, "the NATS server "+server.Name+" has not caught up")
 		}
 	}
 	r.behind = behind
-	current := 1 + len(info.Cluster.Replicas) - len(faults)
+	current := 1 + len(info.Cluster.Replicas) - len(problems)
 	if current >= info.Config.Replicas {
 		return Problem{}, false
 	}
-	slices.Sort(faults)
+	slices.Sort(problems)
 	if 1+len(info.Cluster.Replicas) < info.Config.Replicas {
-		faults = append(faults, "the cluster has too few servers")
+		problems = append(problems, "the cluster has too few servers")
 	}
 	return Problem{Check: "replicas", Says: fmt.Sprintf("only %d of %d copies of the log are current: %s; repair that before you stop another server",
-		current, info.Config.Replicas, strings.Join(faults, ", "))}, true
+		current, info.Config.Replicas, strings.Join(problems, ", "))}, true
 }

@@ -52,10 +52,10 @@ func (l Limit) Ratio() float64 {
 }
 
 // maxBudgetTasks limits the number of root tasks with budget metrics.
-const fullest = 100
+const maxBudgetTasks = 100
 
 // viewCollector exports a [View] as gauges on each scrape.
-type standing struct {
+type viewCollector struct {
 	view func() View
 }
 
@@ -94,14 +94,14 @@ var (
 )
 
 // Describe implements [prometheus.Collector].
-func (s standing) Describe(out chan<- *prometheus.Desc) {
+func (s viewCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range descriptions {
 		out <- d
 	}
 }
 
 // Collect implements [prometheus.Collector].
-func (s standing) Collect(out chan<- prometheus.Metric) {
+func (s viewCollector) Collect(out chan<- prometheus.Metric) {
 	v := s.view()
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
@@ -182,7 +182,7 @@ func (v *View) budgets() (all []budget) {
 	})
 	tasks := map[string]bool{}
 	for i, b := range all {
-		if tasks[b.task] = true; len(tasks) > fullest {
+		if tasks[b.task] = true; len(tasks) > maxBudgetTasks {
 			return all[:i]
 		}
 	}

@@ -22,7 +22,7 @@ const (
 	burstAge      = 15 * time.Second
 	maxBurst      = 1000
 	// maxListed is the number of operations that a summary's text lists.
-	maxNamed = 10
+	maxListed = 10
 )
 
 // A delivery is one message from the feed.
@@ -140,9 +140,9 @@ func settle(result error, all ...pending) error {
 		case result == nil:
 			errs = append(errs, p.Ack())
 		case errors.Is(result, errBackoff):
-			errs = append(errs, p.NakWithDelay(firstTry))
+			errs = append(errs, p.NakWithDelay(minBackoff))
 		default:
-			errs = append(errs, p.NakWithDelay(min(2*maxBackoff, firstTry<<min(p.attempt, 10))))
+			errs = append(errs, p.NakWithDelay(min(2*maxBackoff, minBackoff<<min(p.attempt, 10))))
 		}
 	}
 	return errors.Join(errs...)
@@ -163,8 +163,8 @@ func (o *outbox) summarize(notices []*Notice) *Notice {
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		parts = append(parts, fmt.Sprintf("%d for %s", counts[name], name))
 	}
-	if len(parts) > maxNamed {
-		parts = append(parts[:maxNamed], "and others")
+	if len(parts) > maxListed {
+		parts = append(parts[:maxListed], "and others")
 	}
 	what, path := "were refused", "/effects?state=refused"
 	switch s.On {

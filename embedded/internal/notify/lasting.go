@@ -20,16 +20,16 @@ import (
 )
 
 const (
-	toldAgain = 24 * time.Hour // for an ongoing condition (N2)
+	repeatInterval = 24 * time.Hour // for an ongoing condition (N2)
 	// onFailing is the notice kind for a failing operation. It is enabled together with "unknown".
 	onFailing = "failing"
 )
 
 // notifiedAt records when each condition was last notified.
-type told map[string]time.Time
+type notifiedAt map[string]time.Time
 
-func readTold(file string) (told, error) {
-	t := told{}
+func readNotifiedAt(file string) (notifiedAt, error) {
+	t := notifiedAt{}
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return t, nil
@@ -40,7 +40,7 @@ func readTold(file string) (told, error) {
 	return t, err
 }
 
-func (t told) write(file string) error {
+func (t notifiedAt) write(file string) error {
 	text, err := json.Marshal(t, json.Deterministic(true))
 	if err != nil {
 		return err
@@ -51,15 +51,15 @@ func (t told) write(file string) error {
 // Conditions sends notifications about ongoing conditions until ctx is canceled. Every node reports
 // an untrusted ledger. Only the leader reports budgets and failing operations.
 func (n *Notifier) Conditions(ctx context.Context) {
-	was, err := readTold(n.File)
+	was, err := readNotifiedAt(n.File)
 	if err != nil {
 		n.Logger.Warn("cannot read the notification history; notifications may be repeated", "error", err)
-		was = told{}
+		was = notifiedAt{}
 	}
-	for ; ctx.Err() == nil; wait.For(ctx, look) {
+	for ; ctx.Err() == nil; wait.For(ctx, pollInterval) {
 		changed := false
-		for key, notice := range n.lasting() {
-			if time.Since(was[key]) < toldAgain {
+		for key, notice := range n.currentConditions() {
+			if time.Since(was[key]) < repeatInterval {
 				continue
 			}
 			if n.post(ctx, notice) != nil {
@@ -68,7 +68,7 @@ func (n *Notifier) Conditions(ctx context.Context) {
 			was[key], changed = time.Now(), true
 		}
 		if changed {
-			maps.DeleteFunc(was, func(_ string, at time.Time) bool { return time.Since(at) >= toldAgain })
+			maps.DeleteFunc(was, func(_ string, at time.Time) bool { return time.Since(at) >= repeatInterval })
 			if err := was.write(n.File); err != nil {
 				n.Logger.Warn("cannot save the notification history; notifications may be repeated after a restart", "error", err)
 			}
@@ -80,7 +80,7 @@ func (n *Notifier) Conditions(ctx context.Context) {
 func isNearlySpent(used, budget int64) bool { return budget-used <= budget/10 }
 
 // currentConditions returns a notice for each ongoing condition, under a stable key.
-func (n *Notifier) lasting() map[string]*Notice {
+func (n *Notifier) currentConditions() map[string]*Notice {
 	all := map[string]*Notice{}
 	if why := n.Distrusted(); why != "" && slices.Contains(n.On, home.NotifyDistrust) {
 		all[home.NotifyDistrust] = &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Text: "Nothing is written or sent: " + why, Link: n.Link("/"), At: n.Now()}

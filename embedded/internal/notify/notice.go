@@ -24,7 +24,7 @@ type Notice struct {
 
 // maxTextBytes limits a notice's text. ntfy turns more than 4,096 bytes into an attachment, and
 // Slack splits a message of more than 4,000 characters.
-const mostText = 3000
+const maxTextBytes = 3000
 
 // slackText escapes Slack's three markup characters. Unescaped, "<!channel>" would notify everyone.
 var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
@@ -37,9 +37,9 @@ func (n *Notice) body(format string) ([]byte, http.Header) {
 		if n.Link != "" {
 			h.Set("Click", n.Link)
 		}
-		return []byte(short(n.Text)), h
+		return []byte(truncate(n.Text)), h
 	case home.FormatSlack:
-		text := "*" + slackText.Replace(n.Title) + "*\n" + slackText.Replace(short(n.Text))
+		text := "*" + slackText.Replace(n.Title) + "*\n" + slackText.Replace(truncate(n.Text))
 		if n.Link != "" {
 			text += "\n<" + slackText.Replace(n.Link) + "|Open the console>"
 		}
@@ -54,9 +54,9 @@ func (n *Notice) body(format string) ([]byte, http.Header) {
 }
 
 // truncate shortens text to maxTextBytes.
-func short(text string) string {
-	if len(text) <= mostText {
+func truncate(text string) string {
+	if len(text) <= maxTextBytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:mostText], "") + "…"
+	return strings.ToValidUTF8(text[:maxTextBytes], "") + "…"
 }

@@ -49,7 +49,7 @@ func New(c Config) *Notifier { return &Notifier{Config: c, to: newReceiver(c.URL
 const consumer = "notify"
 
 // triggerEvents maps each notification kind to the event that triggers it.
-var kindOf = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused}
+var triggerEvents = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused}
 
 // The checks under which failures are reported.
 const (
@@ -61,11 +61,11 @@ const (
 const errAckPendingLimit jetstream.ErrorCode = 10121
 
 const (
-	together   = 256
-	answerWait = 30 * time.Second // before an unacknowledged message is redelivered
-	firstTry   = time.Second      // initial backoff after a failure
-	look       = 5 * time.Second  // between checks of the conditions
-	fetchWait  = time.Second      // longest wait for events before bursts are checked
+	fetchBatch   = 256
+	ackWait      = 30 * time.Second // before an unacknowledged message is redelivered
+	minBackoff   = time.Second      // initial backoff after a failure
+	pollInterval = 5 * time.Second  // between checks of the conditions
+	fetchWait    = time.Second      // longest wait for events before bursts are checked
 	// maxAckPending bounds the effects that wait for min_age or for the receiver.
 	maxAckPending = 1 << 16
 	// feedGrace is how long the feed may be unavailable, as it is in a new ledger or during a
@@ -77,7 +77,7 @@ const (
 // runs it.
 func (n *Notifier) Effects(ctx context.Context) {
 	var subjects []string
-	for kind, event := range kindOf {
+	for kind, event := range triggerEvents {
 		if slices.Contains(n.On, kind) {
 			subjects = append(subjects, wire.FeedPrefix+"*.*."+string(event))
 		}
@@ -97,7 +97,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 			n.Logger.Debug("cannot read the feed for notifications", "error", err)
 			n.Problems.Raise(monitor.Problem{Check: checkFeed, After: feedGrace,
 				Says: "no notifications are sent, because the feed cannot be read: " + err.Error()})
-			wait.For(ctx, firstTry)
+			wait.For(ctx, minBackoff)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
 	for limit := maxAckPending; ; limit /= 2 {
 		c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, jetstream.ConsumerConfig{Durable: consumer, FilterSubjects: subjects,
-			DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy, AckWait: answerWait, MaxDeliver: -1, MaxAckPending: limit})
+			DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1, MaxAckPending: limit})
 		var refused *jetstream.APIError
 		if limit == 1 || !errors.As(err, &refused) || refused.ErrorCode != errAckPendingLimit {
 			return c, err
@@ -128,16 +128,15 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 			wait.For(ctx, pause)
 			continue
 		}
-		batch, err := c.Fetch(together, jetstream.FetchMaxWait(fetchWait))
+		batch, err := c.Fetch(fetchBatch, jetstream.FetchMaxWait(fetchWait))
 		if err != nil {
 			return err
 		}
 		var failed error
-		// later, the server could redeliver a message during its post
-		late := time.Now().Add(answerWait / 2)
+		late := time.Now().Add(ackWait / 2) // later, the server could redeliver a message during its post
 		for m := range batch.Messages() {
 			if failed != nil || ctx.Err() != nil || time.Now().After(late) {
-				_ = m.NakWithDelay(firstTry) // without a delay, this same fetch receives it again
+				_ = m.NakWithDelay(minBackoff) // without a delay, this same fetch receives it again
 				continue
 			}
 			p := pending{m, 1}
@@ -183,12 +182,12 @@ func (n *Notifier) aboutDelivery(d delivery) (*Notice, time.Duration) {
 func (n *Notifier) about(ev *events.Event) (*Notice, time.Duration) {
 	s := n.State()
 	if s.Head().Time < ev.Time { // the feed can be ahead
-		return nil, firstTry
+		return nil, minBackoff
 	}
 	e := s.Effect(ev.EffectID)
 	if e == nil {
 		if s.Unread() != nil {
-			return nil, firstTry
+			return nil, minBackoff
 		}
 		return nil, 0
 	}

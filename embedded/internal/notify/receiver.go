@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	longestPost   = 10 * time.Second
+	postTimeout   = 10 * time.Second
 	maxBackoff    = time.Minute
 	maxRetryAfter = time.Hour
 	// minFailures is how many posts in a row must fail before that is reported.
@@ -37,7 +37,7 @@ type receiver struct {
 }
 
 func newReceiver(to, format string) *receiver {
-	return &receiver{url: to, format: format, client: &http.Client{Timeout: longestPost,
+	return &receiver{url: to, format: format, client: &http.Client{Timeout: postTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 }
 
@@ -78,7 +78,7 @@ func (r *receiver) post(ctx context.Context, n *Notice) error {
 	} else if ctx.Err() == nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.notBefore = time.Now().Add(max(retryAfter, min(maxBackoff, firstTry<<min(r.failures, 10))))
+		r.notBefore = time.Now().Add(max(retryAfter, min(maxBackoff, minBackoff<<min(r.failures, 10))))
 		r.failures, r.cause = r.failures+1, err
 	}
 	return err

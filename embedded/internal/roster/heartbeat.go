@@ -23,29 +23,29 @@ func act(all []due) {
 // second.
 func (r *Roster) Look() {
 	r.mu.Lock()
-	r.stood()
+	r.detectStall()
 	now := r.now()
 	var mine []due
 	for id, q := range r.kept {
-		there, waited := r.there(q.by), now.Sub(q.heard)
-		if waited > r.timers.keep || there && r.nodes[q.by].mute && waited > r.timers.missed {
+		there, waited := r.isAlive(q.assignee), now.Sub(q.assignedAt)
+		if waited > r.timers.keep || there && r.nodes[q.assignee].noHeartbeats && waited > r.timers.missed {
 			delete(r.kept, id)
 			continue
 		}
-		if there && (q.taken || waited <= r.timers.missed || q.by == r.successor) {
+		if there && (q.taken || waited <= r.timers.missed || q.assignee == r.successor) {
 			continue
 		}
 		if q.Command && q.duty == Serve {
 			q.duty = Unknown // Q3
 		}
-		q.by, q.heard, q.taken = r.pick(id, q.by), now, false
-		if q.by == r.self {
+		q.assignee, q.assignedAt, q.taken = r.pick(id, q.assignee), now, false
+		if q.assignee == r.self {
 			mine = append(mine, r.claim(q))
 		}
 	}
-	for id, at := range r.over {
-		if now.Sub(at) > r.timers.told {
-			delete(r.over, id)
+	for id, at := range r.takenByOthers {
+		if now.Sub(at) > r.timers.remember {
+			delete(r.takenByOthers, id)
 		}
 	}
 	r.mu.Unlock()
@@ -61,26 +61,26 @@ func (r *Roster) claim(q *request) due {
 
 // detectStall checks whether this process has stalled. If so, it extends all timeouts, because
 // silence during a stall proves nothing about the other nodes.
-func (r *Roster) stood() {
+func (r *Roster) detectStall() {
 	now := r.now()
-	gap := now.Sub(r.looked)
-	if r.looked.IsZero() {
+	gap := now.Sub(r.lastTick)
+	if r.lastTick.IsZero() {
 		gap = 0
 	}
-	r.looked = now
+	r.lastTick = now
 	if gap < r.timers.stall {
 		return
 	}
 	for i, n := range r.nodes {
-		n.heard = n.heard.Add(gap)
+		n.lastSeen = n.lastSeen.Add(gap)
 		r.nodes[i] = n
 	}
 	for _, q := range r.kept {
-		q.heard = q.heard.Add(gap)
+		q.assignedAt = q.assignedAt.Add(gap)
 	}
-	if !r.dubious {
-		r.dubious = true
-		go r.woken()
+	if !r.draining {
+		r.draining = true
+		go r.onStallEnd()
 	}
 }
 
@@ -88,7 +88,7 @@ func (r *Roster) stood() {
 func (r *Roster) Awake() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.dubious = false
+	r.draining = false
 }
 
 // RecordHeartbeat records another node's heartbeat.
@@ -99,9 +99,9 @@ func (r *Roster) Told(b wire.NodeBeat) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if b.Incarnation != r.gone { // a late message does not bring a node back
-		r.nodes[b.Incarnation] = node{heard: r.now()}
+		r.nodes[b.Incarnation] = node{lastSeen: r.now()}
 	}
-	r.taken(b.Incarnation, b.Taken)
+	r.markTaken(b.Incarnation, b.Taken)
 	for _, id := range b.Answered {
 		r.forget(id)
 	}
@@ -113,11 +113,11 @@ func (r *Roster) Told(b wire.NodeBeat) {
 		}
 		for id, q := range r.kept {
 			switch {
-			case q.by != r.gone:
+			case q.assignee != r.gone:
 			case q.taken:
 				delete(r.kept, id)
-			case q.Command && q.duty == Serve && r.there(next): // it was handed over
-				q.by = next
+			case q.Command && q.duty == Serve && r.isAlive(next): // it was handed over
+				q.assignee = next
 			}
 		}
 		delete(r.nodes, b.Incarnation)
@@ -125,19 +125,19 @@ func (r *Roster) Told(b wire.NodeBeat) {
 }
 
 // markTaken records that another node will reply to the given requests.
-func (r *Roster) taken(by events.Incarnation, all []ID) {
+func (r *Roster) markTaken(by events.Incarnation, all []ID) {
 	for _, id := range all {
 		if q := r.kept[id]; q != nil {
-			q.by, q.taken = by, true
+			q.assignee, q.taken = by, true
 		} else if _, own := r.own[id]; !own {
-			r.over[id] = r.now()
+			r.takenByOthers[id] = r.now()
 		}
 	}
 }
 
 func (r *Roster) forget(id ID) {
 	if r.kept[id] == nil {
-		r.over[id] = r.now()
+		r.takenByOthers[id] = r.now()
 	}
 	delete(r.kept, id)
 }
@@ -148,7 +148,7 @@ func (r *Roster) Alive(i events.Incarnation) {
 	defer r.mu.Unlock()
 	n, known := r.nodes[i]
 	if i != r.self && i != r.gone {
-		r.nodes[i] = node{heard: r.now(), mute: n.mute || !known}
+		r.nodes[i] = node{lastSeen: r.now(), noHeartbeats: n.noHeartbeats || !known}
 	}
 }
 
@@ -156,18 +156,18 @@ func (r *Roster) Alive(i events.Incarnation) {
 // the content.
 func (r *Roster) Tell(send func(wire.NodeBeat) error) error {
 	r.mu.Lock()
-	beat := r.news
+	beat := r.nextBeat
 	if r.absent && !beat.Leaving {
 		r.mu.Unlock()
 		return nil // it has not joined yet
 	}
-	r.news = wire.NodeBeat{Incarnation: r.self}
+	r.nextBeat = wire.NodeBeat{Incarnation: r.self}
 	r.mu.Unlock()
 	err := send(beat)
 	if err != nil {
 		r.mu.Lock()
-		r.news.Taken = append(beat.Taken, r.news.Taken...)
-		r.news.Answered = append(beat.Answered, r.news.Answered...)
+		r.nextBeat.Taken = append(beat.Taken, r.nextBeat.Taken...)
+		r.nextBeat.Answered = append(beat.Answered, r.nextBeat.Answered...)
 		r.mu.Unlock()
 	}
 	return err
@@ -185,7 +185,7 @@ func (r *Roster) Join() {
 func (r *Roster) Leave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.absent, r.left, r.news.Leaving = true, true, true
+	r.absent, r.left, r.nextBeat.Leaving = true, true, true
 }
 
 // SetLeader sets the leader, according to the log.
@@ -210,7 +210,7 @@ func (r *Roster) Successors() []events.Incarnation {
 	defer r.mu.Unlock()
 	var out []events.Incarnation
 	for i, n := range r.nodes {
-		if !n.mute && r.there(i) {
+		if !n.noHeartbeats && r.isAlive(i) {
 			out = append(out, i)
 		}
 	}
@@ -231,7 +231,7 @@ func (r *Roster) Cede(to events.Incarnation) []ID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.successor = to
-	taken := slices.Concat(r.news.Taken, r.news.Answered)
+	taken := slices.Concat(r.nextBeat.Taken, r.nextBeat.Answered)
 	for id := range r.own {
 		taken = append(taken, id)
 	}
@@ -263,7 +263,7 @@ func (r *Roster) Keep() {
 func (r *Roster) Succeed(from events.Incarnation, taken []ID) {
 	r.mu.Lock()
 	r.leader, r.successor, r.heir = r.self, "", ""
-	r.taken(from, taken)
+	r.markTaken(from, taken)
 	mine := r.inherit(from)
 	r.mu.Unlock()
 	act(mine)
@@ -273,7 +273,7 @@ func (r *Roster) Succeed(from events.Incarnation, taken []ID) {
 func (r *Roster) inherit(from events.Incarnation) []due {
 	var mine []due
 	for _, q := range r.kept {
-		if q.Command && q.duty == Serve && q.by == from && !q.taken {
+		if q.Command && q.duty == Serve && q.assignee == from && !q.taken {
 			mine = append(mine, r.claim(q))
 		}
 	}

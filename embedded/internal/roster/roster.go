@@ -40,102 +40,102 @@ type Request struct {
 }
 
 // maxKept limits the number of requests that are kept for other nodes.
-const mostKept = 1 << 14
+const maxKept = 1 << 14
 
 // timers are the timeouts of a roster. All derive from silence.
 type timers struct {
-	silence time.Duration // a node without a heartbeat for this long is gone
-	missed  time.Duration // a live node that has not reported a request by then has missed it
-	stall   time.Duration // other nodes may notice a stall of this length
-	keep    time.Duration // how long a request is kept for another node
-	told    time.Duration // how long to remember that another node took a request
+	silence  time.Duration // a node without a heartbeat for this long is gone
+	missed   time.Duration // a live node that has not reported a request by then has missed it
+	stall    time.Duration // other nodes may notice a stall of this length
+	keep     time.Duration // how long a request is kept for another node
+	remember time.Duration // how long to remember that another node took a request
 }
 
 func newTimers(silence time.Duration) timers {
-	return timers{silence: silence, missed: silence * 3 / 4, stall: silence / 2, keep: 300 * silence, told: 5 * silence}
+	return timers{silence: silence, missed: silence * 3 / 4, stall: silence / 2, keep: 300 * silence, remember: 5 * silence}
 }
 
 // A Roster tracks the other nodes and their requests. It is safe for concurrent use.
 type Roster struct {
-	self   events.Incarnation
-	timers timers
-	now    func() time.Time
-	woken  func() // called in a new goroutine after this process has stalled
+	self       events.Incarnation
+	timers     timers
+	now        func() time.Time
+	onStallEnd func() // called in a new goroutine after this process has stalled
 
-	mu        sync.Mutex
-	absent    bool // this node replies only if no other node is present
-	left      bool // this node has left permanently
-	vacant    bool // the server has confirmed that no process leads
-	leader    events.Incarnation
-	gone      events.Incarnation // the last node that announced that it is leaving
-	successor events.Incarnation // the node that this node, as the leader, is handing over to
-	heir      events.Incarnation // the node that another leader is handing over to
-	nodes     map[events.Incarnation]node
-	kept      map[ID]*request
-	over      map[ID]time.Time // requests that others have taken, and when they reported it
-	own       map[ID]struct{}  // requests that this node has taken and not replied to
-	news      wire.NodeBeat    // the next heartbeat
-	looked    time.Time        // when this process last ran
-	dubious   bool             // requests from a stall may still be unread
+	mu            sync.Mutex
+	absent        bool // this node replies only if no other node is present
+	left          bool // this node has left permanently
+	vacant        bool // the server has confirmed that no process leads
+	leader        events.Incarnation
+	gone          events.Incarnation // the last node that announced that it is leaving
+	successor     events.Incarnation // the node that this node, as the leader, is handing over to
+	heir          events.Incarnation // the node that another leader is handing over to
+	nodes         map[events.Incarnation]node
+	kept          map[ID]*request
+	takenByOthers map[ID]time.Time // requests that others have taken, and when they reported it
+	own           map[ID]struct{}  // requests that this node has taken and not replied to
+	nextBeat      wire.NodeBeat    // the next heartbeat
+	lastTick      time.Time        // when this process last ran
+	draining      bool             // requests from a stall may still be unread
 }
 
 // node is another node.
 type node struct {
-	heard time.Time
-	mute  bool // it sends no heartbeats, as in version 0.1.0
+	lastSeen     time.Time
+	noHeartbeats bool // it sends no heartbeats, as in version 0.1.0
 }
 
 // request is a request that is assigned to another node.
 type request struct {
 	Request
-	duty  Duty
-	by    events.Incarnation
-	heard time.Time // when the request was assigned to that node
-	taken bool      // that node has reported that it will reply
+	duty       Duty
+	assignee   events.Incarnation
+	assignedAt time.Time // when the request was assigned to that node
+	taken      bool      // that node has reported that it will reply
 }
 
 // New returns the roster of a node that has not joined yet. A node is considered gone after it has
 // been silent for the given time. woken is called after this process has stalled, and must call
 // [Roster.Awake] once the requests from the stall have been read.
 func New(self events.Incarnation, silence time.Duration, now func() time.Time, woken func()) *Roster {
-	return &Roster{self: self, timers: newTimers(silence), now: now, woken: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*request{},
-		over: map[ID]time.Time{}, own: map[ID]struct{}{}, news: wire.NodeBeat{Incarnation: self}}
+	return &Roster{self: self, timers: newTimers(silence), now: now, onStallEnd: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*request{},
+		takenByOthers: map[ID]time.Time{}, own: map[ID]struct{}{}, nextBeat: wire.NodeBeat{Incarnation: self}}
 }
 
 // Receive assigns a request to a node. If that is this node, now or later, it calls q.Act.
 func (r *Roster) Hear(q Request) {
 	r.mu.Lock()
-	r.stood()
-	if _, over := r.over[q.ID]; over {
+	r.detectStall()
+	if _, over := r.takenByOthers[q.ID]; over {
 		r.mu.Unlock()
 		return
 	}
-	by, duty := r.first(q)
+	by, duty := r.assign(q)
 	if by == r.self {
 		r.take(q.ID)
 		r.mu.Unlock()
 		q.Act(duty)
 		return
 	}
-	if len(r.kept) < mostKept {
-		r.kept[q.ID] = &request{Request: q, duty: duty, by: by, heard: r.now()}
+	if len(r.kept) < maxKept {
+		r.kept[q.ID] = &request{Request: q, duty: duty, assignee: by, assignedAt: r.now()}
 	}
 	r.mu.Unlock()
 }
 
 // assign returns the node that a new request is assigned to, and its duty.
-func (r *Roster) first(q Request) (events.Incarnation, Duty) {
+func (r *Roster) assign(q Request) (events.Incarnation, Duty) {
 	switch {
 	case !q.Command:
 		return r.pick(q.ID, ""), Serve
 	case r.successor != "":
 		return r.successor, Serve
-	case r.leader == r.self && r.dubious && len(r.nodes) > 0: // Q4
+	case r.leader == r.self && r.draining && len(r.nodes) > 0: // Q4
 		return r.self, Late
-	case r.leader == r.self || r.there(r.leader):
+	case r.leader == r.self || r.isAlive(r.leader):
 		return r.leader, Serve
 	}
-	if r.leader == r.gone && r.there(r.heir) { // this node has not read the heir's opening yet
+	if r.leader == r.gone && r.isAlive(r.heir) { // this node has not read the heir's opening yet
 		return r.heir, Serve
 	}
 	// A silent leader may still receive the request, and another standby may have just taken over.
@@ -148,7 +148,7 @@ func (r *Roster) first(q Request) (events.Incarnation, Duty) {
 // take records that this node will reply to a request.
 func (r *Roster) take(id ID) {
 	r.own[id] = struct{}{}
-	r.news.Taken = append(r.news.Taken, id)
+	r.nextBeat.Taken = append(r.nextBeat.Taken, id)
 }
 
 // Busy returns the number of requests that this node has taken and not replied to.
@@ -163,19 +163,19 @@ func (r *Roster) Answered(id ID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.own, id)
-	r.news.Answered = append(r.news.Answered, id)
+	r.nextBeat.Answered = append(r.nextBeat.Answered, id)
 }
 
 // isAlive reports whether another node has sent a message recently.
-func (r *Roster) there(i events.Incarnation) bool {
+func (r *Roster) isAlive(i events.Incarnation) bool {
 	n, known := r.nodes[i]
-	return known && r.now().Sub(n.heard) < r.timers.silence
+	return known && r.now().Sub(n.lastSeen) < r.timers.silence
 }
 
 // hasPeers reports whether any other node is present.
 func (r *Roster) hasPeers() bool {
 	for i := range r.nodes {
-		if r.there(i) {
+		if r.isAlive(i) {
 			return true
 		}
 	}
@@ -184,7 +184,7 @@ func (r *Roster) hasPeers() bool {
 
 // pick chooses a live node by rendezvous hashing, avoiding exclude if possible. All nodes make the
 // same choice, and requests are spread evenly.
-func (r *Roster) pick(id ID, but events.Incarnation) events.Incarnation {
+func (r *Roster) pick(id ID, exclude events.Incarnation) events.Incarnation {
 	var best events.Incarnation
 	var most uint64
 	consider := func(i events.Incarnation) {
@@ -193,11 +193,11 @@ func (r *Roster) pick(id ID, but events.Incarnation) events.Incarnation {
 		}
 	}
 	for i, n := range r.nodes {
-		if i != but && !n.mute && r.there(i) {
+		if i != exclude && !n.noHeartbeats && r.isAlive(i) {
 			consider(i)
 		}
 	}
-	if best == "" || !r.absent && but != r.self {
+	if best == "" || !r.absent && exclude != r.self {
 		consider(r.self)
 	}
 	return best

@@ -7,22 +7,22 @@ import (
 )
 
 // Health registers /livez and /readyz. The node is ready if problems returns an empty list.
-func (s *Server) Health(lacks func() []string) {
-	s.Handle("GET /livez", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { say(w, http.StatusOK, "ok") }))
+func (s *Server) Health(problems func() []string) {
+	s.Handle("GET /livez", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeLines(w, http.StatusOK, "ok") }))
 	s.Handle("GET /readyz", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		lacking := lacks()
+		current := problems()
 		switch {
-		case len(lacking) == 0:
-			say(w, http.StatusOK, "ok")
+		case len(current) == 0:
+			writeLines(w, http.StatusOK, "ok")
 		case s.Trusted(r):
-			say(w, http.StatusServiceUnavailable, lacking...)
+			writeLines(w, http.StatusServiceUnavailable, current...)
 		default:
-			say(w, http.StatusServiceUnavailable, "not ready")
+			writeLines(w, http.StatusServiceUnavailable, "not ready")
 		}
 	}))
 }
 
-func say(w http.ResponseWriter, status int, lines ...string) {
+func writeLines(w http.ResponseWriter, status int, lines ...string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")

@@ -59,7 +59,7 @@ func Start(c Config) (*Server, error) {
 	if c.TLS != nil {
 		l, scheme = tls.NewListener(l, c.TLS), "https"
 	}
-	s.url = scheme + "://" + shown(host, l.Addr().(*net.TCPAddr))
+	s.url = scheme + "://" + localAddress(host, l.Addr().(*net.TCPAddr))
 	s.http = &http.Server{Handler: s.mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog: slog.NewLogLogger(c.Logger.Handler(), slog.LevelDebug)}
 	go func() { defer close(s.ended); _ = s.http.Serve(l) }()
@@ -67,7 +67,7 @@ func Start(c Config) (*Server, error) {
 }
 
 // localAddress returns an address at which local clients can reach the listener.
-func shown(host string, at *net.TCPAddr) string {
+func localAddress(host string, at *net.TCPAddr) string {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = "127.0.0.1"
 	}
@@ -85,26 +85,26 @@ func (s *Server) Trusted(r *http.Request) bool {
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	// a copy of the token file may have a byte-order mark
 	shown := events.WithoutMark([]byte(given))
-	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1 || !ok && local(r)
+	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1 || !ok && isLocal(r)
 }
 
 // isLocal reports whether r comes directly from this machine and uses a loopback host name, which
 // no other site can have.
-func local(r *http.Request) bool {
+func isLocal(r *http.Request) bool {
 	from, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil || proxied(r) {
+	if err != nil || isProxied(r) {
 		return false
 	}
 	host := r.Host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}
-	return loopback(from) && (host == "localhost" || loopback(host))
+	return isLoopback(from) && (host == "localhost" || isLoopback(host))
 }
 
 // isProxied reports whether r came through a proxy. It checks for forwarding headers and for
 // HTTP/1.0, which nginx uses by default and local clients do not.
-func proxied(r *http.Request) bool {
+func isProxied(r *http.Request) bool {
 	if !r.ProtoAtLeast(1, 1) {
 		return true
 	}
@@ -116,7 +116,7 @@ func proxied(r *http.Request) bool {
 	return false
 }
 
-func loopback(host string) bool {
+func isLoopback(host string) bool {
 	ip := net.ParseIP(strings.Trim(host, "[]"))
 	return ip != nil && ip.IsLoopback()
 }
