@@ -15,8 +15,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// B2, B3: every effect of a run is sent once and settled, every figure is there,
-// however short the time, and nothing stays on disk.
+// B2, B3: even a very short run sends and settles each effect once, reports every figure, and
+// leaves no files.
 func TestRun(t *testing.T) {
 	dir := t.TempDir()
 	var mu sync.Mutex
@@ -33,7 +33,7 @@ func TestRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if steps != last || last == 0 {
-		t.Errorf("%d of %d steps were told", steps, last)
+		t.Errorf("%d of %d steps were reported", steps, last)
 	}
 	if len(sends) == 0 {
 		t.Error("nothing was sent")
@@ -49,7 +49,7 @@ func TestRun(t *testing.T) {
 	checkShape(t, result)
 }
 
-// The names of SPEC 20, each with a number.
+// checkShape checks that the result has a positive number for each member in SPEC 20.
 func checkShape(t *testing.T, result Result) {
 	t.Helper()
 	text, err := json.Marshal(result)
@@ -74,7 +74,7 @@ func checkShape(t *testing.T, result Result) {
 	for i, inFlight := range []float64{1, 8} {
 		row := rows[i].(map[string]any)
 		if row["in_flight"] != inFlight {
-			t.Errorf("row %d is of %v", i, row["in_flight"])
+			t.Errorf("row %d has in_flight %v", i, row["in_flight"])
 		}
 		for _, name := range []string{"effects_per_s", "bare_per_s", "ratio", "entries_per_effect", "bare_entries_per_effect", "log_bytes_per_effect"} {
 			positive(row, name)
@@ -90,7 +90,7 @@ func checkShape(t *testing.T, result Result) {
 func TestOptionsAreChecked(t *testing.T) {
 	for _, o := range []Options{{InFlight: []int{0}}, {InFlight: []int{MaxInFlight + 1}}, {Duration: -1}, {Duration: time.Hour}, {WarmUp: -1}} {
 		if _, err := Run(t.Context(), o); err == nil {
-			t.Errorf("%+v is taken", o)
+			t.Errorf("%+v was accepted", o)
 		}
 	}
 }
@@ -104,14 +104,14 @@ func TestQuantiles(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if got := quantilesOf([]time.Duration{time.Second}); got != (Quantiles{P50: 1000, P99: 1000}) {
-		t.Errorf("of one: %+v", got)
+		t.Errorf("one sample: %+v", got)
 	}
 	if got := quantilesOf(nil); got != (Quantiles{}) {
-		t.Errorf("of none: %+v", got)
+		t.Errorf("no samples: %+v", got)
 	}
 }
 
-// A reply that is not the one asked for ends the measurement.
+// An unexpected reply aborts the measurement.
 func TestRepliesAreChecked(t *testing.T) {
 	good := wire.Effect{EffectID: "e", State: wire.StateSettled, Outcome: events.OutcomeSucceeded, Receipt: &events.Receipt{}}
 	l := load{wait: wire.WaitTerminal}

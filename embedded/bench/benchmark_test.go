@@ -18,9 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The two sides alone, for profiles: go test -bench Settled/64 -cpuprofile FILE.
-// cpu-µs/op is the processor time of everything in the process, producers too;
-// unlike the rate it says something on a machine that does other work.
+// These benchmarks run each pipeline separately, for profiling: go test -bench Settled/64
+// -cpuprofile FILE. cpu-µs/op is the CPU time of the whole process, including the producers. Unlike
+// throughput, it is meaningful on a busy machine.
 
 var inFlights = []int{1, 64, 512}
 
@@ -76,7 +76,7 @@ func BenchmarkBare(b *testing.B) {
 	}
 }
 
-// measure has b.N effects settled, so many at a time.
+// measure settles b.N effects, inFlight at a time.
 func measure(b *testing.B, s pipeline, inFlight int) {
 	defer func() {
 		if err := s.close(context.Background()); err != nil {
@@ -103,7 +103,7 @@ func measure(b *testing.B, s pipeline, inFlight int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "effects/s")
 }
 
-// submit has so many effects settled, and returns the processor time that it took.
+// submit settles the given number of effects and returns the CPU time used.
 func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) time.Duration {
 	l := load{clients: s.clients(), inFlight: inFlight, wait: wire.WaitTerminal, name: name}
 	var group errgroup.Group
@@ -129,22 +129,21 @@ func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) ti
 	return processorTime(b) - began
 }
 
-// BenchmarkFeed compares ledgers with and without a feed in one run. They take turns, in the
-// order A B B A, and each ratio is the median over neighbours: what else the machine does
-// is then much the same on both sides. rate-ratio is of effects per second, while they are
-// asked for; cpu-ratio is of the processor time until all is done, the feed too; behind is
-// how many events were not fed yet when the last effect was settled.
+// BenchmarkFeed compares ledgers with and without a feed. Rounds alternate in the order A B B A,
+// and each ratio is the median over adjacent pairs, so background load affects both sides alike.
+// rate-ratio compares throughput during submission. cpu-ratio compares CPU time until the feed has
+// caught up. behind is the feed's lag in events when the last effect settled.
 func BenchmarkFeed(b *testing.B) { compare(b, embedded.Options{NoFeed: true}) }
 
-// BenchmarkMetrics does so with and without metrics.
+// BenchmarkMetrics is like BenchmarkFeed, with and without metrics.
 func BenchmarkMetrics(b *testing.B) { compare(b, embedded.Options{NoMetrics: true}) }
 
 func compare(b *testing.B, without embedded.Options) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as the program has it
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the same setting as effectd
 	for _, n := range inFlights {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			if b.N == 1 {
-				return // the benchmark is only being tried
+				return // skip the calibration run
 			}
 			var rates, spents, behinds []float64
 			for pair := range pairs {
@@ -164,7 +163,7 @@ func compare(b *testing.B, without embedded.Options) {
 	}
 }
 
-// pairs is how many rounds each side has.
+// pairs is the number of rounds per side.
 const pairs = 21
 
 func median(of []float64) float64 {
@@ -172,13 +171,13 @@ func median(of []float64) float64 {
 	return of[len(of)/2]
 }
 
-// round is what one ledger took for b.N effects.
+// A round contains the measurements of one ledger for b.N effects.
 type round struct {
 	elapsed, spent time.Duration
 	behind         uint64
 }
 
-// runRound measures one ledger when it has begun its work, streams and all.
+// runRound measures one ledger after a warm-up.
 func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) {
 	r, err := openRealAs(b.Context(), b.TempDir(), &real{service: &service{sent: func(events.EffectID) {}}, without: without})
 	if err != nil {
@@ -191,7 +190,7 @@ func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) 
 	}()
 	submit(b, r, inFlight, "warm-up", max(inFlight, 100))
 	fed(b, r, !without.NoFeed)
-	runtime.GC() // what came before is not this round's work
+	runtime.GC() // keep earlier garbage out of this round
 	began, before := time.Now(), processorTime(b)
 	submit(b, r, inFlight, "b", b.N)
 	out.elapsed = time.Since(began)
@@ -200,7 +199,7 @@ func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) 
 	return out
 }
 
-// fed waits until a feed, if there is one, has every event. It returns how many it had not.
+// waitForFeed waits until the feed, if enabled, has caught up. It returns the initial lag.
 func fed(b *testing.B, r *real, feed bool) (behind uint64) {
 	for first := true; ; first = false {
 		s, err := r.operator.Status(b.Context())

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What happened is held against what the ledger says, whichever of them is wrong.
+// The verdict compares the ledger's record with the actual sends.
 func TestJudge(t *testing.T) {
 	settled := func(o events.Outcome) wire.Effect {
 		return wire.Effect{State: wire.StateSettled, Outcome: o, IdempotencyKey: "k"}
@@ -18,19 +18,19 @@ func TestJudge(t *testing.T) {
 		sends, served int
 		want          Verdict
 	}{
-		"sent and answered":          {settled(events.OutcomeSucceeded), 1, 1, Proven},
-		"refused by the service":     {settled(events.OutcomeNoEffect), 1, 1, Proven},
-		"never connected":            {settled(events.OutcomeNoEffect), 0, 0, Proven},
-		"success without a send":     {settled(events.OutcomeSucceeded), 0, 0, Misjudged},
-		"success without an answer":  {settled(events.OutcomeSucceeded), 1, 0, Misjudged},
-		"failure without an answer":  {settled(events.OutcomeFailed), 1, 0, Misjudged},
-		"unknown":                    {unknown, 1, 1, Held},
-		"unknown and sent twice":     {unknown, 2, 1, SentTwice},
-		"settled and sent twice":     {settled(events.OutcomeSucceeded), 2, 2, SentTwice},
-		"never ended":                {wire.Effect{State: wire.StateDispatched, IdempotencyKey: "k"}, 0, 0, Lost},
-		"never admitted":             {wire.Effect{State: wire.StatePermitted, IdempotencyKey: "k"}, 0, 0, Lost},
-		"refused though it may pass": {wire.Effect{State: wire.StateRefused, IdempotencyKey: "k"}, 0, 0, Lost},
-		"never heard of":             {wire.Effect{}, 0, 0, Lost},
+		"sent and answered":         {settled(events.OutcomeSucceeded), 1, 1, Proven},
+		"refused by the service":    {settled(events.OutcomeNoEffect), 1, 1, Proven},
+		"never connected":           {settled(events.OutcomeNoEffect), 0, 0, Proven},
+		"success without a send":    {settled(events.OutcomeSucceeded), 0, 0, Misjudged},
+		"success without an answer": {settled(events.OutcomeSucceeded), 1, 0, Misjudged},
+		"failure without an answer": {settled(events.OutcomeFailed), 1, 0, Misjudged},
+		"unknown":                   {unknown, 1, 1, Held},
+		"unknown and sent twice":    {unknown, 2, 1, SentTwice},
+		"settled and sent twice":    {settled(events.OutcomeSucceeded), 2, 2, SentTwice},
+		"never ended":               {wire.Effect{State: wire.StateDispatched, IdempotencyKey: "k"}, 0, 0, Lost},
+		"never admitted":            {wire.Effect{State: wire.StatePermitted, IdempotencyKey: "k"}, 0, 0, Lost},
+		"wrongly refused":           {wire.Effect{State: wire.StateRefused, IdempotencyKey: "k"}, 0, 0, Lost},
+		"never recorded":            {wire.Effect{}, 0, 0, Lost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := &harness{gateway: &gateway{begun: map[string]int{"k": c.sends}, done: map[string]int{"k": c.served}}}
@@ -49,7 +49,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// H3: a report in which nothing was struck says nothing.
+// H3: a report without any injected fault does not pass.
 func TestNothingStruck(t *testing.T) {
 	var r Report
 	r.add(Tried{Boundary: Asked, Fault: Kill, Verdict: Proven})
@@ -58,34 +58,34 @@ func TestNothingStruck(t *testing.T) {
 	}
 }
 
-// H1: the trap holds the first who comes to its boundary, and nobody else.
+// H1: the trap blocks only the first caller at its boundary.
 func TestTrap(t *testing.T) {
 	var w trap
 	if w.hold(Asked) {
-		t.Fatal("a trap that is not set held somebody")
+		t.Fatal("an unset trap blocked a caller")
 	}
 	reached := w.set(Asked)
 	if w.hold(Done) {
-		t.Fatal("held at another boundary")
+		t.Fatal("blocked at the wrong boundary")
 	}
 	held := make(chan bool)
 	go func() { held <- w.hold(Asked) }()
 	<-reached
 	if w.hold(Asked) {
-		t.Error("held a second")
+		t.Error("blocked a second caller")
 	}
 	select {
 	case <-held:
-		t.Error("let go before it sprang")
+		t.Error("unblocked before release")
 	default:
 	}
 	w.release()
 	if !<-held {
-		t.Error("the first was not held")
+		t.Error("the first caller was not blocked")
 	}
 	w.set(Asked)
 	w.release()
 	if w.hold(Asked) {
-		t.Error("held after it sprang")
+		t.Error("blocked after release")
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Under the default policy an approver sees only exposed fields. A policy that permits observe
-// without @shows, as that of earlier versions does, shows the whole payload.
+// Under the default policy, an approver sees only exposed fields. A policy that permits observe
+// without @shows, like the default of earlier versions, reveals the whole payload.
 func TestApproverSeesExposedFields(t *testing.T) {
 	t.Parallel()
 	const hidden = "not-exposed"

@@ -14,8 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// burst pays for a while, 64 at a time, and returns how many were paid a second, and what each took
-// of a processor.
+// burst submits payments 64 at a time, and returns the throughput and the CPU time per payment.
 func (w *world) burst(run string, most int, d time.Duration) (rate float64, each time.Duration) {
 	w.Helper()
 	spent := w.processorTime()
@@ -40,7 +39,7 @@ func (w *world) burst(run string, most int, d time.Duration) (rate float64, each
 	return float64(count.Load()) / time.Since(began).Seconds(), (w.processorTime() - spent) / time.Duration(max(1, count.Load()))
 }
 
-// processorTime is what this process has taken of the processors.
+// cpuTime returns the CPU time that this process has used.
 func (w *world) processorTime() time.Duration {
 	w.Helper()
 	var u syscall.Rusage
@@ -50,7 +49,7 @@ func (w *world) processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// follow opens a page as a browser does, and reads it again whenever it is told to.
+// follow acts like a live page: it fetches path again on every refresh event.
 func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) {
 	_ = b.told(ctx, "/live", func() bool {
 		b.send(http.MethodGet, path, nil, "X-Live", "1")
@@ -59,13 +58,13 @@ func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) 
 	})
 }
 
-// What each page costs with 10,000 effects of which 900 wait for approval, and what 200 open pages
-// take of the rate.
+// BenchmarkPages measures each page with 10,000 settled effects and 900 pending approvals, and the
+// throughput cost of 200 live pages.
 func BenchmarkPages(b *testing.B) {
 	w := newWorld(b)
 	w.as("producer")
 	w.burst("fill", 10_000, patience)
-	for i := range 900 { // as many as a producer may have
+	for i := range 900 { // close to the per-principal limit
 		w.pay("shop", "large", fmt.Sprint(i), "alice", 6000)
 	}
 	user := w.signedIn("operator")
@@ -90,7 +89,7 @@ func BenchmarkPages(b *testing.B) {
 		}
 		followed, during := w.burst("during", 1<<30, d)
 		leave()
-		again, after := w.burst("after", 1<<30, d) // an effect takes more the more there are
+		again, after := w.burst("after", 1<<30, d) // effects get slower as the ledger grows
 		b.ReportMetric((rate+again)/2, "alone/s")
 		b.ReportMetric(followed, "followed/s")
 		b.ReportMetric(float64((before+after).Microseconds())/2, "cpu-µs/alone")

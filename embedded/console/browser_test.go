@@ -23,13 +23,13 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 )
 
-// window is a window of Chromium.
+// A window is a Chromium window.
 type window struct {
 	*world
 	ctx context.Context
 }
 
-// chromium opens a window in which nobody is signed in.
+// chromium opens a window with no session.
 func chromium(w *world, more ...chromedp.ExecAllocatorOption) *window {
 	w.Helper()
 	program, err := exec.LookPath("chromium")
@@ -55,12 +55,12 @@ func chromium(w *world, more ...chromedp.ExecAllocatorOption) *window {
 	return &window{w, ctx}
 }
 
-// does runs actions one after the other.
+// run runs actions in order.
 func (b *window) does(actions ...chromedp.Action[chromedp.Void]) {
 	b.Helper()
 	for _, a := range actions {
 		err := chromedp.Do(b.ctx, a)
-		// the page has just been exchanged
+		// the DOM was just replaced
 		for err != nil && strings.Contains(err.Error(), "Could not find node") {
 			err = chromedp.Do(b.ctx, a)
 		}
@@ -75,7 +75,7 @@ func (b *window) does(actions ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// find is what an action answers.
+// find runs an action and returns its result.
 func find[T any](b *window, a chromedp.Action[T]) T {
 	b.Helper()
 	v, err := chromedp.Run(b.ctx, a)
@@ -85,35 +85,35 @@ func find[T any](b *window, a chromedp.Action[T]) T {
 	return v
 }
 
-// shown is the text of a page that is loaded and drawn, since a click before that may be lost, and
-// that is not about to make way for another one.
+// visibleTextJS evaluates to the page's text once the page is loaded and painted, because an
+// earlier click may be lost. It evaluates to "" if the page is about to be replaced.
 const shown = `document.readyState === "complete" && performance.getEntriesByType("paint").length &&
 	!window.left && !document.querySelector("meta[http-equiv=refresh]") ? document.body.innerText : ""`
 
-// until waits for a text that people see, and returns all that they see with it.
+// waitForText waits until text is visible, and returns all visible text.
 func (b *window) until(text string) string {
 	b.Helper()
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		// it fails between two pages
+		// fails during navigation
 		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](shown))
 		if err == nil && seen != "" && strings.Contains(seen, text) {
 			return seen
 		}
 		if time.Now().After(deadline) {
-			b.Fatalf("the page does not say %q: %v\n%s", text, err, seen)
+			b.Fatalf("the page does not contain %q: %v\n%s", text, err, seen)
 		}
 	}
 }
 
-// leaves runs an action that leads to another page, and waits for that. A click returns while the
-// former page is still there, which may have the same words and the same buttons as the next.
+// navigate runs an action that loads another page, and waits for that page. A click returns while
+// the old page is still shown, and the old page may have the same text and buttons.
 func (b *window) leaves(by chromedp.Action[chromedp.Void]) {
 	b.Helper()
 	b.does(chromedp.Evaluate[chromedp.Void]("void (window.left = true)"), by)
 	b.until("")
 }
 
-// follows clicks a link, or a button that sends a form.
+// click clicks a link or a submit button and waits for the next page.
 func (b *window) follows(selector string) {
 	b.Helper()
 	b.leaves(chromedp.Click(selector))
@@ -124,7 +124,7 @@ func (b *window) opens(path string) {
 	b.leaves(chromedp.Navigate(b.url + path))
 }
 
-// signIn opens the link of a user and presses its button.
+// signIn opens a user's sign-in link and confirms it.
 func (b *window) signIn(who string) {
 	b.Helper()
 	b.leaves(chromedp.Navigate(b.link(who)))
@@ -132,7 +132,7 @@ func (b *window) signIn(who string) {
 	b.does(chromedp.WaitVisible(".top nav"))
 }
 
-// looks makes the window as wide as a phone, or wider, and light or dark.
+// setViewport sets the window's width and color scheme.
 func (b *window) looks(width int64, dark bool) {
 	b.Helper()
 	scheme := "light"
@@ -150,8 +150,7 @@ func (b *window) looks(width int64, dark bool) {
 	b.does(chromedp.EmulateViewport(width, 800, options...))
 }
 
-// picture saves the page as it looks, or what a window shows of it, in its 256 most frequent
-// colours.
+// screenshot saves the whole page or the viewport, reduced to its 256 most frequent colors.
 func (b *window) picture(file string, whole bool) {
 	b.Helper()
 	take := chromedp.CaptureScreenshot()
@@ -181,7 +180,7 @@ func (b *window) picture(file string, whole bool) {
 	}
 }
 
-// pictures are those of docs/console.md.
+// pictures lists the screenshots in docs/console.md.
 var pictures = []struct {
 	file, who, path string
 	width           int64
@@ -192,8 +191,8 @@ var pictures = []struct {
 	{"console-phone.png", "approver", "/approvals", 360, true},
 }
 
-// The page about the console shows pictures of it. They are made anew with
-// EFFECTD_PICTURES=../../docs, or all that EFFECTD_PAGES names as USER:PATH in another directory.
+// docs/console.md includes the screenshots. Set EFFECTD_PICTURES=../../docs to regenerate them. To
+// capture other pages, set it to another directory and list them in EFFECTD_PAGES as USER:PATH.
 func TestPictures(t *testing.T) {
 	text, err := os.ReadFile("../../docs/guides/console.md")
 	if err != nil {
@@ -204,7 +203,7 @@ func TestPictures(t *testing.T) {
 			t.Errorf("docs/console.md does not show %s", p.file)
 		}
 		if at, err := os.Stat("../../docs/images/" + p.file); err != nil || at.Size() > 100<<10 {
-			t.Errorf("no small picture %s: %v", p.file, err)
+			t.Errorf("screenshot %s is missing or larger than 100 KiB: %v", p.file, err)
 		}
 	}
 	dir := os.Getenv("EFFECTD_PICTURES")

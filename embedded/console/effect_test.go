@@ -45,7 +45,7 @@ func (w *world) sendParcel(wait string) wire.Effect {
 	return x
 }
 
-// shows checks that a page contains each phrase. It must not contain a phrase that starts with "!".
+// assertPage checks that a page contains each phrase, and no phrase that is prefixed with "!".
 func (b *browser) shows(path string, phrases ...string) {
 	b.Helper()
 	status, text := b.get(path)

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// want checks how a request was answered.
+// checkResponse checks a response's status, and that its body contains each of words.
 func want(t testing.TB, what string, status, wanted int, text string, words ...string) {
 	t.Helper()
 	if status != wanted {
@@ -19,37 +19,37 @@ func want(t testing.TB, what string, status, wanted int, text string, words ...s
 	}
 	for _, w := range words {
 		if !strings.Contains(text, w) {
-			t.Errorf("%s: it does not say %q\n%s", what, w, text)
+			t.Errorf("%s: body does not contain %q\n%s", what, w, text)
 		}
 	}
 }
 
-// A link signs in once, by its button; whoever opens it uses nothing up (C3). A session ends with
-// its user (C4).
+// A link signs in once, through its button, and opening it does not consume it (C3). A session ends
+// when its user is removed (C4).
 func TestSignIn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := &browser{world: w}
 	status, text := b.get("/")
-	want(t, "nobody is signed in", status, http.StatusUnauthorized, text, "effectd console")
+	want(t, "no session", status, http.StatusUnauthorized, text, "effectd console")
 	status, text = b.send(http.MethodGet, "/effects?state=unknown", nil, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate")
-	want(t, "a link in a chat", status, http.StatusOK, text, `content="0; url=/effects?state=unknown"`)
+	want(t, "cross-site navigation", status, http.StatusOK, text, `content="0; url=/effects?state=unknown"`)
 	link := strings.TrimPrefix(w.link("auditor"), w.url)
 	for range 3 {
 		status, text = b.get(link)
 		want(t, "a preview of the link", status, http.StatusOK, text, "main/auditor")
 	}
 	status, text = b.send(http.MethodPost, link, nil, "Origin", "https://evil.example")
-	want(t, "another site signs in", status, http.StatusForbidden, text)
+	want(t, "cross-site sign-in", status, http.StatusForbidden, text)
 	status, text = b.post(link, nil)
-	want(t, "the button", status, http.StatusSeeOther, text)
+	want(t, "sign-in", status, http.StatusSeeOther, text)
 	if c := b.cookies[0]; !c.HttpOnly || c.SameSite != http.SameSiteStrictMode {
-		t.Errorf("a cookie for anybody: %s", c)
+		t.Errorf("cookie is not HttpOnly and SameSite=Strict: %s", c)
 	}
 	status, text = b.get("/")
 	want(t, "signed in", status, http.StatusOK, text, "auditor", "Nothing needs you")
 	status, text = (&browser{world: w}).post(link, nil)
-	want(t, "the link again", status, http.StatusGone, text, "has signed somebody in already")
+	want(t, "reused link", status, http.StatusGone, text, "This link was already used")
 
 	h, err := home.Open(w.dir, "")
 	if err == nil {
@@ -62,15 +62,15 @@ func TestSignIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	status, text = b.get("/effects")
-	want(t, "a user who was removed", status, http.StatusUnauthorized, text)
+	want(t, "removed user", status, http.StatusUnauthorized, text)
 }
 
-// Who does not have the key of a user gets no link, and a page of another site neither.
+// Getting a link requires the user's key, and browsers cannot request one.
 func TestLinkNeedsKey(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	_, err := console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", w.signer("producer"))
-	if err == nil || !strings.Contains(err.Error(), "does not know this key") {
+	if err == nil || !strings.Contains(err.Error(), "not a valid key of user") {
 		t.Errorf("signed with another key: %v", err)
 	}
 	var signed policy.Signed
@@ -79,14 +79,14 @@ func TestLinkNeedsKey(t *testing.T) {
 		signed, err = w.signer("operator")(strings.Replace(text, "localhost", "elsewhere", 1))
 		return signed, err
 	})
-	if err == nil || !strings.Contains(err.Error(), "another console") {
+	if err == nil || !strings.Contains(err.Error(), "a different console") {
 		t.Errorf("signed for another console: %v", err)
 	}
 	status, text := (&browser{world: w}).post("/sign-in/challenges", nil)
-	want(t, "a page asks for a challenge", status, http.StatusForbidden, text)
+	want(t, "challenge requested from a browser", status, http.StatusForbidden, text)
 }
 
-// What does not come from a page of the console changes nothing (C2).
+// A request that does not come from a console page changes nothing (C2).
 func TestForeignRequests(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -102,9 +102,9 @@ func TestForeignRequests(t *testing.T) {
 		{"another origin", good, []string{"Origin", "https://evil.example"}, http.StatusForbidden},
 		{"another port of this machine", good, []string{"Origin", "http://localhost:1"}, http.StatusForbidden},
 		{"no origin", good, []string{"Origin", ""}, http.StatusForbidden},
-		{"a hidden origin", good, []string{"Origin", "null"}, http.StatusForbidden},
+		{"opaque origin", good, []string{"Origin", "null"}, http.StatusForbidden},
 		{"no token", nil, nil, http.StatusForbidden},
-		{"another token", url.Values{"token": {"guess"}}, nil, http.StatusForbidden},
+		{"wrong token", url.Values{"token": {"guess"}}, nil, http.StatusForbidden},
 	} {
 		status, text := b.send(http.MethodPost, "/sign-out", c.form, c.headers...)
 		want(t, c.what, status, c.status, text)
@@ -114,13 +114,13 @@ func TestForeignRequests(t *testing.T) {
 	}
 	before := b.cookies
 	status, text := b.post("/sign-out", good)
-	want(t, "the page itself", status, http.StatusSeeOther, text)
+	want(t, "same-origin request", status, http.StatusSeeOther, text)
 	b.cookies = before
 	status, text = b.get("/")
-	want(t, "the cookie of a session that has ended", status, http.StatusUnauthorized, text)
+	want(t, "cookie of a closed session", status, http.StatusUnauthorized, text)
 }
 
-// Another policy is tried on what has happened, and nothing is loaded.
+// A candidate policy is tested against past effects without being applied.
 func TestWhatIf(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -129,27 +129,27 @@ func TestWhatIf(t *testing.T) {
 	b := w.signedIn("auditor")
 	token := b.token()
 	status, text := b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(rules, "> 5000", "> 50000", 1)}})
-	want(t, "a softer policy", status, http.StatusOK, text, "1 of 2 effects would have been decided otherwise", "1 from <b>request approval</b> to <b>commit</b>", "account/bob")
-	// the same policy again, after more has happened
+	want(t, "more permissive policy", status, http.StatusOK, text, "1 of 2 effects would have been decided otherwise", "1 from <b>request approval</b> to <b>commit</b>", "account/bob")
+	// retest the same policy after the log has grown
 	for _, known := range []string{"1 of 2", "2 of 3"} {
 		if known == "2 of 3" {
 			w.pay("shop", "r", "larger", "carol", 9500)
 		}
 		status, text = b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(rules, "> 5000", "> 50000", 1)}})
-		want(t, "a softer policy again", status, http.StatusOK, text, known+" effects would have been decided otherwise")
+		want(t, "more permissive policy, retested", status, http.StatusOK, text, known+" effects would have been decided otherwise")
 	}
 	status, text = b.post("/policy", url.Values{"token": {token}, "policy": {"permit (principal, action, resource) when { context.payload.nothing };"}})
-	want(t, "a policy with a fault", status, http.StatusOK, text, "nothing", `role="alert"`)
+	want(t, "invalid policy", status, http.StatusOK, text, "nothing", `role="alert"`)
 	status, text = b.get("/policy")
-	want(t, "the policy in force", status, http.StatusOK, text, "&gt; 5000 }", "revision 2")
+	want(t, "current policy", status, http.StatusOK, text, "&gt; 5000 }", "revision 2")
 	operator := w.signedIn("operator")
 	for _, path := range []string{"/policy", "/log", "/?at=1"} {
 		status, text = operator.get(path)
-		want(t, path+" for an operator", status, http.StatusForbidden, text, "for auditors who read it")
+		want(t, path+" for an operator", status, http.StatusForbidden, text, "only auditors with log access")
 	}
 }
 
-// A browser may have several users, and is one of them at a time.
+// A browser can be signed in as several users, with one active at a time.
 func TestSwitch(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -159,9 +159,9 @@ func TestSwitch(t *testing.T) {
 		t.Fatalf("%d\n%s", status, text)
 	}
 	status, text := b.get("/approvals?effect=" + string(waits.EffectID) + "&effect=;reboot")
-	want(t, "an approver", status, http.StatusOK, text, "effectd approve "+string(waits.EffectID)+" --as approver</pre>", "effectd deny "+string(waits.EffectID)+" --as approver", "more than USD 50.00 is looked at", "Go on as main/operator")
+	want(t, "an approver", status, http.StatusOK, text, "effectd approve "+string(waits.EffectID)+" --as approver</pre>", "effectd deny "+string(waits.EffectID)+" --as approver", "more than USD 50.00 is looked at", "Switch to main/operator")
 	if strings.Contains(text, ";reboot") {
-		t.Error("a command holds what stands in an address")
+		t.Error("a displayed command contains input from the URL")
 	}
 	status, text = b.post("/switch", url.Values{"token": {b.token()}, "user": {"main/auditor"}})
 	want(t, "a user who is not signed in", status, http.StatusForbidden, text)
@@ -176,27 +176,27 @@ func TestSwitch(t *testing.T) {
 	want(t, "signed out", status, http.StatusUnauthorized, text)
 }
 
-// A ledger that is not trusted is shown, says so, and changes nothing.
+// The console still shows an untrusted ledger, reports the problem, and refuses changes.
 func TestDistrusted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("operator")
-	// what the node has read of a log it shows
+	// make the node read the entry while it still trusts the log
 	status, text := b.get("/effects/" + string(waits.EffectID))
 	want(t, "the effect before", status, http.StatusOK, text)
-	w.node.Distrust("a test says so")
+	w.node.Distrust("distrusted by the test")
 	status, text = b.get("/")
-	want(t, "the first page", status, http.StatusOK, text, "does not work as it should", "a test says so", "account/bob")
+	want(t, "overview", status, http.StatusOK, text, "The ledger is unhealthy", "distrusted by the test", "account/bob")
 	status, _ = b.post("/act", url.Values{"token": {b.token()}, "do": {"revoke"}, "effect": {string(waits.EffectID)}, "reason": {"x"}})
 	if status != http.StatusSeeOther {
 		t.Errorf("revoke: %d", status)
 	}
 	status, text = b.get("/effects/" + string(waits.EffectID))
-	want(t, "the effect", status, http.StatusOK, text, "ledger_untrusted", "waits for approval")
+	want(t, "the effect", status, http.StatusOK, text, "ledger_untrusted", "awaiting approval")
 }
 
-// A filter takes times as people write them, and goes along into the past.
+// Filters accept relative and local times, and carry over to past states.
 func TestTimes(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -210,5 +210,5 @@ func TestTimes(t *testing.T) {
 	status, text := b.get("/effects?state=settled&at=999999")
 	want(t, "a position that the log has not reached", status, http.StatusBadRequest, text, "the log ends at")
 	status, text = b.get("/effects?state=settled")
-	want(t, "the way into the past", status, http.StatusOK, text, `<form><input type="hidden" name="state" value="settled">`)
+	want(t, "form for past states", status, http.StatusOK, text, `<form><input type="hidden" name="state" value="settled">`)
 }

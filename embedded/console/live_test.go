@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An open page is told that the ledger has gone on.
+// A live page is notified when the log grows.
 func TestFollowed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -26,14 +26,13 @@ func TestFollowed(t *testing.T) {
 	for i := 0; reads.Load() < 2; i++ {
 		w.pay("shop", "r", time.Now().String(), "alice", 1)
 		if i > 1000 {
-			t.Fatal("nobody reads the page again")
+			t.Fatal("the page was never refreshed")
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-// told opens the stream of a page, and calls read whenever the page is to read itself again, until
-// that is false.
+// streamEvents opens a page's event stream and calls read for each event, until read returns false.
 func (b *browser) told(ctx context.Context, stream string, read func() bool) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, b.url+stream, nil)
 	if err != nil {
@@ -56,7 +55,7 @@ func (b *browser) told(ctx context.Context, stream string, read func() bool) err
 	return cmp.Or(lines.Err(), io.EOF)
 }
 
-// A page hears of what has happened between its making and its connection (C9).
+// A page is notified of changes made between its rendering and its connection (C9).
 func TestMissedWhileNotConnected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -67,7 +66,7 @@ func TestMissedWhileNotConnected(t *testing.T) {
 		_, text := b.get(path)
 		found := regexp.MustCompile(`data-live="([^"]+)"`).FindStringSubmatch(text)
 		if found == nil {
-			t.Fatalf("%s does not follow the ledger", path)
+			t.Fatalf("%s is not a live page", path)
 		}
 		streams[path] = html.UnescapeString(found[1])
 	}
@@ -75,10 +74,10 @@ func TestMissedWhileNotConnected(t *testing.T) {
 		t.Fatal(x.State, err)
 	}
 	for path, stream := range streams {
-		// after 45 every page is told
+		// below the idle refresh at 45 s
 		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
 		if err := b.told(ctx, stream, func() bool { return false }); err != nil {
-			t.Errorf("%s is not told: %v", path, err)
+			t.Errorf("%s was not notified: %v", path, err)
 		}
 		cancel()
 	}

@@ -27,17 +27,17 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// publicName is a host that only this machine knows, and only the tests here.
+// publicName is a host name that only these tests resolve.
 const publicName = "ledger.example.org"
 
-// proxy ends TLS for a console, as the owner's web server does.
+// proxy is a reverse proxy that terminates TLS for a console.
 type proxy struct {
 	*httptest.Server
-	to      *url.URL // the console behind it
-	renames bool     // it asks by the name that it knows the console by
+	to      *url.URL // the upstream console
+	renames bool     // replace the Host header with the upstream's
 }
 
-// behindProxy is a ledger whose console people reach at https://ledger.example.org, with a port.
+// behindProxy starts a ledger whose console is served by a proxy on a port of ledger.example.org.
 func behindProxy(t *testing.T) (*world, *proxy) {
 	t.Helper()
 	ca, certificates := certtest.New(t), t.TempDir()
@@ -63,7 +63,7 @@ func behindProxy(t *testing.T) (*world, *proxy) {
 		w.trust, w.finds = trusted(t, ca), func() string { return where }
 	})
 	if w.url != "https://"+publicName+":"+port {
-		t.Fatalf("people are told to open %s", w.url)
+		t.Fatalf("unexpected console URL %s", w.url)
 	}
 	p.to = w.local()
 	return w, p
@@ -78,7 +78,7 @@ func trusted(t *testing.T, ca *certtest.Authority) *tls.Config {
 	return trust
 }
 
-// local is where this machine reaches the console.
+// local returns the console's local URL.
 func (w *world) local() *url.URL {
 	w.Helper()
 	var says struct {
@@ -95,14 +95,14 @@ func (w *world) local() *url.URL {
 	return at
 }
 
-// Behind a proxy that ends TLS people are at the public name: their session and their passkeys are
-// of that, and a passkey is told from where it does not sign.
+// Behind a TLS-terminating proxy, sessions and passkeys are bound to the public origin. On another
+// origin, the console shows where the passkey was registered.
 func TestBehindProxy(t *testing.T) {
 	t.Parallel()
 	w, p := behindProxy(t)
 	b := w.signedIn("operator")
 	if c := b.cookies[0]; c.Name != "__Host-effectd-"+p.Listener.Addr().String()[len("127.0.0.1:"):] || !c.Secure || !c.HttpOnly || c.SameSite != http.SameSiteStrictMode {
-		t.Errorf("the cookie of a session over TLS: %s", c)
+		t.Errorf("unexpected session cookie over TLS: %s", c)
 	}
 	status, text := b.get("/")
 	want(t, "signed in", status, http.StatusOK, text, "Nothing needs you")
@@ -112,33 +112,31 @@ func TestBehindProxy(t *testing.T) {
 	approver.registers(phone, w.invite("approver"))
 	w.pay("shop", "r", "1", "alice", 6000)
 	status, text = approver.get("/approvals")
-	want(t, "where the passkey signs", status, http.StatusOK, text, "Approve…")
+	want(t, "the passkey's origin", status, http.StatusOK, text, "Approve…")
 
-	// This machine opens the console by its own name, and there the passkey does not sign.
+	// The passkey does not work on the console's local origin.
 	w.url, w.finds = w.local().String(), nil
 	status, text = w.signedIn("approver").get("/approvals")
 	want(t, "another origin", status, http.StatusOK, text, "Your passkey was registered on", p.Listener.Addr().String()[len("127.0.0.1"):], "effectd user invite approver")
 	if strings.Contains(text, "Approve…") {
-		t.Error("a passkey is offered where it does not sign")
+		t.Error("a passkey is offered on the wrong origin")
 	}
 }
 
-// A proxy that asks by another name than the browser is told what to pass on, before anybody is
-// signed in.
+// If a proxy rewrites the Host header, sign-in fails with instructions for fixing the proxy.
 func TestProxyRenames(t *testing.T) {
 	t.Parallel()
 	w, p := behindProxy(t)
 	link := strings.TrimPrefix(w.link("operator"), w.url)
 	p.renames = true
 	status, text := (&browser{world: w}).post(link, nil)
-	want(t, "a proxy that passes no host on", status, http.StatusForbidden, text, "proxy_set_header Host $http_host")
+	want(t, "proxy rewrites Host", status, http.StatusForbidden, text, "proxy_set_header Host $http_host")
 	p.renames = false
 	status, text = (&browser{world: w}).post(link, nil)
-	want(t, "the link, which is not used up", status, http.StatusSeeOther, text)
+	want(t, "the link is still unused", status, http.StatusSeeOther, text)
 }
 
-// Other machines reach the console by TLS, with the certificate of the node; a passkey signs there
-// as anywhere.
+// Remote clients reach the console over TLS with the node's certificate, and can use passkeys.
 func TestConsoleOverTLS(t *testing.T) {
 	tiertest.System(t)
 	resolves(t, publicName, [4]byte{127, 0, 0, 2})
@@ -151,32 +149,32 @@ func TestConsoleOverTLS(t *testing.T) {
 		w.trust, w.finds = trusted(t, ca), func() string { return "127.0.0.2:" + w.local().Port() }
 	})
 	if !strings.HasPrefix(w.url, "https://"+publicName+":") {
-		t.Fatalf("people are told to open %s", w.url)
+		t.Fatalf("unexpected console URL %s", w.url)
 	}
 	if answer, err := http.Get("http://127.0.0.2:" + w.local().Port() + "/"); err == nil {
 		answer.Body.Close()
 		if answer.StatusCode != http.StatusBadRequest {
-			t.Errorf("it answers without TLS: %s", answer.Status)
+			t.Errorf("plain HTTP request was served: %s", answer.Status)
 		}
 	}
 	approves(t, w, "127.0.0.2")
 }
 
-// A browser registers a passkey at the public name of a proxy, and signs there.
+// A browser registers and uses a passkey on a proxy's public origin.
 func TestPasskeyBehindProxy(t *testing.T) {
 	tiertest.System(t)
 	w, _ := behindProxy(t)
 	approves(t, w, "127.0.0.1")
 }
 
-// approves has a browser that finds the public name at an address register a passkey, and approve
-// with it.
+// approveWithPasskey registers a passkey and approves an effect, in a browser that resolves the
+// public name to address.
 func approves(t *testing.T, w *world, address string) {
 	t.Helper()
 	c := chromium(w, chromedp.IgnoreCertErrors, chromedp.Flag("host-resolver-rules", "MAP "+publicName+" "+address))
 	c.device()
 	c.opens(w.invite("approver"))
-	c.until("It signs on " + w.url)
+	c.until("works only on " + w.url)
 	c.follows(`form[data-passkey] button:enabled`)
 	c.until("Nothing waits for you")
 	w.pay("shop", "r", "1", "alice", 6000)
@@ -186,7 +184,7 @@ func approves(t *testing.T, w *world, address string) {
 	c.until("by a signed approval")
 }
 
-// device gives the browser a device that keeps passkeys, and always finds its user.
+// addAuthenticator adds a virtual authenticator that stores passkeys and always verifies the user.
 func (b *window) device() {
 	b.Helper()
 	b.opens("/")
@@ -200,7 +198,7 @@ func (b *window) device() {
 	}
 }
 
-// resolves has this process find a host at an address, without asking any server for names.
+// stubDNS makes this process resolve name to address without contacting a DNS server.
 func resolves(t *testing.T, name string, address [4]byte) {
 	t.Helper()
 	before := net.DefaultResolver
@@ -223,7 +221,7 @@ func resolves(t *testing.T, name string, address [4]byte) {
 	}}
 }
 
-// resolved reads one question of DNS as TCP has it, and answers it.
+// answerDNSQuery reads one DNS query in TCP framing and returns the response.
 func resolved(from io.Reader, name string, address [4]byte) ([]byte, error) {
 	var length [2]byte
 	if _, err := io.ReadFull(from, length[:]); err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// invite makes the link by which a user of the tenant main registers a passkey.
+// invite creates a passkey invitation for a user of the main tenant.
 func (w *world) invite(who string) (path string) {
 	w.Helper()
 	h, err := home.Open(w.dir, "")
@@ -42,7 +42,7 @@ func (w *world) invite(who string) (path string) {
 	return ""
 }
 
-// formOf is what a browser sends of a passkey.
+// passkeyForm returns the form fields that a browser submits for a passkey.
 func formOf(s events.WebAuthn, more ...string) url.Values {
 	form := url.Values{"authenticator_data": {s.AuthenticatorData}, "client_data_json": {s.ClientDataJSON}, "credential_id": {s.CredentialID}, "signature": {s.Signature}}
 	for i := 0; i < len(more); i += 2 {
@@ -51,7 +51,7 @@ func formOf(s events.WebAuthn, more ...string) url.Values {
 	return form
 }
 
-// registers has a device register by an invitation; the user is then signed in.
+// register registers a device with an invitation, which also signs the user in.
 func (b *browser) registers(d *rehearsal.Device, invitation string) {
 	b.Helper()
 	if status, text := b.get(invitation); status != http.StatusOK || !strings.Contains(text, "main/approver") {
@@ -63,7 +63,7 @@ func (b *browser) registers(d *rehearsal.Device, invitation string) {
 	}
 }
 
-// nonced is a statement that a passkey can sign.
+// withNonce adds a nonce to a statement, so that a passkey can sign it.
 func nonced(t *testing.T, text string) string {
 	t.Helper()
 	s, err := policy.ParseStatement(text)
@@ -74,7 +74,7 @@ func nonced(t *testing.T, text string) string {
 	return s.Text()
 }
 
-// Against a real node: a signature is good for the one effect, on the one page, of the one passkey.
+// A real node accepts a signature only for the effect, origin and passkey that it was made for.
 func TestPasskeyApproves(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -83,18 +83,18 @@ func TestPasskeyApproves(t *testing.T) {
 	link := w.invite("approver")
 	stray, key := rehearsal.NewDevice("phone", "https://example.org").Register(strings.TrimPrefix(link, "/invitations/"))
 	if status, _ := b.post(link, formOf(stray, "public_key", key)); status != http.StatusBadRequest {
-		t.Errorf("a passkey of another page is registered: %d", status)
+		t.Errorf("registered a passkey from another origin: %d", status)
 	}
 	made, _ := phone.Register(strings.TrimPrefix(link, "/invitations/"))
 	if status, _ := b.post(link, formOf(made, "public_key", other.Passkey().PublicKey)); status != http.StatusBadRequest {
-		t.Errorf("a passkey is registered with another key than the device's: %d", status)
+		t.Errorf("registered a passkey with a key that is not the device's: %d", status)
 	}
 	b.registers(phone, link)
 	if status, text := b.get("/approvals"); status != http.StatusOK || !strings.Contains(text, "Nothing waits for you") {
 		t.Fatalf("not signed in: %d\n%s", status, text)
 	}
 	if status, _ := b.get(link); status != http.StatusGone {
-		t.Errorf("an invitation lets in twice: %d", status)
+		t.Errorf("the invitation is still valid after use: %d", status)
 	}
 
 	one, two, three := w.pay("shop", "r", "1", "alice", 6000), w.pay("shop", "r", "2", "bob", 7000), w.pay("shop", "r", "3", "carla", 8000)
@@ -114,8 +114,8 @@ func TestPasskeyApproves(t *testing.T) {
 	altered.ClientDataJSON = altered.ClientDataJSON[:40] + "A" + altered.ClientDataJSON[41:]
 	for name, s := range map[string]*events.WebAuthn{
 		"altered":                   &altered,
-		"of another origin":         phone.Sign(text, func(s *rehearsal.Said) { s.Origin = "https://example.org" }),
-		"of another passkey":        other.Sign(text),
+		"wrong origin":              phone.Sign(text, func(s *rehearsal.Said) { s.Origin = "https://example.org" }),
+		"wrong passkey":             other.Sign(text),
 		"without user verification": phone.Sign(text, func(s *rehearsal.Said) { s.Flags = 0x01 }),
 	} {
 		refusedWith(t, name, approve, one.EffectID, s)
@@ -125,7 +125,7 @@ func TestPasskeyApproves(t *testing.T) {
 		t.Fatal(x.State, err)
 	}
 
-	// Two at once; one of them is over already.
+	// Approve a batch of two, one of which was already withdrawn.
 	batch := policy.Batch{V: policy.BatchVersion, LedgerID: events.LedgerID(w.node.Ready().LedgerID), Approver: "main/approver", Decision: policy.DecisionApprove,
 		IssuedAt: events.InstantOf(time.Now()), Nonce: rehearsal.StatementNonce("two")}
 	var several []wire.Stated
@@ -141,7 +141,7 @@ func TestPasskeyApproves(t *testing.T) {
 		t.Fatalf("%s %v", events.CanonicalOf(all), err)
 	}
 
-	// The table of users is loaded again, and keeps it. A lost phone signs nobody in.
+	// The passkey survives a reload of the user list. Removing it ends its session.
 	if err := w.node.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -155,13 +155,13 @@ func TestPasskeyApproves(t *testing.T) {
 	if err = errors.Join(err, w.node.Reload(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	// this node has to hear it from the log
+	// wait for the node to apply the entry
 	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		if status, _ := b.get("/approvals"); status == http.StatusUnauthorized {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("a passkey that was removed keeps its session")
+			t.Fatal("the session of a removed passkey is still valid")
 		}
 	}
 }
@@ -174,7 +174,7 @@ func refusedWith(t *testing.T, name string, approve func(events.EffectID, *event
 	}
 }
 
-// In a browser: register by the invitation, approve one, deny one, approve several, sign in again.
+// In a real browser, register a passkey, approve, deny, approve a batch, and sign in again.
 func TestPasskeyInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w := newWorld(t)
@@ -195,7 +195,7 @@ func TestPasskeyInBrowser(t *testing.T) {
 	c.opens("/effects/" + string(one.EffectID))
 	c.follows(`//a[.="Approve…"]`)
 	if !strings.Contains(c.until("What is signed, exactly"), "the end") {
-		t.Error("the page cuts short what is signed")
+		t.Error("the page truncates signed data")
 	}
 	sign("by a signed approval")
 	c.opens("/approvals")
@@ -209,21 +209,21 @@ func TestPasskeyInBrowser(t *testing.T) {
 	w.pay("shop", "r", "3", "bob", 7000)
 	w.pay("shop", "r", "4", "carla", 8000)
 	c.opens("/approvals")
-	c.until("The same was denied")
+	c.until("The same payload was denied")
 	c.does(chromedp.Click(`label.every input`))
 	c.follows(`button[value=approve]`)
 	c.until("Approve 2 effects, USD 150.00?")
 	sign("Approve: 2 of 2 done")
 
-	// An operator states that an unknown effect had none.
+	// An operator settles an unknown effect as no_effect.
 	lost := w.lose("r", "lost", "dora", 900)
 	c.opens(w.invite("operator"))
 	c.follows(`form[data-passkey] button:enabled`)
 	c.does(chromedp.WaitVisible(".top nav"))
 	c.opens("/effects/" + string(lost.EffectID))
-	c.does(chromedp.Click(`//summary[.="State the outcome"]`), chromedp.SendKeys(`input[name=source]`, "the books"), chromedp.SendKeys(`input[name=reference]`, "page 7"),
+	c.does(chromedp.Click(`//summary[.="Record the outcome"]`), chromedp.SendKeys(`input[name=source]`, "the books"), chromedp.SendKeys(`input[name=reference]`, "page 7"),
 		chromedp.Click(`//button[.="Nothing happened…"]`))
-	c.until("USD 9.00, is free then")
+	c.until("releases its reservation of USD 9.00")
 	sign("from the books: page 7")
 
 	c.does(chromedp.Click(`details.who summary`))

@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// pastNode is a node whose log is a rehearsal.
+// pastNode is a fake node backed by a rehearsal's log.
 type pastNode struct {
 	Node
 	*rehearsal.World
@@ -35,13 +35,13 @@ func (n pastNode) Read(_ context.Context, from uint64, _ int) ([]events.Stored, 
 	return n.Entries[min(int(from)-1, len(n.Entries)):], nil
 }
 
-// lost is a store that cannot be read any more.
+// brokenStore is a store whose reads all fail.
 type lost struct {
 	aggregate.Snapshot
 	of aggregate.Head
 }
 
-var errLost = errors.New("somebody has emptied the temporary directory")
+var errLost = errors.New("the temporary directory was deleted")
 
 func (l lost) At() (uint64, events.Digest)          { return l.of.Seq, l.of.SHA256 }
 func (l lost) Record(aggregate.Key) ([]byte, error) { return nil, errLost }
@@ -49,7 +49,7 @@ func (l lost) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
 	return nil, errLost
 }
 
-// A page of the past is never shown without what could not be read.
+// A past page is never rendered with records missing.
 func TestPastIsWhole(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
@@ -85,7 +85,7 @@ func TestPastIsWhole(t *testing.T) {
 	}
 }
 
-// behind is a node whose state stays as it is until somebody waits for it.
+// laggingNode is a node whose state advances only when Fresh is called.
 type behind struct {
 	pastNode
 	state *aggregate.State
@@ -94,7 +94,7 @@ type behind struct {
 func (n *behind) State() *aggregate.State { return n.state }
 func (n *behind) Fresh(context.Context)   { n.state = n.World.State }
 
-// A page has what was acknowledged before it was asked for (C8).
+// A page includes every write that was acknowledged before the request (C8).
 func TestPageIsFresh(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
@@ -117,7 +117,7 @@ func TestPageIsFresh(t *testing.T) {
 	}
 }
 
-// What the log did not have yet when somebody asked for it is shown once it is there.
+// A point beyond the end of the log can be viewed once the log has reached it.
 func TestPastThatWasAhead(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestPastThatWasAhead(t *testing.T) {
 			return m.err
 		}
 		if ask() == nil {
-			t.Fatal("the log has no such entry")
+			t.Fatal("got a state for a position beyond the end of the log")
 		}
 		w.Restart()
 		time.Sleep(provisionalTTL)
@@ -145,7 +145,7 @@ func TestPastThatWasAhead(t *testing.T) {
 	})
 }
 
-// What a page does one after the other ends when its user does, also if another one gets the name.
+// A request in progress stops when its user is removed, even if a new user has the same name.
 func TestAnotherUserOfTheName(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
@@ -159,6 +159,6 @@ func TestAnotherUserOfTheName(t *testing.T) {
 	users[i].PublicKey, _ = rehearsal.Key(aggregate.Caller{Principal: "successor"}).PublicKey()
 	w.Do(aggregate.ChangeAccess{Users: users})
 	if _, refusal := call[int](v, wire.EffectGet, nil); refusal == nil {
-		t.Error("it goes on as another user")
+		t.Error("the request continued as a different user")
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// Links live a minute, and sessions twelve hours.
+// Links expire after a minute, and sessions after twelve hours.
 func TestLives(t *testing.T) {
 	now := time.Now()
 	s := newSessions(func() time.Time { return now })
@@ -28,7 +28,7 @@ func TestLives(t *testing.T) {
 	}
 	now = now.Add(12 * time.Hour)
 	if s.lookup(secret) == nil {
-		t.Error("a session ended before its time")
+		t.Error("the session expired early")
 	}
 	now = now.Add(1)
 	if s.lookup(secret) != nil {
@@ -36,6 +36,6 @@ func TestLives(t *testing.T) {
 	}
 	challenge, _ := s.challenge()
 	if now = now.Add(time.Minute); s.consumeChallenge(challenge) {
-		t.Error("a challenge is open for ever")
+		t.Error("the challenge did not expire")
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// One night with the console, in a real browser.
+// An operator resolves a backlog in a real browser, and an auditor reviews the earlier state.
 func TestNight(t *testing.T) {
 	tiertest.System(t)
 	w := busy(t)
@@ -32,7 +32,7 @@ func TestNight(t *testing.T) {
 	b.until("Done: settled: succeeded.")
 	b.until("reconciled")
 
-	// Another page follows what happens elsewhere, and is not loaded again.
+	// A live page shows changes made elsewhere without a full reload.
 	unknown := w.unknown()
 	b.opens("/effects/" + string(unknown))
 	b.until("follows the ledger")
@@ -45,7 +45,7 @@ func TestNight(t *testing.T) {
 		t.Errorf("the page was loaded again: %q", mark)
 	}
 
-	// All that is unknown at once, from the first page.
+	// Reconcile all unknown effects from the overview.
 	w.lose("night", "invoice-20", "rosa", 300)
 	w.lose("night", "invoice-21", "sam", 200)
 	b.opens("/")
@@ -54,7 +54,7 @@ func TestNight(t *testing.T) {
 	b.follows(`main button[value=reconcile]`)
 	b.until("Ask the service: 2 of 2 done")
 
-	// Many at once, after a count.
+	// Revoke in bulk after confirming the count.
 	b.opens("/effects?state=prepared")
 	b.does(chromedp.Click(`input[name=all]`))
 	b.follows(`button[value=revoke]`)
@@ -68,25 +68,24 @@ func TestNight(t *testing.T) {
 	}
 	b.opens("/")
 	if text := b.until("91 %"); strings.Contains(text, "unknown effect") || strings.Contains(text, "approval\n") {
-		t.Errorf("something is left to do:\n%s", text)
+		t.Errorf("the overview still lists open work:\n%s", text)
 	}
 
-	// An auditor sees how it was.
+	// An auditor views the earlier state.
 	before := list.Items[len(list.Items)-1].CreatedAt
 	b.signIn("auditor")
 	b.opens("/?at=" + before.String())
-	b.until("As it was")
+	b.until("Past state")
 	b.until("held by 2 unknown effects")
 	b.follows(`//a[contains(., "account/mallory")]`)
 	if text := b.until("Possibly done, and nothing proves it"); strings.Contains(text, "reconcile started") || strings.Contains(text, "Ask the service") {
-		t.Errorf("the past knows what came later, or can be changed:\n%s", text)
+		t.Errorf("the past page shows later events or offers actions:\n%s", text)
 	}
 	b.follows(`//a[.="Back to now"]`)
 	b.until("What proves it")
 }
 
-// Every page can be read on a phone, and by everybody: nothing is cut off, and axe finds nothing
-// serious.
+// Every page fits a phone screen without horizontal overflow, and has no serious axe violations.
 func TestEverybodyReads(t *testing.T) {
 	tiertest.System(t)
 	w := busy(t)
@@ -113,7 +112,7 @@ func TestEverybodyReads(t *testing.T) {
 				b.looks(look.width, look.dark)
 				b.opens(path)
 				if cut := find(b, chromedp.Evaluate[int]("document.documentElement.scrollWidth - innerWidth")); cut > 0 {
-					t.Errorf("%s of %s, %s: %d pixels are beside the page", path, who, look.name, cut)
+					t.Errorf("%s as %s, %s: overflows by %d pixels", path, who, look.name, cut)
 				}
 				if len(axe) == 0 {
 					continue
@@ -131,7 +130,7 @@ func TestEverybodyReads(t *testing.T) {
 	}
 }
 
-// Without script all can be read, and what needs no signature can be done.
+// Without JavaScript, pages are readable and actions that need no signature work.
 func TestWithoutScript(t *testing.T) {
 	tiertest.System(t)
 	w := busy(t)
@@ -147,7 +146,7 @@ func TestWithoutScript(t *testing.T) {
 	b.until("Done: settled: succeeded.")
 }
 
-// By keyboard alone one finds what is unknown, and asks the service.
+// An unknown effect can be found and reconciled with only the keyboard.
 func TestKeyboard(t *testing.T) {
 	tiertest.System(t)
 	w := busy(t)
@@ -162,10 +161,10 @@ func TestKeyboard(t *testing.T) {
 	}
 	press("?")
 	b.until("Next and previous")
-	press("\r") // the button that closes the list
+	press("\r") // activates the Close button
 	b.leaves(chromedp.KeyEvent("e"))
 	b.until("Older effects")
-	b.until("follows the ledger") // the keys are there
+	b.until("follows the ledger") // the scripts have loaded
 	b.leaves(chromedp.KeyEvent("h"))
 	b.until("held by 2 unknown effects")
 	b.until("follows the ledger")
@@ -180,7 +179,7 @@ func TestKeyboard(t *testing.T) {
 	b.until("Done: settled: succeeded.")
 }
 
-// What users write is text, however it is meant (C5).
+// User input is always rendered as text (C5).
 func TestUsersText(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -192,7 +191,7 @@ func TestUsersText(t *testing.T) {
 		status, text := b.get(path)
 		want(t, path, status, http.StatusOK, text)
 		if strings.Contains(text, "<script>") || strings.Contains(text, "<img src=x") || strings.Contains(text, "\u202e") {
-			t.Errorf("%s has what a user wrote as it is", path)
+			t.Errorf("%s contains unescaped user input", path)
 		}
 	}
 	status, text := b.get("/effects")
@@ -209,6 +208,6 @@ func TestUsersText(t *testing.T) {
 		t.Errorf("the title is %q", title)
 	}
 	if !strings.Contains(c.until(""), fmt.Sprintf(`\u{%x}KO`, 0x202e)) {
-		t.Error("a mark that turns the text around is not shown")
+		t.Error("the bidi override character is not escaped")
 	}
 }

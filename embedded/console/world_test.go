@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// patience is what any wait may take before it is a failure.
+// waitTimeout limits every wait.
 const patience = 3 * time.Minute
 
 const rules = `
@@ -58,22 +58,21 @@ cost: {notes: "1"}
 adapter: {kind: file, root: ROOT, path: note.txt, content: payload.text}
 `
 
-// world is a node with a console, and a payment service that it pays by.
+// A fixture is a node with a console and a fake payment service.
 type world struct {
 	testing.TB
 	dir     string
 	service *payments.Service
 	node    *embedded.Node
-	url     string // by which people open the console
+	url     string // public URL of the console
 	users   map[string]*client.Client
 	options embedded.Options
 	config  string        // effectd.yaml
-	trust   *tls.Config   // of the servers of the test
-	finds   func() string // where the host of url is, if no resolver knows it
+	trust   *tls.Config   // trusts the test's servers
+	finds   func() string // if set, returns the address to dial instead of resolving url
 }
 
-// newWorld is a ledger on which nothing has happened yet. What a test wants otherwise it edits
-// before the node starts.
+// newFixture starts an empty ledger. The edits run before the node starts.
 func newWorld(t testing.TB, edits ...func(*world)) *world {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
@@ -110,7 +109,7 @@ func newWorld(t testing.TB, edits ...func(*world)) *world {
 		}
 	})
 	if w.url = w.node.Ready().ConsoleURL; w.url == "" {
-		t.Fatal("the node says no address of its console")
+		t.Fatal("the node reports no console URL")
 	}
 	w.open("shop", 1_000_000)
 	return w
@@ -130,7 +129,7 @@ func (w *world) write(name, text string) {
 
 func (w *world) key(who string) string { return filepath.Join(w.dir, "keys", who+".nk") }
 
-// as is a connection as a user of the tenant main.
+// as returns a client for a user of the main tenant.
 func (w *world) as(who string) *client.Client {
 	w.Helper()
 	if w.users[who] == nil {
@@ -151,7 +150,7 @@ func (w *world) open(task events.TaskID, cents int64) {
 	}
 }
 
-// pay asks for a charge, and waits for its end unless it needs an approval.
+// pay submits a charge. It waits until the effect is terminal, unless the charge needs approval.
 func (w *world) pay(task events.TaskID, run, step, account string, cents int) wire.Effect {
 	w.Helper()
 	r, s := events.RunID(run), events.CausalID(step)
@@ -167,7 +166,7 @@ func (w *world) pay(task events.TaskID, run, step, account string, cents int) wi
 	return x
 }
 
-// note publishes a text as a file.
+// note submits an effect that writes text to a file.
 func (w *world) note(text string) wire.Effect {
 	w.Helper()
 	run, step := events.RunID("notes"), events.CausalID("one")
@@ -179,7 +178,7 @@ func (w *world) note(text string) wire.Effect {
 	return x
 }
 
-// lose pays, and the answer of the service is lost.
+// payUnknown submits a charge whose response is dropped.
 func (w *world) lose(run, step, account string, cents int) wire.Effect {
 	w.Helper()
 	w.service.LoseNext()
@@ -190,7 +189,7 @@ func (w *world) lose(run, step, account string, cents int) wire.Effect {
 	return x
 }
 
-// link signs a user in.
+// link returns a sign-in link for a user.
 func (w *world) link(who string) string {
 	w.Helper()
 	at, err := console.Link(w.Context(), &http.Client{Transport: w.web()}, w.url, events.ActorOf("main", events.Principal(who)), w.signer(who))
@@ -210,8 +209,7 @@ func (w *world) signer(who string) func(string) (policy.Signed, error) {
 	}
 }
 
-// web is how the test reaches the console: as browsers do that trust its certificate and know its
-// name.
+// transport returns an HTTP transport that resolves the console's name and trusts its certificate.
 func (w *world) web() http.RoundTripper {
 	if w.finds == nil {
 		return http.DefaultTransport
@@ -221,13 +219,13 @@ func (w *world) web() http.RoundTripper {
 	}}
 }
 
-// browser is a client that keeps cookies, as a browser does, and follows no redirect.
+// browser is an HTTP client that stores cookies and does not follow redirects.
 type browser struct {
 	*world
 	cookies []*http.Cookie
 }
 
-// signedIn is a browser in which a user has signed in.
+// signedIn returns a browser that is signed in as a user.
 func (w *world) signedIn(who string) *browser {
 	w.Helper()
 	b := &browser{world: w}
@@ -237,7 +235,7 @@ func (w *world) signedIn(who string) *browser {
 	return b
 }
 
-// send sends a request with headers, in pairs.
+// send sends a request. The headers are alternating names and values.
 func (b *browser) send(method, path string, form url.Values, headers ...string) (status int, text string) {
 	b.Helper()
 	r, err := http.NewRequestWithContext(b.Context(), method, b.url+path, strings.NewReader(form.Encode()))
@@ -282,19 +280,19 @@ func (b *browser) post(path string, form url.Values) (int, string) {
 	return b.send(http.MethodPost, path, form)
 }
 
-// token is what the forms of the session name.
+// token returns the session's CSRF token.
 func (b *browser) token() string {
 	b.Helper()
 	_, text := b.get("/")
 	_, text, found := strings.Cut(text, `name="token" value="`)
 	if !found {
-		b.Fatal("a page without a token")
+		b.Fatal("the page has no CSRF token")
 	}
 	token, _, _ := strings.Cut(text, `"`)
 	return token
 }
 
-// busy has a day's worth of effects: many that are done, and few that need somebody.
+// newBusyFixture returns a ledger with many settled effects and a few that need attention.
 func busy(t testing.TB) *world {
 	w := newWorld(t)
 	people := []string{"alice", "bob", "carla", "deniz", "emre", "fatou", "gita"}
@@ -312,12 +310,12 @@ func busy(t testing.TB) *world {
 	return w
 }
 
-// unknown is one of the effects that are.
+// unknown returns the ID of an unknown effect.
 func (w *world) unknown() events.EffectID {
 	w.Helper()
 	list, err := w.as("operator").List(w.Context(), wire.ListRequest{State: string(wire.StateUnknown)})
 	if err != nil || len(list.Items) == 0 {
-		w.Fatal("nothing is unknown: ", err)
+		w.Fatal("no unknown effect: ", err)
 	}
 	return list.Items[0].EffectID
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The template says what the defaults are: uncommented, it changes nothing, and
-// it has every key.
+// The template lists every key, and uncommenting it yields the defaults.
 func TestTemplateIsTheDefaults(t *testing.T) {
 	var live []string
 	for line := range strings.Lines(ConfigTemplate) {
@@ -25,7 +24,7 @@ func TestTemplateIsTheDefaults(t *testing.T) {
 		t.Fatalf("%v\n%s", err, text)
 	}
 	want := (Config{}).WithDefaults()
-	want.limited = true // it says the same, and says it
+	want.limited = true // the default limits are now explicit
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("%+v\nwant\n%+v", c, want)
 	}
@@ -96,11 +95,11 @@ func TestConfigFaults(t *testing.T) {
 			t.Errorf("%q: %v, want %q", text, err, says)
 		}
 	}
-	// Every fault at once.
+	// All errors are reported together.
 	_, err := ParseConfig("effectd.yaml", []byte("node: A\nreplicas: 9\nshutdown_budget: 5h\nspool_bytes: 3\n"))
 	for _, key := range []string{"node", "replicas", "shutdown_budget", "spool_bytes"} {
 		if err == nil || !strings.Contains(err.Error(), key+":") {
-			t.Errorf("%v does not name %s", err, key)
+			t.Errorf("%v does not mention %s", err, key)
 		}
 	}
 	if err := (Config{}).WithDefaults().Validate(); err != nil {
@@ -108,7 +107,7 @@ func TestConfigFaults(t *testing.T) {
 	}
 }
 
-// The address of the console is spelled as browsers do, who are compared with it.
+// The console URL is normalized to match the Origin header that browsers send.
 func TestConsoleURL(t *testing.T) {
 	for given, want := range map[string]string{
 		"https://ledger.example.org":      "https://ledger.example.org",
@@ -135,7 +134,7 @@ func TestConfigFileMayBeMissing(t *testing.T) {
 	}
 }
 
-// What init writes for a service bounds the log alone, by the disk.
+// The service profile limits only the log's size, based on the free disk space.
 func TestServiceSettings(t *testing.T) {
 	for free, want := range map[int64]int64{0: gib, 3 * gib: gib, 100 * gib: 50 * gib, 1 << 60: tib} {
 		c, err := ParseConfig("effectd.yaml", []byte(ServiceSettings(free)))

@@ -31,7 +31,7 @@ func initHome(t *testing.T) *Home {
 	return h
 }
 
-// listing is every path below dir with its mode.
+// listing returns the mode of every path under dir.
 func listing(t *testing.T, dir string) map[string]os.FileMode {
 	t.Helper()
 	out := map[string]os.FileMode{}
@@ -43,7 +43,7 @@ func listing(t *testing.T, dir string) map[string]os.FileMode {
 		rel, _ := filepath.Rel(dir, path)
 		out[rel] = info.Mode().Perm()
 		if !d.IsDir() && out[rel] != secretMode {
-			out[rel] = fileMode // as the umask has it
+			out[rel] = fileMode // ignore the umask
 		}
 		return err
 	})
@@ -83,10 +83,10 @@ func TestConfigDirectory(t *testing.T) {
 	}
 }
 
-// H3: a second lock fails, in this process and in another; it is free again when
-// the holder lets go or dies.
+// H3: a second lock fails, both in this process and in another. The lock is freed when its holder
+// releases it or dies.
 func TestLock(t *testing.T) {
-	if dir := os.Getenv("LOCK_DIR"); dir != "" { // the other process
+	if dir := os.Getenv("LOCK_DIR"); dir != "" { // running as the child process
 		if _, err := Acquire(dir); err != nil {
 			fmt.Println(err)
 			os.Exit(3)

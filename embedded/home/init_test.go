@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// SPEC 20: the layout, and H5.
+// Init creates the layout of SPEC 20, with secrets readable only by the owner (H5).
 func TestInitLayout(t *testing.T) {
 	h := initHome(t)
 	want := map[string]os.FileMode{
@@ -60,12 +60,12 @@ func TestInitRefusals(t *testing.T) {
 	if after := listing(t, h.Dir()); !reflect.DeepEqual(before, after) {
 		t.Errorf("changed: %v", after)
 	}
-	// H2: without the identity it still is no unfinished init.
+	// H2: a ledger without ledger.json is not mistaken for an unfinished init.
 	if err := os.Remove(h.identityFile()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Init(h.Dir(), InitOptions{Now: made}, nothing); !errors.Is(err, ErrExists) || !strings.Contains(err.Error(), "move it away") {
-		t.Errorf("files of somebody: %v", err)
+		t.Errorf("existing files: %v", err)
 	}
 	if _, err := Open(h.Dir(), ""); !errors.Is(err, ErrNotLedger) || strings.Contains(err.Error(), "effectd init") {
 		t.Errorf("no ledger: %v", err)
@@ -78,7 +78,7 @@ func TestInitRefusals(t *testing.T) {
 	}
 }
 
-// The owner may have put contracts there before.
+// Init keeps contracts that are already in operations/.
 func TestInitKeepsOperations(t *testing.T) {
 	dir := t.TempDir()
 	contract := filepath.Join(dir, "operations", "charge.yaml")
@@ -100,7 +100,7 @@ func TestInitKeepsOperations(t *testing.T) {
 	}
 }
 
-// contents is every file below dir, but for those that establish fills.
+// contents returns the files under dir that a repeated init must not change.
 func contents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -112,8 +112,8 @@ func contents(t *testing.T, dir string) map[string]string {
 	return out
 }
 
-// H1, H2: cut after every step, the directory is no ledger, and init goes on with
-// what is there; after the last but one it is.
+// H1, H2: after an interruption at any step, the directory is not a ledger and init resumes. It
+// becomes a ledger with the second-to-last step.
 func TestInitCutAfterEveryStep(t *testing.T) {
 	total := 1
 	for cut := 0; cut <= total; cut++ {
@@ -139,7 +139,7 @@ func TestInitCutAfterEveryStep(t *testing.T) {
 				t.Errorf("cut %d: begun %s with %d users, %v", cut, begun.LedgerID(), len(users), err)
 			}
 		} else if cut >= total-3 {
-			t.Errorf("cut %d: all keys are made, and it does not open: %v", cut, begunErr)
+			t.Errorf("cut %d: all keys exist, but OpenBegun fails: %v", cut, begunErr)
 		}
 		_, initErr := Init(dir, o, func(h *Home) error {
 			if exists(marker) {
@@ -156,7 +156,7 @@ func TestInitCutAfterEveryStep(t *testing.T) {
 			if !errors.Is(openErr, ErrUnfinished) || initErr != nil {
 				t.Errorf("cut %d: %v, %v", cut, openErr, initErr)
 			}
-		default: // a ledger
+		default: // init is complete
 			if openErr != nil || !errors.Is(initErr, ErrExists) {
 				t.Errorf("cut %d: %v, %v", cut, openErr, initErr)
 			}
@@ -177,7 +177,7 @@ func TestInitCutAfterEveryStep(t *testing.T) {
 	}
 }
 
-// A log on an external server needs no store here, and keeps what it was begun for.
+// With an external server there is no local store, and a resumed init must use the same mode.
 func TestInitExternal(t *testing.T) {
 	dir := t.TempDir()
 	o := InitOptions{Policy: policyText, Now: made, External: true}
@@ -193,7 +193,7 @@ func TestInitExternal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Init(dir, InitOptions{Now: made}, nothing); !errors.Is(err, ErrUnfinished) {
-		t.Errorf("as an embedded one: %v", err)
+		t.Errorf("resumed in embedded mode: %v", err)
 	}
 	if _, err := Init(dir, o, nothing); err != nil {
 		t.Fatal(err)
@@ -206,13 +206,13 @@ func TestInitExternal(t *testing.T) {
 		t.Errorf("%+v %v", c, err)
 	}
 	if initHome(t).Elsewhere() {
-		t.Error("an embedded log is elsewhere")
+		t.Error("Elsewhere is true for an embedded log")
 	}
-	if err := os.Mkdir(ended.NATSDir(), 0o700); err != nil { // the store comes home
+	if err := os.Mkdir(ended.NATSDir(), 0o700); err != nil { // the store is moved back
 		t.Fatal(err)
 	}
 	if ended.Elsewhere() {
-		t.Error("a log with a store here is elsewhere")
+		t.Error("Elsewhere is true despite a local store")
 	}
 }
 

@@ -6,10 +6,11 @@ import (
 	"testing"
 )
 
-// A directory of keys in which nobody may write is no reason not to serve.
+// If keys/ is not writable, the ledger key is created in the data directory.
 func TestKeysThatNobodyMayChange(t *testing.T) {
 	h := newHome(t.TempDir(), "")
-	if err := os.MkdirAll(filepath.Join(h.KeysDir(), "ledger.nk.tmp", "x"), 0o700); err != nil { // as for who is no root
+	// makes the write fail, even for root
+	if err := os.MkdirAll(filepath.Join(h.KeysDir(), "ledger.nk.tmp", "x"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	first, err := h.LedgerKeyFile()

@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A directory on another machine asks, as in a new container; a name of its owner's is enough
-// where the files are the same, and not for a copy (H8).
+// A directory on another machine, as in a new container, needs confirmation. Setting a place name
+// is enough for the original files, but not for a copy (H8).
 func TestPlaceOnAnotherMachine(t *testing.T) {
 	was := Place{V: 1, NodeID: "n", Machine: "one", Path: "/data", Born: 7}
 	for _, c := range []struct {
@@ -20,7 +20,7 @@ func TestPlaceOnAnotherMachine(t *testing.T) {
 		{"a new container", "two", 7, true, true},
 		{"a container without an id", "", 7, false, true},
 		{"a copy on another machine", "two", 8, true, false},
-		{"a file system that keeps no births", "two", 0, true, false},
+		{"a file system without creation times", "two", 0, true, false},
 	} {
 		is := was
 		is.Machine, is.Born = events.Digest(c.machine), c.born

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A rotation that is cut off at any step leaves the user with a key that is there, and the
-// next one goes through.
+// A rotation that is interrupted at any step leaves the user with a usable key, and the next
+// rotation succeeds.
 func TestRotateIsNeverWithoutKey(t *testing.T) {
 	h := initHome(t)
 	former, err := h.KeyFile("main", "producer")
@@ -36,7 +36,7 @@ func TestRotateIsNeverWithoutKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	has(first)
-	if _, err := h.Rotate("main", "producer", ""); err != nil { // and then nothing more
+	if _, err := h.Rotate("main", "producer", ""); err != nil { // never finished
 		t.Fatal(err)
 	}
 	last, err := h.Rotate("main", "producer", "")
@@ -49,7 +49,7 @@ func TestRotateIsNeverWithoutKey(t *testing.T) {
 	}
 	has(last.User.PublicKey)
 	if last.KeyFile != former || exists(former+nextSuffix) {
-		t.Errorf("the key is in %s, want %s alone", last.KeyFile, former)
+		t.Errorf("the key is in %s, want only %s", last.KeyFile, former)
 	}
 	if info, err := os.Stat(former); err != nil || info.Mode().Perm() != secretMode {
 		t.Errorf("mode: %v %v", info.Mode(), err)
@@ -61,12 +61,12 @@ func TestRotateIsNeverWithoutKey(t *testing.T) {
 	steps := 0
 	for key := last.User.PublicKey; key != first; key = b.Rotated[key] {
 		if steps++; steps > 3 {
-			t.Fatalf("nothing says that it is the same user: %v", b.Rotated)
+			t.Fatalf("the rotation chain does not lead to the original key: %v", b.Rotated)
 		}
 	}
 }
 
-// A key that is made elsewhere takes the place of the one that is here.
+// Rotating to a supplied public key deletes the local seed.
 func TestRotateToAKeyMadeElsewhere(t *testing.T) {
 	h := initHome(t)
 	former, err := h.KeyFile("main", "producer")
@@ -90,10 +90,10 @@ func TestRotateToAKeyMadeElsewhere(t *testing.T) {
 	}
 	for name, key := range map[events.Principal]string{"producer": pub, "auditor": operator, "approver": "UX"} {
 		if _, err := h.Rotate("main", name, key); err == nil {
-			t.Errorf("%s gets %s", name, key)
+			t.Errorf("rotating %s to %s succeeded, want an error", name, key)
 		}
 	}
 	if _, err := h.Rotate("main", "nobody", ""); !errors.Is(err, ErrUnknownUser) {
-		t.Errorf("nobody: %v", err)
+		t.Errorf("unknown user: %v", err)
 	}
 }

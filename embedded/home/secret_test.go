@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A secret is what its owner typed, however the editor saved it.
+// ReadSecret returns the same secret regardless of how an editor saved it.
 func TestReadSecret(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	for saved, want := range map[string]error{
@@ -29,7 +29,7 @@ func TestReadSecret(t *testing.T) {
 	}
 }
 
-// The environment is filled from files, too, and so is a directory of credentials.
+// Secrets from the environment and from credentials are trimmed like secrets from files.
 func TestSecretAsSaved(t *testing.T) {
 	dir, credentials := t.TempDir(), t.TempDir()
 	for file, text := range map[string]string{filepath.Join(dir, "FILE"): "\ufefffile\n\n", filepath.Join(credentials, "HANDED"): "handed\r\n\r\n", filepath.Join(dir, "LATIN"): "caf\xe9\n"} {
@@ -47,8 +47,8 @@ func TestSecretAsSaved(t *testing.T) {
 	}
 }
 
-// Keys, tokens and policies are what they were, however an editor has saved them again; one in
-// UTF-16 is named as such.
+// Keys, tokens and policies survive a byte-order mark and CRLF. UTF-16 is reported with the file
+// name.
 func TestSmallFilesAsSaved(t *testing.T) {
 	h := initHome(t)
 	saved := func(file string, change func(string) string) {

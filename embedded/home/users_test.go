@@ -35,7 +35,7 @@ func TestAddAndRemoveUser(t *testing.T) {
 	if pub, err := PublicKeyOf(file); err != nil || pub != u.PublicKey {
 		t.Error("a refused user changed the key")
 	}
-	// The same name in another tenant has a key of its own.
+	// The same name in another tenant gets a separate key.
 	v, other, err := h.AddUser(NewUser{Tenant: "acme", Principal: "alice", Role: events.RoleProducer})
 	if err != nil || other != filepath.Join(h.KeysDir(), "acme.alice.nk") || v.PublicKey == u.PublicKey {
 		t.Errorf("other tenant: %s %v", other, err)
@@ -53,22 +53,22 @@ func TestAddAndRemoveUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	if exists(file) || !exists(other) {
-		t.Error("the wrong key is gone")
+		t.Error("the wrong key was deleted")
 	}
 	if err := h.RemoveUser("main", "alice"); !errors.Is(err, ErrUnknownUser) {
 		t.Errorf("again: %v", err)
 	}
 	if _, err := h.KeyFile("main", "alice"); !errors.Is(err, ErrUnknownUser) {
-		t.Errorf("key of nobody: %v", err)
+		t.Errorf("key of a removed user: %v", err)
 	}
 	// H6
 	w, _, err := h.AddUser(NewUser{Principal: "alice", Role: events.RoleProducer})
 	if err != nil || w.PublicKey == u.PublicKey {
-		t.Errorf("the old key is back: %v", err)
+		t.Errorf("the old key was reused: %v", err)
 	}
 }
 
-// H6: a key that is nobody's, left by a crash or a removed user, is replaced.
+// H6: an orphaned key, left by a crash or a removed user, is replaced.
 func TestOrphanKeyIsReplaced(t *testing.T) {
 	h := initHome(t)
 	seed, pub, err := newSeed()
@@ -79,7 +79,7 @@ func TestOrphanKeyIsReplaced(t *testing.T) {
 	if err := writeSeed(file, seed); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(file+".tmp", nil, 0o644); err != nil { // of a crash
+	if err := os.WriteFile(file+".tmp", nil, 0o644); err != nil { // left by a crash
 		t.Fatal(err)
 	}
 	u, got, err := h.AddUser(NewUser{Principal: "bob", Role: events.RoleProducer})
@@ -128,10 +128,10 @@ func TestBadUsers(t *testing.T) {
 		t.Errorf("left behind: %v", after)
 	}
 	for name, text := range map[string]string{
-		"unknown key":  "users:\n  - {tenant: main, principal: a, rule: producer, public_key: x}\n",
-		"reserved":     "users:\n  - {tenant: main, principal: ledger, role: producer, public_key: x}\n",
-		"wrong kind":   "users: 3\n",
-		"two of a key": "users: []\nusers: []\n",
+		"unknown key":   "users:\n  - {tenant: main, principal: a, rule: producer, public_key: x}\n",
+		"reserved":      "users:\n  - {tenant: main, principal: ledger, role: producer, public_key: x}\n",
+		"wrong type":    "users: 3\n",
+		"duplicate key": "users: []\nusers: []\n",
 	} {
 		if err := os.WriteFile(h.UsersFile(), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -142,7 +142,7 @@ func TestBadUsers(t *testing.T) {
 	}
 }
 
-// Concurrent changes lose nobody.
+// Concurrent additions lose no user.
 func TestUsersAreSerialized(t *testing.T) {
 	h := initHome(t)
 	var all sync.WaitGroup
@@ -159,7 +159,7 @@ func TestUsersAreSerialized(t *testing.T) {
 	}
 }
 
-// H5: a bad key file is named, its content is not.
+// H5: the error for an invalid key file includes its path but not its content.
 func TestLoadKey(t *testing.T) {
 	h := initHome(t)
 	file := filepath.Join(t.TempDir(), "key")
@@ -189,7 +189,7 @@ func TestLoadKey(t *testing.T) {
 	}
 }
 
-// The last operator stays: of all, and of a tenant that has other users.
+// The last operator of the ledger, or of a tenant with other users, cannot be removed.
 func TestLastOperator(t *testing.T) {
 	h := initHome(t)
 	remove := func(tenant events.Tenant, name events.Principal, want error) {
@@ -213,13 +213,13 @@ func TestLastOperator(t *testing.T) {
 	add("other", "worker", events.RoleProducer)
 	remove("other", "boss", ErrLastOperator)
 	remove("other", "worker", nil)
-	remove("other", "boss", nil) // and with it the tenant
+	remove("other", "boss", nil) // the tenant's last user
 	if file, err := h.KeyFile("main", "second"); err != nil || !exists(file) {
 		t.Error(file, err)
 	}
 }
 
-// Who is put back is who was taken out, in every respect.
+// PutBack restores every field of the user that TakeOut removed.
 func TestPutBackIsTheSameUser(t *testing.T) {
 	h := initHome(t)
 	for _, n := range []NewUser{

@@ -6,18 +6,18 @@ import (
 	"testing"
 )
 
-// What would take far more than it is long is refused before it does, with its place.
+// A document that would expand excessively is rejected before decoding, with the error's position.
 func TestParseBounds(t *testing.T) {
 	laughs := "a0: &a0 [lol, lol, lol, lol, lol, lol, lol, lol, lol]\n"
 	for i := 1; i < 30; i++ {
 		laughs += fmt.Sprintf("a%d: &a%d [%s*a%d]\n", i, i, strings.Repeat(fmt.Sprintf("*a%d, ", i-1), 8), i-1)
 	}
 	for says, text := range map[string]string{
-		"x.yaml:1:101: nested deeper than 100":                   strings.Repeat("[", 50<<10),
-		"x.yaml:1:254: nested deeper than 100":                   "a: [" + strings.Repeat("{b: [", 10<<10),
-		"x.yaml:2:201: nested deeper than 100":                   "a:\n" + strings.Repeat("- ", 25<<10),
-		"x.yaml:1:8: the alias stands within its own anchor":     "a: &a [*a]",
-		"aliases repeat more than 1048576 bytes: write the valu": laughs,
+		"x.yaml:1:101: nested deeper than 100":                       strings.Repeat("[", 50<<10),
+		"x.yaml:1:254: nested deeper than 100":                       "a: [" + strings.Repeat("{b: [", 10<<10),
+		"x.yaml:2:201: nested deeper than 100":                       "a:\n" + strings.Repeat("- ", 25<<10),
+		"x.yaml:1:8: the alias refers to an anchor that contains it": "a: &a [*a]",
+		"aliases expand to more than 1048576 bytes":                  laughs,
 	} {
 		var v any
 		if err := ParseYAML("x.yaml", []byte(text), &v); err == nil || !strings.Contains(err.Error(), says) {
@@ -26,12 +26,11 @@ func TestParseBounds(t *testing.T) {
 	}
 }
 
-// Aliases that save a person some typing stay what they are, and so does every nesting
-// that somebody can read.
+// Ordinary aliases and reasonable nesting are accepted.
 func TestParseAliases(t *testing.T) {
 	text := "base: &base {role: producer, payload: {amount: 5}}\nall:\n" + strings.Repeat("  - <<: *base\n    operation: charge\n", 1000) +
 		"deep: " + strings.Repeat("[", 90) + strings.Repeat("]", 90) + "\n"
-	for i := range 200 { // lists side by side, each further right
+	for i := range 200 { // sibling lists with increasing indentation
 		text += fmt.Sprintf("k%d:\n%s- x\n", i, strings.Repeat(" ", i+1))
 	}
 	var v map[string]any

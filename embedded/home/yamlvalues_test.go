@@ -78,7 +78,7 @@ func TestInheritedFiles(t *testing.T) {
 	}
 }
 
-// The table of users quotes every name that YAML would read as something else.
+// users.yaml quotes every name that YAML would otherwise parse as another type.
 func TestNamesThatLookLikeNumbers(t *testing.T) {
 	h := initHome(t)
 	for _, name := range []events.Principal{"007", "08", "1_000", "1e3", "0x10", "0b1", "-01", "0_1", "null", "true", "12"} {

@@ -32,7 +32,7 @@ func serviceKeys(t *testing.T) (map[Service]nkeys.KeyPair, map[Service]string) {
 	return keys, pubs
 }
 
-// runConfig runs an external server from the printed configuration alone.
+// runConfig starts an external server from the generated configuration.
 func runConfig(t *testing.T, l Layout) *server.Server {
 	t.Helper()
 	text, err := Config(l)
@@ -60,8 +60,8 @@ func runConfig(t *testing.T, l Layout) *server.Server {
 	return s
 }
 
-// The printed configuration does what the embedded server does: services,
-// requests, denials, forged replies.
+// The generated configuration behaves like the embedded server for services, requests, denials and
+// forged replies.
 func TestConfigRuns(t *testing.T) {
 	people := everyRole(t)
 	keys, pubs := serviceKeys(t)
@@ -120,7 +120,7 @@ func TestConfigRuns(t *testing.T) {
 	}
 }
 
-// Every user and service has the permissions of the embedded server, exactly.
+// Every user and service has exactly the same permissions as on the embedded server.
 func TestConfigHasTheSamePermissions(t *testing.T) {
 	_, pubs := serviceKeys(t)
 	want := map[string]*server.Permissions{}
@@ -157,14 +157,14 @@ func TestConfigHasTheSamePermissions(t *testing.T) {
 func TestConfigRefusals(t *testing.T) {
 	_, pubs := serviceKeys(t)
 	if _, err := Config(Layout{Services: pubs, Users: []events.User{{Tenant: "main", Principal: "a b", Role: events.RoleProducer}}}); err == nil {
-		t.Error("bad user printed")
+		t.Error("Config accepted an invalid user")
 	}
 	if _, err := Config(Layout{}); err == nil {
-		t.Error("no service keys")
+		t.Error("Config accepted missing service keys")
 	}
 }
 
-// An empty list allows nothing, though the server reads an empty subscribe list as all.
+// An empty permission list denies everything, although the server treats it as allow-all.
 func TestNothingAllowedIsNothing(t *testing.T) {
 	p := PermissionsOf(events.User{Tenant: "main", Principal: "p", Role: "root"})
 	if len(p.Publish)+len(p.Subscribe) != 0 {
@@ -201,7 +201,7 @@ func TestServiceKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		if first != nil && !reflect.DeepEqual(first, pubs) {
-			t.Error("keys change")
+			t.Error("the same seed yields different keys")
 		}
 		first = pubs
 	}

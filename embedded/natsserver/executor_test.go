@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Executors serve their own operations, in the one queue group, and answer the
+// Executors can serve only their own operations, in a single queue group, and reply to the
 // dispatcher.
 func TestExecutor(t *testing.T) {
 	one := newPerson(t, "main", "one", events.RoleExecutor, "charge", "refund")
@@ -22,7 +22,7 @@ func TestExecutor(t *testing.T) {
 	s := startServer(t, one, every)
 	dispatch := serviceConn(t, s, Dispatch)
 	if _, err := dispatch.Request("effects.exec.main.refund", nil, patience); !errors.Is(err, nats.ErrNoResponders) {
-		t.Fatalf("nobody serves: %v", err)
+		t.Fatalf("without a subscriber: %v", err)
 	}
 	c := dialAs(t, s.ClientURL(), one)
 	var asked atomic.Int64
@@ -47,9 +47,9 @@ func TestExecutor(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m, err := c.Request("effects.exec.main.charge.authority", nil, patience); err != nil || string(m.Data) != "effects.exec.main.charge.authority" {
-		t.Errorf("asks about its operation: %v", err)
+		t.Errorf("authority request: %v", err)
 	}
-	c.forbidden(t, "asks itself", func() error { return c.Publish("effects.exec.main.refund", nil) })
+	c.forbidden(t, "publish to its own operation", func() error { return c.Publish("effects.exec.main.refund", nil) })
 	m, err := dispatch.Request("effects.exec.main.refund", []byte("id"), patience)
 	if err != nil || string(m.Data) != "id" {
 		t.Fatalf("request: %v", err)
@@ -63,7 +63,7 @@ func TestExecutor(t *testing.T) {
 		_, err := e.QueueSubscribe("effects.exec.other.delete", wire.ExecQueue, answer)
 		return err
 	})
-	// Who serves all operations and who serves one are one group.
+	// Wildcard and single-operation executors share one queue group.
 	asked.Store(0)
 	for range 50 {
 		if _, err := dispatch.Request("effects.exec.main.refund", []byte("id"), patience); err != nil {
@@ -72,11 +72,11 @@ func TestExecutor(t *testing.T) {
 	}
 	_, _ = c.FlushTimeout(patience), e.FlushTimeout(patience)
 	if n := asked.Load(); n != 50 {
-		t.Fatalf("executed %d times, asked 50 times", n)
+		t.Fatalf("executed %d times for 50 requests", n)
 	}
 }
 
-// Stock micro clients see the service across the accounts.
+// Standard micro clients can discover the service across accounts.
 func TestMicroMonitoring(t *testing.T) {
 	p := newPerson(t, "main", "producer", events.RoleProducer)
 	s := startServer(t, p)
@@ -87,7 +87,8 @@ func TestMicroMonitoring(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = svc.Stop() })
-	if err := conn.FlushTimeout(patience); err != nil { // the server has its subscriptions
+	// wait until the subscriptions are registered
+	if err := conn.FlushTimeout(patience); err != nil {
 		t.Fatal(err)
 	}
 	c := dialAs(t, s.ClientURL(), p)
@@ -101,7 +102,7 @@ func TestMicroMonitoring(t *testing.T) {
 		t.Errorf("error headers: %v %v", m, err)
 	}
 	if _, err := c.Request(wire.APISubject("main", "producer", wire.EffectList), nil, patience); !errors.Is(err, nats.ErrNoResponders) {
-		t.Errorf("nobody serves: %v", err)
+		t.Errorf("without a subscriber: %v", err)
 	}
 }
 

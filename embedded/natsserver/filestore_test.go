@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// The setting is reached in the version of the server that is built in, also of a stream that
-// a start finds.
+// The cache setting is reachable in the linked server version, including for streams recovered at
+// startup.
 func TestBoundCaches(t *testing.T) {
 	s := startServer(t)
 	nc, err := s.Conn(t.Context(), Ledger)
@@ -30,11 +30,11 @@ func TestBoundCaches(t *testing.T) {
 			t.Errorf("%s: %v, %v", when, got, err)
 		}
 	}
-	keeps("as the server has it", 10*time.Second)
+	keeps("server default", 10*time.Second)
 	s.BoundCaches()
 	keeps("bounded", cacheExpire)
 	if err := s.Reopen(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	keeps("after a start", cacheExpire)
+	keeps("after a restart", cacheExpire)
 }

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 
 const patience = 3 * time.Minute
 
-// person is a user with its secret.
+// A testUser is a user with its private key.
 type person struct {
 	events.User
 	key nkeys.KeyPair
@@ -75,7 +75,7 @@ func startServer(t testing.TB, people ...person) *Server {
 	return s
 }
 
-// login is a user's connection; refused gets what the server forbids.
+// A userConn is a user's connection. Its refused channel receives permission violations.
 type login struct {
 	*nats.Conn
 	refused chan error
@@ -101,7 +101,7 @@ func dialAs(t testing.TB, url string, p person, opts ...nats.Option) *login {
 	return c
 }
 
-// forbidden fails the test unless the server refuses act, and reports nothing else.
+// assertForbidden fails the test unless act causes a permission violation.
 func (c *login) forbidden(t testing.TB, what string, act func() error) {
 	t.Helper()
 	if err := act(); err != nil {
@@ -117,7 +117,7 @@ func (c *login) forbidden(t testing.TB, what string, act func() error) {
 	}
 }
 
-// unrefused fails the test when the server refused something so far.
+// assertAllowed fails the test if the server has reported a permission violation.
 func (c *login) unrefused(t testing.TB, what string) {
 	t.Helper()
 	if err := c.Flush(); err != nil {
@@ -138,7 +138,7 @@ func serviceConn(t testing.TB, s *Server, svc Service) *nats.Conn {
 	return nc
 }
 
-// serveAPI answers every request with its own subject.
+// serveAPI replies to every request with the request's subject.
 func serveAPI(t testing.TB, nc *nats.Conn) {
 	t.Helper()
 	if _, err := nc.QueueSubscribe("effects.api.*.*.>", "q", func(m *nats.Msg) { _ = m.Respond([]byte(m.Subject)) }); err != nil {
@@ -149,8 +149,7 @@ func serveAPI(t testing.TB, nc *nats.Conn) {
 	}
 }
 
-// makeStreams makes the streams of a ledger with one message each in the log and
-// the feed, and returns the log.
+// makeStreams creates a ledger's streams, seeds the log and the feed, and returns the log.
 func makeStreams(t testing.TB, nc *nats.Conn) jetstream.Stream {
 	t.Helper()
 	js, err := jetstream.New(nc)

@@ -22,7 +22,7 @@ func frames(t *testing.T, s *Server, svc Service) *Frames {
 	return f
 }
 
-// Frames arrive as what the client library sends does, until the connection ends.
+// Raw frames are delivered like ordinary messages, and writes fail after Close.
 func TestFrames(t *testing.T) {
 	s := startServer(t)
 	nc, err := s.Conn(t.Context(), Ledger)
@@ -52,11 +52,11 @@ func TestFrames(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := f.Write([]byte("PING\r\n")); err == nil {
-		t.Error("written after the end")
+		t.Error("Write succeeded after Close")
 	}
 }
 
-// N2: frames give no service more than its row, and a refusal ends the connection.
+// N2: frames are subject to the service's permissions, and a violation closes the connection.
 func TestFramesOfAService(t *testing.T) {
 	f := frames(t, startServer(t), Answer)
 	if _, err := fmt.Fprintf(f, "PUB %s 0\r\n\r\n", wire.LogSubject); err != nil {
@@ -64,16 +64,16 @@ func TestFramesOfAService(t *testing.T) {
 	}
 	<-f.ended
 	if _, err := f.Write([]byte("PING\r\n")); err == nil || !strings.Contains(err.Error(), "Permissions Violation") {
-		t.Errorf("it does not say why it ended: %v", err)
+		t.Errorf("the error does not report the violation: %v", err)
 	}
 }
 
-// The server asks now and then whether somebody is there.
+// The connection replies to the server's pings.
 func TestFramesAnswerPings(t *testing.T) {
 	ours, server := net.Pipe()
 	f := &Frames{conn: ours, in: bufio.NewReader(ours), ended: make(chan struct{})}
 	go f.readLoop()
-	// What was written before had a deadline, which is long over.
+	// Simulate an expired deadline from an earlier write.
 	if err := ours.SetWriteDeadline(time.Unix(1, 0)); err != nil {
 		t.Fatal(err)
 	}

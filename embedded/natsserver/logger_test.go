@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// told hands out what is logged.
+// recordChan is a slog handler that sends records to a channel.
 type told chan slog.Record
 
 func (c told) Enabled(_ context.Context, l slog.Level) bool  { return l >= slog.LevelInfo }
@@ -31,7 +31,7 @@ func (c told) next(t *testing.T, words string) (level slog.Level) {
 	}
 }
 
-// What a user may not do is no error of the node.
+// A permission violation is logged as a warning, not as an error.
 func TestViolationIsAWarning(t *testing.T) {
 	logged := make(told, 1024)
 	p := newPerson(t, "main", "producer", events.RoleProducer)

@@ -38,7 +38,7 @@ func everyRole(t testing.TB) map[byte]person {
 	}
 }
 
-// all starts a server with one user of every role, services and streams.
+// startWithAllRoles starts a server with services, streams and one user per role.
 func all(t *testing.T) (s *Server, people map[byte]person, log jetstream.Stream) {
 	people = everyRole(t)
 	other := newPerson(t, "main", "other", events.RoleProducer)
@@ -52,15 +52,15 @@ func all(t *testing.T) (s *Server, people map[byte]person, log jetstream.Stream)
 	return s, people, makeStreams(t, serviceConn(t, s, Ledger))
 }
 
-// N2: every verb by every role.
+// N2: each role can call exactly the verbs in roleMatrix.
 func TestEveryVerbByEveryRole(t *testing.T) {
 	for _, v := range everyVerb {
 		if roleMatrix[v] == "" {
-			t.Errorf("no row about %s", v)
+			t.Errorf("roleMatrix has no row for %s", v)
 		}
 	}
 	if len(roleMatrix) != len(everyVerb) {
-		t.Errorf("%d rows about %d verbs", len(roleMatrix), len(everyVerb))
+		t.Errorf("%d rows for %d verbs", len(roleMatrix), len(everyVerb))
 	}
 	s, people, _ := all(t)
 	for _, letter := range []byte("POAUE") {
@@ -79,19 +79,19 @@ func TestEveryVerbByEveryRole(t *testing.T) {
 					t.Fatalf("%s: %v", v, err)
 				}
 				if string(m.Data) != subject {
-					t.Errorf("%s: answered as %s", v, m.Data)
+					t.Errorf("%s: got reply %s", v, m.Data)
 				}
 			}
 			c.unrefused(t, "own verbs")
 			for _, v := range refused {
 				c.forbidden(t, string(v), func() error { return c.Publish(wire.APISubject(p.Tenant, p.Principal, v), nil) })
-				c.forbidden(t, string(v)+" as another", func() error { return c.Publish(wire.APISubject("main", "other", v), nil) })
+				c.forbidden(t, string(v)+" as another user", func() error { return c.Publish(wire.APISubject("main", "other", v), nil) })
 			}
 		})
 	}
 }
 
-// N3, N4: what nobody may publish, and what only the auditor may ask JetStream.
+// N3, N4: no user can modify the streams, and only auditors can use the JetStream read API.
 func TestNobodyTouchesTheStreams(t *testing.T) {
 	s, people, log := all(t)
 	consumer := AuditConsumer("main", "auditor")
@@ -130,7 +130,7 @@ func TestNobodyTouchesTheStreams(t *testing.T) {
 		auditor = append(auditor, "$JS.ACK."+stream+"."+consumer+".1.1.1.1.0")
 	}
 	auditor = append(auditor, "$JS.API.INFO", "$JS.API.STREAM.NAMES", "$JS.API.STREAM.LIST")
-	// The whole stream of denials is every tenant's: it is read by tenant alone.
+	// The denial stream covers all tenants, so users may read it only through their own consumer.
 	for _, read := range []string{"STREAM.INFO.EFFECT_DENIALS", "STREAM.MSG.GET.EFFECT_DENIALS", "DIRECT.GET.EFFECT_DENIALS",
 		"DIRECT.GET.EFFECT_DENIALS.effects.denied.main.forbidden", "CONSUMER.NAMES.EFFECT_DENIALS", "CONSUMER.LIST.EFFECT_DENIALS",
 		"CONSUMER.INFO.EFFECT_DENIALS." + DenialConsumer("other", "auditor"), "CONSUMER.MSG.NEXT.EFFECT_DENIALS." + DenialConsumer("other", "operator")} {
@@ -171,7 +171,7 @@ func TestNobodyTouchesTheStreams(t *testing.T) {
 	}
 }
 
-// N5: everybody reads the own inbox alone; nobody subscribes to the ledger's subjects.
+// N5: users can subscribe only to their own inbox, and not to the ledger's subjects.
 func TestInboxes(t *testing.T) {
 	s, people, _ := all(t)
 	for _, letter := range []byte("POAUE") {
@@ -204,8 +204,7 @@ func TestInboxes(t *testing.T) {
 	}
 }
 
-// An auditor hears what the feed publishes, and the account of the ledger hears nothing
-// of what is published in the users' one, not even by the ledger itself there.
+// An auditor receives feed events, but cannot reply to them or publish into the ledger's account.
 func TestAuditorListens(t *testing.T) {
 	s, people, _ := all(t)
 	auditor := dialAs(t, s.ClientURL(), people['U'])
@@ -226,15 +225,15 @@ func TestAuditorListens(t *testing.T) {
 	if err != nil || string(got.Data) != "settled" || got.Subject != m.Subject {
 		t.Fatalf("%v %v", got, err)
 	}
-	if got.Reply != "" { // whatever it is, an auditor may not publish there
-		auditor.forbidden(t, "answers the feed", func() error { return got.Respond([]byte("forged")) })
+	if got.Reply != "" { // an auditor may not publish to any reply subject
+		auditor.forbidden(t, "reply to the feed", func() error { return got.Respond([]byte("forged")) })
 	}
 	for _, subject := range []string{"effects.event.main.charge.settled", "effects.event.>"} {
 		auditor.forbidden(t, "publishes "+subject, func() error { return auditor.Publish(subject, []byte("forged")) })
 	}
 }
 
-// N3: a reply subject chosen by the requester reaches no stream, whoever answers.
+// N3: a forged reply subject never reaches a stream, whichever component replies.
 func TestForgedReplySubject(t *testing.T) {
 	s, people, log := all(t)
 	if _, err := log.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: AuditConsumer("main", "auditor"), AckPolicy: jetstream.AckExplicitPolicy}); err != nil {
@@ -263,7 +262,7 @@ func TestForgedReplySubject(t *testing.T) {
 			}
 		}
 	}
-	// Each connection's later answer comes after what it forged.
+	// Replies are ordered, so a later reply proves that the forged requests were processed.
 	for _, c := range []*login{producer, auditor} {
 		if err := c.Flush(); err != nil {
 			t.Fatal(err)
@@ -296,7 +295,7 @@ func TestForgedReplySubject(t *testing.T) {
 	}
 }
 
-// A trace destination is a reply subject by another name.
+// A trace destination acts like a reply subject, and must not reach a stream either.
 func TestForgedTraceDestination(t *testing.T) {
 	s, people, log := all(t)
 	producer := dialAs(t, s.ClientURL(), people['P'])
@@ -313,7 +312,7 @@ func TestForgedTraceDestination(t *testing.T) {
 	}
 }
 
-// N6: the two connections of the ledger.
+// N6: the service connections have separate permissions.
 func TestServicesAreApart(t *testing.T) {
 	s := startServer(t)
 	for svc, forbidden := range map[Service][]string{
@@ -343,7 +342,7 @@ func TestServicesAreApart(t *testing.T) {
 	}
 }
 
-// An auditor reads the log by a stock client: direct get and its own consumer.
+// An auditor can read the log with a standard client, by direct get and through its own consumer.
 func TestAuditorReads(t *testing.T) {
 	s, people, log := all(t)
 	name := AuditConsumer("main", "auditor")
@@ -389,8 +388,8 @@ func TestAuditorReads(t *testing.T) {
 	c.unrefused(t, "reads")
 }
 
-// An auditor who does not read the log reads signed heads and the denials of its tenant, and
-// neither entry nor event, on the embedded server and on one with the printed configuration.
+// An auditor without log access can read signed heads, but not entries or events. This applies to
+// both the embedded server and the generated configuration.
 func TestAuditorWithoutLog(t *testing.T) {
 	blind := newPerson(t, "main", "blind", events.RoleAuditor)
 	blind.Log = new(bool)

@@ -36,14 +36,14 @@ func TestConnectionsNeedAKnownKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, opts := range map[string][]nats.Option{
-		"nothing":                  nil,
-		"password":                 {nats.UserInfo("main", "p")},
-		"token":                    {nats.Token(known.PublicKey)},
-		"unknown key":              {nats.Nkey(stranger.PublicKey, stranger.key.Sign)},
-		"key of another, own sign": {nats.Nkey(known.PublicKey, stranger.key.Sign)},
-		"no signature":             {nats.Nkey(known.PublicKey, func([]byte) ([]byte, error) { return nil, nil })},
-		"signature over nothing":   {nats.Nkey(known.PublicKey, func([]byte) ([]byte, error) { return known.key.Sign(nil) })},
-		"ledger's key over TCP":    {nats.Nkey(ledgerKey, s.keys[Ledger].Sign)},
+		"nothing":                     nil,
+		"password":                    {nats.UserInfo("main", "p")},
+		"token":                       {nats.Token(known.PublicKey)},
+		"unknown key":                 {nats.Nkey(stranger.PublicKey, stranger.key.Sign)},
+		"signed by the wrong key":     {nats.Nkey(known.PublicKey, stranger.key.Sign)},
+		"no signature":                {nats.Nkey(known.PublicKey, func([]byte) ([]byte, error) { return nil, nil })},
+		"signature of an empty nonce": {nats.Nkey(known.PublicKey, func([]byte) ([]byte, error) { return known.key.Sign(nil) })},
+		"ledger's key over TCP":       {nats.Nkey(ledgerKey, s.keys[Ledger].Sign)},
 	} {
 		nc, err := nats.Connect(s.ClientURL(), append(opts, nats.NoReconnect(), nats.Timeout(patience))...)
 		if err == nil {
@@ -56,8 +56,8 @@ func TestConnectionsNeedAKnownKey(t *testing.T) {
 	dialAs(t, s.ClientURL(), known).unrefused(t, "known key")
 }
 
-// Who connects while the server does not know its users yet waits until it does: to be refused
-// twice ends a client for good.
+// A connection waits until the user list is loaded, because a client gives up permanently after two
+// rejections.
 func TestUsersComeLater(t *testing.T) {
 	user, stranger := newPerson(t, "main", "p", events.RoleProducer), newPerson(t, "main", "p", events.RoleProducer)
 	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), UsersLater: true, Logger: slog.New(slog.DiscardHandler)})
@@ -76,7 +76,7 @@ func TestUsersComeLater(t *testing.T) {
 			answers[name] <- err
 		}()
 	}
-	for waiting := 0; waiting < 2; { // both have said who they are
+	for waiting := 0; waiting < 2; { // wait until both are connected
 		open, err := s.nats.Load().Connz(nil)
 		if err != nil {
 			t.Fatal(err)
@@ -90,11 +90,11 @@ func TestUsersComeLater(t *testing.T) {
 		t.Errorf("a user who waited is refused: %v", err)
 	}
 	if err := <-answers["stranger"]; !errors.Is(err, nats.ErrAuthorization) {
-		t.Errorf("a stranger who waited: %v", err)
+		t.Errorf("unknown user after waiting: %v", err)
 	}
 }
 
-// N7: users come, go and change while others work.
+// N7: users can be added, removed and changed while other users send requests.
 func TestUsersChangeUnderTraffic(t *testing.T) {
 	stays, goes := newPerson(t, "main", "stays", events.RoleProducer), newPerson(t, "main", "goes", events.RoleProducer)
 	comes, changes := newPerson(t, "main", "comes", events.RoleProducer), newPerson(t, "main", "changes", events.RoleProducer)
@@ -116,7 +116,7 @@ func TestUsersChangeUnderTraffic(t *testing.T) {
 		})
 	}
 	traffic.Go(func() {
-		for !stop.Load() { // connects and leaves all the time
+		for !stop.Load() { // connect and disconnect repeatedly
 			nc, err := nats.Connect(s.ClientURL(), nats.Nkey(stays.PublicKey, stays.key.Sign), nats.Timeout(patience))
 			if err != nil {
 				t.Errorf("undisturbed user connects: %v", err)
@@ -155,7 +155,7 @@ func TestUsersChangeUnderTraffic(t *testing.T) {
 	stayer.unrefused(t, "undisturbed user")
 }
 
-// A bad table is refused whole, with every fault, and changes nothing.
+// An invalid user list is rejected with all its errors, and changes nothing.
 func TestBadTables(t *testing.T) {
 	good := newPerson(t, "main", "p", events.RoleProducer)
 	s := startServer(t, good)
@@ -180,18 +180,18 @@ func TestBadTables(t *testing.T) {
 	}
 	other := newPerson(t, "main", "q", events.RoleProducer)
 	for name, bad := range map[string][]events.User{
-		"reserved tenant":    {user("_", "p", events.RoleProducer, other.PublicKey)},
-		"reserved principal": {user("main", "ledger", events.RoleProducer, other.PublicKey)},
-		"not a token":        {user("main", "p.q", events.RoleProducer, other.PublicKey)},
-		"unknown role":       {user("main", "q", "root", other.PublicKey)},
-		"no role":            {user("main", "q", "", other.PublicKey)},
-		"account key":        {user("main", "q", events.RoleProducer, notUser)},
-		"no key":             {user("main", "q", events.RoleProducer, "")},
-		"ledger's key":       {user("main", "q", events.RoleProducer, pub(Ledger))},
-		"same key":           {good.User, user("main", "q", events.RoleProducer, good.PublicKey)},
-		"same principal":     {good.User, user("main", "p", events.RoleAuditor, other.PublicKey)},
-		"producer executes":  {user("main", "q", events.RoleProducer, other.PublicKey, "charge")},
-		"wide operation":     {user("main", "q", events.RoleExecutor, other.PublicKey, ">")},
+		"reserved tenant":          {user("_", "p", events.RoleProducer, other.PublicKey)},
+		"reserved principal":       {user("main", "ledger", events.RoleProducer, other.PublicKey)},
+		"not a token":              {user("main", "p.q", events.RoleProducer, other.PublicKey)},
+		"unknown role":             {user("main", "q", "root", other.PublicKey)},
+		"no role":                  {user("main", "q", "", other.PublicKey)},
+		"account key":              {user("main", "q", events.RoleProducer, notUser)},
+		"no key":                   {user("main", "q", events.RoleProducer, "")},
+		"ledger's key":             {user("main", "q", events.RoleProducer, pub(Ledger))},
+		"same key":                 {good.User, user("main", "q", events.RoleProducer, good.PublicKey)},
+		"same principal":           {good.User, user("main", "p", events.RoleAuditor, other.PublicKey)},
+		"producer with operations": {user("main", "q", events.RoleProducer, other.PublicKey, "charge")},
+		"invalid wildcard":         {user("main", "q", events.RoleExecutor, other.PublicKey, ">")},
 	} {
 		if err := s.SetUsers(bad); err == nil {
 			t.Errorf("%s: accepted", name)
@@ -200,13 +200,13 @@ func TestBadTables(t *testing.T) {
 	err = s.SetUsers([]events.User{user("_", "p", "root", "x")})
 	for _, part := range []string{"tenant:", "role:", "public_key:"} {
 		if err == nil || !strings.Contains(err.Error(), part) {
-			t.Errorf("%v does not name %s", err, part)
+			t.Errorf("%v does not mention %s", err, part)
 		}
 	}
-	c.unrefused(t, "the table before")
+	c.unrefused(t, "previous user list")
 }
 
-// N8, and the server is what was asked for.
+// The server starts with fsync enabled (N8) and the default limits.
 func TestStarted(t *testing.T) {
 	s := startServer(t)
 	js := s.nats.Load().JetStreamConfig()
@@ -226,7 +226,7 @@ func TestStarted(t *testing.T) {
 		t.Errorf("one MiB: %v", err)
 	}
 	if log.CachedInfo().Config.Storage != jetstream.FileStorage {
-		t.Error("not in a file")
+		t.Error("the log does not use file storage")
 	}
 }
 
@@ -252,7 +252,7 @@ func TestStreamsSurviveARestart(t *testing.T) {
 		}
 		ack, err := js.Publish(t.Context(), wire.LogSubject, nil)
 		if err != nil || ack.Sequence != uint64(i+1) {
-			t.Fatalf("life %d: %v %v", i, ack, err)
+			t.Fatalf("start %d: %v %v", i, ack, err)
 		}
 		nc.Close()
 		if err := s.Shutdown(t.Context()); err != nil {
@@ -261,7 +261,7 @@ func TestStreamsSurviveARestart(t *testing.T) {
 	}
 }
 
-// A server that cannot start says why and ends nothing but itself.
+// A server that cannot start returns the cause instead of exiting the process.
 func TestStartRefused(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -279,11 +279,11 @@ func TestStartRefused(t *testing.T) {
 		o    Options
 		says string
 	}{
-		"no directory": {t.Context(), Options{}, "store directory"},
-		"bad port":     {t.Context(), Options{StoreDir: t.TempDir(), Port: -4}, "port"},
-		"port taken":   {t.Context(), Options{StoreDir: t.TempDir(), Port: taken.Addr().(*net.TCPAddr).Port}, "listening on port"},
-		"store a file": {t.Context(), Options{StoreDir: file}, "JetStream"},
-		"cancelled":    {cancelled, Options{StoreDir: t.TempDir()}, "canceled"},
+		"no directory":    {t.Context(), Options{}, "store directory"},
+		"bad port":        {t.Context(), Options{StoreDir: t.TempDir(), Port: -4}, "port"},
+		"port taken":      {t.Context(), Options{StoreDir: t.TempDir(), Port: taken.Addr().(*net.TCPAddr).Port}, "listening on port"},
+		"store is a file": {t.Context(), Options{StoreDir: file}, "JetStream"},
+		"cancelled":       {cancelled, Options{StoreDir: t.TempDir()}, "canceled"},
 	} {
 		c.o.Logger = quiet()
 		s, err := Start(c.ctx, c.o)

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BenchmarkEffect is what metrics cost an effect that no other shares its entries with: its events,
-// and the durations that are measured beside them.
+// BenchmarkEffect measures the metrics overhead of one unbatched effect, including its latency
+// observations.
 func BenchmarkEffect(b *testing.B) {
 	w := rehearsal.New()
 	begins := len(w.Entries)

@@ -20,8 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// O3: what is found wrong on a view makes its own alert fire on the metrics of that view, and no
-// other one. Just before that nothing is wrong, and none fires.
+// O3: each finding fires exactly its own alert on the metrics of the same view. Just below the
+// threshold there is no finding, and no alert fires.
 func TestFindingsAreAlerts(t *testing.T) {
 	tiertest.System(t)
 	promtool, err := exec.LookPath("promtool")
@@ -35,7 +35,7 @@ func TestFindingsAreAlerts(t *testing.T) {
 	dir := t.TempDir()
 	var cases strings.Builder
 	cases.WriteString("rule_files: [rules.yaml]\nevaluation_interval: 1m\ntests:\n")
-	// no node says the one, and the other is about a task
+	// a node cannot report that it is down, and budgets belong to tasks
 	tried := map[string]bool{"EffectdDown": true, "EffectdBudgetNearlySpent": true}
 	for _, c := range conditions() {
 		tried[c.alert] = true
@@ -80,7 +80,7 @@ func TestFindingsAreAlerts(t *testing.T) {
 			}
 		}
 	}
-	var quick strings.Builder // without patience
+	var quick strings.Builder // the rules without their "for" clauses
 	for line := range strings.Lines(string(rules)) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "for:") {
 			quick.WriteString(line)
@@ -93,7 +93,7 @@ func TestFindingsAreAlerts(t *testing.T) {
 	}
 	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllSubmatch(rules, -1) {
 		if !tried[string(m[1])] {
-			t.Errorf("nothing is found wrong when %s fires", m[1])
+			t.Errorf("alert %s has no corresponding finding", m[1])
 		}
 	}
 	command := exec.Command(promtool, "test", "rules", "cases.yaml")
@@ -103,11 +103,11 @@ func TestFindingsAreAlerts(t *testing.T) {
 	}
 }
 
-// condition is a way in which something can be wrong.
+// A condition sets up the problem for one alert.
 type condition struct {
 	alert   string
 	happens func(w *watched, wrong bool)
-	lasts   time.Duration // until it is wrong
+	lasts   time.Duration // time until it becomes a finding
 	stands  func(v *monitor.View, wrong bool)
 }
 
@@ -134,7 +134,7 @@ func conditions() []condition {
 			}
 		}},
 		{alert: "EffectdClockNotTrusted", stands: func(v *monitor.View, wrong bool) {
-			if wrong { // at the start of a node
+			if wrong { // as at node startup
 				v.ClockTrusted, v.Dispatching, v.Leads, v.Leaderless = false, false, false, true
 			}
 		}},

@@ -19,7 +19,7 @@ import (
 
 const payload = `{"account":"acct-1","amount":100}`
 
-// watched is a ledger that a monitor follows.
+// A monitoredLedger is a rehearsal whose entries feed a monitor.
 type watched struct {
 	*testing.T
 	*rehearsal.World
@@ -48,7 +48,7 @@ func (w *watched) does(c aggregate.Command) events.EffectID {
 	return d.EffectID
 }
 
-// sends has an effect be sent for two seconds, and its service say so much of it.
+// send simulates a two-second send with the given outcome and HTTP status.
 func (w *watched) sends(causal events.CausalID, o events.Outcome, status int64) {
 	w.Helper()
 	id := w.does(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", causal))
@@ -59,7 +59,7 @@ func (w *watched) sends(causal events.CausalID, o events.Outcome, status int64) 
 	w.does(report)
 }
 
-// What a scrape says follows from the log.
+// The scraped metrics reflect the log.
 func TestMetrics(t *testing.T) {
 	w := watch(t)
 	w.sends("paid", events.OutcomeSucceeded, 200)
@@ -114,8 +114,8 @@ func (w *watched) scrape() map[string]string {
 	return all
 }
 
-// An operation fails when its service answers nothing that the contract expects, several times
-// in a row; a declined card is an answer.
+// An operation is failing after several consecutive unexpected responses. A declined card is an
+// expected response.
 func TestFailing(t *testing.T) {
 	w := watch(t)
 	failing := func(when string, want ...int64) {
@@ -134,10 +134,10 @@ func TestFailing(t *testing.T) {
 	failing("cards are declined")
 	w.sends("lost", events.OutcomeUnknown, 0)
 	w.sends("refused", events.OutcomeFailed, 401)
-	failing("it may be chance")
+	failing("two failures")
 	w.sends("down", events.OutcomeFailed, 503)
-	failing("nothing works", 3)
-	if f := monitor.Failing(w.State, w.At); f[0].Operation != "charge" || f[0].Detail != "the service answers 503 Service Unavailable" {
+	failing("three failures", 3)
+	if f := monitor.Failing(w.State, w.At); f[0].Operation != "charge" || f[0].Detail != "the service responded with 503 Service Unavailable" {
 		t.Errorf("%+v", f[0])
 	}
 	w.sends("works", events.OutcomeSucceeded, 200)
@@ -147,5 +147,5 @@ func TestFailing(t *testing.T) {
 	}
 	failing("it fails again", 3)
 	w.Tick(2 * time.Hour)
-	failing("nobody has asked for long")
+	failing("no recent sends")
 }

@@ -24,7 +24,7 @@ func (d *fakeDelivery) Data() []byte                     { return []byte(d.id) }
 func (d *fakeDelivery) Ack() error                       { d.acked = true; return nil }
 func (d *fakeDelivery) NakWithDelay(time.Duration) error { d.naked = true; return nil }
 
-// N1, N5: a burst leads to a few messages and one summary, and only a delivered one is
+// N1, N5: a burst produces a few messages and one summary, and only delivered notices are
 // acknowledged.
 func TestBurstIsSummarized(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("down")} {
@@ -51,7 +51,7 @@ func TestBurstIsSummarized(t *testing.T) {
 			if err := out.flush(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if last := posted[len(posted)-1]; len(posted) != 6 || len(last.EffectIDs) != 95 || !strings.Contains(last.Text, "95 of charge") {
+			if last := posted[len(posted)-1]; len(posted) != 6 || len(last.EffectIDs) != 95 || !strings.Contains(last.Text, "95 for charge") {
 				t.Errorf("got %d messages, the last one %+v", len(posted), last)
 			}
 			for i, d := range all {

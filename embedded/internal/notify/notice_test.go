@@ -15,11 +15,11 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// shown is a message as people get it.
+// rendered is a notice as the recipient sees it.
 type shown struct{ title, text, link string }
 
-// ntfy takes messages as its server does: headers are ASCII or encoded words (RFC 2047), and a text
-// of more than 4,096 bytes becomes a file.
+// ntfy parses a message like an ntfy server. Headers must be ASCII or RFC 2047 encoded words, and a
+// body over 4,096 bytes becomes an attachment.
 func ntfy(t *testing.T, r *http.Request, body string) shown {
 	t.Helper()
 	for name, values := range r.Header {
@@ -30,7 +30,7 @@ func ntfy(t *testing.T, r *http.Request, body string) shown {
 		}
 	}
 	if len(body) > 4096 || !utf8.ValidString(body) {
-		t.Errorf("people get a file of %d bytes", len(body))
+		t.Errorf("the body of %d bytes would become an attachment", len(body))
 	}
 	title, err := new(mime.WordDecoder).DecodeHeader(r.Header.Get("Title"))
 	if err != nil {
@@ -41,8 +41,8 @@ func ntfy(t *testing.T, r *http.Request, body string) shown {
 
 var slackLink = regexp.MustCompile(`<(https?://[^<>|]+)\|[^<>|]+>`)
 
-// slack takes messages as an incoming webhook does: what stands between < and > is a link or a
-// command, and more than 4,000 characters are several messages.
+// slack parses a message like a Slack incoming webhook. Text between < and > is a link or a
+// command, and a message over 4,000 characters is split.
 func slack(t *testing.T, r *http.Request, body string) shown {
 	t.Helper()
 	var m struct {
@@ -52,7 +52,7 @@ func slack(t *testing.T, r *http.Request, body string) shown {
 		t.Errorf("invalid_payload: %v, %s", err, r.Header.Get("Content-Type"))
 	}
 	if n := utf8.RuneCountInString(m.Text); n > 4000 {
-		t.Errorf("it has %d characters", n)
+		t.Errorf("the message has %d characters", n)
 	}
 	link := slackLink.FindStringSubmatch(m.Text)
 	if link == nil {
@@ -60,14 +60,14 @@ func slack(t *testing.T, r *http.Request, body string) shown {
 	}
 	rest := strings.Replace(m.Text, link[0], "", 1)
 	if strings.ContainsAny(rest, "<>") || strings.Count(rest, "&") != strings.Count(rest, "&amp;")+strings.Count(rest, "&lt;")+strings.Count(rest, "&gt;") {
-		t.Errorf("it has markup of somebody else: %s", rest)
+		t.Errorf("the message contains unescaped markup: %s", rest)
 	}
 	plain := strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&")
 	title, text, _ := strings.Cut(plain.Replace(rest), "\n")
 	return shown{strings.Trim(title, "*"), strings.TrimSpace(text), plain.Replace(link[1])}
 }
 
-// What people read is what was said, whatever characters it has, and however long it is.
+// Each format preserves special characters and truncates long text cleanly.
 func TestFormats(t *testing.T) {
 	for format, reads := range map[string]func(*testing.T, *http.Request, string) shown{home.FormatNtfy: ntfy, home.FormatSlack: slack} {
 		var got shown
@@ -81,14 +81,14 @@ func TestFormats(t *testing.T) {
 		defer s.Close()
 		to := newReceiver(s.URL+"/topic", format)
 		for _, n := range []Notice{
-			{On: home.NotifyUnknown, Title: "An effect may have happened", Text: "Nothing is proven of charge.", Link: "https://ledger.example.org/effects/1"},
-			{On: home.NotifyBudget, Title: "Ein Budget für Tōkyō ist fast verbraucht ☂", Text: "Of 5 € the task <!channel> & Söhne has 1 left.", Link: "https://ledger.example.org/tasks?a=1&b=2"},
+			{On: home.NotifyUnknown, Title: "An effect may have happened", Text: "The outcome of charge is unknown.", Link: "https://ledger.example.org/effects/1"},
+			{On: home.NotifyBudget, Title: "Ein Budget für Tōkyō ist fast verbraucht ☂", Text: "Task <!channel> & Söhne has 1 of 5 € left.", Link: "https://ledger.example.org/tasks?a=1&b=2"},
 		} {
 			if err := to.post(t.Context(), &n); err != nil {
 				t.Fatal(err)
 			}
 			if want := (shown{n.Title, n.Text, n.Link}); got != want {
-				t.Errorf("%s: people read %q, want %q", format, got, want)
+				t.Errorf("%s: rendered %q, want %q", format, got, want)
 			}
 		}
 		long := Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Text: "a" + strings.Repeat("日本語", 1000), Link: "https://ledger.example.org/"}
@@ -96,7 +96,7 @@ func TestFormats(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !strings.HasPrefix(long.Text, strings.TrimSuffix(got.text, "…")) || len(got.text) < 2000 {
-			t.Errorf("%s: of a long text people read %d bytes: %.100q", format, len(got.text), got.text)
+			t.Errorf("%s: long text rendered as %d bytes: %.100q", format, len(got.text), got.text)
 		}
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// world is several rosters with one clock. Whatever one tells, all hear at once.
+// A cluster is a set of rosters that share a clock. Heartbeats are delivered instantly.
 type world struct {
 	*testing.T
 	time  time.Time
 	nodes map[events.Incarnation]*Roster
-	still map[events.Incarnation]bool // these hear and say nothing
+	still map[events.Incarnation]bool // stalled nodes neither send nor receive
 	mu    sync.Mutex
 	acts  map[ID][]string
 }
@@ -31,7 +31,7 @@ func newWorld(t *testing.T, names ...events.Incarnation) *world {
 	return w
 }
 
-// passes lets time pass.
+// advance moves the clock forward and exchanges heartbeats.
 func (w *world) passes(d time.Duration) {
 	w.Helper()
 	const step = 100 * time.Millisecond
@@ -54,7 +54,7 @@ func (w *world) passes(d time.Duration) {
 	}
 }
 
-// asks has all who do not stand still hear a request.
+// deliver delivers a request to every node that is not stalled or excluded.
 func (w *world) asks(reply string, command bool, but ...events.Incarnation) ID {
 	id := IDOf(reply)
 	for name, r := range w.nodes {
@@ -80,11 +80,12 @@ func (w *world) became(id ID, want ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if got := w.acts[id]; fmt.Sprint(got) != fmt.Sprint(want) {
-		w.Errorf("it became %v, want %v", got, want)
+		w.Errorf("got actions %v, want %v", got, want)
 	}
 }
 
-// Q1, Q2: each request has one answer; commands have the leader's, reads are spread.
+// Q1, Q2: each request gets one reply. Commands go to the leader, and reads are spread across
+// nodes.
 func TestOneAnswers(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	w.became(w.asks("command", true), fmt.Sprint("a", Serve))
@@ -112,8 +113,8 @@ func TestOneAnswers(t *testing.T) {
 	}
 }
 
-// Q3: a leader that stands still has what it was asked answered by another node, and
-// serves none of it when it goes on (Q4).
+// Q3: another node replies to the requests of a stalled leader. The leader refuses commands from
+// the stall when it resumes (Q4).
 func TestLeaderStandsStill(t *testing.T) {
 	w := newWorld(t, "a", "b")
 	w.still["a"] = true
@@ -129,7 +130,7 @@ func TestLeaderStandsStill(t *testing.T) {
 	w.became(IDOf("late"), fmt.Sprint("a", Late))
 }
 
-// What a node that is there has missed is answered by another one.
+// If a live node misses a request, another node replies.
 func TestMissedRequest(t *testing.T) {
 	w := newWorld(t, "a", "b")
 	command := w.asks("command", true, "a")
@@ -137,8 +138,8 @@ func TestMissedRequest(t *testing.T) {
 	w.became(command, fmt.Sprint("b", Unknown))
 }
 
-// A leader that hands over answers what it has taken, and the next one all the rest, each
-// once; so it is if the other one does not take over.
+// During a hand-over, the old leader replies to the requests that it has taken and the new leader
+// to the rest, each exactly once. The same is true if the hand-over is canceled.
 func TestHandOver(t *testing.T) {
 	w := newWorld(t, "a", "b")
 	slow := IDOf("slow")
@@ -162,7 +163,7 @@ func TestHandOver(t *testing.T) {
 	w.became(kept, fmt.Sprint("b", Serve))
 }
 
-// A node that leaves answers what it has taken, and nothing else.
+// A leaving node takes no new requests.
 func TestLeave(t *testing.T) {
 	w := newWorld(t, "a", "b")
 	w.nodes["b"].Leave()

@@ -25,7 +25,7 @@ func start(t *testing.T, c web.Config) *web.Server {
 	return s
 }
 
-// get asks with headers, in pairs; "Host" is the one that the request names.
+// get sends a GET request. The headers are alternating names and values, and may include Host.
 func get(t *testing.T, url string, headers ...string) (status int, body string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
@@ -50,8 +50,8 @@ func get(t *testing.T, url string, headers ...string) (status int, body string) 
 	return answer.StatusCode, strings.TrimSpace(string(text))
 }
 
-// Everybody learns whether all is well; why not, and the numbers, are for who is on this
-// machine or has the token (W2).
+// Anyone can see the health status. Only local clients and token holders can see reasons and
+// metrics (W2).
 func TestWhoSeesWhat(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "metrics.token")
 	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: file})
@@ -75,11 +75,11 @@ func TestWhoSeesWhat(t *testing.T) {
 		{"this machine", nil, true},
 		{"this machine by name", []string{"Host", "localhost" + port}, true},
 		{"a page of another site", []string{"Host", "evil.example" + port}, false},
-		{"somebody behind a proxy", []string{"X-Forwarded-For", "203.0.113.7"}, false},
-		{"somebody behind a proxy that names itself", []string{"Via", "1.1 cache"}, false},
-		{"somebody behind a proxy that names the client", []string{"X-Real-IP", "203.0.113.7"}, false},
-		{"somebody behind a proxy that names its site", []string{"X-Forwarded-Host", "effectd.example"}, false},
-		{"somebody with a wrong token", []string{"Authorization", "Bearer guess"}, false},
+		{"proxied, with X-Forwarded-For", []string{"X-Forwarded-For", "203.0.113.7"}, false},
+		{"proxied, with Via", []string{"Via", "1.1 cache"}, false},
+		{"proxied, with X-Real-IP", []string{"X-Real-IP", "203.0.113.7"}, false},
+		{"proxied, with X-Forwarded-Host", []string{"X-Forwarded-Host", "effectd.example"}, false},
+		{"wrong token", []string{"Authorization", "Bearer guess"}, false},
 		{"a scraper with the token", []string{"Authorization", bearer, "X-Forwarded-For", "203.0.113.7"}, true},
 	} {
 		lacking = nil
@@ -100,8 +100,7 @@ func TestWhoSeesWhat(t *testing.T) {
 	}
 }
 
-// A proxy that says nothing of itself, as nginx does unless it is told to, does not show everybody
-// the numbers.
+// A proxy without forwarding headers, such as nginx with its defaults, does not expose the metrics.
 func TestSilentProxy(t *testing.T) {
 	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
 	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
@@ -119,7 +118,7 @@ func TestSilentProxy(t *testing.T) {
 	}
 }
 
-// A port that is taken is another one only where nobody has asked for it.
+// If the port is in use, the server falls back to another port only with AnyPort.
 func TestPortIsTaken(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -132,11 +131,11 @@ func TestPortIsTaken(t *testing.T) {
 	}
 	c.AnyPort = true
 	if s := start(t, c); strings.HasSuffix(s.URL(), c.Listen) {
-		t.Errorf("it listens where another program does: %s", s.URL())
+		t.Errorf("listening on the occupied port: %s", s.URL())
 	}
 }
 
-// A token that anybody could guess is refused.
+// A short token is rejected.
 func TestShortToken(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte("secret\r\n"), 0o600); err != nil {
