@@ -92,7 +92,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	says(int(exitUnreachable), http.StatusServiceUnavailable, "clock")
 	do("ledger", "confirm-clock").want(t, 0)
 	fires("two hours have passed", "EffectdApprovalWaits", "EffectdUnknownForLong")
-	says(0, http.StatusOK, "an effect has been unknown for 2h", "an effect has waited for a person for 2h")
+	says(0, http.StatusOK, "an effect has been unknown for 2h", "an effect has been awaiting approval for 2h")
 	do("acknowledge", string(lost.EffectID), "--reason", "not worth a call").want(t, 0)
 	do("withdraw", "--run-id", "r", "--causal-id", "waits").want(t, 0)
 	fires("somebody has looked after both")

@@ -114,7 +114,7 @@ func TestChaosRefuses(t *testing.T) {
 		"payload not allowed":    {good, `{"account":"a"}`, "payload: "},
 		"payload without one":    {"", `{"account":"a","amount":1}`, "payload: "},
 		"no contract":            {"name: charge\n", `{}`, "contract: "},
-		"nothing to count by":    {ownKey(good), `{"account":"a","amount":1}`, "no idempotency key of the ledger"},
+		"nothing to count by":    {ownKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
 		"another kind of effect": {oneFile, `{}`, "its adapter is file"},
 	} {
 		t.Run(name, func(t *testing.T) {

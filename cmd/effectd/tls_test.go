@@ -42,7 +42,7 @@ func TestTLS(t *testing.T) {
 	elsewhere := []string{"ledger", "status", "--nats", strings.Replace(here.NATSURL, "0.0.0.0", "127.0.0.1", 1), "--nkey", filepath.Join(dir, "keys", "operator.nk")}
 	effectd(t, elsewhere...).want(t, 4).says(t, "authority", "→ ", "--tls-ca")
 	effectd(t, append(elsewhere, "--tls-ca", ca.File)...).want(t, 0)
-	effectd(t, append(elsewhere, "--tls-ca", filepath.Join(dir, "server.key"))...).want(t, 1).says(t, "no certificate to trust", "server.key")
+	effectd(t, append(elsewhere, "--tls-ca", filepath.Join(dir, "server.key"))...).want(t, 1).says(t, "no PEM certificate found", "server.key")
 
 	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "the certificate is for ledger.test, until ") || strings.Contains(r.out, "without TLS") {
 		t.Error(r.out)

@@ -95,7 +95,7 @@ func TestWithoutLedger(t *testing.T) {
 		r := effectd(t, args...).want(t, 1)
 		said := r.out + r.err
 		elsewhere, anew := strings.Index(said, "--data DIR, or EFFECTD_DATA"), strings.Index(said, "effectd init")
-		if !strings.Contains(said, dir+": there is no such directory") || elsewhere < 0 || (anew >= 0 && anew < elsewhere) != (name == "serve") ||
+		if !strings.Contains(said, dir+": the directory does not exist") || elsewhere < 0 || (anew >= 0 && anew < elsewhere) != (name == "serve") ||
 			anew >= 0 && name != "serve" && name != "doctor" {
 			t.Errorf("%s: %s", name, said)
 		}

@@ -108,7 +108,7 @@ func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) ti
 	l := load{clients: s.clients(), inFlight: inFlight, wait: wire.WaitTerminal, name: name}
 	var group errgroup.Group
 	var taken atomic.Int64
-	began := processorTime(b)
+	began := cpuTime(b)
 	for w := range inFlight {
 		group.Go(func() error {
 			for n := 0; taken.Add(1) <= int64(effects); n++ {
@@ -126,7 +126,7 @@ func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) ti
 	if err := group.Wait(); err != nil {
 		b.Fatal(err)
 	}
-	return processorTime(b) - began
+	return cpuTime(b) - began
 }
 
 // BenchmarkFeed compares ledgers with and without a feed. Rounds alternate in the order A B B A,
@@ -189,18 +189,18 @@ func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) 
 		}
 	}()
 	submit(b, r, inFlight, "warm-up", max(inFlight, 100))
-	fed(b, r, !without.NoFeed)
+	waitForFeed(b, r, !without.NoFeed)
 	runtime.GC() // keep earlier garbage out of this round
-	began, before := time.Now(), processorTime(b)
+	began, before := time.Now(), cpuTime(b)
 	submit(b, r, inFlight, "b", b.N)
 	out.elapsed = time.Since(began)
-	out.behind = fed(b, r, !without.NoFeed)
-	out.spent = processorTime(b) - before
+	out.behind = waitForFeed(b, r, !without.NoFeed)
+	out.spent = cpuTime(b) - before
 	return out
 }
 
 // waitForFeed waits until the feed, if enabled, has caught up. It returns the initial lag.
-func fed(b *testing.B, r *real, feed bool) (behind uint64) {
+func waitForFeed(b *testing.B, r *real, feed bool) (behind uint64) {
 	for first := true; ; first = false {
 		s, err := r.operator.Status(b.Context())
 		if err != nil {
@@ -216,7 +216,7 @@ func fed(b *testing.B, r *real, feed bool) (behind uint64) {
 	}
 }
 
-func processorTime(b *testing.B) time.Duration {
+func cpuTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		b.Fatal(err)

@@ -50,7 +50,7 @@ func TestJudge(t *testing.T) {
 }
 
 // H3: a report without any injected fault does not pass.
-func TestNothingStruck(t *testing.T) {
+func TestReportWithoutFaultsFails(t *testing.T) {
 	var r Report
 	r.add(Tried{Boundary: Asked, Fault: Kill, Verdict: Proven})
 	if r.Passed() || r.NotReached != 1 || r.Boundaries != 0 {

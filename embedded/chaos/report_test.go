@@ -14,7 +14,7 @@ import (
 )
 
 // H5: the signed report lists the untested promises of its own contract.
-func TestReportListsWhatWasNotTried(t *testing.T) {
+func TestReportListsUntestedGuarantees(t *testing.T) {
 	seed, err := rehearsal.Key(rehearsal.Operator).Seed()
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestReportListsWhatWasNotTried(t *testing.T) {
 }
 
 // A contract that the gateway cannot forward is refused before anything is sent.
-func TestRefusesWhatTheGatewayCannotForward(t *testing.T) {
+func TestRejectsUnforwardableContract(t *testing.T) {
 	for setting, refused := range map[string]bool{
 		"auth: {kind: basic, user: ID, password: KEY}":                                                       false,
 		"auth: {kind: aws_sigv4, service: s3, region: us-east-1, access_key_id: ID, secret_access_key: KEY}": true,

@@ -19,7 +19,7 @@ import (
 func TestApproverSeesExposedFields(t *testing.T) {
 	t.Parallel()
 	const hidden = "not-exposed"
-	w := newWorld(t)
+	w := newFixture(t)
 	id := w.note(hidden).EffectID
 	check := func(who string, want bool) {
 		t.Helper()
@@ -32,7 +32,7 @@ func TestApproverSeesExposedFields(t *testing.T) {
 		if status != http.StatusOK || inHistory != want || onPage != want || history.Items[0].Redacted == want {
 			t.Errorf("%s: status %d, in the history: %v, on the page: %v; want %v", who, status, inHistory, onPage, want)
 		}
-		if !want && !strings.Contains(page, "You see the fields that the operation exposes") {
+		if !want && !strings.Contains(page, "You can see only the fields that the operation exposes") {
 			t.Errorf("%s sees:\n%s", who, page)
 		}
 	}
@@ -51,27 +51,27 @@ func TestApproverSeesExposedFields(t *testing.T) {
 // one.
 func TestPasskeysOfTwoLedgers(t *testing.T) {
 	tiertest.System(t)
-	first, second := newWorld(t), newWorld(t)
+	first, second := newFixture(t), newFixture(t)
 	c := chromium(first)
-	c.device()
-	register := func(w *world) {
-		c.world = w
-		c.opens(w.invite("approver"))
-		c.follows(`form[data-passkey] button:enabled`)
-		c.until("Nothing waits for you")
+	c.addAuthenticator()
+	register := func(w *fixture) {
+		c.fixture = w
+		c.visit(w.invite("approver"))
+		c.click(`form[data-passkey] button:enabled`)
+		c.waitForText("Nothing awaits your approval")
 	}
 	register(first)
 	register(second)
 
-	c.opens(second.invite("approver"))
-	c.does(chromedp.Click(`form[data-passkey] button:enabled`))
-	c.until("This device already has your passkey")
+	c.visit(second.invite("approver"))
+	c.run(chromedp.Click(`form[data-passkey] button:enabled`))
+	c.waitForText("This device already has your passkey")
 
-	c.world = first
+	c.fixture = first
 	c.signIn("approver")
 	first.pay("shop", "r", "1", "alice", 6000)
-	c.opens("/approvals")
-	c.follows(`//a[.="Approve…"]`)
-	c.follows(`form[data-passkey] button:enabled`)
-	c.until("by a signed approval")
+	c.visit("/approvals")
+	c.click(`//a[.="Approve…"]`)
+	c.click(`form[data-passkey] button:enabled`)
+	c.waitForText("with a signed approval")
 }

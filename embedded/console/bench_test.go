@@ -15,9 +15,9 @@ import (
 )
 
 // burst submits payments 64 at a time, and returns the throughput and the CPU time per payment.
-func (w *world) burst(run string, most int, d time.Duration) (rate float64, each time.Duration) {
+func (w *fixture) burst(run string, most int, d time.Duration) (rate float64, each time.Duration) {
 	w.Helper()
-	spent := w.processorTime()
+	spent := w.cpuTime()
 	var count atomic.Int64
 	var all sync.WaitGroup
 	began := time.Now()
@@ -26,7 +26,7 @@ func (w *world) burst(run string, most int, d time.Duration) (rate float64, each
 			for i := 0; time.Since(began) < d && count.Load() < int64(most); i++ {
 				r, step := events.RunID(fmt.Sprint(run, began.UnixNano())), events.CausalID(fmt.Sprint(worker, "-", i))
 				_, err := w.as("producer").Submit(w.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge",
-					Payload: events.CanonicalOf(map[string]any{"account": "a", "amount": 1}), SealedContext: wire.SealedContext{RunID: &r, CausalID: &step}}, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+					Payload: events.CanonicalOf(map[string]any{"account": "a", "amount": 1}), SealedContext: wire.SealedContext{RunID: &r, CausalID: &step}}, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 				if err != nil {
 					w.Error(err)
 					return
@@ -36,11 +36,11 @@ func (w *world) burst(run string, most int, d time.Duration) (rate float64, each
 		})
 	}
 	all.Wait()
-	return float64(count.Load()) / time.Since(began).Seconds(), (w.processorTime() - spent) / time.Duration(max(1, count.Load()))
+	return float64(count.Load()) / time.Since(began).Seconds(), (w.cpuTime() - spent) / time.Duration(max(1, count.Load()))
 }
 
 // cpuTime returns the CPU time that this process has used.
-func (w *world) processorTime() time.Duration {
+func (w *fixture) cpuTime() time.Duration {
 	w.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -51,7 +51,7 @@ func (w *world) processorTime() time.Duration {
 
 // follow acts like a live page: it fetches path again on every refresh event.
 func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) {
-	_ = b.told(ctx, "/live", func() bool {
+	_ = b.streamEvents(ctx, "/live", func() bool {
 		b.send(http.MethodGet, path, nil, "X-Live", "1")
 		reads.Add(1)
 		return true
@@ -61,22 +61,22 @@ func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) 
 // BenchmarkPages measures each page with 10,000 settled effects and 900 pending approvals, and the
 // throughput cost of 200 live pages.
 func BenchmarkPages(b *testing.B) {
-	w := newWorld(b)
+	w := newFixture(b)
 	w.as("producer")
-	w.burst("fill", 10_000, patience)
+	w.burst("fill", 10_000, waitTimeout)
 	for i := range 900 { // close to the per-principal limit
 		w.pay("shop", "large", fmt.Sprint(i), "alice", 6000)
 	}
 	user := w.signedIn("operator")
 	for _, path := range []string{"/", "/effects", "/effects?state=settled&resource=nobody", "/approvals", "/tasks", "/operations", "/operations/charge"} {
 		b.Run(path, func(b *testing.B) {
-			began := w.processorTime()
+			began := w.cpuTime()
 			for b.Loop() {
 				if status, text := user.get(path); status != http.StatusOK {
 					b.Fatal(text)
 				}
 			}
-			b.ReportMetric(float64((w.processorTime()-began).Microseconds())/1000/float64(b.N), "cpu-ms/op")
+			b.ReportMetric(float64((w.cpuTime()-began).Microseconds())/1000/float64(b.N), "cpu-ms/op")
 		})
 	}
 	b.Run("followed", func(b *testing.B) {

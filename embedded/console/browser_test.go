@@ -25,18 +25,18 @@ import (
 
 // A window is a Chromium window.
 type window struct {
-	*world
+	*fixture
 	ctx context.Context
 }
 
 // chromium opens a window with no session.
-func chromium(w *world, more ...chromedp.ExecAllocatorOption) *window {
+func chromium(w *fixture, more ...chromedp.ExecAllocatorOption) *window {
 	w.Helper()
 	program, err := exec.LookPath("chromium")
 	if err != nil {
 		w.Skip("needs chromium: .ci/run installs it")
 	}
-	ctx, cancel := context.WithTimeout(w.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(w.Context(), 2*waitTimeout)
 	w.Cleanup(cancel)
 	options := append(more, chromedp.ExecPath(program), chromedp.Headless, chromedp.DisableGPU, chromedp.NoFirstRun, chromedp.UserDataDir(w.TempDir()))
 	for _, feature := range []string{"background-networking", "component-update", "sync"} {
@@ -56,7 +56,7 @@ func chromium(w *world, more ...chromedp.ExecAllocatorOption) *window {
 }
 
 // run runs actions in order.
-func (b *window) does(actions ...chromedp.Action[chromedp.Void]) {
+func (b *window) run(actions ...chromedp.Action[chromedp.Void]) {
 	b.Helper()
 	for _, a := range actions {
 		err := chromedp.Do(b.ctx, a)
@@ -87,15 +87,15 @@ func find[T any](b *window, a chromedp.Action[T]) T {
 
 // visibleTextJS evaluates to the page's text once the page is loaded and painted, because an
 // earlier click may be lost. It evaluates to "" if the page is about to be replaced.
-const shown = `document.readyState === "complete" && performance.getEntriesByType("paint").length &&
+const visibleTextJS = `document.readyState === "complete" && performance.getEntriesByType("paint").length &&
 	!window.left && !document.querySelector("meta[http-equiv=refresh]") ? document.body.innerText : ""`
 
 // waitForText waits until text is visible, and returns all visible text.
-func (b *window) until(text string) string {
+func (b *window) waitForText(text string) string {
 	b.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		// fails during navigation
-		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](shown))
+		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](visibleTextJS))
 		if err == nil && seen != "" && strings.Contains(seen, text) {
 			return seen
 		}
@@ -107,33 +107,33 @@ func (b *window) until(text string) string {
 
 // navigate runs an action that loads another page, and waits for that page. A click returns while
 // the old page is still shown, and the old page may have the same text and buttons.
-func (b *window) leaves(by chromedp.Action[chromedp.Void]) {
+func (b *window) navigate(by chromedp.Action[chromedp.Void]) {
 	b.Helper()
-	b.does(chromedp.Evaluate[chromedp.Void]("void (window.left = true)"), by)
-	b.until("")
+	b.run(chromedp.Evaluate[chromedp.Void]("void (window.left = true)"), by)
+	b.waitForText("")
 }
 
 // click clicks a link or a submit button and waits for the next page.
-func (b *window) follows(selector string) {
+func (b *window) click(selector string) {
 	b.Helper()
-	b.leaves(chromedp.Click(selector))
+	b.navigate(chromedp.Click(selector))
 }
 
-func (b *window) opens(path string) {
+func (b *window) visit(path string) {
 	b.Helper()
-	b.leaves(chromedp.Navigate(b.url + path))
+	b.navigate(chromedp.Navigate(b.url + path))
 }
 
 // signIn opens a user's sign-in link and confirms it.
 func (b *window) signIn(who string) {
 	b.Helper()
-	b.leaves(chromedp.Navigate(b.link(who)))
-	b.follows("main button.primary")
-	b.does(chromedp.WaitVisible(".top nav"))
+	b.navigate(chromedp.Navigate(b.link(who)))
+	b.click("main button.primary")
+	b.run(chromedp.WaitVisible(".top nav"))
 }
 
 // setViewport sets the window's width and color scheme.
-func (b *window) looks(width int64, dark bool) {
+func (b *window) setViewport(width int64, dark bool) {
 	b.Helper()
 	scheme := "light"
 	if dark {
@@ -147,11 +147,11 @@ func (b *window) looks(width int64, dark bool) {
 	if width < 500 {
 		options = append(options, chromedp.EmulateMobile)
 	}
-	b.does(chromedp.EmulateViewport(width, 800, options...))
+	b.run(chromedp.EmulateViewport(width, 800, options...))
 }
 
 // screenshot saves the whole page or the viewport, reduced to its 256 most frequent colors.
-func (b *window) picture(file string, whole bool) {
+func (b *window) screenshot(file string, whole bool) {
 	b.Helper()
 	take := chromedp.CaptureScreenshot()
 	if whole {
@@ -222,8 +222,8 @@ func TestPictures(t *testing.T) {
 			}
 		}
 	}
-	w := busy(t)
-	(&browser{world: w}).registers(rehearsal.NewDevice("phone", w.url), w.invite("approver"))
+	w := newBusyFixture(t)
+	(&browser{fixture: w}).register(rehearsal.NewDevice("phone", w.url), w.invite("approver"))
 	b := chromium(w)
 	as := ""
 	for _, p := range wanted {
@@ -231,8 +231,8 @@ func TestPictures(t *testing.T) {
 			b.signIn(p.who)
 			as = p.who
 		}
-		b.looks(p.width, p.dark)
-		b.opens(strings.ReplaceAll(p.path, "UNKNOWN", string(w.unknown())))
-		b.picture(filepath.Join(dir, p.file), p.file != "console-phone.png")
+		b.setViewport(p.width, p.dark)
+		b.visit(strings.ReplaceAll(p.path, "UNKNOWN", string(w.unknown())))
+		b.screenshot(filepath.Join(dir, p.file), p.file != "console-phone.png")
 	}
 }

@@ -28,15 +28,15 @@ outcomes:
 `
 
 // withParcels registers the operation parcel for the service at url.
-func withParcels(url string) func(*world) {
-	return func(w *world) { w.write("operations/parcel.yaml", fmt.Sprintf(parcelContract, url)) }
+func withParcels(url string) func(*fixture) {
+	return func(w *fixture) { w.write("operations/parcel.yaml", fmt.Sprintf(parcelContract, url)) }
 }
 
 // sendParcel submits the only parcel step, with the retry flag.
-func (w *world) sendParcel(wait string) wire.Effect {
+func (w *fixture) sendParcel(wait string) wire.Effect {
 	w.Helper()
 	run, step := events.RunID("parcels"), events.CausalID("one")
-	x, err := w.as("producer").Submit(w.Context(), wire.SubmitRequest{Retry: true, Wait: wait, TimeoutMS: patience.Milliseconds(),
+	x, err := w.as("producer").Submit(w.Context(), wire.SubmitRequest{Retry: true, Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
 		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "parcel", Payload: events.Raw(`{}`),
 			SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}})
 	if err != nil {
@@ -46,7 +46,7 @@ func (w *world) sendParcel(wait string) wire.Effect {
 }
 
 // assertPage checks that a page contains each phrase, and no phrase that is prefixed with "!".
-func (b *browser) shows(path string, phrases ...string) {
+func (b *browser) assertPage(path string, phrases ...string) {
 	b.Helper()
 	status, text := b.get(path)
 	if status != http.StatusOK {
@@ -71,33 +71,33 @@ func TestShowsRetriesAndResult(t *testing.T) {
 		fmt.Fprint(w, `{"tracking":"<b>ZX-81</b>"}`)
 	}))
 	defer service.Close()
-	w := newWorld(t, withParcels(service.URL))
+	w := newFixture(t, withParcels(service.URL))
 	b := w.signedIn("operator")
 	first := "/effects/" + string(w.sendParcel(wire.WaitTerminal).EffectID)
-	b.shows(first, "Can be retried", "!<dt>Attempt", "!<h2>Result")
-	b.shows("/effects", "Can be retried")
+	b.assertPage(first, "Can be retried", "!<dt>Attempt", "!<h2>Result")
+	b.assertPage("/effects", "Can be retried")
 
 	second := "/effects/" + string(w.sendParcel(wire.WaitTerminal).EffectID)
-	b.shows(first, "!Can be retried", `href="`+second+`"`)
-	b.shows(second, "<dt>Attempt</dt><dd>2", `href="`+first+`"`, "<h2>Result", "&lt;b&gt;ZX-81", "!<b>ZX-81", "!Can be retried")
-	b.shows("/effects", "Attempt 2", "!Can be retried")
+	b.assertPage(first, "!Can be retried", `href="`+second+`"`)
+	b.assertPage(second, "<dt>Attempt</dt><dd>2", `href="`+first+`"`, "<h2>Result", "&lt;b&gt;ZX-81", "!<b>ZX-81", "!Can be retried")
+	b.assertPage("/effects", "Attempt 2", "!Can be retried")
 }
 
 // The console shows why an admitted effect waits, and does not claim that every service responds.
 func TestShowsWhyAnEffectWaits(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))))
+	w := newFixture(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))))
 	b := w.signedIn("operator")
-	b.shows("/", "Nothing needs you")
+	b.assertPage("/", "Nothing needs you")
 	x := w.sendParcel(wire.WaitAdmitted)
-	for deadline := time.Now().Add(patience); x.HeldBy != wire.HeldByUnreachable; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); x.HeldBy != wire.HeldByUnreachable; time.Sleep(5 * time.Millisecond) {
 		var err error
 		if x, err = w.as("operator").Get(t.Context(), wire.GetRequest{EffectID: x.EffectID}); err != nil || time.Now().After(deadline) {
 			t.Fatalf("the effect is not held: %s, %v", events.CanonicalOf(x), err)
 		}
 	}
 	const why = "The service cannot be reached."
-	b.shows("/effects/"+string(x.EffectID), "Waits to be sent", why, "refused")
-	b.shows("/effects", why)
-	b.shows("/", why, "1 waiting", "!Nothing needs you")
+	b.assertPage("/effects/"+string(x.EffectID), "Waiting to be sent", why, "refused")
+	b.assertPage("/effects", why)
+	b.assertPage("/", why, "1 waiting", "!Nothing needs you")
 }

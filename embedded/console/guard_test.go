@@ -12,7 +12,7 @@ import (
 )
 
 // checkResponse checks a response's status, and that its body contains each of words.
-func want(t testing.TB, what string, status, wanted int, text string, words ...string) {
+func checkResponse(t testing.TB, what string, status, wanted int, text string, words ...string) {
 	t.Helper()
 	if status != wanted {
 		t.Errorf("%s: %d, want %d\n%s", what, status, wanted, text)
@@ -28,28 +28,28 @@ func want(t testing.TB, what string, status, wanted int, text string, words ...s
 // when its user is removed (C4).
 func TestSignIn(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	b := &browser{world: w}
+	w := newFixture(t)
+	b := &browser{fixture: w}
 	status, text := b.get("/")
-	want(t, "no session", status, http.StatusUnauthorized, text, "effectd console")
+	checkResponse(t, "no session", status, http.StatusUnauthorized, text, "effectd console")
 	status, text = b.send(http.MethodGet, "/effects?state=unknown", nil, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate")
-	want(t, "cross-site navigation", status, http.StatusOK, text, `content="0; url=/effects?state=unknown"`)
+	checkResponse(t, "cross-site navigation", status, http.StatusOK, text, `content="0; url=/effects?state=unknown"`)
 	link := strings.TrimPrefix(w.link("auditor"), w.url)
 	for range 3 {
 		status, text = b.get(link)
-		want(t, "a preview of the link", status, http.StatusOK, text, "main/auditor")
+		checkResponse(t, "a preview of the link", status, http.StatusOK, text, "main/auditor")
 	}
 	status, text = b.send(http.MethodPost, link, nil, "Origin", "https://evil.example")
-	want(t, "cross-site sign-in", status, http.StatusForbidden, text)
+	checkResponse(t, "cross-site sign-in", status, http.StatusForbidden, text)
 	status, text = b.post(link, nil)
-	want(t, "sign-in", status, http.StatusSeeOther, text)
+	checkResponse(t, "sign-in", status, http.StatusSeeOther, text)
 	if c := b.cookies[0]; !c.HttpOnly || c.SameSite != http.SameSiteStrictMode {
 		t.Errorf("cookie is not HttpOnly and SameSite=Strict: %s", c)
 	}
 	status, text = b.get("/")
-	want(t, "signed in", status, http.StatusOK, text, "auditor", "Nothing needs you")
-	status, text = (&browser{world: w}).post(link, nil)
-	want(t, "reused link", status, http.StatusGone, text, "This link was already used")
+	checkResponse(t, "signed in", status, http.StatusOK, text, "auditor", "Nothing needs you")
+	status, text = (&browser{fixture: w}).post(link, nil)
+	checkResponse(t, "reused link", status, http.StatusGone, text, "This link was already used")
 
 	h, err := home.Open(w.dir, "")
 	if err == nil {
@@ -62,13 +62,13 @@ func TestSignIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	status, text = b.get("/effects")
-	want(t, "removed user", status, http.StatusUnauthorized, text)
+	checkResponse(t, "removed user", status, http.StatusUnauthorized, text)
 }
 
 // Getting a link requires the user's key, and browsers cannot request one.
 func TestLinkNeedsKey(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	_, err := console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", w.signer("producer"))
 	if err == nil || !strings.Contains(err.Error(), "not a valid key of user") {
 		t.Errorf("signed with another key: %v", err)
@@ -82,14 +82,14 @@ func TestLinkNeedsKey(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "a different console") {
 		t.Errorf("signed for another console: %v", err)
 	}
-	status, text := (&browser{world: w}).post("/sign-in/challenges", nil)
-	want(t, "challenge requested from a browser", status, http.StatusForbidden, text)
+	status, text := (&browser{fixture: w}).post("/sign-in/challenges", nil)
+	checkResponse(t, "challenge requested from a browser", status, http.StatusForbidden, text)
 }
 
 // A request that does not come from a console page changes nothing (C2).
-func TestForeignRequests(t *testing.T) {
+func TestCrossSiteRequestsAreRejected(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	b := w.signedIn("operator")
 	good := url.Values{"token": {b.token()}}
 	for _, c := range []struct {
@@ -107,99 +107,99 @@ func TestForeignRequests(t *testing.T) {
 		{"wrong token", url.Values{"token": {"guess"}}, nil, http.StatusForbidden},
 	} {
 		status, text := b.send(http.MethodPost, "/sign-out", c.form, c.headers...)
-		want(t, c.what, status, c.status, text)
+		checkResponse(t, c.what, status, c.status, text)
 		if status, text = b.get("/"); status != http.StatusOK {
 			t.Fatalf("%s signed out: %d\n%s", c.what, status, text)
 		}
 	}
 	before := b.cookies
 	status, text := b.post("/sign-out", good)
-	want(t, "same-origin request", status, http.StatusSeeOther, text)
+	checkResponse(t, "same-origin request", status, http.StatusSeeOther, text)
 	b.cookies = before
 	status, text = b.get("/")
-	want(t, "cookie of a closed session", status, http.StatusUnauthorized, text)
+	checkResponse(t, "cookie of a closed session", status, http.StatusUnauthorized, text)
 }
 
 // A candidate policy is tested against past effects without being applied.
-func TestWhatIf(t *testing.T) {
+func TestPolicyTrialIsNotApplied(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	w.pay("shop", "r", "small", "alice", 100)
 	w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("auditor")
 	token := b.token()
 	status, text := b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(rules, "> 5000", "> 50000", 1)}})
-	want(t, "more permissive policy", status, http.StatusOK, text, "1 of 2 effects would have been decided otherwise", "1 from <b>request approval</b> to <b>commit</b>", "account/bob")
+	checkResponse(t, "more permissive policy", status, http.StatusOK, text, "1 of 2 effects would have been decided differently", "1 from <b>request approval</b> to <b>commit</b>", "account/bob")
 	// retest the same policy after the log has grown
 	for _, known := range []string{"1 of 2", "2 of 3"} {
 		if known == "2 of 3" {
 			w.pay("shop", "r", "larger", "carol", 9500)
 		}
 		status, text = b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(rules, "> 5000", "> 50000", 1)}})
-		want(t, "more permissive policy, retested", status, http.StatusOK, text, known+" effects would have been decided otherwise")
+		checkResponse(t, "more permissive policy, retested", status, http.StatusOK, text, known+" effects would have been decided differently")
 	}
 	status, text = b.post("/policy", url.Values{"token": {token}, "policy": {"permit (principal, action, resource) when { context.payload.nothing };"}})
-	want(t, "invalid policy", status, http.StatusOK, text, "nothing", `role="alert"`)
+	checkResponse(t, "invalid policy", status, http.StatusOK, text, "nothing", `role="alert"`)
 	status, text = b.get("/policy")
-	want(t, "current policy", status, http.StatusOK, text, "&gt; 5000 }", "revision 2")
+	checkResponse(t, "current policy", status, http.StatusOK, text, "&gt; 5000 }", "revision 2")
 	operator := w.signedIn("operator")
 	for _, path := range []string{"/policy", "/log", "/?at=1"} {
 		status, text = operator.get(path)
-		want(t, path+" for an operator", status, http.StatusForbidden, text, "only auditors with log access")
+		checkResponse(t, path+" for an operator", status, http.StatusForbidden, text, "only auditors with log access")
 	}
 }
 
 // A browser can be signed in as several users, with one active at a time.
-func TestSwitch(t *testing.T) {
+func TestSwitchUser(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("operator")
 	if status, text := b.post(strings.TrimPrefix(w.link("approver"), w.url), nil); status != http.StatusSeeOther {
 		t.Fatalf("%d\n%s", status, text)
 	}
 	status, text := b.get("/approvals?effect=" + string(waits.EffectID) + "&effect=;reboot")
-	want(t, "an approver", status, http.StatusOK, text, "effectd approve "+string(waits.EffectID)+" --as approver</pre>", "effectd deny "+string(waits.EffectID)+" --as approver", "more than USD 50.00 is looked at", "Switch to main/operator")
+	checkResponse(t, "an approver", status, http.StatusOK, text, "effectd approve "+string(waits.EffectID)+" --as approver</pre>", "effectd deny "+string(waits.EffectID)+" --as approver", "more than USD 50.00 is looked at", "Switch to main/operator")
 	if strings.Contains(text, ";reboot") {
 		t.Error("a displayed command contains input from the URL")
 	}
 	status, text = b.post("/switch", url.Values{"token": {b.token()}, "user": {"main/auditor"}})
-	want(t, "a user who is not signed in", status, http.StatusForbidden, text)
+	checkResponse(t, "a user who is not signed in", status, http.StatusForbidden, text)
 	status, text = b.post("/switch", url.Values{"token": {b.token()}, "user": {"main/operator"}})
-	want(t, "the other user", status, http.StatusSeeOther, text)
+	checkResponse(t, "the other user", status, http.StatusSeeOther, text)
 	status, text = b.get("/approvals")
-	want(t, "an operator", status, http.StatusOK, text, "effectd console --as approver")
+	checkResponse(t, "an operator", status, http.StatusOK, text, "effectd console --as approver")
 	before := b.cookies
 	b.post("/sign-out", url.Values{"token": {b.token()}})
 	b.cookies = before
 	status, text = b.get("/")
-	want(t, "signed out", status, http.StatusUnauthorized, text)
+	checkResponse(t, "signed out", status, http.StatusUnauthorized, text)
 }
 
 // The console still shows an untrusted ledger, reports the problem, and refuses changes.
-func TestDistrusted(t *testing.T) {
+func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("operator")
 	// make the node read the entry while it still trusts the log
 	status, text := b.get("/effects/" + string(waits.EffectID))
-	want(t, "the effect before", status, http.StatusOK, text)
+	checkResponse(t, "the effect before", status, http.StatusOK, text)
 	w.node.Distrust("distrusted by the test")
 	status, text = b.get("/")
-	want(t, "overview", status, http.StatusOK, text, "The ledger is unhealthy", "distrusted by the test", "account/bob")
+	checkResponse(t, "overview", status, http.StatusOK, text, "The ledger is unhealthy", "distrusted by the test", "account/bob")
 	status, _ = b.post("/act", url.Values{"token": {b.token()}, "do": {"revoke"}, "effect": {string(waits.EffectID)}, "reason": {"x"}})
 	if status != http.StatusSeeOther {
 		t.Errorf("revoke: %d", status)
 	}
 	status, text = b.get("/effects/" + string(waits.EffectID))
-	want(t, "the effect", status, http.StatusOK, text, "ledger_untrusted", "awaiting approval")
+	checkResponse(t, "the effect", status, http.StatusOK, text, "ledger_untrusted", "awaiting approval")
 }
 
 // Filters accept relative and local times, and carry over to past states.
-func TestTimes(t *testing.T) {
+func TestTimeFilters(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	w.pay("shop", "r", "1", "alice", 100)
 	b := w.signedIn("auditor")
 	for path, there := range map[string]bool{"/effects?since=1h": true, "/effects?until=1h": false, "/effects?since=2020-01-31T08:00": true, "/effects?until=2020-01-31T08:00:00Z": false} {
@@ -208,7 +208,7 @@ func TestTimes(t *testing.T) {
 		}
 	}
 	status, text := b.get("/effects?state=settled&at=999999")
-	want(t, "a position that the log has not reached", status, http.StatusBadRequest, text, "the log ends at")
+	checkResponse(t, "a position that the log has not reached", status, http.StatusBadRequest, text, "the log ends at")
 	status, text = b.get("/effects?state=settled")
-	want(t, "form for past states", status, http.StatusOK, text, `<form><input type="hidden" name="state" value="settled">`)
+	checkResponse(t, "form for past states", status, http.StatusOK, text, `<form><input type="hidden" name="state" value="settled">`)
 }

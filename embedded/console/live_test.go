@@ -17,9 +17,9 @@ import (
 )
 
 // A live page is notified when the log grows.
-func TestFollowed(t *testing.T) {
+func TestLivePageRefreshes(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	b := w.signedIn("operator")
 	var reads atomic.Int64
 	go b.follow(t.Context(), "/effects", &reads)
@@ -33,7 +33,7 @@ func TestFollowed(t *testing.T) {
 }
 
 // streamEvents opens a page's event stream and calls read for each event, until read returns false.
-func (b *browser) told(ctx context.Context, stream string, read func() bool) error {
+func (b *browser) streamEvents(ctx context.Context, stream string, read func() bool) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, b.url+stream, nil)
 	if err != nil {
 		return err
@@ -56,10 +56,10 @@ func (b *browser) told(ctx context.Context, stream string, read func() bool) err
 }
 
 // A page is notified of changes made between its rendering and its connection (C9).
-func TestMissedWhileNotConnected(t *testing.T) {
+func TestLivePageCatchesUpOnConnect(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	x := w.lose("r", "lost", "dora", 900)
+	w := newFixture(t)
+	x := w.payUnknown("r", "lost", "dora", 900)
 	b := w.signedIn("operator")
 	streams := map[string]string{}
 	for _, path := range []string{"/", "/effects/" + string(x.EffectID)} {
@@ -76,7 +76,7 @@ func TestMissedWhileNotConnected(t *testing.T) {
 	for path, stream := range streams {
 		// below the idle refresh at 45 s
 		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
-		if err := b.told(ctx, stream, func() bool { return false }); err != nil {
+		if err := b.streamEvents(ctx, stream, func() bool { return false }); err != nil {
 			t.Errorf("%s was not notified: %v", path, err)
 		}
 		cancel()

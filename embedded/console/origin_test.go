@@ -33,12 +33,12 @@ const publicName = "ledger.example.org"
 // proxy is a reverse proxy that terminates TLS for a console.
 type proxy struct {
 	*httptest.Server
-	to      *url.URL // the upstream console
-	renames bool     // replace the Host header with the upstream's
+	upstream     *url.URL // the upstream console
+	rewritesHost bool     // replace the Host header with the upstream's
 }
 
 // behindProxy starts a ledger whose console is served by a proxy on a port of ledger.example.org.
-func behindProxy(t *testing.T) (*world, *proxy) {
+func behindProxy(t *testing.T) (*fixture, *proxy) {
 	t.Helper()
 	ca, certificates := certtest.New(t), t.TempDir()
 	ca.Issue(t, certificates, publicName, time.Now().Add(time.Hour))
@@ -48,8 +48,8 @@ func behindProxy(t *testing.T) (*world, *proxy) {
 	}
 	p := &proxy{}
 	p.Server = httptest.NewUnstartedServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-		r.SetURL(p.to)
-		if !p.renames {
+		r.SetURL(p.upstream)
+		if !p.rewritesHost {
 			r.Out.Host = r.In.Host
 		}
 	}})
@@ -58,14 +58,14 @@ func behindProxy(t *testing.T) (*world, *proxy) {
 	t.Cleanup(p.Close)
 	where := p.Listener.Addr().String()
 	_, port, _ := net.SplitHostPort(where)
-	w := newWorld(t, func(w *world) {
+	w := newFixture(t, func(w *fixture) {
 		w.config += "console: {url: \"https://" + publicName + ":" + port + "/\"}\n"
-		w.trust, w.finds = trusted(t, ca), func() string { return where }
+		w.trust, w.dialAddr = trusted(t, ca), func() string { return where }
 	})
 	if w.url != "https://"+publicName+":"+port {
 		t.Fatalf("unexpected console URL %s", w.url)
 	}
-	p.to = w.local()
+	p.upstream = w.local()
 	return w, p
 }
 
@@ -79,7 +79,7 @@ func trusted(t *testing.T, ca *certtest.Authority) *tls.Config {
 }
 
 // local returns the console's local URL.
-func (w *world) local() *url.URL {
+func (w *fixture) local() *url.URL {
 	w.Helper()
 	var says struct {
 		URL string `json:"console_local_url"`
@@ -105,48 +105,48 @@ func TestBehindProxy(t *testing.T) {
 		t.Errorf("unexpected session cookie over TLS: %s", c)
 	}
 	status, text := b.get("/")
-	want(t, "signed in", status, http.StatusOK, text, "Nothing needs you")
+	checkResponse(t, "signed in", status, http.StatusOK, text, "Nothing needs you")
 
 	phone := rehearsal.NewDevice("phone", w.url)
-	approver := &browser{world: w}
-	approver.registers(phone, w.invite("approver"))
+	approver := &browser{fixture: w}
+	approver.register(phone, w.invite("approver"))
 	w.pay("shop", "r", "1", "alice", 6000)
 	status, text = approver.get("/approvals")
-	want(t, "the passkey's origin", status, http.StatusOK, text, "Approve…")
+	checkResponse(t, "the passkey's origin", status, http.StatusOK, text, "Approve…")
 
 	// The passkey does not work on the console's local origin.
-	w.url, w.finds = w.local().String(), nil
+	w.url, w.dialAddr = w.local().String(), nil
 	status, text = w.signedIn("approver").get("/approvals")
-	want(t, "another origin", status, http.StatusOK, text, "Your passkey was registered on", p.Listener.Addr().String()[len("127.0.0.1"):], "effectd user invite approver")
+	checkResponse(t, "another origin", status, http.StatusOK, text, "Your passkey was registered on", p.Listener.Addr().String()[len("127.0.0.1"):], "effectd user invite approver")
 	if strings.Contains(text, "Approve…") {
 		t.Error("a passkey is offered on the wrong origin")
 	}
 }
 
 // If a proxy rewrites the Host header, sign-in fails with instructions for fixing the proxy.
-func TestProxyRenames(t *testing.T) {
+func TestProxyRewritingHostIsReported(t *testing.T) {
 	t.Parallel()
 	w, p := behindProxy(t)
 	link := strings.TrimPrefix(w.link("operator"), w.url)
-	p.renames = true
-	status, text := (&browser{world: w}).post(link, nil)
-	want(t, "proxy rewrites Host", status, http.StatusForbidden, text, "proxy_set_header Host $http_host")
-	p.renames = false
-	status, text = (&browser{world: w}).post(link, nil)
-	want(t, "the link is still unused", status, http.StatusSeeOther, text)
+	p.rewritesHost = true
+	status, text := (&browser{fixture: w}).post(link, nil)
+	checkResponse(t, "proxy rewrites Host", status, http.StatusForbidden, text, "proxy_set_header Host $http_host")
+	p.rewritesHost = false
+	status, text = (&browser{fixture: w}).post(link, nil)
+	checkResponse(t, "the link is still unused", status, http.StatusSeeOther, text)
 }
 
 // Remote clients reach the console over TLS with the node's certificate, and can use passkeys.
 func TestConsoleOverTLS(t *testing.T) {
 	tiertest.System(t)
-	resolves(t, publicName, [4]byte{127, 0, 0, 2})
+	stubDNS(t, publicName, [4]byte{127, 0, 0, 2})
 	ca := certtest.New(t)
-	w := newWorld(t, func(w *world) {
+	w := newFixture(t, func(w *fixture) {
 		certificates := t.TempDir()
 		ca.Issue(t, certificates, publicName, time.Now().Add(time.Hour))
 		w.config += "tls: {cert: \"" + filepath.Join(certificates, "server.pem") + "\", key: \"" + filepath.Join(certificates, "server.key") + "\"}\n"
 		w.options.Console = publicName + ":0"
-		w.trust, w.finds = trusted(t, ca), func() string { return "127.0.0.2:" + w.local().Port() }
+		w.trust, w.dialAddr = trusted(t, ca), func() string { return "127.0.0.2:" + w.local().Port() }
 	})
 	if !strings.HasPrefix(w.url, "https://"+publicName+":") {
 		t.Fatalf("unexpected console URL %s", w.url)
@@ -157,37 +157,37 @@ func TestConsoleOverTLS(t *testing.T) {
 			t.Errorf("plain HTTP request was served: %s", answer.Status)
 		}
 	}
-	approves(t, w, "127.0.0.2")
+	approveWithPasskey(t, w, "127.0.0.2")
 }
 
 // A browser registers and uses a passkey on a proxy's public origin.
 func TestPasskeyBehindProxy(t *testing.T) {
 	tiertest.System(t)
 	w, _ := behindProxy(t)
-	approves(t, w, "127.0.0.1")
+	approveWithPasskey(t, w, "127.0.0.1")
 }
 
 // approveWithPasskey registers a passkey and approves an effect, in a browser that resolves the
 // public name to address.
-func approves(t *testing.T, w *world, address string) {
+func approveWithPasskey(t *testing.T, w *fixture, address string) {
 	t.Helper()
 	c := chromium(w, chromedp.IgnoreCertErrors, chromedp.Flag("host-resolver-rules", "MAP "+publicName+" "+address))
-	c.device()
-	c.opens(w.invite("approver"))
-	c.until("works only on " + w.url)
-	c.follows(`form[data-passkey] button:enabled`)
-	c.until("Nothing waits for you")
+	c.addAuthenticator()
+	c.visit(w.invite("approver"))
+	c.waitForText("works only on " + w.url)
+	c.click(`form[data-passkey] button:enabled`)
+	c.waitForText("Nothing awaits your approval")
 	w.pay("shop", "r", "1", "alice", 6000)
-	c.opens("/approvals")
-	c.follows(`//a[.="Approve…"]`)
-	c.follows(`form[data-passkey] button:enabled`)
-	c.until("by a signed approval")
+	c.visit("/approvals")
+	c.click(`//a[.="Approve…"]`)
+	c.click(`form[data-passkey] button:enabled`)
+	c.waitForText("with a signed approval")
 }
 
 // addAuthenticator adds a virtual authenticator that stores passkeys and always verifies the user.
-func (b *window) device() {
+func (b *window) addAuthenticator() {
 	b.Helper()
-	b.opens("/")
+	b.visit("/")
 	if _, err := chromedp.Call(b.ctx, webauthn.Enable, webauthn.EnableParams{}); err != nil {
 		b.Fatal(err)
 	}
@@ -199,7 +199,7 @@ func (b *window) device() {
 }
 
 // stubDNS makes this process resolve name to address without contacting a DNS server.
-func resolves(t *testing.T, name string, address [4]byte) {
+func stubDNS(t *testing.T, name string, address [4]byte) {
 	t.Helper()
 	before := net.DefaultResolver
 	t.Cleanup(func() { net.DefaultResolver = before })
@@ -208,7 +208,7 @@ func resolves(t *testing.T, name string, address [4]byte) {
 		go func() {
 			defer far.Close()
 			for {
-				answer, err := resolved(far, name, address)
+				answer, err := answerDNSQuery(far, name, address)
 				if err != nil {
 					return
 				}
@@ -222,7 +222,7 @@ func resolves(t *testing.T, name string, address [4]byte) {
 }
 
 // answerDNSQuery reads one DNS query in TCP framing and returns the response.
-func resolved(from io.Reader, name string, address [4]byte) ([]byte, error) {
+func answerDNSQuery(from io.Reader, name string, address [4]byte) ([]byte, error) {
 	var length [2]byte
 	if _, err := io.ReadFull(from, length[:]); err != nil {
 		return nil, err

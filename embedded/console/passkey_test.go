@@ -19,7 +19,7 @@ import (
 )
 
 // invite creates a passkey invitation for a user of the main tenant.
-func (w *world) invite(who string) (path string) {
+func (w *fixture) invite(who string) (path string) {
 	w.Helper()
 	h, err := home.Open(w.dir, "")
 	if err != nil {
@@ -43,7 +43,7 @@ func (w *world) invite(who string) (path string) {
 }
 
 // passkeyForm returns the form fields that a browser submits for a passkey.
-func formOf(s events.WebAuthn, more ...string) url.Values {
+func passkeyForm(s events.WebAuthn, more ...string) url.Values {
 	form := url.Values{"authenticator_data": {s.AuthenticatorData}, "client_data_json": {s.ClientDataJSON}, "credential_id": {s.CredentialID}, "signature": {s.Signature}}
 	for i := 0; i < len(more); i += 2 {
 		form.Add(more[i], more[i+1])
@@ -52,19 +52,19 @@ func formOf(s events.WebAuthn, more ...string) url.Values {
 }
 
 // register registers a device with an invitation, which also signs the user in.
-func (b *browser) registers(d *rehearsal.Device, invitation string) {
+func (b *browser) register(d *rehearsal.Device, invitation string) {
 	b.Helper()
 	if status, text := b.get(invitation); status != http.StatusOK || !strings.Contains(text, "main/approver") {
 		b.Fatalf("%d\n%s", status, text)
 	}
 	w, key := d.Register(strings.TrimPrefix(invitation, "/invitations/"))
-	if status, text := b.post(invitation, formOf(w, "public_key", key)); status != http.StatusSeeOther {
+	if status, text := b.post(invitation, passkeyForm(w, "public_key", key)); status != http.StatusSeeOther {
 		b.Fatalf("%d\n%s", status, text)
 	}
 }
 
 // withNonce adds a nonce to a statement, so that a passkey can sign it.
-func nonced(t *testing.T, text string) string {
+func withNonce(t *testing.T, text string) string {
 	t.Helper()
 	s, err := policy.ParseStatement(text)
 	if err != nil {
@@ -77,20 +77,20 @@ func nonced(t *testing.T, text string) string {
 // A real node accepts a signature only for the effect, origin and passkey that it was made for.
 func TestPasskeyApproves(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newFixture(t)
 	phone, other := rehearsal.NewDevice("phone", w.url), rehearsal.NewDevice("other", w.url)
-	b := &browser{world: w}
+	b := &browser{fixture: w}
 	link := w.invite("approver")
 	stray, key := rehearsal.NewDevice("phone", "https://example.org").Register(strings.TrimPrefix(link, "/invitations/"))
-	if status, _ := b.post(link, formOf(stray, "public_key", key)); status != http.StatusBadRequest {
+	if status, _ := b.post(link, passkeyForm(stray, "public_key", key)); status != http.StatusBadRequest {
 		t.Errorf("registered a passkey from another origin: %d", status)
 	}
 	made, _ := phone.Register(strings.TrimPrefix(link, "/invitations/"))
-	if status, _ := b.post(link, formOf(made, "public_key", other.Passkey().PublicKey)); status != http.StatusBadRequest {
+	if status, _ := b.post(link, passkeyForm(made, "public_key", other.Passkey().PublicKey)); status != http.StatusBadRequest {
 		t.Errorf("registered a passkey with a key that is not the device's: %d", status)
 	}
-	b.registers(phone, link)
-	if status, text := b.get("/approvals"); status != http.StatusOK || !strings.Contains(text, "Nothing waits for you") {
+	b.register(phone, link)
+	if status, text := b.get("/approvals"); status != http.StatusOK || !strings.Contains(text, "Nothing awaits your approval") {
 		t.Fatalf("not signed in: %d\n%s", status, text)
 	}
 	if status, _ := b.get(link); status != http.StatusGone {
@@ -106,7 +106,7 @@ func TestPasskeyApproves(t *testing.T) {
 	for _, p := range list.Pending {
 		waits[p.EffectID] = p
 	}
-	text := nonced(t, waits[one.EffectID].Statement)
+	text := withNonce(t, waits[one.EffectID].Statement)
 	approve := func(id events.EffectID, s *events.WebAuthn) (wire.Effect, error) {
 		return w.as("approver").Approve(t.Context(), wire.ApprovalRequest{EffectID: id, Statement: text, WebAuthn: s})
 	}
@@ -118,9 +118,9 @@ func TestPasskeyApproves(t *testing.T) {
 		"wrong passkey":             other.Sign(text),
 		"without user verification": phone.Sign(text, func(s *rehearsal.Said) { s.Flags = 0x01 }),
 	} {
-		refusedWith(t, name, approve, one.EffectID, s)
+		assertApprovalInvalid(t, name, approve, one.EffectID, s)
 	}
-	refusedWith(t, "replayed for another effect", approve, two.EffectID, phone.Sign(text))
+	assertApprovalInvalid(t, "replayed for another effect", approve, two.EffectID, phone.Sign(text))
 	if x, err := approve(one.EffectID, phone.Sign(text)); err != nil || x.State != wire.StateAdmitted {
 		t.Fatal(x.State, err)
 	}
@@ -156,7 +156,7 @@ func TestPasskeyApproves(t *testing.T) {
 		t.Fatal(err)
 	}
 	// wait for the node to apply the entry
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		if status, _ := b.get("/approvals"); status == http.StatusUnauthorized {
 			break
 		}
@@ -166,7 +166,7 @@ func TestPasskeyApproves(t *testing.T) {
 	}
 }
 
-func refusedWith(t *testing.T, name string, approve func(events.EffectID, *events.WebAuthn) (wire.Effect, error), id events.EffectID, s *events.WebAuthn) {
+func assertApprovalInvalid(t *testing.T, name string, approve func(events.EffectID, *events.WebAuthn) (wire.Effect, error), id events.EffectID, s *events.WebAuthn) {
 	t.Helper()
 	var refusal *wire.Error
 	if _, err := approve(id, s); !errors.As(err, &refusal) || refusal.Code != wire.ApprovalInvalid {
@@ -177,30 +177,30 @@ func refusedWith(t *testing.T, name string, approve func(events.EffectID, *event
 // In a real browser, register a passkey, approve, deny, approve a batch, and sign in again.
 func TestPasskeyInBrowser(t *testing.T) {
 	tiertest.System(t)
-	w := newWorld(t)
+	w := newFixture(t)
 	c := chromium(w)
-	c.device()
-	c.opens(w.invite("approver"))
-	c.until("You were invited by the test")
-	c.follows(`form[data-passkey] button:enabled`)
-	c.until("Nothing waits for you")
+	c.addAuthenticator()
+	c.visit(w.invite("approver"))
+	c.waitForText("You were invited by the test")
+	c.click(`form[data-passkey] button:enabled`)
+	c.waitForText("Nothing awaits your approval")
 
 	hidden := strings.Repeat("a long name ", 60) + "the end"
 	one, denied := w.pay("shop", "r", "1", hidden, 6000), w.pay("shop", "r", "2", "bob", 7000)
 	sign := func(do string) {
 		t.Helper()
-		c.follows(`form[data-passkey] button:enabled`)
-		c.until(do)
+		c.click(`form[data-passkey] button:enabled`)
+		c.waitForText(do)
 	}
-	c.opens("/effects/" + string(one.EffectID))
-	c.follows(`//a[.="Approve…"]`)
-	if !strings.Contains(c.until("What is signed, exactly"), "the end") {
+	c.visit("/effects/" + string(one.EffectID))
+	c.click(`//a[.="Approve…"]`)
+	if !strings.Contains(c.waitForText("Exact statement to sign"), "the end") {
 		t.Error("the page truncates signed data")
 	}
-	sign("by a signed approval")
-	c.opens("/approvals")
-	c.follows(`//a[.="Deny…"]`)
-	c.does(chromedp.SendKeys(`input[name=reason]`, "not ours"))
+	sign("with a signed approval")
+	c.visit("/approvals")
+	c.click(`//a[.="Deny…"]`)
+	c.run(chromedp.SendKeys(`input[name=reason]`, "not ours"))
 	sign("not ours")
 	if x, err := w.as("producer").Get(t.Context(), wire.GetRequest{EffectID: denied.EffectID}); err != nil || x.Reason != events.ReasonApprovalDenied || x.Detail != "not ours" {
 		t.Errorf("%s %s %v", x.Reason, x.Detail, err)
@@ -208,27 +208,27 @@ func TestPasskeyInBrowser(t *testing.T) {
 
 	w.pay("shop", "r", "3", "bob", 7000)
 	w.pay("shop", "r", "4", "carla", 8000)
-	c.opens("/approvals")
-	c.until("The same payload was denied")
-	c.does(chromedp.Click(`label.every input`))
-	c.follows(`button[value=approve]`)
-	c.until("Approve 2 effects, USD 150.00?")
+	c.visit("/approvals")
+	c.waitForText("The same payload was denied")
+	c.run(chromedp.Click(`label.every input`))
+	c.click(`button[value=approve]`)
+	c.waitForText("Approve 2 effects, USD 150.00?")
 	sign("Approve: 2 of 2 done")
 
 	// An operator settles an unknown effect as no_effect.
-	lost := w.lose("r", "lost", "dora", 900)
-	c.opens(w.invite("operator"))
-	c.follows(`form[data-passkey] button:enabled`)
-	c.does(chromedp.WaitVisible(".top nav"))
-	c.opens("/effects/" + string(lost.EffectID))
-	c.does(chromedp.Click(`//summary[.="Record the outcome"]`), chromedp.SendKeys(`input[name=source]`, "the books"), chromedp.SendKeys(`input[name=reference]`, "page 7"),
+	lost := w.payUnknown("r", "lost", "dora", 900)
+	c.visit(w.invite("operator"))
+	c.click(`form[data-passkey] button:enabled`)
+	c.run(chromedp.WaitVisible(".top nav"))
+	c.visit("/effects/" + string(lost.EffectID))
+	c.run(chromedp.Click(`//summary[.="Record the outcome"]`), chromedp.SendKeys(`input[name=source]`, "the books"), chromedp.SendKeys(`input[name=reference]`, "page 7"),
 		chromedp.Click(`//button[.="Nothing happened…"]`))
-	c.until("releases its reservation of USD 9.00")
+	c.waitForText("releases its reservation of USD 9.00")
 	sign("from the books: page 7")
 
-	c.does(chromedp.Click(`details.who summary`))
-	c.leaves(chromedp.Evaluate[chromedp.Void](`document.querySelector("form[action='/sign-out'] button").click()`))
-	c.until("Sign in with a passkey")
-	c.follows(`form[data-passkey] button:enabled`)
-	c.does(chromedp.WaitVisible(".top nav"))
+	c.run(chromedp.Click(`details.who summary`))
+	c.navigate(chromedp.Evaluate[chromedp.Void](`document.querySelector("form[action='/sign-out'] button").click()`))
+	c.waitForText("Sign in with a passkey")
+	c.click(`form[data-passkey] button:enabled`)
+	c.run(chromedp.WaitVisible(".top nav"))
 }

@@ -20,43 +20,43 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// pastNode is a fake node backed by a rehearsal's log.
-type pastNode struct {
+// fakeNode is a fake node backed by a rehearsal's log.
+type fakeNode struct {
 	Node
 	*rehearsal.World
 }
 
-func (n pastNode) State() *aggregate.State                 { return n.World.State }
-func (n pastNode) Fresh(context.Context)                   {}
-func (n pastNode) Now() events.Instant                     { return n.At }
-func (n pastNode) Ask(endpoint.Request) (any, *wire.Error) { return 1, nil }
-func (n pastNode) Health() Health                          { return Health{} }
-func (n pastNode) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
+func (n fakeNode) State() *aggregate.State                 { return n.World.State }
+func (n fakeNode) Fresh(context.Context)                   {}
+func (n fakeNode) Now() events.Instant                     { return n.At }
+func (n fakeNode) Ask(endpoint.Request) (any, *wire.Error) { return 1, nil }
+func (n fakeNode) Health() Health                          { return Health{} }
+func (n fakeNode) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
 	return n.Entries[min(int(from)-1, len(n.Entries)):], nil
 }
 
 // brokenStore is a store whose reads all fail.
-type lost struct {
+type brokenStore struct {
 	aggregate.Snapshot
 	of aggregate.Head
 }
 
-var errLost = errors.New("the temporary directory was deleted")
+var errBrokenStore = errors.New("the temporary directory was deleted")
 
-func (l lost) At() (uint64, events.Digest)          { return l.of.Seq, l.of.SHA256 }
-func (l lost) Record(aggregate.Key) ([]byte, error) { return nil, errLost }
-func (l lost) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
-	return nil, errLost
+func (l brokenStore) At() (uint64, events.Digest)          { return l.of.Seq, l.of.SHA256 }
+func (l brokenStore) Record(aggregate.Key) ([]byte, error) { return nil, errBrokenStore }
+func (l brokenStore) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
+	return nil, errBrokenStore
 }
 
 // A past page is never rendered with records missing.
-func TestPastIsWhole(t *testing.T) {
+func TestPastPageFailsOnUnreadableStore(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
 	id := w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"a"}`, "run", "1")).EffectID
 	w.Do(w.Claim(id))
 	w.Do(w.Report(id, events.OutcomeSucceeded, nil))
-	s, err := New(Config{Node: pastNode{World: w}, Logger: slog.New(slog.DiscardHandler)})
+	s, err := New(Config{Node: fakeNode{World: w}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,8 +76,8 @@ func TestPastIsWhole(t *testing.T) {
 		t.Fatalf("%d %s", answer.Code, answer.Body)
 	}
 	then := s.history.cache[0].then.State
-	then.Evict(lost{of: then.Head()}, 0)
-	if answer := get(); answer.Code != http.StatusServiceUnavailable || !strings.Contains(answer.Body.String(), errLost.Error()) {
+	then.Evict(brokenStore{of: then.Head()}, 0)
+	if answer := get(); answer.Code != http.StatusServiceUnavailable || !strings.Contains(answer.Body.String(), errBrokenStore.Error()) {
 		t.Errorf("%d %s", answer.Code, answer.Body)
 	}
 	if answer := get(); answer.Code != http.StatusOK || !strings.Contains(answer.Body.String(), string(id)) {
@@ -86,19 +86,19 @@ func TestPastIsWhole(t *testing.T) {
 }
 
 // laggingNode is a node whose state advances only when Fresh is called.
-type behind struct {
-	pastNode
+type laggingNode struct {
+	fakeNode
 	state *aggregate.State
 }
 
-func (n *behind) State() *aggregate.State { return n.state }
-func (n *behind) Fresh(context.Context)   { n.state = n.World.State }
+func (n *laggingNode) State() *aggregate.State { return n.state }
+func (n *laggingNode) Fresh(context.Context)   { n.state = n.World.State }
 
 // A page includes every write that was acknowledged before the request (C8).
 func TestPageIsFresh(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
-	n := &behind{pastNode{World: w}, w.State.Branch()}
+	n := &laggingNode{fakeNode{World: w}, w.State.Branch()}
 	s, err := New(Config{Node: n, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -118,11 +118,11 @@ func TestPageIsFresh(t *testing.T) {
 }
 
 // A point beyond the end of the log can be viewed once the log has reached it.
-func TestPastThatWasAhead(t *testing.T) {
+func TestFuturePointLoadsOnceReached(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := rehearsal.New()
-		h := &history{node: pastNode{World: w}, now: time.Now, ctx: t.Context()}
+		h := &history{node: fakeNode{World: w}, now: time.Now, ctx: t.Context()}
 		next := uint64(len(w.Entries)) + 1
 		point, err := replay.ParsePoint(events.Position{Seq: next}.String())
 		if err != nil {
@@ -146,11 +146,11 @@ func TestPastThatWasAhead(t *testing.T) {
 }
 
 // A request in progress stops when its user is removed, even if a new user has the same name.
-func TestAnotherUserOfTheName(t *testing.T) {
+func TestCallFailsAfterUserIsReplaced(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
 	user, _ := w.State.User(rehearsal.Operator.Actor())
-	v := &visit{Console: &Console{node: pastNode{World: w}}, who: endpoint.Caller{Tenant: "main", Principal: "operator"}, user: user}
+	v := &visit{Console: &Console{node: fakeNode{World: w}}, who: endpoint.Caller{Tenant: "main", Principal: "operator"}, user: user}
 	if _, refusal := call[int](v, wire.EffectGet, nil); refusal != nil {
 		t.Fatal(refusal)
 	}

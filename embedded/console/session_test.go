@@ -8,7 +8,7 @@ import (
 )
 
 // Links expire after a minute, and sessions after twelve hours.
-func TestLives(t *testing.T) {
+func TestLinksAndSessionsExpire(t *testing.T) {
 	now := time.Now()
 	s := newSessions(func() time.Time { return now })
 	who := endpoint.Caller{Tenant: "main", Principal: "operator"}

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 }
 
 // waitTimeout limits every wait.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 const rules = `
 permit (principal in Role::"producer", action in [Action::"commit", Action::"request_approval"], resource);
@@ -59,27 +59,27 @@ adapter: {kind: file, root: ROOT, path: note.txt, content: payload.text}
 `
 
 // A fixture is a node with a console and a fake payment service.
-type world struct {
+type fixture struct {
 	testing.TB
-	dir     string
-	service *payments.Service
-	node    *embedded.Node
-	url     string // public URL of the console
-	users   map[string]*client.Client
-	options embedded.Options
-	config  string        // effectd.yaml
-	trust   *tls.Config   // trusts the test's servers
-	finds   func() string // if set, returns the address to dial instead of resolving url
+	dir      string
+	service  *payments.Service
+	node     *embedded.Node
+	url      string // public URL of the console
+	users    map[string]*client.Client
+	options  embedded.Options
+	config   string        // effectd.yaml
+	trust    *tls.Config   // trusts the test's servers
+	dialAddr func() string // if set, returns the address to dial instead of resolving url
 }
 
 // newFixture starts an empty ledger. The edits run before the node starts.
-func newWorld(t testing.TB, edits ...func(*world)) *world {
+func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	if testing.Verbose() {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	w := &world{TB: t, dir: filepath.Join(t.TempDir(), "data"), users: map[string]*client.Client{}, config: "limits: {effect_records: 1000000, live_bytes: 4GiB}\n"}
+	w := &fixture{TB: t, dir: filepath.Join(t.TempDir(), "data"), users: map[string]*client.Client{}, config: "limits: {effect_records: 1000000, live_bytes: 4GiB}\n"}
 	w.options = embedded.Options{Data: w.dir, Listen: "127.0.0.1:0", Console: "127.0.0.1:0", Logger: log}
 	var err error
 	if w.service, err = payments.Open("secret"); err != nil {
@@ -115,7 +115,7 @@ func newWorld(t testing.TB, edits ...func(*world)) *world {
 	return w
 }
 
-func (w *world) write(name, text string) {
+func (w *fixture) write(name, text string) {
 	w.Helper()
 	file := filepath.Join(w.dir, name)
 	err := os.MkdirAll(filepath.Dir(file), 0o700)
@@ -127,10 +127,10 @@ func (w *world) write(name, text string) {
 	}
 }
 
-func (w *world) key(who string) string { return filepath.Join(w.dir, "keys", who+".nk") }
+func (w *fixture) key(who string) string { return filepath.Join(w.dir, "keys", who+".nk") }
 
 // as returns a client for a user of the main tenant.
-func (w *world) as(who string) *client.Client {
+func (w *fixture) as(who string) *client.Client {
 	w.Helper()
 	if w.users[who] == nil {
 		c, err := client.Dial(w.node.Ready().NATSURL, w.key(who), "main", events.Principal(who), func(o *nats.Options) error { o.TLSConfig = w.trust; return nil })
@@ -142,7 +142,7 @@ func (w *world) as(who string) *client.Client {
 	return w.users[who]
 }
 
-func (w *world) open(task events.TaskID, cents int64) {
+func (w *fixture) open(task events.TaskID, cents int64) {
 	w.Helper()
 	_, err := w.as("operator").TaskOpen(w.Context(), wire.TaskOpenRequest{TaskID: task, Budgets: events.Amounts{"usd_cents": cents, "notes": 10, "effects": 1_000_000}, Holders: []events.Actor{"main/producer"}, ExpiresInMS: (24 * time.Hour).Milliseconds()})
 	if err != nil {
@@ -151,11 +151,11 @@ func (w *world) open(task events.TaskID, cents int64) {
 }
 
 // pay submits a charge. It waits until the effect is terminal, unless the charge needs approval.
-func (w *world) pay(task events.TaskID, run, step, account string, cents int) wire.Effect {
+func (w *fixture) pay(task events.TaskID, run, step, account string, cents int) wire.Effect {
 	w.Helper()
 	r, s := events.RunID(run), events.CausalID(step)
 	ask := wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: task, Operation: "charge",
-		Payload: events.CanonicalOf(map[string]any{"account": account, "amount": cents}), SealedContext: wire.SealedContext{RunID: &r, CausalID: &s}}, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()}
+		Payload: events.CanonicalOf(map[string]any{"account": account, "amount": cents}), SealedContext: wire.SealedContext{RunID: &r, CausalID: &s}}, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 	if cents > 5000 {
 		ask.Wait = wire.WaitNone
 	}
@@ -167,11 +167,11 @@ func (w *world) pay(task events.TaskID, run, step, account string, cents int) wi
 }
 
 // note submits an effect that writes text to a file.
-func (w *world) note(text string) wire.Effect {
+func (w *fixture) note(text string) wire.Effect {
 	w.Helper()
 	run, step := events.RunID("notes"), events.CausalID("one")
 	x, err := w.as("producer").Submit(w.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "note",
-		Payload: events.CanonicalOf(map[string]string{"text": text}), SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+		Payload: events.CanonicalOf(map[string]string{"text": text}), SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || x.Outcome != events.OutcomeSucceeded {
 		w.Fatal(x.State, x.Outcome, err)
 	}
@@ -179,7 +179,7 @@ func (w *world) note(text string) wire.Effect {
 }
 
 // payUnknown submits a charge whose response is dropped.
-func (w *world) lose(run, step, account string, cents int) wire.Effect {
+func (w *fixture) payUnknown(run, step, account string, cents int) wire.Effect {
 	w.Helper()
 	w.service.LoseNext()
 	x := w.pay("shop", run, step, account, cents)
@@ -190,16 +190,16 @@ func (w *world) lose(run, step, account string, cents int) wire.Effect {
 }
 
 // link returns a sign-in link for a user.
-func (w *world) link(who string) string {
+func (w *fixture) link(who string) string {
 	w.Helper()
-	at, err := console.Link(w.Context(), &http.Client{Transport: w.web()}, w.url, events.ActorOf("main", events.Principal(who)), w.signer(who))
+	at, err := console.Link(w.Context(), &http.Client{Transport: w.transport()}, w.url, events.ActorOf("main", events.Principal(who)), w.signer(who))
 	if err != nil {
 		w.Fatal(err)
 	}
 	return at
 }
 
-func (w *world) signer(who string) func(string) (policy.Signed, error) {
+func (w *fixture) signer(who string) func(string) (policy.Signed, error) {
 	return func(text string) (policy.Signed, error) {
 		seed, err := os.ReadFile(w.key(who))
 		if err != nil {
@@ -210,25 +210,25 @@ func (w *world) signer(who string) func(string) (policy.Signed, error) {
 }
 
 // transport returns an HTTP transport that resolves the console's name and trusts its certificate.
-func (w *world) web() http.RoundTripper {
-	if w.finds == nil {
+func (w *fixture) transport() http.RoundTripper {
+	if w.dialAddr == nil {
 		return http.DefaultTransport
 	}
 	return &http.Transport{DisableKeepAlives: true, TLSClientConfig: w.trust, DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, w.finds())
+		return new(net.Dialer).DialContext(ctx, network, w.dialAddr())
 	}}
 }
 
 // browser is an HTTP client that stores cookies and does not follow redirects.
 type browser struct {
-	*world
+	*fixture
 	cookies []*http.Cookie
 }
 
 // signedIn returns a browser that is signed in as a user.
-func (w *world) signedIn(who string) *browser {
+func (w *fixture) signedIn(who string) *browser {
 	w.Helper()
-	b := &browser{world: w}
+	b := &browser{fixture: w}
 	if status, text := b.post(strings.TrimPrefix(w.link(who), w.url), nil); status != http.StatusSeeOther {
 		w.Fatalf("sign in as %s: %d\n%s", who, status, text)
 	}
@@ -255,7 +255,7 @@ func (b *browser) send(method, path string, form url.Values, headers ...string) 
 	if host := r.Header.Get("Host"); host != "" {
 		r.Host = host
 	}
-	answer, err := b.web().RoundTrip(r)
+	answer, err := b.transport().RoundTrip(r)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -293,8 +293,8 @@ func (b *browser) token() string {
 }
 
 // newBusyFixture returns a ledger with many settled effects and a few that need attention.
-func busy(t testing.TB) *world {
-	w := newWorld(t)
+func newBusyFixture(t testing.TB) *fixture {
+	w := newFixture(t)
 	people := []string{"alice", "bob", "carla", "deniz", "emre", "fatou", "gita"}
 	for i := range 60 {
 		w.pay("shop", "orders-"+fmt.Sprint(i/10), fmt.Sprint("order-", i), people[i%len(people)], 250+37*i)
@@ -302,8 +302,8 @@ func busy(t testing.TB) *world {
 	w.open("returns", 9000)
 	w.pay("returns", "refunds", "r-1", "hana", 4900)
 	w.pay("returns", "refunds", "r-2", "ivan", 3300)
-	w.lose("night", "invoice-7", "mallory", 3450)
-	w.lose("night", "invoice-8", "nadia", 120)
+	w.payUnknown("night", "invoice-7", "mallory", 3450)
+	w.payUnknown("night", "invoice-8", "nadia", 120)
 	w.pay("shop", "night", "invoice-9", "oleg", 250_000)
 	w.pay("shop", "night", "invoice-10", "petra", 7_500)
 	w.pay("shop", "night", "invoice-11", "quentin", 18_000)
@@ -311,7 +311,7 @@ func busy(t testing.TB) *world {
 }
 
 // unknown returns the ID of an unknown effect.
-func (w *world) unknown() events.EffectID {
+func (w *fixture) unknown() events.EffectID {
 	w.Helper()
 	list, err := w.as("operator").List(w.Context(), wire.ListRequest{State: string(wire.StateUnknown)})
 	if err != nil || len(list.Items) == 0 {

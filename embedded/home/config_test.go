@@ -11,7 +11,7 @@ import (
 )
 
 // The template lists every key, and uncommenting it yields the defaults.
-func TestTemplateIsTheDefaults(t *testing.T) {
+func TestTemplateMatchesDefaults(t *testing.T) {
 	var live []string
 	for line := range strings.Lines(ConfigTemplate) {
 		if text, ok := strings.CutPrefix(line, "# "); ok && strings.Contains(text, ":") && !strings.Contains(text, ". ") && !strings.Contains(text, "; ") {
@@ -57,38 +57,38 @@ func TestParseConfig(t *testing.T) {
 	}
 }
 
-func TestConfigFaults(t *testing.T) {
+func TestConfigErrors(t *testing.T) {
 	for text, says := range map[string]string{
 		"node: a\nlimts: {}\n":                      `effectd.yaml:2:1: unknown field "limts"`,
 		"limits:\n  profile: local\n  effects: 3\n": `effectd.yaml:3:3: unknown field "effects"`,
-		"permit_ttl: 300\n":                         "effectd.yaml:1:13: want a duration",
-		"node: a\nspool_bytes: lots\n":              "effectd.yaml:2:14: want bytes",
-		"spool_bytes: 99999999999999GiB\n":          "effectd.yaml:1:14: want bytes",
-		"spool_bytes: [1]\n":                        "want bytes",
+		"permit_ttl: 300\n":                         "effectd.yaml:1:13: expected a duration",
+		"node: a\nspool_bytes: lots\n":              "effectd.yaml:2:14: expected a size",
+		"spool_bytes: 99999999999999GiB\n":          "effectd.yaml:1:14: expected a size",
+		"spool_bytes: [1]\n":                        "expected a size",
 		"node: [1\n":                                "effectd.yaml:1",
 		"limits: 3\n":                               "effectd.yaml:1",
 		"node: a\nnode: b\n":                        "effectd.yaml:2",
-		"node: a\n---\nnode: b\n":                   "more than one document",
-		"node: A b\n":                               "node: want",
-		"limits: {record_bytes: 1MiB}\n":            "limits.record_bytes: want",
-		"limits: {effect_records: -1}\n":            "limits.effect_records: want",
-		"limits: {effect_records: 20.000}\n":        "effectd.yaml:1:26: 20.000 may be read as another number",
-		"limits:\n  effect_records: 20,000\n":       "effectd.yaml:2:19: 20,000 may be read as another number",
-		"limits: {effect_records: 020000}\n":        "digits alone",
-		"limits: {live_bytes: 1.5}\n":               "digits alone",
+		"node: a\n---\nnode: b\n":                   "more than one YAML document",
+		"node: A b\n":                               "node: must be",
+		"limits: {record_bytes: 1MiB}\n":            "limits.record_bytes: must be",
+		"limits: {effect_records: -1}\n":            "limits.effect_records: must be",
+		"limits: {effect_records: 20.000}\n":        "effectd.yaml:1:26: the number 20.000 is ambiguous",
+		"limits:\n  effect_records: 20,000\n":       "effectd.yaml:2:19: the number 20,000 is ambiguous",
+		"limits: {effect_records: 020000}\n":        "plain digits",
+		"limits: {live_bytes: 1.5}\n":               "plain digits",
 		"\xff\xfen\x00o\x00":                        "saved as UTF-16",
 		"limits: {profile: huge}\n":                 "limits.profile",
-		"disk_reserve: -5MiB\n":                     "disk_reserve: want",
-		"permit_ttl: -3s\n":                         "permit_ttl: want",
-		"replicas: 9\n":                             "replicas: want",
-		"tls: {cert: a.pem}\n":                      "tls: cert and key go together",
-		"console: {url: ledger.example.org}\n":      "console.url: want the address that people open, such as https://",
-		"console: {url: 'http://a.example'}\n":      "console.url: want https://",
-		"console: {url: 'https://a.example/c'}\n":   "console.url: want an address without a path",
-		"console: {url: 'https://192.0.2.7'}\n":     "console.url: want a name, not an IP address",
-		"console: {url: 'https://a.example:0'}\n":   "console.url: want a port",
-		"console: {url: 'https://a b.example'}\n":   "console.url: want the address",
-		"console: {url: 'https://-a-.example'}\n":   "console.url: \"-a-.example\" is no name of a host",
+		"disk_reserve: -5MiB\n":                     "disk_reserve: must be",
+		"permit_ttl: -3s\n":                         "permit_ttl: must be",
+		"replicas: 9\n":                             "replicas: must be",
+		"tls: {cert: a.pem}\n":                      "tls: cert and key must be set together",
+		"console: {url: ledger.example.org}\n":      "console.url: must be the URL that users open, such as https://",
+		"console: {url: 'http://a.example'}\n":      "console.url: must use https://",
+		"console: {url: 'https://a.example/c'}\n":   "console.url: must not have a path",
+		"console: {url: 'https://192.0.2.7'}\n":     "console.url: must use a host name",
+		"console: {url: 'https://a.example:0'}\n":   "console.url: the port must be",
+		"console: {url: 'https://a b.example'}\n":   "console.url: must be the URL",
+		"console: {url: 'https://-a-.example'}\n":   "console.url: \"-a-.example\" is not a valid host name",
 	} {
 		_, err := ParseConfig("effectd.yaml", []byte(text))
 		if err == nil || !strings.Contains(err.Error(), says) {

@@ -12,16 +12,16 @@ import (
 	"time"
 )
 
-var made = time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
+var createdAt = time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 
 const policyText = "// policy\n"
 
-func nothing(*Home) error { return nil }
+func noopEstablish(*Home) error { return nil }
 
 func initHome(t *testing.T) *Home {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "a", "b")
-	if _, err := Init(dir, InitOptions{Policy: policyText, Now: made}, nothing); err != nil {
+	if _, err := Init(dir, InitOptions{Policy: policyText, Now: createdAt}, noopEstablish); err != nil {
 		t.Fatal(err)
 	}
 	h, err := Open(dir, "")
@@ -53,7 +53,7 @@ func listing(t *testing.T, dir string) map[string]os.FileMode {
 	return out
 }
 
-func TestOpenRefusesAStrangeIdentity(t *testing.T) {
+func TestOpenRejectsInvalidIdentity(t *testing.T) {
 	h := initHome(t)
 	for _, text := range []string{"", "{", `{"v":2,"ledger_id":"x","created":"2026-01-02T03:04:05Z"}`, `{"v":1,"ledger_id":"","created":"2026-01-02T03:04:05Z"}`,
 		`{"v":1,"ledger_id":"x","created":"2026-01-02T03:04:05Z","more":1}`} {

@@ -27,7 +27,7 @@ func TestInitLayout(t *testing.T) {
 	if text, err := os.ReadFile(h.PolicyFile()); err != nil || string(text) != policyText {
 		t.Errorf("policy: %q %v", text, err)
 	}
-	if h.Created() != events.InstantOf(made) || len(h.LedgerID()) != 26 {
+	if h.Created() != events.InstantOf(createdAt) || len(h.LedgerID()) != 26 {
 		t.Errorf("identity: %v %v", h.LedgerID(), h.Created())
 	}
 	users, err := h.Users()
@@ -54,7 +54,7 @@ func TestInitLayout(t *testing.T) {
 func TestInitRefusals(t *testing.T) {
 	h := initHome(t)
 	before := listing(t, h.Dir())
-	if _, err := Init(h.Dir(), InitOptions{Now: made}, nothing); !errors.Is(err, ErrExists) {
+	if _, err := Init(h.Dir(), InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrExists) {
 		t.Errorf("a ledger: %v", err)
 	}
 	if after := listing(t, h.Dir()); !reflect.DeepEqual(before, after) {
@@ -64,7 +64,7 @@ func TestInitRefusals(t *testing.T) {
 	if err := os.Remove(h.identityFile()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Init(h.Dir(), InitOptions{Now: made}, nothing); !errors.Is(err, ErrExists) || !strings.Contains(err.Error(), "move it away") {
+	if _, err := Init(h.Dir(), InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrExists) || !strings.Contains(err.Error(), "move it away") {
 		t.Errorf("existing files: %v", err)
 	}
 	if _, err := Open(h.Dir(), ""); !errors.Is(err, ErrNotLedger) || strings.Contains(err.Error(), "effectd init") {
@@ -73,7 +73,7 @@ func TestInitRefusals(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(h.KeysDir(), "producer.nk")); err != nil {
 		t.Error(err)
 	}
-	if _, err := Open(filepath.Join(t.TempDir(), "missing"), ""); !errors.Is(err, ErrNotLedger) || !strings.Contains(err.Error(), "no such directory") {
+	if _, err := Open(filepath.Join(t.TempDir(), "missing"), ""); !errors.Is(err, ErrNotLedger) || !strings.Contains(err.Error(), "does not exist") {
 		t.Errorf("no directory: %v", err)
 	}
 }
@@ -89,10 +89,10 @@ func TestInitKeepsOperations(t *testing.T) {
 		t.Fatal(err)
 	}
 	fail := errors.New("no stream")
-	if _, err := Init(dir, InitOptions{Now: made}, func(*Home) error { return fail }); !errors.Is(err, fail) {
+	if _, err := Init(dir, InitOptions{Now: createdAt}, func(*Home) error { return fail }); !errors.Is(err, fail) {
 		t.Fatal(err)
 	}
-	if _, err := Init(dir, InitOptions{Now: made}, nothing); err != nil {
+	if _, err := Init(dir, InitOptions{Now: createdAt}, noopEstablish); err != nil {
 		t.Fatal(err)
 	}
 	if text, err := os.ReadFile(contract); err != nil || string(text) != "name: charge\n" {
@@ -114,11 +114,11 @@ func contents(t *testing.T, dir string) map[string]string {
 
 // H1, H2: after an interruption at any step, the directory is not a ledger and init resumes. It
 // becomes a ledger with the second-to-last step.
-func TestInitCutAfterEveryStep(t *testing.T) {
+func TestInitResumesAfterEveryStep(t *testing.T) {
 	total := 1
 	for cut := 0; cut <= total; cut++ {
 		dir := t.TempDir()
-		o := InitOptions{Policy: policyText, Now: made, Tenant: DefaultTenant}
+		o := InitOptions{Policy: policyText, Now: createdAt, Tenant: DefaultTenant}
 		h := newHome(dir, "")
 		if err := h.begin(o); err != nil {
 			t.Fatal(err)
@@ -180,7 +180,7 @@ func TestInitCutAfterEveryStep(t *testing.T) {
 // With an external server there is no local store, and a resumed init must use the same mode.
 func TestInitExternal(t *testing.T) {
 	dir := t.TempDir()
-	o := InitOptions{Policy: policyText, Now: made, External: true}
+	o := InitOptions{Policy: policyText, Now: createdAt, External: true}
 	none := errors.New("no server")
 	if _, err := Init(dir, o, func(*Home) error { return none }); !errors.Is(err, none) {
 		t.Fatal(err)
@@ -192,10 +192,10 @@ func TestInitExternal(t *testing.T) {
 	if err := os.WriteFile(h.ConfigFile(), []byte("replicas: 1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Init(dir, InitOptions{Now: made}, nothing); !errors.Is(err, ErrUnfinished) {
+	if _, err := Init(dir, InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrUnfinished) {
 		t.Errorf("resumed in embedded mode: %v", err)
 	}
-	if _, err := Init(dir, o, nothing); err != nil {
+	if _, err := Init(dir, o, noopEstablish); err != nil {
 		t.Fatal(err)
 	}
 	ended, err := Open(dir, "")
@@ -222,7 +222,7 @@ func TestInitWhileRunning(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Init(dir, InitOptions{Now: made}, nothing); !errors.Is(err, ErrLocked) {
+	if _, err := Init(dir, InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrLocked) {
 		t.Error(err)
 	}
 	_ = lock.Release()

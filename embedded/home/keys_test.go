@@ -7,7 +7,7 @@ import (
 )
 
 // If keys/ is not writable, the ledger key is created in the data directory.
-func TestKeysThatNobodyMayChange(t *testing.T) {
+func TestLedgerKeyWithReadOnlyKeysDir(t *testing.T) {
 	h := newHome(t.TempDir(), "")
 	// makes the write fail, even for root
 	if err := os.MkdirAll(filepath.Join(h.KeysDir(), "ledger.nk.tmp", "x"), 0o700); err != nil {

@@ -10,7 +10,7 @@ import (
 
 // A rotation that is interrupted at any step leaves the user with a usable key, and the next
 // rotation succeeds.
-func TestRotateIsNeverWithoutKey(t *testing.T) {
+func TestInterruptedRotationKeepsAKey(t *testing.T) {
 	h := initHome(t)
 	former, err := h.KeyFile("main", "producer")
 	if err != nil {
@@ -67,7 +67,7 @@ func TestRotateIsNeverWithoutKey(t *testing.T) {
 }
 
 // Rotating to a supplied public key deletes the local seed.
-func TestRotateToAKeyMadeElsewhere(t *testing.T) {
+func TestRotateToSuppliedKey(t *testing.T) {
 	h := initHome(t)
 	former, err := h.KeyFile("main", "producer")
 	if err != nil {

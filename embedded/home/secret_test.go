@@ -30,7 +30,7 @@ func TestReadSecret(t *testing.T) {
 }
 
 // Secrets from the environment and from credentials are trimmed like secrets from files.
-func TestSecretAsSaved(t *testing.T) {
+func TestSecretIsTrimmedFromEverySource(t *testing.T) {
 	dir, credentials := t.TempDir(), t.TempDir()
 	for file, text := range map[string]string{filepath.Join(dir, "FILE"): "\ufefffile\n\n", filepath.Join(credentials, "HANDED"): "handed\r\n\r\n", filepath.Join(dir, "LATIN"): "caf\xe9\n"} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -49,7 +49,7 @@ func TestSecretAsSaved(t *testing.T) {
 
 // Keys, tokens and policies survive a byte-order mark and CRLF. UTF-16 is reported with the file
 // name.
-func TestSmallFilesAsSaved(t *testing.T) {
+func TestFilesSurviveEditorEncodings(t *testing.T) {
 	h := initHome(t)
 	saved := func(file string, change func(string) string) {
 		t.Helper()

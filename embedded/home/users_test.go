@@ -91,7 +91,7 @@ func TestOrphanKeyIsReplaced(t *testing.T) {
 	}
 }
 
-func TestUserWithItsOwnKey(t *testing.T) {
+func TestAddUserWithSuppliedKey(t *testing.T) {
 	h := initHome(t)
 	_, pub, err := newSeed()
 	if err != nil {
@@ -220,7 +220,7 @@ func TestLastOperator(t *testing.T) {
 }
 
 // PutBack restores every field of the user that TakeOut removed.
-func TestPutBackIsTheSameUser(t *testing.T) {
+func TestPutBackRestoresUser(t *testing.T) {
 	h := initHome(t)
 	for _, n := range []NewUser{
 		{Principal: "guest", Role: events.RoleAuditor, ExpiresAt: 1 << 61, NoLog: true},

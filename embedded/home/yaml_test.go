@@ -7,15 +7,15 @@ import (
 )
 
 // A document that would expand excessively is rejected before decoding, with the error's position.
-func TestParseBounds(t *testing.T) {
+func TestParseRejectsExcessiveExpansion(t *testing.T) {
 	laughs := "a0: &a0 [lol, lol, lol, lol, lol, lol, lol, lol, lol]\n"
 	for i := 1; i < 30; i++ {
 		laughs += fmt.Sprintf("a%d: &a%d [%s*a%d]\n", i, i, strings.Repeat(fmt.Sprintf("*a%d, ", i-1), 8), i-1)
 	}
 	for says, text := range map[string]string{
-		"x.yaml:1:101: nested deeper than 100":                       strings.Repeat("[", 50<<10),
-		"x.yaml:1:254: nested deeper than 100":                       "a: [" + strings.Repeat("{b: [", 10<<10),
-		"x.yaml:2:201: nested deeper than 100":                       "a:\n" + strings.Repeat("- ", 25<<10),
+		"x.yaml:1:101: nested more than 100 levels deep":             strings.Repeat("[", 50<<10),
+		"x.yaml:1:254: nested more than 100 levels deep":             "a: [" + strings.Repeat("{b: [", 10<<10),
+		"x.yaml:2:201: nested more than 100 levels deep":             "a:\n" + strings.Repeat("- ", 25<<10),
 		"x.yaml:1:8: the alias refers to an anchor that contains it": "a: &a [*a]",
 		"aliases expand to more than 1048576 bytes":                  laughs,
 	} {

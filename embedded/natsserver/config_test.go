@@ -17,7 +17,7 @@ import (
 
 func serviceKeys(t *testing.T) (map[Service]nkeys.KeyPair, map[Service]string) {
 	t.Helper()
-	seed, err := newPerson(t, "main", "x", events.RoleProducer).key.Seed()
+	seed, err := newTestUser(t, "main", "x", events.RoleProducer).key.Seed()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,14 +47,14 @@ func runConfig(t *testing.T, l Layout) *server.Server {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
-	o.NoSigs, o.NoLog, o.AuthTimeout = true, true, patience.Seconds()
+	o.NoSigs, o.NoLog, o.AuthTimeout = true, true, waitTimeout.Seconds()
 	s, err := server.NewServer(o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(patience) {
+	if !s.ReadyForConnections(waitTimeout) {
 		t.Fatal("not ready")
 	}
 	return s
@@ -74,7 +74,7 @@ func TestConfigRuns(t *testing.T) {
 		t.Error("does not fsync")
 	}
 	conn := func(svc Service) *nats.Conn {
-		nc, err := Dial(t.Context(), s.ClientURL(), svc, keys[svc], quiet())
+		nc, err := Dial(t.Context(), s.ClientURL(), svc, keys[svc], discardLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,15 +84,15 @@ func TestConfigRuns(t *testing.T) {
 	log := makeStreams(t, conn(Ledger))
 	serveAPI(t, conn(Answer))
 	producer, auditor, executor := dialAs(t, s.ClientURL(), people['P']), dialAs(t, s.ClientURL(), people['U']), dialAs(t, s.ClientURL(), people['E'])
-	if _, err := producer.Request(wire.APISubject("main", "producer", wire.EffectSubmit), nil, patience); err != nil {
+	if _, err := producer.Request(wire.APISubject("main", "producer", wire.EffectSubmit), nil, waitTimeout); err != nil {
 		t.Error(err)
 	}
-	producer.forbidden(t, "log", func() error { return producer.Publish(wire.LogSubject, nil) })
-	producer.forbidden(t, "inbox", func() error { _, err := producer.SubscribeSync("_INBOX.>"); return err })
+	producer.assertForbidden(t, "log", func() error { return producer.Publish(wire.LogSubject, nil) })
+	producer.assertForbidden(t, "inbox", func() error { _, err := producer.SubscribeSync("_INBOX.>"); return err })
 	if err := producer.PublishRequest("effects.requests.main.producer", wire.LogSubject, nil); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := producer.Request("effects.requests.main.producer", nil, patience); err != nil {
+	if _, err := producer.Request("effects.requests.main.producer", nil, waitTimeout); err != nil {
 		t.Error(err)
 	}
 	js, err := jetstream.New(auditor.Conn)
@@ -106,13 +106,13 @@ func TestConfigRuns(t *testing.T) {
 	if _, err := st.GetMsg(t.Context(), 1); err != nil {
 		t.Error(err)
 	}
-	auditor.unrefused(t, "reads")
-	auditor.forbidden(t, "delete", func() error { return auditor.Publish("$JS.API.STREAM.DELETE.EFFECTS", nil) })
+	auditor.assertAllowed(t, "reads")
+	auditor.assertForbidden(t, "delete", func() error { return auditor.Publish("$JS.API.STREAM.DELETE.EFFECTS", nil) })
 	if _, err := executor.QueueSubscribe("effects.exec.main.charge", wire.ExecQueue, func(m *nats.Msg) { _ = m.Respond(m.Data) }); err != nil {
 		t.Fatal(err)
 	}
-	executor.unrefused(t, "own operation")
-	if _, err := conn(Dispatch).Request("effects.exec.main.charge", nil, patience); err != nil {
+	executor.assertAllowed(t, "own operation")
+	if _, err := conn(Dispatch).Request("effects.exec.main.charge", nil, waitTimeout); err != nil {
 		t.Error(err)
 	}
 	if info, err := log.Info(t.Context()); err != nil || info.State.Msgs != 2 {
@@ -165,7 +165,7 @@ func TestConfigRefusals(t *testing.T) {
 }
 
 // An empty permission list denies everything, although the server treats it as allow-all.
-func TestNothingAllowedIsNothing(t *testing.T) {
+func TestEmptyPermissionsDenyAll(t *testing.T) {
 	p := PermissionsOf(events.User{Tenant: "main", Principal: "p", Role: "root"})
 	if len(p.Publish)+len(p.Subscribe) != 0 {
 		t.Errorf("unknown role: %+v", p)
@@ -178,7 +178,7 @@ func TestNothingAllowedIsNothing(t *testing.T) {
 
 // Service keys differ from each other and are the same for the same seed.
 func TestServiceKeys(t *testing.T) {
-	seed, err := newPerson(t, "main", "x", events.RoleProducer).key.Seed()
+	seed, err := newTestUser(t, "main", "x", events.RoleProducer).key.Seed()
 	if err != nil {
 		t.Fatal(err)
 	}

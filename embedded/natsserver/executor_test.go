@@ -17,11 +17,11 @@ import (
 // Executors can serve only their own operations, in a single queue group, and reply to the
 // dispatcher.
 func TestExecutor(t *testing.T) {
-	one := newPerson(t, "main", "one", events.RoleExecutor, "charge", "refund")
-	every := newPerson(t, "main", "every", events.RoleExecutor, AllOperations)
+	one := newTestUser(t, "main", "one", events.RoleExecutor, "charge", "refund")
+	every := newTestUser(t, "main", "every", events.RoleExecutor, AllOperations)
 	s := startServer(t, one, every)
 	dispatch := serviceConn(t, s, Dispatch)
-	if _, err := dispatch.Request("effects.exec.main.refund", nil, patience); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := dispatch.Request("effects.exec.main.refund", nil, waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Fatalf("without a subscriber: %v", err)
 	}
 	c := dialAs(t, s.ClientURL(), one)
@@ -30,27 +30,27 @@ func TestExecutor(t *testing.T) {
 	if _, err := c.QueueSubscribe("effects.exec.main.refund", wire.ExecQueue, answer); err != nil {
 		t.Fatal(err)
 	}
-	c.unrefused(t, "own operation")
+	c.assertAllowed(t, "own operation")
 	for _, subject := range []string{"effects.exec.main.delete", "effects.exec.other.charge", "effects.exec.main.*", "effects.exec.>"} {
-		c.forbidden(t, subject, func() error { _, err := c.QueueSubscribe(subject, wire.ExecQueue, answer); return err })
+		c.assertForbidden(t, subject, func() error { _, err := c.QueueSubscribe(subject, wire.ExecQueue, answer); return err })
 	}
-	c.forbidden(t, "plain subscription", func() error { _, err := c.Subscribe("effects.exec.main.charge", answer); return err })
-	c.forbidden(t, "another queue group", func() error { _, err := c.QueueSubscribe("effects.exec.main.charge", "mine", answer); return err })
+	c.assertForbidden(t, "plain subscription", func() error { _, err := c.Subscribe("effects.exec.main.charge", answer); return err })
+	c.assertForbidden(t, "another queue group", func() error { _, err := c.QueueSubscribe("effects.exec.main.charge", "mine", answer); return err })
 	for _, subject := range []string{"effects.exec.main.delete.authority", "effects.exec.other.charge.authority", "effects.exec.main.charge.other"} {
-		c.forbidden(t, subject, func() error { return c.Publish(subject, nil) })
+		c.assertForbidden(t, subject, func() error { return c.Publish(subject, nil) })
 	}
 	ledger := serviceConn(t, s, Answer)
 	if _, err := ledger.Subscribe(wire.AuthorityPattern, func(m *nats.Msg) { _ = m.Respond([]byte(m.Subject)) }); err != nil {
 		t.Fatal(err)
 	}
-	if err := ledger.FlushTimeout(patience); err != nil {
+	if err := ledger.FlushTimeout(waitTimeout); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := c.Request("effects.exec.main.charge.authority", nil, patience); err != nil || string(m.Data) != "effects.exec.main.charge.authority" {
+	if m, err := c.Request("effects.exec.main.charge.authority", nil, waitTimeout); err != nil || string(m.Data) != "effects.exec.main.charge.authority" {
 		t.Errorf("authority request: %v", err)
 	}
-	c.forbidden(t, "publish to its own operation", func() error { return c.Publish("effects.exec.main.refund", nil) })
-	m, err := dispatch.Request("effects.exec.main.refund", []byte("id"), patience)
+	c.assertForbidden(t, "publish to its own operation", func() error { return c.Publish("effects.exec.main.refund", nil) })
+	m, err := dispatch.Request("effects.exec.main.refund", []byte("id"), waitTimeout)
 	if err != nil || string(m.Data) != "id" {
 		t.Fatalf("request: %v", err)
 	}
@@ -58,19 +58,19 @@ func TestExecutor(t *testing.T) {
 	if _, err := e.QueueSubscribe("effects.exec.main.*", wire.ExecQueue, answer); err != nil {
 		t.Fatal(err)
 	}
-	e.unrefused(t, "any operation")
-	e.forbidden(t, "another tenant", func() error {
+	e.assertAllowed(t, "any operation")
+	e.assertForbidden(t, "another tenant", func() error {
 		_, err := e.QueueSubscribe("effects.exec.other.delete", wire.ExecQueue, answer)
 		return err
 	})
 	// Wildcard and single-operation executors share one queue group.
 	asked.Store(0)
 	for range 50 {
-		if _, err := dispatch.Request("effects.exec.main.refund", []byte("id"), patience); err != nil {
+		if _, err := dispatch.Request("effects.exec.main.refund", []byte("id"), waitTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, _ = c.FlushTimeout(patience), e.FlushTimeout(patience)
+	_, _ = c.FlushTimeout(waitTimeout), e.FlushTimeout(waitTimeout)
 	if n := asked.Load(); n != 50 {
 		t.Fatalf("executed %d times for 50 requests", n)
 	}
@@ -78,7 +78,7 @@ func TestExecutor(t *testing.T) {
 
 // Standard micro clients can discover the service across accounts.
 func TestMicroMonitoring(t *testing.T) {
-	p := newPerson(t, "main", "producer", events.RoleProducer)
+	p := newTestUser(t, "main", "producer", events.RoleProducer)
 	s := startServer(t, p)
 	conn := serviceConn(t, s, Answer)
 	svc, err := micro.AddService(conn, micro.Config{Name: wire.ServiceName, Version: "1.0.0",
@@ -88,20 +88,20 @@ func TestMicroMonitoring(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = svc.Stop() })
 	// wait until the subscriptions are registered
-	if err := conn.FlushTimeout(patience); err != nil {
+	if err := conn.FlushTimeout(waitTimeout); err != nil {
 		t.Fatal(err)
 	}
 	c := dialAs(t, s.ClientURL(), p)
 	for _, subject := range []string{"$SRV.PING", "$SRV.INFO.effectd", "$SRV.STATS.effectd", "$SRV.INFO.effectd." + svc.Info().ID} {
-		if _, err := c.Request(subject, nil, patience); err != nil {
+		if _, err := c.Request(subject, nil, waitTimeout); err != nil {
 			t.Errorf("%s: %v", subject, err)
 		}
 	}
-	m, err := c.Request(wire.APISubject("main", "producer", wire.EffectGet), nil, patience)
+	m, err := c.Request(wire.APISubject("main", "producer", wire.EffectGet), nil, waitTimeout)
 	if err != nil || m.Header.Get(wire.HeaderErrorCode) != "404" {
 		t.Errorf("error headers: %v %v", m, err)
 	}
-	if _, err := c.Request(wire.APISubject("main", "producer", wire.EffectList), nil, patience); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := c.Request(wire.APISubject("main", "producer", wire.EffectList), nil, waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("without a subscriber: %v", err)
 	}
 }
@@ -116,7 +116,7 @@ func TestAuditConsumerNamesDiffer(t *testing.T) {
 }
 
 func BenchmarkRequest(b *testing.B) {
-	p := newPerson(b, "main", "producer", events.RoleProducer)
+	p := newTestUser(b, "main", "producer", events.RoleProducer)
 	s := startServer(b, p)
 	serveAPI(b, serviceConn(b, s, Answer))
 	c := dialAs(b, s.ClientURL(), p)

@@ -29,15 +29,15 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // A testUser is a user with its private key.
-type person struct {
+type testUser struct {
 	events.User
 	key nkeys.KeyPair
 }
 
-func newPerson(t testing.TB, tenant, principal string, role events.Role, operations ...string) person {
+func newTestUser(t testing.TB, tenant, principal string, role events.Role, operations ...string) testUser {
 	t.Helper()
 	key, err := nkeys.CreateUser()
 	if err != nil {
@@ -47,11 +47,11 @@ func newPerson(t testing.TB, tenant, principal string, role events.Role, operati
 	if err != nil {
 		t.Fatal(err)
 	}
-	return person{key: key, User: events.User{Tenant: events.Tenant(tenant), Principal: events.Principal(principal), Role: role,
+	return testUser{key: key, User: events.User{Tenant: events.Tenant(tenant), Principal: events.Principal(principal), Role: role,
 		PublicKey: pub, Operations: operations}}
 }
 
-func rows(people ...person) []events.User {
+func userList(people ...testUser) []events.User {
 	out := make([]events.User, len(people))
 	for i, p := range people {
 		out[i] = p.User
@@ -59,11 +59,11 @@ func rows(people ...person) []events.User {
 	return out
 }
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-func startServer(t testing.TB, people ...person) *Server {
+func startServer(t testing.TB, people ...testUser) *Server {
 	t.Helper()
-	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: rows(people...), Logger: quiet()})
+	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: userList(people...), Logger: discardLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,20 +76,20 @@ func startServer(t testing.TB, people ...person) *Server {
 }
 
 // A userConn is a user's connection. Its refused channel receives permission violations.
-type login struct {
+type userConn struct {
 	*nats.Conn
 	refused chan error
 	closed  chan error
 }
 
-func dialAs(t testing.TB, url string, p person, opts ...nats.Option) *login {
+func dialAs(t testing.TB, url string, p testUser, opts ...nats.Option) *userConn {
 	t.Helper()
-	c := &login{refused: make(chan error, 1024), closed: make(chan error, 1)}
+	c := &userConn{refused: make(chan error, 1024), closed: make(chan error, 1)}
 	nc, err := nats.Connect(url, append([]nats.Option{
 		nats.Nkey(p.PublicKey, p.key.Sign),
 		nats.CustomInboxPrefix(wire.Inbox(p.Tenant, p.Principal)),
 		nats.NoReconnect(),
-		nats.Timeout(patience),
+		nats.Timeout(waitTimeout),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { c.refused <- err }),
 		nats.ClosedHandler(func(nc *nats.Conn) { c.closed <- nc.LastError() }),
 	}, opts...)...)
@@ -102,7 +102,7 @@ func dialAs(t testing.TB, url string, p person, opts ...nats.Option) *login {
 }
 
 // assertForbidden fails the test unless act causes a permission violation.
-func (c *login) forbidden(t testing.TB, what string, act func() error) {
+func (c *userConn) assertForbidden(t testing.TB, what string, act func() error) {
 	t.Helper()
 	if err := act(); err != nil {
 		t.Fatalf("%s: %v", what, err)
@@ -112,13 +112,13 @@ func (c *login) forbidden(t testing.TB, what string, act func() error) {
 		if !errors.Is(err, nats.ErrPermissionViolation) {
 			t.Errorf("%s: %v, want a permissions violation", what, err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Errorf("%s: allowed", what)
 	}
 }
 
 // assertAllowed fails the test if the server has reported a permission violation.
-func (c *login) unrefused(t testing.TB, what string) {
+func (c *userConn) assertAllowed(t testing.TB, what string) {
 	t.Helper()
 	if err := c.Flush(); err != nil {
 		t.Fatalf("%s: %v", what, err)

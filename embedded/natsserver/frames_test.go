@@ -43,7 +43,7 @@ func TestFrames(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"one", "two"} {
-		m, err := heard.NextMsg(patience)
+		m, err := heard.NextMsg(waitTimeout)
 		if err != nil || string(m.Data) != want || want == "two" && m.Header.Get("a") != "b" {
 			t.Fatalf("%v: %v, want %s", err, m, want)
 		}
@@ -57,7 +57,7 @@ func TestFrames(t *testing.T) {
 }
 
 // N2: frames are subject to the service's permissions, and a violation closes the connection.
-func TestFramesOfAService(t *testing.T) {
+func TestFramesEnforcePermissions(t *testing.T) {
 	f := frames(t, startServer(t), Answer)
 	if _, err := fmt.Fprintf(f, "PUB %s 0\r\n\r\n", wire.LogSubject); err != nil {
 		t.Fatal(err)

@@ -11,15 +11,15 @@ import (
 )
 
 // recordChan is a slog handler that sends records to a channel.
-type told chan slog.Record
+type recordChan chan slog.Record
 
-func (c told) Enabled(_ context.Context, l slog.Level) bool  { return l >= slog.LevelInfo }
-func (c told) Handle(_ context.Context, r slog.Record) error { c <- r; return nil }
-func (c told) WithAttrs([]slog.Attr) slog.Handler            { return c }
-func (c told) WithGroup(string) slog.Handler                 { return c }
-func (c told) next(t *testing.T, words string) (level slog.Level) {
+func (c recordChan) Enabled(_ context.Context, l slog.Level) bool  { return l >= slog.LevelInfo }
+func (c recordChan) Handle(_ context.Context, r slog.Record) error { c <- r; return nil }
+func (c recordChan) WithAttrs([]slog.Attr) slog.Handler            { return c }
+func (c recordChan) WithGroup(string) slog.Handler                 { return c }
+func (c recordChan) next(t *testing.T, words string) (level slog.Level) {
 	t.Helper()
-	for late := time.After(patience); ; {
+	for late := time.After(waitTimeout); ; {
 		select {
 		case r := <-c:
 			if strings.Contains(r.Message, words) {
@@ -33,19 +33,19 @@ func (c told) next(t *testing.T, words string) (level slog.Level) {
 
 // A permission violation is logged as a warning, not as an error.
 func TestViolationIsAWarning(t *testing.T) {
-	logged := make(told, 1024)
-	p := newPerson(t, "main", "producer", events.RoleProducer)
-	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: rows(p), Logger: slog.New(logged)})
+	logged := make(recordChan, 1024)
+	p := newTestUser(t, "main", "producer", events.RoleProducer)
+	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: userList(p), Logger: slog.New(logged)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Shutdown(context.Background()) })
 	c := dialAs(t, s.ClientURL(), p)
-	c.forbidden(t, "publish", func() error { return c.Publish("effects.log", nil) })
+	c.assertForbidden(t, "publish", func() error { return c.Publish("effects.log", nil) })
 	if level := logged.next(t, `Publish Violation - Subject "effects.log"`); level != slog.LevelWarn {
 		t.Errorf("publish: %v", level)
 	}
-	c.forbidden(t, "subscribe", func() error { _, err := c.SubscribeSync("effects.log"); return err })
+	c.assertForbidden(t, "subscribe", func() error { _, err := c.SubscribeSync("effects.log"); return err })
 	if level := logged.next(t, `Subscription Violation - Subject "effects.log"`); level != slog.LevelWarn {
 		t.Errorf("subscribe: %v", level)
 	}

@@ -28,22 +28,22 @@ var roleMatrix = map[wire.Verb]string{
 	wire.DenialsRead: "OU", wire.OperationList: "POAUE", wire.LedgerStatus: "POAUE",
 }
 
-func everyRole(t testing.TB) map[byte]person {
-	return map[byte]person{
-		'P': newPerson(t, "main", "producer", events.RoleProducer),
-		'O': newPerson(t, "main", "operator", events.RoleOperator),
-		'A': newPerson(t, "main", "approver", events.RoleApprover),
-		'U': newPerson(t, "main", "auditor", events.RoleAuditor),
-		'E': newPerson(t, "main", "executor", events.RoleExecutor, "charge"),
+func everyRole(t testing.TB) map[byte]testUser {
+	return map[byte]testUser{
+		'P': newTestUser(t, "main", "producer", events.RoleProducer),
+		'O': newTestUser(t, "main", "operator", events.RoleOperator),
+		'A': newTestUser(t, "main", "approver", events.RoleApprover),
+		'U': newTestUser(t, "main", "auditor", events.RoleAuditor),
+		'E': newTestUser(t, "main", "executor", events.RoleExecutor, "charge"),
 	}
 }
 
 // startWithAllRoles starts a server with services, streams and one user per role.
-func all(t *testing.T) (s *Server, people map[byte]person, log jetstream.Stream) {
+func startWithAllRoles(t *testing.T) (s *Server, people map[byte]testUser, log jetstream.Stream) {
 	people = everyRole(t)
-	other := newPerson(t, "main", "other", events.RoleProducer)
+	other := newTestUser(t, "main", "other", events.RoleProducer)
 	people['X'] = other
-	var list []person
+	var list []testUser
 	for _, p := range people {
 		list = append(list, p)
 	}
@@ -62,7 +62,7 @@ func TestEveryVerbByEveryRole(t *testing.T) {
 	if len(roleMatrix) != len(everyVerb) {
 		t.Errorf("%d rows for %d verbs", len(roleMatrix), len(everyVerb))
 	}
-	s, people, _ := all(t)
+	s, people, _ := startWithAllRoles(t)
 	for _, letter := range []byte("POAUE") {
 		p := people[letter]
 		t.Run(string(p.Role), func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestEveryVerbByEveryRole(t *testing.T) {
 					refused = append(refused, v)
 					continue
 				}
-				m, err := c.Request(subject, nil, patience)
+				m, err := c.Request(subject, nil, waitTimeout)
 				if err != nil {
 					t.Fatalf("%s: %v", v, err)
 				}
@@ -82,18 +82,18 @@ func TestEveryVerbByEveryRole(t *testing.T) {
 					t.Errorf("%s: got reply %s", v, m.Data)
 				}
 			}
-			c.unrefused(t, "own verbs")
+			c.assertAllowed(t, "own verbs")
 			for _, v := range refused {
-				c.forbidden(t, string(v), func() error { return c.Publish(wire.APISubject(p.Tenant, p.Principal, v), nil) })
-				c.forbidden(t, string(v)+" as another user", func() error { return c.Publish(wire.APISubject("main", "other", v), nil) })
+				c.assertForbidden(t, string(v), func() error { return c.Publish(wire.APISubject(p.Tenant, p.Principal, v), nil) })
+				c.assertForbidden(t, string(v)+" as another user", func() error { return c.Publish(wire.APISubject("main", "other", v), nil) })
 			}
 		})
 	}
 }
 
 // N3, N4: no user can modify the streams, and only auditors can use the JetStream read API.
-func TestNobodyTouchesTheStreams(t *testing.T) {
-	s, people, log := all(t)
+func TestUsersCannotModifyStreams(t *testing.T) {
+	s, people, log := startWithAllRoles(t)
 	consumer := AuditConsumer("main", "auditor")
 	var auditor []string
 	var nobody = []string{
@@ -160,9 +160,9 @@ func TestNobodyTouchesTheStreams(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c.unrefused(t, "reads")
+			c.assertAllowed(t, "reads")
 			for _, subject := range forbidden {
-				c.forbidden(t, subject, func() error { return c.Publish(subject, []byte("x")) })
+				c.assertForbidden(t, subject, func() error { return c.Publish(subject, []byte("x")) })
 			}
 		})
 	}
@@ -173,7 +173,7 @@ func TestNobodyTouchesTheStreams(t *testing.T) {
 
 // N5: users can subscribe only to their own inbox, and not to the ledger's subjects.
 func TestInboxes(t *testing.T) {
-	s, people, _ := all(t)
+	s, people, _ := startWithAllRoles(t)
 	for _, letter := range []byte("POAUE") {
 		p := people[letter]
 		c := dialAs(t, s.ClientURL(), p)
@@ -183,10 +183,10 @@ func TestInboxes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.unrefused(t, "own inbox")
+		c.assertAllowed(t, "own inbox")
 		for _, subject := range []string{"effects.event.>", "effects.event.main.charge.settled"} {
 			if listen := func() error { _, err := c.SubscribeSync(subject); return err }; p.Role != events.RoleAuditor {
-				c.forbidden(t, string(p.Role)+" subscribes "+subject, listen)
+				c.assertForbidden(t, string(p.Role)+" subscribes "+subject, listen)
 			} else if err := listen(); err != nil {
 				t.Fatal(err)
 			}
@@ -196,17 +196,17 @@ func TestInboxes(t *testing.T) {
 			"effects.payload.>", "$KV.>", "$O.>", "$JS.EVENT.>", "effects.api.>", wire.APISubject(p.Tenant, p.Principal, wire.EffectGet),
 			"effects.node.>", "effects.node.*.*", wire.NodeSubject("01LEDGER", wire.NodeClaim), wire.NodeSubject("01LEDGER", wire.NodeResult),
 			wire.NodeSubject("01LEDGER", wire.NodeAbandon), "effects.exec.>", "effects.exec.main.charge", "effects.requests.>", "$SRV.>", "$SRV.PING", "$JS.>", "$SYS.>", "_R_.>"} {
-			c.forbidden(t, string(p.Role)+" subscribes "+subject, func() error { _, err := c.SubscribeSync(subject); return err })
+			c.assertForbidden(t, string(p.Role)+" subscribes "+subject, func() error { _, err := c.SubscribeSync(subject); return err })
 			if strings.HasPrefix(subject, wire.NodePrefix) {
-				c.forbidden(t, string(p.Role)+" joins "+subject, func() error { _, err := c.QueueSubscribeSync(subject, wire.ServiceName); return err })
+				c.assertForbidden(t, string(p.Role)+" joins "+subject, func() error { _, err := c.QueueSubscribeSync(subject, wire.ServiceName); return err })
 			}
 		}
 	}
 }
 
 // An auditor receives feed events, but cannot reply to them or publish into the ledger's account.
-func TestAuditorListens(t *testing.T) {
-	s, people, _ := all(t)
+func TestAuditorReceivesFeed(t *testing.T) {
+	s, people, _ := startWithAllRoles(t)
 	auditor := dialAs(t, s.ClientURL(), people['U'])
 	heard, err := auditor.SubscribeSync("effects.event.main.charge.>")
 	if err == nil {
@@ -221,28 +221,28 @@ func TestAuditorListens(t *testing.T) {
 	if err := ledger.PublishMsg(m); err != nil {
 		t.Fatal(err)
 	}
-	got, err := heard.NextMsg(patience)
+	got, err := heard.NextMsg(waitTimeout)
 	if err != nil || string(got.Data) != "settled" || got.Subject != m.Subject {
 		t.Fatalf("%v %v", got, err)
 	}
 	if got.Reply != "" { // an auditor may not publish to any reply subject
-		auditor.forbidden(t, "reply to the feed", func() error { return got.Respond([]byte("forged")) })
+		auditor.assertForbidden(t, "reply to the feed", func() error { return got.Respond([]byte("forged")) })
 	}
 	for _, subject := range []string{"effects.event.main.charge.settled", "effects.event.>"} {
-		auditor.forbidden(t, "publishes "+subject, func() error { return auditor.Publish(subject, []byte("forged")) })
+		auditor.assertForbidden(t, "publishes "+subject, func() error { return auditor.Publish(subject, []byte("forged")) })
 	}
 }
 
 // N3: a forged reply subject never reaches a stream, whichever component replies.
 func TestForgedReplySubject(t *testing.T) {
-	s, people, log := all(t)
+	s, people, log := startWithAllRoles(t)
 	if _, err := log.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: AuditConsumer("main", "auditor"), AckPolicy: jetstream.AckExplicitPolicy}); err != nil {
 		t.Fatal(err)
 	}
 	producer, auditor := dialAs(t, s.ClientURL(), people['P']), dialAs(t, s.ClientURL(), people['U'])
 	for _, reply := range []string{wire.LogSubject, "effects.event.main.charge.settled", "effects.denied.main.x", "effects.node.a"} {
 		for _, forged := range []struct {
-			by      *login
+			by      *userConn
 			subject string
 			body    string
 		}{
@@ -263,21 +263,21 @@ func TestForgedReplySubject(t *testing.T) {
 		}
 	}
 	// Replies are ordered, so a later reply proves that the forged requests were processed.
-	for _, c := range []*login{producer, auditor} {
+	for _, c := range []*userConn{producer, auditor} {
 		if err := c.Flush(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := producer.Request(wire.APISubject("main", "producer", wire.EffectGet), nil, patience); err != nil {
+	if _, err := producer.Request(wire.APISubject("main", "producer", wire.EffectGet), nil, waitTimeout); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := producer.Request("effects.requests.main.producer", nil, patience); err != nil {
+	if _, err := producer.Request("effects.requests.main.producer", nil, waitTimeout); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := auditor.Request("$JS.API.STREAM.INFO.EFFECTS", nil, patience); err != nil {
+	if _, err := auditor.Request("$JS.API.STREAM.INFO.EFFECTS", nil, waitTimeout); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := auditor.Request("$JS.API.DIRECT.GET.EFFECTS", []byte(`{"seq":1}`), patience); err != nil {
+	if _, err := auditor.Request("$JS.API.DIRECT.GET.EFFECTS", []byte(`{"seq":1}`), waitTimeout); err != nil {
 		t.Fatal(err)
 	}
 	js, err := jetstream.New(serviceConn(t, s, Ledger))
@@ -297,14 +297,14 @@ func TestForgedReplySubject(t *testing.T) {
 
 // A trace destination acts like a reply subject, and must not reach a stream either.
 func TestForgedTraceDestination(t *testing.T) {
-	s, people, log := all(t)
+	s, people, log := startWithAllRoles(t)
 	producer := dialAs(t, s.ClientURL(), people['P'])
 	m := nats.NewMsg("effects.requests.main.producer")
 	m.Header.Set("Nats-Trace-Dest", wire.LogSubject)
 	if err := producer.PublishMsg(m); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := producer.Request("effects.requests.main.producer", nil, patience); err != nil {
+	if _, err := producer.Request("effects.requests.main.producer", nil, waitTimeout); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := log.Info(t.Context()); err != nil || info.State.Msgs != 2 {
@@ -313,7 +313,7 @@ func TestForgedTraceDestination(t *testing.T) {
 }
 
 // N6: the service connections have separate permissions.
-func TestServicesAreApart(t *testing.T) {
+func TestServicesAreIsolated(t *testing.T) {
 	s := startServer(t)
 	for svc, forbidden := range map[Service][]string{
 		Ledger:   {"effects.api.main.producer.effect.get", "effects.requests.main.p", "effects.exec.main.charge", "_INBOX.main.producer.x", "effects.other"},
@@ -326,25 +326,25 @@ func TestServicesAreApart(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(nc.Close)
-		c := &login{Conn: nc, refused: refused}
+		c := &userConn{Conn: nc, refused: refused}
 		for _, subject := range forbidden {
-			c.forbidden(t, string(svc)+" publishes "+subject, func() error { return c.Publish(subject, nil) })
+			c.assertForbidden(t, string(svc)+" publishes "+subject, func() error { return c.Publish(subject, nil) })
 		}
 		for _, subject := range []string{">", "_INBOX.>", "_INBOX.main.producer.>", wire.LogSubject} {
-			c.forbidden(t, string(svc)+" subscribes "+subject, func() error { _, err := c.SubscribeSync(subject); return err })
+			c.assertForbidden(t, string(svc)+" subscribes "+subject, func() error { _, err := c.SubscribeSync(subject); return err })
 		}
 		if svc != Answer {
-			c.forbidden(t, string(svc)+" subscribes requests", func() error { _, err := c.SubscribeSync("effects.api.>"); return err })
+			c.assertForbidden(t, string(svc)+" subscribes requests", func() error { _, err := c.SubscribeSync("effects.api.>"); return err })
 		}
 		if svc != Ledger {
-			c.forbidden(t, string(svc)+" subscribes peers", func() error { _, err := c.SubscribeSync("effects.node.>"); return err })
+			c.assertForbidden(t, string(svc)+" subscribes peers", func() error { _, err := c.SubscribeSync("effects.node.>"); return err })
 		}
 	}
 }
 
 // An auditor can read the log with a standard client, by direct get and through its own consumer.
 func TestAuditorReads(t *testing.T) {
-	s, people, log := all(t)
+	s, people, log := startWithAllRoles(t)
 	name := AuditConsumer("main", "auditor")
 	if _, err := log.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, AckPolicy: jetstream.AckExplicitPolicy}); err != nil {
 		t.Fatal(err)
@@ -368,7 +368,7 @@ func TestAuditorReads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	batch, err := con.Fetch(2, jetstream.FetchMaxWait(patience))
+	batch, err := con.Fetch(2, jetstream.FetchMaxWait(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -385,18 +385,18 @@ func TestAuditorReads(t *testing.T) {
 	if seen != 2 || batch.Error() != nil {
 		t.Errorf("read %d messages, %v", seen, batch.Error())
 	}
-	c.unrefused(t, "reads")
+	c.assertAllowed(t, "reads")
 }
 
 // An auditor without log access can read signed heads, but not entries or events. This applies to
 // both the embedded server and the generated configuration.
 func TestAuditorWithoutLog(t *testing.T) {
-	blind := newPerson(t, "main", "blind", events.RoleAuditor)
+	blind := newTestUser(t, "main", "blind", events.RoleAuditor)
 	blind.Log = new(bool)
 	consumer := AuditConsumer("main", "blind")
 	embedded := startServer(t, blind)
 	_, pubs := serviceKeys(t)
-	printed := runConfig(t, Layout{Services: pubs, StoreDir: t.TempDir(), Users: rows(blind)})
+	printed := runConfig(t, Layout{Services: pubs, StoreDir: t.TempDir(), Users: userList(blind)})
 	for where, url := range map[string]string{"embedded": embedded.ClientURL(), "printed": printed.ClientURL()} {
 		t.Run(where, func(t *testing.T) {
 			c := dialAs(t, url, blind)
@@ -408,15 +408,15 @@ func TestAuditorWithoutLog(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c.unrefused(t, "reads heads")
+			c.assertAllowed(t, "reads heads")
 			for _, read := range append(reads, "$JS.API.CONSUMER.CREATE.%s.x", "$JS.API.CONSUMER.MSG.NEXT.%s.audit-main-auditor") {
 				for _, stream := range []string{wire.LogStream, wire.FeedStream} {
 					subject := fmt.Sprintf(read, stream)
-					c.forbidden(t, subject, func() error { return c.Publish(subject, nil) })
+					c.assertForbidden(t, subject, func() error { return c.Publish(subject, nil) })
 				}
 			}
 			for _, subject := range []string{"effects.event.>", "effects.event.main.charge.prepared", wire.LogSubject, ">"} {
-				c.forbidden(t, subject, func() error { _, err := c.SubscribeSync(subject); return err })
+				c.assertForbidden(t, subject, func() error { _, err := c.SubscribeSync(subject); return err })
 			}
 		})
 	}

@@ -29,7 +29,7 @@ import (
 
 // N1: no connection without the signature of a known nkey.
 func TestConnectionsNeedAKnownKey(t *testing.T) {
-	known, stranger := newPerson(t, "main", "p", events.RoleProducer), newPerson(t, "main", "p", events.RoleProducer)
+	known, stranger := newTestUser(t, "main", "p", events.RoleProducer), newTestUser(t, "main", "p", events.RoleProducer)
 	s := startServer(t, known)
 	ledgerKey, err := s.keys[Ledger].PublicKey()
 	if err != nil {
@@ -45,7 +45,7 @@ func TestConnectionsNeedAKnownKey(t *testing.T) {
 		"signature of an empty nonce": {nats.Nkey(known.PublicKey, func([]byte) ([]byte, error) { return known.key.Sign(nil) })},
 		"ledger's key over TCP":       {nats.Nkey(ledgerKey, s.keys[Ledger].Sign)},
 	} {
-		nc, err := nats.Connect(s.ClientURL(), append(opts, nats.NoReconnect(), nats.Timeout(patience))...)
+		nc, err := nats.Connect(s.ClientURL(), append(opts, nats.NoReconnect(), nats.Timeout(waitTimeout))...)
 		if err == nil {
 			nc.Close()
 		}
@@ -53,23 +53,23 @@ func TestConnectionsNeedAKnownKey(t *testing.T) {
 			t.Errorf("%s: %v, want an authorization violation", name, err)
 		}
 	}
-	dialAs(t, s.ClientURL(), known).unrefused(t, "known key")
+	dialAs(t, s.ClientURL(), known).assertAllowed(t, "known key")
 }
 
 // A connection waits until the user list is loaded, because a client gives up permanently after two
 // rejections.
-func TestUsersComeLater(t *testing.T) {
-	user, stranger := newPerson(t, "main", "p", events.RoleProducer), newPerson(t, "main", "p", events.RoleProducer)
+func TestConnectWaitsForUserList(t *testing.T) {
+	user, stranger := newTestUser(t, "main", "p", events.RoleProducer), newTestUser(t, "main", "p", events.RoleProducer)
 	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), UsersLater: true, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Shutdown(context.WithoutCancel(t.Context())) })
 	answers := map[string]chan error{}
-	for name, who := range map[string]person{"user": user, "stranger": stranger} {
+	for name, who := range map[string]testUser{"user": user, "stranger": stranger} {
 		answers[name] = make(chan error, 1)
 		go func() {
-			nc, err := nats.Connect(s.ClientURL(), nats.Nkey(who.PublicKey, who.key.Sign), nats.NoReconnect(), nats.Timeout(patience))
+			nc, err := nats.Connect(s.ClientURL(), nats.Nkey(who.PublicKey, who.key.Sign), nats.NoReconnect(), nats.Timeout(waitTimeout))
 			if err == nil {
 				nc.Close()
 			}
@@ -96,8 +96,8 @@ func TestUsersComeLater(t *testing.T) {
 
 // N7: users can be added, removed and changed while other users send requests.
 func TestUsersChangeUnderTraffic(t *testing.T) {
-	stays, goes := newPerson(t, "main", "stays", events.RoleProducer), newPerson(t, "main", "goes", events.RoleProducer)
-	comes, changes := newPerson(t, "main", "comes", events.RoleProducer), newPerson(t, "main", "changes", events.RoleProducer)
+	stays, goes := newTestUser(t, "main", "stays", events.RoleProducer), newTestUser(t, "main", "goes", events.RoleProducer)
+	comes, changes := newTestUser(t, "main", "comes", events.RoleProducer), newTestUser(t, "main", "changes", events.RoleProducer)
 	s := startServer(t, stays, goes, changes)
 	serveAPI(t, serviceConn(t, s, Answer))
 	stayer := dialAs(t, s.ClientURL(), stays)
@@ -108,7 +108,7 @@ func TestUsersChangeUnderTraffic(t *testing.T) {
 	for range 4 {
 		traffic.Go(func() {
 			for !stop.Load() {
-				if _, err := stayer.Request(wire.APISubject("main", "stays", wire.EffectGet), nil, patience); err != nil {
+				if _, err := stayer.Request(wire.APISubject("main", "stays", wire.EffectGet), nil, waitTimeout); err != nil {
 					t.Errorf("undisturbed user: %v", err)
 					return
 				}
@@ -117,7 +117,7 @@ func TestUsersChangeUnderTraffic(t *testing.T) {
 	}
 	traffic.Go(func() {
 		for !stop.Load() { // connect and disconnect repeatedly
-			nc, err := nats.Connect(s.ClientURL(), nats.Nkey(stays.PublicKey, stays.key.Sign), nats.Timeout(patience))
+			nc, err := nats.Connect(s.ClientURL(), nats.Nkey(stays.PublicKey, stays.key.Sign), nats.Timeout(waitTimeout))
 			if err != nil {
 				t.Errorf("undisturbed user connects: %v", err)
 				return
@@ -127,14 +127,14 @@ func TestUsersChangeUnderTraffic(t *testing.T) {
 	})
 	changes.Role = events.RoleOperator
 	for range 10 {
-		if err := s.SetUsers(rows(stays, comes, changes)); err != nil {
+		if err := s.SetUsers(userList(stays, comes, changes)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for name, c := range map[string]*login{"removed": gone, "changed": changed} {
+	for name, c := range map[string]*userConn{"removed": gone, "changed": changed} {
 		select {
 		case <-c.closed:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Errorf("%s user stays connected", name)
 		}
 	}
@@ -142,22 +142,22 @@ func TestUsersChangeUnderTraffic(t *testing.T) {
 		nc.Close()
 		t.Error("removed user connects")
 	}
-	if _, err := dialAs(t, s.ClientURL(), comes).Request(wire.APISubject("main", "comes", wire.EffectSubmit), nil, patience); err != nil {
+	if _, err := dialAs(t, s.ClientURL(), comes).Request(wire.APISubject("main", "comes", wire.EffectSubmit), nil, waitTimeout); err != nil {
 		t.Errorf("added user: %v", err)
 	}
 	now := dialAs(t, s.ClientURL(), changes)
-	if _, err := now.Request(wire.APISubject("main", "changes", wire.PermitRevoke), nil, patience); err != nil {
+	if _, err := now.Request(wire.APISubject("main", "changes", wire.PermitRevoke), nil, waitTimeout); err != nil {
 		t.Errorf("changed user: %v", err)
 	}
-	now.forbidden(t, "changed user's old verb", func() error { return now.Publish(wire.APISubject("main", "changes", wire.EffectSubmit), nil) })
+	now.assertForbidden(t, "changed user's old verb", func() error { return now.Publish(wire.APISubject("main", "changes", wire.EffectSubmit), nil) })
 	stop.Store(true)
 	traffic.Wait()
-	stayer.unrefused(t, "undisturbed user")
+	stayer.assertAllowed(t, "undisturbed user")
 }
 
 // An invalid user list is rejected with all its errors, and changes nothing.
-func TestBadTables(t *testing.T) {
-	good := newPerson(t, "main", "p", events.RoleProducer)
+func TestSetUsersRejectsInvalidList(t *testing.T) {
+	good := newTestUser(t, "main", "p", events.RoleProducer)
 	s := startServer(t, good)
 	c := dialAs(t, s.ClientURL(), good)
 	pub := func(svc Service) string {
@@ -178,7 +178,7 @@ func TestBadTables(t *testing.T) {
 	user := func(tenant, principal string, role events.Role, key string, ops ...string) events.User {
 		return events.User{Tenant: events.Tenant(tenant), Principal: events.Principal(principal), Role: role, PublicKey: key, Operations: ops}
 	}
-	other := newPerson(t, "main", "q", events.RoleProducer)
+	other := newTestUser(t, "main", "q", events.RoleProducer)
 	for name, bad := range map[string][]events.User{
 		"reserved tenant":          {user("_", "p", events.RoleProducer, other.PublicKey)},
 		"reserved principal":       {user("main", "ledger", events.RoleProducer, other.PublicKey)},
@@ -203,11 +203,11 @@ func TestBadTables(t *testing.T) {
 			t.Errorf("%v does not mention %s", err, part)
 		}
 	}
-	c.unrefused(t, "previous user list")
+	c.assertAllowed(t, "previous user list")
 }
 
 // The server starts with fsync enabled (N8) and the default limits.
-func TestStarted(t *testing.T) {
+func TestStartAppliesDefaults(t *testing.T) {
 	s := startServer(t)
 	js := s.nats.Load().JetStreamConfig()
 	if !js.SyncAlways || js.MaxStore != defaultMaxStore || js.MaxMemory != defaultMaxMemory {
@@ -233,7 +233,7 @@ func TestStarted(t *testing.T) {
 func TestStreamsSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	for i := range 3 {
-		s, err := Start(t.Context(), Options{StoreDir: dir, Logger: quiet()})
+		s, err := Start(t.Context(), Options{StoreDir: dir, Logger: discardLogger()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -285,7 +285,7 @@ func TestStartRefused(t *testing.T) {
 		"store is a file": {t.Context(), Options{StoreDir: file}, "JetStream"},
 		"cancelled":       {cancelled, Options{StoreDir: t.TempDir()}, "canceled"},
 	} {
-		c.o.Logger = quiet()
+		c.o.Logger = discardLogger()
 		s, err := Start(c.ctx, c.o)
 		if err == nil {
 			_ = s.Shutdown(context.Background())
@@ -298,15 +298,15 @@ func TestStartRefused(t *testing.T) {
 
 func TestTLS(t *testing.T) {
 	cert, pool := selfSigned(t)
-	p := newPerson(t, "main", "p", events.RoleProducer)
-	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: rows(p), Logger: quiet(), TLS: &tls.Config{Certificates: []tls.Certificate{cert}}})
+	p := newTestUser(t, "main", "p", events.RoleProducer)
+	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: userList(p), Logger: discardLogger(), TLS: &tls.Config{Certificates: []tls.Certificate{cert}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Shutdown(context.Background()) })
 	serveAPI(t, serviceConn(t, s, Answer))
 	c := dialAs(t, s.ClientURL(), p, nats.Secure(&tls.Config{RootCAs: pool}))
-	if _, err := c.Request(wire.APISubject("main", "p", wire.EffectGet), nil, patience); err != nil {
+	if _, err := c.Request(wire.APISubject("main", "p", wire.EffectGet), nil, waitTimeout); err != nil {
 		t.Error(err)
 	}
 	if nc, err := nats.Connect("nats://"+strings.TrimPrefix(s.ClientURL(), "tls://"), nats.Nkey(p.PublicKey, p.key.Sign), nats.Secure(&tls.Config{RootCAs: x509.NewCertPool()})); err == nil {

@@ -40,17 +40,17 @@ func TestFindingsAreAlerts(t *testing.T) {
 	for _, c := range conditions() {
 		tried[c.alert] = true
 		for _, wrong := range []bool{false, true} {
-			w := watch(t)
+			w := newMonitoredLedger(t)
 			v := monitor.View{State: w.State, ClockTrusted: true, Leads: true, Dispatching: true}
-			if c.happens != nil {
-				c.happens(w, wrong)
+			if c.setupLog != nil {
+				c.setupLog(w, wrong)
 			}
-			v.State, v.Now = w.State, w.At.Add(c.lasts)
+			v.State, v.Now = w.State, w.At.Add(c.age)
 			if !wrong {
-				v.Now = w.At.Add(c.lasts - 2*time.Second)
+				v.Now = w.At.Add(c.age - 2*time.Second)
 			}
-			if c.stands != nil {
-				c.stands(&v, wrong)
+			if c.setupView != nil {
+				c.setupView(&v, wrong)
 			}
 			found := map[string]bool{}
 			for _, f := range v.Findings() {
@@ -105,10 +105,10 @@ func TestFindingsAreAlerts(t *testing.T) {
 
 // A condition sets up the problem for one alert.
 type condition struct {
-	alert   string
-	happens func(w *watched, wrong bool)
-	lasts   time.Duration // time until it becomes a finding
-	stands  func(v *monitor.View, wrong bool)
+	alert     string
+	setupLog  func(w *monitoredLedger, wrong bool)
+	age       time.Duration // time until it becomes a finding
+	setupView func(v *monitor.View, wrong bool)
 }
 
 func conditions() []condition {
@@ -128,64 +128,64 @@ func conditions() []condition {
 		}
 	}
 	return []condition{
-		{alert: "EffectdNotTrusted", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdNotTrusted", setupView: func(v *monitor.View, wrong bool) {
 			if wrong {
 				v.Distrusted, v.Dispatching, v.Leads, v.Leaderless = "why", false, false, true
 			}
 		}},
-		{alert: "EffectdClockNotTrusted", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdClockNotTrusted", setupView: func(v *monitor.View, wrong bool) {
 			if wrong { // as at node startup
 				v.ClockTrusted, v.Dispatching, v.Leads, v.Leaderless = false, false, false, true
 			}
 		}},
-		{alert: "EffectdLogSilent", stands: func(v *monitor.View, wrong bool) { v.LogSilent = either(wrong, 6*time.Second, 5*time.Second) }},
-		{alert: "EffectdNoLeader", stands: func(v *monitor.View, wrong bool) { v.Leads, v.Leaderless = !wrong, wrong }},
-		{alert: "EffectdNothingSent", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdLogSilent", setupView: func(v *monitor.View, wrong bool) { v.LogSilent = either(wrong, 6*time.Second, 5*time.Second) }},
+		{alert: "EffectdNoLeader", setupView: func(v *monitor.View, wrong bool) { v.Leads, v.Leaderless = !wrong, wrong }},
+		{alert: "EffectdNothingSent", setupView: func(v *monitor.View, wrong bool) {
 			if wrong {
 				v.Held, v.Dispatching = "why", false
 			}
 		}},
-		{alert: "EffectdLimitReached", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdLimitReached", setupView: func(v *monitor.View, wrong bool) {
 			if wrong {
 				limit(100, 0)(v, true)
 			}
 		}},
-		{alert: "EffectdTrouble", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdTrouble", setupView: func(v *monitor.View, wrong bool) {
 			if wrong {
 				v.Problems = []monitor.Problem{{Check: "append", Says: "why"}}
 			}
 		}},
-		{alert: "EffectdWarning", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdWarning", setupView: func(v *monitor.View, wrong bool) {
 			if wrong {
 				v.Problems = []monitor.Problem{{Check: "heads", Says: "why", Warning: true}}
 			}
 		}},
-		{alert: "EffectdNearLimit", stands: limit(80, 79)},
-		{alert: "EffectdFeedBehind", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdNearLimit", setupView: limit(80, 79)},
+		{alert: "EffectdFeedBehind", setupView: func(v *monitor.View, wrong bool) {
 			v.Feed, v.FeedLate = wire.Feed{Behind: 5}, either(wrong, 61*time.Second, time.Minute)
 		}},
-		{alert: "EffectdBackupFails", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdBackupFails", setupView: func(v *monitor.View, wrong bool) {
 			v.Backup, v.BackupLate = errors.New("why"), either(wrong, time.Second, 0)
 		}},
-		{alert: "EffectdCertificateEnds", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdCertificateEnds", setupView: func(v *monitor.View, wrong bool) {
 			v.Certificate = v.Now.Time().Add(either(wrong, 13*24*time.Hour, 15*24*time.Hour))
 		}},
-		{alert: "EffectdCertificateEnded", stands: func(v *monitor.View, wrong bool) {
+		{alert: "EffectdCertificateEnded", setupView: func(v *monitor.View, wrong bool) {
 			v.Certificate = v.Now.Time().Add(either(wrong, -time.Second, 15*24*time.Hour))
 		}},
-		{alert: "EffectdOperationFails", happens: func(w *watched, wrong bool) {
+		{alert: "EffectdOperationFails", setupLog: func(w *monitoredLedger, wrong bool) {
 			for n := range 3 {
 				if n < 2 || wrong {
-					w.sends(events.CausalID(fmt.Sprint(n)), events.OutcomeUnknown, 0)
+					w.send(events.CausalID(fmt.Sprint(n)), events.OutcomeUnknown, 0)
 				}
 			}
 		}},
-		{alert: "EffectdNothingSent", lasts: time.Minute + time.Second, happens: func(w *watched, _ bool) {
-			w.does(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
+		{alert: "EffectdNothingSent", age: time.Minute + time.Second, setupLog: func(w *monitoredLedger, _ bool) {
+			w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
 		}},
-		{alert: "EffectdUnknownForLong", lasts: time.Hour + time.Second, happens: func(w *watched, _ bool) { w.sends("lost", events.OutcomeUnknown, 0) }},
-		{alert: "EffectdApprovalWaits", lasts: 5*time.Minute + time.Second, happens: func(w *watched, _ bool) {
-			w.does(rehearsal.Submit(rehearsal.Producer, "wire", payload, "run", "waits"))
+		{alert: "EffectdUnknownForLong", age: time.Hour + time.Second, setupLog: func(w *monitoredLedger, _ bool) { w.send("lost", events.OutcomeUnknown, 0) }},
+		{alert: "EffectdApprovalWaits", age: 5*time.Minute + time.Second, setupLog: func(w *monitoredLedger, _ bool) {
+			w.apply(rehearsal.Submit(rehearsal.Producer, "wire", payload, "run", "waits"))
 		}},
 	}
 }

@@ -20,15 +20,15 @@ import (
 const payload = `{"account":"acct-1","amount":100}`
 
 // A monitoredLedger is a rehearsal whose entries feed a monitor.
-type watched struct {
+type monitoredLedger struct {
 	*testing.T
 	*rehearsal.World
 	*monitor.Monitor
 	seen int
 }
 
-func watch(t *testing.T) *watched {
-	w := &watched{T: t, World: rehearsal.New()}
+func newMonitoredLedger(t *testing.T) *monitoredLedger {
+	w := &monitoredLedger{T: t, World: rehearsal.New()}
 	w.Monitor = monitor.New(func() monitor.View {
 		return monitor.View{State: w.State, Now: w.At, Limits: []monitor.Limit{{Name: "records", Used: 800, Bound: 1000}}}
 	})
@@ -36,7 +36,7 @@ func watch(t *testing.T) *watched {
 	return w
 }
 
-func (w *watched) does(c aggregate.Command) events.EffectID {
+func (w *monitoredLedger) apply(c aggregate.Command) events.EffectID {
 	w.Helper()
 	d := w.Do(c)
 	if d.Refusal != nil {
@@ -49,23 +49,23 @@ func (w *watched) does(c aggregate.Command) events.EffectID {
 }
 
 // send simulates a two-second send with the given outcome and HTTP status.
-func (w *watched) sends(causal events.CausalID, o events.Outcome, status int64) {
+func (w *monitoredLedger) send(causal events.CausalID, o events.Outcome, status int64) {
 	w.Helper()
-	id := w.does(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", causal))
-	w.does(w.Claim(id))
+	id := w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", causal))
+	w.apply(w.Claim(id))
 	w.Tick(2 * time.Second)
 	report := w.Report(id, o, nil)
 	report.Result.Evidence.Status = status
-	w.does(report)
+	w.apply(report)
 }
 
 // The scraped metrics reflect the log.
 func TestMetrics(t *testing.T) {
-	w := watch(t)
-	w.sends("paid", events.OutcomeSucceeded, 200)
-	w.sends("lost", events.OutcomeUnknown, 0)
-	w.does(rehearsal.Submit(rehearsal.Producer, "wire", payload, "run", "waits"))
-	w.does(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
+	w := newMonitoredLedger(t)
+	w.send("paid", events.OutcomeSucceeded, 200)
+	w.send("lost", events.OutcomeUnknown, 0)
+	w.apply(rehearsal.Submit(rehearsal.Producer, "wire", payload, "run", "waits"))
+	w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
 	w.Refused(wire.BudgetExceeded)
 	w.Tick(time.Minute)
 	want := map[string]string{
@@ -98,7 +98,7 @@ func TestMetrics(t *testing.T) {
 }
 
 // scrape reads every series.
-func (w *watched) scrape() map[string]string {
+func (w *monitoredLedger) scrape() map[string]string {
 	w.Helper()
 	r := httptest.NewRecorder()
 	w.Handler().ServeHTTP(r, httptest.NewRequest(http.MethodGet, "/metrics", nil))
@@ -117,7 +117,7 @@ func (w *watched) scrape() map[string]string {
 // An operation is failing after several consecutive unexpected responses. A declined card is an
 // expected response.
 func TestFailing(t *testing.T) {
-	w := watch(t)
+	w := newMonitoredLedger(t)
 	failing := func(when string, want ...int64) {
 		t.Helper()
 		var got []int64
@@ -129,21 +129,21 @@ func TestFailing(t *testing.T) {
 		}
 	}
 	for i := range 5 {
-		w.sends(events.CausalID(fmt.Sprint("declined", i)), events.OutcomeFailed, 402)
+		w.send(events.CausalID(fmt.Sprint("declined", i)), events.OutcomeFailed, 402)
 	}
 	failing("cards are declined")
-	w.sends("lost", events.OutcomeUnknown, 0)
-	w.sends("refused", events.OutcomeFailed, 401)
+	w.send("lost", events.OutcomeUnknown, 0)
+	w.send("refused", events.OutcomeFailed, 401)
 	failing("two failures")
-	w.sends("down", events.OutcomeFailed, 503)
+	w.send("down", events.OutcomeFailed, 503)
 	failing("three failures", 3)
 	if f := monitor.Failing(w.State, w.At); f[0].Operation != "charge" || f[0].Detail != "the service responded with 503 Service Unavailable" {
 		t.Errorf("%+v", f[0])
 	}
-	w.sends("works", events.OutcomeSucceeded, 200)
+	w.send("works", events.OutcomeSucceeded, 200)
 	failing("it works again")
 	for i := range 3 {
-		w.sends(events.CausalID(fmt.Sprint("again", i)), events.OutcomeUnknown, 0)
+		w.send(events.CausalID(fmt.Sprint("again", i)), events.OutcomeUnknown, 0)
 	}
 	failing("it fails again", 3)
 	w.Tick(2 * time.Hour)

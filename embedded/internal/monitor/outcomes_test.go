@@ -84,7 +84,7 @@ func TestRefusalsBecomeProblems(t *testing.T) {
 	})
 }
 
-func TestReplicasNamesTheServer(t *testing.T) {
+func TestReplicasReportsLaggingServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r monitor.Replicas
 		observe := func(last uint64, c jetstream.PeerInfo) []monitor.Problem {
@@ -109,7 +109,7 @@ func TestReplicasNamesTheServer(t *testing.T) {
 }
 
 func TestCountersStartAtZero(t *testing.T) {
-	got := watch(t).scrape()
+	got := newMonitoredLedger(t).scrape()
 	for _, series := range []string{
 		`effectd_unknown_total{operation="charge",reason="timeout"}`,
 		`effectd_settled_total{operation="charge",outcome="failed",reason="classified"}`,

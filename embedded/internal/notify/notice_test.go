@@ -16,11 +16,11 @@ import (
 )
 
 // rendered is a notice as the recipient sees it.
-type shown struct{ title, text, link string }
+type rendered struct{ title, text, link string }
 
 // ntfy parses a message like an ntfy server. Headers must be ASCII or RFC 2047 encoded words, and a
 // body over 4,096 bytes becomes an attachment.
-func ntfy(t *testing.T, r *http.Request, body string) shown {
+func ntfy(t *testing.T, r *http.Request, body string) rendered {
 	t.Helper()
 	for name, values := range r.Header {
 		for i := range values[0] {
@@ -36,14 +36,14 @@ func ntfy(t *testing.T, r *http.Request, body string) shown {
 	if err != nil {
 		t.Error(err)
 	}
-	return shown{title, body, r.Header.Get("Click")}
+	return rendered{title, body, r.Header.Get("Click")}
 }
 
 var slackLink = regexp.MustCompile(`<(https?://[^<>|]+)\|[^<>|]+>`)
 
 // slack parses a message like a Slack incoming webhook. Text between < and > is a link or a
 // command, and a message over 4,000 characters is split.
-func slack(t *testing.T, r *http.Request, body string) shown {
+func slack(t *testing.T, r *http.Request, body string) rendered {
 	t.Helper()
 	var m struct {
 		Text string `json:"text"`
@@ -64,13 +64,13 @@ func slack(t *testing.T, r *http.Request, body string) shown {
 	}
 	plain := strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&")
 	title, text, _ := strings.Cut(plain.Replace(rest), "\n")
-	return shown{strings.Trim(title, "*"), strings.TrimSpace(text), plain.Replace(link[1])}
+	return rendered{strings.Trim(title, "*"), strings.TrimSpace(text), plain.Replace(link[1])}
 }
 
 // Each format preserves special characters and truncates long text cleanly.
 func TestFormats(t *testing.T) {
-	for format, reads := range map[string]func(*testing.T, *http.Request, string) shown{home.FormatNtfy: ntfy, home.FormatSlack: slack} {
-		var got shown
+	for format, reads := range map[string]func(*testing.T, *http.Request, string) rendered{home.FormatNtfy: ntfy, home.FormatSlack: slack} {
+		var got rendered
 		s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)
 			if err != nil {
@@ -87,7 +87,7 @@ func TestFormats(t *testing.T) {
 			if err := to.post(t.Context(), &n); err != nil {
 				t.Fatal(err)
 			}
-			if want := (shown{n.Title, n.Text, n.Link}); got != want {
+			if want := (rendered{n.Title, n.Text, n.Link}); got != want {
 				t.Errorf("%s: rendered %q, want %q", format, got, want)
 			}
 		}

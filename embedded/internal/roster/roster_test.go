@@ -11,40 +11,40 @@ import (
 )
 
 // A cluster is a set of rosters that share a clock. Heartbeats are delivered instantly.
-type world struct {
+type cluster struct {
 	*testing.T
-	time  time.Time
-	nodes map[events.Incarnation]*Roster
-	still map[events.Incarnation]bool // stalled nodes neither send nor receive
-	mu    sync.Mutex
-	acts  map[ID][]string
+	time    time.Time
+	nodes   map[events.Incarnation]*Roster
+	stalled map[events.Incarnation]bool // stalled nodes neither send nor receive
+	mu      sync.Mutex
+	acts    map[ID][]string
 }
 
-func newWorld(t *testing.T, names ...events.Incarnation) *world {
-	w := &world{T: t, time: time.Unix(1_800_000_000, 0), nodes: map[events.Incarnation]*Roster{}, still: map[events.Incarnation]bool{}, acts: map[ID][]string{}}
+func newCluster(t *testing.T, names ...events.Incarnation) *cluster {
+	w := &cluster{T: t, time: time.Unix(1_800_000_000, 0), nodes: map[events.Incarnation]*Roster{}, stalled: map[events.Incarnation]bool{}, acts: map[ID][]string{}}
 	for _, name := range names {
 		w.nodes[name] = New(name, 2*time.Second, func() time.Time { return w.time }, func() {})
 		w.nodes[name].Join()
 		w.nodes[name].Leads(names[0])
 	}
-	w.passes(time.Second)
+	w.advance(time.Second)
 	return w
 }
 
 // advance moves the clock forward and exchanges heartbeats.
-func (w *world) passes(d time.Duration) {
+func (w *cluster) advance(d time.Duration) {
 	w.Helper()
 	const step = 100 * time.Millisecond
 	for ; d > 0; d -= step {
 		w.time = w.time.Add(step)
 		for name, r := range w.nodes {
-			if w.still[name] {
+			if w.stalled[name] {
 				continue
 			}
 			r.Look()
 			_ = r.Tell(func(b wire.NodeBeat) error {
 				for to, other := range w.nodes {
-					if !w.still[to] {
+					if !w.stalled[to] {
 						other.Told(b)
 					}
 				}
@@ -55,10 +55,10 @@ func (w *world) passes(d time.Duration) {
 }
 
 // deliver delivers a request to every node that is not stalled or excluded.
-func (w *world) asks(reply string, command bool, but ...events.Incarnation) ID {
+func (w *cluster) deliver(reply string, command bool, but ...events.Incarnation) ID {
 	id := IDOf(reply)
 	for name, r := range w.nodes {
-		if w.still[name] || len(but) > 0 && but[0] == name {
+		if w.stalled[name] || len(but) > 0 && but[0] == name {
 			continue
 		}
 		r.Hear(w.request(name, id, command))
@@ -66,7 +66,7 @@ func (w *world) asks(reply string, command bool, but ...events.Incarnation) ID {
 	return id
 }
 
-func (w *world) request(name events.Incarnation, id ID, command bool) Request {
+func (w *cluster) request(name events.Incarnation, id ID, command bool) Request {
 	return Request{ID: id, Command: command, Act: func(d Duty) {
 		w.mu.Lock()
 		w.acts[id] = append(w.acts[id], fmt.Sprint(name, d))
@@ -75,7 +75,7 @@ func (w *world) request(name events.Incarnation, id ID, command bool) Request {
 	}}
 }
 
-func (w *world) became(id ID, want ...string) {
+func (w *cluster) assertActs(id ID, want ...string) {
 	w.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,12 +86,12 @@ func (w *world) became(id ID, want ...string) {
 
 // Q1, Q2: each request gets one reply. Commands go to the leader, and reads are spread across
 // nodes.
-func TestOneAnswers(t *testing.T) {
-	w := newWorld(t, "a", "b", "c")
-	w.became(w.asks("command", true), fmt.Sprint("a", Serve))
+func TestExactlyOneNodeReplies(t *testing.T) {
+	w := newCluster(t, "a", "b", "c")
+	w.assertActs(w.deliver("command", true), fmt.Sprint("a", Serve))
 	by := map[string]int{}
 	for i := range 300 {
-		id := w.asks(fmt.Sprint(i), false)
+		id := w.deliver(fmt.Sprint(i), false)
 		if len(w.acts[id]) != 1 {
 			t.Fatalf("%v", w.acts[id])
 		}
@@ -102,7 +102,7 @@ func TestOneAnswers(t *testing.T) {
 			t.Errorf("%s has %d of 300 reads", who, n)
 		}
 	}
-	w.passes(5 * time.Second)
+	w.advance(5 * time.Second)
 	if len(by) != 3 || len(w.acts) != 301 {
 		t.Errorf("%v, %d requests", by, len(w.acts))
 	}
@@ -115,73 +115,73 @@ func TestOneAnswers(t *testing.T) {
 
 // Q3: another node replies to the requests of a stalled leader. The leader refuses commands from
 // the stall when it resumes (Q4).
-func TestLeaderStandsStill(t *testing.T) {
-	w := newWorld(t, "a", "b")
-	w.still["a"] = true
-	before, read := w.asks("before", true), w.asks("read 1", false)
-	w.passes(2500 * time.Millisecond)
-	w.became(before, fmt.Sprint("b", Unknown))
-	w.became(read, fmt.Sprint("b", Serve))
-	w.became(w.asks("while the leader is silent", true), fmt.Sprint("b", Unknown))
+func TestStalledLeader(t *testing.T) {
+	w := newCluster(t, "a", "b")
+	w.stalled["a"] = true
+	before, read := w.deliver("before", true), w.deliver("read 1", false)
+	w.advance(2500 * time.Millisecond)
+	w.assertActs(before, fmt.Sprint("b", Unknown))
+	w.assertActs(read, fmt.Sprint("b", Serve))
+	w.assertActs(w.deliver("while the leader is silent", true), fmt.Sprint("b", Unknown))
 	w.nodes["b"].Leads("b")
-	w.became(w.asks("the next", true), fmt.Sprint("b", Serve))
-	w.still["a"] = false
+	w.assertActs(w.deliver("the next", true), fmt.Sprint("b", Serve))
+	w.stalled["a"] = false
 	w.nodes["a"].Hear(w.request("a", IDOf("late"), true))
-	w.became(IDOf("late"), fmt.Sprint("a", Late))
+	w.assertActs(IDOf("late"), fmt.Sprint("a", Late))
 }
 
 // If a live node misses a request, another node replies.
 func TestMissedRequest(t *testing.T) {
-	w := newWorld(t, "a", "b")
-	command := w.asks("command", true, "a")
-	w.passes(1800 * time.Millisecond)
-	w.became(command, fmt.Sprint("b", Unknown))
+	w := newCluster(t, "a", "b")
+	command := w.deliver("command", true, "a")
+	w.advance(1800 * time.Millisecond)
+	w.assertActs(command, fmt.Sprint("b", Unknown))
 }
 
 // During a hand-over, the old leader replies to the requests that it has taken and the new leader
 // to the rest, each exactly once. The same is true if the hand-over is canceled.
 func TestHandOver(t *testing.T) {
-	w := newWorld(t, "a", "b")
+	w := newCluster(t, "a", "b")
 	slow := IDOf("slow")
 	w.nodes["a"].Hear(Request{ID: slow, Command: true, Act: func(Duty) {}})
 	w.nodes["b"].Hear(w.request("b", slow, true))
 	taken := w.nodes["a"].Cede("b")
-	between := w.asks("between", true)
-	w.became(between)
+	between := w.deliver("between", true)
+	w.assertActs(between)
 	w.nodes["b"].Succeed("a", taken)
-	w.became(between, fmt.Sprint("b", Serve))
+	w.assertActs(between, fmt.Sprint("b", Serve))
 	w.nodes["a"].Leads("b")
-	w.became(w.asks("after", true), fmt.Sprint("b", Serve))
+	w.assertActs(w.deliver("after", true), fmt.Sprint("b", Serve))
 
 	w.nodes["b"].Cede("a")
-	kept := w.asks("kept", true)
+	kept := w.deliver("kept", true)
 	w.nodes["b"].Keep()
-	w.became(kept, fmt.Sprint("b", Serve))
-	w.passes(5 * time.Second)
-	w.became(slow)
-	w.became(between, fmt.Sprint("b", Serve))
-	w.became(kept, fmt.Sprint("b", Serve))
+	w.assertActs(kept, fmt.Sprint("b", Serve))
+	w.advance(5 * time.Second)
+	w.assertActs(slow)
+	w.assertActs(between, fmt.Sprint("b", Serve))
+	w.assertActs(kept, fmt.Sprint("b", Serve))
 }
 
 // A leaving node takes no new requests.
 func TestLeave(t *testing.T) {
-	w := newWorld(t, "a", "b")
+	w := newCluster(t, "a", "b")
 	w.nodes["b"].Leave()
 	for i := range 20 {
-		w.asks(fmt.Sprint(i), false)
+		w.deliver(fmt.Sprint(i), false)
 	}
-	w.passes(time.Second)
+	w.advance(time.Second)
 	for i := range 20 {
-		w.became(IDOf(fmt.Sprint(i)), fmt.Sprint("a", Serve))
+		w.assertActs(IDOf(fmt.Sprint(i)), fmt.Sprint("a", Serve))
 	}
 	for i := range 20 {
-		w.became(w.asks(fmt.Sprint("later ", i), false), fmt.Sprint("a", Serve))
+		w.assertActs(w.deliver(fmt.Sprint("later ", i), false), fmt.Sprint("a", Serve))
 	}
 }
 
 // A message that arrives after a node has left does not make that node a successor again.
-func TestLateMessageOfANodeThatLeft(t *testing.T) {
-	r := newWorld(t, "a", "b").nodes["a"]
+func TestLateHeartbeatAfterLeave(t *testing.T) {
+	r := newCluster(t, "a", "b").nodes["a"]
 	r.Told(wire.NodeBeat{Incarnation: "b", Leaving: true})
 	r.Alive("b")
 	r.Told(wire.NodeBeat{Incarnation: "b"})

@@ -52,7 +52,7 @@ func get(t *testing.T, url string, headers ...string) (status int, body string) 
 
 // Anyone can see the health status. Only local clients and token holders can see reasons and
 // metrics (W2).
-func TestWhoSeesWhat(t *testing.T) {
+func TestDetailsRequireTrust(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "metrics.token")
 	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: file})
 	var lacking []string
@@ -101,7 +101,7 @@ func TestWhoSeesWhat(t *testing.T) {
 }
 
 // A proxy without forwarding headers, such as nginx with its defaults, does not expose the metrics.
-func TestSilentProxy(t *testing.T) {
+func TestHTTP10ProxyIsUntrusted(t *testing.T) {
 	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
 	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
 	at := strings.TrimPrefix(s.URL(), "http://")
