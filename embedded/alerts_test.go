@@ -189,9 +189,9 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	p := startPrometheus(t, r)
 	p.Fires("the node is healthy")
 	x.stop()
-	p.Fires("the log is away", "EffectdLogSilent")
-	if status, says := r.page("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(says, "the log has not responded") {
-		t.Errorf("%d: %s", status, says)
+	p.Fires("the log is unavailable", "EffectdLogSilent")
+	if status, body := r.httpGet("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(body, "the log has not responded") {
+		t.Errorf("%d: %s", status, body)
 	}
 	x.start()
 	p.Fires("the log is back")
@@ -230,8 +230,8 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	other.write("effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	other.opts.Console = "127.0.0.1:0"
 	other.start()
-	watches(t, other).Fires("the certificate has three days", "EffectdCertificateEnds")
-	other.says("this node's certificate expires at", "warning")
+	startPrometheus(t, other).Fires("the certificate expires in three days", "EffectdCertificateEnds")
+	other.checkReported("this node's certificate expires at", "warning")
 }
 
 // An alert fires while a killed leader has no successor.

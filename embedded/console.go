@@ -45,9 +45,9 @@ func (s consoleNode) Health() console.Health {
 	for _, f := range v.Findings() {
 		switch {
 		case f.Unready:
-			h.Lacks = append(h.Lacks, f.Says)
+			h.Lacks = append(h.Lacks, f.Message)
 		case !f.Listed:
-			h.Warnings = append(h.Warnings, f.Says)
+			h.Warnings = append(h.Warnings, f.Message)
 		}
 	}
 	return h

@@ -123,9 +123,9 @@ func TestConsoleOfAStandby(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := operator.sends(strings.TrimPrefix(link, operator.at), url.Values{})
-	says(t, page, "standby: it serves reads")
-	revoke := fields(t, page, "token")
+	page := operator.fetch(strings.TrimPrefix(link, operator.at), url.Values{})
+	checkContains(t, page, "standby: it serves reads")
+	revoke := hiddenFields(t, page, "token")
 	revoke.Set("do", "revoke")
 	revoke.Set("effect", string(paid.EffectID))
 	revoke.Set("reason", "x")
@@ -134,16 +134,16 @@ func TestConsoleOfAStandby(t *testing.T) {
 	approver, phone := newBrowser(standby), rehearsal.NewDevice("phone", operator.at)
 	secret := standby.invite(writer, "approver")
 	made, key := phone.Register(secret)
-	form := signed(url.Values{"public_key": {key}}, &made)
-	says(t, approver.sends("/invitations/"+secret, form), "Nothing awaits your approval")
-	waits := writer.ask("large", 2000)
-	eventually(t, "the standby shows what waits", func() bool {
-		return strings.Contains(approver.sends("/approvals", nil), string(waits.EffectID))
+	form := withAssertion(url.Values{"public_key": {key}}, &made)
+	checkContains(t, approver.fetch("/invitations/"+secret, form), "Nothing awaits your approval")
+	waits := writer.submitForApproval("large", 2000)
+	eventually(t, "the standby shows the pending approval", func() bool {
+		return strings.Contains(approver.fetch("/approvals", nil), string(waits.EffectID))
 	})
-	page = approver.sends("/approvals/sign?do=approve&effect="+string(waits.EffectID), nil)
-	form = fields(t, page, "token", "do", "statement", "effect", "stated")
-	says(t, approver.sends("/approvals/sign", signed(form, phone.Sign(form.Get("statement")))), "Done: ", "with a signed approval")
-	e, err := writer.as("producer").Get(t.Context(), wire.GetRequest{EffectID: waits.EffectID, Wait: wire.WaitTerminal, TimeoutMS: patience.Milliseconds()})
+	page = approver.fetch("/approvals/sign?do=approve&effect="+string(waits.EffectID), nil)
+	form = hiddenFields(t, page, "token", "do", "statement", "effect", "stated")
+	checkContains(t, approver.fetch("/approvals/sign", withAssertion(form, phone.Sign(form.Get("statement")))), "Done: ", "with a signed approval")
+	e, err := writer.as("producer").Get(t.Context(), wire.GetRequest{EffectID: waits.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.Permit.Approver != "main/approver" || e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%v %s", err, show(e))
 	}
@@ -166,8 +166,8 @@ func TestConsoleAddressChangeWarnsAboutPasskeys(t *testing.T) {
 	r.start()
 	who, secret := newBrowser(r), r.invite(r, "approver")
 	made, key := rehearsal.NewDevice("phone", who.at).Register(secret)
-	says(t, who.sends("/invitations/"+secret, signed(url.Values{"public_key": {key}}, &made)), "Nothing awaits your approval")
-	var said bytes.Buffer
+	checkContains(t, who.fetch("/invitations/"+secret, withAssertion(url.Values{"public_key": {key}}, &made)), "Nothing awaits your approval")
+	var logged bytes.Buffer
 	r.stop()
 	r.opts.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r.start()

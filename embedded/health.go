@@ -56,9 +56,9 @@ func (n *Node) checkHeads() {
 	problem := monitor.Problem{Check: "heads", Warning: true}
 	switch reason := n.checkpoints.reason(); {
 	case n.Writes() && reason != "":
-		problem.Says, problem.After = "no heads of the log are signed: "+reason, headsGrace
+		problem.Message, problem.After = "no heads of the log are signed: "+reason, headsGrace
 	case !n.ledger.HasWriter() && n.checkpoints.hasUnusedKey():
-		problem.Says = "the key for heads was rotated on this standby, and the leader still signs with the former key; " +
+		problem.Message = "the key for heads was rotated on this standby, and the leader still signs with the former key; " +
 			"stop the other nodes until this one has taken over"
 	default:
 		n.monitor.Clear(problem.Check)
@@ -83,7 +83,7 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	all := n.monitor.Current()
 	if err := n.store.projection.Fault(); err != nil {
 		all = append(all, monitor.Problem{Check: "projection",
-			Says: "the projection is being repaired from the log; until then, requests about finished effects may fail and histories are not served: " + err.Error()})
+			Message: "the projection is being repaired from the log; until then, requests about finished effects may fail and histories are not served: " + err.Error()})
 	}
 	if !v.ExplainsAppends() && n.ledger.HasWriter() {
 		all = append(all, n.monitor.Appends.Problems(v.State.Seq())...)

@@ -29,15 +29,15 @@ func (c *capacity) limits() []monitor.Limit {
 		limitOf("prepared_per_principal", maxPrepared(state), bounds.PreparedPerPrincipal, "a user cannot prepare new effects"),
 	}
 	if room := c.diskFree.Load(); room > 0 {
-		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: room, Own: true, Stops: refused,
-			Says: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve is %d MiB", room>>20, c.config.DiskReserve>>20)})
+		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: room, PerNode: true, Consequence: refused,
+			Usage: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve is %d MiB", room>>20, c.config.DiskReserve>>20)})
 	}
 	if size := c.logSize.Load(); size != nil {
 		all = append(all, withReserve(limitOf("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logPerEffect))
 	}
 	if c.spool != nil {
 		spool := limitOf("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node sends nothing")
-		spool.Own = true
+		spool.PerNode = true
 		all = append(all, spool)
 	}
 	if b := c.aux.Load(); b != nil {
@@ -65,13 +65,13 @@ func liveReserve(s *aggregate.State) int64 {
 func withReserve(l monitor.Limit, bytes int64) monitor.Limit {
 	if bytes > 0 {
 		l.Used += bytes
-		l.Says += fmt.Sprintf(", and a new effect needs %d free", bytes)
+		l.Usage += fmt.Sprintf(", and a new effect needs %d free", bytes)
 	}
 	return l
 }
 
 func limitOf(name string, used, bound int64, stops string) monitor.Limit {
-	return monitor.Limit{Name: name, Used: used, Bound: bound, Stops: stops, Says: fmt.Sprintf("%d of %d %s are used", used, bound, name)}
+	return monitor.Limit{Name: name, Used: used, Bound: bound, Consequence: stops, Usage: fmt.Sprintf("%d of %d %s are used", used, bound, name)}
 }
 
 // maxPrepared returns the largest number of unadmitted effects that any one user has.
@@ -164,8 +164,8 @@ func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	}
 	if i, err := s.Info(ctx, jetstream.WithSubjectFilter(wire.RequestPrefix+">")); err == nil {
 		for _, waiting := range i.State.Subjects {
-			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Stops: "the queue refuses one user's requests",
-				Says: fmt.Sprintf("the user has %d queued requests, and the per-user share of request_bytes allows %d", waiting, i.Config.MaxMsgsPerSubject)}
+			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses one user's requests",
+				Usage: fmt.Sprintf("the user has %d queued requests, and the per-user share of request_bytes allows %d", waiting, i.Config.MaxMsgsPerSubject)}
 			if one.Ratio() > all.Ratio() {
 				all = one
 			}

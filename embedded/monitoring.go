@@ -112,7 +112,7 @@ func (n *Node) unreadyReasons() (all []string) {
 	v := n.view()
 	for _, f := range v.Findings() {
 		if f.Unready {
-			all = append(all, f.Says)
+			all = append(all, f.Message)
 		}
 	}
 	return all

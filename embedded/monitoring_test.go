@@ -192,11 +192,11 @@ func TestNotReadyWithoutQuorum(t *testing.T) {
 	eventually(t, "the node is ready", ready)
 	c.kill(1)
 	c.kill(2)
-	eventually(t, "it misses the other servers", func() bool { return !ready() })
-	if _, says := r.page("/readyz"); !strings.Contains(says, "the log has not responded") {
-		t.Error(says)
+	eventually(t, "the node is not ready", func() bool { return !ready() })
+	if _, body := r.httpGet("/readyz"); !strings.Contains(body, "the log has not responded") {
+		t.Error(body)
 	}
-	r.says("the log has not responded", "trouble")
+	r.checkReported("the log has not responded", "trouble")
 	c.start(1)
 	eventually(t, "the node is ready with two of three servers", ready)
 }

@@ -47,7 +47,7 @@ func TestReplicaWatcher(t *testing.T) {
 			t.Fatal(err)
 		}
 		problems := w.problems.Current()
-		reported := len(problems) == 1 && strings.Contains(problems[0].Says, "s3 lacks entry 7")
+		reported := len(problems) == 1 && strings.Contains(problems[0].Message, "s3 lacks entry 7")
 		if log.contents != step.contents || reported != step.reported {
 			t.Errorf("step %d: read contents: %v, problems: %v", i, log.contents, problems)
 		}

@@ -175,7 +175,7 @@ func TestDamagedPayloads(t *testing.T) {
 	}
 	e := admitted(len(damages))
 	wantSettled(t, e, events.OutcomeNoEffect)
-	if !strings.Contains(e.Evidence.Detail, "key is missing") {
+	if !strings.Contains(e.Evidence.Detail, "payload.xk is missing") {
 		t.Error(e.Evidence.Detail)
 	}
 	if err := os.Rename(key+".away", key); err != nil {

@@ -100,7 +100,7 @@ func (w *replicaWatcher) report() {
 		w.problems.Clear(replicaProblem)
 		return
 	}
-	w.problems.Raise(monitor.Problem{Check: replicaProblem, Says: strings.Join(append(all, ReplicaRepair), "; ")})
+	w.problems.Raise(monitor.Problem{Check: replicaProblem, Message: strings.Join(append(all, ReplicaRepair), "; ")})
 }
 
 // A ServerReport is the result of [CheckServers].

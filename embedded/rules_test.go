@@ -198,7 +198,7 @@ func TestTooManyUsers(t *testing.T) {
 	if err := r.home().SetUsers(append(users, busy)); err != nil {
 		t.Fatal(err)
 	}
-	r.wantReloadError("users.yaml", "too long", "effectd policy apply")
+	r.wantReloadError("users.yaml", "too large", "effectd policy apply")
 	r.restart()
 	r.submit("r", "c")
 	if err := r.home().SetUsers(users); err != nil {

@@ -64,7 +64,7 @@ func (n *Node) Standing() projector.Standing {
 	if n.peers != nil {
 		others = n.peers.current(context.Background())
 	}
-	troubles, warnings := findingLines(&v, func(f monitor.Finding) bool { return !f.Apart && (!f.Local || len(others) == 0) })
+	troubles, warnings := findingLines(&v, func(f monitor.Finding) bool { return !f.Dedicated && (!f.Local || len(others) == 0) })
 	if len(others) > 0 {
 		all := append(others, n.reportOf(&v))
 		slices.SortFunc(all, compareReports)
@@ -79,7 +79,7 @@ func (n *Node) Standing() projector.Standing {
 // findingLines returns one line for each finding that include selects.
 func findingLines(v *monitor.View, include func(monitor.Finding) bool) (troubles, warnings []string) {
 	for _, f := range v.Findings() {
-		switch line := strings.ReplaceAll(f.Says, "\n", " "); {
+		switch line := strings.ReplaceAll(f.Message, "\n", " "); {
 		case !include(f):
 		case f.Warning:
 			warnings = append(warnings, line)

@@ -23,7 +23,7 @@ func TestAuditorWithoutLog(t *testing.T) {
 	dir := exampleDir(t)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	serve(t, dir)
-	do("user", "add", "--role", "producer", "--no-log", "wrong").want(t, 1).says(t, "only an auditor")
+	do("user", "add", "--role", "producer", "--no-log", "wrong").want(t, 1).says(t, "only for an auditor")
 	do("user", "add", "--role", "auditor", "--no-log", "blind").want(t, 0).prints(t, "knows it")
 	do("task", "open", "press", "-b", "notes=3", "--holder", "main/producer").want(t, 0)
 	do("submit", "-t", "press", "-o", "note", "--run-id", "r", "--causal-id", "c", "--wait", "terminal", `{"name":"a","text":"needle"}`).want(t, 0)

@@ -97,7 +97,7 @@ func TestPublicConsole(t *testing.T) {
 	if err := os.WriteFile(config, []byte("console: {url: 'http://ledger.example.org'}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0").want(t, 1).says(t, "console.url: want https://")
+	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0").want(t, 1).says(t, "console.url: must use https://")
 	if err := os.WriteFile(config, []byte("console: {url: 'https://ledger.example.org/'}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

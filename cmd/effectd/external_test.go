@@ -80,7 +80,7 @@ func TestExternal(t *testing.T) {
 	if again := do("nats-config").want(t, 0).out; !strings.Contains(config, again[strings.Index(again, "accounts {"):]) {
 		t.Error("the keys are not those of the unfinished init")
 	}
-	do("init", "--nats", url).want(t, 1).says(t, "exists already")
+	do("init", "--nats", url).want(t, 1).says(t, "already exists")
 
 	service := withCharge(t, dir)
 	node := serve(t, dir, "--nats", url, "--nkey", key)

@@ -136,7 +136,7 @@ func TestInit(t *testing.T) {
 	if made.LedgerID == "" || made.Data != dir || len(made.Keys) != 5 {
 		t.Errorf("made %+v", made)
 	}
-	effectd(t, "init", "--data", dir).want(t, 1).says(t, "exists already")
+	effectd(t, "init", "--data", dir).want(t, 1).says(t, "already exists")
 	if r := effectd(t, "user", "list", "--data", dir).want(t, 0); strings.Count(r.out, "main/") != 5 {
 		t.Errorf("users: %s", r.out)
 	}

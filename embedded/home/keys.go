@@ -129,7 +129,7 @@ func (h *Home) PayloadKey() ([]byte, error) {
 	}
 	seed, err := Credential(filepath.Base(h.PayloadKeyFile()))
 	if err != nil {
-		return nil, errors.New("the payload key keys/payload.xk is missing")
+		return nil, errors.New("the key file keys/payload.xk is missing")
 	}
 	return []byte(strings.TrimSpace(seed)), nil
 }

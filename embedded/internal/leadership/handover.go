@@ -52,7 +52,7 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	}()
 	if _, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeHandOver), events.CanonicalOf(request)); err != nil {
 		m.cfg.Logger.Warn("the standby did not take over", "standby", to, "error", err)
-		m.roster.Keep()
+		m.roster.CancelCede()
 		return false
 	}
 	return true
@@ -92,7 +92,7 @@ func (m *Member) onCede(ctx context.Context, msg *nats.Msg) {
 	if refusal != nil || !m.ledger.IsLeader() || !hasInbox(msg) {
 		return
 	}
-	m.roster.Told(wire.NodeBeat{Incarnation: request.From}) // its first heartbeat may still be due
+	m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: request.From}) // its first heartbeat may still be due
 	m.acknowledge(msg)
 	go m.handOverTo(ctx, request.From)
 }

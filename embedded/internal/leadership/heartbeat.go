@@ -52,7 +52,7 @@ func (m *Member) Heartbeats(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; i++ {
 		m.updateRoster()
 		if i%2 == 0 {
-			_ = m.roster.Tell(m.sendHeartbeat) // the next heartbeat repeats unsent content
+			_ = m.roster.SendHeartbeat(m.sendHeartbeat) // the next heartbeat repeats unsent content
 		}
 		m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval)
 	}
@@ -81,7 +81,7 @@ func (m *Member) Join() {
 	m.roster.Join()
 	m.joined.Store(true)
 	if m.isShared() {
-		_ = m.roster.Tell(m.sendHeartbeat) // so that the leader can hand over to this node at once
+		_ = m.roster.SendHeartbeat(m.sendHeartbeat) // so that the leader can hand over to this node at once
 	}
 }
 
@@ -91,7 +91,7 @@ func (m *Member) Leave() {
 		return
 	}
 	m.roster.Leave()
-	_ = m.roster.Tell(m.sendHeartbeat) // if it is lost, the others notice the silence
+	_ = m.roster.SendHeartbeat(m.sendHeartbeat) // if it is lost, the others notice the silence
 	if len(m.roster.Successors()) > 0 {
 		waitUntil(context.Background(), leaveGrace, func() bool { return m.roster.Busy() == 0 })
 	}
@@ -112,9 +112,9 @@ func (m *Member) updateRoster() {
 	}
 	// A node that has opened the ledger cannot serve commands until its writer is in place.
 	if leader := m.leader().Incarnation; leader != self.Incarnation || m.ledger.HasWriter() {
-		m.roster.Leads(leader)
+		m.roster.SetLeader(leader)
 	}
-	m.roster.Look()
+	m.roster.Tick()
 }
 
 func (m *Member) sendHeartbeat(beat wire.NodeBeat) error {
@@ -130,7 +130,7 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 	if self := m.cfg.Self; beat.Node == self.Node && beat.Incarnation != self.Incarnation && !m.recorded.Load() {
 		m.twin.Store(true) // the process that came first keeps running
 	}
-	m.roster.Told(beat)
+	m.roster.RecordHeartbeat(beat)
 }
 
 // afterStall is called when the roster notices that the process has stalled. It tells the roster
@@ -153,7 +153,7 @@ type router struct {
 }
 
 func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
-	r.member.roster.Hear(roster.Request{ID: roster.IDOf(reply), Command: !r.isRead(verb),
+	r.member.roster.Receive(roster.Request{ID: roster.IDOf(reply), Command: !r.isRead(verb),
 		Act: func(d roster.Duty) {
 			if d != roster.Refuse || !r.member.vacant.Load() {
 				act(refusal(d, r.member.ledger))

@@ -62,7 +62,7 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 
 // stepDown makes this node a standby. Its sends and its requests in flight continue.
 func (m *Member) stepDown() {
-	m.roster.Leads(m.leader().Incarnation)
+	m.roster.SetLeader(m.leader().Incarnation)
 	m.noteLeaderHeard()
 	m.ledger.takenOver.Store(false)
 	remote := m.newRemote(m.ledger.State().Branch())

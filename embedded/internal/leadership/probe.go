@@ -84,7 +84,7 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	switch reply.phase {
 	case phaseStarting: // it receives no requests yet, so none may be left to it
 	case phaseServing:
-		m.roster.Told(wire.NodeBeat{Incarnation: reply.leader.Incarnation})
+		m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: reply.leader.Incarnation})
 	default:
 		m.roster.Alive(reply.leader.Incarnation)
 	}

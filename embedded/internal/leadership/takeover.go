@@ -150,9 +150,9 @@ func (m *Member) becomeLeader(ctx context.Context, t takeOver) {
 	m.stopDeciding = stopWriter
 	m.ledger.takenOver.Store(true)
 	if t.handOver != nil {
-		m.roster.Succeed(t.handOver.From, t.handOver.Taken)
+		m.roster.TakeOver(t.handOver.From, t.handOver.Taken)
 	} else {
-		m.roster.Leads(m.cfg.Self.Incarnation)
+		m.roster.SetLeader(m.cfg.Self.Incarnation)
 	}
 	m.cfg.OnTakeOver(ctx)
 	m.cfg.Logger.Info("this node leads now")

@@ -53,5 +53,5 @@ func (a *Appends) Problems(last uint64) []Problem {
 		return nil
 	}
 	return []Problem{{Check: "append", Unready: true,
-		Says: "the log accepts no entries: " + cause + "; check the disk, the limits and the output of the NATS server"}}
+		Message: "the log accepts no entries: " + cause + "; check the disk, the limits and the output of the NATS server"}}
 }

@@ -10,13 +10,13 @@ import (
 
 // A Finding is one problem with a ledger or with the reporting node.
 type Finding struct {
-	Alert   string // name of the corresponding alert, if any
-	Says    string // the problem and its remedy
-	Warning bool   // nothing has stopped yet
-	Unready bool   // the problem makes this node unready
-	Apart   bool   // ledger.status reports it in a dedicated member
-	Local   bool   // only this node can observe it
-	Listed  bool   // concerns effects or operations that the console already lists
+	Alert     string // name of the corresponding alert, if any
+	Message   string // the problem and its remedy
+	Warning   bool   // nothing has stopped yet
+	Unready   bool   // the problem makes this node unready
+	Dedicated bool   // ledger.status reports it in a dedicated member
+	Local     bool   // only this node can observe it
+	Listed    bool   // concerns effects or operations that the console already lists
 }
 
 // Thresholds for findings. The alert rules use the same values.
@@ -37,12 +37,12 @@ func (v *View) Findings() []Finding {
 		all[i].Local = true
 	}
 	if v.isFeedLate() {
-		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Apart: true, Says: "the feed is behind: " + v.FeedReason()})
+		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Dedicated: true, Message: "the feed is behind: " + v.FeedReason()})
 	}
 	all = append(all, v.limitFindings()...)
 	for _, f := range Failing(v.State, v.Now) {
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
-			Says: fmt.Sprintf("%s: the last %d sends have failed, starting at %s: %s", f.Operation, f.Sends, formatTime(f.Since.Time()), f.Detail)})
+			Message: fmt.Sprintf("%s: the last %d sends have failed, starting at %s: %s", f.Operation, f.Sends, formatTime(f.Since.Time()), f.Detail)})
 	}
 	return append(all, v.effectFindings()...)
 }
@@ -71,33 +71,33 @@ func (v *View) ExplainsRefusals() bool {
 
 func (v *View) nodeFindings() (all []Finding) {
 	if v.Distrusted != "" {
-		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Apart: true, Says: "the ledger is not trusted: " + v.Distrusted})
+		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Dedicated: true, Message: "the ledger is not trusted: " + v.Distrusted})
 	}
 	if !v.ClockTrusted {
-		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Apart: true,
-			Says: "the clock is not trusted; correct it or, if it is already correct, run effectd ledger confirm-clock"})
+		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true,
+			Message: "the clock is not trusted; correct it or, if it is already correct, run effectd ledger confirm-clock"})
 	}
 	if v.LogSilent > maxLogSilence {
 		all = append(all, Finding{Alert: "EffectdLogSilent", Unready: true,
-			Says: "the log has not responded for " + formatDuration(v.LogSilent) + ", so nothing can be decided or sent; check that a majority of its NATS servers are running"})
+			Message: "the log has not responded for " + formatDuration(v.LogSilent) + ", so nothing can be decided or sent; check that a majority of its NATS servers are running"})
 	}
 	if v.Leaderless && v.Distrusted == "" && v.ClockTrusted {
-		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Says: "there is no leader, so no commands are " +
+		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Message: "there is no leader, so no commands are " +
 			"processed; see the output of effectd serve for why this node is not leading"})
 	}
 	if v.Held != "" {
-		all = append(all, Finding{Alert: "EffectdNothingSent", Unready: true, Says: v.Held})
+		all = append(all, Finding{Alert: "EffectdNothingSent", Unready: true, Message: v.Held})
 	}
 	for _, p := range v.Problems {
 		all = append(all, p.finding())
 	}
 	if v.BackupLate > 0 {
-		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Says: "the backup could not be written for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
+		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Message: "the backup could not be written for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
 	}
 	if left := v.Certificate.Sub(v.Now.Time()); !v.Certificate.IsZero() && left < certRenewalWindow {
-		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Says: "this node's certificate expires at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
+		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Message: "this node's certificate expires at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
 		if left <= 0 {
-			f = Finding{Alert: "EffectdCertificateEnded", Unready: true, Says: "this node's certificate expired at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
+			f = Finding{Alert: "EffectdCertificateEnded", Unready: true, Message: "this node's certificate expired at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
 		}
 		all = append(all, f)
 	}
@@ -117,9 +117,9 @@ func (v *View) FeedReason() string {
 func (v *View) limitFindings() (all []Finding) {
 	for _, l := range v.Limits {
 		if r := l.Ratio(); r >= 1 {
-			all = append(all, Finding{Alert: "EffectdLimitReached", Unready: l.Own, Local: l.Own, Says: l.Stops + ": " + l.Says + l.remedy()})
+			all = append(all, Finding{Alert: "EffectdLimitReached", Unready: l.PerNode, Local: l.PerNode, Message: l.Consequence + ": " + l.Usage + l.remedy()})
 		} else if r >= nearLimitRatio {
-			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.Own, Says: fmt.Sprintf("%d %% of a limit is used (at the limit, %s): %s%s", int(100*r), l.Stops, l.Says, l.remedy())})
+			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.PerNode, Message: fmt.Sprintf("%d %% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, l.remedy())})
 		}
 	}
 	return all
@@ -138,14 +138,14 @@ func (l Limit) remedy() string {
 // effectFindings reports effects that have been in one state for too long.
 func (v *View) effectFindings() (all []Finding) {
 	if age := v.oldest(wire.StateAdmitted); age > maxSendDelay {
-		all = append(all, Finding{Alert: "EffectdNothingSent", Says: "an effect was admitted " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
+		all = append(all, Finding{Alert: "EffectdNothingSent", Message: "an effect was admitted " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
 	}
 	if age := v.oldest(wire.StateUnknown); age > maxUnknownAge {
 		all = append(all, Finding{Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
-			Says: "an effect has been unknown for " + formatDuration(age) + " and still reserves its budget; run effectd list --state unknown, then effectd reconcile"})
+			Message: "an effect has been unknown for " + formatDuration(age) + " and still reserves its budget; run effectd list --state unknown, then effectd reconcile"})
 	}
 	if age := v.oldest(wire.StatePrepared); age > maxApprovalWait {
-		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Says: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
+		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
 	}
 	return all
 }

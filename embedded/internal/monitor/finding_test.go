@@ -152,12 +152,12 @@ func conditions() []condition {
 		}},
 		{alert: "EffectdTrouble", setupView: func(v *monitor.View, wrong bool) {
 			if wrong {
-				v.Problems = []monitor.Problem{{Check: "append", Says: "why"}}
+				v.Problems = []monitor.Problem{{Check: "append", Message: "why"}}
 			}
 		}},
 		{alert: "EffectdWarning", setupView: func(v *monitor.View, wrong bool) {
 			if wrong {
-				v.Problems = []monitor.Problem{{Check: "heads", Says: "why", Warning: true}}
+				v.Problems = []monitor.Problem{{Check: "heads", Message: "why", Warning: true}}
 			}
 		}},
 		{alert: "EffectdNearLimit", setupView: limit(80, 79)},

@@ -16,7 +16,7 @@ import (
 // wantProblem checks that there is one problem that contains text, or none if text is empty.
 func wantProblem(t *testing.T, got []monitor.Problem, text string) {
 	t.Helper()
-	if text == "" && len(got) > 0 || text != "" && (len(got) != 1 || !strings.Contains(got[0].Says, text)) {
+	if text == "" && len(got) > 0 || text != "" && (len(got) != 1 || !strings.Contains(got[0].Message, text)) {
 		t.Errorf("got problems %+v, want %q", got, text)
 	}
 }
@@ -24,10 +24,10 @@ func wantProblem(t *testing.T, got []monitor.Problem, text string) {
 func TestProblemIsReportedAfterItsGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p monitor.Problems
-		p.Raise(monitor.Problem{Check: "a", Says: "first", After: time.Minute})
+		p.Raise(monitor.Problem{Check: "a", Message: "first", After: time.Minute})
 		wantProblem(t, p.Current(), "")
 		time.Sleep(time.Minute)
-		p.Raise(monitor.Problem{Check: "a", Says: "second", After: time.Minute})
+		p.Raise(monitor.Problem{Check: "a", Message: "second", After: time.Minute})
 		wantProblem(t, p.Current(), "second")
 		p.Clear("a")
 		wantProblem(t, p.Current(), "")

@@ -14,7 +14,7 @@ type Problem struct {
 	// from a fixed set (O2).
 	Check string
 	// Message gives the cause and the next step.
-	Says string
+	Message string
 	// Warning is true if nothing has stopped yet. A warning changes no exit code.
 	Warning bool
 	// Unready is true if the problem makes this node unready.
@@ -73,9 +73,9 @@ func (p *Problems) Current() (all []Problem) {
 
 func (p Problem) finding() Finding {
 	if p.Warning {
-		return Finding{Alert: "EffectdWarning", Warning: true, Says: p.Says}
+		return Finding{Alert: "EffectdWarning", Warning: true, Message: p.Message}
 	}
-	return Finding{Alert: "EffectdTrouble", Unready: p.Unready, Says: p.Says}
+	return Finding{Alert: "EffectdTrouble", Unready: p.Unready, Message: p.Message}
 }
 
 func (p Problem) level() string {

@@ -109,11 +109,11 @@ func (r *Refusals) Problems() (all []Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, s, ok := firstStreak(r.full, 1); ok {
-		all = append(all, Problem{Check: "capacity", Says: fmt.Sprintf(
+		all = append(all, Problem{Check: "capacity", Message: fmt.Sprintf(
 			"new work was refused with %s at %s: %s; run effectd ledger usage to see which limit was reached", s.cause.Code, formatTime(s.last), s.cause.Message)})
 	}
 	if verb, s, ok := firstStreak(r.unserved, minUnserved); ok {
-		all = append(all, Problem{Check: "requests", Says: fmt.Sprintf(
+		all = append(all, Problem{Check: "requests", Message: fmt.Sprintf(
 			"the last %d %s requests failed, the latest with %s at %s (%s); the node's log has the cause",
 			s.count, verb, s.cause.Code, formatTime(s.last), s.cause.Message)})
 	}

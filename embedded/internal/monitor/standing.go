@@ -35,12 +35,12 @@ type View struct {
 
 // A Limit reports the usage of one resource limit.
 type Limit struct {
-	Name  string
-	Used  int64
-	Bound int64
-	Stops string // describes the consequence of reaching the limit
-	Says  string // describes the current usage
-	Own   bool   // the limit is per node, so another node may have capacity
+	Name        string
+	Used        int64
+	Bound       int64
+	Consequence string // describes the consequence of reaching the limit
+	Usage       string // describes the current usage
+	PerNode     bool   // the limit is per node, so another node may have capacity
 }
 
 // Ratio returns the used fraction of the limit. At 1, the limit is reached.

@@ -96,7 +96,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 		if err := n.follow(ctx, subjects, out); err != nil && ctx.Err() == nil {
 			n.Logger.Debug("cannot read the feed for notifications", "error", err)
 			n.Problems.Raise(monitor.Problem{Check: checkFeed, After: feedGrace,
-				Says: "no notifications are sent, because the feed cannot be read: " + err.Error()})
+				Message: "no notifications are sent, because the feed cannot be read: " + err.Error()})
 			wait.For(ctx, minBackoff)
 		}
 	}
@@ -161,7 +161,7 @@ func (n *Notifier) post(ctx context.Context, notice *Notice) error {
 	}
 	if cause := n.to.failure(); cause != nil {
 		n.Problems.Raise(monitor.Problem{Check: checkReceiver,
-			Says: "notifications are not delivered: " + cause.Error() + "; repair the receiver, or correct notify.url in effectd.yaml and restart the node"})
+			Message: "notifications are not delivered: " + cause.Error() + "; repair the receiver, or correct notify.url in effectd.yaml and restart the node"})
 	} else {
 		n.Problems.Clear(checkReceiver)
 	}

@@ -21,7 +21,7 @@ func act(all []due) {
 
 // Tick reassigns the requests whose node is gone or has missed them. Call it several times a
 // second.
-func (r *Roster) Look() {
+func (r *Roster) Tick() {
 	r.mu.Lock()
 	r.detectStall()
 	now := r.now()
@@ -92,7 +92,7 @@ func (r *Roster) Awake() {
 }
 
 // RecordHeartbeat records another node's heartbeat.
-func (r *Roster) Told(b wire.NodeBeat) {
+func (r *Roster) RecordHeartbeat(b wire.NodeBeat) {
 	if b.Incarnation == r.self {
 		return
 	}
@@ -154,7 +154,7 @@ func (r *Roster) Alive(i events.Incarnation) {
 
 // SendHeartbeat calls send with the next heartbeat. If send fails, the following heartbeat repeats
 // the content.
-func (r *Roster) Tell(send func(wire.NodeBeat) error) error {
+func (r *Roster) SendHeartbeat(send func(wire.NodeBeat) error) error {
 	r.mu.Lock()
 	beat := r.nextBeat
 	if r.absent && !beat.Leaving {
@@ -189,7 +189,7 @@ func (r *Roster) Leave() {
 }
 
 // SetLeader sets the leader, according to the log.
-func (r *Roster) Leads(i events.Incarnation) {
+func (r *Roster) SetLeader(i events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.leader != i {
@@ -249,7 +249,7 @@ func (r *Roster) HandingOver(from, to events.Incarnation) {
 
 // CancelCede cancels [Roster.Cede]. This node then serves the commands that it had left to the
 // other node.
-func (r *Roster) Keep() {
+func (r *Roster) CancelCede() {
 	r.mu.Lock()
 	to := r.successor
 	r.successor = ""
@@ -260,7 +260,7 @@ func (r *Roster) Keep() {
 
 // TakeOver makes this node the leader after a hand-over. It serves the commands that the former
 // leader has not taken.
-func (r *Roster) Succeed(from events.Incarnation, taken []ID) {
+func (r *Roster) TakeOver(from events.Incarnation, taken []ID) {
 	r.mu.Lock()
 	r.leader, r.successor, r.heir = r.self, "", ""
 	r.markTaken(from, taken)

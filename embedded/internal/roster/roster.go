@@ -103,7 +103,7 @@ func New(self events.Incarnation, silence time.Duration, now func() time.Time, w
 }
 
 // Receive assigns a request to a node. If that is this node, now or later, it calls q.Act.
-func (r *Roster) Hear(q Request) {
+func (r *Roster) Receive(q Request) {
 	r.mu.Lock()
 	r.detectStall()
 	if _, over := r.takenByOthers[q.ID]; over {

@@ -25,7 +25,7 @@ func newCluster(t *testing.T, names ...events.Incarnation) *cluster {
 	for _, name := range names {
 		w.nodes[name] = New(name, 2*time.Second, func() time.Time { return w.time }, func() {})
 		w.nodes[name].Join()
-		w.nodes[name].Leads(names[0])
+		w.nodes[name].SetLeader(names[0])
 	}
 	w.advance(time.Second)
 	return w
@@ -41,11 +41,11 @@ func (w *cluster) advance(d time.Duration) {
 			if w.stalled[name] {
 				continue
 			}
-			r.Look()
-			_ = r.Tell(func(b wire.NodeBeat) error {
+			r.Tick()
+			_ = r.SendHeartbeat(func(b wire.NodeBeat) error {
 				for to, other := range w.nodes {
 					if !w.stalled[to] {
-						other.Told(b)
+						other.RecordHeartbeat(b)
 					}
 				}
 				return nil
@@ -61,7 +61,7 @@ func (w *cluster) deliver(reply string, command bool, but ...events.Incarnation)
 		if w.stalled[name] || len(but) > 0 && but[0] == name {
 			continue
 		}
-		r.Hear(w.request(name, id, command))
+		r.Receive(w.request(name, id, command))
 	}
 	return id
 }
@@ -123,10 +123,10 @@ func TestStalledLeader(t *testing.T) {
 	w.assertActs(before, fmt.Sprint("b", Unknown))
 	w.assertActs(read, fmt.Sprint("b", Serve))
 	w.assertActs(w.deliver("while the leader is silent", true), fmt.Sprint("b", Unknown))
-	w.nodes["b"].Leads("b")
+	w.nodes["b"].SetLeader("b")
 	w.assertActs(w.deliver("the next", true), fmt.Sprint("b", Serve))
 	w.stalled["a"] = false
-	w.nodes["a"].Hear(w.request("a", IDOf("late"), true))
+	w.nodes["a"].Receive(w.request("a", IDOf("late"), true))
 	w.assertActs(IDOf("late"), fmt.Sprint("a", Late))
 }
 
@@ -143,19 +143,19 @@ func TestMissedRequest(t *testing.T) {
 func TestHandOver(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	slow := IDOf("slow")
-	w.nodes["a"].Hear(Request{ID: slow, Command: true, Act: func(Duty) {}})
-	w.nodes["b"].Hear(w.request("b", slow, true))
+	w.nodes["a"].Receive(Request{ID: slow, Command: true, Act: func(Duty) {}})
+	w.nodes["b"].Receive(w.request("b", slow, true))
 	taken := w.nodes["a"].Cede("b")
 	between := w.deliver("between", true)
 	w.assertActs(between)
-	w.nodes["b"].Succeed("a", taken)
+	w.nodes["b"].TakeOver("a", taken)
 	w.assertActs(between, fmt.Sprint("b", Serve))
-	w.nodes["a"].Leads("b")
+	w.nodes["a"].SetLeader("b")
 	w.assertActs(w.deliver("after", true), fmt.Sprint("b", Serve))
 
 	w.nodes["b"].Cede("a")
 	kept := w.deliver("kept", true)
-	w.nodes["b"].Keep()
+	w.nodes["b"].CancelCede()
 	w.assertActs(kept, fmt.Sprint("b", Serve))
 	w.advance(5 * time.Second)
 	w.assertActs(slow)
@@ -182,9 +182,9 @@ func TestLeave(t *testing.T) {
 // A message that arrives after a node has left does not make that node a successor again.
 func TestLateHeartbeatAfterLeave(t *testing.T) {
 	r := newCluster(t, "a", "b").nodes["a"]
-	r.Told(wire.NodeBeat{Incarnation: "b", Leaving: true})
+	r.RecordHeartbeat(wire.NodeBeat{Incarnation: "b", Leaving: true})
 	r.Alive("b")
-	r.Told(wire.NodeBeat{Incarnation: "b"})
+	r.RecordHeartbeat(wire.NodeBeat{Incarnation: "b"})
 	if got := r.Successors(); len(got) != 0 || r.hasPeers() {
 		t.Errorf("the node is present again; successors: %v", got)
 	}
