@@ -56,7 +56,7 @@ async function follow(nats, data, url, tls) {
   for await (const status of nats.status()) {
     if (status.type !== "disconnect" && status.type !== "reconnecting") continue;
     try {
-      const node = nodeOf(data);
+      const node = readNodeInfo(data);
       if (node.url !== url) nats.setServers((url = node.url).split(","));
       if (tls) Object.assign(tls, node.tls);
     } catch {} // the node has not restarted yet
