@@ -78,7 +78,7 @@ func TestRedeliveryLimit(t *testing.T) {
 	r.start()
 	t.Cleanup(r.stop)
 	eventually(t, "it is not trusted", func() bool { return !r.status().Trusted })
-	if status := r.status(); status.Dispatching || !strings.Contains(status.Reason, "would leave out entries") {
+	if status := r.status(); status.Dispatching || !strings.Contains(status.Reason, "could skip entries") {
 		t.Fatalf("%+v", status)
 	}
 	s.wantSends(t, 0)

@@ -7,11 +7,10 @@ import (
 	"strconv"
 )
 
-// outOfBounds finds the first nesting deeper than depth, or number that a
-// double cannot hold exactly enough to be digested. It returns "" if there is
-// none. It only counts: syntax is judged by the parser, and what it says about
-// malformed text may be wrong as long as the parser refuses that text.
-func outOfBounds(raw []byte, depth int) (fault string, offset int) {
+// outOfBounds returns the first violation of the nesting limit, or the first number that a double
+// cannot represent precisely enough to hash. It returns "" if there is none. It does not check
+// syntax, so its result for malformed input is meaningless; the parser rejects such input.
+func outOfBounds(raw []byte, depth int) (problem string, offset int) {
 	for i, level := 0, 0; i < len(raw); {
 		switch c := raw[i]; {
 		case c == '"':
@@ -28,8 +27,8 @@ func outOfBounds(raw []byte, depth int) (fault string, offset int) {
 			n, exponent := numberLen(raw[i:])
 			// Fifteen characters without an exponent are always in bounds.
 			if n > 15 || exponent {
-				if fault := numberFault(string(raw[i : i+n])); fault != "" {
-					return fault, i
+				if problem := numberError(string(raw[i : i+n])); problem != "" {
+					return problem, i
 				}
 			}
 			i += n
@@ -40,7 +39,7 @@ func outOfBounds(raw []byte, depth int) (fault string, offset int) {
 	return "", 0
 }
 
-// stringLen is the length of the string that b starts with, quotes included.
+// stringLen returns the length of the JSON string at the start of b, including the quotes.
 func stringLen(b []byte) int {
 	for i := 1; ; {
 		n := bytes.IndexByte(b[i:], '"')
@@ -58,8 +57,8 @@ func stringLen(b []byte) int {
 	}
 }
 
-// valueLen is the length of the member or element that b starts with. What it says about
-// malformed text may be wrong.
+// valueLen returns the length of the JSON value at the start of b. The result is meaningless for
+// malformed input.
 func valueLen(b []byte) int {
 	for i, level := 0, 0; i < len(b); {
 		switch b[i] {
@@ -83,7 +82,7 @@ func valueLen(b []byte) int {
 	return len(b)
 }
 
-// numberLen is the length of the number that b starts with.
+// numberLen returns the length of the JSON number at the start of b.
 func numberLen(b []byte) (n int, exponent bool) {
 	for n < len(b) {
 		switch c := b[n]; {
@@ -98,7 +97,7 @@ func numberLen(b []byte) (n int, exponent bool) {
 	return n, exponent
 }
 
-func numberFault(s string) string {
+func numberError(s string) string {
 	f, err := strconv.ParseFloat(s, 64)
 	switch {
 	case errors.Is(err, strconv.ErrRange):

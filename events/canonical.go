@@ -16,34 +16,34 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// MaxDepth is the deepest nesting of arrays and objects that input may have.
+// MaxDepth is the maximum nesting depth of arrays and objects in input.
 const MaxDepth = 64
 
-// ErrInvalidJSON is what errors.Is finds in every error of [Canonicalize].
+// ErrInvalidJSON matches every error returned by [Canonicalize].
 var ErrInvalidJSON = errors.New("invalid JSON")
 
-// InvalidJSON is why input is refused, and where. It carries member names of
-// the input, never a value.
+// InvalidJSON describes why and where input was rejected. It may include member names from the
+// input, but never values.
 type InvalidJSON struct {
 	What string           // such as "duplicate name"
-	At   jsontext.Pointer // RFC 6901; empty at the top, or where it is not known
-	// Line and Column, from 1, are where the text stops being JSON; 0 where it is JSON that is
-	// refused.
+	At   jsontext.Pointer // RFC 6901 pointer; empty at the top level or if unknown
+	// Line and Column give the 1-based location of a syntax error. They are 0 if the input is
+	// well-formed but rejected for another reason.
 	Line, Column int
 }
 
 func (e *InvalidJSON) Error() string {
-	says := "invalid JSON: " + e.What
+	message := "invalid JSON: " + e.What
 	if e.At != "" {
-		says += " at " + string(e.At)
+		message += " at " + string(e.At)
 	}
 	if e.Line > 0 {
-		says += fmt.Sprintf(" (line %d, column %d)", e.Line, e.Column)
+		message += fmt.Sprintf(" (line %d, column %d)", e.Line, e.Column)
 	}
-	return says
+	return message
 }
 
-// Is makes every InvalidJSON an [ErrInvalidJSON].
+// Is reports whether target is [ErrInvalidJSON].
 func (e *InvalidJSON) Is(target error) bool { return target == ErrInvalidJSON }
 
 // canonicalText makes the encoder write RFC 8785: sorted members, shortest
@@ -51,12 +51,11 @@ func (e *InvalidJSON) Is(target error) bool { return target == ErrInvalidJSON }
 var canonicalText = json.JoinOptions(
 	jsontext.ReorderRawObjects(true), jsontext.CanonicalizeRawInts(true), jsontext.CanonicalizeRawFloats(true))
 
-// Canonicalize checks untrusted JSON and returns it in the canonical form of
-// RFC 8785 in new memory. It refuses with [*InvalidJSON] duplicate names,
-// invalid UTF-8, lone surrogates, numbers that are not finite or beyond
-// ±(2^53−1), nesting deeper than [MaxDepth], and anything after the value.
+// Canonicalize validates untrusted JSON and returns a copy in the canonical form of RFC 8785. It
+// returns an [*InvalidJSON] for duplicate names, invalid UTF-8, lone surrogates, numbers that are
+// not finite or exceed ±(2^53−1), nesting deeper than [MaxDepth], and trailing data.
 func Canonicalize(raw []byte) (Raw, error) {
-	if plain(raw) {
+	if isPlainJSON(raw) {
 		return bytes.Clone(raw), nil
 	}
 	if fault, offset := outOfBounds(raw, MaxDepth); fault != "" {
@@ -64,35 +63,36 @@ func Canonicalize(raw []byte) (Raw, error) {
 	}
 	out, err := jsontext.AppendFormat(nil, raw, canonicalText)
 	if err != nil {
-		return nil, syntaxFault(raw, err)
+		return nil, syntaxError(raw, err)
 	}
 	return out, nil
 }
 
-// locate finds the member of a fault by its byte offset. A syntax error before
-// the fault is reported instead of it.
-func locate(raw []byte, fault string, offset int) error {
+// locate returns an error that points to the member at a byte offset. A syntax error before that
+// offset takes precedence.
+func locate(raw []byte, problem string, offset int) error {
 	dec := jsontext.NewDecoder(strings.NewReader(string(raw)))
 	for dec.InputOffset() <= int64(offset) && dec.StackDepth() <= MaxDepth {
 		if _, err := dec.ReadToken(); err != nil {
-			return syntaxFault(raw, err)
+			return syntaxError(raw, err)
 		}
 	}
 	if dec.StackDepth() > MaxDepth {
-		return &InvalidJSON{What: fault} // the pointer would be as deep
+		return &InvalidJSON{What: problem} // the pointer would be too long to be useful
 	}
-	return &InvalidJSON{What: fault, At: dec.StackPointer()}
+	return &InvalidJSON{What: problem, At: dec.StackPointer()}
 }
 
-// syntaxFault says what is wrong and where, without the input itself.
-func syntaxFault(raw []byte, err error) error {
+// syntaxError converts a parser error into an [*InvalidJSON] that does not quote the input.
+func syntaxError(raw []byte, err error) error {
 	var syntax *jsontext.SyntacticError
 	if !errors.As(err, &syntax) {
 		return &InvalidJSON{What: "truncated or malformed"}
 	}
 	before := raw[:min(int(syntax.ByteOffset), len(raw))]
-	before = bytes.TrimRightFunc(before, unicode.IsLetter) // back to where the malformed word begins
-	f := &InvalidJSON{What: malformed(before, raw[len(before):]), At: syntax.JSONPointer, Line: 1 + bytes.Count(before, []byte("\n"))}
+	// back up to the start of the malformed word
+	before = bytes.TrimRightFunc(before, unicode.IsLetter)
+	f := &InvalidJSON{What: describeSyntaxError(before, raw[len(before):]), At: syntax.JSONPointer, Line: 1 + bytes.Count(before, []byte("\n"))}
 	f.Column = 1 + utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])
 	switch text := syntax.Err.Error(); {
 	case errors.Is(syntax.Err, jsontext.ErrDuplicateName):
@@ -105,15 +105,15 @@ func syntaxFault(raw []byte, err error) error {
 	return f
 }
 
-// canonicalValues adds what a Go value needs to be written in canonical form.
-// Invalid UTF-8 in a string of ours, such as a service's broken header kept as
-// evidence, becomes U+FFFD: it must not stop the writer.
+// canonicalValues contains the options for marshaling a Go value in canonical form. Invalid UTF-8,
+// such as a service's broken header stored as evidence, becomes U+FFFD so that it cannot block the
+// writer.
 var canonicalValues = json.JoinOptions(exactText, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 
-// exactText is canonicalText without the rounding of integers that no double has.
+// exactText is like canonicalText, but does not round integers that a double cannot represent.
 var exactText = json.JoinOptions(canonicalText, jsontext.CanonicalizeRawInts(false))
 
-// appendCanonical appends the canonical form of a value of ours.
+// appendCanonical appends the canonical form of a trusted value.
 func appendCanonical(dst []byte, v any) ([]byte, error) {
 	switch value := reflect.ValueOf(v); {
 	case v == nil:
@@ -137,19 +137,18 @@ func appendByLibrary(dst []byte, v any) ([]byte, error) {
 	return jsontext.AppendFormat(dst, b, exactText)
 }
 
-// scratch holds buffers that encodings are made in.
+// scratch pools encoding buffers.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// CanonicalOf encodes a value of ours in canonical form. It panics on a value
-// that JSON cannot hold, which only a defect of the program can produce.
-// Integers in events must be within ±(2^53−1); sums of them may be beyond, and
-// are written as they are.
+// CanonicalOf returns the canonical form of a trusted value. It panics if the value cannot be
+// encoded as JSON, which indicates a bug. Integers in events must be within ±(2^53−1). Their sums
+// may exceed that range, and are written exactly.
 func CanonicalOf(v any) (form Raw) {
 	UseCanonical(v, func(b []byte) { form = bytes.Clone(b) })
 	return form
 }
 
-// AppendCanonical appends what [CanonicalOf] returns.
+// AppendCanonical appends the canonical form of v to dst, like [CanonicalOf].
 func AppendCanonical(dst []byte, v any) []byte {
 	dst, err := appendCanonical(dst, v)
 	if err != nil {
@@ -158,7 +157,7 @@ func AppendCanonical(dst []byte, v any) []byte {
 	return dst
 }
 
-// UseCanonical calls use with what [CanonicalOf] returns, which must not be kept.
+// UseCanonical calls use with the canonical form of v. use must not retain the slice.
 func UseCanonical(v any, use func([]byte)) {
 	buffer := scratch.Get().(*[]byte)
 	defer scratch.Put(buffer)
@@ -166,13 +165,13 @@ func UseCanonical(v any, use func([]byte)) {
 	use(*buffer)
 }
 
-// DigestOf is the SHA-256 of the canonical form of a value of ours.
+// DigestOf returns the SHA-256 of the canonical form of a trusted value.
 func DigestOf(v any) (digest Digest) {
 	UseCanonical(v, func(b []byte) { digest = DigestBytes(b) })
 	return digest
 }
 
-// DigestBytes is the SHA-256 of bytes.
+// DigestBytes returns the SHA-256 of b.
 func DigestBytes(b []byte) Digest {
 	sum := sha256.Sum256(b)
 	var text [2 * sha256.Size]byte

@@ -156,13 +156,13 @@ func TestCanonicalOfReplacesInvalidUTF8(t *testing.T) {
 func TestPlain(t *testing.T) {
 	for _, text := range []string{`{}`, `[]`, `""`, `0`, `-1`, `999999999999999`, `true`, `null`, `{"":0,"a":[1,"~ ",{"b":false}],"aa":{}}`, "\"\x7f\"",
 		strings.Repeat("[", MaxDepth) + strings.Repeat("]", MaxDepth)} {
-		if !plain([]byte(text)) {
+		if !isPlainJSON([]byte(text)) {
 			t.Errorf("%s is plain", text)
 		}
 	}
 	for _, text := range []string{``, ` 1`, `1 `, `1,`, `-`, `-0`, `00`, `01`, `1.0`, `1e3`, `1E3`, `9007199254740993`, `"\u0061"`, `"ä"`, "\"\n\"", `"`, `{`, `{"a"}`, `{"a":1,}`,
 		`{"b":1,"a":2}`, `{"a":1,"a":2}`, `{a:1}`, `[1,]`, `[,1]`, `[1`, `nul`, `nullx`, `truefalse`, `{"a":1}{`, nested(MaxDepth + 1)} {
-		if plain([]byte(text)) {
+		if isPlainJSON([]byte(text)) {
 			t.Errorf("%s is not plain", text)
 		}
 	}
@@ -171,7 +171,7 @@ func TestPlain(t *testing.T) {
 		if len(raw) > 0 && rapid.Bool().Draw(t, "damage") {
 			raw[rapid.IntRange(0, len(raw)-1).Draw(t, "at")] = rapid.Byte().Draw(t, "byte")
 		}
-		if plain(raw) {
+		if isPlainJSON(raw) {
 			checkPlain(t, raw)
 		}
 	})
@@ -189,7 +189,7 @@ func checkPlain(t rapid.TB, raw []byte) {
 func FuzzPlain(f *testing.F) {
 	f.Add([]byte(`{"a":[1,-2,"x",{"b":null}],"c":true}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		if plain(raw) {
+		if isPlainJSON(raw) {
 			checkPlain(t, raw)
 		}
 	})

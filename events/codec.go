@@ -11,24 +11,24 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// ErrCorrupt is in the chain of every decoding error: the bytes are not an
-// entry that this or an earlier version wrote. Never skip such an entry.
+// ErrCorrupt is wrapped by decoding errors for bytes that neither this nor an earlier version wrote
+// as an entry. Callers must never skip such an entry.
 var ErrCorrupt = errors.New("corrupt entry")
 
-// ErrNewer is in the chain of the error about an entry of a format, or an event of a type
-// or version, that a later version of the program has written. It is not damaged: that
-// program reads it. This one can neither skip it nor write behind it.
+// ErrNewer is wrapped by errors for an entry format, event type or event version that only a newer
+// version of effectd knows. The entry is not damaged, but this version must neither skip it nor
+// append after it.
 var ErrNewer = errors.New("written by a newer version of effectd")
 
-// Stored is an entry together with the bytes that hold it.
+// Stored is an entry together with its encoding.
 type Stored struct {
 	Entry
 	Body   []byte // canonical JSON, as stored
-	SHA256 Digest // of Body: the prev of the next entry
-	Sizes  []int  // encoded bytes of each event
+	SHA256 Digest // digest of Body, which is the next entry's Prev
+	Sizes  []int  // encoded size of each event
 }
 
-// Encoded is the i-th event exactly as stored: a part of Body.
+// Encoded returns the stored bytes of event i, as a subslice of Body.
 func (s *Stored) Encoded(i int) []byte {
 	at := len(`{"events":[`)
 	for _, size := range s.Sizes[:i] {
@@ -46,7 +46,7 @@ func Seal(e Entry) Stored {
 	return SealEncoded(e, encoded)
 }
 
-// SealEncoded is [Seal] for events that are encoded already, in their order.
+// SealEncoded is like [Seal], but takes the events already encoded, in order.
 func SealEncoded(e Entry, encoded [][]byte) Stored {
 	size := 256
 	for _, b := range encoded {
@@ -72,38 +72,38 @@ func SealEncoded(e Entry, encoded [][]byte) Stored {
 	return Stored{Entry: e, Body: body, SHA256: DigestBytes(body), Sizes: sizes}
 }
 
-// storedEvent is an event whose data waits for its type to be known.
+// storedEvent is an event whose data stays raw until its type is known.
 type storedEvent struct {
 	Event
 	Data jsontext.Value `json:"data"`
 }
 
-// strict refuses unknown members. Duplicate ones need no check of their own:
-// encoding what was decoded would not give the same bytes.
+// strict rejects unknown members. Duplicate members need no separate check, because re-encoding
+// would not reproduce the input.
 var strict = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
-// Open decodes stored bytes, which it keeps: they must not change any more. It
-// fails on anything that is not exactly what [Seal] writes: wrapping [ErrNewer] if a
-// version or type of event is not known, else [ErrCorrupt]: an unknown member, or bytes
-// that are not in canonical form. Its errors carry no value of a payload.
+// Open decodes a stored entry. It retains body, so the caller must not modify it. Open accepts only
+// the exact output of [Seal]. The error wraps [ErrNewer] for an unknown version or event type, and
+// [ErrCorrupt] otherwise, for example for an unknown member or a non-canonical encoding. Errors
+// never include payload values.
 func Open(body []byte) (Stored, error) { return OpenHashed(body, DigestBytes(body)) }
 
-// OpenHashed is [Open] for bytes whose digest the caller has made.
+// OpenHashed is like [Open], but takes the precomputed digest of body.
 func OpenHashed(body []byte, sum Digest) (Stored, error) {
-	if s, ok := openOwn(body, sum); ok {
+	if s, ok := openFast(body, sum); ok {
 		return s, nil
 	}
-	s, err := openAny(body)
+	s, err := openGeneric(body)
 	if err != nil {
-		if newer := newerThanKnown(body); newer != nil {
+		if newer := checkNewer(body); newer != nil {
 			return s, newer
 		}
 	}
 	return s, err
 }
 
-// newerThanKnown says what of an entry a later version has written; nil if nothing.
-func newerThanKnown(body []byte) error {
+// checkNewer returns an [ErrNewer] if the entry uses a format or event from a newer version.
+func checkNewer(body []byte) error {
 	var e struct {
 		Events []struct {
 			Type Type `json:"type"`
@@ -114,20 +114,20 @@ func newerThanKnown(body []byte) error {
 	if !jsontext.Value(body).IsValid() {
 		return nil
 	}
-	_ = json.Unmarshal(body, &e) // as far as it has what every format has
+	_ = json.Unmarshal(body, &e) // best effort: every format has these members
 	if e.V > NewestLogFormat {
-		return fmt.Errorf("%w: an entry of format %d", ErrNewer, e.V)
+		return fmt.Errorf("%w: the entry has log format %d", ErrNewer, e.V)
 	}
 	for i, ev := range e.Events {
-		if _, known := forms[ev.Type]; ev.V > Format || !known && ev.V == Format && ValidToken(string(ev.Type)) {
-			return fmt.Errorf("%w: event %d is of a type or version that this program does not know", ErrNewer, i)
+		if _, known := dataDecoders[ev.Type]; ev.V > Format || !known && ev.V == Format && ValidToken(string(ev.Type)) {
+			return fmt.Errorf("%w: event %d has an unknown type or version", ErrNewer, i)
 		}
 	}
 	return nil
 }
 
-// openAny decodes an entry by the JSON library.
-func openAny(body []byte) (Stored, error) {
+// openGeneric decodes an entry with the JSON library.
+func openGeneric(body []byte) (Stored, error) {
 	var raw struct {
 		Events   []storedEvent `json:"events"`
 		LedgerID LedgerID      `json:"ledger_id"`
@@ -170,17 +170,17 @@ func (s *storedEvent) open() (Event, error) {
 	if s.V != Format {
 		return Event{}, fmt.Errorf("%w: unknown event version %d", ErrCorrupt, s.V)
 	}
-	form, known := forms[s.Type]
+	form, known := dataDecoders[s.Type]
 	if !known {
 		return Event{}, fmt.Errorf("%w: unknown event type", ErrCorrupt)
 	}
 	e := s.Event
 	var err error
-	e.Data, err = form.any(s.Data)
+	e.Data, err = form.generic(s.Data)
 	return e, err
 }
 
-// corrupt wraps what the decoder says, without the value that it says it about.
+// corrupt converts a decoding error into an [ErrCorrupt] that omits the offending value.
 func corrupt(err error) error {
 	var semantic *json.SemanticError
 	switch {
@@ -189,12 +189,12 @@ func corrupt(err error) error {
 	case errors.Is(err, json.ErrUnknownName):
 		return fmt.Errorf("%w: unknown member", ErrCorrupt)
 	case errors.As(err, &semantic):
-		return fmt.Errorf("%w: wrong value at %s", ErrCorrupt, semantic.JSONPointer)
+		return fmt.Errorf("%w: invalid value at %s", ErrCorrupt, semantic.JSONPointer)
 	}
 	return fmt.Errorf("%w: malformed JSON", ErrCorrupt)
 }
 
-// Types lists every event type with the zero value of its data.
+// Types returns the zero value of the data of every event type.
 func Types() []Data {
 	return []Data{
 		LedgerOpened{}, LedgerRecovered{}, OperationRegistered{}, OperationRetired{}, PolicyChanged{}, AccessChanged{},
@@ -204,44 +204,44 @@ func Types() []Data {
 	}
 }
 
-// form is how the data of one type of event is read: by its own decoder, which may leave
-// it to the JSON library.
-type form struct {
-	own func(*reader) (Data, bool)
-	any func(jsontext.Value) (Data, error)
+// dataDecoder decodes the data of one event type, with a fast path and a fallback to the JSON
+// library.
+type dataDecoder struct {
+	fast    func(*reader) (Data, bool)
+	generic func(jsontext.Value) (Data, error)
 }
 
-func formOf[T Data]() form { return form{ownForm[T](), decodeAs[T]} }
+func newDataDecoder[T Data]() dataDecoder { return dataDecoder{fastDataDecoder[T](), decodeAs[T]} }
 
-var forms = map[Type]form{
-	TypeLedgerOpened:        formOf[LedgerOpened](),
-	TypeLedgerRecovered:     formOf[LedgerRecovered](),
-	TypeOperationRegistered: formOf[OperationRegistered](),
-	TypeOperationRetired:    formOf[OperationRetired](),
-	TypePolicyChanged:       formOf[PolicyChanged](),
-	TypeAccessChanged:       formOf[AccessChanged](),
-	TypeTaskOpened:          formOf[TaskOpened](),
-	TypeTaskClosed:          formOf[TaskClosed](),
-	TypePrepared:            formOf[Prepared](),
-	TypePermitted:           formOf[Permitted](),
-	TypeRefused:             formOf[Refused](),
-	TypeAdmitted:            formOf[Admitted](),
-	TypeDispatched:          formOf[Dispatched](),
-	TypeSettled:             formOf[Settled](),
-	TypeUnknown:             formOf[Unknown](),
-	TypeReconcileStarted:    formOf[ReconcileStarted](),
-	TypeReconcileEnded:      formOf[ReconcileEnded](),
-	TypeAcknowledged:        formOf[Acknowledged](),
-	TypeContradicted:        formOf[Contradicted](),
-	TypeRunCancelled:        formOf[RunCancelled](),
-	TypeRunFinished:         formOf[RunFinished](),
-	TypeCollected:           formOf[Collected](),
-	TypeAdmissionRefused:    formOf[AdmissionRefused](),
-	TypeCompleted:           formOf[Completed](),
-	TypeLimitsChanged:       formOf[LimitsChanged](),
-	TypeKeyChanged:          formOf[KeyChanged](),
-	TypeSpooled:             formOf[Spooled](),
-	TypePasskeysChanged:     formOf[PasskeysChanged](),
+var dataDecoders = map[Type]dataDecoder{
+	TypeLedgerOpened:        newDataDecoder[LedgerOpened](),
+	TypeLedgerRecovered:     newDataDecoder[LedgerRecovered](),
+	TypeOperationRegistered: newDataDecoder[OperationRegistered](),
+	TypeOperationRetired:    newDataDecoder[OperationRetired](),
+	TypePolicyChanged:       newDataDecoder[PolicyChanged](),
+	TypeAccessChanged:       newDataDecoder[AccessChanged](),
+	TypeTaskOpened:          newDataDecoder[TaskOpened](),
+	TypeTaskClosed:          newDataDecoder[TaskClosed](),
+	TypePrepared:            newDataDecoder[Prepared](),
+	TypePermitted:           newDataDecoder[Permitted](),
+	TypeRefused:             newDataDecoder[Refused](),
+	TypeAdmitted:            newDataDecoder[Admitted](),
+	TypeDispatched:          newDataDecoder[Dispatched](),
+	TypeSettled:             newDataDecoder[Settled](),
+	TypeUnknown:             newDataDecoder[Unknown](),
+	TypeReconcileStarted:    newDataDecoder[ReconcileStarted](),
+	TypeReconcileEnded:      newDataDecoder[ReconcileEnded](),
+	TypeAcknowledged:        newDataDecoder[Acknowledged](),
+	TypeContradicted:        newDataDecoder[Contradicted](),
+	TypeRunCancelled:        newDataDecoder[RunCancelled](),
+	TypeRunFinished:         newDataDecoder[RunFinished](),
+	TypeCollected:           newDataDecoder[Collected](),
+	TypeAdmissionRefused:    newDataDecoder[AdmissionRefused](),
+	TypeCompleted:           newDataDecoder[Completed](),
+	TypeLimitsChanged:       newDataDecoder[LimitsChanged](),
+	TypeKeyChanged:          newDataDecoder[KeyChanged](),
+	TypeSpooled:             newDataDecoder[Spooled](),
+	TypePasskeysChanged:     newDataDecoder[PasskeysChanged](),
 }
 
 func decodeAs[T Data](b jsontext.Value) (Data, error) {

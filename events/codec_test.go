@@ -36,11 +36,11 @@ func TestTypes(t *testing.T) {
 			t.Errorf("%s is listed twice", d.Type())
 		}
 		listed[d.Type()] = true
-		form, ok := forms[d.Type()]
+		form, ok := dataDecoders[d.Type()]
 		if !ok {
 			t.Fatalf("%s has no decoder", d.Type())
 		}
-		got, err := form.any(CanonicalOf(d))
+		got, err := form.generic(CanonicalOf(d))
 		if err != nil || reflect.TypeOf(got) != reflect.TypeOf(d) {
 			t.Errorf("%s decodes as %T, %v", d.Type(), got, err)
 		}
@@ -58,8 +58,8 @@ func TestTypes(t *testing.T) {
 			}
 		}
 	}
-	if len(forms) != len(listed) || len(sampleData)+len(laterData) != len(listed) {
-		t.Errorf("%d types, %d decoders, %d samples", len(listed), len(forms), len(sampleData)+len(laterData))
+	if len(dataDecoders) != len(listed) || len(sampleData)+len(laterData) != len(listed) {
+		t.Errorf("%d types, %d decoders, %d samples", len(listed), len(dataDecoders), len(sampleData)+len(laterData))
 	}
 }
 

@@ -10,25 +10,23 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Reading the records of the log takes as much time as writing them. So each type with an
-// encoder of its own has a decoder too. It reads in one pass, and takes the canonical form
-// alone: the bytes that the encoder writes for the value. Everything else is left to the
-// library, which reads it or says what is wrong with it. A test compares the two.
+// Decoding log records costs as much as encoding them, so every type with a specialized encoder
+// also has a specialized decoder. It works in one pass and accepts only the canonical form that the
+// encoder writes. Any other input falls back to the JSON library, which decodes it or reports the
+// error. A test checks that the two agree.
 
-// decoder reads the canonical form of a value of one type into the zero value at p. It
-// reports whether it could.
+// A decoder decodes the canonical form of one type into the zero value at p, and reports whether it
+// succeeded.
 type decoder func(r *reader, p unsafe.Pointer) bool
 
-// reader is what the decoders read from.
+// A reader holds the remaining input and the caches for decoders.
 type reader struct {
 	rest   []byte
-	data   []byte  // of an event, until its type is read
-	events []Event // of the entry
-	// lately are strings that were read, by a hash. An effect's identifiers and
-	// digests come many times, and are kept once.
-	lately [1 << latelyBits]string
-	// times are those that were read, by a hash. Events that were decided together
-	// have the same few.
+	data   []byte  // raw data of the current event, kept until its type is known
+	events []Event // events of the current entry
+	// interned caches recent strings by hash, because an effect's ids and digests recur many times.
+	interned [1 << internBits]string
+	// times caches recent timestamps by hash, because the events of an entry share a few values.
 	times [1 << timesBits]struct {
 		text string
 		at   Instant
@@ -36,21 +34,20 @@ type reader struct {
 }
 
 const (
-	timesBits   = 6
-	latelyBits  = 10
-	latelyBytes = 128 // what is longer is not remembered
+	timesBits      = 6
+	internBits     = 10
+	maxInternedLen = 128 // longer strings are not interned
 )
 
 var readers = sync.Pool{New: func() any { return new(reader) }}
 
-// makeDecoder builds the decoder of a type within the types that hold it; nil if that is
-// left to the library.
+// makeDecoder builds the decoder for t. It returns nil if t requires the JSON library.
 func makeDecoder(t reflect.Type, within layout) decoder {
 	switch t {
 	case rawType:
 		return decodeRaw
 	case dataType:
-		if !within.event { // only [reader.event] reads it to its end
+		if !within.event { // only [reader.event] can finish decoding Data
 			return nil
 		}
 		return decodeData
@@ -90,13 +87,13 @@ func makeDecoder(t reflect.Type, within layout) decoder {
 	return nil
 }
 
-// skip reads one character if it comes next.
+// skip consumes c if it is the next byte, and reports whether it did.
 func (r *reader) skip(c byte) (ok bool) {
 	r.rest, ok = cut(r.rest, c)
 	return ok
 }
 
-// text reads a string. What it returns is good until the next.
+// text reads a JSON string. The result is valid until the next call.
 func (r *reader) text() (text []byte, ok bool) {
 	text, rest, ok := plainString(r.rest)
 	if ok {
@@ -115,20 +112,20 @@ func (r *reader) text() (text []byte, ok bool) {
 	return text, true
 }
 
-// keep is the string of some bytes, the same one if they came lately.
-func (r *reader) keep(b []byte) string {
-	if len(b) == 0 || len(b) > latelyBytes {
+// intern returns b as a string, reusing a recently seen copy if there is one.
+func (r *reader) intern(b []byte) string {
+	if len(b) == 0 || len(b) > maxInternedLen {
 		return string(b)
 	}
-	known := &r.lately[scatter(b)>>(64-latelyBits)]
+	known := &r.interned[quickHash(b)>>(64-internBits)]
 	if *known != string(b) {
 		*known = string(b)
 	}
 	return *known
 }
 
-// scatter is a hash of the middle and the end of a text, whose high bits are the best.
-func scatter(b []byte) uint64 {
+// quickHash hashes the middle and the end of b. The high bits are the best distributed.
+func quickHash(b []byte) uint64 {
 	const odd = 0x9E3779B97F4A7C15
 	var x uint64
 	if len(b) < 8 {
@@ -140,8 +137,8 @@ func scatter(b []byte) uint64 {
 	return (binary.LittleEndian.Uint64(b[(len(b)-8)/2:])*odd>>32 + binary.LittleEndian.Uint64(b[len(b)-8:])) * odd
 }
 
-// integer reads an integer that every JSON reader represents exactly. Another digit or a
-// fraction behind it is what the caller does not expect there.
+// integer reads an integer that every JSON implementation represents exactly. It leaves any further
+// digit or fraction in the input, where the caller rejects it.
 func (r *reader) integer() (n int64, ok bool) {
 	digits, negative := cut(r.rest, '-')
 	length := 0
@@ -161,7 +158,7 @@ func (r *reader) integer() (n int64, ok bool) {
 
 func decodeString(r *reader, p unsafe.Pointer) bool {
 	text, ok := r.text()
-	*(*string)(p) = r.keep(text)
+	*(*string)(p) = r.intern(text)
 	return ok
 }
 
@@ -198,7 +195,7 @@ func (r *reader) instant(to *Instant) bool {
 	if !ok || len(text) == 0 {
 		return false
 	}
-	known := &r.times[scatter(text)>>(64-timesBits)]
+	known := &r.times[quickHash(text)>>(64-timesBits)]
 	if known.text != string(text) {
 		if to.UnmarshalText(text) != nil {
 			return false
@@ -249,7 +246,7 @@ func decodeAmounts(r *reader, p unsafe.Pointer) bool {
 		if !ok || !r.skip(':') {
 			return false
 		}
-		unit := r.keep(text)
+		unit := r.intern(text)
 		amount, ok := r.integer()
 		if !ok || len(amounts) > 0 && compareNames(last, unit) >= 0 {
 			return false
@@ -280,7 +277,7 @@ func referencesDecoder(elem decoder) decoder {
 			if !ok || !r.skip(':') {
 				return false
 			}
-			member := r.keep(text)
+			member := r.intern(text)
 			var value Reference
 			if !elem(r, unsafe.Pointer(&value)) || len(references) > 0 && compareNames(last, member) >= 0 {
 				return false
@@ -332,7 +329,7 @@ func sliceDecoder(t reflect.Type, elem decoder) decoder {
 	}
 }
 
-// structDecoder reads the members of a struct; nil if one of them is left to the library.
+// structDecoder returns the decoder for a struct, or nil if a field requires the JSON library.
 func structDecoder(t reflect.Type, within layout) decoder {
 	members, ok := orderedMembers(t, within)
 	decoders := make([]decoder, len(members))
@@ -347,7 +344,7 @@ func structDecoder(t reflect.Type, within layout) decoder {
 		before := byte('{')
 		for i := range members {
 			m := &members[i]
-			if !r.member(before, m.opener) {
+			if !r.member(before, m.prefix) {
 				if m.absent == nil {
 					return false
 				}
@@ -363,8 +360,7 @@ func structDecoder(t reflect.Type, within layout) decoder {
 	}
 }
 
-// member reads the name of a member with its colon and the character before, if they come
-// next.
+// member consumes the delimiter before, followed by a member name and colon, if they come next.
 func (r *reader) member(before byte, opener string) bool {
 	n := 1 + len(opener)
 	if len(r.rest) < n || r.rest[0] != before || string(r.rest[1:n]) != opener {

@@ -7,9 +7,9 @@ import (
 	"unsafe"
 )
 
-// openOwn decodes an entry as [SealEncoded] writes it. What it does not take is left to
-// [openAny]. The digest is that of the bytes.
-func openOwn(body []byte, sum Digest) (Stored, bool) {
+// openFast decodes an entry in the exact form that [SealEncoded] writes. If it fails, the caller
+// falls back to [openGeneric]. sum is the digest of body.
+func openFast(body []byte, sum Digest) (Stored, bool) {
 	r := readers.Get().(*reader)
 	defer readers.Put(r)
 	r.rest = body
@@ -23,7 +23,7 @@ func openOwn(body []byte, sum Digest) (Stored, bool) {
 	return s, ok
 }
 
-// entry reads an entry, the events into r.events.
+// entry decodes an entry into s, and its events into r.events.
 func (r *reader) entry(s *Stored) bool {
 	if !r.member('{', `"events":`) || !r.skip('[') {
 		return false
@@ -55,14 +55,14 @@ func (r *reader) format(to *int) bool {
 
 func readText[T ~string](r *reader, to *T) bool {
 	text, ok := r.text()
-	*to = T(r.keep(text))
+	*to = T(r.intern(text))
 	return ok
 }
 
 var eventDecoder = sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[Event](), layout{event: true}) })
 
-// event reads an event. Its data stands before its type, and is read again if it was taken for that
-// of another one.
+// event decodes an event. The data precedes the type in the encoding, so it is decoded again if the
+// type was guessed wrongly.
 func (r *reader) event(e *Event) bool {
 	if !eventDecoder()(r, unsafe.Pointer(e)) || e.V != Format {
 		return false
@@ -70,41 +70,41 @@ func (r *reader) event(e *Event) bool {
 	if e.Data != nil && e.Data.Type() == e.Type {
 		return true
 	}
-	form, known := forms[e.Type]
+	form, known := dataDecoders[e.Type]
 	if !known {
 		return false
 	}
 	rest := r.rest
 	r.rest = r.data
 	var ok bool
-	e.Data, ok = form.own(r)
+	e.Data, ok = form.fast(r)
 	ok = ok && len(r.rest) == 0
 	r.rest = rest
 	return ok
 }
 
-// usual is how the data of the five events of most effects begins. It is set in init because
-// the forms lead back to it.
-var usual []guess
+// commonPrefixes lists how the data of the five most common event types starts. It is set in init
+// to avoid an initialization cycle with dataDecoders.
+var commonPrefixes []prefixGuess
 
-type guess struct {
-	begins string
+type prefixGuess struct {
+	prefix string
 	read   func(*reader) (Data, bool)
 }
 
 func init() {
-	usual = []guess{
-		{`{"binding":`, forms[TypePrepared].own}, {`{"permit":`, forms[TypePermitted].own}, {`{"intent":`, forms[TypeAdmitted].own},
-		{`{"deadline_ms":`, forms[TypeDispatched].own}, {`{"credential_sha256":`, forms[TypeDispatched].own}, {`{"cost":`, forms[TypeSettled].own},
+	commonPrefixes = []prefixGuess{
+		{`{"binding":`, dataDecoders[TypePrepared].fast}, {`{"permit":`, dataDecoders[TypePermitted].fast}, {`{"intent":`, dataDecoders[TypeAdmitted].fast},
+		{`{"deadline_ms":`, dataDecoders[TypeDispatched].fast}, {`{"credential_sha256":`, dataDecoders[TypeDispatched].fast}, {`{"cost":`, dataDecoders[TypeSettled].fast},
 	}
 }
 
-// decodeData reads the data of an event as what it seems to be, which spares a pass to find its
-// end. In any case it leaves the bytes for when the type is known.
+// decodeData guesses the event type from the prefix of the data, which saves a pass to find its
+// end. It always keeps the raw bytes in case the guess is wrong.
 func decodeData(r *reader, p unsafe.Pointer) bool {
 	all := r.rest
-	for _, g := range usual {
-		if len(all) < len(g.begins) || string(all[:len(g.begins)]) != g.begins {
+	for _, g := range commonPrefixes {
+		if len(all) < len(g.prefix) || string(all[:len(g.prefix)]) != g.prefix {
 			continue
 		}
 		if d, ok := g.read(r); ok {
@@ -117,14 +117,15 @@ func decodeData(r *reader, p unsafe.Pointer) bool {
 	return true
 }
 
-// ownForm is how data of one type is read by its decoder.
-func ownForm[T Data]() func(*reader) (Data, bool) {
+// fastDataDecoder returns the specialized decoder for event data of type T.
+func fastDataDecoder[T Data]() func(*reader) (Data, bool) {
 	decode := sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[T](), layout{}) })
 	var zero T
-	room := sync.Pool{New: func() any { return new(T) }} // a value behind an interface is a copy
+	// reusable, because the conversion to Data copies the value
+	pool := sync.Pool{New: func() any { return new(T) }}
 	return func(r *reader) (Data, bool) {
-		d := room.Get().(*T)
-		defer room.Put(d)
+		d := pool.Get().(*T)
+		defer pool.Put(d)
 		ok := decode()(r, unsafe.Pointer(d))
 		read := Data(*d)
 		*d = zero

@@ -18,11 +18,11 @@ import (
 // agree compares the two decoders: what the own one takes, the library reads as the same.
 func agree(t rapid.TB, body []byte) (taken bool) {
 	t.Helper()
-	own, taken := openOwn(body, DigestBytes(body))
+	own, taken := openFast(body, DigestBytes(body))
 	if !taken {
 		return false
 	}
-	byLibrary, err := openAny(body)
+	byLibrary, err := openGeneric(body)
 	if err != nil {
 		t.Fatalf("taken, though %v:\n%s", err, body)
 	}

@@ -1,9 +1,9 @@
 package events
 
-// The events of one effect's life, up to its permit. Those that follow are in outcome.go.
+// This file defines the events of an effect up to its permit. Later events are in outcome.go.
 
-// Context is where a request came from: identity from the logged principal
-// table, provenance from the request. Credentials never appear in it.
+// Context records the origin of a request. The identity comes from the user list in the log, and
+// the provenance from the request. It never contains credentials.
 type Context struct {
 	Auth        Auth      `json:"auth"`
 	CausalID    CausalID  `json:"causal_id"`
@@ -13,26 +13,27 @@ type Context struct {
 	RunID       RunID     `json:"run_id"`
 	Service     string    `json:"service,omitzero"`
 	Session     string    `json:"session,omitzero"`
-	Subject     string    `json:"subject,omitzero"` // on whose behalf the principal asks, in its own words; from format 2 on
-	Tenant      Tenant    `json:"tenant"`
-	V           int       `json:"v"`
+	// on whose behalf the principal claims to act; since log format 2
+	Subject string `json:"subject,omitzero"`
+	Tenant  Tenant `json:"tenant"`
+	V       int    `json:"v"`
 }
 
-// Auth says how the principal was authenticated.
+// Auth records how the principal was authenticated.
 type Auth struct {
 	Source   string `json:"source"`   // "nkey"
 	Strength string `json:"strength"` // "signature"
 	UserID   string `json:"user_id,omitzero"`
 }
 
-// Adapter names the kind and build that will send.
+// Adapter identifies the kind and build of the adapter that sends the effect.
 type Adapter struct {
 	Build string `json:"build"`
 	Kind  string `json:"kind"`
 }
 
-// Binding is the immutable body of what was asked. Its digest excludes itself,
-// transport request ids and secrets.
+// Binding is the immutable description of a requested effect. Its digest covers neither itself,
+// transport request ids nor secrets.
 type Binding struct {
 	Adapter          Adapter        `json:"adapter"`
 	ContextSHA256    Digest         `json:"context_sha256"`
@@ -79,53 +80,58 @@ type Reference struct {
 	Result      Raw      `json:"result,omitzero"`
 }
 
-// OnPermit says what follows once the permit is issued.
+// OnPermit specifies what happens to an effect once its permit is issued.
 type OnPermit string
 
-// The choices of [OnPermit].
+// Values of [OnPermit].
 const (
 	OnPermitHold  OnPermit = "hold"
 	OnPermitAdmit OnPermit = "admit"
 )
 
-// Prepared: the exact binding exists; no authority yet.
+// Prepared records that an effect and its exact binding exist. It grants no authority.
 type Prepared struct {
-	Binding       Binding    `json:"binding"`
-	BindingDigest Digest     `json:"binding_digest"`
-	Context       Context    `json:"context"`
-	Exposed       Raw        `json:"exposed,omitzero"` // of a payload that is elsewhere: what policy and approvers see
-	OnPermit      OnPermit   `json:"on_permit"`
-	Payload       Raw        `json:"payload,omitzero"`
-	PayloadRef    string     `json:"payload_ref,omitzero"`
-	Preview       Raw        `json:"preview,omitzero"`   // what the service showed before commitment
-	Previewed     *Previewed `json:"previewed,omitzero"` // how it was read, or why it was not
+	Binding       Binding `json:"binding"`
+	BindingDigest Digest  `json:"binding_digest"`
+	Context       Context `json:"context"`
+	// for a protected payload, the fields that policy and approvers see
+	Exposed    Raw      `json:"exposed,omitzero"`
+	OnPermit   OnPermit `json:"on_permit"`
+	Payload    Raw      `json:"payload,omitzero"`
+	PayloadRef string   `json:"payload_ref,omitzero"`
+	Preview    Raw      `json:"preview,omitzero"` // the service's preview of the effect
+	// how the preview was obtained, or why it failed
+	Previewed     *Previewed `json:"previewed,omitzero"`
 	RequestSHA256 Digest     `json:"request_sha256"`
-	// Require is what the request and its tasks wanted of the contract; log format 2.
+	// Require lists the guarantees that the request and its tasks require of the contract. Since
+	// log format 2.
 	Require []Guarantee `json:"require,omitempty"`
-	// Traceparent names the span of the request, in the form of W3C Trace Context; log format 2.
+	// Traceparent identifies the request's span in W3C Trace Context format. Since log format 2.
 	Traceparent string `json:"traceparent,omitzero"`
 	// Tracestate is the W3C tracestate that came with Traceparent; log format 3.
 	Tracestate string `json:"tracestate,omitzero"`
 }
 
-// Previewed says what a preview is worth: it is no part of the binding, and proves
-// only what the service said at that time.
+// Previewed describes how far a preview can be trusted. A preview is not part of the binding, and
+// proves only what the service reported at that time.
 type Previewed struct {
-	At           Instant `json:"at"`
-	CheckedAgain string  `json:"checked_again,omitzero"` // when it is sent; in the words of the contract
-	Failed       string  `json:"failed,omitzero"`        // why there is no preview
-	Guarantees   string  `json:"guarantees,omitzero"`    // in the words of the contract
-	SHA256       Digest  `json:"sha256,omitzero"`        // of the body that the service answered with
+	At Instant `json:"at"`
+	// the contract's description of what is rechecked at send time
+	CheckedAgain string `json:"checked_again,omitzero"`
+	Failed       string `json:"failed,omitzero"` // why there is no preview
+	// the contract's description of what the preview guarantees
+	Guarantees string `json:"guarantees,omitzero"`
+	SHA256     Digest `json:"sha256,omitzero"` // digest of the service's response body
 }
 
-// PolicyError is a policy of the owner that could not be evaluated, and why. A forbid
-// of that kind forbids.
+// PolicyError describes a policy that could not be evaluated. A forbid policy that fails counts as
+// a match.
 type PolicyError struct {
-	Policy string `json:"policy"` // its @id
-	Says   string `json:"says"`   // names fields, never values
+	Policy string `json:"policy"` // the policy's @id
+	Says   string `json:"says"`   // the error message; mentions fields, never values
 }
 
-// Authorization is the exact snapshot of what authorized a permit.
+// Authorization is a snapshot of the decision that authorized a permit.
 type Authorization struct {
 	Approver        Actor         `json:"approver,omitzero"`
 	CedarRequest    Raw           `json:"cedar_request"`
@@ -145,42 +151,45 @@ const (
 	AuthorizationApproval = "approval"
 )
 
-// Permit is one-use authority for exactly one effect and binding.
+// A Permit is a single-use authorization for exactly one effect and binding.
 type Permit struct {
-	Authorization    Authorization `json:"authorization"`
-	Batch            string        `json:"batch,omitzero"` // the statement about several effects that a passkey signed
-	BindingDigest    Digest        `json:"binding_digest"`
-	CredentialSHA256 Digest        `json:"credential_sha256,omitzero"` // keyed: of the secrets that the send may show; log format 2
-	EffectID         EffectID      `json:"effect_id"`
-	ExpiresAt        Instant       `json:"expires_at"`
-	ID               PermitID      `json:"id"`
-	MaxCost          Amounts       `json:"max_cost"`
-	PublicKey        string        `json:"public_key,omitzero"`
-	Signature        string        `json:"signature,omitzero"` // base64
-	Statement        string        `json:"statement,omitzero"` // the canonical text that was signed
-	V                int           `json:"v"`
-	WebAuthn         *WebAuthn     `json:"webauthn,omitzero"` // instead of Signature
+	Authorization Authorization `json:"authorization"`
+	// the batch statement that a passkey signed
+	Batch         string `json:"batch,omitzero"`
+	BindingDigest Digest `json:"binding_digest"`
+	// keyed digest of the secrets that the send may use; since log format 2
+	CredentialSHA256 Digest    `json:"credential_sha256,omitzero"`
+	EffectID         EffectID  `json:"effect_id"`
+	ExpiresAt        Instant   `json:"expires_at"`
+	ID               PermitID  `json:"id"`
+	MaxCost          Amounts   `json:"max_cost"`
+	PublicKey        string    `json:"public_key,omitzero"`
+	Signature        string    `json:"signature,omitzero"` // base64
+	Statement        string    `json:"statement,omitzero"` // the canonical text that was signed
+	V                int       `json:"v"`
+	WebAuthn         *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
 }
 
-// Permitted: the one-use permit was issued.
+// Permitted records that the single-use permit was issued.
 type Permitted struct {
 	Permit Permit `json:"permit"`
 }
 
-// Reason says why an effect ended or is not proven.
+// A Reason explains why an effect ended, or why its outcome is unknown.
 type Reason string
 
-// Reasons of refused, and of settled(no_effect) decided at the claim.
+// Reasons for a refusal, or for a no_effect outcome decided at the claim.
 const (
-	ReasonPolicyDenied      Reason = "policy_denied"
-	ReasonApprovalDenied    Reason = "approval_denied"
-	ReasonExpired           Reason = "expired"
-	ReasonWithdrawn         Reason = "withdrawn"
-	ReasonRevoked           Reason = "revoked"
-	ReasonTaskClosed        Reason = "task_closed"
-	ReasonRunCancelled      Reason = "run_cancelled"
-	ReasonOperationRetired  Reason = "operation_retired"
-	ReasonCredentialChanged Reason = "credential_changed" // of settled alone: a secret is not what the permit binds
+	ReasonPolicyDenied     Reason = "policy_denied"
+	ReasonApprovalDenied   Reason = "approval_denied"
+	ReasonExpired          Reason = "expired"
+	ReasonWithdrawn        Reason = "withdrawn"
+	ReasonRevoked          Reason = "revoked"
+	ReasonTaskClosed       Reason = "task_closed"
+	ReasonRunCancelled     Reason = "run_cancelled"
+	ReasonOperationRetired Reason = "operation_retired"
+	// settled only: a secret differs from the permit's
+	ReasonCredentialChanged Reason = "credential_changed"
 	ReasonContextMismatch   Reason = "effect_context_mismatch"
 )
 
@@ -188,19 +197,23 @@ const (
 // contradicted. Since log format 3.
 const ReasonContradicted Reason = "contradicted"
 
-// ReasonRunFinished is told to executors alone: the run of what they do has its outcome.
+// ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
 const ReasonRunFinished Reason = "run_finished"
 
-// Reasons of settled.
+// Reasons for a settled effect.
 const (
-	ReasonClassified          Reason = "classified"           // a rule of the contract matched the answer
-	ReasonNotSent             Reason = "not_sent"             // proven: no byte of the request left
-	ReasonReconciled          Reason = "reconciled"           // a conclusive attempt
+	// a contract rule matched the response
+	ReasonClassified Reason = "classified"
+	// provably no byte of the request was sent
+	ReasonNotSent Reason = "not_sent"
+	// a reconciliation attempt was conclusive
+	ReasonReconciled          Reason = "reconciled"
 	ReasonOperatorEstablished Reason = "operator_established" // stated by an operator with evidence
-	ReasonUnsendable          Reason = "unsendable"           // before the claim: secret missing, request not buildable
+	// before the claim: a secret is missing or the request cannot be built
+	ReasonUnsendable Reason = "unsendable"
 )
 
-// Reasons of unknown.
+// Reasons for an unknown effect.
 const (
 	ReasonResponseLost   Reason = "response_lost"
 	ReasonTimeout        Reason = "timeout"
@@ -208,28 +221,28 @@ const (
 	ReasonDispatcherLost Reason = "dispatcher_lost"
 	ReasonUnclassified   Reason = "unclassified_response"
 	ReasonShutdown       Reason = "shutdown"
-	// ReasonHistoryMissing: another copy of the ledger may have sent it, or what this one did
-	// with it is lost.
+	// ReasonHistoryMissing means that another copy of the ledger may have sent the effect, or that
+	// this copy has lost its records of it.
 	ReasonHistoryMissing Reason = "history_missing"
 )
 
-// Refused: ended before admission; the permit, if any, is revoked.
+// Refused records that an effect ended before admission. Its permit, if any, is revoked.
 type Refused struct {
-	Batch  string `json:"batch,omitzero"` // as that of [Permit]
-	By     Actor  `json:"by,omitzero"`    // who denied, revoked or withdrew
+	Batch  string `json:"batch,omitzero"` // as in [Permit]
+	By     Actor  `json:"by,omitzero"`    // the user who denied, revoked or withdrew the effect
 	Detail string `json:"detail,omitzero"`
-	// Errors are of policy_denied: the policies that could not be evaluated. A pointer keeps
-	// the type comparable.
+	// Errors lists the policies that could not be evaluated, if Reason is policy_denied. It is a
+	// pointer so that the type stays comparable.
 	Errors *[]PolicyError `json:"errors,omitzero"`
 	// PublicKey, Signature and Statement prove a signed denial.
 	PublicKey string    `json:"public_key,omitzero"`
 	Reason    Reason    `json:"reason"`
 	Signature string    `json:"signature,omitzero"`
 	Statement string    `json:"statement,omitzero"`
-	WebAuthn  *WebAuthn `json:"webauthn,omitzero"` // instead of Signature
+	WebAuthn  *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
 }
 
-// PolicyErrors are the policies that could not be evaluated, if there were any.
+// PolicyErrors returns the policies that could not be evaluated, if any.
 func (r Refused) PolicyErrors() []PolicyError {
 	if r.Errors == nil {
 		return nil

@@ -13,34 +13,33 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Half of what the ledger does is to encode records of its own. So each of their
-// types gets an encoder that appends the canonical form in one pass, put together
-// once from the type's fields in the order of their names. It writes what the
-// JSON library writes in two passes, which a test compares; a type with anything
-// that is not known here is left to the library.
+// The ledger spends half of its time encoding records. Each record type therefore gets a
+// specialized encoder, built once from its fields sorted by name, that appends the canonical form
+// in one pass. A test checks that the output matches the JSON library's two-pass output. Types with
+// unsupported features fall back to the library.
 //
-// Reflection is asked once for each type. A value is then read through its address and the
-// offsets of its fields, so an encoder must only get the address of a value of its own type.
+// Reflection runs once per type. After that, values are read through their address and field
+// offsets, so an encoder must only be passed the address of a value of its own type.
 
-// encoder appends the canonical form of the value of one type at p.
+// An encoder appends the canonical form of the value at p.
 type encoder func(dst []byte, p unsafe.Pointer) ([]byte, error)
 
-// layout is what the encoder or decoder of a type depends on beside the type.
+// layout is the context in which an encoder or decoder is built.
 type layout struct {
-	within   []reflect.Type // the types that hold it
-	event    bool           // it is read as an event of an entry
-	declared bool           // members stand in the order of the fields, not of their names
+	enclosing []reflect.Type // enclosing types, to detect recursion
+	event     bool           // the type is decoded as an event of an entry
+	declared  bool           // members are in declaration order instead of name order
 }
 
-// enter is the layout of what a type holds; false if the type is left to the library.
+// enter returns the layout for the contents of t. It returns false if t requires the JSON library.
 func (l layout) enter(t reflect.Type) (layout, bool) {
-	known := !slices.Contains(l.within, t) && !hasOwnForm(t)
-	l.within = append(slices.Clip(l.within), t)
+	known := !slices.Contains(l.enclosing, t) && !hasCustomCodec(t)
+	l.enclosing = append(slices.Clip(l.enclosing), t)
 	return l, known
 }
 
-// addressOf is where a value can be read. An interface holds the address of every value that
-// is larger than a word; a smaller one is copied.
+// addressOf returns a pointer to the value in v. An interface stores a pointer to any value larger
+// than a word; smaller values are copied.
 func addressOf(v any, t reflect.Type) unsafe.Pointer {
 	if t.Size() > unsafe.Sizeof(uintptr(0)) {
 		return (*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]
@@ -50,9 +49,9 @@ func addressOf(v any, t reflect.Type) unsafe.Pointer {
 	return held.UnsafePointer()
 }
 
-var encoders sync.Map // reflect.Type → encoder, nil for the library's types
+var encoders sync.Map // reflect.Type → encoder; nil if the type requires the JSON library
 
-// encoderOf returns the encoder of a type, nil if that is left to the library.
+// encoderOf returns the cached encoder for t, or nil if t requires the JSON library.
 func encoderOf(t reflect.Type) encoder {
 	if known, ok := encoders.Load(t); ok {
 		return known.(encoder)
@@ -63,19 +62,19 @@ func encoderOf(t reflect.Type) encoder {
 }
 
 var (
-	rawType      = reflect.TypeFor[Raw]()
-	dataType     = reflect.TypeFor[Data]()
-	instantType  = reflect.TypeFor[Instant]()
-	positionType = reflect.TypeFor[Position]()
-	amountsType  = reflect.TypeFor[Amounts]()
-	objectType   = reflect.TypeFor[map[string]any]()
-	ownForms     = []reflect.Type{
+	rawType        = reflect.TypeFor[Raw]()
+	dataType       = reflect.TypeFor[Data]()
+	instantType    = reflect.TypeFor[Instant]()
+	positionType   = reflect.TypeFor[Position]()
+	amountsType    = reflect.TypeFor[Amounts]()
+	objectType     = reflect.TypeFor[map[string]any]()
+	marshalerTypes = []reflect.Type{
 		reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.MarshalerTo](),
 		reflect.TypeFor[encoding.TextUnmarshaler](), reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[json.UnmarshalerFrom](),
 	}
 )
 
-// makeEncoder builds the encoder of a type within the types that hold it.
+// makeEncoder builds the encoder for t. It returns nil if t requires the JSON library.
 func makeEncoder(t reflect.Type, within layout) encoder {
 	switch t {
 	case rawType:
@@ -117,7 +116,7 @@ func makeEncoder(t reflect.Type, within layout) encoder {
 			return sliceEncoder(t.Elem().Size(), makeEncoder(t.Elem(), within))
 		}
 	case reflect.Map:
-		if t.Key().Kind() == reflect.String && !hasOwnForm(t.Key()) {
+		if t.Key().Kind() == reflect.String && !hasCustomCodec(t.Key()) {
 			return mapEncoder(t, makeEncoder(t.Elem(), within))
 		}
 	case reflect.Struct:
@@ -126,9 +125,9 @@ func makeEncoder(t reflect.Type, within layout) encoder {
 	return nil
 }
 
-// hasOwnForm reports whether a type says itself how it is encoded or decoded.
-func hasOwnForm(t reflect.Type) bool {
-	return slices.ContainsFunc(ownForms, func(f reflect.Type) bool { return t.Implements(f) || reflect.PointerTo(t).Implements(f) })
+// hasCustomCodec reports whether t implements a marshaler or unmarshaler interface.
+func hasCustomCodec(t reflect.Type) bool {
+	return slices.ContainsFunc(marshalerTypes, func(f reflect.Type) bool { return t.Implements(f) || reflect.PointerTo(t).Implements(f) })
 }
 
 func encodeRaw(dst []byte, p unsafe.Pointer) ([]byte, error) {
@@ -136,18 +135,18 @@ func encodeRaw(dst []byte, p unsafe.Pointer) ([]byte, error) {
 	if raw == nil {
 		return append(dst, "null"...), nil
 	}
-	if plain(raw) {
+	if isPlainJSON(raw) {
 		return append(dst, raw...), nil
 	}
 	return jsontext.AppendFormat(dst, raw, canonicalText, jsontext.AllowInvalidUTF8(true))
 }
 
-// encodeAmounts is what the map encoder would do, without reflection.
+// encodeAmounts is a reflection-free equivalent of the map encoder.
 func encodeAmounts(dst []byte, p unsafe.Pointer) ([]byte, error) {
 	return appendMap(dst, *(*Amounts)(p), func(dst []byte, n int64) ([]byte, error) { return strconv.AppendInt(dst, n, 10), nil })
 }
 
-// appendMap appends an object with its members in the order of their names.
+// appendMap appends m as an object with sorted member names.
 func appendMap[K ~string, V any](dst []byte, m map[K]V, value func([]byte, V) ([]byte, error)) (_ []byte, err error) {
 	type member struct {
 		name  string
@@ -157,7 +156,7 @@ func appendMap[K ~string, V any](dst []byte, m map[K]V, value func([]byte, V) ([
 	members := few[:0]
 	for name, v := range m {
 		if members = append(members, member{string(name), v}); len(members) == len(m) {
-			break // to find the end of a map takes as long as to find a member
+			break // skip the final iteration step, which costs as much as finding a member
 		}
 	}
 	if len(members) > 1 {
@@ -175,7 +174,7 @@ func appendMap[K ~string, V any](dst []byte, m map[K]V, value func([]byte, V) ([
 	return append(dst, '}'), nil
 }
 
-// encodeData encodes the data of whatever event it is.
+// encodeData encodes event data of any type.
 func encodeData(dst []byte, p unsafe.Pointer) ([]byte, error) {
 	return appendCanonical(dst, *(*Data)(p))
 }
@@ -208,7 +207,7 @@ func encodeUint(dst []byte, p unsafe.Pointer) ([]byte, error) {
 
 func encodeAny(dst []byte, p unsafe.Pointer) ([]byte, error) { return appendAny(dst, *(*any)(p)) }
 
-// appendAny writes a value as JSON has them, and leaves every other to the library.
+// appendAny encodes the common JSON types directly, and falls back to the library for others.
 func appendAny(dst []byte, v any) ([]byte, error) {
 	switch is := v.(type) {
 	case string:
@@ -238,13 +237,13 @@ func pointerEncoder(elem encoder) encoder {
 	}
 }
 
-// sliceHeader is a slice of any type.
+// sliceHeader is the memory layout of a slice.
 type sliceHeader struct {
 	first    unsafe.Pointer
 	len, cap int
 }
 
-// at is the address of an element, where each has so many bytes.
+// at returns the address of element i, given the element size.
 func (s *sliceHeader) at(i int, size uintptr) unsafe.Pointer {
 	return unsafe.Add(s.first, uintptr(i)*size)
 }
@@ -273,7 +272,7 @@ func mapEncoder(t reflect.Type, elem encoder) encoder {
 		return nil
 	}
 	return func(dst []byte, p unsafe.Pointer) ([]byte, error) {
-		copies := map[string]unsafe.Pointer{} // what a map holds has no address
+		copies := map[string]unsafe.Pointer{} // map values are not addressable
 		for i := reflect.NewAt(t, p).Elem().MapRange(); i.Next(); {
 			value := reflect.New(t.Elem())
 			value.Elem().SetIterValue(i)
@@ -283,8 +282,8 @@ func mapEncoder(t reflect.Type, elem encoder) encoder {
 	}
 }
 
-// compareNames is the order of RFC 8785: by UTF-16 code units. That is the order
-// of the bytes, but that surrogates stand before what is above them.
+// compareNames orders names by UTF-16 code units, as RFC 8785 requires. This is byte order, except
+// that surrogate pairs sort before U+E000 to U+FFFF.
 func compareNames(a, b string) int {
 	for i := 0; i < len(a) && i < len(b); i++ {
 		if x, y := a[i], b[i]; x != y {

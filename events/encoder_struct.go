@@ -7,18 +7,18 @@ import (
 	"unsafe"
 )
 
-// member is a field of a struct, or of one embedded in it.
+// A member is a field of a struct, including promoted fields.
 type member struct {
-	opener string // the name as it is written, with its colon
+	prefix string // the quoted name and colon
 	offset uintptr
-	text   bool                      // it is a string, as most are
-	absent func(unsafe.Pointer) bool // whether it is left out; nil: never
+	text   bool                      // fast path for strings, the most common kind
+	absent func(unsafe.Pointer) bool // reports whether to omit the field; nil means never
 	encode encoder
 	name   string
 	typ    reflect.Type
 }
 
-// structEncoder writes the members of a struct; nil if one of them is left to the library.
+// structEncoder returns the encoder for a struct, or nil if a field requires the JSON library.
 func structEncoder(t reflect.Type, within layout) encoder {
 	members, ok := orderedMembers(t, within)
 	if !ok {
@@ -31,14 +31,14 @@ func structEncoder(t reflect.Type, within layout) encoder {
 			field := unsafe.Add(p, m.offset)
 			if m.text {
 				if s := *(*string)(field); s != "" || m.absent == nil {
-					dst, before = appendText(append(append(dst, before), m.opener...), s), ','
+					dst, before = appendText(append(append(dst, before), m.prefix...), s), ','
 				}
 				continue
 			}
 			if m.absent != nil && m.absent(field) {
 				continue
 			}
-			if dst, err = m.encode(append(append(dst, before), m.opener...), field); err != nil {
+			if dst, err = m.encode(append(append(dst, before), m.prefix...), field); err != nil {
 				return dst, err
 			}
 			before = ','
@@ -50,8 +50,8 @@ func structEncoder(t reflect.Type, within layout) encoder {
 	}
 }
 
-// orderedMembers lists the members of a struct as they are written; false if one of them is
-// left to the library.
+// orderedMembers returns the members of a struct in encoding order. It returns false if one of them
+// requires the JSON library.
 func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
 	members, ok := membersOf(t, 0, within)
 	sorted := slices.SortedFunc(slices.Values(members), func(a, b member) int { return compareNames(a.name, b.name) })
@@ -66,17 +66,17 @@ func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
 	return sorted, ok
 }
 
-// membersOf lists the members of a struct that stands at an offset in another;
-// false if one of them is left to the library.
+// membersOf returns the members of a struct that is embedded at offset at. It returns false if one
+// of them requires the JSON library.
 func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		offset := at + f.Offset
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
-		case !f.IsExported() && !f.Anonymous && f.Tag == "": // is no member
+		case !f.IsExported() && !f.Anonymous && f.Tag == "": // not encoded
 			continue
-		case f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !hasOwnForm(f.Type):
+		case f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !hasCustomCodec(f.Type):
 			inner, ok := membersOf(f.Type, offset, within)
 			if !ok {
 				return nil, false
@@ -86,23 +86,23 @@ func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool
 		case f.Anonymous || !f.IsExported() || name == "" || name == "-":
 			return nil, false
 		}
-		absent, known := absence(f.Type, options)
+		absent, known := omitTest(f.Type, options)
 		encode := makeEncoder(f.Type, within)
 		if !known || encode == nil {
 			return nil, false
 		}
-		all = append(all, member{name: name, opener: string(appendText(nil, name)) + ":", offset: offset, typ: f.Type,
+		all = append(all, member{name: name, prefix: string(appendText(nil, name)) + ":", offset: offset, typ: f.Type,
 			text: f.Type.Kind() == reflect.String, absent: absent, encode: encode})
 	}
 	return all, true
 }
 
-// absence says when a field with these options is left out.
-func absence(t reflect.Type, options string) (absent func(unsafe.Pointer) bool, known bool) {
+// omitTest returns the function that decides whether a field with these tag options is omitted.
+func omitTest(t reflect.Type, options string) (absent func(unsafe.Pointer) bool, known bool) {
 	switch kind := t.Kind(); {
 	case options == "":
 		return nil, true
-	case options == "omitzero": // of our types with IsZero, the zero value is the only one
+	case options == "omitzero": // our IsZero methods are true only for the zero value
 		return zeroTest(t), true
 	case options == "omitempty" && kind == reflect.Slice:
 		return func(p unsafe.Pointer) bool { return (*sliceHeader)(p).len == 0 }, t != rawType
@@ -112,7 +112,7 @@ func absence(t reflect.Type, options string) (absent func(unsafe.Pointer) bool, 
 	return nil, false
 }
 
-// zeroTest says whether a value of a type is its zero value.
+// zeroTest returns a function that reports whether a value of type t is zero.
 func zeroTest(t reflect.Type) func(unsafe.Pointer) bool {
 	switch t.Kind() {
 	case reflect.String:

@@ -1,13 +1,13 @@
 package events
 
-// Format is the version of events and of the bodies that are digested, where they do not
-// say otherwise. A reader refuses others.
+// Format is the version of events, and the default version of hashed bodies. Readers reject other
+// versions.
 const Format = 1
 
-// NewestLogFormat is the newest format of entries that this program reads and writes. A format
-// says which members and events an entry may hold, and by which rules it was decided. A
-// ledger writes the one that its log is in ([LedgerOpened]), so that nodes of an earlier
-// version can go on beside later ones.
+// NewestLogFormat is the newest entry format that this version reads and writes. A format
+// determines the members and events that an entry may contain, and the rules by which it was
+// decided. A ledger keeps writing the format of its log (see [LedgerOpened]), so that older and
+// newer nodes can run together.
 const NewestLogFormat = 3
 
 // LogFormat is the newest log format of version 0.2.0.
@@ -50,16 +50,16 @@ const (
 	TypePasskeysChanged     Type = "passkeys-changed"  // since format 2
 )
 
-// Data is what an event of one type says beside the common fields.
+// Data is the type-specific part of an event.
 //
 //sumtype:decl
 type Data interface {
-	// Type names the event that carries the data.
+	// Type returns the type of the event that carries the data.
 	Type() Type
 	isData()
 }
 
-// Event is one fact of the log. Members that do not apply are absent.
+// An Event is one fact in the log. Members that do not apply are omitted.
 type Event struct {
 	Actor        Actor         `json:"actor"`
 	CausalID     CausalID      `json:"causal_id,omitzero"`
@@ -76,7 +76,7 @@ type Event struct {
 	V            int           `json:"v"`
 }
 
-// Effects are the effects that the event names.
+// Effects returns the ids of the effects that the event refers to.
 func (e *Event) Effects() []EffectID {
 	if d, ok := e.Data.(Collected); ok {
 		return d.Effects

@@ -1,26 +1,37 @@
 package events
 
-// Guarantee is one fact that a contract promises about its operation (SPEC 13).
+// A Guarantee is a property that a contract promises for its operation (SPEC 13).
 type Guarantee string
 
 // The guarantees.
 const (
-	GuaranteeAudit                Guarantee = "audit"                 // the log has what must be recorded of a success
-	GuaranteeCleanup              Guarantee = "cleanup"               // at a success that is completed, what must be over is over
-	GuaranteeCompletion           Guarantee = "completion"            // some answer proves that it is done, not that it was accepted
-	GuaranteeConclusiveAbsence    Guarantee = "conclusive_absence"    // "not found" proves that nothing happened
-	GuaranteeConditionalWrite     Guarantee = "conditional_write"     // it is done only if what was seen still holds
-	GuaranteeFiniteCost           Guarantee = "finite_cost"           // it says what it costs at most
-	GuaranteeIdempotency          Guarantee = "idempotency"           // the service looks at the key of an effect
-	GuaranteeKeyEnforced          Guarantee = "key_enforced"          // and acts once for it, for a stated time
-	GuaranteePrecondition         Guarantee = "precondition"          // a request may state what was seen
-	GuaranteePreconditionRequired Guarantee = "precondition_required" // every request does
-	GuaranteePreview              Guarantee = "preview"               // the service shows something before commitment
-	GuaranteeQuery                Guarantee = "query"                 // the service can be asked what became of it
-	GuaranteeResubmitSameKey      Guarantee = "resubmit_same_key"     // the same request may be sent again
+	// the log records the required details of a success
+	GuaranteeAudit Guarantee = "audit"
+	// a completed success implies that the required cleanup has finished
+	GuaranteeCleanup Guarantee = "cleanup"
+	// a response can prove completion, not only acceptance
+	GuaranteeCompletion        Guarantee = "completion"
+	GuaranteeConclusiveAbsence Guarantee = "conclusive_absence" // "not found" proves that nothing happened
+	// the service acts only if the observed state is unchanged
+	GuaranteeConditionalWrite Guarantee = "conditional_write"
+	// the contract specifies a maximum cost
+	GuaranteeFiniteCost Guarantee = "finite_cost"
+	// the service uses the effect's idempotency key
+	GuaranteeIdempotency Guarantee = "idempotency"
+	// the service acts once per key, for a stated time
+	GuaranteeKeyEnforced Guarantee = "key_enforced"
+	// a request may carry a precondition
+	GuaranteePrecondition Guarantee = "precondition"
+	// every request must carry a precondition
+	GuaranteePreconditionRequired Guarantee = "precondition_required"
+	// the service can preview the effect
+	GuaranteePreview Guarantee = "preview"
+	// the service can be queried for the outcome
+	GuaranteeQuery           Guarantee = "query"
+	GuaranteeResubmitSameKey Guarantee = "resubmit_same_key" // the same request may be sent again
 )
 
-// Guarantees lists every guarantee, in order.
+// Guarantees returns all guarantees, sorted by name.
 func Guarantees() []Guarantee {
 	return []Guarantee{
 		GuaranteeAudit, GuaranteeCleanup, GuaranteeCompletion, GuaranteeConclusiveAbsence, GuaranteeConditionalWrite, GuaranteeFiniteCost,

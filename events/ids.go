@@ -2,19 +2,19 @@ package events
 
 // Named identifier types. All are opaque strings; knowing one grants nothing.
 type (
-	// LedgerID names one ledger (a ULID), pinned at creation.
+	// LedgerID is the ULID of a ledger, fixed at creation.
 	LedgerID string
 	// EventID is the ULID of one event.
 	EventID string
 	// EffectID is the ULID of one intended external action, issued by the ledger.
 	EffectID string
-	// TaskID names a node of a task tree; chosen by who opens it.
+	// TaskID identifies a task in a task tree. The user who opens the task chooses it.
 	TaskID string
 	// RunID groups the effects of one invocation; chosen by the producer.
 	RunID string
-	// CausalID names one step of a run; chosen by the producer.
+	// CausalID identifies one step of a run. The producer chooses it.
 	CausalID string
-	// PermitID is the ULID of a one-use authority.
+	// PermitID is the ULID of a permit.
 	PermitID string
 	// ReservationID is the ULID of the budget held by one admission.
 	ReservationID string
@@ -22,35 +22,36 @@ type (
 	ReceiptID string
 	// AttemptID is the ULID of one reconciliation attempt.
 	AttemptID string
-	// Tenant, Principal, OperationName and Unit are subject tokens (see [ValidToken]).
+	// Tenant is the name of a tenant. Tenant, Principal, OperationName and Unit are NATS subject
+	// tokens (see [ValidToken]).
 	Tenant string
-	// Principal is the token of a user within a tenant.
+	// Principal is the name of a user within a tenant.
 	Principal string
-	// OperationName is the token of a registered kind of effect.
+	// OperationName is the name of a registered operation.
 	OperationName string
-	// Unit is the token of something a budget counts, such as "usd_cents".
+	// Unit is the unit in which a budget is counted, such as "usd_cents".
 	Unit string
 	// Digest is a SHA-256 in 64 lower-case hexadecimal characters.
 	Digest string
 	// IdempotencyKey is "ek_" and a digest derived from the effect.
 	IdempotencyKey string
-	// Incarnation is the ULID of one life of a node's process.
+	// Incarnation is the ULID of one run of a node's process, from start to exit.
 	Incarnation string
-	// Actor is "<tenant>/<principal>": who caused an event.
+	// Actor identifies the user who caused an event, as "<tenant>/<principal>".
 	Actor string
 )
 
 // ZeroDigest is the prev of the first entry.
 const ZeroDigest Digest = "0000000000000000000000000000000000000000000000000000000000000000"
 
-// Reserved names of the ledger itself; refused for users.
+// Names reserved for the ledger. Users cannot have them.
 const (
 	SystemTenant    Tenant    = "_"
 	SystemPrincipal Principal = "ledger"
 	SystemActor     Actor     = "_/ledger"
 )
 
-// MaxID is the longest identifier that a request may carry, in bytes.
+// MaxID is the maximum length of an identifier in a request, in bytes.
 const MaxID = 256
 
 // MaxAmount is the largest amount of a unit: the largest integer that every
@@ -60,11 +61,11 @@ const MaxAmount int64 = 1<<53 - 1
 // Amounts maps a unit to an integer in [0, MaxAmount].
 type Amounts map[Unit]int64
 
-// ActorOf names a principal as the actor of events and the holder of tasks.
+// ActorOf returns the actor for a principal, as used in events and task holder lists.
 func ActorOf(t Tenant, p Principal) Actor { return Actor(string(t) + "/" + string(p)) }
 
-// ValidToken reports whether s can stand as one subject token of the ledger:
-// 1 to 64 characters of a-z 0-9 - _, and not the reserved "_".
+// ValidToken reports whether s is a valid subject token: 1 to 64 characters of a-z 0-9 - _, and not
+// the reserved "_".
 func ValidToken(s string) bool {
 	if len(s) == 0 || len(s) > 64 || s == string(SystemTenant) {
 		return false

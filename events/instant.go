@@ -23,7 +23,7 @@ func (i Instant) Add(d time.Duration) Instant { return i + Instant(d) }
 // Sub returns the duration from j to i.
 func (i Instant) Sub(j Instant) time.Duration { return time.Duration(i - j) }
 
-// IsZero reports whether there is no instant.
+// IsZero reports whether i is unset.
 func (i Instant) IsZero() bool { return i == 0 }
 
 func (i Instant) String() string { return string(i.append(make([]byte, 0, 32))) }
@@ -31,8 +31,8 @@ func (i Instant) String() string { return string(i.append(make([]byte, 0, 32))) 
 // AppendText writes RFC 3339 in UTC.
 func (i Instant) AppendText(dst []byte) ([]byte, error) { return i.append(dst), nil }
 
-// append writes what [time.RFC3339Nano] stands for, in a third of the time. Every instant has a
-// year of four digits.
+// append formats i as [time.RFC3339Nano], three times faster than package time. It relies on every
+// instant having a four-digit year.
 func (i Instant) append(dst []byte) []byte {
 	t := i.Time()
 	year, month, day := t.Date()
@@ -56,7 +56,7 @@ func (i Instant) append(dst []byte) []byte {
 		end--
 	}
 	if nanos == 0 {
-		end-- // the point
+		end-- // drop the decimal point
 	}
 	return append(append(dst, text[:end]...), 'Z')
 }
@@ -82,12 +82,12 @@ func (i *Instant) UnmarshalText(b []byte) error {
 
 var rfc3339 = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$`)
 
-// ParseInstant accepts any RFC 3339 time after the epoch, with up to
-// nanoseconds, as requests carry it.
+// ParseInstant parses a time from a request. It accepts any RFC 3339 time after the epoch, with at
+// most nanosecond precision.
 func ParseInstant(s string) (Instant, error) {
 	t, err := time.Parse(time.RFC3339Nano, s)
-	if err != nil || !rfc3339.MatchString(s) { // time.Parse takes more than RFC 3339
-		return 0, fmt.Errorf("want an RFC 3339 time with up to nanoseconds")
+	if err != nil || !rfc3339.MatchString(s) { // time.Parse is more lenient than RFC 3339
+		return 0, fmt.Errorf("want an RFC 3339 time with at most nanosecond precision")
 	}
 	if y := t.UTC().Year(); y < 1970 || y > 2200 || t.Equal(time.Unix(0, 0)) {
 		return 0, fmt.Errorf("year out of range 1970 to 2200")

@@ -6,15 +6,14 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Newer wraps [ErrNewer] if a JSON object says, in its member v, that it is of a later
-// version than known; else it is nil. Ask it about what does not decode, before that is
-// called damaged.
+// Newer returns an error that wraps [ErrNewer] if the member v of a JSON object is greater than
+// known, and nil otherwise. Call it after a decoding failure, before reporting damage.
 func Newer(body []byte, known int) error {
 	var o struct {
 		V int `json:"v"`
 	}
 	if json.Unmarshal(body, &o) == nil && o.V > known {
-		return fmt.Errorf("%w: its version is %d, and this program knows %d", ErrNewer, o.V, known)
+		return fmt.Errorf("%w: it has version %d, but this program supports up to version %d", ErrNewer, o.V, known)
 	}
 	return nil
 }

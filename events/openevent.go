@@ -2,15 +2,14 @@ package events
 
 import "fmt"
 
-// OpenEvent decodes the stored bytes of one event, as strictly as [Open] does those of
-// an entry.
+// OpenEvent decodes one stored event, as strictly as [Open] decodes an entry.
 func OpenEvent(body []byte) (Event, error) {
 	s, err := Open(SealEncoded(Entry{V: NewestLogFormat, Prev: ZeroDigest, Time: 1}, [][]byte{body}).Body)
 	if err != nil {
 		return Event{}, err
 	}
 	if len(s.Events) != 1 {
-		return Event{}, fmt.Errorf("%w: not one event", ErrCorrupt)
+		return Event{}, fmt.Errorf("%w: not exactly one event", ErrCorrupt)
 	}
 	return s.Events[0], nil
 }

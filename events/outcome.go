@@ -1,8 +1,8 @@
 package events
 
-// The events of an effect from its admission to its outcome.
+// This file defines the events of an effect from its admission to its outcome.
 
-// ReservationLine is what one task holds of one unit for one admission.
+// A ReservationLine is the amount of one unit that an admission reserves in one task.
 type ReservationLine struct {
 	Amount int64  `json:"amount"`
 	TaskID TaskID `json:"task_id"`
@@ -16,7 +16,7 @@ type Reservation struct {
 	ReservationID ReservationID     `json:"reservation_id"`
 }
 
-// Intent is fixed at admission; its digest stands in every later event.
+// Intent is fixed at admission. Every later event of the effect carries its digest.
 type Intent struct {
 	AuthorizationSHA256 Digest         `json:"authorization_sha256"`
 	BindingDigest       Digest         `json:"binding_digest"`
@@ -50,7 +50,7 @@ type Receipt struct {
 	V                int       `json:"v"`
 }
 
-// Dispatcher names who claimed: a node and one life of its process.
+// Dispatcher identifies the node and incarnation that made a claim.
 type Dispatcher struct {
 	Incarnation Incarnation `json:"incarnation"`
 	Node        string      `json:"node"`
@@ -66,7 +66,7 @@ type Dispatched struct {
 	Receipt          Receipt    `json:"receipt"`
 }
 
-// Outcome is what is proven about an effect. The zero Outcome proves nothing.
+// Outcome is the proven result of an effect. The zero Outcome proves nothing.
 type Outcome string
 
 // The outcomes.
@@ -78,22 +78,22 @@ const (
 	OutcomeNoEffect  Outcome = "no_effect"
 )
 
-// Means says how far a succeeded outcome reaches.
+// Means specifies whether a success is an accepted or a completed job.
 type Means string
 
-// The reaches of an outcome.
+// Values of [Means].
 const (
-	MeansAccepted  Means = "accepted"  // the service took the job
-	MeansCompleted Means = "completed" // it is done
+	MeansAccepted  Means = "accepted"  // the service accepted the job
+	MeansCompleted Means = "completed" // the service finished the job
 )
 
-// Evidence is what somebody actually proved, with its source. Named has at most 8 KiB, all of it
-// 10 KiB encoded; secrets are scrubbed before it is built.
+// Evidence is the proof of an outcome, with its source. Named is limited to 8 KiB, and the whole
+// encoding to 10 KiB. Secrets are scrubbed before it is built.
 type Evidence struct {
 	At        Instant  `json:"at,omitzero"`
-	Cleanup   *Cleanup `json:"cleanup,omitzero"`   // of a program; log format 2
-	Detail    string   `json:"detail,omitzero"`    // what happened, in words
-	Named     Raw      `json:"named,omitzero"`     // the values the matched rule names
+	Cleanup   *Cleanup `json:"cleanup,omitzero"`   // for the exec adapter; since log format 2
+	Detail    string   `json:"detail,omitzero"`    // human-readable description
+	Named     Raw      `json:"named,omitzero"`     // the values that the matched rule refers to
 	Reference string   `json:"reference,omitzero"` // operator: document, ticket, statement
 	// Result is the value of the matched rule's result expression, at most [MaxResult] bytes in
 	// addition to the rest. Since log format 3.
@@ -102,7 +102,7 @@ type Evidence struct {
 	// base64, at most [MaxSealedResult] bytes. Shredding the payload destroys its key.
 	ResultSealed string `json:"result_sealed,omitzero"`
 	Rule         string `json:"rule,omitzero"`   // the contract's rule that matched, such as "outcomes[0]"
-	SHA256       Digest `json:"sha256,omitzero"` // of the response body
+	SHA256       Digest `json:"sha256,omitzero"` // digest of the response body
 	Source       string `json:"source"`          // "adapter", "query", "resubmission", "operator", "ledger"
 	Status       int64  `json:"status,omitzero"` // the service's status: HTTP code, exit code
 	Who          Actor  `json:"who,omitzero"`
@@ -114,19 +114,20 @@ const (
 	MaxSealedResult = 11 << 10
 )
 
-// Cleanup says what became of all processes that the run of a program has started.
+// Cleanup reports the fate of all processes started by one run of a program.
 type Cleanup struct {
-	By     string `json:"by"`              // what held them: "cgroup" or "subreaper"
-	Killed int    `json:"killed,omitzero"` // that were left when the program ended
-	Over   bool   `json:"over"`            // all have provably ended
+	By string `json:"by"` // the containment mechanism: "cgroup" or "subreaper"
+	// number of processes still running when the program exited
+	Killed int  `json:"killed,omitzero"`
+	Over   bool `json:"over"` // all processes have provably exited
 }
 
-// Settled: the outcome is proven.
+// Settled records the proven outcome of an effect.
 type Settled struct {
 	AttemptID AttemptID `json:"attempt_id,omitzero"`
-	// AuditIncomplete: the result waited in the spool while the ledger was away.
+	// AuditIncomplete is set if the result was spooled while the ledger was unavailable.
 	AuditIncomplete bool     `json:"audit_incomplete,omitzero"`
-	Cost            Amounts  `json:"cost"` // what was charged, per unit; {} with no_effect
+	Cost            Amounts  `json:"cost"` // the amount charged per unit; {} for no_effect
 	CostInvalid     bool     `json:"cost_invalid,omitzero"`
 	Evidence        Evidence `json:"evidence"`
 	Late            bool     `json:"late,omitzero"`
@@ -142,22 +143,23 @@ type Settled struct {
 	RetryAfterMS int64     `json:"retry_after_ms,omitzero"`
 	Signature    string    `json:"signature,omitzero"`
 	Statement    string    `json:"statement,omitzero"`
-	WebAuthn     *WebAuthn `json:"webauthn,omitzero"` // instead of Signature
+	WebAuthn     *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
 }
 
-// Unknown: dispatch possibly happened and nothing proves the outcome.
+// Unknown records that the effect may have been sent and that its outcome is not proven.
 type Unknown struct {
 	AuditIncomplete bool      `json:"audit_incomplete,omitzero"`
 	Evidence        *Evidence `json:"evidence,omitzero"`
 	Reason          Reason    `json:"reason"`
-	// Reservation is what an effect holds from now on that was not admitted in this log.
+	// Reservation is the budget reserved from now on for an effect that was not admitted in this
+	// log.
 	Reservation *Reservation `json:"reservation,omitzero"`
-	// SendEnded: the claiming incarnation recorded the end of its send, or has
-	// provably ended; nothing of this claim can reach the service any more.
+	// SendEnded is set if the claiming incarnation recorded the end of its send or has provably
+	// exited. Nothing from this claim can still reach the service.
 	SendEnded bool `json:"send_ended,omitzero"`
 }
 
-// Method is how an attempt asks.
+// Method is the way in which a reconciliation attempt determines the outcome.
 type Method string
 
 // The methods of reconciliation.
@@ -166,7 +168,7 @@ const (
 	MethodResubmitSameKey Method = "resubmit_same_key"
 )
 
-// ReconcileStarted: one bounded attempt began.
+// ReconcileStarted records the start of a time-limited reconciliation attempt.
 type ReconcileStarted struct {
 	AttemptID    AttemptID  `json:"attempt_id"`
 	AuthorizedBy Actor      `json:"authorized_by"`
@@ -175,7 +177,7 @@ type ReconcileStarted struct {
 	Method       Method     `json:"method"`
 }
 
-// AttemptResult is how an attempt ended.
+// AttemptResult is the result of a reconciliation attempt.
 type AttemptResult string
 
 // The results of an attempt.
@@ -185,43 +187,45 @@ const (
 	AttemptSuperseded   AttemptResult = "superseded"
 )
 
-// ReconcileEnded: the attempt ended.
+// ReconcileEnded records the end of a reconciliation attempt.
 type ReconcileEnded struct {
 	AttemptID AttemptID     `json:"attempt_id"`
 	Evidence  *Evidence     `json:"evidence,omitzero"`
 	Result    AttemptResult `json:"result"`
-	// Unanswered: the service has not answered the question (a wrong secret, an
-	// overload, no connection), so the attempt does not count. Since format 2.
+	// Unanswered is set if the service did not process the query, for example because of a wrong
+	// secret, overload or a connection failure. Such an attempt does not count. Since log format 2.
 	Unanswered bool `json:"unanswered,omitzero"`
 }
 
-// Acknowledged: an operator accepted the risk; state and reservation stay.
+// Acknowledged records that an operator accepted the risk of an unknown effect. The state and the
+// reservation are unchanged.
 type Acknowledged struct {
 	By     Actor  `json:"by"`
 	Reason string `json:"reason"`
 }
 
-// Contradicted: evidence after settled that does not agree; the state stays.
+// Contradicted records later evidence that disagrees with a settled outcome. The state is
+// unchanged.
 type Contradicted struct {
-	Cost     Amounts  `json:"cost,omitempty"` // extra, charged as overrun
+	Cost     Amounts  `json:"cost,omitempty"` // additional cost, charged as overrun
 	Evidence Evidence `json:"evidence"`
 	Outcome  Outcome  `json:"outcome"`
 }
 
-// AdmissionRefused: a permitted effect was not admitted, for want of budget, exposure
-// or room. It stays permitted. Only a refusal for another reason than the last one is
-// recorded.
+// AdmissionRefused records that a permitted effect was not admitted for lack of budget, exposure or
+// capacity. The effect stays permitted. A refusal is recorded only if its reason differs from the
+// previous one.
 type AdmissionRefused struct {
 	Code    string `json:"code"`           // as in the reply, such as "budget_exceeded"
-	Field   string `json:"field,omitzero"` // the unit that lacks
+	Field   string `json:"field,omitzero"` // the unit that is insufficient
 	Message string `json:"message"`
 }
 
-// Completed: the job that the service had only accepted is over. What was settled stays
-// as it is; what the job cost beyond that is charged as overrun.
+// Completed records the end of a job that the service had only accepted. The settled outcome is
+// unchanged, and any additional cost is charged as overrun.
 type Completed struct {
 	AttemptID   AttemptID `json:"attempt_id,omitzero"`
-	Cost        Amounts   `json:"cost"` // further cost, per unit
+	Cost        Amounts   `json:"cost"` // additional cost per unit
 	CostInvalid bool      `json:"cost_invalid,omitzero"`
 	Evidence    Evidence  `json:"evidence"`
 	Outcome     Outcome   `json:"outcome"`
@@ -230,12 +234,12 @@ type Completed struct {
 	Reason      Reason    `json:"reason"` // reconciled or operator_established
 	Signature   string    `json:"signature,omitzero"`
 	Statement   string    `json:"statement,omitzero"`
-	WebAuthn    *WebAuthn `json:"webauthn,omitzero"` // instead of Signature
+	WebAuthn    *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
 }
 
-// Spooled: the result of the send had waited outside of the log, and nothing was left to
-// decide by it when it came. So the record of the effect is incomplete, and says so.
+// Spooled records a send result that was delayed in the spool and arrived too late to change the
+// effect's state. It marks the effect's audit record as incomplete.
 type Spooled struct {
 	Evidence Evidence `json:"evidence"`
-	Outcome  Outcome  `json:"outcome,omitzero"` // what the result proved; absent if nothing
+	Outcome  Outcome  `json:"outcome,omitzero"` // the outcome that the result proved, if any
 }

@@ -1,23 +1,25 @@
 package events
 
-// Passkey is the public half of a key that a person's device keeps for one origin (WebAuthn).
+// A Passkey is the public part of a WebAuthn credential that a person's device stores for one
+// origin.
 type Passkey struct {
-	AddedAt   Instant `json:"added_at"`
-	ID        string  `json:"credential_id"`       // base64url
-	InvitedBy string  `json:"invited_by,omitzero"` // who let the user register it, in words
-	Origin    string  `json:"origin"`              // such as "https://ledger.example.org"
-	PublicKey string  `json:"public_key"`          // SubjectPublicKeyInfo of RFC 5280, base64url
-	RPID      string  `json:"rp_id"`               // the host of the origin
+	AddedAt Instant `json:"added_at"`
+	ID      string  `json:"credential_id"` // base64url
+	// description of who invited the user to register it
+	InvitedBy string `json:"invited_by,omitzero"`
+	Origin    string `json:"origin"`     // such as "https://ledger.example.org"
+	PublicKey string `json:"public_key"` // SubjectPublicKeyInfo of RFC 5280, base64url
+	RPID      string `json:"rp_id"`      // the host of the origin
 }
 
-// PasskeysChanged: the passkeys that a user has from now on, all of them. Since format 2.
+// PasskeysChanged records a user's complete new set of passkeys. Since log format 2.
 type PasskeysChanged struct {
 	Passkeys []Passkey `json:"passkeys"`
 	User     Actor     `json:"user"`
 }
 
-// WebAuthn is what a passkey signs with, in the members and the base64url of the WebAuthn
-// standard. Its challenge is the SHA-256 of the statement that is signed.
+// WebAuthn is a passkey assertion, with the member names and base64url encoding of the WebAuthn
+// standard. Its challenge is the SHA-256 of the signed statement.
 type WebAuthn struct {
 	AuthenticatorData string `json:"authenticator_data"`
 	ClientDataJSON    string `json:"client_data_json"`
@@ -30,5 +32,5 @@ func (PasskeysChanged) Type() Type { return TypePasskeysChanged }
 
 func (PasskeysChanged) isData() {}
 
-// MaxBatch is how many effects one signature of a passkey can decide about.
+// MaxBatch is the maximum number of effects that one passkey signature can approve or deny.
 const MaxBatch = 100

@@ -2,11 +2,10 @@ package events
 
 import "bytes"
 
-// plain reports whether b is one JSON value that surely is in canonical form: no
-// white space, names and strings of ASCII without escapes, integers of
-// at most 15 digits. What it does not know it leaves to the library. It costs a
-// tenth of formatting the value again, and most values are plain.
-func plain(b []byte) bool {
+// isPlainJSON reports whether b is a single JSON value that is obviously canonical: it has no white
+// space, only ASCII strings without escapes, and only integers of at most 15 digits. A false result
+// is inconclusive. The check costs a tenth of reformatting, and most values pass it.
+func isPlainJSON(b []byte) bool {
 	rest, ok := plainValue(b, MaxDepth)
 	return ok && len(rest) == 0
 }

@@ -20,7 +20,7 @@ func (p Position) append(dst []byte) []byte {
 	return strconv.AppendInt(append(strconv.AppendUint(dst, p.Seq, 10), '.'), int64(p.Index), 10)
 }
 
-// Less orders positions as the log does.
+// Less reports whether p precedes q in the log.
 func (p Position) Less(q Position) bool {
 	return p.Seq < q.Seq || p.Seq == q.Seq && p.Index < q.Index
 }

@@ -2,133 +2,139 @@ package events
 
 import "github.com/go-json-experiment/json/jsontext"
 
-// The events that create the ledger and change its rules.
+// This file defines the events that create the ledger and change its rules.
 
-// LedgerOpened: the ledger was created, or a node took over. With Standby a node has started
-// while another one leads; in both cases the earlier lives of the node are over.
+// LedgerOpened records that the ledger was created or that a node became the leader. If Standby is
+// set, a node started while another node leads. Either way, the node's earlier incarnations have
+// ended.
 type LedgerOpened struct {
-	Format           int         `json:"format,omitzero"` // of the entries from this one on; 0 is the first
-	LedgerID         LedgerID    `json:"ledger_id"`
-	Limits           Limits      `json:"limits"`
-	Node             string      `json:"node"`
-	Program          string      `json:"program"`
-	Standby          bool        `json:"standby,omitzero"`
-	Store            Store       `json:"store,omitzero"` // as the leader found it; since format 2
+	// log format from this entry on; 0 means format 1
+	Format   int      `json:"format,omitzero"`
+	LedgerID LedgerID `json:"ledger_id"`
+	Limits   Limits   `json:"limits"`
+	Node     string   `json:"node"`
+	Program  string   `json:"program"`
+	Standby  bool     `json:"standby,omitzero"`
+	// as observed by the leader; since log format 2
+	Store            Store       `json:"store,omitzero"`
 	StoreFingerprint Digest      `json:"store_fingerprint"`
 	Writer           Incarnation `json:"writer"`
 }
 
-// Store is how the log of a ledger is kept.
+// Store describes how a ledger's log is stored.
 type Store struct {
 	Kind     StoreKind `json:"kind"`
 	Replicas int       `json:"replicas"` // copies on different servers
 	Sync     Sync      `json:"sync"`
 }
 
-// StoreKind says whose server keeps a log.
+// StoreKind specifies which kind of NATS server stores the log.
 type StoreKind string
 
 // The kinds of stores.
 const (
-	StoreEmbedded StoreKind = "embedded" // the node's own
-	StoreExternal StoreKind = "external" // NATS servers that are configured apart from the node
+	StoreEmbedded StoreKind = "embedded" // the server embedded in the node
+	StoreExternal StoreKind = "external" // separately configured NATS servers
 )
 
-// Sync says when an acknowledged entry is on disk.
+// Sync specifies when an acknowledged entry is flushed to disk.
 type Sync string
 
-// The ways to synchronize.
+// Values of [Sync].
 const (
-	SyncAlways Sync = "always" // before it is acknowledged
-	SyncServer Sync = "server" // when the configuration of the servers says; a client cannot ask them
+	SyncAlways Sync = "always" // before the acknowledgement
+	SyncServer Sync = "server" // depends on the servers' configuration, which clients cannot query
 )
 
 // Limits are the finite bounds of a ledger (SPEC 14). The zero value of a field
 // is replaced by the profile's default before it is logged.
 type Limits struct {
-	EffectRecords        int64  `json:"effect_records"`         // retained effect records
-	LiveBytes            int64  `json:"live_bytes"`             // encoded records in the state, bytes
-	LogBytes             int64  `json:"log_bytes"`              // the whole log, bytes
-	PermitTTLMS          int64  `json:"permit_ttl_ms"`          // from issue to expiry
-	PreparedPerPrincipal int64  `json:"prepared_per_principal"` // live prepared effects of one principal
+	EffectRecords int64 `json:"effect_records"` // retained effect records
+	// total encoded size of the records in the state
+	LiveBytes   int64 `json:"live_bytes"`
+	LogBytes    int64 `json:"log_bytes"`     // size of the whole log
+	PermitTTLMS int64 `json:"permit_ttl_ms"` // lifetime of a permit
+	// live prepared effects per principal
+	PreparedPerPrincipal int64  `json:"prepared_per_principal"`
 	Profile              string `json:"profile"`
-	RecordBytes          int64  `json:"record_bytes"`       // one encoded event with its envelope, bytes
-	RequestsInFlight     int64  `json:"requests_in_flight"` // of one principal
+	// encoded size of one event, including its envelope
+	RecordBytes      int64 `json:"record_bytes"`
+	RequestsInFlight int64 `json:"requests_in_flight"` // concurrent requests per principal
 }
 
-// LimitsChanged: the owner's bounds of the ledger, all of them. Since format 2; before, the
-// limits are those of the last [LedgerOpened].
+// LimitsChanged records the ledger's complete new limits. Since log format 2. In format 1, the
+// latest [LedgerOpened] sets the limits.
 type LimitsChanged struct {
 	Limits   Limits `json:"limits"`
-	Revision int64  `json:"revision"` // the limits that the ledger was created with are the first
+	Revision int64  `json:"revision"` // the limits at creation are revision 1
 }
 
-// LedgerRecovered: an operator restored a damaged store; or, with Confirmed, has the ledger
-// go on in the directory where it is now.
+// LedgerRecovered records that an operator restored a damaged store or, if Confirmed is set,
+// allowed the ledger to continue in its current directory.
 type LedgerRecovered struct {
 	Confirmed *PlaceConfirmed `json:"confirmed,omitzero"`
 	From      string          `json:"from"`
-	// HistoryMissing: the ledger may have gone on elsewhere behind LastGood, or have lost what
-	// it did there. Until somebody confirms that, nothing is written or sent.
+	// HistoryMissing is set if the ledger may have continued elsewhere after LastGood, or may have
+	// lost later entries. Nothing is written or sent until an operator confirms.
 	HistoryMissing bool     `json:"history_missing,omitzero"`
 	LastGood       Position `json:"last_good"`
 	NewFingerprint Digest   `json:"new_fingerprint"`
 	OldFingerprint Digest   `json:"old_fingerprint"`
-	Since          Instant  `json:"since,omitzero"` // of the last entry before what is missing
+	Since          Instant  `json:"since,omitzero"` // time of the last entry before the gap
 }
 
-// PlaceConfirmed is the owner's word that a ledger goes on at a place.
+// PlaceConfirmed is the owner's confirmation that a ledger continues at a location.
 type PlaceConfirmed struct {
-	// Allowed are operations that take new effects though their service may do again what
-	// is missing in the history.
+	// Allowed lists the operations that accept new effects even though their service might repeat
+	// an effect from the missing history.
 	Allowed []OperationName `json:"allowed,omitempty"`
-	// HeadKey is the public key that signs the heads from here on: the one before may have
-	// signed what is missing in the history.
+	// HeadKey is the public key that signs heads from now on. It is replaced because the previous
+	// key may have signed the missing history.
 	HeadKey string `json:"head_key,omitzero"`
 	Node    string `json:"node"`
 	Place   string `json:"place"`
 }
 
-// KeyChanged: a key of the ledger itself has another one in its place. What was made with the
-// former one stays valid. Since format 2.
+// KeyChanged records the rotation of one of the ledger's keys. Data signed or sealed with the
+// former key stays valid. Since log format 2.
 type KeyChanged struct {
-	Former    string    `json:"former"` // as PublicKey
+	Former    string    `json:"former"` // the previous public key
 	Key       LedgerKey `json:"key"`
 	PublicKey string    `json:"public_key"`
-	Statement string    `json:"statement,omitzero"` // of [KeyOfHeads]: that this is so, signed by the former one
+	// for [KeyOfHeads], the succession statement signed by the former key
+	Statement string `json:"statement,omitzero"`
 }
 
-// LedgerKey names a key of the ledger itself.
+// LedgerKey identifies one of the ledger's keys.
 type LedgerKey string
 
 // The keys of a ledger.
 const (
 	KeyOfHeads    LedgerKey = "heads"    // signs heads and proofs
 	KeyOfPayloads LedgerKey = "payloads" // seals protected payloads
-	KeyOfLedger   LedgerKey = "ledger"   // lets effectd itself in to NATS servers
+	KeyOfLedger   LedgerKey = "ledger"   // authenticates effectd to NATS servers
 )
 
-// OperationRegistered: the owner admitted a contract. The envelope's operation
-// is its name.
+// OperationRegistered records a new contract version. The envelope's operation is its name.
 type OperationRegistered struct {
 	Contract string `json:"contract"` // the YAML text, as loaded
 	Digest   Digest `json:"digest"`
 	Version  int64  `json:"version"`
 }
 
-// OperationRetired: a version takes no new effects.
+// OperationRetired records that an operation version accepts no new effects.
 type OperationRetired struct {
 	Version int64 `json:"version"`
 }
 
-// PolicyChanged: the owner's Cedar policy, whole.
+// PolicyChanged records the complete new Cedar policy.
 type PolicyChanged struct {
 	Policy       string `json:"policy"`
 	PolicySHA256 Digest `json:"policy_sha256"`
-	Revision     int64  `json:"revision"` // from 1
+	Revision     int64  `json:"revision"` // starts at 1
 }
 
-// Role is what a principal may do (SPEC 6, 12).
+// A Role determines what a principal may do (SPEC 6, 12).
 type Role string
 
 // The roles.
@@ -140,31 +146,32 @@ const (
 	RoleExecutor Role = "executor"
 )
 
-// User is one row of the principal table.
+// A User is one entry in the ledger's user list.
 type User struct {
-	// ID is the public key that the user came with, where it has another one now. Logs of
-	// format 1 have none.
+	// ID is the user's original public key, if the key has been rotated. Since log format 2.
 	ID string `json:"user_id,omitzero"`
-	// ExpiresAt is when the user and its key end by themselves; absent: they do not. Logs of
-	// format 1 have none.
+	// ExpiresAt is the time at which the user and its key expire, or zero for never. Since log
+	// format 2.
 	ExpiresAt Instant `json:"expires_at,omitzero"`
-	// FormerKey is good beside PublicKey until FormerUntil, while one takes the place of the other.
-	// Logs of format 1 have neither.
-	FormerKey   string    `json:"former_key,omitzero"`
-	FormerUntil Instant   `json:"former_until,omitzero"`
-	Log         *bool     `json:"log,omitzero"`         // auditor: whether it reads log and feed; absent: it does
-	Operations  []string  `json:"operations,omitempty"` // executor: the operations it serves
-	Principal   Principal `json:"principal"`
-	PublicKey   string    `json:"public_key"` // nkey, "U…"
-	Role        Role      `json:"role"`
-	Tenant      Tenant    `json:"tenant"`
+	// FormerKey is valid in addition to PublicKey until FormerUntil, during a key rotation. Since
+	// log format 2.
+	FormerKey   string  `json:"former_key,omitzero"`
+	FormerUntil Instant `json:"former_until,omitzero"`
+	// auditor only: may read the log and the feed (default true)
+	Log *bool `json:"log,omitzero"`
+	// executor only: the operations that it serves
+	Operations []string  `json:"operations,omitempty"`
+	Principal  Principal `json:"principal"`
+	PublicKey  string    `json:"public_key"` // nkey, "U…"
+	Role       Role      `json:"role"`
+	Tenant     Tenant    `json:"tenant"`
 }
 
-// Expired reports whether the user's time is over.
+// Expired reports whether the user has expired at the given time.
 func (u User) Expired(at Instant) bool { return u.ExpiresAt != 0 && at >= u.ExpiresAt }
 
-// KeyNamed is the key that a signature of the user must be by, if that names one: the former
-// key while it is good, else the user's own.
+// KeyNamed returns the key that must verify a signature that claims to be by the key name. That is
+// the former key if name matches it and it is still valid, and the current key otherwise.
 func (u User) KeyNamed(name string, at Instant) string {
 	if u.FormerKey != "" && name == u.FormerKey && at < u.FormerUntil {
 		return name
@@ -172,8 +179,8 @@ func (u User) KeyNamed(name string, at Instant) string {
 	return u.PublicKey
 }
 
-// Identity tells the user from a later one of the same name: it is the public key that the
-// user came with, and stays when the key is changed.
+// Identity returns the user's original public key. It survives key rotation, and distinguishes the
+// user from a later user with the same name.
 func (u User) Identity() string {
 	if u.ID != "" {
 		return u.ID
@@ -181,25 +188,27 @@ func (u User) Identity() string {
 	return u.PublicKey
 }
 
-// ReadsLog reports whether the user, if an auditor, reads every entry of the log.
+// ReadsLog reports whether the user, if an auditor, may read the whole log.
 func (u User) ReadsLog() bool { return u.Log == nil || *u.Log }
 
-// AccessChanged: the new principal table, sorted by tenant and principal.
+// AccessChanged records the complete new user list, sorted by tenant and principal.
 type AccessChanged struct {
-	Revision int64  `json:"revision"` // from 1
+	Revision int64  `json:"revision"` // starts at 1
 	Users    []User `json:"users"`
 }
 
-// TaskOpened: a node of a task tree. The envelope's task_id is its id.
+// TaskOpened records a new task. The envelope's task_id is its id.
 type TaskOpened struct {
 	Budgets   Amounts `json:"budgets"`
 	ExpiresAt Instant `json:"expires_at"`
-	// ExpiresInMS is what was asked for instead of ExpiresAt; log format 2.
-	ExpiresInMS int64       `json:"expires_in_ms,omitzero"`
-	Exposure    Amounts     `json:"exposure,omitempty"`
-	Holders     []Actor     `json:"holders"`
-	Parent      TaskID      `json:"parent,omitzero"`
-	Require     []Guarantee `json:"require,omitempty"` // of every contract that is used in it, or below; log format 2
+	// ExpiresInMS is the requested lifetime, if the request gave one instead of ExpiresAt. Since
+	// log format 2.
+	ExpiresInMS int64   `json:"expires_in_ms,omitzero"`
+	Exposure    Amounts `json:"exposure,omitempty"`
+	Holders     []Actor `json:"holders"`
+	Parent      TaskID  `json:"parent,omitzero"`
+	// required of every contract used in the task or its descendants; since log format 2
+	Require []Guarantee `json:"require,omitempty"`
 }
 
 // TaskClosed ends the authority of the task and its descendants.
@@ -207,15 +216,15 @@ type TaskClosed struct {
 	Reason string `json:"reason,omitzero"`
 }
 
-// RunCancelled: no further admission in the run; its outcome can only be
-// [RunOutcomeCancelled], which logs of the first versions do not say.
+// RunCancelled records that the run admits no further effects. Its outcome is always
+// [RunOutcomeCancelled], which the earliest logs omit.
 type RunCancelled struct {
 	Outcome   RunOutcome `json:"outcome,omitzero"`
 	Principal Principal  `json:"principal"`
 	Reason    string     `json:"reason,omitzero"`
 }
 
-// RunOutcome is the one immutable result of a run.
+// RunOutcome is the final result of a run.
 type RunOutcome string
 
 // The run outcomes (SPEC 15).
@@ -227,19 +236,19 @@ const (
 	RunOutcomeCancelled  RunOutcome = "cancelled"
 )
 
-// RunFinished: the outcome of a run, once.
+// RunFinished records the final outcome of a run.
 type RunFinished struct {
 	Outcome   RunOutcome `json:"outcome"`
 	Principal Principal  `json:"principal"`
 }
 
-// Collected: old terminal records left the live state.
+// Collected records that old terminal effects were removed from the live state.
 type Collected struct {
 	Effects []EffectID `json:"effects"`
 	Horizon Instant    `json:"horizon"`
 }
 
-// Raw is JSON kept as it was digested: always in canonical form.
+// Raw is JSON in canonical form, exactly as it was hashed.
 type Raw = jsontext.Value
 
 func (LedgerOpened) Type() Type        { return TypeLedgerOpened }

@@ -17,9 +17,9 @@ func appendText(dst []byte, s string) []byte {
 	return dst
 }
 
-// plainLen is how many bytes of a text stand in a JSON string as they are, up to the first that
-// may not: a quote, a backslash, a control character, or what is not ASCII. It looks at eight
-// bytes at a time, since most of what the ledger writes are long identifiers and digests.
+// plainLen returns the length of the longest prefix of b without quotes, backslashes, control
+// characters or non-ASCII bytes. It scans eight bytes at a time, because most strings in the ledger
+// are long ids and digests.
 func plainLen(b []byte) int {
 	if len(b) < 8 {
 		for i, c := range b {
@@ -30,16 +30,16 @@ func plainLen(b []byte) int {
 		return len(b)
 	}
 	for rest := b; len(rest) > 8; rest = rest[8:] {
-		if found := special(rest); found != 0 {
+		if found := specialMask(rest); found != 0 {
 			return len(b) - len(rest) + bits.TrailingZeros64(found)/8
 		}
 	}
-	return len(b) - 8 + bits.TrailingZeros64(special(b[len(b)-8:]))/8
+	return len(b) - 8 + bits.TrailingZeros64(specialMask(b[len(b)-8:]))/8
 }
 
-// special looks at eight bytes. Its lowest bit that is set belongs to the first of them that is
-// not plain: that one is not ASCII, or a subtraction borrows there.
-func special(b []byte) uint64 {
+// specialMask tests the first eight bytes of b. The lowest set bit of the result marks the first
+// special byte, which either has its high bit set or makes one of the subtractions borrow.
+func specialMask(b []byte) uint64 {
 	const each = 0x0101010101010101
 	x := binary.LittleEndian.Uint64(b)
 	return (x | (x - ' '*each) | ((x ^ '"'*each) - each) | ((x ^ '\\'*each) - each)) & (0x80 * each)

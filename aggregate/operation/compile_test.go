@@ -326,10 +326,10 @@ func TestFaultsOfOtherKinds(t *testing.T) {
 // What word processors and web pages put in the place of quotes and spaces is named.
 func TestLookalikes(t *testing.T) {
 	for more, says := range map[string]string{
-		"description: “Ping”\n":                       `:9:14: description: the quotes are a part of the value: “ (U+201C) stands in the place of "`,
-		"cost: {calls: 'int(“1”)'}\n":                 `“ (U+201C) stands in the place of "`,
-		"outcomes: [{when: “a, b”, outcome: failed}]": `“ (U+201C) stands in the place of "`,
-		"expires\u00a0: 5m\n":                         "U+00A0 stands in the place of a space",
+		"description: “Ping”\n":                       `:9:14: description: the quotes are a part of the value: “ (U+201C) is used instead of "`,
+		"cost: {calls: 'int(“1”)'}\n":                 `“ (U+201C) is used instead of "`,
+		"outcomes: [{when: “a, b”, outcome: failed}]": `“ (U+201C) is used instead of "`,
+		"expires\u00a0: 5m\n":                         "U+00A0 is used instead of a space",
 		"cost:\n\tcalls: '1'\n":                       "a tab: YAML takes spaces alone to indent a line",
 		"```\n":                                       "if it is of a code fence, take out its lines",
 	} {

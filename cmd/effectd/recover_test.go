@@ -215,7 +215,7 @@ func TestRecoverFromLess(t *testing.T) {
 		"another ledger": {other, "another ledger"},
 		"altered":        {strings.Replace(all, `"amount":1`, `"amount":2`, 1), "untrusted"},
 		"a part":         {strings.Join(lines[1:], ""), "entry 1: missing"},
-		"cut":            {all[:len(all)-30], "cut off"},
+		"cut":            {all[:len(all)-30], "truncated"},
 		"nothing":        {"", "no entry"},
 	} {
 		before := readFile(t, theBlock(t, torn))

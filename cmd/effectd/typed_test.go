@@ -29,7 +29,7 @@ func TestCommandsAsTyped(t *testing.T) {
 		"submit -t t -o o --expires 5min 0":   "5min is no length of time: its units are s, m and h",
 		"task open t --expires 2030-31-01":    "2030-31-01 is not a valid date: want YEAR-MONTH-DAY",
 		"list --since 2026-12-22T10:00":       "the time lacks its zone: 2026-12-22T10:00:00Z is UTC",
-		"list —json":                          "— (U+2014) stands in the place of --",
+		"list —json":                          "— (U+2014) is used instead of --",
 		"watch --from 7d":                     "7d: the longest unit is the hour: 168h",
 	} {
 		effectd(t, strings.Fields(typed)...).want(t, 2).says(t, says)
@@ -76,7 +76,7 @@ func TestFilesAsSaved(t *testing.T) {
 	}
 	do("get", string(first.EffectID), "--as", "producer").want(t, 0)
 	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", save(utf16LE(payload))).want(t, 1).says(t, "UTF-16")
-	do("submit", "-t", "shop", "-o", "charge", "{\"account\": \"alice\",\n \"amount\": ten}").want(t, 1).says(t, "a text needs double quotes at /amount (line 2, column 12)")
+	do("submit", "-t", "shop", "-o", "charge", "{\"account\": \"alice\",\n \"amount\": ten}").want(t, 1).says(t, "a string needs double quotes at /amount (line 2, column 12)")
 	shown := strings.Fields(do("task", "get", "shop").want(t, 0).out[strings.Index(do("task", "get", "shop").out, "expires"):])
 	do("list", "--until", shown[1]+" "+shown[2]).want(t, 0).prints(t, string(first.EffectID))
 

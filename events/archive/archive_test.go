@@ -219,7 +219,7 @@ func TestDistrusted(t *testing.T) {
 		"a mark":         {"\ufeff" + all, 0, "this copy was converted: it begins with a byte-order mark"},
 		"UTF-16":         {"\xff\xfe{\x00\"\x00\n\x00", 0, "this copy was converted to UTF-16"},
 		"an empty line":  {lines(log[0]) + "\n" + lines(log[1]), 1, "entry 2"},
-		"cut":            {all[:len(all)-9], 4, "entry 5: it cannot be read: the last line is cut off"},
+		"cut":            {all[:len(all)-9], 4, "entry 5: cannot be read: the last line is truncated"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "log")
@@ -318,9 +318,9 @@ func TestBackup(t *testing.T) {
 		says string
 	}{
 		"whole":                  {backupOf(t, log, 5, true), 5, ""},
-		"without its end":        {backupOf(t, log, 5, false), 5, "entry 6: it cannot be read"},
+		"without its end":        {backupOf(t, log, 5, false), 5, "entry 6: cannot be read"},
 		"shorter than was":       {backupOf(t, log[:3], 5, true), 3, "entry 4: missing"},
-		"a state that is a bomb": {backupWith(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLine)+`"}`, log, true), 0, "entry 1: it cannot be read"},
+		"a state that is a bomb": {backupWith(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLine)+`"}`, log, true), 0, "entry 1: cannot be read"},
 		"with a hole":            {backupOf(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: missing"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -15,16 +15,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The files of a backup. Servers before 2.15 sent their own store files instead.
+// File names in a backup. NATS servers before 2.15 wrote their raw store files instead.
 const (
-	backupFile = "stream.arc.s2"
-	olderFile  = "stream.tar.s2"
+	backupFile       = "stream.arc.s2"
+	legacyBackupFile = "stream.tar.s2"
 )
 
-// OpenBackup opens the directory that "nats backup stream" made of the log.
+// OpenBackup opens a backup of the log created by "nats backup stream".
 func OpenBackup(dir string) (*Reader, error) {
-	if _, err := os.Stat(filepath.Join(dir, olderFile)); err == nil {
-		return nil, fmt.Errorf("%w: %s was made by a NATS server before 2.15: restore it into a server, and name that instead", eventlog.ErrUnavailable, dir)
+	if _, err := os.Stat(filepath.Join(dir, legacyBackupFile)); err == nil {
+		return nil, fmt.Errorf("%w: %s was created by a NATS server older than 2.15; restore it to a server and read from "+
+			"that server instead", eventlog.ErrUnavailable, dir)
 	}
 	r, err := openFile(filepath.Join(dir, backupFile))
 	if err != nil {
@@ -37,28 +38,28 @@ func OpenBackup(dir string) (*Reader, error) {
 		if err == nil || errors.Is(err, io.EOF) || errors.As(err, &distrust) {
 			return body, err
 		}
-		return nil, r.cut(err)
+		return nil, r.unreadable(err)
 	}
 	return r, nil
 }
 
-// backup reads the messages of one.
+// backup reads the messages in a stream backup.
 type backup struct {
 	in    *natsarchive.Reader
-	last  uint64 // sequence of the message before
+	last  uint64 // sequence of the previous message
 	state struct {
 		LastSeq uint64 `json:"last_seq"`
 	}
 }
 
-// next returns the body of the next message. A server leaves out what it cannot read,
-// without a word: its own count, written first, tells.
+// next returns the body of the next message. The server silently omits messages that it cannot
+// read, so next checks against the last sequence recorded at the start of the backup.
 func (b *backup) next() ([]byte, error) {
 	for {
 		h, err := b.in.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return nil, io.ErrUnexpectedEOF // a whole backup has an end mark
+			return nil, io.ErrUnexpectedEOF // a complete backup has an end marker
 		case err != nil:
 			return nil, err
 		case h.Sequence > 0:
@@ -76,7 +77,7 @@ func (b *backup) next() ([]byte, error) {
 }
 
 func (b *backup) missing() error {
-	return &eventlog.Distrust{Seq: b.last + 1, Reason: "missing in the backup"}
+	return &eventlog.Distrust{Seq: b.last + 1, Reason: "missing from the backup"}
 }
 
 func (b *backup) message(h *natsarchive.Header) ([]byte, error) {
@@ -84,9 +85,9 @@ func (b *backup) message(h *natsarchive.Header) ([]byte, error) {
 	case h.Sequence != b.last+1:
 		return nil, b.missing()
 	case h.Name != wire.LogSubject:
-		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "it was stored under another subject"}
+		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "stored under the wrong subject"}
 	case h.HeaderSize > maxLine || h.PayloadSize > maxLine:
-		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "it is larger than any entry"}
+		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "larger than the maximum entry size"}
 	}
 	body := make([]byte, h.HeaderSize+h.PayloadSize)
 	if _, err := io.ReadFull(b.in, body); err != nil {

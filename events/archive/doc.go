@@ -1,21 +1,21 @@
-// Package archive is the log outside of a server: exports, which are JSON Lines of
-// the exact stored bytes, and the backups that "nats backup stream" makes.
+// Package archive reads and writes copies of the log outside a server: exports, which are JSON
+// Lines of the exact stored bytes, and backups created by "nats backup stream".
 //
-//	export   {entry 1}\n{entry 2}\n…    plain, or in members of gzip or zstd
-//	            │    └── its prev is the SHA-256 of the line before, without the \n
-//	backup   backup.json, stream.arc.s2: state, consumers, messages, end mark
+//	export   {entry 1}\n{entry 2}\n…    plain, or in gzip or zstd members
+//	            │    └── its prev is the SHA-256 of the previous line, without the \n
+//	backup   backup.json, stream.arc.s2: state, consumers, messages, end marker
 //	            │
-//	            ├─▶ Body   the stored bytes, unjudged: for who looks for what is wrong
-//	            └─▶ Entry  decoded, and only what follows the entry before: for who builds on it
+//	            ├─▶ Body   the stored bytes, unvalidated, for diagnosing damage
+//	            └─▶ Entry  decoded and checked against the previous entry, for replay
 //
 // Invariants:
 //
-//	R1  What is written is what is stored, byte for byte; a line is an entry.
-//	R2  Memory is bounded by the largest entry and a few members, however long the log is.
-//	R3  A file that was cut, and a backup that lacks what its store had counted, are
-//	    never taken for a shorter log: the end is a [eventlog.Distrust].
-//	R4  Writing goes on after the last whole line. What stands behind that is given
-//	    up only when the first new entry is written; a whole member never is.
-//	R5  To go on with an export, only its first bytes and its last whole line or member are
-//	    read, with what stands behind that. A crash damages no compressed member before those.
+//	R1  An export contains the stored entries byte for byte, one per line.
+//	R2  Memory use is bounded by the largest entry and a few members, for any log length.
+//	R3  A truncated file, or a backup with fewer messages than its store counted, is never
+//	    mistaken for a shorter log. Reading it ends with an [eventlog.Distrust].
+//	R4  Appending resumes after the last complete line. Any later bytes are discarded only
+//	    when the first new entry is written. A complete member is never discarded.
+//	R5  Resuming an export reads only its first bytes and everything from its last complete
+//	    line or member on. A crash cannot damage earlier compressed members.
 package archive

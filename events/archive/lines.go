@@ -10,53 +10,54 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxLine is more than any entry has: what is longer is no export.
+// maxLine exceeds the size of any entry. A file with a longer line is not an export.
 const maxLine = 16 << 20
 
-// errTorn: the last line has no end, and is no whole entry.
-var errTorn = errors.New("the last line is cut off")
+// errTorn is returned if the last line has no newline and is not a complete entry.
+var errTorn = errors.New("the last line is truncated")
 
-// errTornMember: a compressed file ends within a member.
-var errTornMember = errors.New("the compressed file is cut off")
+// errTornMember is returned if a compressed file ends inside a member.
+var errTornMember = errors.New("the compressed file is truncated")
 
-// What programs that edit texts do to a copy.
+// Errors for changes that text editors make to an export.
 var (
-	errConverted = errors.New("this copy was converted: its lines end with CR and LF; take the file as effectd wrote it, or turn CR LF into LF")
-	errMarked    = errors.New("this copy was converted: it begins with a byte-order mark; take the file as effectd wrote it, or save it as UTF-8 without one")
-	errWide      = errors.New("this copy was converted to UTF-16; take the file as effectd wrote it")
-	errBlank     = errors.New("this copy was edited: it has an empty line; take the file as effectd wrote it, or remove that line")
+	errCRLF          = errors.New("this copy was converted to CR LF line endings; use the original file, or convert CR LF to LF")
+	errByteOrderMark = errors.New("this copy was converted: it begins with a byte-order mark; use the original file, or save it " +
+		"as UTF-8 without the mark")
+	errUTF16 = errors.New("this copy was converted to UTF-16; use the original file")
+	errBlank = errors.New("this copy was edited: it has an empty line; use the original file, or remove that line")
 )
 
-// lines splits text at each \n.
-type lines struct {
+// A lineReader splits its input at each \n.
+type lineReader struct {
 	in  *bufio.Reader
-	end int64 // of the last whole line
+	end int64 // offset after the last complete line
 
-	usual int // length of the last one: the next is much like it
+	lastLen int // length of the previous line, to size the next buffer
 }
 
-func newLines(r io.Reader) *lines { return &lines{in: bufio.NewReaderSize(r, 1<<16)} }
+func newLineReader(r io.Reader) *lineReader { return &lineReader{in: bufio.NewReaderSize(r, 1<<16)} }
 
-// next returns a line without its \n: a copy, of the caller. A last line without one
-// counts if it is a whole entry: some editors take the \n away.
-func (l *lines) next() ([]byte, error) {
-	line := make([]byte, 0, l.usual+l.usual/8)
-	defer func() { l.usual = len(line) }()
+// next returns a new slice with the next line, without its \n. An unterminated last line is
+// accepted if it is a complete entry, because some editors strip the final \n.
+func (l *lineReader) next() ([]byte, error) {
+	line := make([]byte, 0, l.lastLen+l.lastLen/8)
+	defer func() { l.lastLen = len(line) }()
 	for {
 		part, err := l.in.ReadSlice('\n')
 		line = append(line, part...)
 		if l.end == 0 {
-			if converted := otherEncoding(line); converted != nil {
+			if converted := checkEncoding(line); converted != nil {
 				return nil, converted
 			}
 		}
 		switch {
 		case len(line) > maxLine:
-			return nil, fmt.Errorf("a line of more than %d bytes is no entry", maxLine)
+			return nil, fmt.Errorf("a line exceeds %d bytes, so it is not a valid entry", maxLine)
 		case err == nil:
 			switch {
 			case l.end == 0 && bytes.HasSuffix(line, []byte("}\r\n")):
-				return nil, errConverted
+				return nil, errCRLF
 			case len(line) == 1:
 				return nil, errBlank
 			}
@@ -76,13 +77,13 @@ func (l *lines) next() ([]byte, error) {
 	}
 }
 
-// otherEncoding says what the beginning of a copy shows that was saved in another encoding.
-func otherEncoding(begin []byte) error {
+// checkEncoding returns an error if the first bytes of a copy show that it was re-encoded.
+func checkEncoding(begin []byte) error {
 	if _, err := events.PlainText(begin[:min(len(begin), 4)]); errors.Is(err, events.ErrUTF16) {
-		return errWide
+		return errUTF16
 	}
 	if len(events.WithoutMark(begin)) < len(begin) {
-		return errMarked
+		return errByteOrderMark
 	}
 	return nil
 }

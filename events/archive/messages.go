@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// Message is one message of a stream beside the log, as it was stored there.
+// A Message is a stored message of an auxiliary stream.
 type Message struct {
 	Seq     uint64              `json:"seq"`
 	Time    events.Instant      `json:"time"`
@@ -25,8 +25,8 @@ type Message struct {
 // ErrDamaged is returned for a line that is not a message.
 var ErrDamaged = errors.New("the line is damaged")
 
-// ReadMessages hands out the messages of a file, in order, and says where the last whole one ends.
-// A line that was cut off at the end is none. A file that is missing holds nothing.
+// ReadMessages calls use for each message in a file, in order, and returns the offset after the
+// last complete one. It ignores a truncated last line, and treats a missing file as empty.
 func ReadMessages(name string, use func(Message) error) (end int64, err error) {
 	f, err := os.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
@@ -52,13 +52,14 @@ func ReadMessages(name string, use func(Message) error) (end int64, err error) {
 			err = use(m)
 		}
 		if err != nil {
-			return end, fmt.Errorf("%s: behind byte %d: %w", name, end, err)
+			return end, fmt.Errorf("%s: after byte %d: %w", name, end, err)
 		}
 		end += int64(len(line))
 	}
 }
 
-// AppendMessages writes messages behind the last whole one of a file, and returns when they are on disk.
+// AppendMessages writes messages at offset end, as returned by [ReadMessages], and syncs the file.
+// It returns the new end.
 func AppendMessages(name string, end int64, messages []Message) (int64, error) {
 	text, err := encodeMessages(messages)
 	if err != nil {

@@ -11,33 +11,33 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// Reader reads stored entries, in the order in which they lie there. It is not safe
-// for concurrent use.
+// A Reader reads the entries of an export or a backup in file order. It is not safe for concurrent
+// use.
 type Reader struct {
-	next  func() ([]byte, error) // a copy of its own, io.EOF at the end
+	next  func() ([]byte, error) // returns a new slice, or io.EOF at the end
 	close func()
 	file  *os.File
-	read  *counter
+	read  *countingReader
 	size  int64
 
-	last   events.Stored // the one before; Seq 0 before the first
+	last   events.Stored // the previous entry; Seq is 0 before the first
 	bodies uint64
 }
 
-// Open opens an export, compressed or not: its first bytes say how. What cannot be
-// opened is [eventlog.ErrUnavailable].
+// Open opens an export and detects its compression. If the file cannot be opened, the error matches
+// [eventlog.ErrUnavailable].
 func Open(file string) (*Reader, error) {
 	r, err := openFile(file)
 	if err != nil {
 		return nil, err
 	}
 	in := bufio.NewReaderSize(r.read, 1<<16)
-	plain, release, err := expand(in, formOf(in))
+	plain, release, err := decompress(in, detectCompression(in))
 	if err != nil {
 		_ = r.file.Close()
 		return nil, fmt.Errorf("%w: %s: %w", eventlog.ErrUnavailable, file, err)
 	}
-	lines := newLines(plain)
+	lines := newLineReader(plain)
 	r.close = release
 	r.next = func() ([]byte, error) {
 		line, err := lines.next()
@@ -47,7 +47,7 @@ func Open(file string) (*Reader, error) {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			err = errTornMember
 		}
-		return nil, r.cut(err)
+		return nil, r.unreadable(err)
 	}
 	return r, nil
 }
@@ -64,24 +64,25 @@ func openFile(name string) (*Reader, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", eventlog.ErrUnavailable, err), f.Close())
 	}
-	return &Reader{file: f, read: &counter{r: f}, size: info.Size()}, nil
+	return &Reader{file: f, read: &countingReader{r: f}, size: info.Size()}, nil
 }
 
-// cut is the end of what can be read, which is not the end of the log.
-func (r *Reader) cut(err error) error {
-	return &eventlog.Distrust{Seq: r.following(), Reason: "it cannot be read: " + err.Error()}
+// unreadable converts a read error into a Distrust, so that it is not mistaken for the end of the
+// log.
+func (r *Reader) unreadable(err error) error {
+	return &eventlog.Distrust{Seq: r.nextSeq(), Reason: "cannot be read: " + err.Error()}
 }
 
-// following is the sequence that should come next, as far as that is known.
-func (r *Reader) following() uint64 {
+// nextSeq returns the best estimate of the next entry's sequence.
+func (r *Reader) nextSeq() uint64 {
 	if r.last.Seq > 0 {
 		return r.last.Seq + 1
 	}
 	return r.bodies + 1
 }
 
-// Body returns the next stored bytes, whatever they are, which the caller may keep;
-// io.EOF after the last ones, and a *eventlog.Distrust where they cannot be read.
+// Body returns the next stored bytes without validating them. The caller may retain the slice. It
+// returns io.EOF at the end, and a *eventlog.Distrust if the file cannot be read further.
 func (r *Reader) Body() ([]byte, error) {
 	body, err := r.next()
 	if err == nil {
@@ -90,9 +91,8 @@ func (r *Reader) Body() ([]byte, error) {
 	return body, err
 }
 
-// Entry returns the next entry; io.EOF after the last one. One that does not follow
-// the entry before it is a *eventlog.Distrust, as the log itself gives it. The first
-// one may stand anywhere in the log.
+// Entry returns the next entry, or io.EOF at the end. Like the log, it returns a *eventlog.Distrust
+// for an entry that does not follow the previous one. The first entry may have any sequence.
 func (r *Reader) Entry() (events.Stored, error) {
 	body, err := r.Body()
 	if err != nil {
@@ -100,7 +100,7 @@ func (r *Reader) Entry() (events.Stored, error) {
 	}
 	s, err := events.Open(body)
 	if err != nil {
-		return events.Stored{}, eventlog.Unread(r.following(), err)
+		return events.Stored{}, eventlog.Unread(r.nextSeq(), err)
 	}
 	if before := &r.last; before.Seq > 0 {
 		reason := ""
@@ -120,7 +120,7 @@ func (r *Reader) Entry() (events.Stored, error) {
 	return s, nil
 }
 
-// Progress is how much of the file was read, in bytes.
+// Progress returns the number of bytes read and the size of the file.
 func (r *Reader) Progress() (done, total uint64) {
 	return uint64(min(r.read.n, r.size)), uint64(r.size)
 }
@@ -130,16 +130,16 @@ func (r *Reader) Close() {
 	if r.close != nil {
 		r.close()
 	}
-	_ = r.file.Close() // it was only read
+	_ = r.file.Close() // the file is read-only
 }
 
-// counter counts what is read through it.
-type counter struct {
+// countingReader counts the bytes read through it.
+type countingReader struct {
 	r io.Reader
 	n int64
 }
 
-func (c *counter) Read(p []byte) (int, error) {
+func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.n += int64(n)
 	return n, err

@@ -14,14 +14,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// memberBytes is how much text a compressed member holds. A crash takes the members that
-// are not written yet, and the next export writes them again.
+// memberBytes is the uncompressed size of a member. Members that are lost in a crash are rewritten
+// by the next export.
 const memberBytes = 8 << 20
 
-// mostCompressing bounds the members that are compressed at a time, however many processors there are.
-const mostCompressing = 8
+// maxCompressors limits the number of members compressed concurrently.
+const maxCompressors = 8
 
-// member is compressed text.
+// member is the result of compressing a group of lines.
 type member struct {
 	bytes []byte
 	err   error
@@ -29,34 +29,35 @@ type member struct {
 
 // Writer appends entries to an export. It is not safe for concurrent use.
 type Writer struct {
-	file *os.File
-	form form
-	last events.Stored // that the file holds whole, whether it stays or not
-	good int64         // where writing goes on
-	next uint64        // the first entry behind that
+	file         *os.File
+	compression  compression
+	last         events.Stored // the last complete entry in the file, even if it will be rewritten
+	resumeOffset int64         // offset at which writing resumes
+	next         uint64        // sequence of the first entry to write
 
-	memberBytes int // see the constant; tests have smaller members
+	memberBytes int // defaults to the constant; smaller in tests
 
 	out         *bufio.Writer // nil until the first entry
 	text        []byte        // lines of the next member
-	compressing []chan member // members that are not written yet, the oldest first
-	failed      error         // of a member: nothing may stand behind one that is missing
+	compressing []chan member // unwritten members, oldest first
+	// the first member error; nothing may be written after a missing member
+	failed error
 }
 
-// Append opens an export to go on with it, or a new one, compressed as its name
-// says: .gz, .zst, or not. Nothing is changed before the first Write (R4). Another
-// process that writes the file, or something in it that is no export, is an error.
+// Append opens or creates an export. The extension .gz or .zst selects compression. The file is
+// unchanged until the first Write (R4). Append fails if another process is writing the file, or if
+// the file is not an export.
 func Append(name string) (*Writer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{file: f, form: formNamed(name), next: 1, memberBytes: memberBytes}
+	w := &Writer{file: f, compression: compressionForName(name), next: 1, memberBytes: memberBytes}
 	if err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
-		err = errors.New("another process writes it")
+		err = errors.New("another process is writing to this file")
 	}
 	if err == nil {
-		err = w.survey()
+		err = w.findResumePoint()
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", name, err), f.Close())
@@ -64,35 +65,35 @@ func Append(name string) (*Writer, error) {
 	return w, nil
 }
 
-// Last is the last entry that the file holds whole: only the log that has it may go
-// on here. Its Seq is 0 in a new file.
+// Last returns the last complete entry in the file. Only a log that contains this entry may be
+// appended. Its Seq is 0 for a new file.
 func (w *Writer) Last() events.Stored { return w.last }
 
-// Next is the first entry that the file has yet to be given; 1 in a new file.
+// Next returns the sequence of the first entry to write, which is 1 for a new file.
 func (w *Writer) Next() uint64 { return w.next }
 
-// begin gives up what stands behind the last good line.
+// begin truncates the file to the resume point before the first write.
 func (w *Writer) begin() error {
 	if w.out != nil {
 		return nil
 	}
-	if err := w.file.Truncate(w.good); err != nil {
+	if err := w.file.Truncate(w.resumeOffset); err != nil {
 		return err
 	}
-	if _, err := w.file.Seek(w.good, io.SeekStart); err != nil {
+	if _, err := w.file.Seek(w.resumeOffset, io.SeekStart); err != nil {
 		return err
 	}
 	w.out = bufio.NewWriterSize(w.file, 1<<16)
 	return nil
 }
 
-// Write appends the stored bytes of an entry. Members are compressed on every processor, so an
-// error may be about an entry that was given before.
+// Write appends the stored bytes of an entry. Members are compressed concurrently, so an error may
+// concern an earlier entry.
 func (w *Writer) Write(body []byte) (int, error) {
 	if err := w.begin(); err != nil {
 		return 0, err
 	}
-	if w.form == plain {
+	if w.compression == plain {
 		n, err := w.out.Write(body)
 		if err == nil {
 			err = w.out.WriteByte('\n')
@@ -104,13 +105,13 @@ func (w *Writer) Write(body []byte) (int, error) {
 	}
 	if w.text = append(append(w.text, body...), '\n'); len(w.text) >= w.memberBytes {
 		w.endMember()
-		w.writeMembers(min(runtime.GOMAXPROCS(0), mostCompressing))
+		w.writeMembers(min(runtime.GOMAXPROCS(0), maxCompressors))
 		w.text = make([]byte, 0, w.memberBytes+w.memberBytes/8)
 	}
 	return len(body), w.failed
 }
 
-// endMember has the gathered lines compressed.
+// endMember starts compressing the buffered lines.
 func (w *Writer) endMember() {
 	text, done := w.text, make(chan member, 1)
 	if len(text) == 0 {
@@ -118,13 +119,13 @@ func (w *Writer) endMember() {
 	}
 	w.text, w.compressing = nil, append(w.compressing, done)
 	go func() {
-		compressed, err := compress(text, w.form)
+		compressed, err := compress(text, w.compression)
 		done <- member{compressed, err}
 	}()
 }
 
-// writeMembers writes the oldest members, until no more than so many are left. Each is durable
-// before the next is written, so a power loss can damage only the last one (R5).
+// writeMembers writes the oldest members until at most left remain. Each is durable before the next
+// is written, so a power loss can damage only the last one (R5).
 func (w *Writer) writeMembers(left int) {
 	for ; len(w.compressing) > left; w.compressing = w.compressing[1:] {
 		m := <-w.compressing[0]
@@ -144,8 +145,7 @@ func (w *Writer) sync() error {
 	return w.file.Sync()
 }
 
-// Close makes everything durable and closes the file. It must be called, and its
-// error be looked at.
+// Close flushes, syncs and closes the file. Callers must call it and check its error.
 func (w *Writer) Close() error {
 	w.endMember()
 	w.writeMembers(0)

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Bodies are the leaves of an entry: the stored bytes of its events, in order.
+// Bodies returns the leaves of an entry, which are the stored bytes of its events in order.
 func Bodies(s *events.Stored) [][]byte {
 	out := make([][]byte, len(s.Sizes))
 	at := len(`{"events":[`)
@@ -23,17 +23,17 @@ func Bodies(s *events.Stored) [][]byte {
 	return out
 }
 
-// Frontier is the right edge of a tree: enough to go on, and to know the root.
-// The zero Frontier is the empty tree.
+// A Frontier is the right edge of a Merkle tree, which suffices to append leaves and compute the
+// root. The zero Frontier is the empty tree.
 type Frontier struct {
 	size  int64
 	peaks []tlog.Hash // roots of the complete subtrees, the largest first
 }
 
-// Clone is a frontier that grows independently.
+// Clone returns an independent copy of f.
 func (f *Frontier) Clone() Frontier { return Frontier{f.size, slices.Clone(f.peaks)} }
 
-// Size is the number of leaves.
+// Size returns the number of leaves.
 func (f *Frontier) Size() int64 { return f.size }
 
 // Add appends a leaf. It returns the hashes that are new in the tree, in the
@@ -52,7 +52,7 @@ func (f *Frontier) Add(body []byte) []tlog.Hash {
 	return fresh
 }
 
-// Root is the root of the tree; the zero hash when it is empty.
+// Root returns the root hash, or the zero hash for an empty tree.
 func (f *Frontier) Root() (root tlog.Hash) {
 	for i := len(f.peaks) - 1; i >= 0; i-- {
 		if i == len(f.peaks)-1 {
@@ -73,11 +73,11 @@ func (f Frontier) MarshalText() ([]byte, error) {
 	return text, nil
 }
 
-// UnmarshalText reads what [Frontier.MarshalText] writes, and nothing else.
+// UnmarshalText accepts exactly the output of [Frontier.MarshalText].
 func (f *Frontier) UnmarshalText(text []byte) (err error) {
 	parts := strings.Split(string(text), " ")
 	if f.size, err = strconv.ParseInt(parts[0], 10, 64); err != nil || f.size < 0 || bits.OnesCount64(uint64(f.size)) != len(parts)-1 {
-		return errors.New("not the frontier of a tree")
+		return errors.New("invalid tree frontier")
 	}
 	f.peaks = make([]tlog.Hash, len(parts)-1)
 	for i := range f.peaks {
@@ -88,7 +88,7 @@ func (f *Frontier) UnmarshalText(text []byte) (err error) {
 	return nil
 }
 
-// Resume is the frontier of a tree whose hashes are stored.
+// Resume reconstructs the frontier of a tree from its stored hashes.
 func Resume(size int64, r tlog.HashReader) (Frontier, error) {
 	var indexes []int64
 	for done, level := int64(0), 62; level >= 0; level-- {

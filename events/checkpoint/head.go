@@ -11,34 +11,33 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ErrInvalid is in the chain of every error about a head, proof or document that
-// does not hold.
+// ErrInvalid is wrapped by every error for a head, proof or document that fails verification.
 var ErrInvalid = errors.New("not proven")
 
-// MaxSize bounds the number of events, as every integer of ours is.
+// MaxSize is the maximum number of events in a log, the same limit as for all integers.
 const MaxSize = events.MaxAmount
 
-// Head is the end of a log, and by its root every event before it.
+// A Head identifies the end of a log. Its root commits to every event up to that point.
 type Head struct {
 	LedgerID events.LedgerID `json:"ledger_id"`
-	Size     int64           `json:"size"`     // events
-	Root     tlog.Hash       `json:"root"`     // of the tree over them
-	Position events.Position `json:"position"` // of the last one
+	Size     int64           `json:"size"`     // number of events
+	Root     tlog.Hash       `json:"root"`     // Merkle root of the events
+	Position events.Position `json:"position"` // position of the last event
 	Entry    events.Digest   `json:"entry_sha256"`
-	Time     events.Instant  `json:"time"` // of that entry
+	Time     events.Instant  `json:"time"` // time of the last entry
 }
 
 const originPrefix = "effectd/"
 
-// Origin names a ledger, and its key.
+// Origin returns the checkpoint origin of a ledger, which is also the name of its key.
 func Origin(id events.LedgerID) string { return originPrefix + string(id) }
 
-// Text is what is signed.
+// Text returns the text that is signed.
 func (h Head) Text() string {
 	return fmt.Sprintf("%s\n%d\n%s\nposition %s\nentry %s\ntime %s\n", Origin(h.LedgerID), h.Size, h.Root, h.Position, h.Entry, h.Time)
 }
 
-// ParseText reads what [Head.Text] writes, and nothing else (T1).
+// ParseText accepts exactly the output of [Head.Text] (T1).
 func ParseText(text string) (Head, error) {
 	lines := strings.Split(text, "\n")
 	bad := func(what string) (Head, error) { return Head{}, fmt.Errorf("%w: head: %s", ErrInvalid, what) }
@@ -49,56 +48,54 @@ func ParseText(text string) (Head, error) {
 	var err error
 	id, ours := strings.CutPrefix(lines[0], originPrefix)
 	if h.LedgerID = events.LedgerID(id); !ours || id == "" {
-		return bad("it is of no ledger")
+		return bad("the origin is not an effectd ledger")
 	}
 	if h.Size, err = strconv.ParseInt(lines[1], 10, 64); err != nil || h.Size < 1 || h.Size > MaxSize {
-		return bad("no size")
+		return bad("invalid size")
 	}
 	if h.Root, err = tlog.ParseHash(lines[2]); err != nil {
-		return bad("no root")
+		return bad("invalid root hash")
 	}
 	if h.Position, err = events.ParsePosition(strings.TrimPrefix(lines[3], "position ")); err != nil {
-		return bad("no position")
+		return bad("invalid position")
 	}
 	if h.Entry = events.Digest(strings.TrimPrefix(lines[4], "entry ")); !events.ValidDigest(string(h.Entry)) {
-		return bad("no entry")
+		return bad("invalid entry digest")
 	}
 	if h.Time, err = events.ParseInstant(strings.TrimPrefix(lines[5], "time ")); err != nil {
-		return bad("no time")
+		return bad("invalid time")
 	}
 	if h.Text() != text {
-		return bad("spelled otherwise than it is signed")
+		return bad("not in canonical form")
 	}
 	return h, nil
 }
 
-// Contains checks a proof that the event with this body is number leaf (from 0)
-// of the log that the head is of.
+// Contains verifies a proof that body is the event at the 0-based index leaf in the head's log.
 func (h Head) Contains(leaf int64, body []byte, proof tlog.RecordProof) error {
 	if leaf < 0 || leaf >= h.Size {
-		return fmt.Errorf("%w: leaf %d is not below the head", ErrInvalid, leaf)
+		return fmt.Errorf("%w: the head does not cover leaf %d", ErrInvalid, leaf)
 	}
 	if err := tlog.CheckRecord(proof, h.Size, h.Root, leaf, tlog.RecordHash(body)); err != nil {
-		return fmt.Errorf("%w: the event is not number %d of the log that the head is of", ErrInvalid, leaf)
+		return fmt.Errorf("%w: the event is not leaf %d of the head's log", ErrInvalid, leaf)
 	}
 	return nil
 }
 
-// Continues checks a proof that the log of an earlier head is the beginning of
-// the log of this one.
+// Continues verifies a proof that the log of an earlier head is a prefix of the log of h.
 func (h Head) Continues(earlier Head, proof tlog.TreeProof) error {
 	switch {
 	case h.LedgerID != earlier.LedgerID:
-		return fmt.Errorf("%w: the heads are of two ledgers", ErrInvalid)
+		return fmt.Errorf("%w: the heads belong to different ledgers", ErrInvalid)
 	case h.Size < earlier.Size:
-		return fmt.Errorf("%w: the log has %d events, and had %d", ErrInvalid, h.Size, earlier.Size)
+		return fmt.Errorf("%w: the log has %d events, but previously had %d", ErrInvalid, h.Size, earlier.Size)
 	case h.Size == earlier.Size && h.Root != earlier.Root:
 		return fmt.Errorf("%w: two different logs of %d events", ErrInvalid, h.Size)
 	case h.Size == earlier.Size:
 		return nil
 	}
 	if err := tlog.CheckTree(proof, h.Size, h.Root, earlier.Size, earlier.Root); err != nil {
-		return fmt.Errorf("%w: the log of %d events does not begin with the one of %d", ErrInvalid, h.Size, earlier.Size)
+		return fmt.Errorf("%w: the log of %d events does not extend the earlier log of %d events", ErrInvalid, h.Size, earlier.Size)
 	}
 	return nil
 }

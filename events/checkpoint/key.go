@@ -18,21 +18,21 @@ type Key struct {
 	Verifier Verifier
 }
 
-// Verifier checks what a [Key] signed. Its text is all that an auditor needs.
+// A Verifier verifies the signatures of a [Key]. Its string form is all that an auditor needs.
 type Verifier struct {
 	text   string
 	known  note.Verifier
 	Ledger events.LedgerID
 }
 
-// String is the public key, as "name+hash+key".
+// String returns the public key as "name+hash+key".
 func (v Verifier) String() string { return v.text }
 
-// Name is the public key's name and hash, by which a reader finds out which key
-// of several is meant.
+// Name returns the public key's name and hash, which distinguish it from the ledger's other keys.
 func (v Verifier) Name() string { return fmt.Sprintf("%s+%08x", v.known.Name(), v.known.KeyHash()) }
 
-// NewKey draws a key for a ledger. The text is the secret that [ParseKey] reads.
+// NewKey generates a key for a ledger and returns the private key in the form that [ParseKey]
+// reads.
 func NewKey(entropy io.Reader, id events.LedgerID) (string, error) {
 	secret, _, err := note.GenerateKey(entropy, Origin(id))
 	if err != nil {
@@ -41,10 +41,10 @@ func NewKey(entropy io.Reader, id events.LedgerID) (string, error) {
 	return secret, nil
 }
 
-// ParseKey reads the secret text of a key. Its errors do not repeat it.
+// ParseKey parses a private key. Its errors never include the key.
 func ParseKey(text string) (*Key, error) {
 	text = strings.TrimSpace(text)
-	bad := fmt.Errorf("want a private key of a ledger")
+	bad := fmt.Errorf("not a valid ledger private key")
 	signer, err := note.NewSigner(text)
 	if err != nil {
 		return nil, bad
@@ -71,11 +71,11 @@ func ParseVerifier(text string) (Verifier, error) {
 	text = strings.TrimSpace(text)
 	known, err := note.NewVerifier(text)
 	if err != nil {
-		return Verifier{}, fmt.Errorf("want the public key of a ledger, such as effectd keys prints it")
+		return Verifier{}, fmt.Errorf("not a valid ledger public key; use the key that effectd keys prints")
 	}
 	id, ours := strings.CutPrefix(known.Name(), originPrefix)
 	if !ours || id == "" {
-		return Verifier{}, fmt.Errorf("the public key is of no ledger")
+		return Verifier{}, fmt.Errorf("the public key does not belong to an effectd ledger")
 	}
 	return Verifier{text, known, events.LedgerID(id)}, nil
 }
@@ -83,7 +83,7 @@ func ParseVerifier(text string) (Verifier, error) {
 // Sign signs a head of the key's own ledger.
 func (k *Key) Sign(h Head) (string, error) {
 	if h.LedgerID != k.Verifier.Ledger {
-		return "", fmt.Errorf("sign head: the key is another ledger's")
+		return "", fmt.Errorf("sign head: the key belongs to another ledger")
 	}
 	return k.sign(h.Text())
 }
@@ -96,7 +96,8 @@ func (k *Key) sign(text string) (string, error) {
 	return string(signed), nil
 }
 
-// Open reads a signed head, if the key signed it and it is of the key's ledger.
+// Open verifies and parses a signed head. It fails unless v signed the head and the head belongs to
+// v's ledger.
 func (v Verifier) Open(signed string) (Head, error) {
 	text, err := v.open(signed)
 	if err != nil {
@@ -104,7 +105,7 @@ func (v Verifier) Open(signed string) (Head, error) {
 	}
 	h, err := ParseText(text)
 	if err == nil && h.LedgerID != v.Ledger {
-		err = fmt.Errorf("%w: the head is of another ledger than the key", ErrInvalid)
+		err = fmt.Errorf("%w: the head and the key belong to different ledgers", ErrInvalid)
 	}
 	return h, err
 }
@@ -112,7 +113,7 @@ func (v Verifier) Open(signed string) (Head, error) {
 func (v Verifier) open(signed string) (string, error) {
 	n, err := note.Open([]byte(signed), note.VerifierList(v.known))
 	if err == nil {
-		// Two texts of one signature would be two notes.
+		// Reject non-canonical base64, which would give one signature two encodings.
 		_, err = base64.StdEncoding.Strict().DecodeString(n.Sigs[0].Base64)
 	}
 	if err != nil {
@@ -121,14 +122,13 @@ func (v Verifier) open(signed string) (string, error) {
 	return n.Text, nil
 }
 
-// documentText can never be the text of a head: its first line names no ledger
-// that there is, and a digest is no size (T2).
+// documentText returns the signed text for a document. It is never a valid head, because its first
+// line is not the origin of any ledger and a digest is not a size (T2).
 func documentText(id events.LedgerID, what string, digest events.Digest) string {
 	return Origin(id) + " " + what + "\n" + string(digest) + "\n"
 }
 
-// SignDocument signs the digest of a document of the ledger; what says what kind
-// of document it is.
+// SignDocument signs the digest of a document. what specifies the kind of document.
 func (k *Key) SignDocument(what string, digest events.Digest) (string, error) {
 	return k.sign(documentText(k.Verifier.Ledger, what, digest))
 }
@@ -137,27 +137,26 @@ func (k *Key) SignDocument(what string, digest events.Digest) (string, error) {
 func (v Verifier) CheckDocument(signed, what string, digest events.Digest) error {
 	text, err := v.open(signed)
 	if err == nil && text != documentText(v.Ledger, what, digest) {
-		err = fmt.Errorf("%w: the signature is of another document", ErrInvalid)
+		err = fmt.Errorf("%w: the signature is for another document", ErrInvalid)
 	}
 	return err
 }
 
-// successorText says that another key takes the place of the one that signs it. It can be
-// neither a head nor a document: a public key is no digest (T2).
+// successorText returns the signed text that declares next the successor of the signing key. It is
+// neither a valid head nor a document, because a public key is not a digest (T2).
 func successorText(next Verifier) string {
 	return Origin(next.Ledger) + " successor\n" + next.String() + "\n"
 }
 
-// Succeed signs that another key of the ledger takes the place of this one. Who knows this one
-// knows the other by it.
+// Succeed signs a statement that next replaces k, so that anyone who trusts k can trust next.
 func (k *Key) Succeed(next Verifier) (string, error) {
 	if next.Ledger != k.Verifier.Ledger {
-		return "", fmt.Errorf("succeed: the key is another ledger's")
+		return "", fmt.Errorf("sign successor: the key belongs to another ledger")
 	}
 	return k.sign(successorText(next))
 }
 
-// Successor is the key that a statement of [Key.Succeed] names, if this one signed that.
+// Successor verifies a statement from [Key.Succeed] and returns the key that it specifies.
 func (v Verifier) Successor(statement string) (Verifier, error) {
 	text, err := v.open(statement)
 	if err != nil {
@@ -166,13 +165,12 @@ func (v Verifier) Successor(statement string) (Verifier, error) {
 	_, key, _ := strings.Cut(text, "\n")
 	next, err := ParseVerifier(key)
 	if err != nil || successorText(next) != text || next.Ledger != v.Ledger {
-		return Verifier{}, fmt.Errorf("%w: no statement about a key of the ledger", ErrInvalid)
+		return Verifier{}, fmt.Errorf("%w: not a valid key succession statement for this ledger", ErrInvalid)
 	}
 	return next, nil
 }
 
-// Follow is a key and those that took its place, each after the other, as far as the statements
-// lead.
+// Follow returns v followed by its chain of successors, as far as the statements prove it.
 func (v Verifier) Follow(statements []string) []Verifier {
 	keys := []Verifier{v}
 	for _, s := range statements {
@@ -183,9 +181,9 @@ func (v Verifier) Follow(statements []string) []Verifier {
 	return keys
 }
 
-// OpenAny is [Verifier.Open] with whichever of some keys has signed the head.
+// OpenAny is like [Verifier.Open], but accepts a head signed by any of keys.
 func OpenAny(keys []Verifier, signed string) (h Head, err error) {
-	err = fmt.Errorf("%w: there is no key", ErrInvalid)
+	err = fmt.Errorf("%w: no key to verify with", ErrInvalid)
 	for _, v := range keys {
 		if h, err = v.Open(signed); err == nil {
 			break

@@ -13,7 +13,7 @@ import (
 // proof.consistency with [Witness.Request], passes the reply to [Witness.Check], stores the reply
 // durably if [Decision.MustStore] is set, and only then continues with [Decision.Next].
 type Witness struct {
-	key      Verifier // the key that signs now
+	key      Verifier // the current signing key
 	accepted Head     // Size is 0 before the first head
 }
 

@@ -24,42 +24,43 @@ func (s *Stream) Append(ctx context.Context, e events.Stored) error {
 		return fmt.Errorf("append %d: %w: %w", e.Seq, ErrUnavailable, ctx.Err())
 	}
 	if s.tail.seq != 0 && s.tail.seq == e.Seq-1 && s.tail.sha256 != e.Prev {
-		return fmt.Errorf("append %d: %w: it does not follow the entry before it", e.Seq, ErrUnavailable)
+		return fmt.Errorf("append %d: %w: the entry does not follow the previous entry", e.Seq, ErrUnavailable)
 	}
-	a := appending{s: s, entry: e}
-	if err := a.settle(ctx); err != nil {
+	a := appendOp{s: s, entry: e}
+	if err := a.resolvePending(ctx); err != nil {
 		return fmt.Errorf("append %d: %w", e.Seq, err)
 	}
 	s.opener.cache.put(e)
 	if err := a.run(ctx); err != nil {
 		return fmt.Errorf("append %d: %w", e.Seq, err)
 	}
-	s.appended.tell(e)
+	s.appended.notify(e)
 	return nil
 }
 
-// appending is one append until it is resolved or given up.
-type appending struct {
+// An appendOp tracks one append until it is resolved or abandoned.
+type appendOp struct {
 	s     *Stream
 	entry events.Stored
 
-	sent    bool  // an attempt was sent whose fate is not known
-	cause   error // why the last attempt did not resolve it
-	strange int   // times in a row that answers and log contradicted each other
+	sent           bool  // an attempt was sent and its outcome is unknown
+	cause          error // why the last attempt did not resolve the append
+	contradictions int   // consecutive contradictions between acknowledgements and reads
 }
 
-// On one replica, answers and log cannot contradict each other twice without
-// damage. In a cluster they can while leadership moves, for some seconds.
-func (a *appending) tolerated() int {
-	if a.s.at.Replicas <= 1 {
+// maxContradictions returns the number of consecutive contradictions to tolerate. With one replica,
+// a second contradiction proves damage. In a cluster, they can occur for several seconds during a
+// leader election.
+func (a *appendOp) maxContradictions() int {
+	if a.s.initial.Replicas <= 1 {
 		return 1
 	}
 	return 120 // at up to 250 ms each
 }
 
-// settle lets go of an earlier append that was left unresolved, or refuses to
-// publish beside it (L4).
-func (a *appending) settle(ctx context.Context) error {
+// resolvePending clears an earlier unresolved append. If that is not yet possible, it returns an
+// error, and the new entry must not be published (L4).
+func (a *appendOp) resolvePending(ctx context.Context) error {
 	p := a.s.pending
 	switch {
 	case p == nil:
@@ -68,19 +69,19 @@ func (a *appending) settle(ctx context.Context) error {
 		a.sent = true
 		return nil
 	case p.Seq < a.entry.Seq:
-		// Whatever the log does with the new entry: it can be stored only where
-		// the sequence of the pending one is taken already.
+		// This is safe, because the new entry can be stored only if the pending entry's sequence is
+		// already occupied.
 		a.s.pending = nil
 		return nil
 	}
-	if found, err := a.s.look(ctx, *p); err != nil || found != mine && found != other {
+	if found, err := a.s.checkSlot(ctx, *p); err != nil || found != slotOurs && found != slotTaken {
 		return fmt.Errorf("%w: an earlier append is unresolved", ErrAppendUnknown)
 	}
 	a.s.pending = nil
 	return nil
 }
 
-func (a *appending) run(ctx context.Context) error {
+func (a *appendOp) run(ctx context.Context) error {
 	for n := 0; ; n++ {
 		if n > 0 && !backoff(ctx, n) || ctx.Err() != nil {
 			return a.giveUp(ctx.Err())
@@ -88,25 +89,24 @@ func (a *appending) run(ctx context.Context) error {
 		if a.s.nc.IsClosed() {
 			return a.giveUp(ErrClosed)
 		}
-		resolved, err := a.round(ctx)
+		resolved, err := a.attempt(ctx)
 		if resolved {
 			return a.resolve(err)
 		}
 	}
 }
 
-// because notes why the append is not resolved yet. The end of ctx is no reason and
-// is not noted.
-func (a *appending) because(ctx context.Context, err error) {
+// noteCause records why the append is still unresolved. Cancellation of ctx does not overwrite an
+// earlier cause.
+func (a *appendOp) noteCause(ctx context.Context, err error) {
 	if ctx.Err() == nil || a.cause == nil {
 		a.cause = err
 	}
 }
 
-// giveUp ends an append that nothing resolved in time. It gives the cause as text
-// and does not wrap it: an unknown append must not match one of the sentinels that
-// mean not stored.
-func (a *appending) giveUp(err error) error {
+// giveUp abandons an unresolved append. It includes the cause as text instead of wrapping it,
+// because an unknown append must not match a sentinel that means "not stored".
+func (a *appendOp) giveUp(err error) error {
 	if a.cause != nil {
 		err = fmt.Errorf("%w: last attempt: %s", err, a.cause.Error())
 	}
@@ -117,7 +117,7 @@ func (a *appending) giveUp(err error) error {
 	return fmt.Errorf("%w: %s", ErrAppendUnknown, err.Error())
 }
 
-func (a *appending) resolve(err error) error {
+func (a *appendOp) resolve(err error) error {
 	a.s.pending = nil
 	if err == nil {
 		a.s.tail = tip{a.entry.Seq, a.entry.SHA256}
@@ -125,10 +125,10 @@ func (a *appending) resolve(err error) error {
 	return err
 }
 
-// round makes one attempt and reports whether it resolved the append.
-func (a *appending) round(ctx context.Context) (resolved bool, err error) {
-	// After a new connection the server may be one that restarted on damaged
-	// files, cut the log and numbers on: the expectation alone would not see it.
+// attempt makes one attempt and reports whether it resolved the append.
+func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
+	// After a reconnect, the server may have restarted on damaged files and truncated the log while
+	// keeping its sequence counter. The expected-sequence header alone would not detect that.
 	reconnects := a.s.nc.Stats().Reconnects
 	if reconnects != a.s.verified || a.sent {
 		if resolved, free, err := a.inspect(ctx); resolved || !free {
@@ -136,122 +136,123 @@ func (a *appending) round(ctx context.Context) (resolved bool, err error) {
 		}
 		a.s.verified = reconnects
 	}
-	answer, err := a.s.offer(ctx, a.entry)
+	answer, err := a.s.publish(ctx, a.entry)
 	switch answer {
-	case stored:
+	case publishStored:
 		return true, nil
-	case refused:
+	case publishRejected:
 		if !a.sent {
 			return true, err
 		}
-	case silent:
+	case publishUnknown:
 		a.sent = true
-	case broken:
+	case publishMisplaced:
 		return true, err
-	case unsent, wrongSequence:
+	case publishNotSent, publishWrongSequence:
 	}
-	a.because(ctx, err)
+	a.noteCause(ctx, err)
 	resolved, free, err := a.inspect(ctx)
 	if resolved {
 		return true, err
 	}
-	if answer == wrongSequence && free {
-		// The server says that its last sequence is another one, but the log ends
-		// right before the entry.
-		return a.contradiction(a.entry.Seq, "the log counts it but does not deliver it")
+	if answer == publishWrongSequence && free {
+		// The server reports a different last sequence, but reading shows that the log ends just
+		// before this entry.
+		return a.contradiction(a.entry.Seq, "the stream counts the entry but does not return it")
 	}
 	if free {
-		a.strange = 0
+		a.contradictions = 0
 	}
 	return false, nil
 }
 
-// inspect looks whether the log resolves the append. free: it ends with the
-// entry before, so that the entry may be sent (again).
-func (a *appending) inspect(ctx context.Context) (resolved, free bool, err error) {
-	found, err := a.s.look(ctx, a.entry)
+// inspect reads the log to try to resolve the append. free reports that the log ends with the
+// previous entry, so the entry may be sent or resent.
+func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error) {
+	found, err := a.s.checkSlot(ctx, a.entry)
 	var d *Distrust
 	switch {
 	case errors.As(err, &d):
 		return true, false, err
 	case err != nil:
-		a.because(ctx, err)
+		a.noteCause(ctx, err)
 		return false, false, nil
 	}
 	switch found {
-	case mine:
+	case slotOurs:
 		return true, false, nil
-	case other:
+	case slotTaken:
 		return true, false, ErrConflict
-	case forked:
-		return true, false, distrust(a.entry.Seq-1, "it is not the entry that was there before")
-	case behind:
+	case slotPrevDiffers:
+		return true, false, distrust(a.entry.Seq-1, "it differs from the entry that was stored there before")
+	case slotPrevMissing:
 		resolved, err = a.contradiction(a.entry.Seq-1, "missing")
-		// A replica may only be late: in a cluster the expectation decides.
-		return resolved, a.s.at.Replicas > 1, err
+		// The replica may just be lagging, so in a cluster the expected-sequence header decides.
+		return resolved, a.s.initial.Replicas > 1, err
 	}
 	return false, true, nil
 }
 
-// contradiction counts what damage explains, and a cluster in motion too.
-func (a *appending) contradiction(seq uint64, reason string) (bool, error) {
-	if a.strange++; a.strange <= a.tolerated() {
+// contradiction counts an inconsistency, which either damage or a leader election can explain. It
+// reports damage once the tolerance is exceeded.
+func (a *appendOp) contradiction(seq uint64, reason string) (bool, error) {
+	if a.contradictions++; a.contradictions <= a.maxContradictions() {
 		return false, nil
 	}
 	return true, distrust(seq, "%s", reason)
 }
 
-// sight is what stands in the log where an entry should be appended.
-type sight int
+// slotState describes the log at the sequence where an entry is to be appended.
+type slotState int
 
 const (
-	free   sight = iota // the entry before is the last
-	mine                // these very bytes
-	other               // other bytes
-	behind              // the entry before is not there
-	forked              // the entry before is another one
+	slotFree        slotState = iota // the log ends with the previous entry
+	slotOurs                         // the entry is already stored
+	slotTaken                        // a different entry is stored
+	slotPrevMissing                  // the previous entry is missing
+	slotPrevDiffers                  // the previous entry has a different digest
 )
 
-// look reads the place of e and the one before it. Any replica can show that e is
-// there; only the leader of the stream proves anything else.
-func (s *Stream) look(ctx context.Context, e events.Stored) (sight, error) {
+// checkSlot reads the sequence of e and its predecessor. Any replica can prove that e is stored,
+// but only the stream leader can prove any other state.
+func (s *Stream) checkSlot(ctx context.Context, e events.Stored) (slotState, error) {
 	first := max(e.Seq, 2) - 1
 	msgs, err := s.fetch(ctx, first, int(e.Seq-first)+1)
 	if err != nil {
-		return free, err
+		return slotFree, err
 	}
-	if found := sightOf(msgs, e); found == mine {
-		return mine, nil
+	if found := slotStateOf(msgs, e); found == slotOurs {
+		return slotOurs, nil
 	}
 	msgs = nil
 	for seq := first; seq <= e.Seq; seq++ {
 		m, there, err := s.atLeader(ctx, seq)
 		if err != nil {
-			return free, err
+			return slotFree, err
 		}
 		if there {
 			msgs = append(msgs, m)
 		}
 	}
-	return sightOf(msgs, e), nil
+	return slotStateOf(msgs, e), nil
 }
 
-func sightOf(msgs []message, e events.Stored) sight {
+func slotStateOf(msgs []message, e events.Stored) slotState {
 	before := e.Seq == 1
 	for _, m := range msgs {
 		switch {
 		case m.seq == e.Seq && bytes.Equal(m.body, e.Body):
-			return mine
+			return slotOurs
 		case m.seq == e.Seq:
-			return other
+			return slotTaken
 		case m.seq == e.Seq-1 && events.DigestBytes(m.body) != e.Prev:
-			return forked
+			return slotPrevDiffers
 		case m.seq == e.Seq-1:
 			before = true
 		}
 	}
 	if !before {
-		return behind
+		return slotPrevMissing
 	}
-	return free
+	return slotFree
 }

@@ -338,11 +338,11 @@ func TestAppendIsAcknowledgedByAnotherStream(t *testing.T) {
 func TestMalformedAcknowledgement(t *testing.T) {
 	for _, body := range []string{"", "not json", `{"stream":7}`, `{"error":{"err_code":99999,"description":"new"}}`,
 		`{"stream":"EFFECTS","seq":1,"duplicate":true}`} {
-		if a, err := judge([]byte(body), 1); a != silent || err == nil {
+		if a, err := parseAck([]byte(body), 1); a != publishUnknown || err == nil {
 			t.Fatalf("%q: %v %v", body, a, err)
 		}
 	}
-	if a, err := judge([]byte(`{"stream":"EFFECTS","seq":2}`), 1); a != broken || !errors.Is(err, ErrUntrusted) {
+	if a, err := parseAck([]byte(`{"stream":"EFFECTS","seq":2}`), 1); a != publishMisplaced || !errors.Is(err, ErrUntrusted) {
 		t.Fatal(a, err)
 	}
 }

@@ -9,21 +9,20 @@ import (
 
 const (
 	cacheEntries = 256
-	cacheBytes   = 6 << 20 // of bodies; decoded they take a few times that
-	// bulk is how many messages at once count as a reading of the past. Nobody else in
-	// the process will want the same ones soon, so they are not kept.
-	bulk = 16
-	// bulkBytes is how long several messages are together that count so, too.
+	cacheBytes   = 6 << 20 // total size of the bodies; decoded entries use several times as much
+	// bulkMessages is the number of messages above which a read counts as a bulk read of history.
+	// Its entries are not cached, because no other reader is likely to need them soon.
+	bulkMessages = 16
+	// bulkBytes is the total size above which a read of several messages counts as a bulk read.
 	bulkBytes = 512 << 10
 )
 
-// cache keeps the entries seen last by the digest of their bytes, so that the
-// writer, the projector and the dispatcher of one process decode an entry once.
-// It finds an entry by that digest, or by comparing its bytes with those of a message.
+// cache stores recently seen entries, so that the writer, projector and dispatcher of a process
+// decode each entry only once. Entries are looked up by digest, or by sequence and body.
 type cache struct {
 	mu    sync.Mutex
 	known map[events.Digest]events.Stored
-	at    map[uint64]events.Digest // the entry seen last with a sequence
+	at    map[uint64]events.Digest // digest of the most recent entry at each sequence
 	order []events.Digest          // oldest first
 	bytes int
 }
@@ -39,9 +38,8 @@ func (c *cache) get(sum events.Digest) (events.Stored, bool) {
 	return s, ok
 }
 
-// of is the entry that has the bytes of a message. To compare them takes a fraction of the time
-// that it takes to hash them.
-func (c *cache) of(m message) (events.Stored, bool) {
+// lookup returns the cached entry with the same bytes as m. Comparing is much faster than hashing.
+func (c *cache) lookup(m message) (events.Stored, bool) {
 	c.mu.Lock()
 	s, ok := c.known[c.at[m.seq]]
 	c.mu.Unlock()

@@ -9,35 +9,35 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// check judges what the server says about the stream; nil or a *Distrust that
-// names every violation. Whether the server fsyncs cannot be seen from here.
+// check validates the stream's configuration and state, and returns a *Distrust that lists every
+// violation. It cannot tell whether the server calls fsync.
 func check(info *jetstream.StreamInfo, want Config) error {
-	faults := damages(statusOf(info))
+	problems := reportedDamage(statusOf(info))
 	if want.Copy == "" {
-		faults = append(weaknesses(info.Config, want), faults...)
+		problems = append(configProblems(info.Config, want), problems...)
 	}
-	if len(faults) == 0 {
+	if len(problems) == 0 {
 		return nil
 	}
-	return &Distrust{Reason: "stream " + want.stream() + ": " + strings.Join(faults, "; ")}
+	return &Distrust{Reason: "stream " + want.stream() + ": " + strings.Join(problems, "; ")}
 }
 
-// weaknesses lists how the configuration could lose, remove, rewrite or forge
-// entries, or keep readers out.
-func weaknesses(c jetstream.StreamConfig, want Config) []string {
+// configProblems lists the settings that could lose, remove, rewrite or forge entries, or block
+// readers.
+func configProblems(c jetstream.StreamConfig, want Config) []string {
 	var found []string
 	for _, rule := range []struct {
-		broken bool
-		says   string
+		broken  bool
+		message string
 	}{
 		{len(c.Subjects) != 1 || c.Subjects[0] != wire.LogSubject, "subjects are not exactly " + wire.LogSubject},
-		{c.Storage != jetstream.FileStorage, "storage is not file"},
+		{c.Storage != jetstream.FileStorage, "does not use file storage"},
 		{c.Replicas < want.Replicas, fmt.Sprintf("%d replicas, want %d", c.Replicas, want.Replicas)},
 		{c.PersistMode != jetstream.DefaultPersistMode, "persists asynchronously"},
-		{c.NoAck, "does not acknowledge"},
-		{c.Retention != jetstream.LimitsPolicy, "retention is not limits"},
+		{c.NoAck, "does not acknowledge messages"},
+		{c.Retention != jetstream.LimitsPolicy, "retention policy is not limits"},
 		{c.Discard != jetstream.DiscardNew, "discards old entries"},
-		{c.MaxBytes <= 0, "no maximum size"},
+		{c.MaxBytes <= 0, "has no maximum size"},
 		{c.MaxMsgs > 0, "limits the number of messages"},
 		{c.MaxMsgsPerSubject > 0, "limits the number of messages per subject"},
 		{c.MaxMsgSize > 0, "limits the size of a message"},
@@ -57,14 +57,14 @@ func weaknesses(c jetstream.StreamConfig, want Config) []string {
 		{c.Duplicates > maxDuplicateWindow, "duplicate window is longer than " + maxDuplicateWindow.String()},
 	} {
 		if rule.broken {
-			found = append(found, rule.says)
+			found = append(found, rule.message)
 		}
 	}
 	return found
 }
 
-// damages lists what the server admits to have lost.
-func damages(s Status) []string {
+// reportedDamage lists the data loss that the server reports.
+func reportedDamage(s Status) []string {
 	var found []string
 	if s.LastSeq > 0 && s.FirstSeq != 1 {
 		found = append(found, fmt.Sprintf("begins at entry %d", s.FirstSeq))
@@ -81,8 +81,8 @@ func damages(s Status) []string {
 	return found
 }
 
-// hasQuorum reports whether most servers that keep a stream are there. One that is left alone
-// answers all the same, without a leader.
+// hasQuorum reports whether the stream has a leader and a majority of its servers are online. An
+// isolated server still replies to info requests, but reports no leader.
 func hasQuorum(info *jetstream.StreamInfo) bool {
 	if info.Config.Replicas <= 1 || info.Cluster == nil {
 		return true

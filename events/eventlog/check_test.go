@@ -48,10 +48,10 @@ func TestAttachRefusesAWeakStream(t *testing.T) {
 	for says, weaken := range map[string]func(*jetstream.StreamConfig){
 		"subjects are not exactly": func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.log", "effects.more"} },
 		"subjects are":             func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.>"} },
-		"storage is not file":      func(c *jetstream.StreamConfig) { c.Storage, c.MaxBytes = jetstream.MemoryStorage, 1<<20 },
+		"does not use file storage":      func(c *jetstream.StreamConfig) { c.Storage, c.MaxBytes = jetstream.MemoryStorage, 1<<20 },
 		"persists asynchronously":  func(c *jetstream.StreamConfig) { c.PersistMode = jetstream.AsyncPersistMode },
 		"does not acknowledge":     func(c *jetstream.StreamConfig) { c.NoAck = true },
-		"retention is not limits":  func(c *jetstream.StreamConfig) { c.Retention = jetstream.WorkQueuePolicy },
+		"retention policy is not limits":  func(c *jetstream.StreamConfig) { c.Retention = jetstream.WorkQueuePolicy },
 		"discards old entries":     func(c *jetstream.StreamConfig) { c.Discard = jetstream.DiscardOld },
 		"no maximum size":          func(c *jetstream.StreamConfig) { c.MaxBytes = -1 },
 		"number of messages":       func(c *jetstream.StreamConfig) { c.MaxMsgs = 10 },

@@ -12,26 +12,27 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config is how a log is made and what is required of it. Zero means default.
+// Config specifies how a log is created and what is required of it. Zero values select defaults.
 type Config struct {
-	// LedgerID is whose entries the log holds. Empty: whose the first entry read is.
+	// LedgerID is the ledger that all entries must belong to. If it is empty, the first entry read
+	// determines it.
 	LedgerID events.LedgerID
-	// Replicas is the least number of copies (default 1).
+	// Replicas is the minimum number of replicas (default 1).
 	Replicas int
-	// MaxBytes bounds the stream that Create makes (default 1 GiB).
+	// MaxBytes is the size limit of a stream created by Create (default 1 GiB).
 	MaxBytes int64
-	// Compression is how the stream that Create makes stores its full blocks (default: as they are).
+	// Compression is the block compression of a stream created by Create (default none).
 	Compression jetstream.StoreCompression
-	// AckWait is how long one attempt waits for the server (default 2 s).
+	// AckWait is the timeout of one request to the server (default 2 s).
 	AckWait time.Duration
-	// Poll makes Tail ask by direct get at this interval instead of making a
-	// consumer, for a reader that may not make one.
+	// Poll, if set, makes Tail poll by direct get at this interval. It is for readers that may not
+	// create consumers.
 	Poll time.Duration
-	// Alone says that nobody else appends to the log. Tail then has an entry with its
-	// acknowledgement, and the server need not send it back.
+	// Alone declares that this is the only writer. Tail then delivers each entry as soon as it is
+	// acknowledged, without reading it back.
 	Alone bool
-	// Copy is the name of a stream that copies the log, such as a mirror. It is read
-	// like the log; how it is configured does not matter, and it takes no entries.
+	// Copy is the name of a copy of the log, such as a mirror, to read instead. A copy is
+	// read-only, and its configuration is not checked.
 	Copy string
 }
 
@@ -39,34 +40,34 @@ const (
 	defaultMaxBytes = 1 << 30
 	defaultAckWait  = 2 * time.Second
 
-	// Longer would keep every event id in the memory of the server for nothing:
-	// the expected sequence decides, not the window.
+	// A longer window would only waste server memory on event ids, because the expected sequence
+	// already prevents duplicates.
 	duplicateWindow    = 5 * time.Second
 	maxDuplicateWindow = 2 * time.Minute
 )
 
-// Validate reports every fault at once.
+// Validate returns an error that lists every invalid field.
 func (c Config) Validate() error {
-	var faults []error
+	var errs []error
 	if c.Replicas < 0 || c.Replicas > 5 {
-		faults = append(faults, errors.New("replicas: want 1 to 5"))
+		errs = append(errs, errors.New("replicas: want 1 to 5"))
 	}
 	if c.MaxBytes < 0 {
-		faults = append(faults, errors.New("max bytes: negative"))
+		errs = append(errs, errors.New("max bytes: must not be negative"))
 	}
 	if c.AckWait < 0 {
-		faults = append(faults, errors.New("ack wait: negative"))
+		errs = append(errs, errors.New("ack wait: must not be negative"))
 	}
 	if c.Poll < 0 {
-		faults = append(faults, errors.New("poll: negative"))
+		errs = append(errs, errors.New("poll: must not be negative"))
 	}
-	if len(faults) > 0 {
-		return fmt.Errorf("log configuration: %w", errors.Join(faults...))
+	if len(errs) > 0 {
+		return fmt.Errorf("log configuration: %w", errors.Join(errs...))
 	}
 	return nil
 }
 
-// stream is the name of what is read.
+// stream returns the name of the stream to read.
 func (c Config) stream() string {
 	if c.Copy != "" {
 		return c.Copy
@@ -81,16 +82,16 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// madeFor is the metadata that names the ledger for which a stream was made.
-const madeFor = "effectd_ledger_id"
+// ledgerIDKey is the stream metadata key for the id of the ledger that the stream was created for.
+const ledgerIDKey = "effectd_ledger_id"
 
-// StreamConfig is the stream that Create makes; an owner of an external server
-// may make it beforehand from this.
+// StreamConfig returns the configuration that Create uses. The owner of an external server can use
+// it to create the stream in advance.
 func (c Config) StreamConfig() jetstream.StreamConfig {
 	c = c.withDefaults()
 	made := map[string]string{}
 	if c.LedgerID != "" {
-		made[madeFor] = string(c.LedgerID)
+		made[ledgerIDKey] = string(c.LedgerID)
 	}
 	return jetstream.StreamConfig{
 		Name:        wire.LogStream,

@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	// maxAckPending bounds the entries that are delivered and not acknowledged.
+	// maxAckPending limits the number of delivered but unacknowledged entries.
 	maxAckPending = 1024
-	// redeliver is when an entry comes again whose delivery or ack was lost.
-	redeliver = 5 * time.Second
+	// redeliveryDelay is the time after which an unacknowledged entry is delivered again.
+	redeliveryDelay = 5 * time.Second
 )
 
 // Deliveries implements [Log].
 func (s *Stream) Deliveries(ctx context.Context, durable string, from uint64) (Deliveries, error) {
 	d := &deliveries{s: s, durable: durable, from: max(from, 1)}
 	var err error
-	for range questions {
+	for range maxReadAttempts {
 		if err = d.open(ctx); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			break
 		}
@@ -36,40 +36,40 @@ type deliveries struct {
 	durable string
 	from    uint64
 
-	messages jetstream.MessagesContext // nil while broken
+	messages jetstream.MessagesContext // nil until the consumer is opened or reopened
 	stopped  bool
 }
 
-// ConsumerConfig is the durable consumer that Deliveries makes; an owner of an
-// external server may make it beforehand from this.
+// ConsumerConfig returns the configuration of the durable consumer that Deliveries creates. The
+// owner of an external server can use it to create the consumer in advance.
 func ConsumerConfig(durable string, from uint64) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{
 		Durable:       durable,
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy,
 		OptStartSeq:   max(from, 1),
 		AckPolicy:     jetstream.AckExplicitPolicy,
-		MaxDeliver:    -1, // an entry delivered too often would silently stop coming
+		MaxDeliver:    -1, // with a limit, redelivery of an entry would silently stop
 		MaxAckPending: maxAckPending,
-		AckWait:       redeliver,
+		AckWait:       redeliveryDelay,
 	}
 }
 
-// open finds or makes the consumer and starts the prefetch.
+// open finds or creates the consumer and starts prefetching.
 func (d *deliveries) open(ctx context.Context) error {
 	consumer, err := d.find(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		consumer, err = d.s.consume(ctx, ConsumerConfig(d.durable, d.from))
 	}
 	if err != nil {
-		return d.s.unanswered(ctx, err)
+		return d.s.explainNoReply(ctx, err)
 	}
 	if c := consumer.CachedInfo().Config; c.AckPolicy != jetstream.AckExplicitPolicy || c.MaxDeliver > 0 ||
 		c.FilterSubject != "" || len(c.FilterSubjects) > 0 || c.HeadersOnly || c.InactiveThreshold > 0 {
-		return &Distrust{Reason: "consumer " + d.durable + " would leave out entries"}
+		return &Distrust{Reason: "the configuration of consumer " + d.durable + " could skip entries"}
 	}
 	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetch), jetstream.PullHeartbeat(heartbeat))
 	if err != nil {
-		return d.s.lost(err)
+		return d.s.connectionError(err)
 	}
 	d.messages = messages
 	return nil
@@ -123,7 +123,7 @@ func (d *deliveries) next(ctx context.Context) (Delivery, error) {
 		}
 		return Delivery{}, err
 	}
-	m, times, err := contents(msg)
+	m, times, err := parseMessage(msg)
 	if err != nil {
 		return Delivery{}, err
 	}
@@ -134,7 +134,7 @@ func (d *deliveries) next(ctx context.Context) (Delivery, error) {
 	return Delivery{Stored: e, Times: times, ack: msg.Ack}, nil
 }
 
-// Stop implements [Deliveries]. Call it when no Next is running.
+// Stop implements [Deliveries]. It must not be called concurrently with Next.
 func (d *deliveries) Stop() {
 	d.stopped = true
 	d.close()

@@ -14,31 +14,30 @@ import (
 
 const (
 	fetchMessages = 512
-	fetchBytes    = 2 << 20 // room for more than two of the largest entries
+	fetchBytes    = 2 << 20 // fits more than two maximum-size entries
 )
 
-var errSilent = errors.New("direct get: no answer in time")
+var errGetTimeout = errors.New("direct get: timed out")
 
-// fetch gets up to limit messages from sequence from by one direct get. The
-// server silently skips messages that it cannot read, so the caller has to look at the
-// sequences. Fewer messages than asked for, or none, prove neither an end nor a gap: the
-// answer is cut at fetchBytes, and may come from a replica or a mirror that is behind. It
-// asks for a batch even if one message will do, because only then does the server
-// answer with nothing but what its store counts as stored.
+// fetch reads up to limit messages starting at from, with one direct get. The server silently skips
+// messages that it cannot read, so the caller must check the sequences. A short or empty result
+// proves neither the end of the log nor a gap, because the reply is limited to fetchBytes and may
+// come from a lagging replica or mirror. fetch requests a batch even for one message, because only
+// then does the server limit its reply to committed messages.
 func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, error) {
 	limit = min(limit, fetchMessages)
 	replies := make(chan *nats.Msg, limit+1)
 	inbox := s.nc.NewInbox()
 	sub, err := s.nc.ChanSubscribe(inbox, replies)
 	if err != nil {
-		return nil, s.lost(err)
+		return nil, s.connectionError(err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // fails only on a closed connection
 	down := s.nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	defer s.nc.RemoveStatusListener(down)
 	request := fmt.Appendf(nil, `{"seq":%d,"batch":%d,"max_bytes":%d}`, from, limit, fetchBytes)
 	if err := s.nc.PublishRequest(s.api+"DIRECT.GET."+s.cfg.stream(), inbox, request); err != nil {
-		return nil, s.lost(err)
+		return nil, s.connectionError(err)
 	}
 	var msgs []message
 	timer := time.NewTimer(s.cfg.AckWait)
@@ -48,9 +47,9 @@ func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, 
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-down:
-			return nil, s.lost(nats.ErrDisconnected)
+			return nil, s.connectionError(nats.ErrDisconnected)
 		case <-timer.C:
-			return nil, s.lost(errSilent)
+			return nil, s.connectionError(errGetTimeout)
 		case reply := <-replies:
 			more, err := s.collect(ctx, &msgs, reply)
 			if err != nil || !more {
@@ -61,14 +60,14 @@ func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, 
 	}
 }
 
-// collect adds one reply to a direct get and reports whether more will come.
+// collect handles one reply to a direct get and reports whether more replies follow.
 func (s *Stream) collect(ctx context.Context, msgs *[]message, reply *nats.Msg) (bool, error) {
 	switch status := reply.Header.Get("Status"); status {
 	case "":
 	case "204", "404": // end of batch, nothing at or after from
 		return false, nil
 	case "503": // no responders
-		return false, s.unanswered(ctx, errors.New("direct get: nobody answers"))
+		return false, s.explainNoReply(ctx, errors.New("direct get: no responders"))
 	default:
 		return false, fmt.Errorf("%w: direct get: status %s", ErrUnavailable, status)
 	}
@@ -77,13 +76,13 @@ func (s *Stream) collect(ctx context.Context, msgs *[]message, reply *nats.Msg) 
 		return false, fmt.Errorf("%w: direct get: malformed sequence", ErrUnavailable)
 	}
 	if reply.Header.Get("Nats-Subject") != wire.LogSubject {
-		return false, distrust(seq, "it was stored under another subject")
+		return false, distrust(seq, "stored under the wrong subject")
 	}
 	*msgs = append(*msgs, message{seq, reply.Data})
 	return true, nil
 }
 
-func (s *Stream) lost(err error) error {
+func (s *Stream) connectionError(err error) error {
 	if s.nc.IsClosed() {
 		return ErrClosed
 	}

@@ -1,43 +1,39 @@
-// Package eventlog is the log of the ledger: one JetStream stream that holds
-// one entry per message, and the same log in memory for tests. Both pass one
-// conformance suite.
+// Package eventlog implements the ledger's log as a JetStream stream with one entry per message,
+// and as an in-memory log for tests. Both pass the same conformance suite.
 //
 //	writer ──Append(entry at N+1)──▶ publish, expected last sequence N ──▶ EFFECTS
-//	            │  ▲                                                         │
-//	            │  └── no clear answer: look at N and N+1 ◀── direct get ────┤
-//	            ▼                                                            │
-//	     nil · conflict · full · unavailable · unknown                       │
-//	                                                                         │
+//	            │  ▲                                                           │
+//	            │  └── no clear reply: read N and N+1 ◀── direct get ──────────┤
+//	            ▼                                                              │
+//	     nil · conflict · full · unavailable · unknown                         │
+//	                                                                           │
 //	reader ◀── Read (direct get, from N for N+1) ◀── decode once, check chain ◀┤
-//	reader ◀── Tail (Read while behind, then a consumer) ◀── same checks ◀────┤
-//	           where nobody else appends: what Append has seen stored
-//	dispatcher ◀── Deliveries (durable consumer, explicit ack) ◀─────────────┘
+//	reader ◀── Tail (Read while behind, then a consumer) ◀── same checks ◀─────┤
+//	           with a single writer: directly from Append                      │
+//	dispatcher ◀── Deliveries (durable consumer, explicit ack) ◀───────────────┘
 //
 // Invariants:
 //
-//	L1  An entry is durable at exactly the sequence it names.
-//	L2  Append returns nil only when the log holds these very bytes at that
-//	    sequence: by an acknowledgement that is no duplicate and names stream and
-//	    sequence, or by reading them there.
-//	L3  Append returns ErrConflict only when another entry was read at that
-//	    sequence; ErrFull and ErrUnavailable only when the entry is proven not
-//	    stored and cannot be stored later by what was sent. A refusal that comes
-//	    after an unanswered attempt proves nothing about that attempt.
-//	L4  While an append is unresolved, nothing but the same bytes with the same
-//	    expectation is published, across calls too.
-//	L5  A reader refuses, with a Distrust that names the sequence, a gap, a
-//	    missing or lost or deleted message, a broken chain, an entry that does
-//	    not decode, names another sequence or belongs to another ledger. It never
-//	    skips. A server that merely does not answer is not distrusted.
-//	    Neither is one that shows less than was asked for: a direct get is cut at a
-//	    size, and answered by replicas and mirrors that are behind. That something is
-//	    not there only the leader of the stream proves, and only if no other replica
-//	    delivers it. [Stream.CheckReplicas] finds the server whose files are damaged.
-//	L6  Only Create makes the stream. A stream that is missing or weaker than
-//	    required is distrusted, never made or changed.
+//	L1  An entry is stored at exactly the sequence that it specifies.
+//	L2  Append returns nil only if the log contains the same bytes at that sequence. The proof
+//	    is a non-duplicate acknowledgement with the right stream and sequence, or a read.
+//	L3  Append returns ErrConflict only after reading another entry at that sequence. It
+//	    returns ErrFull or ErrUnavailable only if the entry is provably not stored and no
+//	    message in flight can store it later. A rejection proves nothing about an earlier
+//	    attempt that got no reply.
+//	L4  While an append is unresolved, only the same bytes with the same expected sequence are
+//	    published, even across calls.
+//	L5  A reader never skips an entry. It returns a Distrust with the sequence for a gap, a
+//	    missing, lost or deleted message, a broken chain, or an entry that does not decode,
+//	    has the wrong sequence or belongs to another ledger. A timeout is not distrusted.
+//	    Neither is a short reply, because a direct get has a size limit and may be served by a
+//	    lagging replica or mirror. Only the stream leader can prove that an entry is missing,
+//	    and only if no other replica returns it. [Stream.CheckReplicas] finds the server whose
+//	    files are damaged.
+//	L6  Only Create creates the stream. A stream that is missing or configured more weakly than
+//	    required is distrusted, never created or changed.
 //
-// A connection that writes the log should be opened with
-// nats.ReconnectBufSize(-1): what is published while the connection is down is
-// then known not to have been sent, and nothing is flushed late. Without it the
-// invariants hold, by L4, but more appends end as unknown.
+// A writer should open its connection with nats.ReconnectBufSize(-1). A publish during a disconnect
+// is then known not to have been sent, and nothing is flushed late. Without that option L4 still
+// preserves the invariants, but more appends end as unknown.
 package eventlog

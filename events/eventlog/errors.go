@@ -10,36 +10,36 @@ import (
 )
 
 var (
-	// ErrConflict: another entry is proven to be at the sequence. Catch up and
-	// decide again.
+	// ErrConflict is returned when another entry is provably stored at the sequence. The caller
+	// should catch up and decide again.
 	ErrConflict = errors.New("another entry is at this sequence")
-	// ErrFull: proven not stored, the log or its disk is full.
+	// ErrFull is returned when the log or its disk is full. The entry was not stored.
 	ErrFull = errors.New("log is full")
-	// ErrUnavailable: an append is proven not stored, or a read was not answered.
-	// Back off and try again.
+	// ErrUnavailable is returned when an append was provably not stored, or a read got no reply.
+	// The caller should retry with backoff.
 	ErrUnavailable = errors.New("log is unavailable")
-	// ErrTooLarge: proven not stored, and [ErrUnavailable] too: the server takes no message
-	// as long as the entry.
+	// ErrTooLarge is returned, together with [ErrUnavailable], when the entry exceeds the server's
+	// maximum payload. The entry was not stored.
 	ErrTooLarge = errors.New("the NATS server's max_payload is smaller than the entry")
-	// ErrAppendUnknown: the append, or one before it, is neither success nor
-	// failure. Append the same entry again, or read the log, until the sequence is
-	// fixed. No other sentinel is in its chain.
-	ErrAppendUnknown = errors.New("append is unknown")
-	// ErrUntrusted is in the chain of every [Distrust].
+	// ErrAppendUnknown is returned when this append, or an earlier one, may or may not have been
+	// stored. The caller must append the same entry again, or read the log, until the sequence is
+	// resolved. The error matches no other sentinel.
+	ErrAppendUnknown = errors.New("outcome of the append is unknown")
+	// ErrUntrusted matches every [Distrust].
 	ErrUntrusted = errors.New("log is not trustworthy")
-	// ErrExists: Create found a stream of that name.
+	// ErrExists is returned by Create if the stream already exists.
 	ErrExists = errors.New("stream exists")
-	// ErrClosed: the connection of the log is closed for good.
+	// ErrClosed is returned when the log's connection is permanently closed.
 	ErrClosed = errors.New("log is closed")
 )
 
-// Distrust says what makes the log unfit to decide on, and where. Stop, never
-// skip. Seq is 0 when it is not about one entry.
+// A Distrust reports why and where the log is unsafe to use for decisions. Callers must stop, and
+// never skip the entry. Seq is 0 if the problem is not specific to an entry.
 type Distrust struct {
 	Reason string
 	Seq    uint64
-	// Newer: it is no damage. A later version of the program has written it, and reads it.
-	// [events.ErrNewer] is in the chain too.
+	// Newer is set if the log is not damaged, but was written by a newer version of effectd. The
+	// error then also matches [events.ErrNewer].
 	Newer bool
 }
 
@@ -56,18 +56,18 @@ func (d *Distrust) Error() string {
 	return fmt.Sprintf("%s: entry %d: %s", ErrUntrusted, d.Seq, d.Reason)
 }
 
-// Is makes every Distrust match [ErrUntrusted]: nothing can be decided on such a log.
+// Is reports whether target is [ErrUntrusted], or [events.ErrNewer] if Newer is set.
 func (d *Distrust) Is(target error) bool {
 	return target == ErrUntrusted || d.Newer && target == events.ErrNewer
 }
 
-// Unread is the Distrust of an entry that does not decode.
+// Unread returns the Distrust for an entry that failed to decode.
 func Unread(seq uint64, err error) *Distrust {
 	return &Distrust{Reason: err.Error(), Seq: seq, Newer: errors.Is(err, events.ErrNewer)}
 }
 
-// Refusal is what is answered while the log is not trusted, by the reason that was given.
-// A log that a later version has written is only out of reach for this program.
+// Refusal returns the error for requests while the log is distrusted for the given reason. A log
+// written by a newer version is reported as unavailable instead of untrusted.
 func Refusal(reason string) *wire.Error {
 	if SaysNewer(reason) {
 		return wire.NewError(wire.LedgerUnavailable, reason)
@@ -75,7 +75,7 @@ func Refusal(reason string) *wire.Error {
 	return wire.NewError(wire.LedgerUntrusted, reason)
 }
 
-// SaysNewer tells from the text of an error whether [events.ErrNewer] was in its chain.
+// SaysNewer reports whether an error message came from an error that wrapped [events.ErrNewer].
 func SaysNewer(reason string) bool { return strings.Contains(reason, events.ErrNewer.Error()) }
 
 func distrust(seq uint64, format string, args ...any) *Distrust {

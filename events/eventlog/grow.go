@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Grow gives the stream room for so many bytes, since a log that is full would stay full
-// for ever. It never takes room away, and changes nothing else.
+// Grow raises the stream's size limit to bytes, because a full log never frees space. It never
+// lowers the limit, and changes no other setting.
 func (s *Stream) Grow(ctx context.Context, bytes int64) error {
 	info, err := s.info(ctx)
 	if err != nil || info.Config.MaxBytes >= bytes {
@@ -16,11 +16,11 @@ func (s *Stream) Grow(ctx context.Context, bytes int64) error {
 	}
 	larger := info.Config
 	larger.MaxBytes = bytes
-	return s.update(ctx, larger, "give the log more room")
+	return s.update(ctx, larger, "raise the size limit of the log")
 }
 
-// Compress configures how full blocks of the log are stored, and reports whether that is a change.
-// A server follows it from its next start on. What is stored already stays as it is.
+// Compress sets the compression of the log's full blocks, and reports whether it changed. The
+// setting takes effect when the server restarts, and does not affect existing blocks.
 func (s *Stream) Compress(ctx context.Context, how jetstream.StoreCompression) (changed bool, err error) {
 	info, err := s.info(ctx)
 	if err != nil || info.Config.Compression == how {

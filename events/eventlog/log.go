@@ -7,54 +7,53 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Log is what [Stream] and [Memory] both are. Its methods may be called
-// concurrently; entries that it returns are shared and must not be changed.
+// Log is the interface implemented by [Stream] and [Memory]. Its methods are safe for concurrent
+// use. Returned entries are shared and must not be modified.
 type Log interface {
-	// Append stores s at s.Seq, when the log ends at s.Seq−1 with the entry that
-	// s.Prev names. It returns nil when the log holds these bytes at s.Seq, also
-	// when they were there before. ErrConflict, ErrFull, ErrUnavailable and
-	// ErrClosed (before anything was sent) mean not stored, a *Distrust that the
-	// entry before s is missing or another one. Without an answer it retries the
-	// same bytes until ctx ends and then returns ErrAppendUnknown.
+	// Append stores s at s.Seq, provided that the log ends at s.Seq−1 with the entry whose digest
+	// is s.Prev. It returns nil if the log contains these bytes at s.Seq, even if they were already
+	// there. ErrConflict, ErrFull, ErrUnavailable and ErrClosed (before anything was sent) mean
+	// that s was not stored. A *Distrust means that the previous entry is missing or different. If
+	// there is no reply, Append retries the same bytes until ctx is done, and then returns
+	// ErrAppendUnknown.
 	Append(ctx context.Context, s events.Stored) error
 
-	// Read returns consecutive entries from the given sequence (0 means 1), at
-	// most max (0 means a default), and as few as one however many there are. There
-	// are none when the log ends before it, as its leader says. The entry before from
-	// must exist: a *Distrust says that it, or one that the log counts, is not there.
-	// What somebody has seen is read with [Seen].
+	// Read returns at most max consecutive entries starting at from. A from of 0 means 1, and a max
+	// of 0 selects a default. It may return fewer entries than exist, but returns none only if the
+	// stream leader reports that the log ends before from. It returns a *Distrust if the entry
+	// before from, or an entry that the log counts, is missing. Use [Seen] to read an entry that is
+	// known to exist.
 	Read(ctx context.Context, from uint64, max int) ([]events.Stored, error)
 
-	// Last is the sequence of the last entry, 0 when there is none. A cluster may
-	// answer late: decide by Append, never by Last.
+	// Last returns the sequence of the last entry, or 0 if the log is empty. In a cluster the
+	// result may be stale, so decisions must rely on Append instead.
 	Last(ctx context.Context) (uint64, error)
 
-	// Status describes the log without judging it.
+	// Status returns the log's status without validating it.
 	Status(ctx context.Context) (Status, error)
 
-	// Tail calls fn for each entry from the given sequence in order, and goes on
-	// with new ones as they are committed. prev is the digest of the entry before
-	// from (ZeroDigest for the first; empty: not checked). It outlives lost
-	// connections and consumers, and returns fn's error, ctx's error, ErrClosed or
-	// a *Distrust, never nil.
+	// Tail calls fn for each entry in order, starting at from, and continues with new entries as
+	// they are committed. prev is the digest of the entry before from, ZeroDigest for the first
+	// entry, or empty to skip that check. Tail survives lost connections and consumers. It returns
+	// fn's error, ctx's error, ErrClosed or a *Distrust, and never nil.
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
 
-	// Deliveries opens the durable consumer of that name, and makes it, starting
-	// at from (0 means 1), when it is absent.
+	// Deliveries opens the named durable consumer. If the consumer does not exist, it is created
+	// starting at from (0 means 1).
 	Deliveries(ctx context.Context, durable string, from uint64) (Deliveries, error)
 }
 
-// Deliveries hands out entries at least once, in no promised order, until they
-// are acknowledged. One goroutine at a time may call Next.
+// Deliveries delivers each entry at least once, in no particular order, until it is acknowledged.
+// Next must not be called concurrently.
 type Deliveries interface {
-	// Next waits for an entry. It returns ctx's error, ErrClosed or a *Distrust,
-	// and outlives a lost connection.
+	// Next waits for an entry, and survives a lost connection. Its error is ctx's error, ErrClosed
+	// or a *Distrust.
 	Next(ctx context.Context) (Delivery, error)
-	// Stop ends the prefetch. What was not acknowledged comes again.
+	// Stop stops prefetching. Unacknowledged entries are redelivered later.
 	Stop()
 }
 
-// Delivery is one entry as delivered.
+// A Delivery is one delivery of an entry.
 type Delivery struct {
 	events.Stored
 	Times uint64 // deliveries of this entry so far, this one included
@@ -62,11 +61,10 @@ type Delivery struct {
 	ack func() error
 }
 
-// Ack says that the entry need not come again. A lost ack only means that it
-// does.
+// Ack acknowledges the entry. A lost acknowledgement only causes a redelivery.
 func (d Delivery) Ack() error { return d.ack() }
 
-// Status is what a log says about itself.
+// Status is the state that a log reports.
 type Status struct {
 	Stream   string
 	Created  time.Time
@@ -78,16 +76,16 @@ type Status struct {
 	MaxBytes int64
 	Deleted  int // sequences without a message between first and last
 	Lost     int // messages that the store reports as lost
-	// Quorum: most servers that keep the stream are there, so that it takes entries.
+	// Quorum is set if a majority of the stream's servers are online, so that it accepts entries.
 	Quorum bool
 }
 
-// Fingerprint identifies the store of a ledger (SPEC 3).
+// Fingerprint returns the digest that identifies the ledger's store (SPEC 3).
 func (s Status) Fingerprint(ledger events.LedgerID) events.Digest {
 	return Fingerprint(ledger, s.Stream, s.Created)
 }
 
-// Fingerprint is the digest of ledger, stream name and stream creation time.
+// Fingerprint returns the digest of a ledger id, a stream name and the stream's creation time.
 func Fingerprint(ledger events.LedgerID, stream string, created time.Time) events.Digest {
 	return events.DigestOf(struct {
 		V        int             `json:"v"`

@@ -12,13 +12,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Memory is the log in memory, for tests. Its contents are gone with it.
+// Memory is an in-memory log for tests.
 type Memory struct {
-	// Before is called before an entry is stored; an error is returned by Append
-	// and nothing is stored. It may append a foreign entry itself.
+	// Before, if set, is called before an entry is stored. If it fails, Append returns its error
+	// and stores nothing. It may append a competing entry.
 	Before func(events.Stored) error
-	// After is called after an entry was stored; an error is returned by Append
-	// all the same, as when the acknowledgement is lost.
+	// After, if set, is called after an entry is stored. Append returns its error, which simulates
+	// a lost acknowledgement.
 	After func(events.Stored) error
 
 	opener  *opener
@@ -26,14 +26,13 @@ type Memory struct {
 
 	mu      sync.Mutex
 	grown   *sync.Cond
-	bodies  [][]byte // of entry i+1; nil where one is missing
+	bodies  [][]byte // bodies[i] is entry i+1, or nil if that entry is missing
 	durable map[string]*memoryConsumer
 }
 
 var _ Log = (*Memory)(nil)
 
-// NewMemory makes an empty log. An empty ledger id is learned from the first
-// entry.
+// NewMemory returns an empty log. If ledger is empty, the first entry determines it.
 func NewMemory(ledger events.LedgerID, created time.Time) *Memory {
 	m := &Memory{opener: newOpener(ledger), created: created.UTC(), durable: make(map[string]*memoryConsumer)}
 	m.grown = sync.NewCond(&m.mu)
@@ -72,11 +71,11 @@ func (m *Memory) store(e events.Stored) error {
 	case e.Seq <= last && m.bodies[e.Seq-1] != nil:
 		return ErrConflict
 	case e.Seq <= last:
-		return distrust(e.Seq, "the log counts it but does not deliver it")
+		return distrust(e.Seq, "the stream counts the entry but does not return it")
 	case e.Seq > last+1, last > 0 && m.bodies[last-1] == nil:
 		return distrust(e.Seq-1, "missing")
 	case last > 0 && events.DigestBytes(m.bodies[last-1]) != e.Prev:
-		return distrust(e.Seq-1, "it is not the entry that was there before")
+		return distrust(e.Seq-1, "it differs from the entry that was stored there before")
 	}
 	m.opener.cache.put(e)
 	m.bodies = append(m.bodies, e.Body)
@@ -84,7 +83,7 @@ func (m *Memory) store(e events.Stored) error {
 	return nil
 }
 
-// Put appends bytes of any kind, as another writer could.
+// Put appends arbitrary bytes, as a foreign writer could.
 func (m *Memory) Put(body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,7 +98,7 @@ func (m *Memory) Damage(seq uint64, body []byte) {
 	m.bodies[seq-1] = body
 }
 
-// Truncate cuts the log after an entry.
+// Truncate removes all entries after last.
 func (m *Memory) Truncate(last uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -116,7 +115,7 @@ func (m *Memory) Read(ctx context.Context, from uint64, limit int) ([]events.Sto
 		limit = fetchMessages
 	}
 	msgs, last := m.messages(from, limit)
-	out, gap, err := m.opener.unroll(from, msgs, false)
+	out, gap, err := m.opener.openChain(from, msgs, false)
 	if next := from + uint64(len(out)); gap == 0 && next <= last {
 		gap = next // a hole at the end
 	}
@@ -126,8 +125,7 @@ func (m *Memory) Read(ctx context.Context, from uint64, limit int) ([]events.Sto
 	return out, err
 }
 
-// messages gives the messages from the one before from up to last, without
-// those that are missing, as a server would.
+// messages returns the messages from sequence from−1 to last. Like a server, it skips missing ones.
 func (m *Memory) messages(from uint64, limit int) (msgs []message, last uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -176,7 +174,7 @@ func (m *Memory) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 		entries, err := m.Read(ctx, next, 0)
 		for _, e := range entries {
 			if prev != "" {
-				if err := linked(prev, e); err != nil {
+				if err := checkLink(prev, e); err != nil {
 					return err
 				}
 			}
@@ -191,7 +189,7 @@ func (m *Memory) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 	}
 }
 
-// await waits until the log holds seq.
+// await waits until the log reaches seq.
 func (m *Memory) await(ctx context.Context, seq uint64) error {
 	defer context.AfterFunc(ctx, m.wake)()
 	m.mu.Lock()

@@ -6,15 +6,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// memoryConsumer is what a durable consumer remembers: next was never
-// delivered, waiting was and is not acknowledged.
+// memoryConsumer is the state of a durable consumer. next is the first undelivered sequence, and
+// waiting contains the unacknowledged ones.
 type memoryConsumer struct {
 	next    uint64
-	waiting map[uint64]uint64 // sequence to deliveries so far
+	waiting map[uint64]uint64 // delivery count by sequence
 }
 
-// Deliveries implements [Log]. Opening it again delivers again what was not
-// acknowledged.
+// Deliveries implements [Log]. Reopening a consumer redelivers its unacknowledged entries.
 func (m *Memory) Deliveries(_ context.Context, durable string, from uint64) (Deliveries, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -14,7 +14,7 @@ type message struct {
 	body []byte
 }
 
-// opener turns stored bytes into entries and refuses what L5 names.
+// An opener decodes stored messages into entries and enforces L5.
 type opener struct {
 	cache *cache
 
@@ -26,19 +26,18 @@ func newOpener(ledger events.LedgerID) *opener {
 	return &opener{cache: newCache(), ledger: ledger}
 }
 
-// open decodes one message, or takes the decoded entry of the same bytes, and keeps
-// it for who reads it next.
+// open decodes a message, or finds it in the cache, and caches the entry for other readers.
 func (o *opener) open(m message) (events.Stored, error) {
-	s, err := o.openOnce(m)
+	s, err := o.openUncached(m)
 	if err == nil {
 		o.cache.put(s)
 	}
 	return s, err
 }
 
-// openOnce is [opener.open] for what need not be kept.
-func (o *opener) openOnce(m message) (events.Stored, error) {
-	s, known := o.cache.of(m)
+// openUncached is like [opener.open], but does not add the entry to the cache.
+func (o *opener) openUncached(m message) (events.Stored, error) {
+	s, known := o.cache.lookup(m)
 	if !known {
 		var err error
 		if s, err = events.Open(m.body); err != nil {
@@ -46,15 +45,15 @@ func (o *opener) openOnce(m message) (events.Stored, error) {
 		}
 	}
 	if s.Seq != m.seq {
-		return events.Stored{}, distrust(m.seq, "the entry there says it is %d", s.Seq)
+		return events.Stored{}, distrust(m.seq, "the stored entry has sequence %d", s.Seq)
 	}
-	if !o.own(s.LedgerID) {
+	if !o.matchesLedger(s.LedgerID) {
 		return events.Stored{}, distrust(m.seq, "the entry belongs to another ledger")
 	}
 	return s, nil
 }
 
-func (o *opener) own(ledger events.LedgerID) bool {
+func (o *opener) matchesLedger(ledger events.LedgerID) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.ledger == "" {
@@ -63,11 +62,11 @@ func (o *opener) own(ledger events.LedgerID) bool {
 	return o.ledger == ledger
 }
 
-// unroll opens consecutive messages that begin with the one before from (with
-// from itself when from is 1). gap is the first sequence that is not where it
-// should be, 0 if none; the caller finds out why. The entries before a gap or
-// an error are good. With everything, all processors decode.
-func (o *opener) unroll(from uint64, msgs []message, everything bool) (out []events.Stored, gap uint64, err error) {
+// openChain decodes consecutive messages and verifies their chain. msgs starts at from−1, or at 1
+// if from is 1. gap is the first missing sequence, or 0; the caller determines its cause. The
+// entries before a gap or an error are valid. If parallel is set, bulk reads are decoded on all
+// CPUs.
+func (o *opener) openChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	next, prev := from, events.ZeroDigest
 	if from > 1 {
 		if len(msgs) == 0 || msgs[0].seq != from-1 {
@@ -76,11 +75,11 @@ func (o *opener) unroll(from uint64, msgs []message, everything bool) (out []eve
 		prev, msgs = events.DigestBytes(msgs[0].body), msgs[1:]
 	}
 	open := func(i int) (events.Stored, error) { return o.open(msgs[i]) }
-	switch past := ofThePast(msgs); {
-	case past && everything:
+	switch past := isBulkRead(msgs); {
+	case past && parallel:
 		open = o.openAll(msgs)
 	case past:
-		open = func(i int) (events.Stored, error) { return o.openOnce(msgs[i]) }
+		open = func(i int) (events.Stored, error) { return o.openUncached(msgs[i]) }
 	}
 	for i, m := range msgs {
 		if m.seq != next {
@@ -90,7 +89,7 @@ func (o *opener) unroll(from uint64, msgs []message, everything bool) (out []eve
 		if err != nil {
 			return out, 0, err
 		}
-		if err := linked(prev, s); err != nil {
+		if err := checkLink(prev, s); err != nil {
 			return out, 0, err
 		}
 		out, prev, next = append(out, s), s.SHA256, next+1
@@ -98,31 +97,31 @@ func (o *opener) unroll(from uint64, msgs []message, everything bool) (out []eve
 	return out, 0, nil
 }
 
-// ofThePast reports whether messages are too many to be kept. They would take the place of the
-// newest entries, and whoever is behind would have to read those, too.
-func ofThePast(msgs []message) bool {
+// isBulkRead reports whether msgs is too large to cache. Caching it would evict the newest entries,
+// which lagging readers would then have to read again.
+func isBulkRead(msgs []message) bool {
 	size := 0
 	for _, m := range msgs {
 		size += len(m.body)
 	}
-	return len(msgs) > bulk || len(msgs) > 1 && size > bulkBytes
+	return len(msgs) > bulkMessages || len(msgs) > 1 && size > bulkBytes
 }
 
-// openAll opens many messages on every processor, which is most of the work of reading a
-// log, and gives the result of each.
+// openAll decodes msgs in parallel, because decoding dominates the cost of reading a log. It
+// returns a function that gives the result for each index.
 func (o *opener) openAll(msgs []message) func(i int) (events.Stored, error) {
 	type result struct {
 		events.Stored
 		err error
 	}
 	all := make([]result, len(msgs))
-	all[0].Stored, all[0].err = o.openOnce(msgs[0]) // says whose log it is
+	all[0].Stored, all[0].err = o.openUncached(msgs[0]) // the first entry may set the ledger id
 	var working sync.WaitGroup
 	var taken atomic.Int64
 	for range min(runtime.GOMAXPROCS(0), len(msgs)) {
 		working.Go(func() {
 			for i := taken.Add(1); i < int64(len(msgs)); i = taken.Add(1) {
-				all[i].Stored, all[i].err = o.openOnce(msgs[i])
+				all[i].Stored, all[i].err = o.openUncached(msgs[i])
 			}
 		})
 	}
@@ -130,8 +129,8 @@ func (o *opener) openAll(msgs []message) func(i int) (events.Stored, error) {
 	return func(i int) (events.Stored, error) { return all[i].Stored, all[i].err }
 }
 
-// linked checks that s follows the entry with digest prev.
-func linked(prev events.Digest, s events.Stored) error {
+// checkLink verifies that s follows the entry with digest prev.
+func checkLink(prev events.Digest, s events.Stored) error {
 	if s.Prev != prev {
 		return distrust(s.Seq, "broken chain: it does not follow the entry before it")
 	}

@@ -26,8 +26,8 @@ func TestOpenAll(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			msgs := change(slices.Clone(good))
-			want, wantGap, wantErr := newOpener("").unroll(1, msgs, false)
-			got, gap, err := newOpener("").unroll(1, msgs, true)
+			want, wantGap, wantErr := newOpener("").openChain(1, msgs, false)
+			got, gap, err := newOpener("").openChain(1, msgs, true)
 			if gap != wantGap || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 				t.Errorf("gap %d, %v instead of gap %d, %v", gap, err, wantGap, wantErr)
 			}
@@ -49,7 +49,7 @@ func TestPastIsNotCached(t *testing.T) {
 	o := newOpener("")
 	newest, err := o.open(msgs[len(msgs)-1])
 	for i := 0; i+4 < len(msgs) && err == nil; i += 3 {
-		_, _, err = o.unroll(msgs[i].seq+1, msgs[i:i+4], false)
+		_, _, err = o.openChain(msgs[i].seq+1, msgs[i:i+4], false)
 	}
 	if _, cached := o.cache.get(newest.SHA256); err != nil || !cached {
 		t.Errorf("cached: %v, %v", cached, err)

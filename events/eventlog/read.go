@@ -20,16 +20,16 @@ func (s *Stream) Read(ctx context.Context, from uint64, limit int) (out []events
 	if everything || limit >= fetchMessages {
 		limit = fetchMessages - 1
 	}
-	for range questions {
-		if out, err = s.readOnce(ctx, from, limit, everything); !errors.Is(err, errSilent) {
+	for range maxReadAttempts {
+		if out, err = s.readOnce(ctx, from, limit, everything); !errors.Is(err, errGetTimeout) {
 			break
 		}
 	}
 	return out, err
 }
 
-// readOnce reads from the entry before from, to see that from follows it and
-// that "nothing there" is the end of the log and not a log cut short.
+// readOnce starts reading at the entry before from. This verifies the chain, and distinguishes the
+// end of the log from a truncated log.
 func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everything bool) ([]events.Stored, error) {
 	first := from
 	if from > 1 {
@@ -39,9 +39,9 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 	if err != nil {
 		return nil, err
 	}
-	out, _, err := s.opener.unroll(from, msgs, everything)
+	out, _, err := s.opener.openChain(from, msgs, everything)
 	if len(out) > 0 {
-		return out, nil // whatever is behind them, the next read begins with it
+		return out, nil // the next read reports any later problem
 	}
 	if err != nil || from == 1 || len(msgs) == 0 || msgs[0].seq != first {
 		return s.readAtLeader(ctx, from, nil)
@@ -50,29 +50,30 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 	return s.readAtLeader(ctx, from, msgs[:1])
 }
 
-// replicaLooks is the number of reads at the leader between two reads from the other replicas.
-const replicaLooks = 8
+// replicaReadInterval is the number of reads at the leader between two reads from the other
+// replicas.
+const replicaReadInterval = 8
 
-// readAtLeader reads what a direct get did not show: the entry at from, or nothing at the
-// end of the log. before is the message before from, if that was shown. What should be there
-// and is proven not to be is distrusted.
+// readAtLeader queries the stream leader after a direct get returned nothing usable. It returns the
+// entry at from, or nothing at the end of the log. before is the previous message, if the direct
+// get returned it. An entry that is provably missing yields a *Distrust.
 func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message) ([]events.Stored, error) {
 	for n := 1; ; n++ {
-		msgs, ends, err := s.shownByLeader(ctx, from, before)
+		msgs, ends, err := s.fetchFromLeader(ctx, from, before)
 		if ends || err != nil {
 			return nil, err
 		}
-		out, gap, err := s.opener.unroll(from, msgs, false)
+		out, gap, err := s.opener.openChain(from, msgs, false)
 		if len(out) > 0 || err != nil {
 			return out, err
 		}
 		if gap == 0 {
-			gap = from // the server counts it and does not deliver it
+			gap = from // the server counts the entry but does not return it
 		}
-		if s.at.Replicas <= 1 || n == beside.Looks {
+		if s.initial.Replicas <= 1 || n == beside.Looks {
 			return nil, distrust(gap, "missing")
 		}
-		if n%replicaLooks == 2 { // the leader's own files may be damaged
+		if n%replicaReadInterval == 2 { // the leader's own files may be damaged
 			if out := s.readFromReplicas(ctx, from); len(out) > 0 {
 				return out, nil
 			}
@@ -83,9 +84,9 @@ func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message
 	}
 }
 
-// shownByLeader asks the leader for the entry at from and the one before it. ends: the log
-// ends right before from.
-func (s *Stream) shownByLeader(ctx context.Context, from uint64, before []message) (msgs []message, ends bool, err error) {
+// fetchFromLeader reads the entry at from and its predecessor from the stream leader. ends reports
+// that the log ends just before from.
+func (s *Stream) fetchFromLeader(ctx context.Context, from uint64, before []message) (msgs []message, ends bool, err error) {
 	last, err := s.Last(ctx)
 	if err != nil {
 		return nil, false, err
@@ -98,7 +99,7 @@ func (s *Stream) shownByLeader(ctx context.Context, from uint64, before []messag
 		}
 		msgs = []message{m}
 	}
-	if last < from { // what came meanwhile is the next read's
+	if last < from { // entries appended in the meantime are left to the next read
 		return nil, true, nil
 	}
 	m, there, err := s.atLeader(ctx, from)
@@ -108,9 +109,8 @@ func (s *Stream) shownByLeader(ctx context.Context, from uint64, before []messag
 	return msgs, false, err
 }
 
-// atLeader gets the message at a sequence as the leader of the stream has it. It asks for
-// the next of the subject, because only then is the answer bounded by what the store counts
-// as stored.
+// atLeader reads the message at seq from the stream leader. It uses a next-by-subject request,
+// because only that is limited to committed messages.
 func (s *Stream) atLeader(ctx context.Context, seq uint64) (m message, there bool, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
@@ -122,29 +122,30 @@ func (s *Stream) atLeader(ctx context.Context, seq uint64) (m message, there boo
 	case ctx.Err() != nil:
 		return m, false, ctx.Err()
 	case errors.As(err, &refused):
-		return m, false, s.unanswered(ctx, err)
+		return m, false, s.explainNoReply(ctx, err)
 	case err != nil:
-		return m, false, s.lost(err)
+		return m, false, s.connectionError(err)
 	}
 	return message{found.Sequence, found.Data}, found.Sequence == seq, nil
 }
 
-// Seen reads an entry that somebody has seen in the log. It is there, or a *Distrust says
-// that it is proven not to be.
+// Seen reads an entry that is known to have been in the log. It returns a *Distrust if the entry is
+// provably missing.
 func Seen(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 }, seq uint64) (events.Stored, error) {
-	for range questions {
+	for range maxReadAttempts {
 		entries, err := log.Read(ctx, seq, 1)
 		if len(entries) > 0 {
 			return entries[0], nil
 		}
-		if err == nil { // the log ends before it: what comes after it can only be read if it is there
+		// the log ends before seq; reading seq+1 makes Read prove whether seq is missing
+		if err == nil {
 			_, err = log.Read(ctx, seq+1, 1)
 		}
 		if err != nil {
 			return events.Stored{}, err
 		}
 	}
-	return events.Stored{}, fmt.Errorf("%w: entry %d is not shown", ErrUnavailable, seq)
+	return events.Stored{}, fmt.Errorf("%w: the server did not return entry %d", ErrUnavailable, seq)
 }

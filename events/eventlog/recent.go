@@ -6,22 +6,21 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Recent is the entry of a digest, if this process has seen it lately. Its bytes have
-// that digest. Whether the log holds them follows from where the caller has the digest.
+// Recent returns the entry with the given digest, if this process has cached it. A hit does not
+// prove that the entry is in the log; that depends on where the caller got the digest.
 func (s *Stream) Recent(sum events.Digest) (events.Stored, bool) { return s.opener.cache.get(sum) }
 
-// Recent is [Stream.Recent].
+// Recent is like [Stream.Recent].
 func (m *Memory) Recent(sum events.Digest) (events.Stored, bool) { return m.opener.cache.get(sum) }
 
-// Tip is an entry that the log is known to hold.
+// A Tip identifies an entry that is known to be in the log.
 type Tip struct {
 	Seq    uint64
 	SHA256 events.Digest
 }
 
-// Since returns the entries from one on up to a known one, or the first of them, as [Log] reads
-// them. Those that the process has at hand are not read again, which costs more than most of what
-// is done with them: followed back from the known one, each is named by the one behind it.
+// Since returns the entries in the range from to to.Seq, or a prefix of them, like Read. It avoids
+// the cost of reading cached entries by following the prev digests backward from to.
 func Since(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)
@@ -36,7 +35,7 @@ func Since(ctx context.Context, log interface {
 		e, known := log.Recent(sum)
 		if !known {
 			if most <= 0 || most > i {
-				most = i + 1 // up to what is known
+				most = i + 1 // read only the entries that are not cached
 			}
 			return log.Read(ctx, from, most)
 		}

@@ -94,7 +94,7 @@ func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint6
 	for tries := placementTries * len(servers); tries > 0 && len(servers) > 0; tries-- {
 		consumer, err := s.consume(ctx, transientConsumer(from))
 		if err != nil {
-			return s.lost(err)
+			return s.connectionError(err)
 		}
 		more := true
 		if placed := consumer.CachedInfo().Cluster; placed != nil {
@@ -144,7 +144,7 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 			return "", err
 		}
 		if len(msgs) == 0 {
-			if empty++; empty == questions {
+			if empty++; empty == maxReadAttempts {
 				return s.explainStall(ctx, server, consumer, last)
 			}
 			continue
@@ -202,7 +202,7 @@ func (s *Stream) readFromReplicas(ctx context.Context, from uint64) (entries []e
 	first := max(from-1, 1)
 	_ = s.visitReplicas(ctx, currentServers(info), first, func(_ string, consumer jetstream.Consumer) bool { // the caller reports the gap
 		if msgs, err := s.pull(ctx, consumer, 0, info.State.LastSeq-first+1); err == nil {
-			entries, _, _ = s.opener.unroll(from, msgs, false)
+			entries, _, _ = s.opener.openChain(from, msgs, false)
 		}
 		return len(entries) == 0
 	})

@@ -7,9 +7,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Salvage opens a damaged log to read what is left of it: nothing that the server
-// admits to have lost keeps it from that. Read gives consecutive entries as ever, and
-// refuses the rest. It takes no entries.
+// Salvage opens a damaged log read-only, ignoring any loss that the server reports. Read still
+// returns only consecutive entries, and fails at the damage.
 func Salvage(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, error) {
 	cfg.Copy = cfg.stream()
 	stream, err := js.Stream(ctx, cfg.Copy)

@@ -15,26 +15,26 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Stream is the log on JetStream. It starts no goroutine of its own; closing
-// the connection ends it.
+// Stream is the JetStream implementation of [Log]. It starts no background goroutines, and needs no
+// cleanup other than closing the connection.
 type Stream struct {
-	js     jetstream.JetStream
-	nc     *nats.Conn
-	stream jetstream.Stream
-	api    string // prefix of the JetStream API subjects, with the last dot
-	cfg    Config
-	at     Status // as attached
-	opener *opener
+	js      jetstream.JetStream
+	nc      *nats.Conn
+	stream  jetstream.Stream
+	api     string // JetStream API subject prefix, including the final dot
+	cfg     Config
+	initial Status // status at the time of attaching
+	opener  *opener
 
-	appended  appended
-	appending chan struct{} // holds the token of the one append in flight
-	acks      *acks         // nil until the first append
+	appended  appendNotifier
+	appending chan struct{} // semaphore that allows one append at a time
+	acks      *ackInbox     // nil until the first append
 	pending   *events.Stored
 	tail      tip
-	verified  uint64 // reconnects of the connection when the tail was last looked at
+	verified  uint64 // the connection's reconnect count when the tail was last verified
 }
 
-// tip is the last entry known to be in the log by an append of our own.
+// tip identifies the last entry that this Stream appended.
 type tip struct {
 	seq    uint64
 	sha256 events.Digest
@@ -42,9 +42,8 @@ type tip struct {
 
 var _ Log = (*Stream)(nil)
 
-// Create makes the stream and attaches to it. It is for `init` alone: where
-// the data of a stream is merely unreadable, making it anew deletes it. It
-// refuses, with ErrExists, when there is a stream of that name.
+// Create creates the stream and attaches to it, or returns ErrExists. Only `init` may call it,
+// because recreating a stream whose data is merely unreadable would delete that data.
 func Create(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -66,23 +65,24 @@ func Create(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, e
 	return Attach(ctx, js, cfg)
 }
 
-// MadeFor is the ledger for which the stream was made; empty if it does not say.
+// MadeFor returns the ledger that the stream was created for, or "" if the stream does not record
+// it.
 func MadeFor(ctx context.Context, js jetstream.JetStream) (events.LedgerID, error) {
 	stream, err := js.Stream(ctx, wire.LogStream)
 	if err != nil {
 		return "", infoError(wire.LogStream, err)
 	}
-	return events.LedgerID(stream.CachedInfo().Config.Metadata[madeFor]), nil
+	return events.LedgerID(stream.CachedInfo().Config.Metadata[ledgerIDKey]), nil
 }
 
-// Attach opens an existing stream and refuses, with a *Distrust, one that is
-// missing, weaker than required or admits damage.
+// Attach opens an existing stream. It returns a *Distrust if the stream is missing, is configured
+// more weakly than required, or reports damage.
 func Attach(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	stream, err := find(ctx, js, cfg)
+	stream, err := findStream(ctx, js, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("attach: %w", infoError(cfg.stream(), err))
 	}
@@ -99,7 +99,7 @@ func newStream(js jetstream.JetStream, stream jetstream.Stream, cfg Config) *Str
 		stream:    stream,
 		api:       beside.APIPrefix(js.Options()),
 		cfg:       cfg.withDefaults(),
-		at:        statusOf(stream.CachedInfo()),
+		initial:   statusOf(stream.CachedInfo()),
 		opener:    newOpener(cfg.LedgerID),
 		appending: make(chan struct{}, 1),
 		verified:  math.MaxUint64,
@@ -121,37 +121,37 @@ func (s *Stream) Last(ctx context.Context) (uint64, error) {
 	return st.LastSeq, err
 }
 
-// Check judges the stream again as Attach did: somebody may have changed,
-// damaged or replaced it since. It returns nil, a *Distrust, or ErrUnavailable.
+// Check repeats the checks of Attach, and also detects a replaced stream. It returns nil, a
+// *Distrust, or ErrUnavailable.
 func (s *Stream) Check(ctx context.Context) error {
 	info, err := s.info(ctx)
 	if err != nil {
 		return fmt.Errorf("check log: %w", err)
 	}
-	if !info.Created.Equal(s.at.Created) {
-		return &Distrust{Reason: "stream " + wire.LogStream + " was replaced by another one"}
+	if !info.Created.Equal(s.initial.Created) {
+		return &Distrust{Reason: "stream " + wire.LogStream + " was replaced by another stream"}
 	}
 	return check(info, s.cfg)
 }
 
-// questions is how often a question that changes nothing is asked while no answer comes.
-// A machine that stood still misses an answer though its server is there.
-const questions = 3
+// maxReadAttempts limits the attempts of a read-only request that times out. A stalled machine can
+// miss a reply from a healthy server.
+const maxReadAttempts = 3
 
 func (s *Stream) info(ctx context.Context) (*jetstream.StreamInfo, error) {
-	// A new handle each time and not s.stream.Info: that one writes a cache without a lock.
-	stream, err := find(ctx, s.js, s.cfg)
+	// Use a new handle, because s.stream.Info updates its cache without a lock.
+	stream, err := findStream(ctx, s.js, s.cfg)
 	if err != nil {
 		return nil, infoError(s.cfg.stream(), err)
 	}
 	return stream.CachedInfo(), nil
 }
 
-// find asks for the stream. In a cluster one answer does not prove that there is none: one
-// that is starting knows its streams only after a while. So it looks several times.
-func find(ctx context.Context, js jetstream.JetStream, cfg Config) (stream jetstream.Stream, err error) {
+// findStream looks up the stream. In a cluster it retries on "not found", because a starting server
+// needs some time to learn its streams.
+func findStream(ctx context.Context, js jetstream.JetStream, cfg Config) (stream jetstream.Stream, err error) {
 	for n := 1; ; n++ {
-		for range questions {
+		for range maxReadAttempts {
 			within, cancel := context.WithTimeout(ctx, cfg.AckWait)
 			stream, err = js.Stream(within, cfg.stream())
 			cancel()
@@ -175,8 +175,8 @@ func infoError(name string, err error) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
-// unanswered turns "nobody serves this" into a Distrust when the stream is gone.
-func (s *Stream) unanswered(ctx context.Context, cause error) error {
+// explainNoReply returns a *Distrust if the stream is gone, and ErrUnavailable otherwise.
+func (s *Stream) explainNoReply(ctx context.Context, cause error) error {
 	var d *Distrust
 	if _, err := s.info(ctx); errors.As(err, &d) {
 		return d

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	prefetch  = 128                    // messages that a consumer sends ahead
-	heartbeat = 500 * time.Millisecond // of the server; a consumer is given up after two
-	abandoned = 30 * time.Second       // until the server removes a consumer nobody pulls from
+	prefetch            = 128                    // number of messages that a consumer prefetches
+	heartbeat           = 500 * time.Millisecond // a consumer is dropped after two missed heartbeats
+	consumerIdleTimeout = 30 * time.Second       // the server deletes a consumer that is idle for this long
 )
 
 // Tail implements [Log].
 func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error {
-	t := tailing{s: s, next: max(from, 1), prev: prev, fn: fn}
+	t := tailer{s: s, next: max(from, 1), prev: prev, fn: fn}
 	if s.cfg.Alone {
 		var leave func()
-		t.heard, leave = s.appended.hear()
+		t.local, leave = s.appended.subscribe()
 		defer leave()
 	}
 	for n := 1; ; n++ {
@@ -33,7 +33,7 @@ func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 		if err == nil {
 			err = t.wait(ctx)
 		}
-		var h *halt
+		var h *fatalError
 		switch {
 		case errors.As(err, &h):
 			return h.err
@@ -43,34 +43,35 @@ func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 			return ErrClosed
 		case err == nil, t.next > reached:
 			n = 0
-		// The log did not answer, or the consumer went away. Look again.
+		// The log did not reply, or the consumer disappeared. Retry after a backoff.
 		case !backoff(ctx, n):
 			return ctx.Err()
 		}
 	}
 }
 
-// errLeftOut: a consumer left out a sequence. Reading tells whether it is there.
-var errLeftOut = errors.New("a sequence was left out")
+// errSkipped is returned when a consumer skips a sequence. A read then determines whether the entry
+// exists.
+var errSkipped = errors.New("the consumer skipped a sequence")
 
-// tailing is one Tail: next is the sequence to deliver next, prev the digest of
-// the entry before it, empty if not known.
-type tailing struct {
+// A tailer is the state of one Tail call. next is the next sequence to deliver, and prev is the
+// digest of the entry before it, or empty if unknown.
+type tailer struct {
 	s    *Stream
 	next uint64
 	prev events.Digest
 	fn   func(events.Stored) error
 
-	heard chan events.Stored // what is appended here; nil: others append too
+	local chan events.Stored // locally appended entries; nil if there may be other writers
 }
 
-// halt carries an error that ends a Tail, apart from those that it outlives.
-type halt struct{ err error }
+// fatalError wraps an error that stops a Tail instead of being retried.
+type fatalError struct{ err error }
 
-func (h *halt) Error() string { return h.err.Error() }
+func (h *fatalError) Error() string { return h.err.Error() }
 
-// catchUp reads and delivers until the log has nothing more.
-func (t *tailing) catchUp(ctx context.Context) error {
+// catchUp reads and delivers entries until it reaches the end of the log.
+func (t *tailer) catchUp(ctx context.Context) error {
 	for {
 		entries, err := t.s.Read(ctx, t.next, 0)
 		for _, e := range entries {
@@ -81,43 +82,43 @@ func (t *tailing) catchUp(ctx context.Context) error {
 		var d *Distrust
 		switch {
 		case errors.As(err, &d):
-			return &halt{d}
+			return &fatalError{d}
 		case err != nil || len(entries) == 0:
 			return err
 		}
 	}
 }
 
-// deliver hands out the entry at t.next.
-func (t *tailing) deliver(e events.Stored) error {
+// deliver passes the entry at t.next to the callback.
+func (t *tailer) deliver(e events.Stored) error {
 	if t.prev != "" {
-		if err := linked(t.prev, e); err != nil {
-			return &halt{err}
+		if err := checkLink(t.prev, e); err != nil {
+			return &fatalError{err}
 		}
 	}
 	if err := t.fn(e); err != nil {
-		return &halt{err}
+		return &fatalError{err}
 	}
 	t.next, t.prev = e.Seq+1, e.SHA256
 	return nil
 }
 
-// wait delivers what is new, or waits for it. It returns when catching up is
-// needed; nil is no trouble.
-func (t *tailing) wait(ctx context.Context) error {
+// wait waits for new entries and may deliver them. It returns when the caller needs to catch up,
+// with a nil error if nothing failed.
+func (t *tailer) wait(ctx context.Context) error {
 	switch {
 	case t.s.cfg.Poll > 0:
 		wait.For(ctx, t.s.cfg.Poll)
 		return ctx.Err()
-	case t.heard != nil:
-		return t.hear(ctx)
+	case t.local != nil:
+		return t.followLocal(ctx)
 	}
 	return t.follow(ctx)
 }
 
-// follow delivers from a consumer of its own until that breaks in any way: the
-// connection was lost, the consumer removed, a sequence left out.
-func (t *tailing) follow(ctx context.Context) error {
+// follow delivers entries from a dedicated consumer until the connection is lost, the consumer is
+// deleted, or a sequence is skipped.
+func (t *tailer) follow(ctx context.Context) error {
 	consumer, err := t.s.consume(ctx, transientConsumer(t.next))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -134,16 +135,16 @@ func (t *tailing) follow(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
-		m, _, err := contents(received)
+		m, _, err := parseMessage(received)
 		if err != nil {
 			return err
 		}
 		if m.seq != t.next {
-			return errLeftOut
+			return errSkipped
 		}
 		e, err := t.s.opener.open(m)
 		if err != nil {
-			return &halt{err}
+			return &fatalError{err}
 		}
 		if err := t.deliver(e); err != nil {
 			return err
@@ -159,19 +160,19 @@ func transientConsumer(from uint64) jetstream.ConsumerConfig {
 		AckPolicy:         jetstream.AckNonePolicy,
 		MemoryStorage:     true,
 		Replicas:          1,
-		InactiveThreshold: abandoned,
+		InactiveThreshold: consumerIdleTimeout,
 	}
 }
 
-// consume makes a consumer. Its time is bounded, because a server without a leader does
-// not answer at all, and another server may.
+// consume creates a consumer. It uses a timeout, because a server without a leader never replies,
+// while another server might.
 func (s *Stream) consume(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
 	return s.stream.CreateConsumer(ctx, cfg)
 }
 
-func contents(msg jetstream.Msg) (message, uint64, error) {
+func parseMessage(msg jetstream.Msg) (message, uint64, error) {
 	meta, err := msg.Metadata()
 	if err != nil {
 		return message{}, 0, fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -179,8 +180,8 @@ func contents(msg jetstream.Msg) (message, uint64, error) {
 	return message{meta.Sequence.Stream, msg.Data()}, meta.NumDelivered, nil
 }
 
-// onDisconnect calls stop once when the connection is lost. A consumer may be
-// gone after that, and its silence would be noticed only seconds later.
+// onDisconnect calls stop once when the connection is lost. The consumer may not survive that, and
+// missed heartbeats would take seconds to detect.
 func (s *Stream) onDisconnect(stop func()) (cancel func()) {
 	changes := s.nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	done := make(chan struct{})
@@ -196,7 +197,7 @@ func (s *Stream) onDisconnect(stop func()) (cancel func()) {
 	}
 }
 
-// remove deletes a consumer of ours; if it cannot, the server does in time.
+// remove deletes a transient consumer. If that fails, the server deletes it after the idle timeout.
 func (s *Stream) remove(c jetstream.Consumer) {
 	if !s.nc.IsConnected() {
 		return

@@ -42,20 +42,20 @@ func TestGapWhileFollowing(t *testing.T) {
 // looks again, and not when it looks for lost ones.
 func TestSlowWhileHearing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var a appended
-		heard, leave := a.hear()
+		var a appendNotifier
+		heard, leave := a.subscribe()
 		defer leave()
 		list := entries(2*cap(heard), "a", 0)
 		for _, e := range list {
-			a.tell(e)
+			a.notify(e)
 		}
 		var delivered []events.Stored
-		follows := tailing{next: 1, heard: heard, fn: func(e events.Stored) error {
+		follows := tailer{next: 1, local: heard, fn: func(e events.Stored) error {
 			delivered = append(delivered, e)
 			return nil
 		}}
 		began := time.Now()
-		if err := follows.hear(t.Context()); err != nil || time.Since(began) > 0 {
+		if err := follows.followLocal(t.Context()); err != nil || time.Since(began) > 0 {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 		sameEntries(t, delivered, list[:cap(heard)-1])

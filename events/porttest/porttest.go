@@ -1,4 +1,4 @@
-// Package porttest finds ports for tests whose servers are stopped and started again.
+// Package porttest reserves ports for tests that restart their servers.
 package porttest
 
 import (
@@ -6,21 +6,21 @@ import (
 	"testing"
 )
 
-// Free returns a port of 127.0.0.1 on which nobody listens, and that nobody else is given
-// until the test ends, however many servers other tests start meanwhile: only who names it
-// can listen there, again and again. While nobody does, connections are refused.
+// Free reserves a port on 127.0.0.1 until the test ends. The kernel assigns it to no other socket,
+// but servers can bind it explicitly any number of times. While no server listens, connections are
+// refused.
 func Free(t testing.TB) int {
 	t.Helper()
-	port, err := hold(t)
+	port, err := reserve(t)
 	if err != nil {
 		t.Fatal("no port is free: ", err)
 	}
 	return port
 }
 
-// hold binds a socket that never listens: the kernel gives its port to nobody who asks for
-// any, and lets everybody who names it listen beside.
-func hold(t testing.TB) (port int, err error) {
+// reserve binds a socket with SO_REUSEADDR and never listens on it. The kernel then skips the port
+// for ephemeral binds, but allows explicit ones.
+func reserve(t testing.TB) (port int, err error) {
 	syscall.ForkLock.RLock()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err == nil {

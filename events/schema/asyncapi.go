@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AsyncAPI is the AsyncAPI 3.0 document of every subject, in canonical form: what
-// effectd receives and sends, with the schemas of [All]. version is the program's.
+// AsyncAPI returns the AsyncAPI 3.0 document in canonical form. It describes every subject that
+// effectd receives or sends on, using the schemas of [All]. version is the program version.
 func AsyncAPI(version string) events.Raw {
 	d := document{channels: object{}, operations: object{}, messages: object{}, schemas: object{}}
 	for name, s := range objects() {
@@ -22,11 +22,12 @@ func AsyncAPI(version string) events.Raw {
 		"asyncapi": "3.0.0",
 		"info": object{
 			"title": "effectd", "version": version,
-			"description": "Governs external effects over NATS. The subjects name who asks: the server lets each key use its own alone.",
-			"license":     object{"name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0"},
+			"description": "Governs external effects over NATS. Subjects identify the caller, and the server restricts each " +
+				"key to its own subjects.",
+			"license": object{"name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0"},
 		},
 		"defaultContentType": "application/json",
-		"servers": object{"ledger": object{"host": "127.0.0.1:4222", "protocol": "nats", "description": "The embedded server, or one of your own.",
+		"servers": object{"ledger": object{"host": "127.0.0.1:4222", "protocol": "nats", "description": "The embedded NATS server, or an external one.",
 			"security": []object{ref("components", "securitySchemes", "nkey")}}},
 		"channels":   d.channels,
 		"operations": d.operations,
@@ -35,10 +36,10 @@ func AsyncAPI(version string) events.Raw {
 	})
 }
 
-// document is an AsyncAPI document as it grows.
+// document is an AsyncAPI document under construction.
 type document struct{ channels, operations, messages, schemas object }
 
-// ref points into the document.
+// ref returns a JSON reference to a path in the document.
 func ref(path ...string) object {
 	for i, p := range path {
 		path[i] = strings.ReplaceAll(strings.ReplaceAll(p, "~", "~0"), "/", "~1")
@@ -46,7 +47,7 @@ func ref(path ...string) object {
 	return object{"$ref": "#/" + strings.Join(path, "/")}
 }
 
-// message adds one that has a schema of its name.
+// message adds a message whose payload schema has the same name.
 func (d *document) message(name string, headers object) {
 	m := object{"name": name, "payload": ref("components", "schemas", name)}
 	if headers != nil {
@@ -55,8 +56,8 @@ func (d *document) message(name string, headers object) {
 	d.messages[name] = m
 }
 
-// channel adds one with messages that were added before. An address without any stands
-// for a reply subject, which the requester chooses.
+// channel adds a channel for previously added messages. An empty address denotes a reply subject,
+// which the requester chooses.
 func (d *document) channel(name, address, description string, messages ...string) {
 	c, refs := object{"description": description, "address": nil}, object{}
 	for _, m := range messages {
@@ -74,9 +75,9 @@ func (d *document) channel(name, address, description string, messages ...string
 
 var parameters = map[string]string{
 	"tenant":    "A tenant: 1 to 64 characters of a-z 0-9 - _.",
-	"principal": "Who asks; the key must be this principal's.",
+	"principal": "The caller. The connection must use this principal's key.",
 	"operation": `The name of a registered operation; "_" for an event without one.`,
-	"code":      "Why it was denied.",
+	"code":      "The error code of the denial.",
 	"type":      "The type of the event.",
 }
 
@@ -91,7 +92,7 @@ func parametersOf(address string) object {
 	return out
 }
 
-// operation adds what effectd does on a channel: "receive" or "send".
+// operation adds an operation on a channel. action is "receive" or "send".
 func (d *document) operation(name, action, summary string, reply object) {
 	o := object{"action": action, "channel": ref("channels", name), "summary": summary}
 	if reply != nil {
@@ -100,7 +101,7 @@ func (d *document) operation(name, action, summary string, reply object) {
 	d.operations[name] = o
 }
 
-// replyOn adds the channel on which a request is answered.
+// replyOn adds the reply channel for a request.
 func (d *document) replyOn(name string, messages ...string) object {
 	d.channel(name+".reply", "", "The reply subject of the request.", messages...)
 	return object{"channel": ref("channels", name+".reply")}
@@ -118,26 +119,26 @@ func (d *document) api() {
 		for _, r := range replies {
 			d.message(r, nil)
 		}
-		d.channel(name, wire.APISubject("{tenant}", "{principal}", v), "Requests of "+name+".", "request."+name)
+		d.channel(name, wire.APISubject("{tenant}", "{principal}", v), "Requests for "+name+".", "request."+name)
 		d.operation(name, "receive", summaries[v], d.replyOn(name, append(replies, "reply.error")...))
 	}
 }
 
-// streams adds what is kept in streams: the queue of requests, the log, the feed and the
-// denials.
+// streams adds the channels backed by streams: the request queue, the log, the heads, the denials
+// and the feed.
 func (d *document) streams() {
 	d.channel("requests", wire.RequestsSubject("{tenant}", "{principal}"),
-		"The work queue "+wire.RequestStream+": publish by JetStream, and again when no acknowledgement comes.", "request."+string(wire.EffectSubmit))
+		"The work queue "+wire.RequestStream+". Publish with JetStream, and retry if no acknowledgement arrives.", "request."+string(wire.EffectSubmit))
 	d.operation("requests", "receive", "Take a submitted effect from the queue, and decide it once.", nil)
 	d.message("entry", nil)
 	d.channel("log", wire.LogSubject, "The log, stream "+wire.LogStream+": the only source of truth.", "entry")
 	d.operation("log", "send", "Append the events that were decided together.", nil)
 	d.messages["head"] = object{"name": "head", "contentType": "text/plain", "payload": object{"type": "string", "description": "A signed note (C2SP)."}}
 	d.channel("heads", wire.HeadSubject, "Signed heads of the log, stream "+wire.HeadStream+".", "head")
-	d.operation("heads", "send", "Sign what the log is.", nil)
+	d.operation("heads", "send", "Publish a signed head of the log.", nil)
 	d.message("denial", nil)
 	d.channel("denied", wire.DeniedPrefix+"{tenant}.{code}", "The newest denials, stream "+wire.DenialStream+".", "denial")
-	d.operation("denied", "send", "Keep a request that was denied and left nothing in the log.", nil)
+	d.operation("denied", "send", "Record a denied request that left no event in the log.", nil)
 	var all []string
 	for _, e := range events.Types() {
 		name := "event." + string(e.Type())
@@ -148,7 +149,7 @@ func (d *document) streams() {
 	d.operation("feed", "send", "Publish one event of the log.", nil)
 }
 
-// feedHeaders describes what stands beside an event in the feed.
+// feedHeaders returns the schema of the headers of a feed message.
 func feedHeaders() object {
 	text := object{"type": "string"}
 	return object{"type": "object",
@@ -157,19 +158,20 @@ func feedHeaders() object {
 			"Nats-Msg-Id": text, "Effectd-Position": schemaOf(reflect.TypeFor[events.Position]()), "Effectd-Entry-Sha256": schemaOf(reflect.TypeFor[events.Digest]()),
 			"ce-specversion": object{"const": "1.0"}, "ce-id": text, "ce-type": text, "ce-source": text, "ce-subject": text,
 			"ce-time": schemaOf(reflect.TypeFor[events.Instant]()), "ce-datacontenttype": text, "Nats-Trace-Dest": text,
-			"traceparent": object{"type": "string", "description": "Of the request that asked for the effect, where known."},
+			"traceparent": object{"type": "string", "description": "The trace context of the request that submitted the " +
+				"effect, if known."},
 		}}
 }
 
-// executors adds what programs of the owner are asked.
+// executors adds the channels that executors use.
 func (d *document) executors() {
 	d.message("request.executor", nil)
 	d.message("reply.executor", nil)
-	d.channel("executor", wire.ExecSubject("{tenant}", "{operation}"), "Executors subscribe in the queue group "+wire.ExecQueue+": one of them is asked.", "request.executor")
-	d.operation("executor", "send", "Have one executor perform an effect, once.", d.replyOn("executor", "reply.executor"))
+	d.channel("executor", wire.ExecSubject("{tenant}", "{operation}"), "Executors subscribe in the queue group "+wire.ExecQueue+", so each request goes to one of them.", "request.executor")
+	d.operation("executor", "send", "Send an effect to one executor, at most once.", d.replyOn("executor", "reply.executor"))
 	asks := string(wire.ExecutorAuthority)
 	d.message("request."+asks, nil)
 	d.message("reply."+asks, nil)
-	d.channel(asks, wire.AuthoritySubject("{tenant}", "{operation}"), "Questions of executors at work.", "request."+asks)
-	d.operation(asks, "receive", "Tell an executor whether the authority of what it does still stands.", d.replyOn(asks, "reply."+asks, "reply.error"))
+	d.channel(asks, wire.AuthoritySubject("{tenant}", "{operation}"), "Authority checks from running executors.", "request."+asks)
+	d.operation(asks, "receive", "Report whether the effect that an executor is performing is still authorized.", d.replyOn(asks, "reply."+asks, "reply.error"))
 }

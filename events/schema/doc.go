@@ -1,15 +1,13 @@
-// Package schema generates the JSON Schemas (2020-12) of everything that the
-// ledger writes and speaks from the Go types that write and speak it, so that
-// they cannot drift apart (SPEC 4).
+// Package schema generates JSON Schemas (2020-12) for the ledger's events, requests and replies. It
+// derives them from the Go types, so the two cannot drift apart (SPEC 4).
 //
 //	events.Types() ─┐
 //	requests        ├─▶ reflect ─▶ All(): "event.prepared", "request.effect.submit", "reply.effect", "entry", …
-//	replies         ─┘                  └─▶ AsyncAPI(): the same on their subjects
+//	replies         ─┘                  └─▶ AsyncAPI(): the same schemas with their subjects
 //
 // Invariants:
 //
-//	S1  What is encoded is valid: every event, request and reply of ours passes
-//	    its schema.
-//	S2  Unknown members of an event, entry or request are invalid, as for every
-//	    reader of ours. A reply may grow members.
+//	S1  Every event, request and reply that effectd encodes is valid under its schema.
+//	S2  The schemas of events, entries and requests reject unknown members, as effectd's
+//	    decoders do. Replies may gain members.
 package schema

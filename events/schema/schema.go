@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// requests holds the body of every verb.
+// requests maps each verb to its request type.
 var requests = map[wire.Verb]reflect.Type{
 	wire.TaskOpen:          reflect.TypeFor[wire.TaskOpenRequest](),
 	wire.TaskCloseVerb:     reflect.TypeFor[wire.TaskCloseRequest](),
@@ -43,7 +43,7 @@ var requests = map[wire.Verb]reflect.Type{
 	wire.ProofConsistency:  reflect.TypeFor[wire.ConsistencyRequest](),
 }
 
-// required are members that a verb needs though others of its type do not.
+// required lists the members that are optional in a shared request type but required by a verb.
 var required = map[wire.Verb][]string{
 	wire.EffectPrepare: {"causal_id", "run_id"},
 	wire.EffectSubmit:  {"causal_id", "run_id"},
@@ -77,7 +77,7 @@ var replies = map[string]reflect.Type{
 	"passport":             reflect.TypeFor[wire.Passport](),
 }
 
-// replyOf is what a verb is answered with, when it is not refused.
+// replyOf maps each verb to the name of its success reply.
 var replyOf = map[wire.Verb]string{
 	wire.TaskOpen: "task", wire.TaskCloseVerb: "task", wire.TaskGet: "task", wire.TaskList: "task.list",
 	wire.EffectPrepare: "effect", wire.EffectAdmit: "effect", wire.EffectSubmit: "effect", wire.EffectGet: "effect",
@@ -90,59 +90,58 @@ var replyOf = map[wire.Verb]string{
 	wire.PayloadShred:   "effect", wire.ProofInclusion: "proof.inclusion", wire.ProofConsistency: "proof.consistency",
 }
 
-// severalOf are the replies of the verbs that decide about several effects at once, if they are asked to.
-var severalOf = map[wire.Verb]string{wire.PermitApprove: "permit.decisions", wire.PermitDeny: "permit.decisions"}
+// batchReplyOf maps the verbs that accept a batch of effects to the name of their batch reply.
+var batchReplyOf = map[wire.Verb]string{wire.PermitApprove: "permit.decisions", wire.PermitDeny: "permit.decisions"}
 
-// ReplyOf names the schema of what a verb is answered with; a refusal is a "reply.error".
+// ReplyOf returns the schema name of a verb's success reply. Refusals use "reply.error".
 func ReplyOf(v wire.Verb) string { return "reply." + replyOf[v] }
 
-// RepliesOf names the schemas of all that a verb may be answered with, beside a refusal.
+// RepliesOf returns the schema names of all success replies of a verb.
 func RepliesOf(v wire.Verb) []string {
-	if several := severalOf[v]; several != "" {
+	if several := batchReplyOf[v]; several != "" {
 		return []string{ReplyOf(v), "reply." + several}
 	}
 	return []string{ReplyOf(v)}
 }
 
-// summaries say what effectd does for a verb.
+// summaries describes each verb in one sentence.
 var summaries = map[wire.Verb]string{
-	wire.TaskOpen:          "Open a task with budgets, or a child of one.",
-	wire.TaskCloseVerb:     "Close a task: its and its descendants' authority ends.",
-	wire.TaskGet:           "Show a task and what is left of its budgets.",
+	wire.TaskOpen:          "Open a root task or a child task with budgets.",
+	wire.TaskCloseVerb:     "Close a task and its descendants, which revokes their authority.",
+	wire.TaskGet:           "Show a task and its remaining budgets.",
 	wire.TaskList:          "List tasks in the order of their ids.",
-	wire.EffectPrepare:     "Bind an effect exactly, and hold it.",
+	wire.EffectPrepare:     "Create an effect with an exact binding, without admitting it.",
 	wire.EffectAdmit:       "Admit a prepared effect: consume its permit and reserve its budget.",
-	wire.EffectSubmit:      "Prepare and admit an effect, and wait for as much of it as is asked for.",
+	wire.EffectSubmit:      "Prepare and admit an effect, and optionally wait for its admission or outcome.",
 	wire.EffectGet:         "Show an effect.",
 	wire.EffectList:        "List effects, newest first.",
 	wire.EffectHistory:     "Show the events of an effect.",
 	wire.EffectResponse:    "Show the service's response to an effect, if it was kept.",
-	wire.EffectWithdraw:    "End one's own effect before it is sent.",
-	wire.PermitPending:     "Show what waits for approval, with the statements to sign.",
-	wire.PermitApprove:     "Issue a permit by a signed approval.",
-	wire.PermitDeny:        "End an effect by a signed denial.",
-	wire.PermitRevoke:      "End anybody's effect before it is sent.",
-	wire.EffectReconcile:   "Ask the service about an unknown effect.",
-	wire.EffectSettle:      "State the outcome of an unknown effect, with evidence.",
+	wire.EffectWithdraw:    "Withdraw your own effect before it is sent.",
+	wire.PermitPending:     "List the effects that await approval, with the statements to sign.",
+	wire.PermitApprove:     "Issue a permit with a signed approval.",
+	wire.PermitDeny:        "Refuse an effect with a signed denial.",
+	wire.PermitRevoke:      "Revoke any user's effect before it is sent.",
+	wire.EffectReconcile:   "Determine the outcome of an unknown effect from the service.",
+	wire.EffectSettle:      "Record the outcome of an unknown effect, with evidence.",
 	wire.EffectAcknowledge: "Accept the risk of an unknown effect; it stays unknown.",
-	wire.RunCancel:         "Admit no further effect of a run.",
-	wire.RunFinish:         "Record the one outcome of a run.",
+	wire.RunCancel:         "Stop admitting effects of a run.",
+	wire.RunFinish:         "Record the final outcome of a run.",
 	wire.RunGet:            "Show a run.",
 	wire.OperationList:     "List the registered contracts.",
-	wire.LedgerStatus:      "Show how the ledger stands.",
-	wire.LedgerUsage:       "Show what the ledger holds, for whom, and until when.",
-	wire.LedgerConfirm:     "Trust the wall clock as it stands, after a step.",
+	wire.LedgerStatus:      "Show the status of the ledger.",
+	wire.LedgerUsage:       "Show the retained records, their owners and their retention times.",
+	wire.LedgerConfirm:     "Trust the current wall clock after it has jumped.",
 	wire.LedgerUpgrade:     "Write the log in the newest format from now on, which earlier versions cannot read.",
 	wire.DenialsRead:       "List denials of the tenant, newest first.",
-	wire.PayloadShred:      "Overwrite the protected payload of an effect that is over.",
+	wire.PayloadShred:      "Overwrite the protected payload of a terminal effect.",
 	wire.ProofInclusion:    "Prove that the events of an effect are in the log.",
 	wire.ProofConsistency:  "Prove that the log only grew since an earlier signed head.",
 }
 
-// All returns every schema by name, in canonical form: "entry",
-// "event.<type>" with its envelope, "request.<verb>" and "reply.<what>". What an
-// executor is asked and answers is "request.executor" and "reply.executor"; a message of
-// the denials is "denial".
+// All returns every schema by name, in canonical form. The names are "entry", "event.<type>"
+// (including the envelope), "request.<verb>", "reply.<name>" and "denial". Executors use
+// "request.executor" and "reply.executor".
 func All() map[string]events.Raw {
 	out := map[string]events.Raw{}
 	for name, s := range objects() {
@@ -153,7 +152,7 @@ func All() map[string]events.Raw {
 	return out
 }
 
-// objects is what [All] returns, without what says that it stands alone.
+// objects returns the schemas of [All] without their $schema and $id members.
 func objects() map[string]object {
 	out := map[string]object{}
 	add := func(name string, s object) { out[name] = maps.Clone(s) }
@@ -162,17 +161,17 @@ func objects() map[string]object {
 		oneOf = append(oneOf, eventSchema(d))
 		add("event."+string(d.Type()), eventSchema(d))
 	}
-	entry := closed(reflect.TypeFor[events.Entry]())
+	entry := closedSchema(reflect.TypeFor[events.Entry]())
 	entry["properties"].(object)["events"] = object{"type": "array", "minItems": 1, "items": object{"oneOf": oneOf}}
 	add("entry", entry)
 	for verb, t := range requests {
-		s := closed(t)
+		s := closedSchema(t)
 		s["required"] = append(s["required"].([]string), required[verb]...)
 		add("request."+string(verb), s)
 	}
-	add("request.executor", closed(reflect.TypeFor[wire.ExecRequest]()))
-	add("request.executor.authority", closed(reflect.TypeFor[wire.AuthorityRequest]()))
-	add("denial", closed(reflect.TypeFor[wire.Denial]()))
+	add("request.executor", closedSchema(reflect.TypeFor[wire.ExecRequest]()))
+	add("request.executor.authority", closedSchema(reflect.TypeFor[wire.AuthorityRequest]()))
+	add("denial", closedSchema(reflect.TypeFor[wire.Denial]()))
 	for name, t := range replies {
 		add("reply."+name, schemaOf(t))
 	}
@@ -180,9 +179,9 @@ func objects() map[string]object {
 }
 
 func eventSchema(d events.Data) object {
-	s := closed(reflect.TypeFor[events.Event]())
+	s := closedSchema(reflect.TypeFor[events.Event]())
 	properties := s["properties"].(object)
 	properties["type"] = object{"const": d.Type()}
-	properties["data"] = closed(reflect.TypeOf(d))
+	properties["data"] = closedSchema(reflect.TypeOf(d))
 	return s
 }

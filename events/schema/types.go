@@ -13,8 +13,8 @@ type object = map[string]any
 
 const token = `^[a-z0-9_-]{1,64}$`
 
-// known are the types whose text is not the one that their kind suggests.
-var known = map[reflect.Type]object{
+// customSchemas contains the schemas of types that cannot be derived from their kind.
+var customSchemas = map[reflect.Type]object{
 	reflect.TypeFor[events.Raw]():      {},
 	reflect.TypeFor[events.Data]():     {},
 	reflect.TypeFor[events.Digest]():   {"type": "string", "pattern": `^[0-9a-f]{64}$`},
@@ -53,9 +53,9 @@ func codes() []wire.Code {
 	return out
 }
 
-// schemaOf describes what the encoder writes for a type.
+// schemaOf returns the schema for the JSON encoding of t.
 func schemaOf(t reflect.Type) object {
-	if s, ok := known[t]; ok {
+	if s, ok := customSchemas[t]; ok {
 		return s
 	}
 	switch t.Kind() {
@@ -79,18 +79,18 @@ func schemaOf(t reflect.Type) object {
 	panic("schema: no schema for " + t.String())
 }
 
-// closed is schemaOf for what may have no unknown members, at any depth.
-func closed(t reflect.Type) object {
-	if _, ok := known[t]; ok {
+// closedSchema is like schemaOf, but rejects unknown members at every depth.
+func closedSchema(t reflect.Type) object {
+	if _, ok := customSchemas[t]; ok {
 		return schemaOf(t)
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
-		return closed(t.Elem())
+		return closedSchema(t.Elem())
 	case reflect.Slice:
-		return object{"type": "array", "items": closed(t.Elem())}
+		return object{"type": "array", "items": closedSchema(t.Elem())}
 	case reflect.Struct:
-		s := structSchema(t, closed)
+		s := structSchema(t, closedSchema)
 		s["additionalProperties"] = false
 		return s
 	}
@@ -106,7 +106,7 @@ func structSchema(t reflect.Type, of func(reflect.Type) object) object {
 			for name, s := range inner["properties"].(object) {
 				properties[name] = s
 			}
-			if f.Type.Kind() != reflect.Pointer { // else nothing of it may be there
+			if f.Type.Kind() != reflect.Pointer { // all members of an embedded pointer are optional
 				required = append(required, inner["required"].([]string)...)
 			}
 			continue

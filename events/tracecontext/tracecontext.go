@@ -1,6 +1,6 @@
-// Package tracecontext carries W3C Trace Context between messages and contexts: a traceparent
-// names a trace, and the span of it that whoever sent the message was in. It holds no other
-// member of a message, and nothing that it does not understand.
+// Package tracecontext propagates W3C Trace Context between messages and Go contexts. A traceparent
+// identifies a trace and the sender's span. The package copies no other part of a message, and
+// drops values that it cannot parse.
 package tracecontext
 
 import (
@@ -10,11 +10,11 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Header names the span that a message was sent from, in NATS as in HTTP.
+// Header is the NATS and HTTP header that identifies the sender's span.
 const Header = "traceparent"
 
-// With has a context belong to the span that a traceparent names. One that names none leaves
-// it as it is.
+// With returns ctx with the span that parent identifies. If parent is invalid, it returns ctx
+// unchanged.
 func With(ctx context.Context, parent string) context.Context {
 	if parent == "" {
 		return ctx
@@ -22,7 +22,7 @@ func With(ctx context.Context, parent string) context.Context {
 	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{Header: parent})
 }
 
-// Of is the traceparent of the span that a context belongs to; empty if it belongs to none.
+// Of returns the traceparent of the span in ctx, or "" if there is none.
 func Of(ctx context.Context) string {
 	if !trace.SpanContextFromContext(ctx).IsValid() {
 		return ""
@@ -32,5 +32,5 @@ func Of(ctx context.Context) string {
 	return carrier[Header]
 }
 
-// Valid reports whether a traceparent names a span.
+// Valid reports whether parent is a valid traceparent.
 func Valid(parent string) bool { return Of(With(context.Background(), parent)) != "" }

@@ -10,11 +10,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// MaxMS is the longest duration of a request, in milliseconds: what a
-// time.Duration holds.
+// MaxMS is the maximum duration in a request, in milliseconds. It is the limit of time.Duration.
 const MaxMS = int64(math.MaxInt64 / time.Millisecond)
 
-// CheckID wants an identifier of 1 to [events.MaxID] bytes.
+// CheckID requires an identifier of 1 to [events.MaxID] bytes.
 func CheckID[S ~string](field string, id S) *Error {
 	if id == "" {
 		return FieldError(InvalidRequest, field, "it is required")
@@ -22,7 +21,7 @@ func CheckID[S ~string](field string, id S) *Error {
 	return CheckOptionalID(field, id)
 }
 
-// CheckOptionalID wants an identifier of at most [events.MaxID] bytes; empty is absent.
+// CheckOptionalID is like [CheckID], but accepts an empty identifier as absent.
 func CheckOptionalID[S ~string](field string, id S) *Error {
 	if len(id) > events.MaxID {
 		return FieldError(InvalidRequest, field, fmt.Sprintf("it is longer than %d bytes", events.MaxID))
@@ -33,7 +32,7 @@ func CheckOptionalID[S ~string](field string, id S) *Error {
 	return nil
 }
 
-// CheckToken wants one subject token (see [events.ValidToken]).
+// CheckToken requires a valid subject token (see [events.ValidToken]).
 func CheckToken[S ~string](field string, token S) *Error {
 	switch {
 	case token == "":
@@ -44,7 +43,7 @@ func CheckToken[S ~string](field string, token S) *Error {
 	return nil
 }
 
-// CheckOptionalToken is [CheckToken] for a field that may be absent.
+// CheckOptionalToken is like [CheckToken], but accepts an empty token.
 func CheckOptionalToken[S ~string](field string, token S) *Error {
 	if token == "" {
 		return nil
@@ -52,7 +51,7 @@ func CheckOptionalToken[S ~string](field string, token S) *Error {
 	return CheckToken(field, token)
 }
 
-// CheckActor wants "<tenant>/<principal>".
+// CheckActor requires the form "<tenant>/<principal>".
 func CheckActor(field string, a events.Actor) *Error {
 	t, p, ok := strings.Cut(string(a), "/")
 	if !ok || !events.ValidToken(t) || !events.ValidToken(p) {
@@ -61,11 +60,11 @@ func CheckActor(field string, a events.Actor) *Error {
 	return nil
 }
 
-// CheckAmounts wants unit tokens and integers in 0 to 2^53−1.
+// CheckAmounts requires valid unit names and integers from 0 to 2^53−1.
 func CheckAmounts(field string, amounts events.Amounts) *Error {
 	for unit, n := range amounts {
 		if refusal := CheckToken(field, unit); refusal != nil {
-			return FieldError(InvalidRequest, field, "a unit is not 1 to 64 characters of a-z 0-9 - _")
+			return FieldError(InvalidRequest, field, "a unit name must be 1 to 64 characters of a-z 0-9 - _")
 		}
 		if refusal := CheckAmount(field+"."+string(unit), n); refusal != nil {
 			return refusal
@@ -74,23 +73,23 @@ func CheckAmounts(field string, amounts events.Amounts) *Error {
 	return nil
 }
 
-// CheckAmount wants an integer in 0 to 2^53−1.
+// CheckAmount requires an integer from 0 to 2^53−1.
 func CheckAmount(field string, n int64) *Error {
 	if n < 0 || n > events.MaxAmount {
-		return FieldError(InvalidRequest, field, "want an integer in 0 to 2^53−1")
+		return FieldError(InvalidRequest, field, "want an integer from 0 to 2^53−1")
 	}
 	return nil
 }
 
-// CheckMS wants a duration in milliseconds; 0 is absent.
+// CheckMS requires a valid duration in milliseconds. 0 means absent.
 func CheckMS(field string, ms int64) *Error {
 	if ms < 0 || ms > MaxMS {
-		return FieldError(InvalidRequest, field, fmt.Sprintf("want milliseconds in 0 to %d", MaxMS))
+		return FieldError(InvalidRequest, field, fmt.Sprintf("want 0 to %d milliseconds", MaxMS))
 	}
 	return nil
 }
 
-// CheckTime wants an RFC 3339 time or a date.
+// CheckTime requires an RFC 3339 time or a date.
 func CheckTime(field, text string) *Error {
 	if text == "" {
 		return FieldError(InvalidRequest, field, "it is required")
@@ -101,7 +100,7 @@ func CheckTime(field, text string) *Error {
 	return nil
 }
 
-// CheckOptionalTime is [CheckTime] for a field that may be absent.
+// CheckOptionalTime is like [CheckTime], but accepts an empty string.
 func CheckOptionalTime(field, text string) *Error {
 	if text == "" {
 		return nil
@@ -109,7 +108,7 @@ func CheckOptionalTime(field, text string) *Error {
 	return CheckTime(field, text)
 }
 
-// CheckPosition wants a position of the log, or none.
+// CheckPosition requires a log position or an empty string.
 func CheckPosition(field, text string) *Error {
 	if text == "" {
 		return nil
@@ -120,7 +119,7 @@ func CheckPosition(field, text string) *Error {
 	return nil
 }
 
-// CheckOneOf wants one of the given words.
+// CheckOneOf requires word to be one of words.
 func CheckOneOf[S ~string](field string, word S, words ...S) *Error {
 	list := make([]string, len(words))
 	for i, w := range words {
@@ -132,7 +131,7 @@ func CheckOneOf[S ~string](field string, word S, words ...S) *Error {
 	return FieldError(InvalidRequest, field, "want one of "+strings.Join(list, ", "))
 }
 
-func firstOf(refusals ...*Error) *Error {
+func firstError(refusals ...*Error) *Error {
 	for _, r := range refusals {
 		if r != nil {
 			return r

@@ -11,10 +11,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Decode reads the body of a request, strictly: JSON that SPEC 3 refuses is
-// invalid_payload; an unknown member, a wrong type or a malformed field is
-// invalid_request, and the field is named. An empty body is {}; null is an
-// absent member. Raw members of the result are in canonical form.
+// Decode strictly decodes and validates a request body. JSON that SPEC 3 rejects yields
+// invalid_payload. An unknown member, a wrong type or a malformed field yields invalid_request with
+// the field's name. An empty body means {}, and null means absent. Raw members of the result are in
+// canonical form.
 func Decode[T any](raw []byte) (T, *Error) {
 	var req T
 	if len(bytes.TrimSpace(raw)) == 0 {
@@ -30,7 +30,7 @@ func Decode[T any](raw []byte) (T, *Error) {
 	if err := json.Unmarshal(body, &req, strict); err != nil {
 		return req, invalidField(err)
 	}
-	if refusal := refuseSentEmpty(body); refusal != nil {
+	if refusal := rejectExplicitZero(body); refusal != nil {
 		return req, refusal
 	}
 	if r, ok := any(&req).(request); ok {
@@ -39,29 +39,29 @@ func Decode[T any](raw []byte) (T, *Error) {
 	return req, nil
 }
 
-// request is a request that completes and checks itself.
+// request is implemented by requests that normalize and validate themselves.
 type request interface{ check() *Error }
 
-// strict refuses unknown members; duplicate ones are refused already.
+// strict rejects unknown members. Canonicalize has already rejected duplicates.
 var strict = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
 func invalidJSON(err error) *Error {
-	var fault *events.InvalidJSON
-	if errors.As(err, &fault) {
-		return FieldError(InvalidPayload, fieldOf(fault.At), fault.What)
+	var jsonErr *events.InvalidJSON
+	if errors.As(err, &jsonErr) {
+		return FieldError(InvalidPayload, fieldOf(jsonErr.At), jsonErr.What)
 	}
 	return NewError(InvalidPayload, "invalid JSON")
 }
 
 func invalidField(err error) *Error {
-	var fault *json.SemanticError
+	var semanticErr *json.SemanticError
 	switch {
-	case !errors.As(err, &fault):
+	case !errors.As(err, &semanticErr):
 		return NewError(InvalidRequest, "malformed request")
 	case errors.Is(err, json.ErrUnknownName):
-		return FieldError(InvalidRequest, fieldOf(fault.JSONPointer), "unknown field")
+		return FieldError(InvalidRequest, fieldOf(semanticErr.JSONPointer), "unknown field")
 	}
-	return FieldError(InvalidRequest, fieldOf(fault.JSONPointer), "want "+kindOf(fault.GoType))
+	return FieldError(InvalidRequest, fieldOf(semanticErr.JSONPointer), "want "+kindOf(semanticErr.GoType))
 }
 
 func kindOf(t reflect.Type) string {
@@ -83,10 +83,10 @@ func kindOf(t reflect.Type) string {
 	return "another type"
 }
 
-// maxField bounds what an error repeats of a request's own member names.
+// maxField limits the length of a field path that an error copies from a request.
 const maxField = 128
 
-// fieldOf writes a JSON pointer as the path of a field: "max_cost.usd_cents".
+// fieldOf converts a JSON pointer into a field path such as "max_cost.usd_cents".
 func fieldOf(p jsontext.Pointer) string {
 	var path strings.Builder
 	for name := range p.Tokens() {
@@ -101,12 +101,12 @@ func fieldOf(p jsontext.Pointer) string {
 	return path.String()
 }
 
-// refuseSentEmpty refuses members that are sent with the value that stands for
-// "absent" in the Go type and would be digested as absent.
-func refuseSentEmpty(body []byte) *Error {
+// rejectExplicitZero rejects members that are sent with their Go zero value, because they would be
+// hashed as if they were absent.
+func rejectExplicitZero(body []byte) *Error {
 	for _, m := range [...]struct{ text, field string }{{`"expires_at":""`, "expires_at"}, {`"expires_in_ms":0`, "expires_in_ms"}, {`"version":0`, "version"}} {
 		if bytes.Contains(body, []byte(m.text)) && hasMember(body, m.text) {
-			return FieldError(InvalidRequest, m.field, "it is sent but empty")
+			return FieldError(InvalidRequest, m.field, "it must not be empty if it is present")
 		}
 	}
 	return nil

@@ -2,33 +2,34 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// Denial is a request that was denied and left nothing in the log: a message of
-// EFFECT_DENIALS. It names fields, and holds no value of a payload.
+// A Denial is a message in EFFECT_DENIALS. It records a denied request that left no event in the
+// log. It may mention field names, but never payload values.
 type Denial struct {
-	V          int              `json:"v"`
-	Time       events.Instant   `json:"time"`
-	Tenant     events.Tenant    `json:"tenant"`
-	Principal  events.Principal `json:"principal"`
-	Verb       Verb             `json:"verb"`
-	Code       Code             `json:"code"`
-	Field      string           `json:"field,omitzero"`
-	Message    string           `json:"message"`
-	EffectID   events.EffectID  `json:"effect_id,omitzero"`   // if the ledger knows an effect of the request
-	RequestSeq uint64           `json:"request_seq,omitzero"` // position in EFFECT_REQUESTS, if it came from there
-	RunID      events.RunID     `json:"run_id,omitzero"`
-	CausalID   events.CausalID  `json:"causal_id,omitzero"`
+	V         int              `json:"v"`
+	Time      events.Instant   `json:"time"`
+	Tenant    events.Tenant    `json:"tenant"`
+	Principal events.Principal `json:"principal"`
+	Verb      Verb             `json:"verb"`
+	Code      Code             `json:"code"`
+	Field     string           `json:"field,omitzero"`
+	Message   string           `json:"message"`
+	// set if the request refers to a known effect
+	EffectID   events.EffectID `json:"effect_id,omitzero"`
+	RequestSeq uint64          `json:"request_seq,omitzero"` // position in EFFECT_REQUESTS, if it came from there
+	RunID      events.RunID    `json:"run_id,omitzero"`
+	CausalID   events.CausalID `json:"causal_id,omitzero"`
 }
 
-// Queued says where a request lies in the intake: it is kept, and not decided yet.
+// Queued identifies a request that is stored in the intake queue and not yet decided.
 type Queued struct {
 	Stream string `json:"stream"`
 	Seq    uint64 `json:"seq"`
 }
 
-// Intake is how the work queue stands.
+// Intake is the status of the work queue.
 type Intake struct {
 	Serving        bool   `json:"serving"`
-	Reason         string `json:"reason,omitzero"` // why it is not
+	Reason         string `json:"reason,omitzero"` // why the queue is not being served
 	Waiting        uint64 `json:"waiting"`
 	DenialsDropped uint64 `json:"denials_dropped"` // since the node started
 }

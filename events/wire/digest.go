@@ -2,22 +2,22 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// Digest is request_sha256 (SPEC 3): what counts as the same request. Payload
-// and precondition must be in canonical form, as [Decode] leaves them. Absent
-// members are null; a member sent empty is not absent, which is why Decode
-// refuses an empty expires_at and version 0.
+// Digest returns request_sha256 (SPEC 3), which defines when two requests are the same. The payload
+// and precondition must be in canonical form, as [Decode] leaves them. Absent members are hashed as
+// null. An empty member differs from an absent one, so Decode rejects an empty expires_at and
+// version 0.
 func (r *PrepareRequest) Digest() events.Digest { return r.DigestWith(events.DigestBytes(r.Payload)) }
 
-// DigestWith is [PrepareRequest.Digest] for a payload whose digest is salted.
+// DigestWith is like [PrepareRequest.Digest], but uses the given salted payload digest.
 func (r *PrepareRequest) DigestWith(payload events.Digest) events.Digest {
 	body := struct {
 		ExpiresAt     *string              `json:"expires_at"`
-		ExpiresInMS   int64                `json:"expires_in_ms,omitzero"` // where it is present
+		ExpiresInMS   int64                `json:"expires_in_ms,omitzero"` // hashed only if present
 		MaxCost       *events.Amounts      `json:"max_cost"`
 		Operation     events.OperationName `json:"operation"`
 		PayloadSHA256 events.Digest        `json:"payload_sha256"`
 		Precondition  events.Raw           `json:"precondition"`
-		Require       []events.Guarantee   `json:"require,omitempty"` // where it is present
+		Require       []events.Guarantee   `json:"require,omitempty"` // hashed only if present
 		TaskID        events.TaskID        `json:"task_id"`
 		V             int                  `json:"v"`
 		Version       *int64               `json:"version"`

@@ -1,18 +1,16 @@
-// Package wire is the contract with users of a ledger: subjects, the JSON of
-// requests and replies, the error codes, and what a well-formed request is
-// (SPEC 6, 21). It is pure.
+// Package wire defines the protocol between a ledger and its users: subjects, the JSON of requests
+// and replies, error codes, and request validation (SPEC 6, 21). It does no I/O.
 //
 //	bytes ──Decode──▶ request ──▶ the ledger ──▶ reply or *Error
-//	        └── invalid_payload, invalid_request: the field is named
+//	        └── invalid_payload or invalid_request, with the field's name
 //
-// The verbs are served by the package endpoint; the Go client that speaks them
-// is the package client of events.
+// Package endpoint serves the verbs, and package events/client is the Go client.
 //
 // Invariants:
 //
-//	W1  What Decode accepts is well-formed: identifiers are bounded, tokens are
-//	    tokens, amounts are integers in 0 to 2^53−1, raw members are canonical.
-//	W2  An error names fields, never a value of the request.
-//	W3  Two requests have one digest exactly if they were sent alike, where null
-//	    is absent (SPEC 3, request_sha256).
+//	W1  A request that Decode accepts is well-formed. Identifiers are bounded, tokens are
+//	    valid, amounts are integers from 0 to 2^53−1, and raw members are canonical.
+//	W2  An error may mention field names, but never values from the request.
+//	W3  Two requests have the same digest if and only if they have the same members, treating
+//	    null as absent (SPEC 3, request_sha256).
 package wire

@@ -5,7 +5,7 @@ import "github.com/effectd/effectd/events"
 // Code is a stable error code.
 type Code string
 
-// The error codes, with their HTTP-like numbers in [Code.Status].
+// The error codes. [Code.Status] returns their HTTP-like status numbers.
 const (
 	InvalidRequest            Code = "invalid_request"
 	InvalidPayload            Code = "invalid_payload"
@@ -53,7 +53,7 @@ const (
 	WaitTimeout               Code = "wait_timeout"
 )
 
-// statuses holds the number of every code.
+// statuses maps each code to its status number.
 var statuses = map[Code]int{
 	InvalidRequest: 400, InvalidPayload: 400, InputSchemaViolation: 400, PreconditionUnsupported: 400,
 	ApprovalInvalid: 401,
@@ -71,7 +71,7 @@ var statuses = map[Code]int{
 	WaitTimeout: 504,
 }
 
-// Status is the HTTP-like number of the code, 500 for one that is not in the contract.
+// Status returns the code's HTTP-like status number, or 500 for an unknown code.
 func (c Code) Status() int {
 	if n, ok := statuses[c]; ok {
 		return n
@@ -79,7 +79,7 @@ func (c Code) Status() int {
 	return 500
 }
 
-// Codes returns every code of the contract with its number.
+// Codes returns every error code with its status number.
 func Codes() map[Code]int {
 	out := make(map[Code]int, len(statuses))
 	for c, n := range statuses {
@@ -88,7 +88,8 @@ func Codes() map[Code]int {
 	return out
 }
 
-// Error is a refusal. Its message names fields, never a secret or payload value.
+// An Error is a refusal by the ledger. Its message may mention field names, but never secrets or
+// payload values.
 type Error struct {
 	Code    Code    `json:"code"`
 	Message string  `json:"message"`
@@ -103,39 +104,39 @@ func (e *Error) Error() string {
 	return string(e.Code) + ": " + e.Message
 }
 
-// NewError is an error with a code and a message.
+// NewError returns an error with a code and a message.
 func NewError(code Code, message string) *Error { return &Error{Code: code, Message: message} }
 
-// Errorf is [NewError].
+// Errorf is equivalent to [NewError].
 //
 // Deprecated: use [NewError]. This function formats nothing.
 func Errorf(code Code, message string) *Error { return NewError(code, message) }
 
-// FieldError is an error about one field of the request.
+// FieldError returns an error for one field of the request.
 func FieldError(code Code, field, message string) *Error {
 	return &Error{Code: code, Field: field, Message: message}
 }
 
-// An effect, task or run that the caller may not see is answered like one that does not
+// An effect, task or run that the caller may not see gets the same error as one that does not
 // exist.
 
-// NoSuchEffect answers for an effect.
+// NoSuchEffect returns the error for a missing effect.
 func NoSuchEffect() *Error { return FieldError(UnknownEffect, "effect_id", "no such effect") }
 
-// NoSuchTask answers for the task that a field names.
+// NoSuchTask returns the error for a missing task that field refers to.
 func NoSuchTask(field string) *Error { return FieldError(UnknownTask, field, "no such task") }
 
-// NoSuchRun answers for a run.
+// NoSuchRun returns the error for a missing run.
 func NoSuchRun() *Error { return FieldError(UnknownRun, "run_id", "no such run") }
 
-// NotInTable answers a principal that the ledger does not know.
+// NotInTable returns the error for a principal that is not in the user list.
 func NotInTable() *Error {
-	return NewError(Forbidden, "the ledger has no such user: its owner can add one with effectd user add")
+	return NewError(Forbidden, "the ledger has no such user; the ledger's owner can add the user with effectd user add")
 }
 
-// UserExpired answers a principal whose time is over.
+// UserExpired returns the error for a user who expired at the given time.
 func UserExpired(at events.Instant) *Error {
-	return NewError(Forbidden, "the user has expired, at "+at.String()+": its owner can give it more time")
+	return NewError(Forbidden, "the user expired at "+at.String()+"; the ledger's owner can extend the expiry time")
 }
 
 // ErrorReply is the body of a refusal.

@@ -1,10 +1,10 @@
 package wire
 
-// Feed is how the feed stands.
+// Feed is the status of the feed.
 type Feed struct {
-	Epoch  string `json:"epoch,omitzero"`  // another one: it was made again from the first event
-	First  uint64 `json:"first"`           // number of the oldest event that it keeps
-	Last   uint64 `json:"last"`            // number of the newest
-	Behind uint64 `json:"behind"`          // events of the log that it does not have yet
-	Reason string `json:"reason,omitzero"` // why it does not go on
+	Epoch  string `json:"epoch,omitzero"`  // changes when the feed is rebuilt from the first event
+	First  uint64 `json:"first"`           // number of the oldest retained event
+	Last   uint64 `json:"last"`            // number of the newest event
+	Behind uint64 `json:"behind"`          // number of log events not yet published
+	Reason string `json:"reason,omitzero"` // why publishing has stalled
 }

@@ -2,15 +2,15 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// EffectFilter is what effects of a list have in common, beside what there are indexes for;
-// empty members ask for nothing.
+// EffectFilter contains the unindexed filters of an effect list. Empty members match everything.
 type EffectFilter struct {
-	RunID     events.RunID     `json:"run_id,omitzero"`
-	Resource  string           `json:"resource,omitzero"`
-	Outcome   events.Outcome   `json:"outcome,omitzero"`
-	Reason    events.Reason    `json:"reason,omitzero"` // why it was refused, settled so, or is unknown
+	RunID    events.RunID   `json:"run_id,omitzero"`
+	Resource string         `json:"resource,omitzero"`
+	Outcome  events.Outcome `json:"outcome,omitzero"`
+	// the reason of a refused, settled or unknown effect
+	Reason    events.Reason    `json:"reason,omitzero"`
 	Principal events.Principal `json:"principal,omitzero"`
-	Subject   string           `json:"subject,omitzero"` // on whose behalf it was asked for
+	Subject   string           `json:"subject,omitzero"` // on whose behalf the effect was requested
 }
 
 func (f *EffectFilter) check() *Error {
@@ -19,10 +19,10 @@ func (f *EffectFilter) check() *Error {
 			return refusal
 		}
 	}
-	return firstOf(CheckOptionalID("run_id", f.RunID), CheckOptionalToken("reason", f.Reason), CheckOptionalToken("principal", f.Principal), CheckOptionalID("subject", f.Subject))
+	return firstError(CheckOptionalID("run_id", f.RunID), CheckOptionalToken("reason", f.Reason), CheckOptionalToken("principal", f.Principal), CheckOptionalID("subject", f.Subject))
 }
 
-// Matches reports whether an effect is what is asked for.
+// Matches reports whether x passes the filter.
 func (f *EffectFilter) Matches(x *Effect) bool {
 	return (f.RunID == "" || x.RunID == f.RunID) && (f.Resource == "" || x.Resource == f.Resource) && (f.Outcome == "" || x.Outcome == f.Outcome) &&
 		(f.Reason == "" || x.Reason == f.Reason || x.Unknown != nil && x.Unknown.Reason == f.Reason) &&

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Open reads the event of a history.
+// Open decodes the item's event.
 func (h HistoryItem) Open() (events.Event, error) {
 	var stored struct {
 		events.Event

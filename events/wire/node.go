@@ -2,17 +2,17 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// NodeVerb is what one effectd process asks of the leader, or tells all (SPEC 6). No
-// user may publish or subscribe there.
+// A NodeVerb is a request or broadcast between effectd nodes (SPEC 6). Users may neither publish
+// nor subscribe on these subjects.
 type NodeVerb string
 
-// What a dispatcher asks, and a node that has the owner's files.
+// Requests to the leader from a dispatcher, or from a node that has the configuration files.
 const (
 	NodeClaim   NodeVerb = "claim"
 	NodeResult  NodeVerb = "result"
 	NodeAbandon NodeVerb = "abandon"
 	NodePropose NodeVerb = "propose"
-	// NodeEnter makes a new life of a standby known, so that it may claim.
+	// NodeEnter registers a new incarnation of a standby, so that it may claim effects.
 	NodeEnter NodeVerb = "enter"
 )
 
@@ -21,33 +21,34 @@ func NodeVerbs() []NodeVerb {
 	return []NodeVerb{NodeClaim, NodeResult, NodeAbandon, NodePropose, NodeEnter}
 }
 
-// NodeAlive asks which node leads, and which life of it. Only the leader answers.
+// NodeAlive queries the leader's name and incarnation. Only the leader replies.
 const NodeAlive NodeVerb = "alive"
 
-// AliveReply names the leader, and the life of its process.
+// AliveReply identifies the leader and its incarnation.
 type AliveReply struct {
 	Node        string             `json:"node"`
 	Incarnation events.Incarnation `json:"incarnation"`
 }
 
 func (r *AliveReply) check() *Error {
-	return firstOf(CheckID("node", r.Node), CheckID("incarnation", r.Incarnation))
+	return firstError(CheckID("node", r.Node), CheckID("incarnation", r.Incarnation))
 }
 
-// What nodes tell and ask each other about who leads.
+// Verbs for leader election and handover.
 const (
-	// NodeBeatVerb is where each node says that it is there.
+	// NodeBeatVerb is the verb for heartbeats.
 	NodeBeatVerb NodeVerb = "beat"
-	// NodeHandOver asks a standby to take over from the leader that asks.
+	// NodeHandOver is sent by the leader to make a standby take over.
 	NodeHandOver NodeVerb = "hand-over"
-	// NodeCede asks the leader to hand over to the standby that asks.
+	// NodeCede is sent by a standby to request a handover from the leader.
 	NodeCede NodeVerb = "cede"
 )
 
-// NodeAsk has the leader serve a request of somebody who is signed in to the console of a standby.
+// NodeAsk forwards a request from a user of a standby's console to the leader.
 const NodeAsk NodeVerb = "ask"
 
-// AskRequest is such a request. UserID is who had the name when the standby let the user in.
+// An AskRequest is a forwarded console request. UserID is the user's identity at the time that the
+// standby authenticated the user.
 type AskRequest struct {
 	V         int              `json:"v"`
 	LedgerID  events.LedgerID  `json:"ledger_id"`
@@ -60,35 +61,36 @@ type AskRequest struct {
 
 func (r *AskRequest) check() *Error {
 	if r.V != events.Format {
-		return FieldError(InvalidRequest, "v", "this version of effectd does not know it")
+		return FieldError(InvalidRequest, "v", "this version of effectd does not support the request's version")
 	}
-	return firstOf(CheckID("ledger_id", r.LedgerID), CheckID("tenant", r.Tenant), CheckID("principal", r.Principal), CheckID("user_id", r.UserID), CheckID("verb", r.Verb))
+	return firstError(CheckID("ledger_id", r.LedgerID), CheckID("tenant", r.Tenant), CheckID("principal", r.Principal), CheckID("user_id", r.UserID), CheckID("verb", r.Verb))
 }
 
-// AskReply is the answer to the user, or a refusal, and how far the log had come by then.
+// An AskReply contains the reply or refusal for the user, and the log sequence at that time.
 type AskReply struct {
 	Seq     uint64     `json:"seq"`
 	Reply   events.Raw `json:"reply,omitzero"`
 	Refusal *Error     `json:"refusal,omitzero"`
 }
 
-// NodeBeat is what a node says of itself, several times a second. Requests are named by
-// 53 bits of a digest of their reply subjects.
+// A NodeBeat is a heartbeat, which each node publishes several times a second. It identifies
+// requests by 53 bits of the digest of their reply subjects.
 type NodeBeat struct {
 	Node        string             `json:"node"`
 	Incarnation events.Incarnation `json:"incarnation"`
-	// Leaving: it takes no request any more; what it has taken it answers.
+	// Leaving is set if the node accepts no new requests, but still replies to those it has
+	// accepted.
 	Leaving  bool    `json:"leaving,omitzero"`
 	Taken    []int64 `json:"taken,omitempty"`    // since the last beat
 	Answered []int64 `json:"answered,omitempty"` // since the last beat
 }
 
 func (r *NodeBeat) check() *Error {
-	return firstOf(CheckID("node", r.Node), CheckID("incarnation", r.Incarnation))
+	return firstError(CheckID("node", r.Node), CheckID("incarnation", r.Incarnation))
 }
 
-// HandOver is asked of the node To, by the node From. Taken are the requests that a
-// leader has taken, and answers itself.
+// HandOver is a handover request from the node From to the node To. Taken lists the requests that
+// the leader has accepted and will reply to itself.
 type HandOver struct {
 	From  events.Incarnation `json:"from"`
 	To    events.Incarnation `json:"to,omitzero"`
@@ -97,22 +99,21 @@ type HandOver struct {
 
 func (r *HandOver) check() *Error { return CheckID("from", r.From) }
 
-// NodeSubject is where the writer of a ledger is asked.
+// NodeSubject returns the subject for a node verb of a ledger.
 func NodeSubject(l events.LedgerID, v NodeVerb) string {
 	return NodePrefix + string(l) + "." + string(v)
 }
 
-// What dispatchers ask, each about one admitted effect.
+// Requests from dispatchers to the leader.
 type (
-	// NodeEffect begins each request between processes: its version, and what it
-	// is about.
+	// NodeEffect is the common header of node requests about an admitted effect.
 	NodeEffect struct {
 		V            int             `json:"v"`
 		LedgerID     events.LedgerID `json:"ledger_id"`
 		EffectID     events.EffectID `json:"effect_id"`
 		IntentSHA256 events.Digest   `json:"intent_sha256"`
 	}
-	// ClaimRequest asks for the one right to send.
+	// A ClaimRequest requests the exclusive right to send an effect.
 	ClaimRequest struct {
 		NodeEffect
 		Dispatcher       events.Dispatcher `json:"dispatcher"`
@@ -120,14 +121,14 @@ type (
 		DeadlineMS       int64             `json:"deadline_ms"`
 		CredentialSHA256 events.Digest     `json:"credential_sha256,omitzero"`
 	}
-	// ResultRequest says what the claimed send proved. Nonce is the claim's secret.
+	// A ResultRequest reports the result of a claimed send. Nonce is the claim's secret.
 	ResultRequest struct {
 		NodeEffect
 		Nonce           string     `json:"nonce"`
 		Result          SendResult `json:"result"`
 		AuditIncomplete bool       `json:"audit_incomplete,omitzero"`
 	}
-	// SendResult is what a send proved; without an outcome nothing is.
+	// SendResult is the result of a send. An empty outcome means that nothing is proven.
 	SendResult struct {
 		Outcome      events.Outcome  `json:"outcome"`
 		Means        events.Means    `json:"means,omitzero"`
@@ -139,31 +140,32 @@ type (
 		Retry        bool            `json:"retry,omitzero"`          // log format 3
 		RetryAfterMS int64           `json:"retry_after_ms,omitzero"` // log format 3
 	}
-	// EnterRequest says that a life of a node has begun, and that its earlier ones are over.
+	// An EnterRequest announces a new incarnation of a node, which ends its earlier incarnations.
 	EnterRequest struct {
 		V          int               `json:"v"`
 		LedgerID   events.LedgerID   `json:"ledger_id"`
 		Dispatcher events.Dispatcher `json:"dispatcher"`
 		Program    string            `json:"program"`
 	}
-	// AbandonRequest says that an effect cannot be sent, and why.
+	// An AbandonRequest reports that an effect cannot be sent, and why.
 	AbandonRequest struct {
 		NodeEffect
 		Detail string `json:"detail"`
 	}
 )
 
-// PasskeyChange gives a user a passkey, or takes one away.
+// A PasskeyChange adds or removes a user's passkey.
 type PasskeyChange struct {
-	User   events.Actor    `json:"user"`
-	UserID string          `json:"user_id,omitzero"` // who the user was when invited
+	User events.Actor `json:"user"`
+	// the user's identity at the time of the invitation
+	UserID string          `json:"user_id,omitzero"`
 	Add    *events.Passkey `json:"add,omitzero"`
-	Remove string          `json:"remove,omitzero"` // its credential id
+	Remove string          `json:"remove,omitzero"` // credential id of the passkey to remove
 }
 
-// ProposeRequest proposes one part of the rules: a table of users, a policy, a contract or
-// the end of one, limits, or a passkey. Replaces is the revision of table, policy or limits that it was made from; 0 for
-// whichever is in force.
+// A ProposeRequest proposes one change to the rules: a user list, a policy, a contract, a
+// retirement, limits or a passkey. Replaces is the revision of the user list, policy or limits that
+// the proposal is based on, or 0 for the current revision.
 type ProposeRequest struct {
 	V        int                  `json:"v"`
 	LedgerID events.LedgerID      `json:"ledger_id"`
@@ -173,13 +175,13 @@ type ProposeRequest struct {
 	Retire   events.OperationName `json:"retire,omitzero"`
 	Limits   *events.Limits       `json:"limits,omitzero"`
 	Passkey  *PasskeyChange       `json:"passkey,omitzero"`
-	Version  int64                `json:"version,omitzero"` // of what is retired
+	Version  int64                `json:"version,omitzero"` // the version to retire
 	Replaces int64                `json:"replaces,omitzero"`
 }
 
 func (r *ProposeRequest) check() *Error {
 	if r.V != events.Format {
-		return FieldError(InvalidRequest, "v", "this version of effectd does not know it")
+		return FieldError(InvalidRequest, "v", "this version of effectd does not support the request's version")
 	}
 	parts := 0
 	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil} {
@@ -188,13 +190,13 @@ func (r *ProposeRequest) check() *Error {
 		}
 	}
 	if parts != 1 {
-		return NewError(InvalidRequest, "want one part of the rules: users, policy, contract, retire, limits or passkey")
+		return NewError(InvalidRequest, "want exactly one of users, policy, contract, retire, limits and passkey")
 	}
 	return CheckID("ledger_id", r.LedgerID)
 }
 
-// DecisionReply is what the writer decided. The entry Seq, whose body has SHA256,
-// and what is before it hold the decision. Refusal is that of the rules.
+// A DecisionReply reports the leader's decision. The log up to entry Seq, whose digest is SHA256,
+// contains the decision. Refusal is set if the rules refused the request.
 type DecisionReply struct {
 	Claimed  bool            `json:"claimed"`
 	Repeat   bool            `json:"repeat"`
@@ -207,16 +209,16 @@ type DecisionReply struct {
 
 func (r *NodeEffect) check() *Error {
 	if r.V != events.Format {
-		return FieldError(InvalidRequest, "v", "this version of effectd does not know it")
+		return FieldError(InvalidRequest, "v", "this version of effectd does not support the request's version")
 	}
-	return firstOf(CheckID("ledger_id", r.LedgerID), CheckID("effect_id", r.EffectID), checkDigest("intent_sha256", r.IntentSHA256))
+	return firstError(CheckID("ledger_id", r.LedgerID), CheckID("effect_id", r.EffectID), checkDigest("intent_sha256", r.IntentSHA256))
 }
 
 func (r *EnterRequest) check() *Error {
 	if r.V != events.Format {
-		return FieldError(InvalidRequest, "v", "this version of effectd does not know it")
+		return FieldError(InvalidRequest, "v", "this version of effectd does not support the request's version")
 	}
-	return firstOf(CheckID("ledger_id", r.LedgerID), CheckID("dispatcher.node", r.Dispatcher.Node),
+	return firstError(CheckID("ledger_id", r.LedgerID), CheckID("dispatcher.node", r.Dispatcher.Node),
 		CheckID("dispatcher.incarnation", r.Dispatcher.Incarnation), CheckID("program", r.Program))
 }
 
@@ -229,18 +231,18 @@ func (r *ClaimRequest) check() *Error {
 			return refusal
 		}
 	}
-	return firstOf(r.NodeEffect.check(), CheckID("dispatcher.node", r.Dispatcher.Node), CheckID("dispatcher.incarnation", r.Dispatcher.Incarnation),
+	return firstError(r.NodeEffect.check(), CheckID("dispatcher.node", r.Dispatcher.Node), CheckID("dispatcher.incarnation", r.Dispatcher.Incarnation),
 		checkDigest("nonce_sha256", r.NonceSHA256), CheckMS("deadline_ms", r.DeadlineMS))
 }
 
-// check leaves the cost to the rules: an amount that is none charges the maximum.
+// check does not validate the cost, because the rules charge the maximum for an invalid amount.
 func (r *ResultRequest) check() *Error {
 	if r.Result.Means != "" {
 		if refusal := CheckOneOf("result.means", r.Result.Means, events.MeansAccepted, events.MeansCompleted); refusal != nil {
 			return refusal
 		}
 	}
-	return firstOf(r.NodeEffect.check(), CheckID("nonce", r.Nonce),
+	return firstError(r.NodeEffect.check(), CheckID("nonce", r.Nonce),
 		CheckOneOf("result.outcome", r.Result.Outcome, events.OutcomeUnknown, events.OutcomeSucceeded, events.OutcomeFailed,
 			events.OutcomePartial, events.OutcomeNoEffect),
 		CheckID("result.reason", r.Result.Reason), CheckID("result.evidence.source", r.Result.Evidence.Source))
@@ -250,7 +252,7 @@ func (r *AbandonRequest) check() *Error { return r.NodeEffect.check() }
 
 func (r *DecisionReply) check() *Error { return checkDigest("sha256", r.SHA256) }
 
-// checkDigest wants a SHA-256 in lower-case hexadecimal.
+// checkDigest requires a SHA-256 in lower-case hexadecimal.
 func checkDigest(field string, d events.Digest) *Error {
 	if !events.ValidDigest(string(d)) {
 		return FieldError(InvalidRequest, field, "want 64 lower-case hexadecimal characters")

@@ -2,87 +2,91 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// What proves, with the public key of the ledger alone, that events are in the log
-// (SPEC 17). A hash is base64, as in a signed head.
+// Requests for proofs that can be verified with only the ledger's public key (SPEC 17). Hashes are
+// in base64, as in a signed head.
 
 type (
-	// InclusionRequest asks to prove every event of an effect, or its admission alone.
+	// An InclusionRequest requests a proof for all events of an effect or, with Receipt, only for
+	// its admission.
 	InclusionRequest struct {
-		EffectID  events.EffectID `json:"effect_id"`
-		Receipt   bool            `json:"receipt,omitzero"`
-		TimeoutMS int64           `json:"timeout_ms,omitzero"` // for a head that covers them to be signed
+		EffectID events.EffectID `json:"effect_id"`
+		Receipt  bool            `json:"receipt,omitzero"`
+		// how long to wait for a signed head that covers the events
+		TimeoutMS int64 `json:"timeout_ms,omitzero"`
 	}
-	// ConsistencyRequest asks to prove that the log of an earlier head is the beginning
-	// of the log of the last one. Without a size it is answered with the last head.
+	// A ConsistencyRequest requests a proof that the latest head extends an earlier head. Without a
+	// size, the reply contains only the latest head.
 	ConsistencyRequest struct {
-		Size int64 `json:"size,omitzero"` // events of the earlier head
+		Size int64 `json:"size,omitzero"` // number of events in the earlier head
 	}
 )
 
 func (r *InclusionRequest) check() *Error {
-	return firstOf(CheckID("effect_id", r.EffectID), CheckMS("timeout_ms", r.TimeoutMS))
+	return firstError(CheckID("effect_id", r.EffectID), CheckMS("timeout_ms", r.TimeoutMS))
 }
 
 func (r *ConsistencyRequest) check() *Error { return CheckAmount("size", r.Size) }
 
-// Inclusion proves events of one effect. Signature is by the key that signed the
-// head, over the digest of all other members: the tree proves the events and their
-// order, the signature where the log has them.
+// An Inclusion proves that events of one effect are in the log. The Merkle tree proves the events
+// and their order. Signature proves their log positions; it covers the digest of all other members,
+// and is made with the key that signed the head.
 type Inclusion struct {
 	V        int             `json:"v"`
 	LedgerID events.LedgerID `json:"ledger_id"`
 	EffectID events.EffectID `json:"effect_id"`
 	Key      string          `json:"key"`  // name and hash of the public key
 	Head     string          `json:"head"` // signed note
-	// Successors lead from a former key of the ledger to this one: each is signed by the one before.
-	Successors []string        `json:"successors,omitempty"`
-	Complete   bool            `json:"complete,omitzero"` // every event of the effect up to the head; else its admission alone
-	Receipt    *events.Receipt `json:"receipt,omitzero"`
-	Events     []Included      `json:"events"`
-	Signature  string          `json:"signature,omitzero"` // signed note
+	// Successors is the chain of statements from the ledger's former keys to this key. Each is
+	// signed by the previous key.
+	Successors []string `json:"successors,omitempty"`
+	// covers all of the effect's events up to the head, not only its admission
+	Complete  bool            `json:"complete,omitzero"`
+	Receipt   *events.Receipt `json:"receipt,omitzero"`
+	Events    []Included      `json:"events"`
+	Signature string          `json:"signature,omitzero"` // signed note
 }
 
-// InclusionDocument is what an [Inclusion] is called where it is signed.
+// InclusionDocument is the document kind under which an [Inclusion] is signed.
 const InclusionDocument = "inclusion"
 
-// Digest is what Signature is over.
+// Digest returns the digest that Signature covers.
 func (i Inclusion) Digest() events.Digest {
 	i.Signature = ""
 	return events.DigestOf(i)
 }
 
-// Included is one event, and where the log has it.
+// Included is the inclusion proof and log position of one event.
 type Included struct {
 	Position    events.Position `json:"position"`
-	SHA256      events.Digest   `json:"sha256"`       // of the event as stored
-	EntrySHA256 events.Digest   `json:"entry_sha256"` // of the entry as stored
+	SHA256      events.Digest   `json:"sha256"`       // digest of the stored event
+	EntrySHA256 events.Digest   `json:"entry_sha256"` // digest of the stored entry
 	EntryTime   events.Instant  `json:"entry_time"`
-	Leaf        int64           `json:"leaf"` // number of the event in the log, from 0
+	Leaf        int64           `json:"leaf"` // 0-based index of the event in the log
 	Hashes      []string        `json:"hashes"`
 }
 
-// Consistency is the last signed head, and what proves that it continues an earlier
-// one.
+// Consistency contains the latest signed head and a proof that it extends an earlier head.
 type Consistency struct {
 	Head   string   `json:"head"`
-	Size   int64    `json:"size"` // of the earlier one; 0 if none was named
+	Size   int64    `json:"size"` // size of the earlier head, or 0 if none was given
 	Hashes []string `json:"hashes"`
-	// Successors are as those of an [Inclusion].
+	// Successors is the key chain, as in [Inclusion].
 	Successors []string `json:"successors,omitempty"`
 }
 
-// Heads says how the signed heads of the log stand.
+// Heads is the status of head signing.
 type Heads struct {
-	Signing  bool            `json:"signing"`
-	Reason   string          `json:"reason,omitzero"` // why none are signed here
-	Key      string          `json:"key,omitzero"`    // public; get it from the owner, not from here
-	Size     int64           `json:"size,omitzero"`   // events of the last head
-	Position events.Position `json:"position"`        // of the last of them
-	Time     events.Instant  `json:"time,omitzero"`   // of that
+	Signing bool   `json:"signing"`
+	Reason  string `json:"reason,omitzero"` // why this node is not signing
+	// the public key; verifiers must get it from the owner instead
+	Key      string          `json:"key,omitzero"`
+	Size     int64           `json:"size,omitzero"` // number of events in the latest head
+	Position events.Position `json:"position"`      // position of the head's last event
+	Time     events.Instant  `json:"time,omitzero"` // time of the head's last entry
 }
 
-// Passport is all that the log has of one effect, in one file that anybody can check
-// with the public key of the ledger; with the admission alone it is a receipt.
+// A Passport contains all events of one effect, in a file that anyone can verify with the ledger's
+// public key. A passport with only the admission is a receipt.
 type Passport struct {
 	V      int           `json:"v"`
 	Events []HistoryItem `json:"events"`

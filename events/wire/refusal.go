@@ -2,7 +2,7 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// RefusalError is the error that answers for an effect that ended in refused.
+// RefusalError returns the error for an effect that was refused for reason r.
 func RefusalError(r events.Reason) *Error {
 	switch r {
 	case events.ReasonPolicyDenied:
@@ -10,13 +10,13 @@ func RefusalError(r events.Reason) *Error {
 	case events.ReasonApprovalDenied:
 		return NewError(PolicyDenied, "the approver denied it")
 	case events.ReasonExpired:
-		return NewError(Expired, "its time ended before it was admitted")
+		return NewError(Expired, "it expired before it was admitted")
 	case events.ReasonWithdrawn:
 		return NewError(Revoked, "its producer withdrew it")
 	case events.ReasonRevoked:
 		return NewError(Revoked, "an operator revoked it")
 	case events.ReasonTaskClosed:
-		return NewError(TaskClosed, "its task, or an ancestor of it, is closed")
+		return NewError(TaskClosed, "its task or a parent task is closed")
 	case events.ReasonRunCancelled:
 		return NewError(RunCancelled, "its run was cancelled")
 	case events.ReasonOperationRetired:
@@ -24,7 +24,7 @@ func RefusalError(r events.Reason) *Error {
 	case events.ReasonContradicted:
 		return NewError(Revoked, "new evidence shows that an earlier attempt of the step may have taken effect")
 	case events.ReasonContextMismatch:
-		return NewError(EffectContextMismatch, "the context differs from the sealed one")
+		return NewError(EffectContextMismatch, "the request's context differs from the context that the effect was prepared with")
 	}
 	return NewError(IllegalTransition, "it ended before admission")
 }

@@ -2,62 +2,63 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// Replay is the whole state of a ledger at one position of its log, folded from
-// there alone: what `effectd replay --json` prints. Its parts are the objects that
-// a running ledger answers with.
+// Replay is the output of `effectd replay --json`: the complete state of a ledger at one position,
+// computed only from the log. It uses the same types as the replies of a running ledger.
 type Replay struct {
-	LedgerID         events.LedgerID      `json:"ledger_id"`
-	StoreFingerprint events.Digest        `json:"store_fingerprint"`
-	Position         events.Position      `json:"position"`      // of the last event folded; 0.0 before the first
-	Time             events.Instant       `json:"time,omitzero"` // of the ledger, at which the state is shown; none before the first entry
-	Digest           events.Digest        `json:"digest"`        // of the whole state, also when a part of it is shown
-	Damage           *Damage              `json:"damage,omitzero"`
-	EffectRecords    int64                `json:"effect_records"`
-	LiveBytes        int64                `json:"live_bytes"`
-	Limits           events.Limits        `json:"limits"`
-	Policy           events.PolicyChanged `json:"policy"`
-	Users            []events.User        `json:"users"`
-	Operations       []Operation          `json:"operations"`
-	Tasks            []TenantTask         `json:"tasks"`
-	Runs             []TenantRun          `json:"runs"`
-	States           map[State]int64      `json:"states"`  // how many of the effects
-	Effects          []*Effect            `json:"effects"` // newest first
+	LedgerID         events.LedgerID `json:"ledger_id"`
+	StoreFingerprint events.Digest   `json:"store_fingerprint"`
+	// position of the last folded event, or 0.0
+	Position events.Position `json:"position"`
+	// ledger time of the state; absent before the first entry
+	Time events.Instant `json:"time,omitzero"`
+	// digest of the whole state, even if the output is filtered
+	Digest        events.Digest        `json:"digest"`
+	Damage        *Damage              `json:"damage,omitzero"`
+	EffectRecords int64                `json:"effect_records"`
+	LiveBytes     int64                `json:"live_bytes"`
+	Limits        events.Limits        `json:"limits"`
+	Policy        events.PolicyChanged `json:"policy"`
+	Users         []events.User        `json:"users"`
+	Operations    []Operation          `json:"operations"`
+	Tasks         []TenantTask         `json:"tasks"`
+	Runs          []TenantRun          `json:"runs"`
+	States        map[State]int64      `json:"states"`  // number of effects in each state
+	Effects       []*Effect            `json:"effects"` // newest first
 }
 
-// Damage says from which entry on a log could not be read.
+// Damage identifies the first entry of a log that could not be read.
 type Damage struct {
 	Seq    uint64 `json:"seq"`
 	Reason string `json:"reason"`
 }
 
-// TenantTask is a task where those of several tenants stand together.
+// A TenantTask is a task with its tenant, for lists that span tenants.
 type TenantTask struct {
 	Tenant events.Tenant `json:"tenant"`
 	Task
 }
 
-// TenantRun is a run where those of several tenants stand together.
+// A TenantRun is a run with its tenant, for lists that span tenants.
 type TenantRun struct {
 	Tenant events.Tenant `json:"tenant"`
 	Run
 }
 
-// Instance is one point of a log, and the state there by its digest.
+// An Instance identifies a log position and the digest of the state at that position.
 type Instance struct {
 	Position events.Position `json:"position"`
-	Time     events.Instant  `json:"time,omitzero"` // none before the first entry
+	Time     events.Instant  `json:"time,omitzero"` // absent before the first entry
 	Digest   events.Digest   `json:"digest"`
 }
 
-// Change is what something was and what it is. Without the one it is new, without
-// the other it is gone.
+// A Change contains the old and new value of an item. Was is nil for an added item, and Is is nil
+// for a removed item.
 type Change[T any] struct {
 	Was *T `json:"was,omitzero"`
 	Is  *T `json:"is,omitzero"`
 }
 
-// Difference is what changed in a ledger between two points of its log: what
-// `effectd diff --json` prints.
+// Difference is the output of `effectd diff --json`: the changes between two log positions.
 type Difference struct {
 	From       Instance                      `json:"from"`
 	To         Instance                      `json:"to"`
@@ -70,32 +71,32 @@ type Difference struct {
 	Effects    []Change[Effect]              `json:"effects"` // newest first
 }
 
-// Verdict is what a policy says when an effect is prepared.
+// A Verdict is a policy's decision when an effect is prepared.
 type Verdict struct {
 	Decision    string   `json:"decision"`    // commit, request_approval or deny
 	Determining []string `json:"determining"` // ids of the policies; empty when nothing permits
 }
 
-// Retrial is what another policy would have decided: what `effectd replay --policy
-// FILE --json` prints.
+// Retrial is the output of `effectd replay --policy FILE --json`: the decisions that an alternative
+// policy would have made.
 type Retrial struct {
-	Position     events.Position `json:"position"` // up to which effects are judged
+	Position     events.Position `json:"position"` // effects up to this position were evaluated
 	Time         events.Instant  `json:"time"`
 	Damage       *Damage         `json:"damage,omitzero"`
-	PolicySHA256 events.Digest   `json:"policy_sha256"` // of the other policy
+	PolicySHA256 events.Digest   `json:"policy_sha256"` // digest of the alternative policy
 	Judged       int64           `json:"judged"`
 	Otherwise    []Otherwise     `json:"otherwise"` // in the order of the log
-	// Errors are the policies that could not be evaluated for some effect, each with every
-	// reason once: a permit did not count there, a forbid forbade.
+	// Errors lists each distinct evaluation error once per policy. For the affected effects, a
+	// failed permit was ignored and a failed forbid applied.
 	Errors []events.PolicyError `json:"errors,omitzero"`
 }
 
-// Otherwise is an effect that another policy decides otherwise than the logged one
-// did when it was prepared.
+// Otherwise describes an effect for which the alternative policy disagrees with the policy that was
+// in force when the effect was prepared.
 type Otherwise struct {
-	Position events.Position `json:"position"` // where it was prepared
+	Position events.Position `json:"position"` // position of the prepared event
 	Logged   Verdict         `json:"logged"`
-	Revision int64           `json:"revision"` // of the logged policy
+	Revision int64           `json:"revision"` // revision of the logged policy
 	Other    Verdict         `json:"other"`
-	Effect   *Effect         `json:"effect"` // what became of it
+	Effect   *Effect         `json:"effect"` // the effect's actual state
 }

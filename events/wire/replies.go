@@ -2,7 +2,7 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// State is where an effect stands (SPEC 5).
+// State is the lifecycle state of an effect (SPEC 5).
 type State string
 
 // The states.
@@ -16,15 +16,15 @@ const (
 	StateSettled    State = "settled"
 )
 
-// States lists every state, in the order of an effect's life.
+// States returns all states in lifecycle order.
 func States() []State {
 	return []State{StatePrepared, StatePermitted, StateRefused, StateAdmitted, StateDispatched, StateUnknown, StateSettled}
 }
 
-// Terminal reports whether nothing follows the state.
+// Terminal reports whether s is a final state.
 func (s State) Terminal() bool { return s == StateRefused || s == StateSettled }
 
-// PermitState is where the one-use authority of an effect stands.
+// PermitState is the state of an effect's permit.
 type PermitState string
 
 // The permit states.
@@ -37,95 +37,103 @@ const (
 	PermitRefused      PermitState = "refused"
 )
 
-// Effect is the reply about one effect.
+// Effect is the reply that describes one effect.
 type Effect struct {
-	EffectID         events.EffectID          `json:"effect_id"`
-	State            State                    `json:"state"`
-	Operation        events.OperationName     `json:"operation,omitzero"`
-	Version          int64                    `json:"version,omitzero"`
-	Tenant           events.Tenant            `json:"tenant,omitzero"`
-	Principal        events.Principal         `json:"principal,omitzero"`
-	TaskID           events.TaskID            `json:"task_id,omitzero"`
-	RunID            events.RunID             `json:"run_id,omitzero"`
-	CausalID         events.CausalID          `json:"causal_id,omitzero"`
-	Subject          string                   `json:"subject,omitzero"` // on whose behalf, in the producer's words
-	Resource         string                   `json:"resource,omitzero"`
-	BindingDigest    events.Digest            `json:"binding_digest,omitzero"`
-	IntentSHA256     events.Digest            `json:"intent_sha256,omitzero"`
-	IdempotencyKey   events.IdempotencyKey    `json:"idempotency_key,omitzero"`
-	KeySent          string                   `json:"key_sent,omitzero"` // as the service gets it, where the contract gives it another form
-	Permit           *Permit                  `json:"permit,omitzero"`
-	MaxCost          events.Amounts           `json:"max_cost,omitempty"`
-	Require          []events.Guarantee       `json:"require,omitempty"` // what the request and its tasks wanted of the contract
-	Reservation      []events.ReservationLine `json:"reservation"`
-	Preview          events.Raw               `json:"preview,omitzero"`   // what the service showed before commitment
-	Previewed        *events.Previewed        `json:"previewed,omitzero"` // how it was read, or why it was not
-	Receipt          *events.Receipt          `json:"receipt,omitzero"`
-	Outcome          events.Outcome           `json:"outcome,omitzero"`
-	Means            events.Means             `json:"means,omitzero"`
-	Reason           events.Reason            `json:"reason,omitzero"`
-	Detail           string                   `json:"detail,omitzero"` // of a refused one: why, in the words of who ended it
-	Evidence         *events.Evidence         `json:"evidence,omitzero"`
-	ProviderRef      string                   `json:"provider_ref,omitzero"`
-	Result           events.Raw               `json:"result,omitzero"`         // the value of the matched rule's result expression
-	Retryable        bool                     `json:"retryable,omitzero"`      // a submit with retry creates the next attempt
-	RetryAfterMS     int64                    `json:"retry_after_ms,omitzero"` // the delay that the service requested
-	RetryNumber      int                      `json:"retry_number,omitzero"`   // 2, 3, …; absent in a step's first attempt
-	LatestAttempt    events.EffectID          `json:"latest_attempt,omitzero"` // if the step has a later attempt
-	HeldBy           HeldBy                   `json:"held_by,omitzero"`        // why an admitted effect waits
-	HeldUntil        events.Instant           `json:"held_until,omitzero"`     // as in [Held]
-	HeldDetail       string                   `json:"held_detail,omitzero"`    // as in [Held]
-	Cost             events.Amounts           `json:"cost,omitempty"`
-	Overrun          events.Amounts           `json:"overrun,omitempty"`
-	CostInvalid      bool                     `json:"cost_invalid,omitzero"`
-	Late             bool                     `json:"late,omitzero"`
-	AuditIncomplete  bool                     `json:"audit_incomplete,omitzero"`
-	Unknown          *Unknown                 `json:"unknown,omitzero"`
-	Attempts         []Attempt                `json:"attempts"`
-	Acknowledged     *Acknowledged            `json:"acknowledged,omitzero"`
-	Completion       *Completion              `json:"completion,omitzero"` // of what was only accepted
-	Contradicted     []events.Contradicted    `json:"contradicted,omitempty"`
-	AdmitError       *AdmitError              `json:"admit_error,omitzero"`
-	CreatedAt        events.Instant           `json:"created_at,omitzero"`
-	UpdatedAt        events.Instant           `json:"updated_at,omitzero"`
-	ExpiresAt        events.Instant           `json:"expires_at,omitzero"`
-	IdempotencyUntil events.Instant           `json:"idempotency_until,omitzero"`
-	Position         events.Position          `json:"position"`
-	Repeat           bool                     `json:"repeat"`
+	EffectID  events.EffectID      `json:"effect_id"`
+	State     State                `json:"state"`
+	Operation events.OperationName `json:"operation,omitzero"`
+	Version   int64                `json:"version,omitzero"`
+	Tenant    events.Tenant        `json:"tenant,omitzero"`
+	Principal events.Principal     `json:"principal,omitzero"`
+	TaskID    events.TaskID        `json:"task_id,omitzero"`
+	RunID     events.RunID         `json:"run_id,omitzero"`
+	CausalID  events.CausalID      `json:"causal_id,omitzero"`
+	// on whose behalf the producer claims to act
+	Subject        string                `json:"subject,omitzero"`
+	Resource       string                `json:"resource,omitzero"`
+	BindingDigest  events.Digest         `json:"binding_digest,omitzero"`
+	IntentSHA256   events.Digest         `json:"intent_sha256,omitzero"`
+	IdempotencyKey events.IdempotencyKey `json:"idempotency_key,omitzero"`
+	// the key as sent to the service, if the contract reformats it
+	KeySent string         `json:"key_sent,omitzero"`
+	Permit  *Permit        `json:"permit,omitzero"`
+	MaxCost events.Amounts `json:"max_cost,omitempty"`
+	// guarantees that the request and its tasks require
+	Require     []events.Guarantee       `json:"require,omitempty"`
+	Reservation []events.ReservationLine `json:"reservation"`
+	// the service's preview of the effect
+	Preview events.Raw `json:"preview,omitzero"`
+	// how the preview was obtained, or why it failed
+	Previewed *events.Previewed `json:"previewed,omitzero"`
+	Receipt   *events.Receipt   `json:"receipt,omitzero"`
+	Outcome   events.Outcome    `json:"outcome,omitzero"`
+	Means     events.Means      `json:"means,omitzero"`
+	Reason    events.Reason     `json:"reason,omitzero"`
+	// for a refused effect, the explanation given by the user who ended it
+	Detail          string           `json:"detail,omitzero"`
+	Evidence        *events.Evidence `json:"evidence,omitzero"`
+	ProviderRef     string           `json:"provider_ref,omitzero"`
+	Result          events.Raw       `json:"result,omitzero"`         // the value of the matched rule's result expression
+	Retryable       bool             `json:"retryable,omitzero"`      // a submit with retry creates the next attempt
+	RetryAfterMS    int64            `json:"retry_after_ms,omitzero"` // the delay that the service requested
+	RetryNumber     int              `json:"retry_number,omitzero"`   // 2, 3, …; absent in a step's first attempt
+	LatestAttempt   events.EffectID  `json:"latest_attempt,omitzero"` // if the step has a later attempt
+	HeldBy          HeldBy           `json:"held_by,omitzero"`        // why an admitted effect waits
+	HeldUntil       events.Instant   `json:"held_until,omitzero"`     // as in [Held]
+	HeldDetail      string           `json:"held_detail,omitzero"`    // as in [Held]
+	Cost            events.Amounts   `json:"cost,omitempty"`
+	Overrun         events.Amounts   `json:"overrun,omitempty"`
+	CostInvalid     bool             `json:"cost_invalid,omitzero"`
+	Late            bool             `json:"late,omitzero"`
+	AuditIncomplete bool             `json:"audit_incomplete,omitzero"`
+	Unknown         *Unknown         `json:"unknown,omitzero"`
+	Attempts        []Attempt        `json:"attempts"`
+	Acknowledged    *Acknowledged    `json:"acknowledged,omitzero"`
+	// final result of a job that was only accepted
+	Completion       *Completion           `json:"completion,omitzero"`
+	Contradicted     []events.Contradicted `json:"contradicted,omitempty"`
+	AdmitError       *AdmitError           `json:"admit_error,omitzero"`
+	CreatedAt        events.Instant        `json:"created_at,omitzero"`
+	UpdatedAt        events.Instant        `json:"updated_at,omitzero"`
+	ExpiresAt        events.Instant        `json:"expires_at,omitzero"`
+	IdempotencyUntil events.Instant        `json:"idempotency_until,omitzero"`
+	Position         events.Position       `json:"position"`
+	Repeat           bool                  `json:"repeat"`
 }
 
-// Permit is the state of the authority of an effect.
+// Permit describes the permit of an effect.
 type Permit struct {
 	State     PermitState     `json:"state"`
 	ID        events.PermitID `json:"id,omitzero"`
 	Kind      string          `json:"kind,omitzero"`
 	Approver  events.Actor    `json:"approver,omitzero"`
 	ExpiresAt events.Instant  `json:"expires_at,omitzero"`
-	// Approvers are who may approve it, while it waits; 16 at most. Nil: nobody is named. The
-	// pointer keeps a Permit comparable.
+	// Approvers lists up to 16 users who may approve a pending effect. It is nil if none are
+	// listed, and a pointer so that Permit stays comparable.
 	Approvers *[]events.Actor `json:"approvers,omitzero"`
 }
 
-// Unknown says why nothing is proven and since when.
+// Unknown describes why and since when an effect's outcome is unknown.
 type Unknown struct {
 	Reason   events.Reason    `json:"reason"`
 	Since    events.Instant   `json:"since"`
 	Evidence *events.Evidence `json:"evidence,omitzero"`
 }
 
-// Attempt is one reconciliation attempt; no Result while it runs. Evidence is what an
-// attempt saw that proved nothing.
+// An Attempt is one reconciliation attempt. Result is empty while it runs. Evidence contains the
+// observations of an inconclusive attempt.
 type Attempt struct {
-	AttemptID  events.AttemptID     `json:"attempt_id"`
-	Method     events.Method        `json:"method"`
-	Result     events.AttemptResult `json:"result,omitzero"`
-	Deadline   events.Instant       `json:"deadline"`
-	Evidence   *events.Evidence     `json:"evidence,omitzero"`
-	Unanswered bool                 `json:"unanswered,omitzero"` // the service did not answer the question; it does not count
+	AttemptID events.AttemptID     `json:"attempt_id"`
+	Method    events.Method        `json:"method"`
+	Result    events.AttemptResult `json:"result,omitzero"`
+	Deadline  events.Instant       `json:"deadline"`
+	Evidence  *events.Evidence     `json:"evidence,omitzero"`
+	// the service did not process the query, so the attempt does not count
+	Unanswered bool `json:"unanswered,omitzero"`
 }
 
-// Completion is what became of a job that the service had accepted. Cost is what it
-// cost beyond what was charged when it was accepted.
+// Completion is the final result of a job that the service had accepted. Cost is the amount in
+// addition to the charge at acceptance.
 type Completion struct {
 	Outcome     events.Outcome  `json:"outcome"`
 	Reason      events.Reason   `json:"reason"`
@@ -136,23 +144,23 @@ type Completion struct {
 	At          events.Instant  `json:"at"`
 }
 
-// Acknowledged says who accepted the risk of an unknown outcome.
+// Acknowledged records who accepted the risk of an unknown outcome.
 type Acknowledged struct {
 	By     events.Actor   `json:"by"`
 	Reason string         `json:"reason"`
 	At     events.Instant `json:"at"`
 }
 
-// AdmitError says why a permitted effect was not admitted, and since when.
+// AdmitError describes why and since when a permitted effect could not be admitted.
 type AdmitError struct {
 	At      events.Instant `json:"at,omitzero"`
 	Code    Code           `json:"code"`
 	Message string         `json:"message"`
 }
 
-// Budget is the account of one unit in one task. Reserved includes what unknown
-// effects hold; Unknown is that part. Available is max − reserved − spent, or
-// what the ancestors leave if that is less.
+// Budget is a task's balance in one unit. Unknown is the part of Reserved that unknown effects
+// hold. Available is max − reserved − spent, capped by the available budget of the task's
+// ancestors.
 type Budget struct {
 	Max       int64 `json:"max"`
 	Reserved  int64 `json:"reserved"`
@@ -161,7 +169,7 @@ type Budget struct {
 	Available int64 `json:"available"`
 }
 
-// Task is the reply about one task.
+// Task is the reply that describes one task.
 type Task struct {
 	TaskID    events.TaskID          `json:"task_id"`
 	Parent    events.TaskID          `json:"parent,omitzero"`
@@ -170,31 +178,32 @@ type Task struct {
 	Closed    *TaskClosure           `json:"closed,omitzero"`
 	Budgets   map[events.Unit]Budget `json:"budgets"`
 	Exposure  events.Amounts         `json:"exposure,omitempty"`
-	Require   []events.Guarantee     `json:"require,omitempty"` // of every contract that is used in it, or below
-	Position  events.Position        `json:"position"`
-	Repeat    bool                   `json:"repeat"`
+	// required of every contract used in the task or its descendants
+	Require  []events.Guarantee `json:"require,omitempty"`
+	Position events.Position    `json:"position"`
+	Repeat   bool               `json:"repeat"`
 }
 
-// TaskClosure says when and why a task was closed.
+// TaskClosure records when, why and by whom a task was closed.
 type TaskClosure struct {
 	At     events.Instant `json:"at"`
 	By     events.Actor   `json:"by"`
 	Reason string         `json:"reason,omitzero"`
 }
 
-// Run is the reply about one run.
+// Run is the reply that describes one run.
 type Run struct {
 	RunID     events.RunID      `json:"run_id"`
 	Principal events.Principal  `json:"principal"`
 	Outcome   events.RunOutcome `json:"outcome,omitzero"`
 	Cancelled bool              `json:"cancelled,omitzero"`
 	Effects   map[State]int64   `json:"effects"`
-	// Outcomes counts settled effects by what was proven of them.
+	// Outcomes counts the settled effects by outcome.
 	Outcomes map[events.Outcome]int64 `json:"outcomes,omitempty"`
-	// AuditIncomplete counts effects whose result has waited outside of the log.
+	// AuditIncomplete counts the effects whose result was spooled.
 	AuditIncomplete int64 `json:"audit_incomplete,omitzero"`
-	// Accepted counts settled effects whose job was accepted and is not known to be over;
-	// Completions those that are, by what became of them.
+	// Accepted counts the settled effects whose job was accepted but is not known to have finished.
+	// Completions counts the finished jobs by outcome.
 	Accepted    int64                    `json:"accepted,omitzero"`
 	Completions map[events.Outcome]int64 `json:"completions,omitempty"`
 	Position    events.Position          `json:"position"`
@@ -208,31 +217,31 @@ type List[T any] struct {
 	Position events.Position `json:"position"`
 }
 
-// Decided is what became of one of several effects: the effect as it stands, with Error where the
-// decision was refused. Without an effect the caller has none of that id.
+// Decided is the result for one effect of a batch. Error is set if the decision was refused. Effect
+// is nil if the caller can see no effect with that id.
 type Decided struct {
 	*Effect
 	Error *Error `json:"error,omitzero"`
 }
 
-// Decisions answers [ApprovalRequest] about several effects, in their order.
+// Decisions is the reply to a batch [ApprovalRequest], in request order.
 type Decisions struct {
 	Items []Decided `json:"items"`
 }
 
-// HistoryItem is one event of an effect, as the log holds it.
+// A HistoryItem is one event of an effect, as stored in the log.
 type HistoryItem struct {
 	Position events.Position `json:"position"`
 	Event    events.Raw      `json:"event"`
-	// Redacted: who asks does not read the log, so the payload is left out. The event in the
-	// log has another digest.
+	// Redacted is set if the payload was removed because the caller may not read the log. The
+	// digest of Event then differs from the logged event's digest.
 	Redacted bool `json:"redacted,omitzero"`
 }
 
-// History is the events of one effect, oldest first.
+// History lists the events of one effect, oldest first.
 type History = List[HistoryItem]
 
-// Operation is the reply about one registered contract version.
+// Operation is the reply that describes one registered contract version.
 type Operation struct {
 	Name        events.OperationName `json:"name"`
 	Version     int64                `json:"version"`
@@ -242,37 +251,41 @@ type Operation struct {
 	Retired     bool                 `json:"retired,omitzero"`
 	Input       events.Raw           `json:"input,omitzero"`
 	Units       []events.Unit        `json:"units"`
-	// Cost is what an effect costs at most, as the contract says it: an expression for each unit.
+	// Cost contains the contract's maximum-cost expression for each unit.
 	Cost     map[events.Unit]string `json:"cost,omitempty"`
-	Outcomes bool                   `json:"outcomes,omitzero"` // it says what answers of the service prove
-	Supports map[string]bool        `json:"supports"`          // every guarantee, by its name
-	// Refused: policy refuses the producer who asks every effect of it, whatever the payload.
+	Outcomes bool                   `json:"outcomes,omitzero"` // the contract has outcome rules
+	// whether each guarantee is provided, by name
+	Supports map[string]bool `json:"supports"`
+	// Refused is set if policy denies this operation to the calling producer, whatever the payload.
 	Refused bool `json:"refused,omitzero"`
-	// Until is when it takes no new effects any more unless its owner allows them: a part of
-	// the ledger's history is missing, and later the service may do again what was done there.
+	// Until is the time after which the operation accepts no new effects unless the owner allows
+	// it. It is set if part of the ledger's history is missing, because the service could then
+	// repeat an effect from the missing part.
 	Until events.Instant `json:"until,omitzero"`
 }
 
-// Pending is one effect that waits for approval, with both statements ready to
-// sign for the approver who asked.
+// Pending describes an effect that awaits approval. It includes the approval and denial statements
+// for the calling approver to sign.
 type Pending struct {
-	EffectID      events.EffectID              `json:"effect_id"`
-	Operation     events.OperationName         `json:"operation"`
-	Resource      string                       `json:"resource"`
-	Principal     events.Principal             `json:"principal"`            // who asks
-	Subject       string                       `json:"subject,omitzero"`     // on whose behalf, in the words of who asks
-	Exposed       events.Raw                   `json:"exposed"`              // the payload fields that approvers see
-	References    []Referenced                 `json:"references,omitempty"` // effects that the payload names
+	EffectID  events.EffectID      `json:"effect_id"`
+	Operation events.OperationName `json:"operation"`
+	Resource  string               `json:"resource"`
+	Principal events.Principal     `json:"principal"` // the requester
+	// on whose behalf the requester claims to act
+	Subject string     `json:"subject,omitzero"`
+	Exposed events.Raw `json:"exposed"` // the payload fields that approvers see
+	// effects that the payload refers to
+	References    []Referenced                 `json:"references,omitempty"`
 	Preview       events.Raw                   `json:"preview,omitzero"`
 	Previewed     *events.Previewed            `json:"previewed,omitzero"`
-	Reason        string                       `json:"reason"` // why it waits
+	Reason        string                       `json:"reason"` // why the effect needs approval
 	Budget        map[events.Unit]BudgetChange `json:"budget"`
 	ExpiresAt     events.Instant               `json:"expires_at"`
 	Statement     string                       `json:"statement"`
 	DenyStatement string                       `json:"deny_statement"`
 }
 
-// Referenced is an effect that a payload field names, as it is now.
+// Referenced is the current state of an effect that a payload field refers to.
 type Referenced struct {
 	Field       string               `json:"field"`
 	EffectID    events.EffectID      `json:"effect_id"`
@@ -284,8 +297,8 @@ type Referenced struct {
 	ProviderRef string               `json:"provider_ref,omitzero"`
 }
 
-// BudgetChange is what the effect's task and its ancestors leave before its
-// admission, and after it; negative when it is not enough.
+// BudgetChange is the budget available in the effect's task and its ancestors before and after
+// admission. After is negative if the budget is insufficient.
 type BudgetChange struct {
 	Before int64 `json:"before"`
 	After  int64 `json:"after"`
@@ -300,77 +313,84 @@ type PendingList struct {
 
 // Status is the reply of ledger.status.
 type Status struct {
-	LedgerID         events.LedgerID `json:"ledger_id"`
-	Stream           string          `json:"stream"`
-	Store            events.Store    `json:"store,omitzero"` // how the log is kept; absent in format 1
+	LedgerID events.LedgerID `json:"ledger_id"`
+	Stream   string          `json:"stream"`
+	// how the log is stored; absent in log format 1
+	Store            events.Store    `json:"store,omitzero"`
 	StoreFingerprint events.Digest   `json:"store_fingerprint"`
 	Position         events.Position `json:"position"`
 	Seq              uint64          `json:"seq"`
 	Trusted          bool            `json:"trusted"`
-	Reason           string          `json:"reason,omitzero"` // why it is not trusted, and at which position
-	ClockTrusted     bool            `json:"clock_trusted"`
-	Newer            bool            `json:"newer,omitzero"` // it is no damage: a later version of the program has written the log
-	Dispatching      bool            `json:"dispatching"`
-	Node             string          `json:"node"`
-	Program          string          `json:"program"`
-	Format           int             `json:"format"`           // of the entries that the log is written in
-	Standby          bool            `json:"standby,omitzero"` // another node writes
-	PolicyRevision   int64           `json:"policy_revision"`
-	UsersRevision    int64           `json:"users_revision,omitzero"`
-	Limits           events.Limits   `json:"limits"`
-	Usage            Usage           `json:"usage"`
-	Effects          map[State]int64 `json:"effects"`
-	Intake           Intake          `json:"intake"`
-	Heads            Heads           `json:"heads"`
-	Feed             Feed            `json:"feed"`
+	// why the log is distrusted, and at which position
+	Reason       string `json:"reason,omitzero"`
+	ClockTrusted bool   `json:"clock_trusted"`
+	// the log is not damaged, but was written by a newer version
+	Newer          bool            `json:"newer,omitzero"`
+	Dispatching    bool            `json:"dispatching"`
+	Node           string          `json:"node"`
+	Program        string          `json:"program"`
+	Format         int             `json:"format"`           // the current log format
+	Standby        bool            `json:"standby,omitzero"` // another node is the leader
+	PolicyRevision int64           `json:"policy_revision"`
+	UsersRevision  int64           `json:"users_revision,omitzero"`
+	Limits         events.Limits   `json:"limits"`
+	Usage          Usage           `json:"usage"`
+	Effects        map[State]int64 `json:"effects"`
+	Intake         Intake          `json:"intake"`
+	Heads          Heads           `json:"heads"`
+	Feed           Feed            `json:"feed"`
 	// Nodes lists the nodes of a ledger on an external server, sorted by name.
 	Nodes []NodeStatus `json:"nodes,omitempty"`
 	// Held lists the operations whose admitted effects wait, with the reasons.
 	Held []Held `json:"held,omitempty"`
-	// Troubles are what does not work at present though the ledger is trusted, such as on a
-	// full disk: each with its cause. It goes on by itself once that is gone.
+	// Troubles lists what is currently failing although the ledger is trusted, each with its cause,
+	// such as a full disk. The ledger recovers automatically once the cause is gone.
 	Troubles []string `json:"troubles,omitzero"`
-	// Warnings are what needs somebody before it stops something, such as a certificate near its end.
+	// Warnings lists problems that need attention before they cause a failure, such as an expiring
+	// certificate.
 	Warnings []string       `json:"warnings,omitzero"`
 	Time     events.Instant `json:"time"`
 }
 
-// Usage is what counts against the limits.
+// Usage is the current consumption of the ledger's limits.
 type Usage struct {
 	EffectRecords int64 `json:"effect_records"`
 	LiveBytes     int64 `json:"live_bytes"`
 	LogBytes      int64 `json:"log_bytes"`
 }
 
-// UsageReply says what the ledger holds, for whom, and until when. Sizes are in bytes.
+// UsageReply reports the retained records, their owners and their retention times. Sizes are in
+// bytes.
 type UsageReply struct {
 	Limits events.Limits `json:"limits"`
 	Usage  Usage         `json:"usage"`
-	// LiveKept is what the live state keeps free for effects that are not over: with
-	// usage.live_bytes it counts against limits.live_bytes.
+	// LiveKept is the space reserved in the live state for non-terminal effects. Together with
+	// usage.live_bytes, it counts against limits.live_bytes.
 	LiveKept int64 `json:"live_kept"`
-	// LogKept is what the log keeps free for what is not settled, LogFree what is left
+	// LogKept is the log space reserved for unsettled effects. LogFree is the space that remains
 	// for new effects.
 	LogKept int64 `json:"log_kept"`
 	LogFree int64 `json:"log_free"`
-	// Items are the records of the caller's tenant, the largest first; one without
-	// principal and operation is of all other tenants.
+	// Items lists the usage of the caller's tenant, largest first. An item without a principal and
+	// an operation sums up all other tenants.
 	Items []Holding `json:"items"`
-	// Collectable says how many records nothing can refer to any more by then; more
-	// with every line. Those of effects that are not over are in none.
+	// Collectable lists the cumulative number of records that can be collected by each time. It
+	// excludes non-terminal effects.
 	Collectable []Collectable   `json:"collectable"`
 	Payloads    Payloads        `json:"payloads"`
 	Position    events.Position `json:"position"`
 }
 
-// Holding is what the effects of one principal and operation take.
+// Holding is the storage used by the effects of one principal and operation.
 type Holding struct {
 	Principal events.Principal     `json:"principal,omitzero"`
 	Operation events.OperationName `json:"operation,omitzero"`
 	Records   int64                `json:"records"`
 	Bytes     int64                `json:"bytes"`
-	Open      int64                `json:"open"`      // neither settled nor refused
-	Protected int64                `json:"protected"` // with a payload outside of the log
+	// records that are neither settled nor refused
+	Open int64 `json:"open"`
+	// records whose payload is stored outside the log
+	Protected int64 `json:"protected"`
 }
 
 // Collectable counts records whose horizon has passed by an instant.
@@ -379,20 +399,20 @@ type Collectable struct {
 	Records int64          `json:"records"`
 }
 
-// Payloads is how the stream of protected payloads stands.
+// Payloads is the status of the stream of protected payloads.
 type Payloads struct {
-	Reason string `json:"reason,omitzero"` // why none are served
+	Reason string `json:"reason,omitzero"` // why the stream is unavailable
 	Count  int64  `json:"count"`
 	Bytes  int64  `json:"bytes"`
 	Max    int64  `json:"max"`
 }
 
-// UpgradeReply says in which format the log goes on.
+// UpgradeReply reports the log format after an upgrade.
 type UpgradeReply struct {
 	Format int `json:"format"`
 }
 
-// ClockReply says what ledger time is.
+// ClockReply reports the ledger time.
 type ClockReply struct {
 	Time         events.Instant `json:"time"`
 	ClockTrusted bool           `json:"clock_trusted"`

@@ -2,7 +2,7 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// Verb is the noun and verb of a command, the tail of its subject.
+// A Verb identifies a request type, such as "effect.submit". It forms the end of the subject.
 type Verb string
 
 // The verbs (SPEC 6).
@@ -15,11 +15,11 @@ const (
 	EffectSubmit  Verb = "effect.submit"
 	EffectGet     Verb = "effect.get"
 	EffectList    Verb = "effect.list"
-	// EffectHistory answers with the events of one effect.
+	// EffectHistory returns the events of one effect.
 	EffectHistory Verb = "effect.history"
 	// EffectResponse returns the service's response to an effect, if it was kept.
 	EffectResponse Verb = "effect.response"
-	// LedgerConfirm lets an operator trust the wall clock as it stands.
+	// LedgerConfirm lets an operator confirm the current wall clock.
 	LedgerConfirm     Verb = "ledger.confirm-clock"
 	EffectWithdraw    Verb = "effect.withdraw"
 	PermitPending     Verb = "permit.pending"
@@ -34,24 +34,24 @@ const (
 	RunGet            Verb = "run.get"
 	OperationList     Verb = "operation.list"
 	LedgerStatus      Verb = "ledger.status"
-	// DenialsRead answers with the denials of the tenant, newest first.
+	// DenialsRead returns the tenant's denials, newest first.
 	DenialsRead Verb = "denial.list"
-	// TaskList answers with the tasks that the caller may read, in the order of their ids.
+	// TaskList returns the tasks that the caller may read, ordered by id.
 	TaskList Verb = "task.list"
-	// PayloadShred has the protected payload of an effect that is over overwritten.
+	// PayloadShred overwrites the protected payload of a terminal effect.
 	PayloadShred Verb = "payload.shred"
 	// ProofInclusion proves that the events of an effect are in the log.
 	ProofInclusion Verb = "proof.inclusion"
 	// ProofConsistency proves that the log only grew since an earlier head.
 	ProofConsistency Verb = "proof.consistency"
-	// LedgerUsage answers with what the ledger holds, for whom, and until when.
+	// LedgerUsage returns the retained records, their owners and their retention times.
 	LedgerUsage Verb = "ledger.usage"
-	// LedgerUpgrade has the log go on in the newest format of entries.
+	// LedgerUpgrade switches the log to the newest format.
 	LedgerUpgrade Verb = "ledger.upgrade"
 )
 
-// ExecutorAuthority names what executors ask on an [AuthoritySubject]. It is no verb: no
-// user asks it on a subject of its own.
+// ExecutorAuthority is the name of the request that executors send on an [AuthoritySubject]. It is
+// not in [Verbs], because it has no per-user API subject.
 const ExecutorAuthority Verb = "executor.authority"
 
 // Verbs lists every verb.
@@ -64,8 +64,8 @@ func Verbs() []Verb {
 	}
 }
 
-// Requests. A time is any RFC 3339 text; an absent member differs from a
-// present one wherever a request is digested.
+// Request bodies. Times are RFC 3339 strings. In a request that is hashed, an absent member differs
+// from a present one.
 type (
 	// TaskOpenRequest opens a root task (operator) or a child (producer).
 	TaskOpenRequest struct {
@@ -75,10 +75,11 @@ type (
 		Exposure  events.Amounts `json:"exposure,omitempty"`
 		Holders   []events.Actor `json:"holders,omitempty"`
 		ExpiresAt string         `json:"expires_at,omitzero"`
-		// ExpiresInMS is, instead of ExpiresAt, how long the task lives from when it is opened: the
-		// request can be repeated as it is.
+		// ExpiresInMS is an alternative to ExpiresAt. It gives the task's lifetime from when it is
+		// opened, so the request can be retried unchanged.
 		ExpiresInMS int64 `json:"expires_in_ms,omitzero"`
-		// Require is what every contract must guarantee that is used in the task, or below.
+		// Require lists the guarantees required of every contract used in the task or its
+		// descendants.
 		Require []events.Guarantee `json:"require,omitempty"`
 	}
 	// TaskCloseRequest closes a task and ends its descendants' authority.
@@ -91,16 +92,16 @@ type (
 		TaskID      events.TaskID `json:"task_id"`
 		MinPosition string        `json:"min_position,omitzero"`
 	}
-	// TaskListRequest reads tasks in the order of their ids: all, or one and what
-	// is below it. A cursor is the last id of a page.
+	// TaskListRequest lists tasks ordered by id, optionally only the subtree rooted at Under.
+	// Cursor is the last id of the previous page.
 	TaskListRequest struct {
 		Under       events.TaskID `json:"under,omitzero"`
 		Limit       int64         `json:"limit,omitzero"`
 		Cursor      events.TaskID `json:"cursor,omitzero"`
 		MinPosition string        `json:"min_position,omitzero"`
 	}
-	// SealedContext are the context fields of a request; an admission must
-	// repeat them exactly, absent ones absent.
+	// SealedContext contains the context fields of a request. An admit request must repeat them
+	// exactly, including which fields are absent.
 	SealedContext struct {
 		RunID       *events.RunID    `json:"run_id,omitzero"`
 		CausalID    *events.CausalID `json:"causal_id,omitzero"`
@@ -108,9 +109,10 @@ type (
 		Session     *string          `json:"session,omitzero"`
 		Process     *string          `json:"process,omitzero"`
 		HostBinding *string          `json:"host_binding,omitzero"`
-		Subject     *string          `json:"subject,omitzero"` // on whose behalf
+		// on whose behalf the effect is requested
+		Subject *string `json:"subject,omitzero"`
 	}
-	// PrepareRequest asks for the exact binding of one effect.
+	// PrepareRequest creates an effect with an exact binding.
 	PrepareRequest struct {
 		TaskID       events.TaskID        `json:"task_id"`
 		Operation    events.OperationName `json:"operation"`
@@ -119,8 +121,10 @@ type (
 		Precondition events.Raw           `json:"precondition,omitzero"`
 		MaxCost      events.Amounts       `json:"max_cost,omitzero"` // {} differs from absent
 		ExpiresAt    string               `json:"expires_at,omitzero"`
-		ExpiresInMS  int64                `json:"expires_in_ms,omitzero"` // instead of ExpiresAt, from the first request on
-		Require      []events.Guarantee   `json:"require,omitempty"`      // of the contract
+		// alternative to ExpiresAt, counted from the first request
+		ExpiresInMS int64 `json:"expires_in_ms,omitzero"`
+		// guarantees required of the contract
+		Require []events.Guarantee `json:"require,omitempty"`
 		SealedContext
 	}
 	// SubmitRequest prepares and admits. Wait is none, admitted (default) or terminal.
@@ -138,17 +142,18 @@ type (
 		BindingDigest events.Digest   `json:"binding_digest"`
 		SealedContext
 	}
-	// GetRequest reads an effect by one of its names: its id, its run and causal id, the digest
-	// of its intent, or its idempotency key.
+	// GetRequest reads an effect by its id, by its run and causal id, by its intent digest, or by
+	// its idempotency key.
 	GetRequest struct {
-		EffectID       events.EffectID `json:"effect_id,omitzero"`
-		RunID          events.RunID    `json:"run_id,omitzero"`
-		CausalID       events.CausalID `json:"causal_id,omitzero"`
-		IntentSHA256   events.Digest   `json:"intent_sha256,omitzero"`
-		IdempotencyKey string          `json:"idempotency_key,omitzero"` // or what the service got of it
-		Wait           string          `json:"wait,omitzero"`
-		TimeoutMS      int64           `json:"timeout_ms,omitzero"`
-		MinPosition    string          `json:"min_position,omitzero"`
+		EffectID     events.EffectID `json:"effect_id,omitzero"`
+		RunID        events.RunID    `json:"run_id,omitzero"`
+		CausalID     events.CausalID `json:"causal_id,omitzero"`
+		IntentSHA256 events.Digest   `json:"intent_sha256,omitzero"`
+		// the key, or its form as sent to the service
+		IdempotencyKey string `json:"idempotency_key,omitzero"`
+		Wait           string `json:"wait,omitzero"`
+		TimeoutMS      int64  `json:"timeout_ms,omitzero"`
+		MinPosition    string `json:"min_position,omitzero"`
 	}
 	// ListRequest reads effects, newest first.
 	ListRequest struct {
@@ -168,13 +173,13 @@ type (
 		Cursor      string          `json:"cursor,omitzero"`
 		MinPosition string          `json:"min_position,omitzero"`
 	}
-	// EffectReasonRequest names an effect and why: withdraw, revoke, acknowledge, shred.
+	// EffectReasonRequest is the request for withdraw, revoke, acknowledge and shred.
 	EffectReasonRequest struct {
 		EffectID events.EffectID `json:"effect_id"`
 		Reason   string          `json:"reason,omitzero"`
 	}
-	// PendingRequest reads what waits for approval, newest first; or one effect,
-	// if it waits.
+	// PendingRequest lists the effects that await approval, newest first. With EffectID, it returns
+	// only that effect, if it is pending.
 	PendingRequest struct {
 		EffectID    events.EffectID `json:"effect_id,omitzero"`
 		Limit       int64           `json:"limit,omitzero"`
@@ -189,33 +194,35 @@ type (
 		Signature string           `json:"signature,omitzero"`
 		PublicKey string           `json:"public_key,omitzero"`
 		WebAuthn  *events.WebAuthn `json:"webauthn,omitzero"`
-		// Effects are, instead of EffectID, several at once: Statement names the digest of each of their
-		// statements, and a passkey signs it. A pointer keeps the type comparable.
+		// Effects replaces EffectID in a batch. Statement then lists the digest of each effect's
+		// statement, and must be signed with a passkey. It is a pointer so that the type stays
+		// comparable.
 		Effects *[]Stated `json:"effects,omitzero"`
-		Reason  string    `json:"reason,omitzero"` // of a denial; not signed
+		Reason  string    `json:"reason,omitzero"` // explanation for a denial; not signed
 	}
-	// Stated is one of several effects, with the statement about it.
+	// Stated is one effect of a batch, with its statement.
 	Stated struct {
 		EffectID  events.EffectID `json:"effect_id"`
 		Statement string          `json:"statement"`
 	}
-	// ReconcileRequest asks for one bounded attempt.
+	// ReconcileRequest starts one time-limited reconciliation attempt.
 	ReconcileRequest struct {
 		EffectID   events.EffectID `json:"effect_id"`
 		Method     events.Method   `json:"method,omitzero"`
 		DeadlineMS int64           `json:"deadline_ms,omitzero"`
 	}
-	// SettleRequest states an outcome with evidence.
+	// SettleRequest records the outcome of an unknown effect, with evidence.
 	SettleRequest struct {
-		EffectID  events.EffectID  `json:"effect_id"`
-		Outcome   events.Outcome   `json:"outcome"`
-		Evidence  events.Raw       `json:"evidence"`
-		Statement string           `json:"statement,omitzero"`
-		Signature string           `json:"signature,omitzero"`
-		PublicKey string           `json:"public_key,omitzero"`
-		WebAuthn  *events.WebAuthn `json:"webauthn,omitzero"` // instead of both
+		EffectID  events.EffectID `json:"effect_id"`
+		Outcome   events.Outcome  `json:"outcome"`
+		Evidence  events.Raw      `json:"evidence"`
+		Statement string          `json:"statement,omitzero"`
+		Signature string          `json:"signature,omitzero"`
+		PublicKey string          `json:"public_key,omitzero"`
+		// alternative to Signature and PublicKey
+		WebAuthn *events.WebAuthn `json:"webauthn,omitzero"`
 	}
-	// RunRequest names a run; Outcome with run.finish.
+	// RunRequest identifies a run. Outcome is used by run.finish.
 	RunRequest struct {
 		RunID   events.RunID      `json:"run_id"`
 		Outcome events.RunOutcome `json:"outcome,omitzero"`

@@ -27,36 +27,36 @@ const (
 	ExecPrefix     = "effects.exec."
 	ServiceName    = "effectd"
 	InboxPrefix    = "_INBOX."
-	// CrossAccountPrefix begins the server's own name for the reply subject of a
-	// request from another account.
+	// CrossAccountPrefix is the prefix of the reply subjects that the server assigns to requests
+	// from another account.
 	CrossAccountPrefix = "_R_."
 	HeaderErrorCode    = "Nats-Service-Error-Code"
 	HeaderError        = "Nats-Service-Error"
 )
 
-// APISubject is where a principal sends a command.
+// APISubject returns the subject on which a principal sends requests for a verb.
 func APISubject(t events.Tenant, p events.Principal, v Verb) string {
 	return APIPrefix + string(t) + "." + string(p) + "." + string(v)
 }
 
-// APIPattern is the subject on which a verb of every principal is served.
+// APIPattern returns the wildcard subject that matches a verb for all principals.
 func APIPattern(v Verb) string { return APIPrefix + "*.*." + string(v) }
 
-// RequestsSubject is where a principal puts requests into the intake.
+// RequestsSubject returns the subject on which a principal queues requests.
 func RequestsSubject(t events.Tenant, p events.Principal) string {
 	return RequestPrefix + string(t) + "." + string(p)
 }
 
-// DeniedSubject is where denials of a tenant with a code are kept.
+// DeniedSubject returns the subject for a tenant's denials with the given code.
 func DeniedSubject(t events.Tenant, c Code) string { return DeniedPrefix + string(t) + "." + string(c) }
 
-// PayloadSubject is where the sealed payload with a salted digest is kept, and the
-// reference to it in the log.
+// PayloadSubject returns the subject of the sealed payload with the given salted digest. The log
+// uses it as the payload's reference.
 func PayloadSubject(t events.Tenant, sha events.Digest) string {
 	return PayloadPrefix + string(t) + "." + string(sha)
 }
 
-// FeedSubject is where the feed has an event; "_" stands for what it does not name.
+// FeedSubject returns the feed subject of an event. A missing tenant or operation becomes "_".
 func FeedSubject(e *events.Event) string {
 	tenant, operation := string(e.Tenant), string(e.Operation)
 	tenant = cmp.Or(tenant, none)
@@ -66,28 +66,27 @@ func FeedSubject(e *events.Event) string {
 
 const none = "_"
 
-// ExecQueue is the one queue group of executors: whatever they subscribe, one of
-// them is asked.
+// ExecQueue is the queue group of all executors, so each request is delivered to only one of them.
 const ExecQueue = "executors"
 
-// ExecSubject is where executors of an operation are asked.
+// ExecSubject returns the subject on which the executors of an operation receive requests.
 func ExecSubject(t events.Tenant, o events.OperationName) string {
 	return ExecPrefix + string(t) + "." + string(o)
 }
 
-// authority is the last token of the subjects on which executors ask.
+// authority is the last token of an [AuthoritySubject].
 const authority = "authority"
 
-// AuthoritySubject is where executors of an operation ask whether the authority of what
-// they are at work on still stands.
+// AuthoritySubject returns the subject on which the executors of an operation check whether an
+// effect is still authorized.
 func AuthoritySubject(t events.Tenant, o events.OperationName) string {
 	return ExecSubject(t, o) + "." + authority
 }
 
-// AuthorityPattern are those subjects of all operations.
+// AuthorityPattern matches the authority subjects of all operations.
 const AuthorityPattern = ExecPrefix + "*.*." + authority
 
-// AskedOf reads tenant and operation from an [AuthoritySubject].
+// AskedOf parses the tenant and operation from an [AuthoritySubject].
 func AskedOf(subject string) (events.Tenant, events.OperationName, bool) {
 	parts := strings.Split(strings.TrimPrefix(subject, ExecPrefix), ".")
 	if len(parts) != 3 || !events.ValidToken(parts[0]) || !events.ValidToken(parts[1]) {
@@ -96,20 +95,19 @@ func AskedOf(subject string) (events.Tenant, events.OperationName, bool) {
 	return events.Tenant(parts[0]), events.OperationName(parts[1]), true
 }
 
-// NameOf is a part of a consumer's name that no two principals share: a hyphen
-// within the tenant is written "=".
+// NameOf returns a string that is unique to a principal, for use in consumer names. Hyphens in the
+// tenant are replaced with "=".
 func NameOf(t events.Tenant, p events.Principal) string {
 	return strings.ReplaceAll(string(t), "-", "=") + "-" + string(p)
 }
 
-// Inbox is the prefix of the inboxes of one principal, for
-// nats.CustomInboxPrefix and --inbox-prefix.
+// Inbox returns a principal's inbox prefix, for nats.CustomInboxPrefix and --inbox-prefix.
 func Inbox(t events.Tenant, p events.Principal) string {
 	return InboxPrefix + string(t) + "." + string(p)
 }
 
-// CallerOf reads tenant and principal from a command's subject. The NATS server
-// enforced who may publish there; a body is never believed about identity.
+// CallerOf parses the tenant and principal from a request's subject. The NATS server authorizes the
+// subject, so it is the only trusted source of the caller's identity.
 func CallerOf(subject string) (events.Tenant, events.Principal, bool) {
 	rest, ok := strings.CutPrefix(subject, APIPrefix)
 	if !ok {

@@ -2,16 +2,16 @@ package wire
 
 import "time"
 
-// DefaultWait bounds a request that waits and names no timeout_ms: shorter than
-// the 5 s after which stock clients give up, so that they get an answer.
+// DefaultWait is the wait of a request without timeout_ms. It is shorter than the 5 s timeout of
+// standard NATS clients, so that they get a reply.
 const DefaultWait = 4 * time.Second
 
-// MaxWait is the longest that a request waits.
+// MaxWait is the maximum time that a request waits.
 const MaxWait = 10 * time.Minute
 
-// Awaited is the condition that a "wait" names; none holds at once, and an empty
-// one is admitted. Unknown ends every wait, and so does an approval that did not
-// admit: nothing follows by itself.
+// Awaited returns the predicate for a "wait" value. "none" is satisfied immediately, and "" means
+// "admitted". An unknown effect or a failed admission ends every wait, because the effect makes no
+// further progress automatically.
 func Awaited(wait string) func(*Effect) bool {
 	return func(e *Effect) bool {
 		switch {
@@ -24,7 +24,7 @@ func Awaited(wait string) func(*Effect) bool {
 	}
 }
 
-// WaitFor is the bound of a wait, by its timeout_ms.
+// WaitFor returns the wait duration for a timeout_ms value.
 func WaitFor(ms int64) time.Duration {
 	if ms <= 0 {
 		return DefaultWait

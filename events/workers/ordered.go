@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// mostAhead bounds what [InOrder] holds, however many processors there are.
-const mostAhead = 16
+// maxLookahead limits the number of results that [InOrder] buffers, regardless of the CPU count.
+const maxLookahead = 16
 
-// InOrder gives what f makes of each input, in the order of the inputs. The inputs are drawn on
-// another goroutine and f runs on every processor, a bounded number of inputs ahead of the caller.
-// When the caller's loop has ended, so have the inputs and every call of f.
+// InOrder applies f to each input in parallel and yields the results in input order. It iterates
+// over inputs on another goroutine, a bounded distance ahead of the caller. When the caller's loop
+// ends, that iteration and all calls of f have finished.
 func InOrder[In, Out any](inputs iter.Seq[In], f func(In) Out) iter.Seq[Out] {
 	return func(yield func(Out) bool) {
-		results := make(chan chan Out, min(2*runtime.GOMAXPROCS(0), mostAhead))
+		results := make(chan chan Out, min(2*runtime.GOMAXPROCS(0), maxLookahead))
 		left := make(chan struct{})
 		var running sync.WaitGroup
 		defer running.Wait()

@@ -40,7 +40,7 @@ func TestInOrderEndsWithItsCaller(t *testing.T) {
 	if !over.Load() || begun.Load() != ended.Load() {
 		t.Errorf("inputs ended: %v; %d of %d calls ended", over.Load(), ended.Load(), begun.Load())
 	}
-	if ahead := drawn.Load() - last; ahead > mostAhead+1 {
+	if ahead := drawn.Load() - last; ahead > maxLookahead+1 {
 		t.Errorf("%d inputs were drawn ahead", ahead)
 	}
 }

@@ -1,22 +1,22 @@
-// Package workers runs functions beside each other, on goroutines that are used again.
+// Package workers runs functions concurrently on reusable goroutines.
 //
-// A goroutine begins with a small stack, and has it copied each time it grows. For work that is
-// short and deep that takes as long as the work: a goroutine that did such work before has a stack
-// for it.
+// A new goroutine starts with a small stack, which is copied each time it grows. For short tasks
+// with deep call stacks, the copying costs as much as the task. A reused goroutine already has a
+// large enough stack.
 package workers
 
 import "sync"
 
-// most is how many goroutines without work stay. Their stacks are given back in time.
-const most = 1024
+// maxIdle is the maximum number of idle goroutines. The runtime shrinks their stacks over time.
+const maxIdle = 1024
 
-// Workers run functions. The zero value is ready; it is safe for concurrent use.
+// Workers is a goroutine pool. The zero value is ready to use, and it is safe for concurrent use.
 type Workers struct {
 	mu     sync.Mutex
-	idle   []chan func() // of the goroutines that have nothing to do
+	idle   []chan func() // the task channels of idle goroutines
 	closed bool
-	count  int           // goroutines
-	ended  chan struct{} // is closed when none is left; nil: nobody waits for that
+	count  int           // number of goroutines
+	ended  chan struct{} // closed when count reaches zero; nil unless Close is waiting
 }
 
 // Go calls f on another goroutine.
@@ -36,29 +36,30 @@ func (w *Workers) Go(f func()) {
 }
 
 func (w *Workers) work(f func()) {
-	defer w.end()
+	defer w.workerExited()
 	next := make(chan func(), 1)
 	for f != nil {
 		f()
-		if f = nil; w.rest(next) {
+		if f = nil; w.park(next) {
 			f = <-next
 		}
 	}
 }
 
-// rest offers a goroutine for more work, and reports whether it is to wait for it.
-func (w *Workers) rest(next chan func()) bool {
+// park adds a goroutine to the idle list. It returns false if the goroutine should exit instead.
+func (w *Workers) park(next chan func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || len(w.idle) == most {
+	if w.closed || len(w.idle) == maxIdle {
 		return false
 	}
 	w.idle = append(w.idle, next)
 	return true
 }
 
-// end counts a goroutine that ends. No [sync.WaitGroup] does: somebody may come while Close waits.
-func (w *Workers) end() {
+// workerExited accounts for an exiting goroutine. A [sync.WaitGroup] would not work, because Go may
+// be called while Close waits.
+func (w *Workers) workerExited() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.count--; w.count == 0 && w.ended != nil {
@@ -67,7 +68,7 @@ func (w *Workers) end() {
 	}
 }
 
-// Close ends the goroutines, and returns when all functions have returned.
+// Close stops the idle goroutines and waits until all running functions have returned.
 func (w *Workers) Close() {
 	w.mu.Lock()
 	w.closed = true

@@ -65,13 +65,13 @@ func TestGoroutinesAreUsedAgain(t *testing.T) {
 	defer w.Close()
 	hold := make(chan struct{})
 	var busy sync.WaitGroup
-	for range most + 10 {
+	for range maxIdle + 10 {
 		busy.Add(1)
 		w.Go(func() { busy.Done(); <-hold })
 	}
 	busy.Wait()
 	close(hold)
-	for idle := 0; idle < most; {
+	for idle := 0; idle < maxIdle; {
 		w.mu.Lock()
 		idle = len(w.idle)
 		w.mu.Unlock()
@@ -79,7 +79,7 @@ func TestGoroutinesAreUsedAgain(t *testing.T) {
 	w.Go(func() {})
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n := len(w.idle); n < most-1 || n > most {
+	if n := len(w.idle); n < maxIdle-1 || n > maxIdle {
 		t.Errorf("%d goroutines wait for work", n)
 	}
 }

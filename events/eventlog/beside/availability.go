@@ -10,45 +10,45 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// lookAgain is how long a stream that did not answer is left alone.
-const lookAgain = time.Second
+// retryInterval is the minimum time between checks of a stream that did not respond.
+const retryInterval = time.Second
 
-// Availability says whether a stream can be served. One that does not answer, as while a cluster
-// starts, is asked again; what is wrong with one that answers stays wrong.
+// Availability tracks whether a stream is usable. A stream that does not respond, for example while
+// a cluster starts, is checked again. A stream that responds with a problem stays unusable.
 type Availability struct {
-	look func() error
+	probe func() error
 
-	mu    sync.Mutex
-	off   string
-	again <-chan time.Time // nil: the answer stands
+	mu     sync.Mutex
+	reason string
+	retry  <-chan time.Time // nil if the result is final
 }
 
-// Attach looks at a stream.
+// Attach checks a stream and returns its availability.
 func Attach(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig, log *slog.Logger) *Availability {
 	ctx = context.WithoutCancel(ctx)
-	a := &Availability{look: func() error { _, err := Open(ctx, js, want, log); return err }}
-	a.ask()
+	a := &Availability{probe: func() error { _, err := Open(ctx, js, want, log); return err }}
+	a.refresh()
 	return a
 }
 
-// Off says why the stream cannot be served; empty if it can.
+// Off returns the reason why the stream is unusable, or "" if it is usable.
 func (a *Availability) Off() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	select {
-	case <-a.again:
-		a.ask()
+	case <-a.retry:
+		a.refresh()
 	default:
 	}
-	return a.off
+	return a.reason
 }
 
-func (a *Availability) ask() {
-	a.off, a.again = "", nil
-	if err := a.look(); err != nil {
-		a.off = err.Error()
+func (a *Availability) refresh() {
+	a.reason, a.retry = "", nil
+	if err := a.probe(); err != nil {
+		a.reason = err.Error()
 		if errors.Is(err, ErrAway) {
-			a.again = time.After(lookAgain)
+			a.retry = time.After(retryInterval)
 		}
 	}
 }

@@ -23,10 +23,10 @@ func TestGate(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			asked := 0
-			g := &Availability{look: func() error { asked++; return c.answers[asked-1] }}
-			g.ask()
+			g := &Availability{probe: func() error { asked++; return c.answers[asked-1] }}
+			g.refresh()
 			for n, want := range c.says {
-				time.Sleep(lookAgain)
+				time.Sleep(retryInterval)
 				synctest.Wait()
 				for range 3 {
 					if off := g.Off(); (off == "") != want {

@@ -12,16 +12,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Request names one message of a stream.
+// A Request selects one message of a stream.
 type Request struct {
-	Seq     uint64 `json:"seq,omitzero"`
-	NextFor string `json:"next_by_subj,omitzero"` // the first one of this subject from Seq on
-	LastFor string `json:"last_by_subj,omitzero"` // the newest one of this subject
+	Seq uint64 `json:"seq,omitzero"`
+	// the first message on this subject at or after Seq
+	NextFor string `json:"next_by_subj,omitzero"`
+	LastFor string `json:"last_by_subj,omitzero"` // the latest message on this subject
 }
 
-// AtLeader gets a message as the leader of the stream has it; [jetstream.ErrMsgNotFound]
-// if it has none. A direct get is answered by any replica and by mirrors, and those may be
-// behind: what it does not find may be there all the same.
+// AtLeader reads a message from the stream leader, or returns [jetstream.ErrMsgNotFound]. A direct
+// get cannot prove that a message is missing, because a lagging replica or mirror may serve it.
 func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Request) (*jetstream.RawStreamMsg, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -43,13 +43,13 @@ func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Requ
 	}
 	switch err := json.Unmarshal(reply.Data, &answer); {
 	case err != nil:
-		return nil, errors.New("get message: malformed answer")
+		return nil, errors.New("get message: malformed reply")
 	case answer.Error != nil && answer.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound:
 		return nil, jetstream.ErrMsgNotFound
 	case answer.Error != nil:
 		return nil, fmt.Errorf("get message: %w", answer.Error)
 	case answer.Message == nil:
-		return nil, errors.New("get message: malformed answer")
+		return nil, errors.New("get message: malformed reply")
 	}
 	m := &jetstream.RawStreamMsg{Subject: answer.Message.Subject, Sequence: answer.Message.Seq, Data: answer.Message.Data, Time: answer.Message.Time}
 	if len(answer.Message.Header) > 0 {
@@ -59,15 +59,16 @@ func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Requ
 	return m, nil
 }
 
-// A leader that lost its followers does not know it for some seconds, and a new one may
-// not have applied all that it holds: in a cluster one answer does not prove an absence.
+// In a cluster, proving an absence takes Looks reads, Interval apart. A leader needs several
+// seconds to notice that it lost its followers, and a new leader may not have applied all its
+// entries yet.
 const (
 	Looks    = 12
 	Interval = time.Second
 )
 
-// Find is [AtLeader] for what was stored: with several replicas that it is missing takes as
-// many looks as prove it.
+// Find is like [AtLeader], for a message that is expected to exist. On a replicated stream it
+// retries until the absence is proven.
 func Find(ctx context.Context, js jetstream.JetStream, stream string, replicas int, r Request) (*jetstream.RawStreamMsg, error) {
 	for n := 1; ; n++ {
 		m, err := AtLeader(ctx, js, stream, r)
@@ -82,7 +83,7 @@ func Find(ctx context.Context, js jetstream.JetStream, stream string, replicas i
 	}
 }
 
-// APIPrefix begins the subjects of the JetStream API, with the last dot.
+// APIPrefix returns the subject prefix of the JetStream API, including the final dot.
 func APIPrefix(o jetstream.JetStreamOptions) string {
 	switch {
 	case o.Domain != "":

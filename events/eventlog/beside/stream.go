@@ -1,5 +1,5 @@
-// Package beside attaches to the streams beside the log: what they hold must not be
-// lost without a word either, and only init makes them.
+// Package beside attaches to the ledger's auxiliary streams. Like the log, they must never lose
+// messages silently, and only init creates them.
 package beside
 
 import (
@@ -16,25 +16,26 @@ import (
 
 const apiWait = 5 * time.Second
 
-// AsItIs is the size of a stream whose bounds are another node's to say.
+// AsItIs, used as MaxBytes, leaves the limits of a stream to another node.
 const AsItIs = -1
 
-// ErrAway: the stream does not answer. It proves nothing about the stream.
-var ErrAway = errors.New("does not answer")
+// ErrAway is returned when the stream does not respond. It proves nothing about the stream.
+var ErrAway = errors.New("is not responding")
 
-// Open finds a stream that is fit. Its bounds follow the configuration, unless that says [AsItIs].
+// Open looks up a stream and validates its configuration. It updates the stream's limits to match
+// want, unless want.MaxBytes is [AsItIs].
 func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig, log *slog.Logger) (jetstream.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, apiWait)
 	defer cancel()
 	stream, err := js.Stream(ctx, want.Name)
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, fmt.Errorf("the stream %s is missing: only init makes it, and the program that made this ledger had none", want.Name)
+		return nil, fmt.Errorf("the stream %s is missing: only init creates it, and the version that created this ledger did not have it", want.Name)
 	case err != nil:
 		return nil, fmt.Errorf("the stream %s %w: %w", want.Name, ErrAway, err)
 	}
 	have := stream.CachedInfo().Config
-	if found := weaknesses(have, want); len(found) > 0 {
+	if found := configProblems(have, want); len(found) > 0 {
 		return nil, fmt.Errorf("the stream %s %s", want.Name, strings.Join(found, ", "))
 	}
 	if want.MaxBytes == AsItIs {
@@ -42,39 +43,39 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	}
 	bounded := have
 	bounded.MaxBytes = want.MaxBytes
-	// Less than before would have the server remove what waits beyond it.
+	// Never lower these limits, because the server would drop the messages that exceed them.
 	bounded.MaxMsgsPerSubject = max(have.MaxMsgsPerSubject, want.MaxMsgsPerSubject)
 	bounded.MaxMsgSize = max(have.MaxMsgSize, want.MaxMsgSize)
 	if bounded.MaxBytes == have.MaxBytes && bounded.MaxMsgsPerSubject == have.MaxMsgsPerSubject && bounded.MaxMsgSize == have.MaxMsgSize {
 		return stream, nil
 	}
 	if _, err := js.UpdateStream(ctx, bounded); err != nil {
-		log.Warn("a stream keeps its bounds", "stream", want.Name, "error", err)
+		log.Warn("cannot update the limits of a stream", "stream", want.Name, "error", err)
 	}
 	return stream, nil
 }
 
-// weaknesses lists how a stream could lose messages without a word, or take them
+// configProblems lists the settings that could make a stream lose messages silently or accept them
 // from elsewhere.
-func weaknesses(c, want jetstream.StreamConfig) (found []string) {
+func configProblems(c, want jetstream.StreamConfig) (found []string) {
 	for _, rule := range []struct {
-		broken bool
-		says   string
+		broken  bool
+		message string
 	}{
-		{!slices.Equal(c.Subjects, want.Subjects), "has other subjects"},
-		{c.Retention != want.Retention, "has another retention"},
-		{c.Discard != want.Discard, "discards what it should keep, or keeps what it should discard"},
-		{c.Storage != want.Storage, "is not stored in files"},
+		{!slices.Equal(c.Subjects, want.Subjects), "has the wrong subjects"},
+		{c.Retention != want.Retention, "has the wrong retention policy"},
+		{c.Discard != want.Discard, "has the wrong discard policy"},
+		{c.Storage != want.Storage, "does not use file storage"},
 		{c.PersistMode != jetstream.DefaultPersistMode, "persists asynchronously"},
 		{c.MaxBytes <= 0, "has no maximum size"},
 		{c.MaxAge > 0 || c.AllowMsgTTL, "limits the age of messages"},
-		{c.NoAck, "does not acknowledge"},
+		{c.NoAck, "does not acknowledge messages"},
 		{c.AllowRollup, "allows rollup"},
 		{c.Mirror != nil || len(c.Sources) > 0, "is a mirror, or has sources"},
-		{want.Duplicates > 0 && c.Duplicates > 10*want.Duplicates, "has a long duplicate window"},
+		{want.Duplicates > 0 && c.Duplicates > 10*want.Duplicates, "has a duplicate window that is too long"},
 	} {
 		if rule.broken {
-			found = append(found, rule.says)
+			found = append(found, rule.message)
 		}
 	}
 	return found

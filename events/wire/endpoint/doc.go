@@ -1,17 +1,17 @@
-// Package endpoint serves the verbs of a ledger over NATS request/reply, as the
-// micro service "effectd" (SPEC 6, 12).
+// Package endpoint serves the ledger's verbs over NATS request/reply, as the micro service
+// "effectd" (SPEC 6, 12).
 //
 //	effects.api.<tenant>.<principal>.<verb> ─▶ Service ─▶ Serve, one goroutine each ─▶ reply inbox
 //	                                              │
-//	                                              └─▶ at the bound: quota_exceeded; stopping: ledger_unavailable
+//	                                              └─▶ at the limit: quota_exceeded; stopping: ledger_unavailable
 //
 // Invariants:
 //
-//	N1  Who asks is what the subject says, which the NATS server enforced; a body
-//	    is never asked about it.
-//	N2  A reply goes to an inbox or nowhere: a request that names another reply
-//	    subject, such as that of the log, is dropped.
-//	N3  Every other request gets exactly one answer, whatever Serve does; of services
-//	    that share their requests one answers.
-//	N4  After Stop returns, no Serve runs and none will be started.
+//	N1  The caller's identity comes from the subject, which the NATS server authorizes, and
+//	    never from the body.
+//	N2  Replies go only to inboxes. A request with any other reply subject, such as the log's
+//	    subject, is dropped.
+//	N3  Every other request gets exactly one reply, whatever Serve does. If several services
+//	    share their requests, exactly one of them replies.
+//	N4  After Stop returns, no Serve is running and none will start.
 package endpoint

@@ -16,16 +16,16 @@ import (
 	"github.com/nats-io/nats.go/micro"
 )
 
-// MaxInFlight is how many requests a [Service] serves at a time.
+// MaxInFlight is the maximum number of requests that a [Service] handles concurrently.
 const MaxInFlight = 8192
 
-// Caller is who asks, as the NATS server enforced it.
+// Caller is the sender of a request, as authorized by the NATS server.
 type Caller struct {
 	Tenant    events.Tenant
 	Principal events.Principal
 }
 
-// Request is one call of a verb. Body is as sent, not checked yet.
+// A Request is one call of a verb. Body has not been validated.
 type Request struct {
 	Caller
 	Verb    wire.Verb
@@ -34,11 +34,12 @@ type Request struct {
 	Header  nats.Header
 }
 
-// Serve answers a request: with a value that is encoded as JSON, or a refusal.
-// It may block; ctx ends when the context given to [New] ends.
+// Serve handles a request, and returns either a value to encode as JSON or a refusal. It may block.
+// ctx is the context that was passed to [New].
 type Serve func(ctx context.Context, r Request) (any, *wire.Error)
 
-// Decoded serves requests whose body is a Q, decoded strictly, for a caller C.
+// Decoded adapts a typed handler to [Serve]. It strictly decodes the body as a Q, and converts the
+// caller to a C.
 func Decoded[C ~struct {
 	Tenant    events.Tenant
 	Principal events.Principal
@@ -59,9 +60,9 @@ type Service struct {
 	log    *slog.Logger
 	micro  micro.Service
 	errors sync.Map // endpoint name → *atomic.Int64
-	shared Shared   // nil: every request that comes is this service's to answer
+	shared Shared   // if nil, this service replies to every request that it receives
 
-	listening []*nats.Subscription // beside the micro service
+	listening []*nats.Subscription // subscriptions outside the micro service
 
 	limit   int
 	workers workers.Workers
@@ -71,12 +72,12 @@ type Service struct {
 	stopped bool
 }
 
-// Shared says which of several services answers a request that all of them hear.
+// Shared decides which of several services replies to a request that all of them receive.
 type Shared interface {
-	// Hear has act called at most once, now or later, if this service is to answer: with
-	// a refusal, or with nil to serve the request. It does not block.
+	// Hear arranges for act to be called at most once, now or later, if this service should reply.
+	// act receives a refusal to send, or nil to serve the request. Hear does not block.
 	Hear(reply string, verb wire.Verb, act func(*wire.Error))
-	// Answered is told of every answer.
+	// Answered is called after every reply.
 	Answered(reply string)
 }
 
@@ -95,11 +96,11 @@ func New(ctx context.Context, conn *nats.Conn, version string, log *slog.Logger)
 	return s, nil
 }
 
-// Share has this service hear every request, in no queue group, and answer those that
-// are its own. It comes before [Service.Add].
+// Share makes the service receive every request, without a queue group, and reply only to those
+// that with assigns to it. Call it before [Service.Add].
 func (s *Service) Share(with Shared) { s.shared = with }
 
-// Add serves a verb, of every principal.
+// Add registers the handler for a verb, for all principals.
 func (s *Service) Add(verb wire.Verb, serve Serve) error {
 	name := strings.ReplaceAll(string(verb), ".", "-")
 	s.errors.Store(name, new(atomic.Int64))
@@ -116,9 +117,8 @@ func (s *Service) Add(verb wire.Verb, serve Serve) error {
 	return nil
 }
 
-// Listen serves a read on other subjects than those of a verb. It is no endpoint of the
-// micro service: on a server whose configuration does not know them nothing is served
-// there, and all else is.
+// Listen registers a read-only handler for subjects outside the API. It is not a micro endpoint, so
+// a server whose configuration denies these subjects does not affect the other verbs.
 func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 	s.errors.Store(string(name), new(atomic.Int64))
 	sub, err := s.conn.Subscribe(subjects, func(m *nats.Msg) {
@@ -131,18 +131,18 @@ func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 	return nil
 }
 
-// accept starts the work on a request, and never blocks: all requests for a
-// verb come through it one by one.
+// accept starts handling a request. It must not block, because all requests for a verb pass through
+// it sequentially.
 func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 	if !strings.HasPrefix(reply, wire.InboxPrefix) && !strings.HasPrefix(reply, wire.CrossAccountPrefix) { // N2
-		s.log.Warn("request dropped: its reply subject is no inbox", "verb", r.Verb, "subject", r.Subject)
+		s.log.Warn("dropping request whose reply subject is not an inbox", "verb", r.Verb, "subject", r.Subject)
 		return
 	}
-	a := answer{service: s, name: name, to: reply}
+	a := responder{service: s, name: name, to: reply}
 	act := func(refusal *wire.Error) {
 		var named bool
 		if r.Tenant, r.Principal, named = wire.CallerOf(r.Subject); !named && strings.HasPrefix(r.Subject, wire.APIPrefix) {
-			refusal = wire.NewError(wire.Forbidden, "the subject names no user")
+			refusal = wire.NewError(wire.Forbidden, "the subject does not identify a valid user")
 		}
 		if refusal == nil {
 			refusal = s.begin()
@@ -153,7 +153,7 @@ func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 		}
 		s.workers.Go(func() {
 			defer s.end()
-			a.give(s.call(serve, r))
+			a.respond(s.call(serve, r))
 		})
 	}
 	if s.shared == nil {
@@ -163,7 +163,7 @@ func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 	s.shared.Hear(a.to, r.Verb, act)
 }
 
-// Ask serves a request of this process, among those that came by the connection.
+// Ask serves an in-process request, under the same limits as requests from the connection.
 func (s *Service) Ask(serve Serve, r Request) (any, *wire.Error) {
 	if refusal := s.begin(); refusal != nil {
 		return nil, refusal
@@ -172,7 +172,7 @@ func (s *Service) Ask(serve Serve, r Request) (any, *wire.Error) {
 	return s.call(serve, r)
 }
 
-// call runs serve. A panic is a defect of the program, not of the request.
+// call runs serve. It reports a panic as an internal failure, not as a problem with the request.
 func (s *Service) call(serve Serve, r Request) (reply any, refusal *wire.Error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -204,15 +204,15 @@ func (s *Service) end() {
 	s.running.Done()
 }
 
-// Stop takes no new work, and returns when what runs has been answered. It may
-// be called again.
+// Stop rejects new requests and waits until all running requests have been answered. It is
+// idempotent.
 func (s *Service) Stop() error {
 	s.mu.Lock()
 	s.stopped = true
 	s.mu.Unlock()
 	err := s.micro.Stop()
 	for _, sub := range s.listening {
-		_ = sub.Unsubscribe() // of a connection that is gone there is none
+		_ = sub.Unsubscribe() // fails only if the connection is already closed
 	}
 	s.running.Wait()
 	s.workers.Close()
@@ -222,8 +222,8 @@ func (s *Service) Stop() error {
 	return nil
 }
 
-// stats is what "nats micro stats" shows beside its own numbers. Work goes on
-// after the micro handler returns, so micro itself sees no refusal.
+// stats returns the custom data for "nats micro stats". Requests are handled after the micro
+// handler returns, so micro cannot count refusals itself.
 func (s *Service) stats(e *micro.Endpoint) any {
 	s.mu.Lock()
 	defer s.mu.Unlock()

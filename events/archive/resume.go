@@ -15,46 +15,46 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// errNoExport: a file that holds something else is not written to.
-var errNoExport = errors.New("it is there already, and is no export")
+// errNoExport prevents writing to an unrelated file.
+var errNoExport = errors.New("the file already exists and is not an export")
 
-// survey finds out where an existing file can be gone on with. It reads its beginning and its end
-// alone (R5).
-func (w *Writer) survey() error {
+// findResumePoint determines where to resume an existing export. It reads only the start and the
+// end of the file (R5).
+func (w *Writer) findResumePoint() error {
 	info, err := w.file.Stat()
 	if err != nil || info.Size() == 0 {
 		return err
 	}
-	if err := w.recognize(info.Size()); err != nil {
+	if err := w.checkHeader(info.Size()); err != nil {
 		return err
 	}
-	switch w.form {
+	switch w.compression {
 	case gzipped:
-		return w.surveyMembers(info.Size(), gzipMagic, w.gzipMember)
+		return w.resumeCompressed(info.Size(), gzipMagic, w.gzipMember)
 	case zstandard:
-		return w.surveyMembers(info.Size(), zstdMagic, w.zstdMember)
+		return w.resumeCompressed(info.Size(), zstdMagic, w.zstdMember)
 	}
-	return w.surveyPlain(info.Size())
+	return w.resumePlain(info.Size())
 }
 
-// recognize refuses a file that does not begin as an export does, cut off or not.
-func (w *Writer) recognize(size int64) error {
+// checkHeader rejects a file that does not start like an export, even a truncated one.
+func (w *Writer) checkHeader(size int64) error {
 	in := bufio.NewReader(io.NewSectionReader(w.file, 0, size))
-	if w.form != plain && size < magicSize {
+	if w.compression != plain && size < magicSize {
 		return nil
 	}
-	if formOf(in) != w.form {
-		return fmt.Errorf("%w that is compressed as its name says", errNoExport)
+	if detectCompression(in) != w.compression {
+		return fmt.Errorf("%w with the compression that its extension specifies", errNoExport)
 	}
-	text, release, err := expand(in, w.form)
+	text, release, err := decompress(in, w.compression)
 	if err != nil {
-		return nil // cut off in its first bytes
+		return nil // truncated within its first bytes
 	}
 	defer release()
 	const begins = `{"events":[`
 	head := make([]byte, len(begins))
 	n, _ := io.ReadFull(text, head)
-	if converted := otherEncoding(head[:n]); converted != nil {
+	if converted := checkEncoding(head[:n]); converted != nil {
 		return converted
 	}
 	if !strings.HasPrefix(begins, string(head[:n])) {
@@ -63,8 +63,8 @@ func (w *Writer) recognize(size int64) error {
 	return nil
 }
 
-// surveyPlain looks at the last whole line alone.
-func (w *Writer) surveyPlain(size int64) error {
+// resumePlain finds the resume point of an uncompressed export from its last complete line.
+func (w *Writer) resumePlain(size int64) error {
 	end, err := lastIndex(w.file, size, []byte{'\n'})
 	if err != nil {
 		return err
@@ -76,13 +76,14 @@ func (w *Writer) surveyPlain(size int64) error {
 	start := before + 1
 	found := tailOf(io.NewSectionReader(w.file, start, size-start))
 	if found.err != nil || found.end > 0 && found.last.Seq == 0 {
-		return errors.New("its last line is no entry: name another file")
+		return errors.New("the last line is not a valid entry; export to another file")
 	}
-	w.last, w.good, w.next = found.last, start+found.end, found.last.Seq+1
+	w.last, w.resumeOffset, w.next = found.last, start+found.end, found.last.Seq+1
 	return nil
 }
 
-// lastIndex is where a pattern stands last in the bytes before an offset; -1 if nowhere.
+// lastIndex returns the offset of the last occurrence of pattern that ends at or before the given
+// offset, or -1 if there is none.
 func lastIndex(r io.ReaderAt, before int64, pattern []byte) (int64, error) {
 	chunk := make([]byte, 64<<10)
 	for before >= int64(len(pattern)) {
@@ -94,23 +95,23 @@ func lastIndex(r io.ReaderAt, before int64, pattern []byte) (int64, error) {
 		if i := bytes.LastIndex(text, pattern); i >= 0 {
 			return from + int64(i), nil
 		}
-		before = from + int64(len(pattern)) - 1 // it may stand across the border
+		before = from + int64(len(pattern)) - 1 // the pattern may span two chunks
 	}
 	return -1, nil
 }
 
-// tail is what a text of lines ends with.
+// tail describes the end of a sequence of lines.
 type tail struct {
-	last events.Stored // Seq 0: there is no entry
-	end  int64         // of the last line with an end
-	torn bool          // something stands behind it
-	err  error         // that ended the text early
+	last events.Stored // the last entry; Seq is 0 if there is none
+	end  int64         // offset after the last complete line
+	torn bool          // an incomplete line follows
+	err  error         // the error that stopped reading early
 }
 
-// tailOf reads a text to its end, keeps the last whole line, and opens only that.
+// tailOf reads r to the end and decodes only the last complete line.
 func tailOf(r io.Reader) (t tail) {
 	var line []byte
-	in := newLines(r)
+	in := newLineReader(r)
 	for {
 		next, err := in.next()
 		if err != nil {
@@ -121,7 +122,7 @@ func tailOf(r io.Reader) (t tail) {
 			break
 		}
 		if in.end == t.end {
-			t.torn = true // a whole entry without an end of line: written again
+			t.torn = true // a complete entry without a newline is rewritten
 			break
 		}
 		line, t.end = next, in.end
@@ -130,12 +131,12 @@ func tailOf(r io.Reader) (t tail) {
 	return t
 }
 
-// readMember reads the member that begins at an offset of a file of some size: what its text ends
-// with, where it ends itself, and whether it is whole.
+// A readMember reads the compressed member at offset at. It returns the tail of its contents, its
+// end offset, and whether it is complete.
 type readMember func(at, size int64) (t tail, end int64, whole bool)
 
-// surveyMembers looks at the last whole member that has an entry, and at what stands behind it.
-func (w *Writer) surveyMembers(size int64, magic []byte, read readMember) error {
+// resumeCompressed finds the resume point by reading from the last complete member with an entry.
+func (w *Writer) resumeCompressed(size int64, magic []byte, read readMember) error {
 	at, err := w.lastMember(size, magic, read)
 	for err == nil && at < size {
 		t, end, whole := read(at, size)
@@ -146,16 +147,16 @@ func (w *Writer) surveyMembers(size int64, magic []byte, read readMember) error 
 			break
 		}
 		if t.torn || t.last.Seq == 0 {
-			return errors.New("it has a whole compressed member that does not end with an entry: name another file")
+			return errors.New("a complete compressed member does not end with an entry; export to another file")
 		}
-		w.good, w.next, at = end, w.last.Seq+1, end
+		w.resumeOffset, w.next, at = end, w.last.Seq+1, end
 	}
 	return err
 }
 
-// lastMember is where the last whole member with an entry begins; 0 if there is none. Compressed
-// bytes may look like the beginning of a member, but then no checksum and no entry follow. Nor can
-// an entry hold a member: JSON has neither of the magic numbers.
+// lastMember returns the offset of the last complete member that has an entry, or 0 if there is
+// none. Compressed data may contain the magic number by chance, but then no valid checksum and
+// entry follow. An entry cannot embed a member, because JSON never contains either magic number.
 func (w *Writer) lastMember(size int64, magic []byte, read readMember) (int64, error) {
 	for before := size; ; {
 		at, err := lastIndex(w.file, before, magic)
@@ -173,15 +174,15 @@ func (w *Writer) gzipMember(at, size int64) (t tail, end int64, whole bool) {
 	in := &byteCounter{r: bufio.NewReader(io.NewSectionReader(w.file, at, size-at))}
 	z, err := gzip.NewReader(in)
 	if err != nil {
-		return t, size, false // a torn header is given up, as a torn member is
+		return t, size, false // a torn header is discarded like a torn member
 	}
 	z.Multistream(false)
 	t = tailOf(z)
 	return t, at + in.n, t.err == nil
 }
 
-// byteCounter gives the decompressor bytes one by one, so that it takes none of the
-// next member.
+// byteCounter implements io.ByteReader so that the decompressor does not read ahead into the next
+// member.
 type byteCounter struct {
 	r *bufio.Reader
 	n int64
@@ -203,7 +204,7 @@ func (c *byteCounter) ReadByte() (byte, error) {
 
 func (w *Writer) zstdMember(at, size int64) (t tail, end int64, whole bool) {
 	end, whole = frameEnd(w.file, at, size)
-	z, release, err := expand(io.NewSectionReader(w.file, at, end-at), zstandard)
+	z, release, err := decompress(io.NewSectionReader(w.file, at, end-at), zstandard)
 	if err != nil {
 		return t, size, false
 	}
@@ -212,8 +213,8 @@ func (w *Writer) zstdMember(at, size int64) (t tail, end int64, whole bool) {
 	return t, end, whole && t.err == nil
 }
 
-// frameEnd finds where a zstd frame ends (RFC 8878, 3.1.1); size and false if the
-// file ends before it.
+// frameEnd returns the end offset of a zstd frame (RFC 8878, 3.1.1). It returns size and false if
+// the frame is truncated.
 func frameEnd(r io.ReaderAt, at, size int64) (int64, bool) {
 	head := make([]byte, zstd.HeaderMaxSize)
 	n, _ := r.ReadAt(head, at)
@@ -228,7 +229,7 @@ func frameEnd(r io.ReaderAt, at, size int64) (int64, bool) {
 		}
 		block := binary.LittleEndian.Uint32(b[:])
 		length := int64(block >> 3)
-		if block>>1&3 == 1 { // one byte, repeated
+		if block>>1&3 == 1 { // run-length block
 			length = 1
 		}
 		if at += 3 + length; block&1 == 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Codec writes and reads the JSON of one type of ours as the JSON library does, with members in
-// the order of the fields, in a fraction of its time. It is safe for concurrent use.
+// A Codec encodes and decodes one type like the JSON library, with members in declaration order,
+// but several times faster. It is safe for concurrent use.
 type Codec[T any] struct {
 	encode encoder
 	decode decoder
@@ -22,7 +22,7 @@ func NewCodec[T any]() Codec[T] {
 	return Codec[T]{makeEncoder(t, declared), makeDecoder(t, declared)}
 }
 
-// Append appends a value, which is not nil. Invalid UTF-8 in it becomes U+FFFD.
+// Append appends the encoding of v, which must not be nil. Invalid UTF-8 becomes U+FFFD.
 func (c Codec[T]) Append(dst []byte, v *T) ([]byte, error) {
 	if c.encode != nil {
 		return c.encode(dst, unsafe.Pointer(v))
@@ -31,7 +31,7 @@ func (c Codec[T]) Append(dst []byte, v *T) ([]byte, error) {
 	return append(dst, text...), err
 }
 
-// Read decodes a text into a zero value. It ignores unknown members.
+// Read decodes text into v, which must be zero. It ignores unknown members.
 func (c Codec[T]) Read(text []byte, v *T) error {
 	if readWhole(c.decode, text, v) {
 		return nil
@@ -39,10 +39,10 @@ func (c Codec[T]) Read(text []byte, v *T) error {
 	return json.Unmarshal(text, v)
 }
 
-var decoders sync.Map // reflect.Type → decoder, nil for the library's types
+var decoders sync.Map // reflect.Type → decoder; nil if the type requires the JSON library
 
-// ReadCanonical decodes what [CanonicalOf] has written into a zero value. It refuses unknown
-// members, and is only slower with a text that is not in canonical form.
+// ReadCanonical decodes the output of [CanonicalOf] into v, which must be zero. It rejects unknown
+// members. Non-canonical input is accepted, but is slower.
 func ReadCanonical[T any](text []byte, v *T) error {
 	t := reflect.TypeFor[T]()
 	decode, known := decoders.Load(t)
@@ -55,7 +55,7 @@ func ReadCanonical[T any](text []byte, v *T) error {
 	return json.Unmarshal(text, v, json.RejectUnknownMembers(true))
 }
 
-// readWhole reports whether a decoder takes all of a text. If not, the value is zero again.
+// readWhole reports whether decode consumes all of text. If it does not, v is reset to zero.
 func readWhole[T any](decode decoder, text []byte, v *T) bool {
 	if decode == nil {
 		return false

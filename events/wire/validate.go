@@ -9,11 +9,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// What a well-formed request is, whatever the ledger knows. A value that is
-// well-formed and merely wrong has its own code, given by the ledger: an id
-// that names nothing is unknown_…, a digest that differs is binding_mismatch.
+// This file validates requests independently of the ledger's state. The ledger reports well-formed
+// but wrong values with specific codes, such as unknown_… for an id that does not exist and
+// binding_mismatch for a different digest.
 
-// The words of the member "wait".
+// Values of the "wait" member.
 const (
 	WaitNone     = "none"
 	WaitAdmitted = "admitted"
@@ -35,23 +35,23 @@ func (r *TaskOpenRequest) check() *Error {
 			return refusal
 		}
 	}
-	return firstOf(CheckID("task_id", r.TaskID), CheckOptionalID("parent", r.Parent), CheckAmounts("budgets", r.Budgets),
+	return firstError(CheckID("task_id", r.TaskID), CheckOptionalID("parent", r.Parent), CheckAmounts("budgets", r.Budgets),
 		CheckAmounts("exposure", r.Exposure), checkExpiry(r.ExpiresAt, r.ExpiresInMS, true), checkRequired(&r.Require))
 }
 
 func (r *TaskCloseRequest) check() *Error { return CheckID("task_id", r.TaskID) }
 
 func (r *TaskGetRequest) check() *Error {
-	return firstOf(CheckID("task_id", r.TaskID), CheckPosition("min_position", r.MinPosition))
+	return firstError(CheckID("task_id", r.TaskID), CheckPosition("min_position", r.MinPosition))
 }
 
 func (r *TaskListRequest) check() *Error {
-	return firstOf(CheckOptionalID("under", r.Under), CheckOptionalID("cursor", r.Cursor), CheckAmount("limit", r.Limit),
+	return firstError(CheckOptionalID("under", r.Under), CheckOptionalID("cursor", r.Cursor), CheckAmount("limit", r.Limit),
 		CheckPosition("min_position", r.MinPosition))
 }
 
-// check wants what a context can be sealed with: an empty field would be
-// sealed like an absent one.
+// check validates the context. It rejects empty fields, because they would be sealed like absent
+// ones.
 func (c *SealedContext) check() *Error {
 	if c.RunID == nil {
 		return FieldError(InvalidRequest, "run_id", "it is required")
@@ -59,7 +59,7 @@ func (c *SealedContext) check() *Error {
 	if c.CausalID == nil {
 		return FieldError(InvalidRequest, "causal_id", "it is required")
 	}
-	return firstOf(CheckID("run_id", *c.RunID), CheckID("causal_id", *c.CausalID), checkSealed("service", c.Service),
+	return firstError(CheckID("run_id", *c.RunID), CheckID("causal_id", *c.CausalID), checkSealed("service", c.Service),
 		checkSealed("session", c.Session), checkSealed("process", c.Process), checkSealed("host_binding", c.HostBinding), checkSealed("subject", c.Subject))
 }
 
@@ -68,7 +68,7 @@ func checkSealed(field string, text *string) *Error {
 		return nil
 	}
 	if *text == "" {
-		return FieldError(InvalidRequest, field, "it is sent but empty")
+		return FieldError(InvalidRequest, field, "it must not be empty if it is present")
 	}
 	return CheckOptionalID(field, *text)
 }
@@ -81,13 +81,13 @@ func (r *PrepareRequest) check() *Error {
 		return FieldError(InvalidRequest, "payload", "it is required")
 	}
 	if r.Version < 0 {
-		return FieldError(InvalidRequest, "version", "want an integer from 1")
+		return FieldError(InvalidRequest, "version", "want a positive integer")
 	}
-	return firstOf(CheckID("task_id", r.TaskID), CheckToken("operation", r.Operation), CheckAmounts("max_cost", r.MaxCost),
+	return firstError(CheckID("task_id", r.TaskID), CheckToken("operation", r.Operation), CheckAmounts("max_cost", r.MaxCost),
 		checkExpiry(r.ExpiresAt, r.ExpiresInMS, false), checkRequired(&r.Require), r.SealedContext.check())
 }
 
-// checkExpiry wants a time or a length of time, not both.
+// checkExpiry accepts a time or a duration, but not both.
 func checkExpiry(at string, inMS int64, needed bool) *Error {
 	switch {
 	case inMS == 0 && needed:
@@ -95,19 +95,19 @@ func checkExpiry(at string, inMS int64, needed bool) *Error {
 	case inMS == 0:
 		return CheckOptionalTime("expires_at", at)
 	case at != "":
-		return FieldError(InvalidRequest, "expires_in_ms", "it is sent beside expires_at: one of both")
+		return FieldError(InvalidRequest, "expires_in_ms", "set either expires_at or expires_in_ms, not both")
 	}
 	if longest := int64(100 * 365 * 24 * time.Hour / time.Millisecond); inMS < 0 || inMS > longest {
-		return FieldError(InvalidRequest, "expires_in_ms", fmt.Sprintf("want milliseconds in 1 to %d", longest))
+		return FieldError(InvalidRequest, "expires_in_ms", fmt.Sprintf("want 1 to %d milliseconds", longest))
 	}
 	return nil
 }
 
-// checkRequired wants names of guarantees, each once, and puts them in order: what is the
-// same request does not hang on it.
+// checkRequired validates a list of guarantees, then sorts and deduplicates it so that its order
+// does not affect the request digest.
 func checkRequired(of *[]events.Guarantee) *Error {
 	if *of != nil && len(*of) == 0 {
-		return FieldError(InvalidRequest, "require", "it is sent but empty")
+		return FieldError(InvalidRequest, "require", "it must not be empty if it is present")
 	}
 	for i, g := range *of {
 		if refusal := CheckOneOf("require."+strconv.Itoa(i), g, events.Guarantees()...); refusal != nil {
@@ -120,16 +120,16 @@ func checkRequired(of *[]events.Guarantee) *Error {
 }
 
 func (r *SubmitRequest) check() *Error {
-	return firstOf(r.PrepareRequest.check(), checkWait(r.Wait, r.TimeoutMS))
+	return firstError(r.PrepareRequest.check(), checkWait(r.Wait, r.TimeoutMS))
 }
 
-// check leaves the context to the ledger, which compares it with the sealed one.
+// check does not validate the context, because the ledger compares it with the sealed context.
 func (r *AdmitRequest) check() *Error {
-	return firstOf(CheckID("effect_id", r.EffectID), CheckID("binding_digest", r.BindingDigest))
+	return firstError(CheckID("effect_id", r.EffectID), CheckID("binding_digest", r.BindingDigest))
 }
 
 func (r *GetRequest) check() *Error {
-	named := firstOf(CheckOptionalID("effect_id", r.EffectID), CheckOptionalID("run_id", r.RunID), CheckOptionalID("causal_id", r.CausalID),
+	named := firstError(CheckOptionalID("effect_id", r.EffectID), CheckOptionalID("run_id", r.RunID), CheckOptionalID("causal_id", r.CausalID),
 		CheckOptionalID("intent_sha256", r.IntentSHA256), CheckOptionalID("idempotency_key", r.IdempotencyKey))
 	if named != nil {
 		return named
@@ -142,11 +142,13 @@ func (r *GetRequest) check() *Error {
 	}
 	switch {
 	case names == 0 || (r.RunID == "") != (r.CausalID == "") && names == 1:
-		return FieldError(InvalidRequest, "effect_id", "effect_id, or run_id and causal_id, or intent_sha256, or idempotency_key, are required")
+		return FieldError(InvalidRequest, "effect_id", "one of these is required: effect_id, run_id with causal_id, "+
+			"intent_sha256, or idempotency_key")
 	case names > 1:
-		return FieldError(InvalidRequest, "effect_id", "give either effect_id, or run_id and causal_id, or intent_sha256, or idempotency_key")
+		return FieldError(InvalidRequest, "effect_id", "give only one of these: effect_id, run_id with causal_id, "+
+			"intent_sha256, or idempotency_key")
 	}
-	return firstOf(checkWait(r.Wait, r.TimeoutMS), CheckPosition("min_position", r.MinPosition))
+	return firstError(checkWait(r.Wait, r.TimeoutMS), CheckPosition("min_position", r.MinPosition))
 }
 
 func (r *ListRequest) check() *Error {
@@ -155,23 +157,24 @@ func (r *ListRequest) check() *Error {
 			return refusal
 		}
 	}
-	return firstOf(r.EffectFilter.check(), CheckOptionalToken("operation", r.Operation), CheckOptionalID("task_id", r.TaskID), CheckOptionalTime("since", r.Since),
+	return firstError(r.EffectFilter.check(), CheckOptionalToken("operation", r.Operation), CheckOptionalID("task_id", r.TaskID), CheckOptionalTime("since", r.Since),
 		CheckOptionalTime("until", r.Until), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
 }
 
 func (r *HistoryRequest) check() *Error {
-	return firstOf(CheckID("effect_id", r.EffectID), CheckPosition("min_position", r.MinPosition))
+	return firstError(CheckID("effect_id", r.EffectID), CheckPosition("min_position", r.MinPosition))
 }
 
 func (r *EffectReasonRequest) check() *Error { return CheckID("effect_id", r.EffectID) }
 
 func (r *PendingRequest) check() *Error {
-	return firstOf(CheckOptionalID("effect_id", r.EffectID), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
+	return firstError(CheckOptionalID("effect_id", r.EffectID), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
 }
 
-// check leaves statement, signature and key to the ledger: approval_invalid.
+// check does not validate the statement, signature and key. The ledger reports those as
+// approval_invalid.
 func (r *ApprovalRequest) check() *Error {
-	if refusal := signedOnce(r.WebAuthn, r.Signature, r.PublicKey); refusal != nil {
+	if refusal := checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey); refusal != nil {
 		return refusal
 	}
 	if r.Effects == nil {
@@ -190,17 +193,17 @@ func (r *ApprovalRequest) check() *Error {
 			return refusal
 		}
 		if named[x.EffectID] {
-			return FieldError(InvalidRequest, field, "it is named twice")
+			return FieldError(InvalidRequest, field, "the effect is listed twice")
 		}
 		named[x.EffectID] = true
 	}
 	return nil
 }
 
-// signedOnce refuses two signatures in one request.
-func signedOnce(by *events.WebAuthn, signature, publicKey string) *Error {
+// checkSingleSignature rejects a request with both a passkey and a key signature.
+func checkSingleSignature(by *events.WebAuthn, signature, publicKey string) *Error {
 	if by != nil && (signature != "" || publicKey != "") {
-		return FieldError(InvalidRequest, "webauthn", "it takes the place of signature and public_key: leave those out")
+		return FieldError(InvalidRequest, "webauthn", "it cannot be combined with signature or public_key; omit those")
 	}
 	return nil
 }
@@ -211,14 +214,14 @@ func (r *ReconcileRequest) check() *Error {
 			return refusal
 		}
 	}
-	return firstOf(CheckID("effect_id", r.EffectID), CheckMS("deadline_ms", r.DeadlineMS))
+	return firstError(CheckID("effect_id", r.EffectID), CheckMS("deadline_ms", r.DeadlineMS))
 }
 
 func (r *SettleRequest) check() *Error {
 	if len(r.Evidence) == 0 || r.Evidence[0] != '{' {
 		return FieldError(InvalidRequest, "evidence", "want an object")
 	}
-	return firstOf(signedOnce(r.WebAuthn, r.Signature, r.PublicKey), CheckID("effect_id", r.EffectID), CheckOneOf("outcome", r.Outcome,
+	return firstError(checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey), CheckID("effect_id", r.EffectID), CheckOneOf("outcome", r.Outcome,
 		events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect))
 }
 
@@ -236,7 +239,7 @@ func (r *OperationListRequest) check() *Error { return CheckAmount("limit", r.Li
 
 func (r *DenialListRequest) check() *Error {
 	if _, err := strconv.ParseUint(r.Cursor, 10, 63); r.Cursor != "" && err != nil {
-		return FieldError(InvalidRequest, "cursor", "it is not a cursor of this ledger: send the one of the page before, unchanged")
+		return FieldError(InvalidRequest, "cursor", "it is not a cursor of this ledger; pass the cursor from the previous page unchanged")
 	}
 	return CheckAmount("limit", r.Limit)
 }

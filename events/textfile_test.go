@@ -27,15 +27,15 @@ func TestPlainText(t *testing.T) {
 // What people and their programs make of JSON is named where it breaks the text.
 func TestMalformed(t *testing.T) {
 	for text, says := range map[string]string{
-		"":                 "it is empty",
-		"{\"a\": 1,\n}":    "a comma stands before the end (line 2, column 1)",
-		"// one\n{}":       "JSON has no comments (line 1, column 1)",
-		"{\"a\": 'x'}":     "a text needs double quotes",
-		"```json\n{}\n```": "a code fence is no part of it",
-		"{“a”: 1}":         `“ (U+201C) stands in the place of " (line 1, column 2)`,
-		"{\"a\":\u00a01}":  "U+00A0 stands in the place of a space",
-		"{\"a\":\u200b1}":  "U+200B, which nobody sees, has to go",
-		`{"a": ’x’}`:       "’ (U+2019) stands in the place of '",
+		"":                 "the input is empty",
+		"{\"a\": 1,\n}":    "trailing comma (line 2, column 1)",
+		"// one\n{}":       "JSON does not allow comments (line 1, column 1)",
+		"{\"a\": 'x'}":     "a string needs double quotes",
+		"```json\n{}\n```": "remove the code fence",
+		"{“a”: 1}":         `“ (U+201C) is used instead of " (line 1, column 2)`,
+		"{\"a\":\u00a01}":  "U+00A0 is used instead of a space",
+		"{\"a\":\u200b1}":  "remove the invisible character U+200B",
+		`{"a": ’x’}`:       "’ (U+2019) is used instead of '",
 	} {
 		if _, err := Canonicalize([]byte(text)); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", text, err)

@@ -6,9 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// malformed says what is wrong where a text stops being JSON, after what people do to it. It names
-// nothing of the text but punctuation.
-func malformed(before, rest []byte) string {
+// describeSyntaxError explains a JSON syntax error in terms of common editing mistakes. It quotes
+// only punctuation from the input.
+func describeSyntaxError(before, rest []byte) string {
 	const space = " \t\r\n"
 	before, rest = bytes.TrimRight(before, space), bytes.TrimLeft(rest, space)
 	next, _ := utf8.DecodeRune(rest)
@@ -16,17 +16,17 @@ func malformed(before, rest []byte) string {
 	expectsValue := last == ':' || last == ',' || last == '['
 	switch {
 	case len(before)+len(rest) == 0:
-		return "truncated: it is empty"
+		return "truncated: the input is empty"
 	case expectsValue && unicode.IsLetter(next):
-		return "a text needs double quotes"
+		return "a string needs double quotes"
 	case last == ',' && (next == '}' || next == ']'):
-		return "malformed: a comma stands before the end"
+		return "malformed: trailing comma"
 	case next == '\'':
-		return "malformed: a text needs double quotes"
+		return "malformed: a string needs double quotes"
 	case next == '/', next == '#':
-		return "malformed: JSON has no comments"
+		return "malformed: JSON does not allow comments"
 	case next == '`':
-		return "malformed: a code fence is no part of it"
+		return "malformed: remove the code fence"
 	}
 	if says := Lookalike(string(next)); says != "" {
 		return "malformed: " + says

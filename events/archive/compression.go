@@ -12,17 +12,17 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// form is how an export is compressed.
-type form int
+// compression is the compression format of an export.
+type compression int
 
 const (
-	plain form = iota
+	plain compression = iota
 	gzipped
 	zstandard
 )
 
-// formNamed is the form that the extension of a new file asks for.
-func formNamed(file string) form {
+// compressionForName returns the compression that a file's extension specifies.
+func compressionForName(file string) compression {
 	switch filepath.Ext(file) {
 	case ".gz":
 		return gzipped
@@ -34,14 +34,14 @@ func formNamed(file string) form {
 
 const magicSize = 4
 
-// How a member begins. That of gzip includes the one method that there is.
+// Magic numbers at the start of a member. gzipMagic includes the only compression method, deflate.
 var (
 	gzipMagic = []byte{0x1f, 0x8b, 0x08}
 	zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 )
 
-// formOf is the form that the first bytes have.
-func formOf(in *bufio.Reader) form {
+// detectCompression determines the compression from the first bytes of in.
+func detectCompression(in *bufio.Reader) compression {
 	magic, _ := in.Peek(magicSize)
 	switch {
 	case bytes.HasPrefix(magic, gzipMagic[:2]):
@@ -52,8 +52,8 @@ func formOf(in *bufio.Reader) form {
 	return plain
 }
 
-// compress makes one member of a text.
-func compress(text []byte, f form) (_ []byte, err error) {
+// compress compresses text into a single member.
+func compress(text []byte, f compression) (_ []byte, err error) {
 	var out bytes.Buffer
 	var z io.WriteCloser
 	if f == gzipped {
@@ -66,12 +66,12 @@ func compress(text []byte, f form) (_ []byte, err error) {
 	return out.Bytes(), err
 }
 
-// maxWindow bounds what a compressed file may make its reader hold.
+// maxWindow limits the memory that a compressed file can make the decoder allocate.
 const maxWindow = 64 << 20
 
-// expand reads all members of a compressed file as one text. A cut file ends with
-// io.ErrUnexpectedEOF.
-func expand(in io.Reader, f form) (io.Reader, func(), error) {
+// decompress returns a reader for the concatenated contents of all members. Reading a truncated
+// file ends with io.ErrUnexpectedEOF.
+func decompress(in io.Reader, f compression) (io.Reader, func(), error) {
 	switch f {
 	case gzipped:
 		z, err := gzip.NewReader(in)

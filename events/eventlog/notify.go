@@ -1,0 +1,84 @@
+package eventlog
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+// appendNotifier passes locally appended entries to the Tail calls of the same process.
+type appendNotifier struct {
+	mu          sync.Mutex
+	subscribers map[chan events.Stored]struct{}
+}
+
+// missedEntries is a marker for entries that a slow subscriber missed and must read from the log.
+var missedEntries = events.Stored{Entry: events.Entry{Seq: math.MaxUint64}}
+
+// subscribe returns a channel of the entries appended from now on. If the subscriber falls behind,
+// it receives missedEntries instead.
+func (a *appendNotifier) subscribe() (entries chan events.Stored, leave func()) {
+	entries = make(chan events.Stored, 16)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.subscribers == nil {
+		a.subscribers = map[chan events.Stored]struct{}{}
+	}
+	a.subscribers[entries] = struct{}{}
+	return entries, func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.subscribers, entries)
+	}
+}
+
+// notify passes a stored entry to all subscribers without blocking.
+func (a *appendNotifier) notify(e events.Stored) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for to := range a.subscribers { // notify is the only sender
+		switch cap(to) - len(to) {
+		case 0: // the last queued value is already missedEntries
+		case 1:
+			to <- missedEntries
+		default:
+			to <- e
+		}
+	}
+}
+
+// lostAckInterval is how often a [Config.Alone] tail checks for an entry whose acknowledgement was
+// lost.
+const lostAckInterval = time.Second
+
+// followLocal delivers locally appended entries until it detects a gap.
+func (t *tailer) followLocal(ctx context.Context) error {
+	ticker := time.NewTicker(lostAckInterval)
+	defer ticker.Stop()
+	for seen := t.next; ; {
+		select {
+		case e := <-t.local:
+			if e.Seq < t.next { // already delivered
+				continue
+			}
+			if e.Seq > t.next {
+				return nil
+			}
+			if err := t.deliver(e); err != nil {
+				return err
+			}
+		case <-ticker.C:
+			if seen == t.next {
+				if last, err := t.s.Last(ctx); err != nil || last >= t.next {
+					return err
+				}
+			}
+			seen = t.next
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

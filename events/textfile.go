@@ -1,0 +1,113 @@
+package events
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+)
+
+// ErrUTF16 is returned for a file that is encoded as UTF-16.
+var ErrUTF16 = errors.New("it is saved as UTF-16: save it as UTF-8")
+
+// A NotUTF8Error reports invalid UTF-8, typically non-ASCII characters in a legacy encoding.
+type NotUTF8Error struct{ Line int }
+
+func (e *NotUTF8Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Says()) }
+
+// Says returns the message without the line number.
+func (*NotUTF8Error) Says() string { return "a character is not valid UTF-8; save the file as UTF-8" }
+
+// byteOrderMark is the prefix that some editors add to UTF-8 files.
+var byteOrderMark = []byte("\ufeff")
+
+// WithoutMark returns text without a leading byte-order mark.
+func WithoutMark(text []byte) []byte { return bytes.TrimPrefix(text, byteOrderMark) }
+
+// PlainText returns the contents of a hand-edited file without a byte-order mark. It returns
+// [ErrUTF16] for UTF-16, and a [*NotUTF8Error] for any other encoding except UTF-8.
+func PlainText(saved []byte) ([]byte, error) {
+	if isUTF16(saved) {
+		return nil, ErrUTF16
+	}
+	if line := firstInvalidLine(saved); line > 0 {
+		return nil, &NotUTF8Error{line}
+	}
+	return WithoutMark(saved), nil
+}
+
+// isUTF16 reports whether saved starts with a UTF-16 byte-order mark or with alternating zero
+// bytes.
+func isUTF16(saved []byte) bool {
+	if bytes.HasPrefix(saved, []byte{0xff, 0xfe}) || bytes.HasPrefix(saved, []byte{0xfe, 0xff}) {
+		return true
+	}
+	return len(saved) > 3 && (saved[0] == 0 && saved[2] == 0 && saved[1] != 0 && saved[3] != 0 || saved[1] == 0 && saved[3] == 0 && saved[0] != 0 && saved[2] != 0)
+}
+
+// firstInvalidLine returns the number of the first line with invalid UTF-8, or 0 if there is none.
+func firstInvalidLine(text []byte) int {
+	if utf8.Valid(text) {
+		return 0
+	}
+	for i := 0; ; {
+		r, size := utf8.DecodeRune(text[i:])
+		if r == utf8.RuneError && size == 1 {
+			return 1 + bytes.Count(text[:i], []byte("\n"))
+		}
+		i += size
+	}
+}
+
+// UnixLines converts CRLF line endings to LF.
+func UnixLines(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) }
+
+// SavedAnew normalizes the differences that editors introduce. In the result, every line ends with
+// LF, and there are no trailing blank lines.
+func SavedAnew(text []byte) []byte {
+	text = bytes.TrimRight(UnixLines(text), " \t\n")
+	if len(text) == 0 {
+		return nil
+	}
+	return append(bytes.Clone(text), '\n')
+}
+
+// lookalikes maps characters that word processors, chat tools and web pages substitute to the
+// syntax characters that they resemble.
+var lookalikes = map[rune]string{
+	'“': `"`, '”': `"`, '„': `"`, '«': `"`, '»': `"`, '＂': `"`, '‘': "'", '’': "'", '‚': "'", '′': "'", '–': "-", '—': "--", '‑': "-", '−': "-",
+	'：': ":", '，': ",", '\u00a0': plainSpace, '\u202f': plainSpace, '\u3000': plainSpace, '\u200b': invisible, '\ufeff': invisible,
+}
+
+const plainSpace, invisible = " ", ""
+
+// Lookalike describes the first character in text that only resembles a syntax character, for use
+// in a syntax error: "“ (U+201C) is used instead of \"". It returns "" if there is none.
+func Lookalike(text string) string {
+	for _, r := range text {
+		meant, known := lookalikes[r]
+		switch {
+		case !known:
+		case meant == invisible:
+			return fmt.Sprintf("remove the invisible character U+%04X", r)
+		case meant == plainSpace:
+			return fmt.Sprintf("U+%04X is used instead of a space", r)
+		default:
+			return fmt.Sprintf("%c (U+%04X) is used instead of %s", r, r, meant)
+		}
+	}
+	return ""
+}
+
+// WithLookalike appends to message the result of [Lookalike] for the given line of text.
+func WithLookalike(message, text string, line int) string {
+	lines := strings.SplitN(text, "\n", line+1)
+	if line < 1 || line > len(lines) {
+		return message
+	}
+	if is := Lookalike(lines[line-1]); is != "" {
+		return message + "; " + is
+	}
+	return message
+}

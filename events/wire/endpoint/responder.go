@@ -1,0 +1,82 @@
+package endpoint
+
+import (
+	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A responder sends the single reply to a request. It avoids micro's Respond, because micro reads
+// that method's state as soon as the handler returns, which would race.
+type responder struct {
+	service *Service
+	name    string // endpoint name
+	to      string
+}
+
+var marshalOptions = json.JoinOptions(json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
+
+var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
+
+// buffers pools reply buffers, which are reusable once the connection has copied them.
+var buffers = sync.Pool{New: func() any { return new([2 << 10]byte) }}
+
+// encode marshals a reply. Effects, the most common replies, are encoded into buffer if they fit.
+func encode(buffer []byte, reply any) ([]byte, error) {
+	if e, is := reply.(*wire.Effect); is && e != nil {
+		return effectCodec().Append(buffer[:0], e)
+	}
+	return json.Marshal(reply, marshalOptions)
+}
+
+func (a responder) respond(reply any, refusal *wire.Error) {
+	if refusal != nil {
+		a.refuse(refusal)
+		return
+	}
+	buffer := buffers.Get().(*[2 << 10]byte)
+	defer buffers.Put(buffer)
+	body, err := encode(buffer[:], reply)
+	if err != nil {
+		a.service.log.Error("cannot encode reply", "endpoint", a.name, "error", err)
+		a.refuse(wire.NewError(wire.LedgerUnavailable, "the reply cannot be encoded"))
+		return
+	}
+	a.send(&nats.Msg{Subject: a.to, Data: body})
+}
+
+func (a responder) refuse(refusal *wire.Error) {
+	if n, ok := a.service.errors.Load(a.name); ok {
+		n.(*atomic.Int64).Add(1)
+	}
+	body, err := json.Marshal(wire.ErrorReply{Error: refusal}, marshalOptions)
+	if err != nil { // the embedded effect cannot be encoded, so send the error without it
+		body, _ = json.Marshal(wire.ErrorReply{Error: &wire.Error{Code: refusal.Code, Message: refusal.Message, Field: refusal.Field}}, marshalOptions)
+	}
+	a.send(&nats.Msg{Subject: a.to, Data: body, Header: nats.Header{
+		wire.HeaderErrorCode: {strconv.Itoa(refusal.Code.Status())},
+		wire.HeaderError:     {string(refusal.Code)},
+	}})
+}
+
+func (a responder) send(m *nats.Msg) {
+	err := a.service.conn.PublishMsg(m)
+	if errors.Is(err, nats.ErrMaxPayload) && m.Header == nil {
+		a.refuse(wire.NewError(wire.RecordTooLarge, "the reply exceeds the maximum message size; request fewer items"))
+		return
+	}
+	if err != nil {
+		a.service.log.Warn("cannot send reply", "endpoint", a.name, "error", err)
+	}
+	if a.service.shared != nil {
+		a.service.shared.Answered(a.to)
+	}
+}
