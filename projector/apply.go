@@ -8,16 +8,16 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// Apply folds the next entry, shows the new state and wakes who waits for it. What
-// it changed is stored later. A *[eventlog.Distrust] says that the entry does not
-// follow, and nothing of it is applied (P5). A store that fails is a
-// [Projection.Fault], no error: the state goes on.
+// Apply folds the next entry, publishes the new state and wakes its waiters. The changes are stored
+// later. If the entry does not follow the current state, Apply returns a *[eventlog.Distrust] and
+// applies nothing (P5). A store failure is not an error: it is reported by [Projection.Fault], and
+// the in-memory state keeps advancing.
 func (p *Projection) Apply(ctx context.Context, e events.Stored) error {
 	return p.ApplyMany(ctx, []events.Stored{e})
 }
 
-// ApplyMany is [Projection.Apply] for consecutive entries. All of them are
-// applied, or those before the first that does not follow.
+// ApplyMany is like [Projection.Apply] for consecutive entries. It stops at the first entry that
+// does not follow.
 func (p *Projection) ApplyMany(ctx context.Context, entries []events.Stored) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -29,8 +29,8 @@ func (p *Projection) ApplyMany(ctx context.Context, entries []events.Stored) err
 	return err
 }
 
-// fold applies and shows entries, and reports whether the backlog is full: then it
-// must be stored before more is folded (P9).
+// fold applies entries and publishes the state. It reports whether the backlog is full, in which
+// case the backlog must be stored before the next fold (P9).
 func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
@@ -39,29 +39,31 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 		return false, ErrClosed
 	default:
 	}
-	followed, err := p.follow(entries)
+	followed, err := p.applyEntries(entries)
 	if len(followed) == 0 {
 		return false, err
 	}
 	if v := p.latest.Load(); v != nil {
-		p.base.Evict(v, 2*p.opts.Resident) // twice, as a writer has done it in the states that it hands over
+		// twice the limit, because the writer has already evicted from the states that it shares
+		p.base.Evict(v, 2*p.opts.Resident)
 	}
 	p.state.Store(p.base.Branch())
-	p.waiting.wake(followed)
+	p.waiters.wake(followed)
 	if p.backlog.due() {
-		signal(p.behind)
+		signal(p.backlogDue)
 	}
 	return p.backlog.full(), err
 }
 
-// follow applies entries, with the trace of each, up to the first that does not
+// applyEntries applies entries and records their traces, up to the first entry that does not
 // follow.
-func (p *Projection) follow(entries []events.Stored) ([]events.Stored, error) {
-	behind, late := p.trace, p.backlog
+func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, error) {
+	savedTrace, savedBacklog := p.trace, p.backlog
 	for i := range entries {
-		touched, err := p.next(&entries[i])
+		touched, err := p.applyNext(&entries[i])
 		if unread := p.base.Unread(); unread != nil {
-			p.base, p.trace, p.backlog = p.State().Branch(), behind, late // what it touched is written once more
+			// roll back; the touched records are written again later
+			p.base, p.trace, p.backlog = p.State().Branch(), savedTrace, savedBacklog
 			return nil, unread
 		}
 		if err != nil {
@@ -72,29 +74,29 @@ func (p *Projection) follow(entries []events.Stored) ([]events.Stored, error) {
 	return entries, nil
 }
 
-// next brings the state behind the next entry, and continues the trace. The log has shown the
-// entry: whoever has folded these bytes before has come to the same state (P2).
-func (p *Projection) next(e *events.Stored) (touched []aggregate.Key, err error) {
+// applyNext advances the state and the trace by one entry. It reuses the writer's state if there is
+// one, because folding the same bytes always gives the same state (P2).
+func (p *Projection) applyNext(e *events.Stored) (touched []aggregate.Key, err error) {
 	if aggregate.Follows(p.base, e) == nil {
 		if s := p.opts.Folded(e.SHA256); s != nil {
 			p.base = s
-			return traced(s, &p.trace), nil
+			return extendTrace(s, &p.trace), nil
 		}
 	}
-	return trace(p.base, &p.trace, e)
+	return applyAndTrace(p.base, &p.trace, e)
 }
 
-// trace applies the next entry to a state and continues its trace.
-func trace(s *aggregate.State, t *aggregate.Trace, e *events.Stored) (touched []aggregate.Key, err error) {
+// applyAndTrace applies the next entry to s and extends the trace t.
+func applyAndTrace(s *aggregate.State, t *aggregate.Trace, e *events.Stored) (touched []aggregate.Key, err error) {
 	if err := aggregate.Follows(s, e); err != nil {
 		return nil, &eventlog.Distrust{Reason: err.Error(), Seq: e.Seq}
 	}
 	s.Apply(e)
-	return traced(s, t), nil
+	return extendTrace(s, t), nil
 }
 
-// traced continues the trace by what an entry has touched.
-func traced(s *aggregate.State, t *aggregate.Trace) (touched []aggregate.Key) {
+// extendTrace extends t with the records that the last entry touched, and returns their keys.
+func extendTrace(s *aggregate.State, t *aggregate.Trace) (touched []aggregate.Key) {
 	*t, touched = s.Trace(*t)
 	s.ClearTouched()
 	return touched

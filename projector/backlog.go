@@ -8,39 +8,40 @@ import (
 )
 
 const (
-	// storeEvents and storeBytes are what is stored at once if nobody reads rows
-	// before. The more, the fewer versions of a record are written, and the longer
-	// the next read of rows may take: some 10 ms. A backlog of twice as much is full.
+	// storeEvents and storeBytes are the backlog size that triggers a store, unless a read forces
+	// one earlier. Larger values write fewer versions of each record, but delay the next read of
+	// rows by longer (about 10 ms). The backlog is full at twice this size.
 	storeEvents = 4 << 10
 	storeBytes  = 4 << 20
-	// batchBytes is what storeEvents of a busy ledger take as rows: a batch that grows is copied.
+	// batchBytes is the typical row size of storeEvents events. Preallocating it avoids copying the
+	// batch as it grows.
 	batchBytes = 2 << 20
-	// flushEvents is how many stored events a crash may take: as many as are folded
-	// again in about a second.
+	// flushEvents limits the stored but unflushed events that a crash can lose. Folding them again
+	// takes about a second.
 	flushEvents = 32 << 10
-	// window is how many bytes of rows are gathered before they are stored while the log
-	// is caught up with: those of some 130,000 events. Of an effect that comes and goes
-	// within a window neither record nor list rows are written. It takes memory, and a
-	// crash may take it.
+	// window is the number of bytes of rows to accumulate during catch-up, about 130,000 events. An
+	// effect that is created and collected within one window needs no record or list rows. A window
+	// uses memory, and a crash may lose it.
 	window = 8 << 20
-	// tablesFrom is the part of a window from which on rows go to the store in tables.
-	tablesFrom = 8
+	// ingestDivisor sets the batch size, window/ingestDivisor, from which rows are ingested as
+	// sstables.
+	ingestDivisor = 8
 )
 
-// backlog are the entries that are folded and not stored yet.
+// backlog contains the entries that have been folded but not yet stored.
 type backlog struct {
 	entries []events.Stored
-	traces  []aggregate.Trace          // behind each entry
-	touched map[aggregate.Key]struct{} // records that changed on the way, each once
-	// prepared are the effects that came to be on the way.
+	traces  []aggregate.Trace          // the trace after each entry
+	touched map[aggregate.Key]struct{} // the set of changed records
+	// prepared is the set of effects that these entries created.
 	prepared map[events.EffectID]struct{}
 	events   int
-	bytes    int // of bodies; decoded they take a few times that
+	bytes    int // total size of the bodies; decoded entries use several times as much
 }
 
 func (l *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.Key) {
 	kept := *e
-	kept.Body = nil // nobody asks for it any more
+	kept.Body = nil // not needed for storing
 	l.entries, l.traces = append(l.entries, kept), append(l.traces, t)
 	l.events += len(e.Events)
 	l.bytes += len(e.Body)
@@ -61,8 +62,8 @@ func (l *backlog) due() bool { return l.events >= storeEvents || l.bytes >= stor
 
 func (l *backlog) full() bool { return l.events >= 2*storeEvents || l.bytes >= 2*storeBytes }
 
-// take gives what is not stored yet, with the state that it led to.
-func (p *Projection) take() (*aggregate.State, backlog) {
+// takeBacklog removes and returns the backlog, together with the state after it.
+func (p *Projection) takeBacklog() (*aggregate.State, backlog) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
 	late := p.backlog
@@ -70,30 +71,29 @@ func (p *Projection) take() (*aggregate.State, backlog) {
 	return p.State(), late
 }
 
-// drain stores the backlog, or gives it up when there is no store any more (P6).
+// drain stores the backlog, or discards it if the store has failed (P6).
 func (p *Projection) drain() {
-	if p.read(p.relieve) != nil {
-		p.take()
+	if p.read(p.spillBacklog) != nil {
+		p.takeBacklog()
 	}
 }
 
-// relieve takes the backlog off the memory: it is stored, or gathered as long as there is
-// more to come and room.
-func (p *Projection) relieve(db *pebble.DB) error {
+// spillBacklog empties the backlog. During catch-up it only adds it to the pending batch, until
+// that reaches the window size. Otherwise it stores it.
+func (p *Projection) spillBacklog(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
-	if p.hurried.Load() {
+	if p.catchingUp.Load() {
 		if _, err := p.gather(); err != nil || p.batch.Len() < p.window {
 			return err
 		}
 	}
-	return p.storeNext(db)
+	return p.storeLocked(db)
 }
 
-// store brings the rows to the state that is shown. A store that fails is the
-// fault.
+// store brings the rows up to date with the published state. A failure marks the store as failed.
 func (p *Projection) store(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
-	return p.storeNext(db)
+	return p.storeLocked(db)
 }

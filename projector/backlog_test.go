@@ -69,9 +69,9 @@ func TestAnswersBeforeStored(t *testing.T) {
 	defer p.storing.Unlock()
 	got := awaited(context.Background(), p, seenAt(id, before+1), terminal)
 	for waits := false; !waits; runtime.Gosched() {
-		p.waiting.mu.Lock()
-		waits = len(p.waiting.effects) > 0
-		p.waiting.mu.Unlock()
+		p.waiters.mu.Lock()
+		waits = len(p.waiters.effects) > 0
+		p.waiters.mu.Unlock()
 	}
 	for _, e := range w.entries[before:] {
 		apply(t, p, e)
@@ -192,7 +192,7 @@ func TestBacklogIsBounded(t *testing.T) {
 	if p.stored.Seq() == 0 || !(most >= storeEvents) {
 		t.Errorf("stored at entry %d, with a backlog of %d events at most", p.stored.Seq(), most)
 	}
-	p.fault.set(errors.New("no more"))
+	p.monitor.set(errors.New("no more"))
 	bounded()
 	if p.State().Seq() < 180 {
 		t.Errorf("stopped at entry %d", p.State().Seq())

@@ -28,7 +28,7 @@ func story(t *testing.T, w *world, window int, files vfs.FS, opening func(bool))
 		defer opening(false)
 		p := open(t, "p", files)
 		if window > 0 {
-			p.hurried.Store(true)
+			p.catchingUp.Store(true)
 			p.window = window
 		}
 		return p

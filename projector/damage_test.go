@@ -202,7 +202,7 @@ func TestDamageWhileOpen(t *testing.T) {
 	p := open(t, "p", vfs.NewMem())
 	defer func() { _ = p.Close() }()
 	apply(t, p, w.entries...)
-	p.fault.corruption(pebble.DataCorruptionInfo{Details: errors.New("block")})
+	p.monitor.onCorruption(pebble.DataCorruptionInfo{Details: errors.New("block")})
 	if _, err := p.Positions(id, events.Position{}); err == nil {
 		t.Error("positions of a damaged store")
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Digest is the SHA-256 over what every row says, keys in order, keys and values
-// behind their lengths (8 bytes, big-endian): equal logs up to the position, equal
-// digests (P2). It reads the whole store.
+// Digest returns the SHA-256 of the logical contents of all rows in key order. Each key and value
+// is prefixed with its 8-byte big-endian length. Projections of the same log prefix have the same
+// digest (P2). Digest reads the whole store.
 func (p *Projection) Digest() (events.Digest, error) {
 	sum := sha256.New()
 	var length [8]byte
@@ -20,11 +20,11 @@ func (p *Projection) Digest() (events.Digest, error) {
 		sum.Write(b)
 	}
 	err := p.snapshot(func(s snapshot) error {
-		w, err := walkOf(s.rows)
+		w, err := newRowIterator(s.rows)
 		if err != nil {
 			return err
 		}
-		for ; w.there; w.next() {
+		for ; w.valid; w.next() {
 			add(w.key)
 			add(w.value)
 		}

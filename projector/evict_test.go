@@ -24,7 +24,7 @@ func small(t *testing.T, files vfs.FS) *Projection {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.mendAfter = time.Millisecond
+	p.reopenDelay = time.Millisecond
 	return p
 }
 
@@ -91,7 +91,7 @@ func TestEvictedWithoutStore(t *testing.T) {
 	if v := ask[*wire.Effect](t, q, producer, wire.EffectGet, get); v.State != wire.StateSettled {
 		t.Fatal(v.State)
 	}
-	p.fault.set(errors.New("the disk is gone"))
+	p.monitor.set(errors.New("the disk is gone"))
 	p.abandon()
 	if refusal := refused(t, q, producer, wire.EffectGet, get); refusal.Code != wire.LedgerUnavailable {
 		t.Error(refusal)
@@ -143,7 +143,7 @@ func TestStoreWithoutView(t *testing.T) {
 	if err := p.read(p.store); !errors.Is(err, ErrUnread) || p.Fault() == nil {
 		t.Fatal("rows were stored without what they replace", err)
 	}
-	if err := p.mend(t.Context(), w.log); err != nil {
+	if err := p.reopenStore(t.Context(), w.log); err != nil {
 		t.Fatal(err)
 	}
 	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
@@ -180,7 +180,7 @@ var _ aggregate.Snapshot = (*view)(nil)
 func (p *Projection) look(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
-	p.show(db)
+	p.publishView(db)
 	return nil
 }
 

@@ -9,20 +9,20 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// errFenced: the store was given up.
-var errFenced = errors.New("this store has failed, and writes nothing any more")
+// errFenced is returned for writes to an abandoned store.
+var errFenced = errors.New("the store has failed and accepts no more writes")
 
-// fence is the file system of one store. What is left of a store that failed may still be
-// at work: behind a closed fence it changes no file, and another can be opened in its place.
+// A fence wraps the file system of one store. A failed store may still have running goroutines.
+// Closing the fence blocks their writes, so that a new store can be opened in the same directory.
 type fence struct {
 	vfs.FS
 
-	writing sync.RWMutex // held for each change; guards the two below
+	writing sync.RWMutex // read-locked during each write; guards closed and locks
 	closed  bool
 	locks   []io.Closer
 }
 
-// close ends every change, and gives the locks back.
+// close blocks all further writes and releases the file locks.
 func (f *fence) close() {
 	f.writing.Lock()
 	defer f.writing.Unlock()
@@ -50,7 +50,7 @@ func (f *fence) open(work func() (vfs.File, error)) (file vfs.File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return &fenced{File: file, fence: f}, nil
+	return &fencedFile{File: file, fence: f}, nil
 }
 
 func (f *fence) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
@@ -88,7 +88,7 @@ func (f *fence) MkdirAll(dir string, mode os.FileMode) error {
 // Unwrap implements [vfs.FS].
 func (f *fence) Unwrap() vfs.FS { return f.FS }
 
-// Lock takes a lock that ends with the fence at the latest.
+// Lock acquires a file lock that is released no later than when the fence closes.
 func (f *fence) Lock(name string) (io.Closer, error) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
@@ -108,13 +108,13 @@ type closer func() error
 
 func (c closer) Close() error { return c() }
 
-// fenced is a file that is written behind the fence.
-type fenced struct {
+// fencedFile is a file whose writes go through a fence.
+type fencedFile struct {
 	vfs.File
 	fence *fence
 }
 
-func (f *fenced) Write(b []byte) (n int, err error) {
+func (f *fencedFile) Write(b []byte) (n int, err error) {
 	err = f.fence.change(func() (err error) {
 		n, err = f.File.Write(b)
 		return err
@@ -122,7 +122,7 @@ func (f *fenced) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-func (f *fenced) WriteAt(b []byte, at int64) (n int, err error) {
+func (f *fencedFile) WriteAt(b []byte, at int64) (n int, err error) {
 	err = f.fence.change(func() (err error) {
 		n, err = f.File.WriteAt(b, at)
 		return err

@@ -13,19 +13,19 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// filter is what a list request asks for.
+// A filter contains the conditions of a list request.
 type filter struct {
 	caller       aggregate.Caller
 	state        wire.State
 	operation    events.OperationName
 	task         events.TaskID
-	rest         wire.EffectFilter
-	own          bool           // the caller sees its own alone
-	since, until events.Instant // created in [since, until); zero: no bound
+	unindexed    wire.EffectFilter
+	ownOnly      bool           // the caller sees only its own effects
+	since, until events.Instant // creation time range [since, until); zero means unbounded
 }
 
 func filterOf(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
-	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, rest: r.EffectFilter}
+	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter}
 	for _, bound := range []struct {
 		field, text string
 		at          *events.Instant
@@ -42,14 +42,16 @@ func filterOf(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
 	return f, nil
 }
 
-// spans are the rows that hold every match, in the narrowest table: before is
-// the cursor.
+// spans returns key ranges that contain every match, using the most selective index. before is the
+// cursor.
 func (f *filter) spans(before events.EffectID) []span {
 	tenant := f.caller.Tenant
 	switch {
 	case f.task != "":
 		return []span{f.span(taskPrefix(tenant, f.task), before)}
-	case f.state == wire.StateRefused: // these show as refused from the moment that something ended them
+	case f.state == wire.StateRefused:
+		// prepared and permitted effects appear as refused as soon as they can no longer be
+		// admitted
 		return []span{f.span(statePrefix(tenant, wire.StateRefused), before), f.span(statePrefix(tenant, wire.StatePrepared), before),
 			f.span(statePrefix(tenant, wire.StatePermitted), before)}
 	case f.state != "":
@@ -60,7 +62,7 @@ func (f *filter) spans(before events.EffectID) []span {
 	return []span{f.span(createdPrefix(tenant), before)}
 }
 
-// span bounds a table by time, as exactly as ids tell it, and by the cursor.
+// span limits an index by the cursor and by time, to the millisecond precision of ids.
 func (f *filter) span(prefix []byte, before events.EffectID) span {
 	s := span{prefix: prefix, to: string(before)}
 	if f.since > 0 {
@@ -72,12 +74,12 @@ func (f *filter) span(prefix []byte, before events.EffectID) span {
 		}
 	}
 	if s.to != "" && s.to < s.from {
-		s.to = s.from // nothing; bounds must not cross
+		s.to = s.from // empty range; the bounds must not cross
 	}
 	return s
 }
 
-// firstID is the lowest effect id of the millisecond of an instant.
+// firstID returns the lowest effect id in the millisecond of at.
 func firstID(at events.Instant) string {
 	var id ulid.ULID
 	if id.SetTime(ulid.Timestamp(at.Time())) != nil {
@@ -86,21 +88,20 @@ func firstID(at events.Instant) string {
 	return id.String()
 }
 
-// fits decides on what the effect shows. Whether the caller may see it is
-// another question.
-func (f *filter) fits(e *wire.Effect) bool {
+// matches reports whether e passes the indexed filters. It does not check the caller's access.
+func (f *filter) matches(e *wire.Effect) bool {
 	return (f.state == "" || e.State == f.state) && (f.operation == "" || e.Operation == f.operation) &&
 		(f.task == "" || e.TaskID == f.task) && e.CreatedAt >= f.since && (f.until == 0 || e.CreatedAt < f.until)
 }
 
-// A cursor is the last effect of a page, behind the digest of what was asked for
-// and by whom: it goes on with the same question only.
+// digest returns a hash of the filter and the caller. A cursor is this digest followed by the last
+// effect of a page, so it is valid only for the same query.
 
 func (f *filter) digest() []byte {
 	times := binary.BigEndian.AppendUint64(nil, uint64(f.since))
 	times = binary.BigEndian.AppendUint64(times, uint64(f.until))
 	sum := events.DigestBytes(keyOf(tableCreated, string(f.caller.Tenant), string(f.caller.Principal), string(f.state),
-		string(f.operation), string(f.task), string(times), string(events.CanonicalOf(&f.rest))))
+		string(f.operation), string(f.task), string(times), string(events.CanonicalOf(&f.unindexed))))
 	return []byte(sum[:16])
 }
 
@@ -108,15 +109,15 @@ func (f *filter) cursor(last events.EffectID) string {
 	return base64.RawURLEncoding.EncodeToString(append(f.digest(), last...))
 }
 
-// resume reads a cursor: the effect before which to go on.
-func (f *filter) resume(cursor string) (events.EffectID, *wire.Error) {
+// parseCursor returns the effect id before which the next page starts.
+func (f *filter) parseCursor(cursor string) (events.EffectID, *wire.Error) {
 	if cursor == "" {
 		return "", nil
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
 	last, ours := strings.CutPrefix(string(raw), string(f.digest()))
 	if err != nil || !ours || last == "" || len(last) > math.MaxUint8 {
-		return "", wire.FieldError(wire.InvalidRequest, "cursor", "it does not belong to this list")
+		return "", wire.FieldError(wire.InvalidRequest, "cursor", "it does not belong to this query")
 	}
 	return events.EffectID(last), nil
 }

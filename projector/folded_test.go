@@ -37,7 +37,7 @@ func TestFoldedIsTheFold(t *testing.T) {
 	plain, want := aggregate.New(), aggregate.Trace{}
 	apply(t, p, w.entries...)
 	for i := range w.entries {
-		if _, err := trace(plain, &want, &w.entries[i]); err != nil {
+		if _, err := applyAndTrace(plain, &want, &w.entries[i]); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -52,14 +52,14 @@ func TestFoldedIsTheFold(t *testing.T) {
 		for n := 1; len(w.entries) < entries; n++ {
 			w.grow(random, 1)
 			if n%37 == 0 {
-				p.fault.set(errors.New("the disk is gone"))
-				if err := p.mend(t.Context(), w.log); err != nil {
+				p.monitor.set(errors.New("the disk is gone"))
+				if err := p.reopenStore(t.Context(), w.log); err != nil {
 					t.Fatal(err)
 				}
 			}
 			for _, e := range w.entries[p.State().Seq():] {
 				apply(t, p, e)
-				if _, err := trace(plain, &want, &e); err != nil || p.trace != want {
+				if _, err := applyAndTrace(plain, &want, &e); err != nil || p.trace != want {
 					t.Fatalf("entry %d led to another state: %v", e.Seq, err)
 				}
 			}
@@ -105,8 +105,8 @@ func TestMendedWithoutFolded(t *testing.T) {
 		}
 	}
 	writes = true
-	p.fault.set(pebble.ErrCorruption)
-	if err := p.mend(t.Context(), w.log); err != nil {
+	p.monitor.set(pebble.ErrCorruption)
+	if err := p.reopenStore(t.Context(), w.log); err != nil {
 		t.Fatal(err)
 	}
 	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {

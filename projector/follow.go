@@ -11,39 +11,38 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// reader gives entries of the log.
+// reader reads entries from the log.
 type reader interface {
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 }
 
-// log is what the projection follows.
+// log is the subset of [eventlog.Log] that the projection uses.
 type log interface {
 	reader
 	Last(ctx context.Context) (uint64, error)
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
 }
 
-// CatchUp applies everything that the log holds, many entries to a batch. It
-// calls progress, if there is one, with the entries applied and the entries of
-// the log. A *[eventlog.Distrust] says that the log does not go on from what was
-// applied before.
+// CatchUp applies all entries of the log, in large batches. If progress is not nil, it is called
+// with the number of applied entries and the total. CatchUp returns a *[eventlog.Distrust] if the
+// log does not continue the entries that were applied before.
 func (p *Projection) CatchUp(ctx context.Context, l log, progress func(done, total uint64)) error {
-	if err := p.meets(ctx, l); err != nil {
+	if err := p.checkLastApplied(ctx, l); err != nil {
 		return err
 	}
 	total, err := l.Last(ctx)
 	if err != nil {
 		return fmt.Errorf("catch up: %w", err)
 	}
-	p.hurried.Store(true)
+	p.catchingUp.Store(true)
 	defer p.drain()
-	defer p.hurried.Store(false)
+	defer p.catchingUp.Store(false)
 	ctx, cancel := context.WithCancel(ctx)
 	var working sync.WaitGroup
 	defer working.Wait()
 	defer cancel()
-	working.Go(func() { p.keepStored(ctx, nil) })
-	ahead := make(chan reading)
+	working.Go(func() { p.storeLoop(ctx, nil) })
+	ahead := make(chan readResult)
 	working.Go(func() { readAhead(ctx, l, p.State().Seq()+1, ahead) })
 	for r := range ahead {
 		if err := p.ApplyMany(ctx, r.entries); err != nil {
@@ -59,18 +58,18 @@ func (p *Projection) CatchUp(ctx context.Context, l log, progress func(done, tot
 	return ctx.Err()
 }
 
-// reading is what a read of the log gave.
-type reading struct {
+// readResult is the result of one read of the log.
+type readResult struct {
 	entries []events.Stored
 	err     error
 }
 
-// readAhead reads and decodes what follows while what was read is applied, up to the
-// end of the log or an error.
-func readAhead(ctx context.Context, l reader, from uint64, out chan<- reading) {
+// readAhead reads and decodes entries concurrently with applying them, until the end of the log or
+// an error.
+func readAhead(ctx context.Context, l reader, from uint64, out chan<- readResult) {
 	defer close(out)
 	for {
-		var r reading
+		var r readResult
 		r.entries, r.err = l.Read(ctx, from, 0)
 		from += uint64(len(r.entries))
 		select {
@@ -84,8 +83,8 @@ func readAhead(ctx context.Context, l reader, from uint64, out chan<- reading) {
 	}
 }
 
-// meets checks that the log holds the last entry applied.
-func (p *Projection) meets(ctx context.Context, l reader) error {
+// checkLastApplied verifies that the log contains the last applied entry.
+func (p *Projection) checkLastApplied(ctx context.Context, l reader) error {
 	head := p.State().Head()
 	if head.Seq == 0 {
 		return nil
@@ -95,22 +94,21 @@ func (p *Projection) meets(ctx context.Context, l reader) error {
 		return fmt.Errorf("catch up: %w", err)
 	}
 	if found.SHA256 != head.SHA256 {
-		return &eventlog.Distrust{Reason: "it is not the entry that the projection applied", Seq: head.Seq}
+		return &eventlog.Distrust{Reason: "it differs from the entry that the projection applied", Seq: head.Seq}
 	}
 	return nil
 }
 
-// Run applies entries as they are committed. It returns nil when ctx ends, and a
-// *[eventlog.Distrust] when the log is not to be trusted; what was applied can be
-// read all the same.
+// Run applies entries as they are committed. It returns nil when ctx is canceled, and a
+// *[eventlog.Distrust] if the log cannot be trusted. Reads keep working in either case.
 func (p *Projection) Run(ctx context.Context, l log) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var storing sync.WaitGroup
-	storing.Go(func() { p.keepStored(ctx, l) })
+	storing.Go(func() { p.storeLoop(ctx, l) })
 	defer storing.Wait()
 	defer cancel()
 	head := p.State().Head()
-	err := l.Tail(ctx, head.Seq+1, head.SHA256, func(e events.Stored) error { return p.applyRead(ctx, e) })
+	err := l.Tail(ctx, head.Seq+1, head.SHA256, func(e events.Stored) error { return p.applyWithRetry(ctx, e) })
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		return nil
 	}
@@ -118,46 +116,46 @@ func (p *Projection) Run(ctx context.Context, l log) error {
 	return fmt.Errorf("projector: %w", err)
 }
 
-// applyRead is [Projection.Apply] for an entry that may need a record which cannot be read
-// until the store is mended.
-func (p *Projection) applyRead(ctx context.Context, e events.Stored) error {
+// applyWithRetry is like [Projection.Apply], but retries while a required record is unreadable,
+// until the store has been reopened.
+func (p *Projection) applyWithRetry(ctx context.Context, e events.Stored) error {
 	for {
 		err := p.Apply(ctx, e)
 		if !errors.Is(err, ErrUnread) {
 			return err
 		}
 		select {
-		case <-time.After(p.mendAfter / 4):
+		case <-time.After(p.reopenDelay / 4):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// calm is how long what is stored may wait to become durable when little comes.
-const calm = time.Minute
+// idleFlushInterval is the longest time that applied entries stay unflushed under light load.
+const idleFlushInterval = time.Minute
 
-// keepStored stores the backlog before it is full, so that nobody waits for it. A store
-// that failed is mended from the log, if there is one.
-func (p *Projection) keepStored(ctx context.Context, l log) {
-	tick := time.NewTicker(calm)
+// storeLoop stores the backlog in the background before it fills up and blocks Apply. If l is not
+// nil, it also reopens a failed store.
+func (p *Projection) storeLoop(ctx context.Context, l log) {
+	tick := time.NewTicker(idleFlushInterval)
 	defer tick.Stop()
-	wait := p.mendAfter
-	again := time.NewTimer(wait)
-	defer again.Stop()
+	wait := p.reopenDelay
+	retry := time.NewTimer(wait)
+	defer retry.Stop()
 	for {
 		select {
-		case <-p.behind:
+		case <-p.backlogDue:
 			p.drain()
 		case <-tick.C:
-			_ = p.read(p.settle) // a store that fails is the fault
-		case <-again.C:
-			if l == nil || p.Fault() == nil || p.mend(ctx, l) == nil {
-				wait = p.mendAfter
+			_ = p.read(p.flushAsync) // a failure is recorded in the monitor
+		case <-retry.C:
+			if l == nil || p.Fault() == nil || p.reopenStore(ctx, l) == nil {
+				wait = p.reopenDelay
 			} else {
-				wait = min(2*wait, mendLast)
+				wait = min(2*wait, maxReopenDelay)
 			}
-			again.Reset(wait)
+			retry.Reset(wait)
 		case <-ctx.Done():
 			return
 		}

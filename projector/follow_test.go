@@ -125,10 +125,10 @@ func TestStoreFails(t *testing.T) {
 	files := vfs.NewMem()
 	p := open(t, "p", files)
 	apply(t, p, w.entries...)
-	p.mendAfter = time.Hour
+	p.reopenDelay = time.Hour
 	stop := runs(p, w.log)
 	q := queries(p, w)
-	p.fault.set(errors.New("no more"))
+	p.monitor.set(errors.New("no more"))
 	id := w.settled()
 	v, err := p.Await(context.Background(), seenAt(id, len(w.entries)), terminal)
 	if err != nil || v.State != wire.StateSettled {
@@ -166,7 +166,7 @@ func TestStoreIsMended(t *testing.T) {
 	}{
 		{"the disk is full", func(p *Projection, full *atomic.Bool) error { full.Store(true); return p.flush() }},
 		{"a block is damaged", func(p *Projection, _ *atomic.Bool) error {
-			p.fault.corruption(pebble.DataCorruptionInfo{Details: errors.New("block")})
+			p.monitor.onCorruption(pebble.DataCorruptionInfo{Details: errors.New("block")})
 			return p.Fault()
 		}},
 	} {
@@ -180,7 +180,7 @@ func TestStoreIsMended(t *testing.T) {
 				return nil
 			}))
 			p := open(t, "p", files)
-			p.mendAfter = time.Millisecond
+			p.reopenDelay = time.Millisecond
 			apply(t, p, w.entries...)
 			if err := c.fails(p, full); err == nil || p.Fault() == nil {
 				t.Fatal("nothing failed", err)

@@ -10,15 +10,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// get answers effect.get, at once or when the effect is where the caller waits
-// for it to be.
+// get serves effect.get. If the request has a wait, it blocks until the effect reaches that state.
 func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest) (any, *wire.Error) {
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()
-	if refusal := q.reach(ctx, r.MinPosition, r.TimeoutMS); refusal != nil {
+	if refusal := q.awaitMinPosition(ctx, r.MinPosition, r.TimeoutMS); refusal != nil {
 		return nil, refusal
 	}
-	id, err := q.named(c.Tenant, r)
+	id, err := q.resolveID(c.Tenant, r)
 	if err != nil {
 		return nil, unreadable(err)
 	}
@@ -39,13 +38,13 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	case !errors.Is(err, context.DeadlineExceeded):
 		return nil, unreadable(err)
 	}
-	timeout := wire.NewError(wire.WaitTimeout, "the effect goes on; ask again")
+	timeout := wire.NewError(wire.WaitTimeout, "the effect is still in progress; retry the same request to keep waiting")
 	timeout.Effect = later
 	return nil, timeout
 }
 
-// named is the effect that a request means, by whichever of its names; empty if there is none.
-func (q *Queries) named(tenant events.Tenant, r wire.GetRequest) (events.EffectID, error) {
+// resolveID returns the id of the effect that r identifies, or "" if there is none.
+func (q *Queries) resolveID(tenant events.Tenant, r wire.GetRequest) (events.EffectID, error) {
 	switch {
 	case r.EffectID != "":
 		return r.EffectID, nil
@@ -77,8 +76,8 @@ func (q *Queries) keyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 	return first, state.Unread()
 }
 
-// visible is the view of an effect that the caller may see; any other does not
-// exist for the caller (P7).
+// visible returns the view of an effect. If the caller may not see it, it reports that the effect
+// does not exist (P7).
 func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.EffectID) (*wire.Effect, *wire.Error) {
 	state := q.projection.State()
 	if e := state.Effect(id); e != nil {
@@ -104,8 +103,8 @@ func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.Eff
 	return state.CollectedView(left), nil
 }
 
-// asPrepared reads from the log what an effect that left the live state was
-// bound to: by that it is decided who may see it, as before.
+// asPrepared reconstructs a collected effect from its prepared event, so that the same access rules
+// apply as before it was collected.
 func (q *Queries) asPrepared(ctx context.Context, id events.EffectID) (*aggregate.Effect, error) {
 	at, err := q.projection.Positions(id, events.Position{})
 	if err != nil {

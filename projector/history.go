@@ -11,16 +11,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// errMissing: the log does not hold an event where the projection has seen it.
-var errMissing = errors.New("the log does not hold the event")
+// errMissing is returned when the log has no event at a position that the projection recorded.
+var errMissing = errors.New("the event is missing from the log")
 
-// history answers effect.history: every event that names the effect, oldest
-// first, as the log holds it.
+// history serves effect.history. It returns the logged events of an effect, oldest first.
 func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.HistoryRequest) (any, *wire.Error) {
-	if refusal := q.reach(ctx, r.MinPosition, 0); refusal != nil {
+	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
 	}
-	behind, refusal := cursorPosition(r.Cursor)
+	after, refusal := cursorPosition(r.Cursor)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -28,7 +27,7 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	if refusal != nil {
 		return nil, refusal
 	}
-	positions, err := q.projection.Positions(r.EffectID, behind)
+	positions, err := q.projection.Positions(r.EffectID, after)
 	if err != nil {
 		return nil, unreadable(err)
 	}
@@ -37,7 +36,8 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	out := &wire.History{Position: v.Position}
 	size := 0
 	for _, at := range positions {
-		if v.Position.Less(at) { // applied since: it belongs to a later answer (P4)
+		// applied after the view was taken, so it belongs to a later reply (P4)
+		if v.Position.Less(at) {
 			break
 		}
 		ev, n, err := q.event(ctx, at)
@@ -80,8 +80,8 @@ func withPermittedFields(s *aggregate.State, c aggregate.Caller, ev *events.Even
 	return &one, true
 }
 
-// withoutPayload is an event as who does not read the log sees it, and whether that is less
-// than the log has: what was asked for stands where it was bound, and in what policy was asked.
+// withoutPayload redacts an event for a caller who may not read the log, and reports whether it
+// removed anything. The payload appears in the prepared event and in the permit's Cedar request.
 func withoutPayload(ev *events.Event) (shown *events.Event, less bool) {
 	one := *ev
 	switch d := ev.Data.(type) {
@@ -93,19 +93,19 @@ func withoutPayload(ev *events.Event) (shown *events.Event, less bool) {
 		less = true
 		d.Permit.Authorization.CedarRequest = policy.WithoutPayload(d.Permit.Authorization.CedarRequest)
 		one.Data = d
-	default: // nothing else holds any of it
+	default: // other events contain no payload
 	}
 	return &one, less
 }
 
-// cursorPosition reads the cursor of a history: the last position of a page.
+// cursorPosition parses a history cursor, which is the last position of the previous page.
 func cursorPosition(cursor string) (events.Position, *wire.Error) {
 	if cursor == "" {
 		return events.Position{}, nil
 	}
 	at, err := events.ParsePosition(cursor)
 	if err != nil {
-		return at, wire.FieldError(wire.InvalidRequest, "cursor", "it does not belong to this list")
+		return at, wire.FieldError(wire.InvalidRequest, "cursor", "it does not belong to this query")
 	}
 	return at, nil
 }

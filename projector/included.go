@@ -11,9 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Included finds what is to be proven of an effect that the caller may see: its
-// events, where the log has them, and the receipt of its admission. The proofs are
-// the caller's to add.
+// Included returns the events of an effect that c may see, with their log positions and the
+// admission receipt. The caller adds the proofs.
 func (q *Queries) Included(ctx context.Context, c aggregate.Caller, r wire.InclusionRequest) (*wire.Inclusion, *wire.Error) {
 	before := q.projection.misses()
 	found, refusal := q.included(ctx, c, r)
@@ -24,7 +23,7 @@ func (q *Queries) Included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 }
 
 func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.InclusionRequest) (*wire.Inclusion, *wire.Error) {
-	if refusal := q.reach(ctx, "", 0); refusal != nil {
+	if refusal := q.awaitMinPosition(ctx, "", 0); refusal != nil {
 		return nil, refusal
 	}
 	v, refusal := q.visible(ctx, c, r.EffectID)
@@ -49,10 +48,10 @@ func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 			return nil, unreadable(err)
 		}
 		if e.Events[at.Index].EffectID != r.EffectID {
-			continue // it was collected together with others, who are not shown
+			continue // a collected event, which also lists other effects
 		}
 		if d, claimed := e.Events[at.Index].Data.(events.Dispatched); claimed {
-			out.Receipt = &d.Receipt // also of an effect that left the live state
+			out.Receipt = &d.Receipt // available even if the effect was collected
 		}
 		if _, admitted := e.Events[at.Index].Data.(events.Admitted); r.Receipt && !admitted {
 			continue
@@ -60,7 +59,7 @@ func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 		out.Events = append(out.Events, wire.Included{Position: at, SHA256: events.DigestBytes(checkpoint.Bodies(&e)[at.Index]), EntrySHA256: e.SHA256, EntryTime: e.Time})
 	}
 	if len(out.Events) == 0 {
-		return nil, wire.NewError(wire.IllegalTransition, "the effect was not admitted: there is no receipt")
+		return nil, wire.NewError(wire.IllegalTransition, "the effect was not admitted, so it has no receipt")
 	}
 	return out, nil
 }

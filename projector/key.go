@@ -11,17 +11,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// format is the version of the key space and of what its rows hold. Another one
-// is not read but rebuilt, save the one before, which packs no record.
+// format is the version of the key space and row encoding. A store with another version is rebuilt,
+// except for the previous version, which differs only in not compressing records.
 const (
-	format   = "6"
-	unpacked = "5"
+	format             = "6"
+	uncompressedFormat = "5"
 )
 
-// readable reports whether rows of a format can be read.
-func readable(found []byte) bool { return string(found) == format || string(found) == unpacked }
+// isReadableFormat reports whether this version can read a store with the given format.
+func isReadableFormat(found []byte) bool {
+	return string(found) == format || string(found) == uncompressedFormat
+}
 
-// The tables beside the records of the state.
+// Tables other than the state records.
 const (
 	tableFormat      byte = 'V'
 	tableCreated     byte = 'C'
@@ -35,13 +37,13 @@ const (
 	tableIdempotency byte = 'K'
 	tableTrace       byte = 'D'
 	tableDictionary  byte = 'Z'
-	tableKept        byte = 'X' // of a [Scratch] alone
+	tableUser        byte = 'X' // used only by [Scratch]
 )
 
-// listTables hold the live effects, one row each.
+// listTables are the list indexes. Each has one row per live effect.
 var listTables = [...]byte{tableCreated, tableState, tableOperation, tableTask}
 
-// keyOf joins names behind their lengths.
+// keyOf builds a key from a table and length-prefixed names.
 func keyOf(table byte, names ...string) []byte {
 	size := 1
 	for _, n := range names {
@@ -57,7 +59,7 @@ func keyOf(table byte, names ...string) []byte {
 
 var errName = errors.New("a key or value has a malformed name")
 
-// cutName takes one name off the front.
+// cutName removes one length-prefixed name from the front of b.
 func cutName(b []byte) (name string, rest []byte, err error) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
@@ -66,7 +68,7 @@ func cutName(b []byte) (name string, rest []byte, err error) {
 	return string(b[size : size+int(n)]), b[size+int(n):], nil
 }
 
-// effectOf reads the effect of a row of a list table behind the table's byte.
+// effectOf parses the effect id from a list index key, given without its table byte.
 func effectOf(table byte, rest []byte) (events.EffectID, error) {
 	names := 2
 	if table == tableCreated {
@@ -108,7 +110,7 @@ func positionKey(id events.EffectID, p events.Position) []byte {
 	return binary.BigEndian.AppendUint32(key, uint32(p.Index))
 }
 
-// positionOf reads what follows a [positionPrefix].
+// positionOf parses the part of a key that follows a [positionPrefix].
 func positionOf(rest []byte) (events.Position, error) {
 	if len(rest) != 12 {
 		return events.Position{}, errName
@@ -126,7 +128,8 @@ func intentKey(d events.Digest) []byte { return keyOf(tableIntent, string(d)) }
 
 func idempotencyKey(k events.IdempotencyKey) []byte { return keyOf(tableIdempotency, string(k)) }
 
-// idempotencyPrefix is that of all keys with this beginning: they are of one length.
+// idempotencyPrefix returns the row prefix for all idempotency keys that start with head. It relies
+// on all keys having the same length.
 func idempotencyPrefix(head events.IdempotencyKey) []byte {
 	whole := idempotencyKey("ek_" + events.IdempotencyKey(events.ZeroDigest))
 	return append(whole[:len(whole)-len("ek_")-len(events.ZeroDigest)], head...)
@@ -136,8 +139,8 @@ func dictionaryKey(n uint64) []byte { return binary.BigEndian.AppendUint64([]byt
 
 func traceKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{tableTrace}, seq) }
 
-// after is the first key behind every key with the prefix.
-func after(prefix []byte) []byte {
+// prefixEnd returns the smallest key that is greater than all keys with the prefix.
+func prefixEnd(prefix []byte) []byte {
 	end := append([]byte(nil), prefix...)
 	for i := len(end) - 1; i >= 0; i-- {
 		if end[i]++; end[i] != 0 {
@@ -164,8 +167,8 @@ var tableNames = map[byte]string{
 	byte(aggregate.KindOpenTask): "open tasks", byte(aggregate.KindSealed): "protected payloads",
 }
 
-// differs names a row for people.
-func differs(key []byte, how string) RowDifference {
+// rowDifference returns a difference with a human-readable description of the key.
+func rowDifference(key []byte, how string) RowDifference {
 	d := RowDifference{Table: tableNames[key[0]], How: how}
 	rest := key[1:]
 	switch key[0] {
@@ -180,7 +183,7 @@ func differs(key []byte, how string) RowDifference {
 		var names []string
 		for len(rest) > 0 {
 			name, behind, err := cutName(rest)
-			if err != nil { // the last one stands without its length
+			if err != nil { // the last name has no length prefix
 				name, behind = string(rest), nil
 			}
 			names, rest = append(names, name), behind

@@ -9,16 +9,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Bounds of a page.
+// Page limits.
 const (
 	defaultPage = 50
 	maxPage     = 500
-	pageBytes   = 512 << 10 // of the effects' events: a reply must fit a message
-	pageScan    = 10_000    // effects looked at; then the page ends, with a cursor
+	pageBytes   = 512 << 10 // total size of the effects' events, so that a reply fits in a message
+	pageScan    = 10_000    // effects scanned before a page ends with a cursor
 )
 
-// list answers effect.list: what the caller may see, newest first. A page may be
-// short, even empty, and still have a cursor.
+// list serves effect.list. It returns the effects that the caller may see, newest first. A short or
+// even empty page may still have a cursor.
 func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListRequest) (any, *wire.Error) {
 	limit, refusal := pageLimit(r.Limit, defaultPage)
 	if refusal != nil {
@@ -28,24 +28,24 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	if refusal != nil {
 		return nil, refusal
 	}
-	before, refusal := f.resume(r.Cursor)
+	before, refusal := f.parseCursor(r.Cursor)
 	if refusal != nil {
 		return nil, refusal
 	}
-	if refusal := q.reach(ctx, r.MinPosition, 0); refusal != nil {
+	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
 	}
 	user, known := q.projection.State().User(c.Actor())
 	if !known {
 		return nil, wire.NotInTable()
 	}
-	f.own = user.Role == events.RoleProducer
+	f.ownOnly = user.Role == events.RoleProducer
 	var out *page[*wire.Effect]
-	refusal = q.walk(&f, before, func(s *aggregate.State) looker {
+	refusal = q.walk(&f, before, func(s *aggregate.State) pageBuilder {
 		at := q.projection.now(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) {
 			v := s.View(e, at)
-			if !f.fits(v) || !f.rest.Matches(v) || !s.MaySee(c, e) {
+			if !f.matches(v) || !f.unindexed.Matches(v) || !s.MaySee(c, e) {
 				return nil, 0
 			}
 			return v, e.Size
@@ -63,20 +63,20 @@ func pageLimit(asked int64, otherwise int) (int, *wire.Error) {
 	case asked == 0:
 		return otherwise, nil
 	case asked > maxPage:
-		return 0, wire.FieldError(wire.InvalidRequest, "limit", "want an integer in 1 to 500")
+		return 0, wire.FieldError(wire.InvalidRequest, "limit", "want an integer from 1 to 500")
 	}
 	return int(asked), nil
 }
 
-// looker is a page that is being filled. Both return false when it is full.
-type looker interface {
-	take(events.EffectID) bool // puts an effect on the page if it belongs there
-	pass(events.EffectID) bool // of one that does not
+// A pageBuilder fills a page. Both methods return false when the page is full.
+type pageBuilder interface {
+	add(events.EffectID) bool  // adds the effect to the page if it matches
+	skip(events.EffectID) bool // counts an effect that is known not to match
 }
 
-// walk shows the effects that a filter may match, newest first, to what begin
-// returns, until that returns false.
-func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.State) looker) *wire.Error {
+// walk passes the candidates for a filter, newest first, to the builder that begin returns, until
+// the page is full.
+func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.State) pageBuilder) *wire.Error {
 	err := q.projection.snapshot(func(s snapshot) error {
 		page := begin(s.state)
 		var fault error
@@ -84,16 +84,16 @@ func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.
 			if !s.state.InMemory(id) {
 				out, err := f.rulesOut(s.rows, id)
 				if fault = err; out || err != nil {
-					return err == nil && page.pass(id)
+					return err == nil && page.skip(id)
 				}
 			}
-			return page.take(id)
+			return page.add(id)
 		})
 		return errors.Join(err, fault)
 	})
-	if err != nil && q.projection.Fault() != nil { // in memory, then
+	if err != nil && q.projection.Fault() != nil { // the store has failed, so list from memory
 		s := q.projection.State()
-		newestLive(s, before, begin(s).take)
+		newestLive(s, before, begin(s).add)
 		err = nil
 	}
 	if err != nil {
@@ -102,24 +102,25 @@ func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.
 	return nil
 }
 
-// page is a list being filled.
+// A page is a list reply under construction.
 type page[T comparable] struct {
 	wire.List[T]
-	filter  *filter
-	limit   int
-	state   *aggregate.State
-	show    func(*aggregate.Effect) (item T, size int64) // the zero item does not belong on the page
+	filter *filter
+	limit  int
+	state  *aggregate.State
+	// returns the zero item for an effect that does not match
+	render  func(*aggregate.Effect) (item T, size int64)
 	scanned int
 	bytes   int64
-	last    events.EffectID // looked at, and on the page if it belongs there
+	last    events.EffectID // the last effect that was fully processed
 }
 
 func newPage[T comparable](s *aggregate.State, f *filter, limit int, show func(*aggregate.Effect) (T, int64)) *page[T] {
-	return &page[T]{List: wire.List[T]{Position: s.Head().Last}, filter: f, limit: limit, state: s, show: show}
+	return &page[T]{List: wire.List[T]{Position: s.Head().Last}, filter: f, limit: limit, state: s, render: show}
 }
 
-// look counts an effect that is looked at; false when the page ends before it.
-func (p *page[T]) look() bool {
+// countScanned counts a scanned effect. It returns false if the scan limit ends the page first.
+func (p *page[T]) countScanned() bool {
 	if p.scanned++; p.scanned > pageScan {
 		p.Cursor = p.filter.cursor(p.last)
 		return false
@@ -127,23 +128,23 @@ func (p *page[T]) look() bool {
 	return true
 }
 
-func (p *page[T]) pass(id events.EffectID) bool {
-	if !p.look() {
+func (p *page[T]) skip(id events.EffectID) bool {
+	if !p.countScanned() {
 		return false
 	}
 	p.last = id
 	return true
 }
 
-// take looks at the next effect, and returns false when the page is full.
-func (p *page[T]) take(id events.EffectID) bool {
-	if !p.look() {
+// add adds the effect if it matches. It returns false when the page is full.
+func (p *page[T]) add(id events.EffectID) bool {
+	if !p.countScanned() {
 		return false
 	}
 	var item, none T
 	var size int64
 	if e := p.state.Effect(id); e != nil {
-		item, size = p.show(e)
+		item, size = p.render(e)
 	}
 	if item != none && len(p.Items) > 0 && (len(p.Items) == p.limit || p.bytes+size > pageBytes) {
 		p.Cursor = p.filter.cursor(p.last)

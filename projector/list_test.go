@@ -61,7 +61,7 @@ func TestListPages(t *testing.T) {
 		c := rapid.SampledFrom([]aggregate.Caller{producer, rival, operator, auditor}).Draw(rt, "who")
 		want := expected(w.state, c, r, w.at)
 		if rapid.Bool().Draw(rt, "without a store") {
-			p.fault.set(errors.New("no more"))
+			p.monitor.set(errors.New("no more"))
 		}
 		now := w.at
 		p.opts.Now = func() events.Instant { return now }
@@ -217,7 +217,7 @@ func TestPageBytes(t *testing.T) {
 	for _, size := range []int64{1, 20_000} {
 		p := newPage(w.state, &filter{caller: producer}, 500, func(e *aggregate.Effect) (*wire.Effect, int64) { return w.state.View(e, w.at), e.Size })
 		p.bytes = pageBytes - size
-		newestLive(w.state, "", p.take)
+		newestLive(w.state, "", p.add)
 		if len(p.Items) == 0 || len(p.Items) == 40 || p.Cursor == "" {
 			t.Errorf("%d left: %d items, cursor %q", size, len(p.Items), p.Cursor)
 		}

@@ -9,11 +9,10 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// load reads the state of a store, and makes an empty store one of this format. Of a store
-// with many records only what is not over is read: the rest is checked by Pebble when
-// somebody asks for it. Of any other every row is, and it is accepted only if the records and
-// the rows that lead to them agree (P6).
-func load(db *pebble.DB, v *views, f *fault, resident int) (*aggregate.State, aggregate.Trace, error) {
+// load reads the state from a store, or initializes an empty store. For a large store it reads only
+// the non-terminal records, and Pebble verifies the others when they are read. For a small store it
+// reads every row, and verifies that records and indexes agree (P6).
+func load(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.State, aggregate.Trace, error) {
 	var trace aggregate.Trace
 	state, err := loadState(db, v, f, resident)
 	if err == nil && state != nil && state.Seq() > 0 {
@@ -34,31 +33,32 @@ func load(db *pebble.DB, v *views, f *fault, resident int) (*aggregate.State, ag
 }
 
 // loadState returns nil for an empty store.
-func loadState(db *pebble.DB, v *views, f *fault, resident int) (*aggregate.State, error) {
+func loadState(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.State, error) {
 	empty, err := isEmpty(db)
 	if err != nil || empty {
 		return nil, err
 	}
 	found, err := get(db, formatKey())
 	if err == nil {
-		err = v.texts.open(db)
+		err = v.dicts.open(db)
 	}
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):
-		return nil, errors.New("it has no format version")
+		return nil, errors.New("the store has no format version")
 	case err != nil:
 		return nil, err
-	case !readable(found):
-		return nil, errors.New("it has another format version")
+	case !isReadableFormat(found):
+		return nil, errors.New("the store has an unsupported format version")
 	}
-	if string(found) == unpacked { // an earlier program could not read what is stored from now on
+	// older versions cannot read the compressed records written from now on
+	if string(found) == uncompressedFormat {
 		if err := db.Set(formatKey(), []byte(format), pebble.NoSync); err != nil {
 			return nil, err
 		}
 	}
 	state, err := aggregate.Restore(v.take(db, f, 0, ""), resident)
 	if err == nil && state.Seq() == 0 && state.Any() {
-		err = errors.New("it has records without a position")
+		err = errors.New("the store has records but no position")
 	}
 	return state, err
 }
@@ -72,8 +72,8 @@ func isEmpty(db *pebble.DB) (bool, error) {
 	return empty, errors.Join(it.Error(), it.Close())
 }
 
-// check compares what the rows say about each other. Pebble's checksums find
-// rows that changed; this finds rows that are not there.
+// check cross-checks the records and indexes. Pebble's checksums detect changed rows, and check
+// detects missing rows.
 func check(db pebble.Reader, s *aggregate.State) error {
 	var size, rows int64
 	whole := true
@@ -89,7 +89,7 @@ func check(db pebble.Reader, s *aggregate.State) error {
 		return errors.New("effect records are missing")
 	}
 	if faults := s.Check(); len(faults) > 0 {
-		return fmt.Errorf("tasks and effects do not agree: %w", faults[0])
+		return fmt.Errorf("task and effect records are inconsistent: %w", faults[0])
 	}
 	for i, table := range listTables {
 		err := scan(db, []byte{table}, func(rest, _ []byte) error {
@@ -99,7 +99,7 @@ func check(db pebble.Reader, s *aggregate.State) error {
 				return err
 			}
 			if want := listRows(s.Effect(id))[i]; want == nil || !bytes.Equal(want[1:], rest) {
-				return fmt.Errorf("table %c has a row that no effect accounts for", table)
+				return fmt.Errorf("table %c has a row without a matching effect", table)
 			}
 			return nil
 		})
@@ -113,7 +113,7 @@ func check(db pebble.Reader, s *aggregate.State) error {
 	return checkLeads(db, s)
 }
 
-// checkLeads compares the rows that lead to records with the records.
+// checkLeads verifies that the secondary index rows match the records.
 func checkLeads(db pebble.Reader, s *aggregate.State) error {
 	want := map[aggregate.Key]bool{}
 	s.EachRecord(func(k aggregate.Key, _ []byte) {
@@ -125,7 +125,7 @@ func checkLeads(db pebble.Reader, s *aggregate.State) error {
 		err := scan(db, []byte{byte(kind)}, func(id, _ []byte) error {
 			k := aggregate.Key{Kind: kind, ID: string(id)}
 			if !want[k] {
-				return fmt.Errorf("table %c has a row that no record accounts for", kind)
+				return fmt.Errorf("table %c has a row without a matching record", kind)
 			}
 			delete(want, k)
 			return nil
@@ -135,12 +135,12 @@ func checkLeads(db pebble.Reader, s *aggregate.State) error {
 		}
 	}
 	if len(want) > 0 {
-		return errors.New("rows that lead to records are missing")
+		return errors.New("index rows are missing")
 	}
 	return nil
 }
 
-// readTrace reads the trace behind an entry that was stored.
+// readTrace reads the stored trace after entry seq.
 func readTrace(db pebble.Reader, seq uint64) (t aggregate.Trace, err error) {
 	value, err := get(db, traceKey(seq))
 	if err == nil && len(value) != len(t) {
@@ -154,7 +154,7 @@ func readTrace(db pebble.Reader, seq uint64) (t aggregate.Trace, err error) {
 
 // scan calls f for every row with the prefix, in order, with the rest of its key.
 func scan(db pebble.Reader, prefix []byte, f func(rest, value []byte) error) error {
-	it, err := db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func scan(db pebble.Reader, prefix []byte, f func(rest, value []byte) error) err
 	return errors.Join(err, it.Error(), it.Close())
 }
 
-// get returns a copy of one row; [pebble.ErrNotFound] if there is none.
+// get returns a copy of a row's value, or [pebble.ErrNotFound].
 func get(db pebble.Reader, key []byte) ([]byte, error) {
 	value, closer, err := db.Get(key)
 	if err != nil {

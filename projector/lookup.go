@@ -9,11 +9,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// EffectOfName is the effect that a run and causal id name; empty if none. It
-// may have left the live state.
+// EffectOfName returns the effect with the given run and causal id, or "" if there is none. The
+// effect may have been collected.
 func (p *Projection) EffectOfName(n Name) (events.EffectID, error) { return p.effect(nameKey(n)) }
 
-// EffectOfIntent is the effect whose admission fixed the intent; empty if none.
+// EffectOfIntent returns the effect with the given intent digest, or "" if there is none.
 func (p *Projection) EffectOfIntent(d events.Digest) (events.EffectID, error) {
 	return p.effect(intentKey(d))
 }
@@ -46,8 +46,8 @@ func (p *Projection) effect(key []byte) (events.EffectID, error) {
 	return events.EffectID(id), err
 }
 
-// NameOf is what the producer calls an effect; the zero Name if there is none.
-// The effect may have left the live state.
+// NameOf returns the producer's name for an effect, or the zero Name if there is no such effect.
+// The effect may have been collected.
 func (p *Projection) NameOf(id events.EffectID) (Name, error) {
 	value, err := p.row(namedKey(id))
 	if err != nil || value == nil {
@@ -56,7 +56,7 @@ func (p *Projection) NameOf(id events.EffectID) (Name, error) {
 	return readName(value)
 }
 
-// row reads one row; nil if there is none.
+// row returns the value of a row, or nil if it does not exist.
 func (p *Projection) row(key []byte) (value []byte, err error) {
 	err = p.snapshot(func(s snapshot) error {
 		value, err = get(s.rows, key)
@@ -68,15 +68,14 @@ func (p *Projection) row(key []byte) (value []byte, err error) {
 	return value, err
 }
 
-// Positions are the positions of the events that name an effect, in their order,
-// behind the one given.
-func (p *Projection) Positions(id events.EffectID, behind events.Position) ([]events.Position, error) {
+// Positions returns the positions of an effect's events after the given position, in log order.
+func (p *Projection) Positions(id events.EffectID, after events.Position) ([]events.Position, error) {
 	var out []events.Position
 	err := p.snapshot(func(s snapshot) error {
 		return scan(s.rows, positionPrefix(id), func(rest, value []byte) error {
 			all, err := positionsIn(rest, value)
 			for _, at := range all {
-				if behind.Less(at) {
+				if after.Less(at) {
 					out = append(out, at)
 				}
 			}
@@ -86,8 +85,8 @@ func (p *Projection) Positions(id events.EffectID, behind events.Position) ([]ev
 	return out, err
 }
 
-// collected is what remains in a state of an effect that left it; nil if the
-// effect is live, or there is none. Without a store it looks at every name.
+// collected returns the tombstone of a collected effect, or nil if the effect is live or does not
+// exist. If the store has failed, it scans all names in the state.
 func (p *Projection) collected(s *aggregate.State, id events.EffectID) (*aggregate.Causal, error) {
 	n, err := p.NameOf(id)
 	switch {

@@ -2,14 +2,14 @@ package projector
 
 import "github.com/effectd/effectd/events"
 
-// Name is what a producer calls an effect.
+// A Name is the producer's identifier for an effect.
 type Name struct {
 	Tenant   events.Tenant
 	RunID    events.RunID
 	CausalID events.CausalID
 }
 
-// value is the row of table B.
+// value encodes n as the value of a row in table B.
 func (n Name) value() []byte {
 	return keyOf(tableNamed, string(n.Tenant), string(n.RunID), string(n.CausalID))[1:]
 }

@@ -9,15 +9,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// span is a part of a list table: the rows with a prefix whose effect id is at
-// least from and below to; empty: no bound.
+// A span is a range of a list index: the rows with the prefix and an effect id in [from, to). An
+// empty bound means unbounded.
 type span struct {
 	prefix   []byte
 	from, to string
 }
 
 func (s span) options() *pebble.IterOptions {
-	o := &pebble.IterOptions{LowerBound: append(slices.Clone(s.prefix), s.from...), UpperBound: after(s.prefix)}
+	o := &pebble.IterOptions{LowerBound: append(slices.Clone(s.prefix), s.from...), UpperBound: prefixEnd(s.prefix)}
 	if s.to != "" {
 		o.UpperBound = append(slices.Clone(s.prefix), s.to...)
 	}
@@ -33,7 +33,7 @@ func newest(rows pebble.Reader, spans []span, f func(events.EffectID) bool) (err
 			err = errors.Join(err, it.Error(), it.Close())
 		}
 	}()
-	heads := make([]string, len(spans)) // the id each iterator stands on; empty at its end
+	heads := make([]string, len(spans)) // the current id of each iterator, or "" if it is exhausted
 	for i, s := range spans {
 		it, err := rows.NewIter(s.options())
 		if err != nil {
@@ -67,8 +67,8 @@ func greatest(ids []string) (at int, id string) {
 	return at, id
 }
 
-// newestLive is [newest] over all live effects of a state, for when there is no
-// store.
+// newestLive is like [newest], but scans the live effects in memory. It is used when the store has
+// failed.
 func newestLive(s *aggregate.State, before events.EffectID, f func(events.EffectID) bool) {
 	var ids []events.EffectID
 	s.EachEffect(func(e *aggregate.Effect) bool {

@@ -19,8 +19,8 @@ func operationCursor(o *aggregate.Operation) string {
 	return string(o.Contract.Name) + "/" + strconv.FormatInt(o.Contract.Version, 10)
 }
 
-// operations answers operation.list: every registered version, and which of them a producer
-// need not ask for.
+// operations serves operation.list. It returns every registered version, and marks those that
+// policy always denies to the calling producer.
 func (q *Queries) operations(ctx context.Context, c aggregate.Caller, r wire.OperationListRequest) (any, *wire.Error) {
 	if refusal := q.Fresh(ctx); refusal != nil {
 		return nil, refusal

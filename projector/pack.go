@@ -14,27 +14,27 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// The record of an effect is long, and most of what it says is in every other one, too. So a store
-// keeps some records as dictionaries, and of the others what is new: a sixth.
+// Effect records are long and very similar to each other. The store therefore keeps some records as
+// compression dictionaries, which shrink the others to about a sixth.
 
 const (
-	packFrom = 512 // bytes from which a record is packed
-	// packed begins a record that is. Any other begins with a brace.
+	minPackBytes = 512 // minimum size of a record to compress
+	// packed is the first byte of a compressed record. Uncompressed records start with a brace.
 	packed byte = 1
-	// A record that packs to more than this part of it is new to the dictionary.
-	poorly           = 4
-	dictionaryBytes  = 16 << 10
-	dictionariesMost = 24
+	// If the compression ratio falls below minRatio, a new dictionary is needed.
+	minRatio        = 4
+	dictionaryBytes = 16 << 10
+	maxDictionaries = 24
 )
 
-// dictionaries are those of one store.
+// dictionaries contains the compression dictionaries of one store.
 type dictionaries struct {
-	mu    sync.Mutex
-	known map[uint64]*dictionary
-	last  uint64 // the newest one; 0: there is none
-	in    int    // bytes that were packed since one was last learned
-	out   int    // what they took
-	calm  int    // batches until the next may be learned
+	mu       sync.Mutex
+	known    map[uint64]*dictionary
+	last     uint64 // number of the newest dictionary, or 0 if there is none
+	in       int    // input bytes since the newest dictionary was added
+	out      int    // their compressed size
+	cooldown int    // batches to wait before adding another dictionary
 }
 
 type dictionary struct {
@@ -50,7 +50,7 @@ func newDictionary(text []byte) (*dictionary, error) {
 	return &dictionary{text, d}, nil
 }
 
-// open finds the newest dictionary of a store.
+// open loads the dictionaries of a store.
 func (d *dictionaries) open(rows pebble.Reader) error {
 	return scan(rows, []byte{tableDictionary}, func(rest, text []byte) (err error) {
 		d.last = sequenceOf(rest)
@@ -61,16 +61,16 @@ func (d *dictionaries) open(rows pebble.Reader) error {
 
 func newDictionaries() *dictionaries { return &dictionaries{known: map[uint64]*dictionary{}} }
 
-// learn adds a dictionary to a batch, for the records that are stored with it, if there is none yet
-// or what was stored before was new to it. The more there are, the seldomer one is added.
+// learn adds a new dictionary to b if there is none yet, or if recent records compressed poorly.
+// The minimum interval between dictionaries doubles each time.
 func (d *dictionaries) learn(b *pebble.Batch, s *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.calm--; d.last > 0 && (d.calm > 0 || d.last == dictionariesMost || d.out*poorly <= d.in) {
+	if d.cooldown--; d.last > 0 && (d.cooldown > 0 || d.last == maxDictionaries || d.out*minRatio <= d.in) {
 		return nil
 	}
-	sample := longest(s, changed)
-	if len(sample) < packFrom {
+	sample := longestRecord(s, changed)
+	if len(sample) < minPackBytes {
 		return nil
 	}
 	var text []byte
@@ -84,12 +84,12 @@ func (d *dictionaries) learn(b *pebble.Batch, s *aggregate.State, changed map[ag
 		return err
 	}
 	d.last++
-	d.known[d.last], d.in, d.out, d.calm = next, 0, 0, 1<<min(d.last, 16)
+	d.known[d.last], d.in, d.out, d.cooldown = next, 0, 0, 1<<min(d.last, 16)
 	return b.Set(dictionaryKey(d.last), text, nil)
 }
 
-// longest is the longest record of some effects that changed.
-func longest(s *aggregate.State, changed map[aggregate.Key]struct{}) (sample []byte) {
+// longestRecord returns the longest record in a sample of the changed effects.
+func longestRecord(s *aggregate.State, changed map[aggregate.Key]struct{}) (sample []byte) {
 	looked := 0
 	for k := range changed {
 		if k.Kind != aggregate.KindEffect {
@@ -109,12 +109,12 @@ func longest(s *aggregate.State, changed map[aggregate.Key]struct{}) (sample []b
 
 var packs = sync.Pool{New: func() any { return new([]byte) }}
 
-// pack calls use with a record as it is stored, which must not be kept.
+// pack calls use with the stored form of a record. use must not retain the slice.
 func (d *dictionaries) pack(value []byte, use func([]byte)) {
 	d.mu.Lock()
 	by, n := d.known[d.last], d.last
 	d.mu.Unlock()
-	if by == nil || len(value) < packFrom {
+	if by == nil || len(value) < minPackBytes {
 		use(value)
 		return
 	}
@@ -130,14 +130,14 @@ func (d *dictionaries) pack(value []byte, use func([]byte)) {
 	d.in, d.out = d.in+len(value), d.out+len(out)
 }
 
-// says reports whether a row says something of the log, and not how others are stored.
-func says(key []byte) bool { return key[0] != tableDictionary && key[0] != tableFormat }
+// isDataRow reports whether a row is derived from the log, as opposed to storage metadata.
+func isDataRow(key []byte) bool { return key[0] != tableDictionary && key[0] != tableFormat }
 
 func isPacked(key, value []byte) bool {
-	return (key[0] >= 'a' || key[0] == tableKept) && len(value) > 0 && value[0] == packed
+	return (key[0] >= 'a' || key[0] == tableUser) && len(value) > 0 && value[0] == packed
 }
 
-// copyOf is [dictionaries.unpack] for who keeps it.
+// copyOf is like [dictionaries.unpack], but always returns a new slice.
 func (d *dictionaries) copyOf(rows pebble.Reader, key, value []byte) ([]byte, error) {
 	if !isPacked(key, value) {
 		return bytes.Clone(value), nil
@@ -145,41 +145,41 @@ func (d *dictionaries) copyOf(rows pebble.Reader, key, value []byte) ([]byte, er
 	return d.unpack(rows, key, value)
 }
 
-// unpack is what a row says, of the store or of a view of it. It may be the value itself.
+// unpack returns the decompressed value of a row. The result may alias value.
 func (d *dictionaries) unpack(rows pebble.Reader, key, value []byte) ([]byte, error) {
 	if !isPacked(key, value) {
 		return value, nil
 	}
 	n, size := binary.Uvarint(value[1:])
-	by, err := d.of(rows, n)
+	by, err := d.load(rows, n)
 	var out []byte
 	if err == nil {
 		out, err = by.s2.Decode(nil, value[1+max(size, 0):])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: a packed record: %w", pebble.ErrCorruption, err)
+		return nil, fmt.Errorf("%w: decompress record: %w", pebble.ErrCorruption, err)
 	}
 	return out, nil
 }
 
-func (d *dictionaries) of(rows pebble.Reader, n uint64) (*dictionary, error) {
+func (d *dictionaries) load(rows pebble.Reader, n uint64) (*dictionary, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if by := d.known[n]; by != nil {
 		return by, nil
 	}
 	text, err := get(rows, dictionaryKey(n))
-	if errors.Is(err, pebble.ErrNotFound) { // which would say that there is no record
+	if errors.Is(err, pebble.ErrNotFound) { // ErrNotFound would be mistaken for a missing record
 		return nil, errors.New("its dictionary is missing")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("its dictionary: %w", err)
+		return nil, fmt.Errorf("read dictionary: %w", err)
 	}
 	d.known[n], err = newDictionary(text)
 	return d.known[n], err
 }
 
-// get returns a record; [pebble.ErrNotFound] if there is none.
+// get returns a decompressed record, or [pebble.ErrNotFound].
 func (d *dictionaries) get(rows pebble.Reader, key []byte) ([]byte, error) {
 	value, closer, err := rows.Get(key)
 	if err != nil {

@@ -18,7 +18,7 @@ func sizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) {
 			case tableDictionary:
 				dictionaries++
 			case byte(aggregate.KindEffect):
-				record, err := p.views.texts.unpack(s.rows, key, value)
+				record, err := p.views.dicts.unpack(s.rows, key, value)
 				stored, whole = stored+len(value), whole+len(record)
 				return err
 			}
@@ -76,13 +76,13 @@ func TestUnpacked(t *testing.T) {
 	before := digest(t, p)
 	b := p.db.NewBatch()
 	err := scan(p.db, nil, func(key, value []byte) error {
-		switch record, err := p.views.texts.unpack(p.db, key, value); {
+		switch record, err := p.views.dicts.unpack(p.db, key, value); {
 		case err != nil:
 			return err
 		case key[0] == tableDictionary:
 			return b.Delete(key, nil)
 		case key[0] == tableFormat:
-			return b.Set(key, []byte(unpacked), nil)
+			return b.Set(key, []byte(uncompressedFormat), nil)
 		default:
 			return b.Set(key, record, nil)
 		}
@@ -143,7 +143,7 @@ func TestDictionaryLost(t *testing.T) {
 	}
 	v := newViews()
 	defer v.close()
-	record, err := v.take(p.db, p.fault, 0, "").Record(aggregate.Key{Kind: aggregate.KindEffect, ID: string(id)})
+	record, err := v.take(p.db, p.monitor, 0, "").Record(aggregate.Key{Kind: aggregate.KindEffect, ID: string(id)})
 	if !errors.Is(err, ErrUnread) || !pebble.IsCorruptionError(p.Fault()) {
 		t.Errorf("%q %v, and the store has %v", record, err, p.Fault())
 	}

@@ -8,28 +8,28 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pending answers permit.pending: what waits for an approval that the caller may
-// give, newest first. A page may be short and still have a cursor.
+// pending serves permit.pending. It returns the effects that the caller may approve, newest first.
+// A short page may still have a cursor.
 func (q *Queries) pending(ctx context.Context, c aggregate.Caller, r wire.PendingRequest) (any, *wire.Error) {
 	limit, refusal := pageLimit(r.Limit, maxPage)
 	if refusal != nil {
 		return nil, refusal
 	}
 	f := filter{caller: c, state: wire.StatePrepared}
-	before, refusal := f.resume(r.Cursor)
+	before, refusal := f.parseCursor(r.Cursor)
 	if refusal != nil {
 		return nil, refusal
 	}
-	if refusal := q.reach(ctx, r.MinPosition, 0); refusal != nil {
+	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
 	}
 	if user, known := q.projection.State().User(c.Actor()); !known {
 		return nil, wire.NotInTable()
 	} else if user.Role != events.RoleApprover {
-		return nil, wire.NewError(wire.Forbidden, "only approvers are shown what waits for approval")
+		return nil, wire.NewError(wire.Forbidden, "only approvers may list the effects that await approval")
 	}
 	var out *page[*wire.Pending]
-	begin := func(s *aggregate.State) looker {
+	begin := func(s *aggregate.State) pageBuilder {
 		at := q.projection.now(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Pending, int64) {
 			v := s.Pending(c, e, at)
@@ -41,7 +41,7 @@ func (q *Queries) pending(ctx context.Context, c aggregate.Caller, r wire.Pendin
 		return out
 	}
 	if r.EffectID != "" {
-		begin(q.projection.State()).take(r.EffectID)
+		begin(q.projection.State()).add(r.EffectID)
 	} else if refusal := q.walk(&f, before, begin); refusal != nil {
 		return nil, refusal
 	}

@@ -8,19 +8,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// positions are those of the events that name effects. Those of an effect that are stored together
-// stand in one row: the first in its key, the others in its value.
-type positions map[events.EffectID]*namings
+// positions collects the event positions of each effect in a batch. They share one row, with the
+// first position in the key and the others in the value.
+type positions map[events.EffectID]*positionList
 
-type namings struct {
+type positionList struct {
 	first, last events.Position
-	others      []byte // each as the distance of its sequence to that of the one before, and its index
+	others      []byte // for each, the sequence delta and the index
 }
 
 func (p positions) add(id events.EffectID, at events.Position) {
 	of := p[id]
 	if of == nil {
-		p[id] = &namings{first: at, last: at}
+		p[id] = &positionList{first: at, last: at}
 		return
 	}
 	of.others = binary.AppendUvarint(binary.AppendUvarint(of.others, at.Seq-of.last.Seq), uint64(at.Index))
@@ -37,7 +37,7 @@ func (p positions) store(b *pebble.Batch) error {
 	return nil
 }
 
-// positionsIn are those of a row, by what follows the [positionPrefix] in its key, and its value.
+// positionsIn decodes the positions of a row from its value and the key after the [positionPrefix].
 func positionsIn(rest, value []byte) ([]events.Position, error) {
 	at, err := positionOf(rest)
 	all := []events.Position{at}

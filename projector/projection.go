@@ -17,28 +17,29 @@ import (
 )
 
 var (
-	// ErrRebuild: what is stored cannot be used: another format, or damaged. Call
-	// [Reset], open again and catch up from the log.
+	// ErrRebuild is returned when the store is damaged or has an unsupported format. Call [Reset],
+	// open it again and catch up from the log.
 	ErrRebuild = errors.New("the projection must be rebuilt")
-	// ErrInUse: another process, or projection, has the directory open.
+	// ErrInUse is returned when another process or projection has the directory open.
 	ErrInUse = errors.New("the projection is in use")
-	// ErrUnread: a record that is over could not be read. It proves nothing.
-	ErrUnread = errors.New("a stored record cannot be read at present")
-	// ErrClosed: the projection was closed.
+	// ErrUnread is returned when a terminal record cannot be read from the store. The record may
+	// exist, so callers must not treat this error as "not found".
+	ErrUnread = errors.New("a stored record is temporarily unreadable")
+	// ErrClosed is returned after the projection has been closed.
 	ErrClosed = errors.New("the projection is closed")
 )
 
-// Options of a projection. Zero values mean the defaults.
+// Options configures a projection. Zero values select defaults.
 type Options struct {
-	FS vfs.FS // default: the operating system's
-	// Now is ledger time, which views are shown at. Default: the time of the last
-	// entry applied.
+	FS vfs.FS // defaults to the operating system's file system
+	// Now returns the ledger time at which views are computed. It defaults to the time of the last
+	// applied entry.
 	Now    func() events.Instant
 	Logger *slog.Logger
-	// Folded is the state behind the entry of a digest, with what the entry touched, where the
-	// process has it; else nil. Default: it never has.
+	// Folded returns the state after the entry with the given digest, including its touched
+	// records, if this process has already computed it. Otherwise it returns nil. It is optional.
 	Folded func(events.Digest) *aggregate.State
-	// Resident is how many records that are over stay in memory ([aggregate.Resident]).
+	// Resident is the number of terminal records to keep in memory (default [aggregate.Resident]).
 	Resident int
 }
 
@@ -55,47 +56,47 @@ func (o Options) withDefaults() Options {
 // Projection is the live state with its indexes, on disk and in memory. Apply is
 // called by one goroutine at a time; everything else is safe for concurrent use.
 type Projection struct {
-	dir   string
-	opts  Options
-	fault *fault
-	done  chan struct{} // closed by Close
+	dir     string
+	opts    Options
+	monitor *storeMonitor
+	done    chan struct{} // closed by Close
 
-	applying sync.Mutex
-	base     *aggregate.State // private: what the next entry is folded on
-	trace    aggregate.Trace  // of base
-	backlog  backlog
-	behind   chan struct{} // the backlog is due
-	hurried  atomic.Bool   // there is much more to come
-	state    atomic.Pointer[aggregate.State]
-	latest   atomic.Pointer[view] // what states can read of what is over; nil: not yet
-	waiting  waiting
-	stopped  atomic.Bool // the log is not to be trusted: nothing more is applied
+	applying   sync.Mutex
+	base       *aggregate.State // the private state that the next entry is applied to
+	trace      aggregate.Trace  // the trace of base
+	backlog    backlog
+	backlogDue chan struct{} // signals that the backlog should be stored
+	catchingUp atomic.Bool   // set during CatchUp
+	state      atomic.Pointer[aggregate.State]
+	latest     atomic.Pointer[view] // the newest view for evicted records; nil until there is one
+	waiters    waiters
+	stopped    atomic.Bool // set when the log is distrusted and no more entries are applied
 
-	storing   sync.Mutex                   // comes before applying
-	stored    *aggregate.State             // what the rows are of
-	batch     *pebble.Batch                // what is stored next; used again; after a failure nothing is stored any more
-	gathered  int                          // events in the batch
-	changed   map[aggregate.Key]struct{}   // records that they changed, each once
-	fresh     map[events.EffectID]struct{} // effects that they prepared
-	named     positions                    // where they name effects
-	window    int                          // see the constant; tests have smaller ones
-	mendAfter time.Duration                // mendFirst, but in tests
-	unflushed int                          // events in the store that a crash would take
-	unviewed  int                          // events in the store that are not in the view
+	storing     sync.Mutex                   // lock before applying
+	stored      *aggregate.State             // the state that the stored rows reflect
+	batch       *pebble.Batch                // the pending batch, reused between stores
+	gathered    int                          // events in the batch
+	changed     map[aggregate.Key]struct{}   // records changed by those events
+	fresh       map[events.EffectID]struct{} // effects created by those events
+	positions   positions                    // positions of those events, by effect
+	window      int                          // defaults to the constant; smaller in tests
+	reopenDelay time.Duration                // defaults to minReopenDelay; shorter in tests
+	unflushed   int                          // stored events that a crash would lose
+	unviewed    int                          // stored events that are not yet in the latest view
 
-	reading sync.RWMutex // held while the store is used; comes before storing
+	reading sync.RWMutex // held while the store is in use; lock before storing
 	db      *pebble.DB
-	views   *views // of db
+	views   *views // the open views of db
 	closing sync.Once
 	closed  bool
 }
 
-// Open loads the projection in dir, an empty one if there is none. The error is
-// [ErrRebuild], [ErrInUse], or what the file system says.
+// Open loads the projection in dir, or creates an empty one. It returns [ErrRebuild], [ErrInUse] or
+// a file system error.
 func Open(dir string, opts Options) (*Projection, error) {
 	opts = opts.withDefaults()
-	f := newFault(opts)
-	db, err := openStore(dir, f, forRecords)
+	f := newStoreMonitor(opts)
+	db, err := openStore(dir, f, projectionConfig)
 	if err != nil {
 		return nil, fmt.Errorf("open projection: %w", err)
 	}
@@ -104,18 +105,17 @@ func Open(dir string, opts Options) (*Projection, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open projection: %w", errors.Join(err, v.close(), f.close(db)))
 	}
-	p := &Projection{dir: dir, opts: opts, window: window, mendAfter: mendFirst, db: db, views: v, fault: f, base: state, trace: trace, stored: state.Branch(), behind: make(chan struct{}, 1), done: make(chan struct{}),
+	p := &Projection{dir: dir, opts: opts, window: window, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
 		batch: db.NewBatch(pebble.WithInitialSizeBytes(batchBytes), pebble.WithMaxRetainedSizeBytes(2*storeBytes))}
 	p.state.Store(p.stored)
 	return p, nil
 }
 
-// State is the state at the position of the projection. Read only; it does not
-// change any more.
+// State returns the state at the projection's current position. The state is immutable.
 func (p *Projection) State() *aggregate.State { return p.state.Load() }
 
-// Snapshot is what another fold of the log can evict its state to; nil as long as there is
-// none.
+// Snapshot returns a snapshot that another fold of the log can evict its records to, or nil if
+// there is none yet.
 func (p *Projection) Snapshot() aggregate.Snapshot {
 	if v := p.latest.Load(); v != nil {
 		return v
@@ -123,29 +123,29 @@ func (p *Projection) Snapshot() aggregate.Snapshot {
 	return nil
 }
 
-// Fault is what made the store fail while it was in use; nil if nothing. From
-// then on the projection goes on in memory: lists and reads of the state are
-// served, what only the rows know is not. While [Projection.Run] runs, the store is
-// opened again as soon as that works, and resumes where it stood.
+// Fault returns the error that made the store fail, or nil. After a failure, the projection
+// continues in memory. It serves lists and reads of the state, but not reads that need rows. While
+// [Projection.Run] is running, the store is reopened as soon as possible and resumes from its last
+// position.
 func (p *Projection) Fault() error {
 	p.reading.RLock()
 	defer p.reading.RUnlock()
-	return p.fault.get()
+	return p.monitor.get()
 }
 
-// missing says of which store how many records could not be read.
-type missing struct {
-	of      *fault
+// missCount is the number of failed record reads in a particular store.
+type missCount struct {
+	monitor *storeMonitor
 	records int64
 }
 
-func (p *Projection) misses() missing {
+func (p *Projection) misses() missCount {
 	p.reading.RLock()
 	defer p.reading.RUnlock()
-	return missing{p.fault, p.fault.missed.Load()}
+	return missCount{p.monitor, p.monitor.missed.Load()}
 }
 
-// now is the ledger time at which a state is shown.
+// now returns the ledger time at which to compute views of s.
 func (p *Projection) now(s *aggregate.State) events.Instant {
 	if p.opts.Now == nil {
 		return s.Head().Time
@@ -153,35 +153,34 @@ func (p *Projection) now(s *aggregate.State) events.Instant {
 	return p.opts.Now()
 }
 
-// read runs f on the store, unless that failed before (P6).
+// read runs f on the store, unless the store has failed (P6).
 func (p *Projection) read(f func(*pebble.DB) error) error {
 	p.reading.RLock()
 	defer p.reading.RUnlock()
 	if p.closed {
 		return ErrClosed
 	}
-	if err := p.fault.get(); err != nil {
+	if err := p.monitor.get(); err != nil {
 		return err
 	}
 	err := f(p.db)
 	if isStoreError(err) {
-		p.fault.readFailed(err)
+		p.monitor.readFailed(err)
 	}
 	return err
 }
 
-// flush makes durable what was applied.
+// flush makes all applied entries durable.
 func (p *Projection) flush() error {
 	return p.read(func(db *pebble.DB) error {
 		if err := p.store(db); err != nil {
 			return err
 		}
-		return p.fault.guard(db.Flush)
+		return p.monitor.guard(db.Flush)
 	})
 }
 
-// Close ends every wait, makes durable what was applied, and closes the store. It
-// may be called again.
+// Close cancels all waits, flushes the applied entries and closes the store. It is idempotent.
 func (p *Projection) Close() (err error) {
 	p.closing.Do(func() { err = p.close() })
 	if err != nil {
@@ -192,7 +191,7 @@ func (p *Projection) Close() (err error) {
 
 func (p *Projection) close() error {
 	p.applying.Lock()
-	close(p.done) // nothing is applied any more
+	close(p.done) // stops Apply
 	p.applying.Unlock()
 	err := p.flush()
 	p.reading.Lock()
@@ -201,5 +200,5 @@ func (p *Projection) close() error {
 	if p.db == nil {
 		return err
 	}
-	return errors.Join(err, p.fault.guard(p.views.close), p.fault.close(p.db))
+	return errors.Join(err, p.monitor.guard(p.views.close), p.monitor.close(p.db))
 }

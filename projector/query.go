@@ -10,64 +10,62 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// Standing is what the projection cannot know of its node. The zero Standing
-// trusts nothing.
+// Standing is the part of a node's status that the projection cannot determine. The zero Standing
+// is untrusted.
 type Standing struct {
 	Trusted      bool
-	Reason       string // why it is not trusted, and at which position
+	Reason       string // why the log is distrusted, and at which position
 	ClockTrusted bool
 	Dispatching  bool
 	Node         string
 	Program      string
-	Standby      bool   // another node writes
-	Troubles     string // what does not work at present, a line each; empty if everything does
-	Warnings     string // what needs somebody before it stops something, a line each
+	Standby      bool   // another node is the leader
+	Troubles     string // current failures, one per line
+	Warnings     string // problems that need attention, one per line
 	LogBytes     int64
 	Intake       wire.Intake
 	Heads        wire.Heads
 	Feed         wire.Feed
 }
 
-// node says how it stands, and which entry it has acknowledged to callers last.
+// node reports the node's status and the last entry that it acknowledged to callers.
 type node interface {
 	Standing() Standing
 	Acknowledged() uint64
-	// Distrust says that the log was found unfit.
+	// Distrust reports that the log cannot be trusted.
 	Distrust(reason string)
 }
 
-// Queries answers reads from the projection, also when the log is not trusted any
-// more.
+// Queries serves reads from the projection, even if the log is distrusted.
 type Queries struct {
 	projection *Projection
 	log        reader
 	node       node
 }
 
-// NewQueries connects a projection with the log, which holds the events of a
-// history, and with its node.
+// NewQueries returns the read handlers for a projection. They read event histories from l.
 func NewQueries(p *Projection, l reader, n node) *Queries {
 	return &Queries{projection: p, log: l, node: n}
 }
 
-// Serve returns what serves each verb that reads.
+// Serve returns the handler for each read-only verb.
 func (q *Queries) Serve() map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{
-		wire.EffectGet:     q.whole(endpoint.Decoded(q.get)),
-		wire.EffectList:    q.whole(endpoint.Decoded(q.list)),
-		wire.EffectHistory: q.whole(endpoint.Decoded(q.history)),
-		wire.PermitPending: q.whole(endpoint.Decoded(q.pending)),
-		wire.TaskGet:       q.whole(endpoint.Decoded(q.task)),
-		wire.TaskList:      q.whole(endpoint.Decoded(q.tasks)),
-		wire.RunGet:        q.whole(endpoint.Decoded(q.run)),
+		wire.EffectGet:     q.failOnUnread(endpoint.Decoded(q.get)),
+		wire.EffectList:    q.failOnUnread(endpoint.Decoded(q.list)),
+		wire.EffectHistory: q.failOnUnread(endpoint.Decoded(q.history)),
+		wire.PermitPending: q.failOnUnread(endpoint.Decoded(q.pending)),
+		wire.TaskGet:       q.failOnUnread(endpoint.Decoded(q.task)),
+		wire.TaskList:      q.failOnUnread(endpoint.Decoded(q.tasks)),
+		wire.RunGet:        q.failOnUnread(endpoint.Decoded(q.run)),
 		wire.OperationList: endpoint.Decoded(q.operations),
 		wire.LedgerStatus:  endpoint.Decoded(q.status),
 	}
 }
 
-// whole gives no answer while which a record could not be read: it would say that what is
-// over was never there.
-func (q *Queries) whole(serve endpoint.Serve) endpoint.Serve {
+// failOnUnread wraps a handler so that it fails if a record read failed while it ran. Otherwise an
+// unreadable terminal record would be reported as nonexistent.
+func (q *Queries) failOnUnread(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		before := q.projection.misses()
 		reply, refusal := serve(ctx, r)
@@ -78,13 +76,13 @@ func (q *Queries) whole(serve endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// freshness bounds the wait for what this node has acknowledged itself. There are two
-// of them: a machine that stands still uses up one and leaves the projection the other.
-const freshness = 2 * time.Second
+// freshTimeout limits each wait for entries that this node has acknowledged. Fresh waits twice, so
+// that a stalled machine cannot use up the projection's whole allowance.
+const freshTimeout = 2 * time.Second
 
-// reach waits until the projection is at the position that a request asks for;
-// without one, until it is fresh.
-func (q *Queries) reach(ctx context.Context, minPosition string, timeoutMS int64) *wire.Error {
+// awaitMinPosition waits until the projection reaches the request's min_position. Without one, it
+// calls Fresh.
+func (q *Queries) awaitMinPosition(ctx context.Context, minPosition string, timeoutMS int64) *wire.Error {
 	if minPosition == "" {
 		return q.Fresh(ctx)
 	}
@@ -92,27 +90,27 @@ func (q *Queries) reach(ctx context.Context, minPosition string, timeoutMS int64
 	if err != nil {
 		return wire.FieldError(wire.InvalidRequest, "min_position", "want a position such as 1042.0")
 	}
-	err = q.within(ctx, wire.WaitFor(timeoutMS), at)
+	err = q.awaitWithTimeout(ctx, wire.WaitFor(timeoutMS), at)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):
-		return wire.FieldError(wire.WaitTimeout, "min_position", "the projection is not there yet; ask again")
+		return wire.FieldError(wire.WaitTimeout, "min_position", "the projection has not reached this position yet; retry the request")
 	}
 	return unreadable(err)
 }
 
-// Fresh waits until the projection holds what this node has acknowledged: who got
-// a reply here reads its own write here. A projection that does not get there
-// answers with the position it has; a request that is ended meanwhile is not
-// answered from before that write.
+// Fresh waits until the projection contains everything that this node has acknowledged, so that
+// callers read their own writes. If the projection does not catch up in time, Fresh succeeds and
+// the reply carries the older position. If the request is canceled, Fresh fails instead of allowing
+// a stale reply.
 func (q *Queries) Fresh(ctx context.Context) *wire.Error {
 	if q.projection.stopped.Load() {
 		return nil
 	}
 	at := events.Position{Seq: q.node.Acknowledged()}
 	for range 2 {
-		err := q.within(ctx, freshness, at)
+		err := q.awaitWithTimeout(ctx, freshTimeout, at)
 		if err == nil {
 			return nil
 		}
@@ -123,7 +121,7 @@ func (q *Queries) Fresh(ctx context.Context) *wire.Error {
 	return nil
 }
 
-func (q *Queries) within(ctx context.Context, d time.Duration, at events.Position) error {
+func (q *Queries) awaitWithTimeout(ctx context.Context, d time.Duration, at events.Position) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	return q.projection.AwaitPosition(ctx, at)
@@ -133,5 +131,5 @@ func unreadable(err error) *wire.Error {
 	if errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled) {
 		return wire.NewError(wire.LedgerUnavailable, "the node is stopping")
 	}
-	return wire.NewError(wire.LedgerUnavailable, "what was asked for could not be read")
+	return wire.NewError(wire.LedgerUnavailable, "the requested data could not be read")
 }

@@ -250,7 +250,7 @@ func readsOwnWrites(t *testing.T) {
 	// The status is told also where the projection does not get there.
 	began := time.Now()
 	ask[*wire.Status](t, NewQueries(p, w.log, standing(len(w.entries)+1)), producer, wire.LedgerStatus, "{}")
-	if waited := time.Since(began); waited != statusWaits {
+	if waited := time.Since(began); waited != statusTimeout {
 		t.Errorf("the status takes %s", waited)
 	}
 

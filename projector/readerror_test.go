@@ -24,7 +24,7 @@ func TestReadErrorLeadsToRepair(t *testing.T) {
 			if err := p.db.Delete(recordKey(effect), pebble.NoSync); err != nil {
 				t.Fatal(err)
 			}
-			_, err := p.views.take(p.db, p.fault, 1, "").Record(name)
+			_, err := p.views.take(p.db, p.monitor, 1, "").Record(name)
 			return err
 		},
 	} {
@@ -41,7 +41,7 @@ func TestReadErrorLeadsToRepair(t *testing.T) {
 		if err := read(p, aggregate.Key{Kind: aggregate.KindEffect, ID: string(id)}, named); err == nil || !pebble.IsCorruptionError(p.Fault()) {
 			t.Errorf("%s: got error %v and fault %v", name, err, p.Fault())
 		}
-		if err := p.mend(t.Context(), w.log); err != nil {
+		if err := p.reopenStore(t.Context(), w.log); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := p.latest.Load().Record(named); string(got) != string(id) || err != nil {

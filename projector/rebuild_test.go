@@ -105,7 +105,7 @@ func TestRebuildIsIdentical(t *testing.T) {
 		t.Errorf("entry %d of %d: the rows differ", rebuilt.State().Seq(), written)
 	}
 	// So they are when a log is long, and its rows go to the store in tables.
-	gathered.hurried.Store(true)
+	gathered.catchingUp.Store(true)
 	gathered.window = 32 << 10
 	for next := uint64(1); next <= written; next = gathered.State().Seq() + 1 {
 		entries, err := log.Read(t.Context(), next, 8)

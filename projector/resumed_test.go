@@ -41,7 +41,7 @@ func (n *nightly) again() {
 	if err != nil {
 		n.Fatal(err)
 	}
-	n.store.every, n.store.most = 1+n.pick(30), n.pick(8)
+	n.store.writeThreshold, n.store.resident = 1+n.pick(30), n.pick(8)
 	text, err = n.store.Get("audit")
 	if err == nil {
 		n.Audit, err = audit.Resume(text, n.store, n.pick(8), state)
@@ -60,7 +60,7 @@ func TestAuditFromItsFiles(t *testing.T) {
 		w.Pick = pick
 		n := &nightly{T: t, Audit: audit.New(), pick: pick}
 		n.store = NewScratch(n.in)
-		n.store.every, n.store.most = 1+pick(30), pick(8)
+		n.store.writeThreshold, n.store.resident = 1+pick(30), pick(8)
 		n.Keep(n.store, pick(8))
 		n.WillSave()
 		read := 0

@@ -7,57 +7,56 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Rows is a store for another follower of the log, made as that of a projection is:
-// it has no log of its own, and whatever goes wrong with it ends neither the process
-// nor the wait of a caller. It is safe for concurrent use.
+// Rows is a Pebble store for other data derived from the log. Like the projection's store, it has
+// no write-ahead log, and its failures neither exit the process nor block callers. It is safe for
+// concurrent use.
 type Rows struct {
-	fault *fault
+	monitor *storeMonitor
 
-	using  sync.RWMutex
+	mu     sync.RWMutex
 	db     *pebble.DB
 	closed bool
 }
 
-// OpenRows opens the store in dir, an empty one if there is none. The error is
-// [ErrRebuild], [ErrInUse], or what the file system says.
+// OpenRows opens the store in dir, or creates an empty one. It returns [ErrRebuild], [ErrInUse] or
+// a file system error.
 func OpenRows(dir string, opts Options) (*Rows, error) {
 	opts = opts.withDefaults()
-	f := newFault(opts)
-	db, err := openStore(dir, f, forRows)
+	f := newStoreMonitor(opts)
+	db, err := openStore(dir, f, rowsConfig)
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	return &Rows{fault: f, db: db}, nil
+	return &Rows{monitor: f, db: db}, nil
 }
 
-// Use does work on the store. After a fault it does nothing, and says what that was.
+// Use runs work on the store. If the store has failed, it returns that error instead.
 func (r *Rows) Use(work func(*pebble.DB) error) error {
-	r.using.RLock()
-	defer r.using.RUnlock()
+	r.mu.RLock()
+	defer r.mu.RUnlock()
 	if r.closed {
 		return ErrClosed
 	}
-	if err := r.fault.get(); err != nil {
+	if err := r.monitor.get(); err != nil {
 		return err
 	}
-	err := r.fault.guard(func() error { return work(r.db) })
+	err := r.monitor.guard(func() error { return work(r.db) })
 	if isStoreError(err) {
-		r.fault.readFailed(err)
+		r.monitor.readFailed(err)
 	}
 	return err
 }
 
-// Close makes durable what was written, and closes the store. It may be called
-// again.
+// Close flushes and closes the store. It is idempotent.
 func (r *Rows) Close() error {
 	err := r.Use(func(db *pebble.DB) error { return db.Flush() })
-	r.using.Lock()
-	defer r.using.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if r.closed {
 		return nil
 	}
 	r.closed = true
-	if closing := r.fault.close(r.db); err == nil {
+	if closing := r.monitor.close(r.db); err == nil {
 		err = closing
 	}
 	if err != nil {

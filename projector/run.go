@@ -8,10 +8,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// run answers run.get: to the producer whose run it is, and to the operators and auditors of its
+// run serves run.get. A run is visible to its producer and to the operators and auditors of its
 // tenant.
 func (q *Queries) run(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
-	if refusal := q.reach(ctx, "", 0); refusal != nil {
+	if refusal := q.awaitMinPosition(ctx, "", 0); refusal != nil {
 		return nil, refusal
 	}
 	state := q.projection.State()

@@ -17,55 +17,56 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Scratch is where the fold of a whole log has what is over, so that its memory does not grow
-// with the log. It takes a temporary directory once there is much of it, and Close removes
-// that. One goroutine uses it, and any may close it.
+// Scratch stores terminal records on disk during a fold of the whole log, so that memory use does
+// not grow with the log. It creates a temporary directory only when it needs one, and Close removes
+// it. Only one goroutine may use a Scratch, but any goroutine may close it.
 type Scratch struct {
-	using   sync.Mutex // held while something is done, but for storing
+	mu      sync.Mutex // held by every method, but not by the background write
 	closed  bool
-	in      func() (Directory, error)
-	dir     Directory // nil as long as everything fits into memory
-	fault   *fault
+	newDir  func() (Directory, error)
+	dir     Directory // nil until the first write
+	monitor *storeMonitor
 	db      *pebble.DB
 	views   *views
-	stored  *aggregate.State           // what the rows are of
-	late    map[aggregate.Key]struct{} // records that changed since
-	kept    *pebble.Batch              // what was put since somebody last asked; nil: nothing
-	storing chan error                 // nil, or gets what came of storing the next state
-	next    *aggregate.State
-	every   int // scratchRecords, but in tests
-	most    int // aggregate.Resident, but in tests
+	stored  *aggregate.State           // the state that the stored rows reflect
+	dirty   map[aggregate.Key]struct{} // records changed since then
+	puts    *pebble.Batch              // uncommitted writes from Put, or nil
+	// receives the result of writing next; nil if no write is running
+	storing        chan error
+	next           *aggregate.State
+	writeThreshold int // defaults to scratchRecords; smaller in tests
+	resident       int // defaults to aggregate.Resident; smaller in tests
 }
 
-// Directory is one that somebody uses for a time.
+// Directory is a temporary directory.
 type Directory interface {
 	Dir() string
 	Remove() error
 }
 
-// NewScratch returns an empty one, and makes its directory once it needs that.
+// NewScratch returns an empty Scratch. It calls in when it first needs a directory.
 func NewScratch(in func() (Directory, error)) *Scratch {
-	return &Scratch{in: in, fault: newFault(Options{}.withDefaults()), views: newViews(), stored: aggregate.New(), late: map[aggregate.Key]struct{}{}, every: scratchRecords, most: aggregate.Resident}
+	return &Scratch{newDir: in, monitor: newStoreMonitor(Options{}.withDefaults()), views: newViews(), stored: aggregate.New(), dirty: map[aggregate.Key]struct{}{}, writeThreshold: scratchRecords, resident: aggregate.Resident}
 }
 
-// scratchRecords is how many records change before they are stored. That goes on beside the
-// fold, which waits when twice as many have changed meanwhile.
+// scratchRecords is the number of changed records that triggers a background write. The fold blocks
+// if twice as many change before that write finishes.
 const scratchRecords = storeEvents
 
-// Relieve has a state forget what is over, and read it from here. It is called behind every
-// entry, and clears what the state says that it touched.
+// Relieve moves terminal records out of state and into the scratch store, where state reads them
+// from then on. Call it after each entry. It also clears the state's set of touched records.
 func (s *Scratch) Relieve(state *aggregate.State) error {
-	s.using.Lock()
-	defer s.using.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, k := range state.Touched() {
-		s.late[k] = struct{}{}
+		s.dirty[k] = struct{}{}
 	}
 	state.ClearTouched()
-	if len(s.late) < s.every {
+	if len(s.dirty) < s.writeThreshold {
 		return nil
 	}
 	if s.storing != nil {
-		if len(s.storing) == 0 && len(s.late) < 2*s.every {
+		if len(s.storing) == 0 && len(s.dirty) < 2*s.writeThreshold {
 			return nil
 		}
 		if err := s.wait(state); err != nil {
@@ -75,34 +76,35 @@ func (s *Scratch) Relieve(state *aggregate.State) error {
 	if err := s.open(); err != nil {
 		return err
 	}
-	changed := s.late
-	s.late, s.next, s.storing = map[aggregate.Key]struct{}{}, state.Branch(), make(chan error, 1)
+	changed := s.dirty
+	s.dirty, s.next, s.storing = map[aggregate.Key]struct{}{}, state.Branch(), make(chan error, 1)
 	go func() { s.storing <- s.store(s.next, changed) }()
 	return nil
 }
 
-// wait has a state read what was stored meanwhile.
+// wait waits for the background write, and then evicts the written records from state.
 func (s *Scratch) wait(state *aggregate.State) error {
 	err := <-s.storing
 	if s.storing = nil; err != nil {
 		return fmt.Errorf("%s: %w", s.dir.Dir(), err)
 	}
 	head := s.next.Head()
-	is := s.views.take(s.db, s.fault, head.Seq, head.SHA256)
-	state.Evict(is, s.most)
+	is := s.views.take(s.db, s.monitor, head.Seq, head.SHA256)
+	state.Evict(is, s.resident)
 	s.next.Evict(is, 0)
 	s.stored = s.next
 	return nil
 }
 
-// store writes what has changed until a state.
+// store writes the changed records of state.
 func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	b := s.db.NewBatchWithSize(2 * batchBytes)
-	if err := s.views.texts.learn(b, state, changed); err != nil {
+	if err := s.views.dicts.learn(b, state, changed); err != nil {
 		return err
 	}
-	for _, k := range slices.SortedFunc(maps.Keys(changed), func(a, b aggregate.Key) int { return strings.Compare(a.ID, b.ID) }) { // neighbours in memory and in the store
-		err := errors.Join(moveLeads(b, s.storedLeads(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.texts), nameRecord(b, state, k))
+	// sorted for locality in memory and in the store
+	for _, k := range slices.SortedFunc(maps.Keys(changed), func(a, b aggregate.Key) int { return strings.Compare(a.ID, b.ID) }) {
+		err := errors.Join(moveLeads(b, s.storedLeads(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.dicts), nameRecord(b, state, k))
 		if err != nil {
 			return err
 		}
@@ -110,8 +112,8 @@ func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct
 	return errors.Join(s.stored.Unread(), state.Unread(), s.commit(b))
 }
 
-// storedLeads are the rows that lead to a record as it is stored. An effect that is younger than
-// the store is not looked for.
+// storedLeads returns the secondary index keys of the stored version of a record. It skips the
+// lookup for an effect that is newer than the store.
 func (s *Scratch) storedLeads(state *aggregate.State, k aggregate.Key) []aggregate.Key {
 	if k.Kind == aggregate.KindEffect {
 		if e := state.Effect(events.EffectID(k.ID)); e != nil && e.CreatedAt > s.stored.Head().Time && !s.stored.InMemory(e.ID) {
@@ -121,7 +123,7 @@ func (s *Scratch) storedLeads(state *aggregate.State, k aggregate.Key) []aggrega
 	return s.stored.Leads(k)
 }
 
-// nameRecord adds the row by which an effect is found that has left memory, or the live state.
+// nameRecord adds the row that finds an evicted or collected effect by its name.
 func nameRecord(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
 	switch k.Kind {
 	case aggregate.KindEffect:
@@ -134,13 +136,13 @@ func nameRecord(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
 		if c := s.Causal(events.Tenant(n[0]), events.RunID(n[1]), events.CausalID(n[2])); c != nil {
 			return b.Set(keyOf(tableName, n...), []byte(c.EffectID), nil)
 		}
-	default: // is found by its own id
+	default: // other records are found by their id
 	}
 	return nil
 }
 
 func (s *Scratch) commit(b *pebble.Batch) error {
-	return s.fault.guard(func() error { return errors.Join(b.Commit(pebble.NoSync), b.Close()) })
+	return s.monitor.guard(func() error { return errors.Join(b.Commit(pebble.NoSync), b.Close()) })
 }
 
 func (s *Scratch) open() (err error) {
@@ -148,97 +150,96 @@ func (s *Scratch) open() (err error) {
 	case s.closed:
 		return ErrClosed
 	case s.db != nil:
-		return s.fault.get()
+		return s.monitor.get()
 	}
 	if s.dir == nil {
-		if s.dir, err = s.in(); err != nil {
+		if s.dir, err = s.newDir(); err != nil {
 			s.dir = nil
 			return err
 		}
 	}
-	s.db, err = openStore(s.dir.Dir(), s.fault, forScratch)
+	s.db, err = openStore(s.dir.Dir(), s.monitor, scratchConfig)
 	return err
 }
 
-// keptBytes is how much is put before it is stored: Pebble uses a batch of up to 1 MiB again.
-const keptBytes = 512 << 10
+// putBatchBytes is the size at which Put commits its batch. Pebble reuses batches of up to 1 MiB.
+const putBatchBytes = 512 << 10
 
-// Put keeps a value under a key of the caller's; nil removes it.
+// Put stores a value under a caller-defined key. A nil value deletes the key.
 func (s *Scratch) Put(key string, value []byte) error {
-	s.using.Lock()
-	defer s.using.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if err := s.open(); err != nil {
 		return err
 	}
-	if s.kept == nil {
-		s.kept = s.db.NewBatch()
+	if s.puts == nil {
+		s.puts = s.db.NewBatch()
 	}
-	row := append([]byte{tableKept}, key...)
+	row := append([]byte{tableUser}, key...)
 	if value == nil {
-		return s.kept.Delete(row, nil)
+		return s.puts.Delete(row, nil)
 	}
 	var err error
-	s.views.texts.pack(value, func(value []byte) { err = s.kept.Set(row, value, nil) })
-	if err == nil && s.kept.Len() >= keptBytes {
-		return s.keep()
+	s.views.dicts.pack(value, func(value []byte) { err = s.puts.Set(row, value, nil) })
+	if err == nil && s.puts.Len() >= putBatchBytes {
+		return s.commitPuts()
 	}
 	return err
 }
 
-// keep stores what was put.
-func (s *Scratch) keep() error {
-	if s.kept == nil {
+// commitPuts commits the pending writes from Put.
+func (s *Scratch) commitPuts() error {
+	if s.puts == nil {
 		return nil
 	}
-	b := s.kept
-	s.kept = nil
+	b := s.puts
+	s.puts = nil
 	return s.commit(b)
 }
 
-// Get returns what Put has kept; nil if nothing.
+// Get returns the value that Put stored under key, or nil.
 func (s *Scratch) Get(key string) ([]byte, error) {
-	s.using.Lock()
-	defer s.using.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	switch {
 	case s.closed:
 		return nil, ErrClosed
 	case s.db == nil:
 		return nil, nil
 	}
-	if err := s.keep(); err != nil {
+	if err := s.commitPuts(); err != nil {
 		return nil, err
 	}
-	value, err := s.views.texts.get(s.db, append([]byte{tableKept}, key...))
+	value, err := s.views.dicts.get(s.db, append([]byte{tableUser}, key...))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	}
 	return value, err
 }
 
-// Leave stores everything and closes the store, so that [OpenScratch] can go on with it.
+// Leave writes the whole state and closes the store, so that [OpenScratch] can resume from it.
 func (s *Scratch) Leave(state *aggregate.State) error {
-	s.using.Lock()
-	defer s.using.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.storing != nil {
 		if err := s.wait(state); err != nil {
 			return err
 		}
 	}
 	for _, k := range append(state.Touched(), aggregate.Key{Kind: aggregate.KindHead}, aggregate.Key{Kind: aggregate.KindRules}) {
-		s.late[k] = struct{}{}
+		s.dirty[k] = struct{}{}
 	}
 	if err := s.open(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.keep(), s.store(state, s.late), s.db.Set(formatKey(), []byte(format), pebble.NoSync), s.fault.guard(s.db.Flush)); err != nil {
+	if err := errors.Join(s.commitPuts(), s.store(state, s.dirty), s.db.Set(formatKey(), []byte(format), pebble.NoSync), s.monitor.guard(s.db.Flush)); err != nil {
 		return err
 	}
 	s.closed = true
-	return s.shut()
+	return s.closeStore()
 }
 
-// OpenScratch goes on with what [Scratch.Leave] has stored in a directory, of which it gives the
-// state.
+// OpenScratch reopens a store that [Scratch.Leave] wrote, and returns its state.
 func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	s := NewScratch(func() (Directory, error) { return in, nil })
 	if err := s.open(); err != nil {
@@ -246,14 +247,14 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	}
 	found, err := get(s.db, formatKey())
 	if err == nil && string(found) != format {
-		err = fmt.Errorf("%w: another program version made it", ErrRebuild)
+		err = fmt.Errorf("%w: it was created by another version of effectd", ErrRebuild)
 	}
 	if err == nil {
-		err = s.views.texts.open(s.db)
+		err = s.views.dicts.open(s.db)
 	}
 	var state *aggregate.State
 	if err == nil {
-		state, err = aggregate.Restore(s.views.take(s.db, s.fault, 0, ""), s.most)
+		state, err = aggregate.Restore(s.views.take(s.db, s.monitor, 0, ""), s.resident)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, s.Close())
@@ -262,8 +263,8 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	return s, state, nil
 }
 
-// CloneScratch has a directory hold what [Scratch.Leave] has stored in another one. Both share
-// the files that never change, where the file system lets them.
+// CloneScratch copies a store that [Scratch.Leave] wrote to another directory. It hard-links the
+// immutable files if the file system allows it.
 func CloneScratch(to, from string) error {
 	files, err := os.ReadDir(from)
 	if err == nil {
@@ -285,11 +286,11 @@ func CloneScratch(to, from string) error {
 	return err
 }
 
-// Close removes the directory. States that were relieved cannot be read any more. It may be
-// called again.
+// Close removes the directory, after which states can no longer read their evicted records. It is
+// idempotent.
 func (s *Scratch) Close() (err error) {
-	s.using.Lock()
-	defer s.using.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.closed {
 		return nil
 	}
@@ -300,15 +301,15 @@ func (s *Scratch) Close() (err error) {
 		err = <-s.storing
 		s.storing = nil
 	}
-	return errors.Join(err, s.shut(), s.dir.Remove())
+	return errors.Join(err, s.closeStore(), s.dir.Remove())
 }
 
-func (s *Scratch) shut() error {
+func (s *Scratch) closeStore() error {
 	if s.db == nil {
 		return nil
 	}
-	if s.kept != nil { // nobody will ask for it
-		_ = s.kept.Close()
+	if s.puts != nil { // discard uncommitted writes
+		_ = s.puts.Close()
 	}
-	return errors.Join(s.views.close(), s.fault.close(s.db))
+	return errors.Join(s.views.close(), s.monitor.close(s.db))
 }

@@ -32,7 +32,7 @@ func TestScratch(t *testing.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 		w.Pick = random.IntN
 		whole, relieved, s := audit.New(), audit.New(), NewScratch(inTemp)
-		s.every, s.most = 1+int(seed)*4, int(seed)
+		s.writeThreshold, s.resident = 1+int(seed)*4, int(seed)
 		relieved.Keep(s, int(seed))
 		for n := range 600 {
 			before := len(w.Entries)
@@ -87,7 +87,7 @@ func TestScratchWithoutRoom(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
 	a, s := audit.New(), NewScratch(inTemp)
-	s.every = 1
+	s.writeThreshold = 1
 	a.Keep(s, 0)
 	for range 20 {
 		w.Step()
@@ -113,7 +113,7 @@ func TestScratchClosedInUse(t *testing.T) {
 	}
 	for n := range 20 {
 		s, state, begun, ended := NewScratch(inTemp), aggregate.New(), make(chan struct{}), make(chan error, 1)
-		s.every, s.most = 1, 0
+		s.writeThreshold, s.resident = 1, 0
 		go func() {
 			for i := range w.Entries {
 				if i == n*len(w.Entries)/20 {

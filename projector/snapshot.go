@@ -7,17 +7,16 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// snapshot is a state and its rows (P4). It is used inside
-// [Projection.snapshot] alone.
+// A snapshot is a state with the matching rows (P4). It is valid only within [Projection.snapshot].
 type snapshot struct {
 	state *aggregate.State
 	rows  *pebble.Snapshot
 }
 
-// snapshot gives f the state that is shown, or a later one, and its rows.
+// snapshot calls f with the published state, or a later one, and the matching rows.
 func (p *Projection) snapshot(f func(snapshot) error) error {
 	return p.read(func(db *pebble.DB) (err error) {
-		s, err := p.freeze(db)
+		s, err := p.takeSnapshot(db)
 		if err != nil {
 			return err
 		}
@@ -26,11 +25,11 @@ func (p *Projection) snapshot(f func(snapshot) error) error {
 	})
 }
 
-// freeze stores what is not stored yet: then the rows are those of the state.
-func (p *Projection) freeze(db *pebble.DB) (snapshot, error) {
+// takeSnapshot stores the backlog so that the rows match the state, and returns both.
+func (p *Projection) takeSnapshot(db *pebble.DB) (snapshot, error) {
 	p.storing.Lock()
 	defer p.storing.Unlock()
-	if err := p.storeNext(db); err != nil {
+	if err := p.storeLocked(db); err != nil {
 		return snapshot{}, err
 	}
 	return snapshot{state: p.stored, rows: db.NewSnapshot()}, nil

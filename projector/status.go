@@ -10,10 +10,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// status answers ledger.status. Effects are counted in the caller's tenant, by
-// the state that the log has recorded; usage is the whole ledger's.
+// status serves ledger.status. It counts the effects of the caller's tenant by their logged state,
+// and reports usage for the whole ledger.
 func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
-	q.freshSoon(ctx)
+	q.tryFresh(ctx)
 	state := q.projection.State()
 	if _, known := state.User(c.Actor()); !known {
 		return nil, wire.NotInTable()
@@ -38,14 +38,16 @@ func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRe
 	return out, nil
 }
 
-// statusWaits bounds the wait of a status: it is what people ask for when the log or the projection hangs.
-const statusWaits = time.Second
+// statusTimeout limits the wait in a status request, because operators request the status precisely
+// when the log or the projection hangs.
+const statusTimeout = time.Second
 
-// freshSoon is [Queries.Fresh] that gives up after statusWaits, and refuses nothing.
-func (q *Queries) freshSoon(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, statusWaits)
+// tryFresh is like [Queries.Fresh], but gives up after statusTimeout and never fails.
+func (q *Queries) tryFresh(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	go func() { defer cancel(); _ = q.Fresh(ctx) }() // its question to the log has a bound of its own
+	// its request to the log has a separate timeout
+	go func() { defer cancel(); _ = q.Fresh(ctx) }()
 	<-ctx.Done()
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// levels has every level say for most keys that they are not there, without a read.
+// levels gives every level a Bloom filter, so most lookups of missing keys need no read.
 var levels = func() (all [7]pebble.LevelOptions) {
 	for i := range all {
 		all[i] = pebble.LevelOptions{FilterPolicy: bloom.FilterPolicy(10), BlockSize: 16 << 10}
@@ -20,28 +20,31 @@ var levels = func() (all [7]pebble.LevelOptions) {
 	return all
 }()
 
-// sizing is what a store takes of memory, in bytes, and where its files end.
-type sizing struct {
+// storeConfig specifies a store's memory use in bytes, and where its files are split.
+type storeConfig struct {
 	memTable uint64
-	cache    int64 // of its files, the memory tables included
-	// borders are first bytes of keys, ascending. No file has keys from both sides of one.
-	borders []byte
-	plain   bool // its files are not compressed
+	cache    int64 // block cache size, including the memtables
+	// borders lists table bytes in ascending order. No file contains keys from both sides of a
+	// border.
+	borders      []byte
+	uncompressed bool // disables file compression
 }
 
 var (
-	// Records come in the order of their keys, digests anywhere. A file with both would overlap
-	// every older one, and each compaction would write the whole store again.
-	forRecords = sizing{memTable: 8 << 20, cache: 32 << 20,
+	// Records are written in key order, but digests are random. A file with both would overlap
+	// every older file, so each compaction would rewrite the whole store.
+	projectionConfig = storeConfig{memTable: 8 << 20, cache: 32 << 20,
 		borders: []byte{tableNamed, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
-	// A scratch store is written as fast as a log can be read, and its long rows are packed already.
-	forScratch = sizing{memTable: 16 << 20, cache: 44 << 20, plain: true,
-		borders: []byte{byte(aggregate.KindHorizon), tableName, tableKept, tableKept + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
-	forRows = sizing{memTable: 1 << 20, cache: 3 << 20, borders: []byte{'h', 'h' + 1}} // around the hashes of the tree
+	// A scratch store is written as fast as the log can be read, and its long rows are already
+	// compressed.
+	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, uncompressed: true,
+		borders: []byte{byte(aggregate.KindHorizon), tableName, tableUser, tableUser + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
+	// isolates the tree's hashes
+	rowsConfig = storeConfig{memTable: 1 << 20, cache: 3 << 20, borders: []byte{'h', 'h' + 1}}
 )
 
 // span is a [pebble.SpanPolicyFunc] that ends a file at the next border.
-func (s sizing) span(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+func (s storeConfig) span(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	for _, border := range s.borders {
 		if len(first) == 0 || first[0] < border {
 			return policy, []byte{border}, nil
@@ -50,9 +53,9 @@ func (s sizing) span(first []byte) (policy pebble.SpanPolicy, end []byte, err er
 	return policy, nil, nil
 }
 
-// openStore opens Pebble so that nothing it meets ends the process, or keeps it
-// waiting for a disk that does not work.
-func openStore(dir string, f *fault, size sizing) (*pebble.DB, error) {
+// openStore opens Pebble so that a failure can neither exit the process nor block it on a broken
+// disk.
+func openStore(dir string, f *storeMonitor, size storeConfig) (*pebble.DB, error) {
 	files := f.fence
 	if err := files.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -72,11 +75,12 @@ func openStore(dir string, f *fault, size sizing) (*pebble.DB, error) {
 		f.fence.close()
 		return nil, f.get()
 	default:
-		return <-opened, errors.Join(err, lock.Close()) // an open store has the lock too
+		// an open store holds its own reference to the lock
+		return <-opened, errors.Join(err, lock.Close())
 	}
 }
 
-func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *fault, size sizing) (db *pebble.DB, err error) {
+func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, size storeConfig) (db *pebble.DB, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			db, err = nil, fmt.Errorf("%w: the store cannot be read: %v", ErrRebuild, r)
@@ -85,25 +89,27 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *fault, size sizi
 	o := &pebble.Options{
 		FS:   files,
 		Lock: lock,
-		// The log of the ledger is log enough. One more would double what is written,
-		// and Pebble ends the process when it cannot write its own.
+		// The ledger's log already serves as the write-ahead log. A second one would double the
+		// writes, and Pebble exits the process if it cannot write its WAL.
 		DisableWAL:                  true,
 		FormatMajorVersion:          pebble.FormatValueSeparation,
 		MemTableSize:                size.memTable,
 		MemTableStopWritesThreshold: 2,
 		CacheSize:                   size.cache,
-		Levels:                      levels, // most names that are looked up are new
-		L0CompactionThreshold:       24,     // rows are read rarely, and written once: merging them often gains little
-		L0StopWritesThreshold:       64,
-		LBaseMaxBytes:               16 << 20, // what new digests are merged with each time
-		Logger:                      f,
-		EventListener:               &pebble.EventListener{BackgroundError: f.failed, DataCorruption: f.corruption},
+		Levels:                      levels, // most lookups are for names that do not exist yet
+		// rows are written once and rarely read, so frequent compaction gains little
+		L0CompactionThreshold: 24,
+		L0StopWritesThreshold: 64,
+		// limits the data rewritten when new digests are compacted
+		LBaseMaxBytes: 16 << 20,
+		Logger:        f,
+		EventListener: &pebble.EventListener{BackgroundError: f.onBackgroundError, DataCorruption: f.onCorruption},
 	}
-	if size.plain {
+	if size.uncompressed {
 		o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	}
 	o.Experimental.SpanPolicyFunc = size.span
-	o.Experimental.ReadSamplingMultiplier = -1 // a read starts no compaction
+	o.Experimental.ReadSamplingMultiplier = -1 // disables read-triggered compactions
 	db, err = pebble.Open(dir, o)
 	switch {
 	case err == nil, errors.Is(err, fs.ErrPermission), vfs.IsNoSpaceError(err):
@@ -112,8 +118,8 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *fault, size sizi
 	return nil, fmt.Errorf("%w: %w", ErrRebuild, err)
 }
 
-// Reset removes a projection, and refuses while it is in use. The log has
-// everything that was in it.
+// Reset deletes a projection, which can be rebuilt from the log. It fails if the projection is in
+// use.
 func Reset(dir string, opts Options) error {
 	opts = opts.withDefaults()
 	if _, err := opts.FS.Stat(dir); errors.Is(err, fs.ErrNotExist) {

@@ -17,17 +17,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Stored is what a projection has stored, as it stands there: good or not, and
-// whoever has the projection open. It is a copy, so nothing of the original changes.
+// Stored is a copy of a projection's store, for inspection. It works even if the projection is
+// inconsistent or open in another process, and never changes the original.
 type Stored struct {
-	db    *pebble.DB
-	fault *fault
-	dir   string // of the copy
-	seq   uint64
+	db      *pebble.DB
+	monitor *storeMonitor
+	dir     string // directory of the copy
+	seq     uint64
 }
 
-// copies is how often a store that changed meanwhile is copied anew.
-const copies = 20
+// maxCopyAttempts limits the attempts to copy a store that keeps changing.
+const maxCopyAttempts = 20
 
 // ReadStored copies and opens the rows of the projection in a directory. Close
 // removes the copy.
@@ -41,7 +41,7 @@ func ReadStored(dir string) (*Stored, error) {
 		if err == nil {
 			return s, nil
 		}
-		if after, _ := filepath.Glob(filepath.Join(dir, "*")); n == copies || slices.Equal(before, after) {
+		if after, _ := filepath.Glob(filepath.Join(dir, "*")); n == maxCopyAttempts || slices.Equal(before, after) {
 			return nil, fmt.Errorf("read projection %s: %w", dir, err)
 		}
 	}
@@ -52,7 +52,7 @@ func readStored(dir string) (*Stored, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Stored{dir: to, fault: newFault(Options{}.withDefaults())}
+	s := &Stored{dir: to, monitor: newStoreMonitor(Options{}.withDefaults())}
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -63,7 +63,7 @@ func (s *Stored) open(dir string) error {
 	if err := copyStore(s.dir, dir); err != nil {
 		return err
 	}
-	db, err := openStore(s.dir, s.fault, forRows)
+	db, err := openStore(s.dir, s.monitor, rowsConfig)
 	if err != nil {
 		return err
 	}
@@ -72,19 +72,21 @@ func (s *Stored) open(dir string) error {
 		return err
 	}
 	found, err := get(db, formatKey())
-	if errors.Is(err, pebble.ErrNotFound) || err == nil && !readable(found) {
-		return fmt.Errorf("%w: another program version made it", ErrRebuild)
+	if errors.Is(err, pebble.ErrNotFound) || err == nil && !isReadableFormat(found) {
+		return fmt.Errorf("%w: it was created by another version of effectd", ErrRebuild)
 	}
 	if err != nil {
 		return err
 	}
-	return scan(db, []byte{tableTrace}, func(rest, _ []byte) error { // the last one stays
+	// ends with the highest sequence
+	return scan(db, []byte{tableTrace}, func(rest, _ []byte) error {
 		s.seq = sequenceOf(rest)
 		return nil
 	})
 }
 
-// copyStore copies what names the tables first: tables do not change, they come and go.
+// copyStore copies a store's files. It copies the manifest before the sstables, which are immutable
+// but may be added or deleted concurrently.
 func copyStore(to, from string) error {
 	files, err := os.ReadDir(from)
 	if err != nil {
@@ -92,14 +94,16 @@ func copyStore(to, from string) error {
 	}
 	sort.SliceStable(files, func(i, j int) bool { return !isTable(files[i]) && isTable(files[j]) })
 	for _, f := range files {
-		if f.Name() == "LOCK" || f.IsDir() || filepath.Ext(f.Name()) == filepath.Ext(rowsTable) { // the last are not finished
+		// temporary files are incomplete
+		if f.Name() == "LOCK" || f.IsDir() || filepath.Ext(f.Name()) == filepath.Ext(rowsTable) {
 			continue
 		}
 		body, err := fs.ReadFile(os.DirFS(from), f.Name())
 		if err == nil {
 			err = os.WriteFile(filepath.Join(to, f.Name()), body, 0o600)
 		}
-		if err != nil && !(isTable(f) && errors.Is(err, fs.ErrNotExist)) { // one that is needed is missed on opening
+		// opening detects a missing sstable that is still needed
+		if err != nil && !(isTable(f) && errors.Is(err, fs.ErrNotExist)) {
 			return err
 		}
 	}
@@ -112,21 +116,20 @@ func isTable(f fs.DirEntry) bool { return filepath.Ext(f.Name()) == ".sst" }
 func (s *Stored) Close() error {
 	var err error
 	if s.db != nil {
-		err = s.fault.close(s.db)
+		err = s.monitor.close(s.db)
 	}
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
-// Seq is the last entry that is stored: 0 when a new projection has everything in
-// memory yet.
+// Seq returns the last stored entry. It is 0 if a new projection has not stored anything yet.
 func (s *Stored) Seq() uint64 { return s.seq }
 
-// Replayed folds the log anew, up to the last entry that is stored, and returns the
-// first one after which the stored projection had another state; 0 if there is none.
+// Replayed replays the log up to the last stored entry. It returns the first entry after which the
+// stored projection had a different state, or 0 if there is none.
 func (s *Stored) Replayed(log Entries) (parted uint64, err error) {
 	state, t := aggregate.New(), aggregate.Trace{}
 	err = s.upTo(log, func(e *events.Stored) (more bool, err error) {
-		if _, err := trace(state, &t, e); err != nil {
+		if _, err := applyAndTrace(state, &t, e); err != nil {
 			return false, err
 		}
 		stored, err := readTrace(s.db, e.Seq)
@@ -141,8 +144,8 @@ func (s *Stored) Replayed(log Entries) (parted uint64, err error) {
 	return parted, err
 }
 
-// Beside compares with another projection of the same log, as far as both have come,
-// and returns the first entry after which they differ; 0 if there is none.
+// Beside compares s with another projection of the same log, up to the position that both have
+// reached. It returns the first entry after which they differ, or 0 if there is none.
 func (s *Stored) Beside(other *Stored) (parted uint64, err error) {
 	both := min(s.seq, other.seq)
 	n := sort.Search(int(both), func(i int) bool {
@@ -157,11 +160,10 @@ func (s *Stored) Beside(other *Stored) (parted uint64, err error) {
 	return uint64(n) + 1, nil
 }
 
-// Entries hands out a log from its first entry on, in order, as long as more is
-// wanted.
+// Entries calls use for each entry of a log in order, until use returns false.
 type Entries func(use func(*events.Stored) (more bool, err error)) error
 
-// upTo hands out the entries that are stored.
+// upTo calls use for each entry of the log up to the last stored entry.
 func (s *Stored) upTo(log Entries, use func(*events.Stored) (bool, error)) error {
 	var last uint64
 	enough := s.seq == 0
@@ -175,13 +177,12 @@ func (s *Stored) upTo(log Entries, use func(*events.Stored) (bool, error)) error
 		return !enough, err
 	})
 	if err == nil && !enough {
-		return fmt.Errorf("the log ends at entry %d, the projection has seen %d", last, s.seq)
+		return fmt.Errorf("the log ends at entry %d, but the projection has applied entry %d", last, s.seq)
 	}
 	return err
 }
 
-// RowDifference is a row that a projection and a fresh one do not both have, with the
-// same value.
+// A RowDifference describes a row that differs between a stored projection and a rebuilt one.
 type RowDifference struct {
 	Table string `json:"table"`
 	ID    string `json:"id"`
@@ -211,32 +212,32 @@ func (s *Stored) Compare(ctx context.Context, log Entries, found func(RowDiffere
 	return p.snapshot(func(fresh snapshot) error { return compareRows(s.db, fresh.rows, found) })
 }
 
-// compareRows walks two stores side by side.
+// compareRows iterates over two stores in parallel and reports their differences.
 func compareRows(stored, fresh pebble.Reader, found func(RowDifference)) (err error) {
-	a, err := walkOf(stored)
+	a, err := newRowIterator(stored)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, a.close()) }()
-	b, err := walkOf(fresh)
+	b, err := newRowIterator(fresh)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
-	for a.there || b.there {
+	for a.valid || b.valid {
 		order := -1
-		if !a.there {
+		if !a.valid {
 			order = 1
-		} else if b.there {
+		} else if b.valid {
 			order = bytes.Compare(a.key, b.key)
 		}
 		switch {
 		case order < 0:
-			found(differs(a.key, "unfounded"))
+			found(rowDifference(a.key, "unfounded"))
 		case order > 0:
-			found(differs(b.key, "missing"))
+			found(rowDifference(b.key, "missing"))
 		case !bytes.Equal(a.value, b.value):
-			found(differs(a.key, "different"))
+			found(rowDifference(a.key, "different"))
 		}
 		if order <= 0 {
 			a.next()

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// summaryOf is what lists are filtered by, of an effect that is over: it costs a fraction of
-// the record. Of any other effect it is empty, since time alone may change what it shows.
+// summaryOf encodes the filterable fields of a terminal effect, which are much cheaper to read than
+// its record. It returns nil for other effects, because their view can change with time.
 func summaryOf(e *aggregate.Effect) []byte {
 	if !e.State.Terminal() {
 		return nil
@@ -29,7 +29,7 @@ func summaryOf(e *aggregate.Effect) []byte {
 		e.Prepared.Binding.Resource, string(outcome), string(reason), string(e.Principal), c.Subject)[1:]
 }
 
-// readSummary reads what [summaryOf] wrote.
+// readSummary decodes the output of [summaryOf].
 func readSummary(b []byte) (*wire.Effect, error) {
 	var all [10]string
 	for i := range all {
@@ -45,7 +45,7 @@ func readSummary(b []byte) (*wire.Effect, error) {
 		RunID: events.RunID(all[4]), Resource: all[5], Outcome: events.Outcome(all[6]), Reason: events.Reason(all[7]), Principal: events.Principal(all[8]), Subject: all[9]}, nil
 }
 
-// rulesOut reports whether an effect surely does not belong on a list, without its record.
+// rulesOut reports whether an effect's summary proves that it does not match the filter.
 func (f *filter) rulesOut(rows pebble.Reader, id events.EffectID) (bool, error) {
 	value, err := get(rows, append(createdPrefix(f.caller.Tenant), id...))
 	if errors.Is(err, pebble.ErrNotFound) || err == nil && len(value) == 0 {
@@ -58,5 +58,5 @@ func (f *filter) rulesOut(rows pebble.Reader, id events.EffectID) (bool, error) 
 	if err != nil {
 		return false, err
 	}
-	return !f.fits(is) || !f.rest.Matches(is) || f.own && is.Principal != f.caller.Principal, nil
+	return !f.matches(is) || !f.unindexed.Matches(is) || f.ownOnly && is.Principal != f.caller.Principal, nil
 }

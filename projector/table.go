@@ -17,25 +17,26 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// Tables that are being written. Pebble removes on opening what a crash leaves of them.
+// File names of sstables under construction. After a crash, Pebble removes them on opening.
 const (
 	rowsTable    = "temporary.000000.dbtmp"
 	recordsTable = "temporary.000001.dbtmp"
 )
 
-// storeTables does what committing a batch with these rows and the changed records of a
-// state does, by two tables that the store takes over together (P1), behind what was
-// committed before: that has a head too. For many rows it costs a fraction, as they are
-// sorted once, and no record is kept in memory.
+// storeTables is equivalent to committing rows and the changed records in one batch. It writes two
+// sstables and ingests them atomically (P1), ordered after earlier commits, which also contain a
+// head. This is much cheaper for many rows, because they are sorted only once and no record is
+// buffered.
 func (p *Projection) storeTables(db *pebble.DB, rows *pebble.Batch, state *aggregate.State, changed map[aggregate.Key]struct{}) error {
-	if err := rows.Set(formatKey(), []byte(format), nil); err != nil { // that of an empty store may not be durable
+	// a new store's format row may not be durable yet
+	if err := rows.Set(formatKey(), []byte(format), nil); err != nil {
 		return err
 	}
 	records := make(chan error, 1)
 	go func() {
-		records <- p.writeTable(db, recordsTable, func(w *sstable.Writer) error { return tableOfRecords(w, state, changed, p.views.texts) })
+		records <- p.writeTable(db, recordsTable, func(w *sstable.Writer) error { return writeSortedRecords(w, state, changed, p.views.dicts) })
 	}()
-	err := p.writeTable(db, rowsTable, func(w *sstable.Writer) error { return tableOfRows(w, rows) })
+	err := p.writeTable(db, rowsTable, func(w *sstable.Writer) error { return writeSortedRows(w, rows) })
 	if err := errors.Join(err, <-records, state.Unread()); err != nil {
 		return err
 	}
@@ -44,7 +45,7 @@ func (p *Projection) storeTables(db *pebble.DB, rows *pebble.Batch, state *aggre
 
 func (p *Projection) path(file string) string { return p.opts.FS.PathJoin(p.dir, file) }
 
-// writeTable writes a table and makes it durable.
+// writeTable writes and syncs an sstable.
 func (p *Projection) writeTable(db *pebble.DB, name string, write func(*sstable.Writer) error) error {
 	file, err := p.opts.FS.Create(p.path(name), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -54,12 +55,11 @@ func (p *Projection) writeTable(db *pebble.DB, name string, write func(*sstable.
 	return errors.Join(write(w), w.Close())
 }
 
-// tableOfRows writes the rows of a batch in the order of their keys; of those with the same
-// key the last.
-func tableOfRows(w *sstable.Writer, b *pebble.Batch) error {
+// writeSortedRows writes the rows of a batch in key order. The last write to each key wins.
+func writeSortedRows(w *sstable.Writer, b *pebble.Batch) error {
 	type row struct {
 		key []byte
-		at  int // where it begins in the batch
+		at  int // offset in the batch
 	}
 	rows, all := make([]row, 0, b.Count()), b.Reader()
 	for rest := all; len(rest) > 0; {
@@ -91,8 +91,8 @@ func tableOfRows(w *sstable.Writer, b *pebble.Batch) error {
 	return nil
 }
 
-// tableOfRecords writes records in the order of their keys.
-func tableOfRecords(w *sstable.Writer, s *aggregate.State, changed map[aggregate.Key]struct{}, d *dictionaries) error {
+// writeSortedRecords writes the changed records in key order.
+func writeSortedRecords(w *sstable.Writer, s *aggregate.State, changed map[aggregate.Key]struct{}, d *dictionaries) error {
 	keys := slices.SortedFunc(maps.Keys(changed), func(a, b aggregate.Key) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID))
 	})

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// task answers task.get.
+// task serves task.get.
 func (q *Queries) task(ctx context.Context, c aggregate.Caller, r wire.TaskGetRequest) (any, *wire.Error) {
-	if refusal := q.reach(ctx, r.MinPosition, 0); refusal != nil {
+	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
 	}
 	state := q.projection.State()
@@ -21,13 +21,13 @@ func (q *Queries) task(ctx context.Context, c aggregate.Caller, r wire.TaskGetRe
 	return state.TaskView(t), nil
 }
 
-// tasks answers task.list: what the caller may read, in the order of ids.
+// tasks serves task.list. It returns the tasks that the caller may read, ordered by id.
 func (q *Queries) tasks(ctx context.Context, c aggregate.Caller, r wire.TaskListRequest) (any, *wire.Error) {
 	limit, refusal := pageLimit(r.Limit, defaultPage)
 	if refusal != nil {
 		return nil, refusal
 	}
-	if refusal := q.reach(ctx, r.MinPosition, 0); refusal != nil {
+	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
 	}
 	state := q.projection.State()
@@ -45,7 +45,8 @@ func (q *Queries) tasks(ctx context.Context, c aggregate.Caller, r wire.TaskList
 		v := state.TaskView(t)
 		bytes += len(events.CanonicalOf(v))
 		if n := len(list.Items); n == limit || n > 0 && bytes > pageBytes {
-			list.Cursor = string(list.Items[n-1].TaskID) // of the caller's own: a cursor names nothing else
+			// a visible task, so the cursor reveals no other id
+			list.Cursor = string(list.Items[n-1].TaskID)
 			return false
 		}
 		list.Items = append(list.Items, v)

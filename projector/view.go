@@ -14,75 +14,77 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// view is what was stored behind one entry. It implements [aggregate.Snapshot], and lasts as
-// long as somebody has it and the store is open.
+// A view is a snapshot of the store after one entry. It implements [aggregate.Snapshot], and is
+// valid while it is referenced and the store is open.
 type view struct {
 	seq    uint64
 	sha256 events.Digest
-	*frozen
-	absent atomic.Pointer[aggregate.Key] // the record that was not found last: decide and evolve ask for the same
+	*viewRows
+	// the last missing key, because decide and evolve look up the same key
+	absent atomic.Pointer[aggregate.Key]
 }
 
-// frozen reads the rows of a view. It knows nothing of the view, which may end before it.
-type frozen struct {
-	fault *fault
-	texts *dictionaries
-	using sync.RWMutex // held while rows are read
-	rows  *pebble.Snapshot
+// viewRows reads the rows of a view. It has no reference to the view, so that the view can be
+// garbage-collected.
+type viewRows struct {
+	monitor *storeMonitor
+	dicts   *dictionaries
+	mu      sync.RWMutex // held while rows are read
+	rows    *pebble.Snapshot
 }
 
-// views are those of one store. Each holds up what the store can forget, so one is given back
-// when nobody has it any more.
+// views tracks the open views of one store. Each view pins old data in Pebble, so it is released
+// once it is unreachable.
 type views struct {
-	texts *dictionaries
-	mu    sync.Mutex
-	open  map[*frozen]struct{}
-	ended []*frozen
+	dicts    *dictionaries
+	mu       sync.Mutex
+	open     map[*viewRows]struct{}
+	released []*viewRows
 }
 
-func newViews() *views { return &views{texts: newDictionaries()} }
+func newViews() *views { return &views{dicts: newDictionaries()} }
 
-// take makes a view of a store as it is behind an entry.
-func (v *views) take(db *pebble.DB, f *fault, seq uint64, sha256 events.Digest) *view {
-	r := &frozen{fault: f, texts: v.texts, rows: db.NewSnapshot()}
+// take returns a view of the store, which must be at the given entry.
+func (v *views) take(db *pebble.DB, f *storeMonitor, seq uint64, sha256 events.Digest) *view {
+	r := &viewRows{monitor: f, dicts: v.dicts, rows: db.NewSnapshot()}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, r := range v.ended {
+	for _, r := range v.released {
 		delete(v.open, r)
 		_ = r.close()
 	}
-	v.ended = nil
+	v.released = nil
 	if v.open == nil {
-		v.open = map[*frozen]struct{}{}
+		v.open = map[*viewRows]struct{}{}
 	}
 	v.open[r] = struct{}{}
-	taken := &view{seq: seq, sha256: sha256, frozen: r}
-	runtime.AddCleanup(taken, v.end, r)
+	taken := &view{seq: seq, sha256: sha256, viewRows: r}
+	runtime.AddCleanup(taken, v.release, r)
 	return taken
 }
 
-// end has the next call of take close what nobody has any more. The collector calls it, and
-// must not wait for a disk.
-func (v *views) end(r *frozen) {
+// release queues an unreachable view for the next take to close. It runs as a garbage collector
+// cleanup, so it must not block on I/O.
+func (v *views) release(r *viewRows) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.ended = append(v.ended, r)
+	v.released = append(v.released, r)
 }
 
-// close ends all views, before their store is closed.
+// close closes all views. Call it before closing the store.
 func (v *views) close() (err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for r := range v.open {
 		err = errors.Join(err, r.close())
 	}
-	v.open, v.ended = nil, nil
+	v.open, v.released = nil, nil
 	return err
 }
 
-func (r *frozen) close() error {
-	r.using.Lock()
-	defer r.using.Unlock()
+func (r *viewRows) close() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if r.rows == nil {
 		return nil
 	}
@@ -91,24 +93,24 @@ func (r *frozen) close() error {
 	return err
 }
 
-func (r *frozen) read(f func(pebble.Reader) error) error {
-	r.using.RLock()
-	defer r.using.RUnlock()
+func (r *viewRows) read(f func(pebble.Reader) error) error {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
 	if r.rows == nil {
 		return ErrClosed
 	}
 	err := f(r.rows)
 	if err != nil {
-		r.fault.readFailed(err)
+		r.monitor.readFailed(err)
 	}
 	return err
 }
 
-func (r *frozen) missed(err error) error {
+func (r *viewRows) missed(err error) error {
 	if err == nil {
 		return nil
 	}
-	r.fault.missed.Add(1)
+	r.monitor.missed.Add(1)
 	return fmt.Errorf("%w: %w", ErrUnread, err)
 }
 
@@ -129,7 +131,7 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 		if last := v.absent.Load(); last != nil && *last == k {
 			return nil
 		}
-		value, err = v.texts.get(rows, key)
+		value, err = v.dicts.get(rows, key)
 		if errors.Is(err, pebble.ErrNotFound) {
 			v.absent.Store(&k)
 			return nil
@@ -142,8 +144,8 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 	return value, v.missed(err)
 }
 
-// checkNamed fails if a name leads to neither an effect nor the remains of a collected one. The state
-// would treat such a name as unused, and would send the effect again.
+// checkNamed fails if a name refers to neither an effect nor the tombstone of a collected effect.
+// The state would treat such a name as unused, and would send the effect again.
 func checkNamed(rows pebble.Reader, name, effect string) error {
 	for _, k := range []aggregate.Key{{Kind: aggregate.KindEffect, ID: effect}, {Kind: aggregate.KindCausal, ID: name}} {
 		_, closer, err := rows.Get(recordKey(k))
@@ -160,14 +162,14 @@ func checkNamed(rows pebble.Reader, name, effect string) error {
 // Rows implements [aggregate.Snapshot].
 func (v *view) Rows(kind aggregate.Kind, from string, most int) (out []aggregate.Row, err error) {
 	err = v.read(func(rows pebble.Reader) error {
-		it, err := rows.NewIter(&pebble.IterOptions{LowerBound: append([]byte{byte(kind)}, from...), UpperBound: after([]byte{byte(kind)})})
+		it, err := rows.NewIter(&pebble.IterOptions{LowerBound: append([]byte{byte(kind)}, from...), UpperBound: prefixEnd([]byte{byte(kind)})})
 		if err != nil {
 			return err
 		}
 		for valid := it.First(); valid && err == nil && len(out) < most; valid = it.Next() {
 			var value []byte
 			if value, err = it.ValueAndErr(); err == nil {
-				value, err = v.texts.copyOf(rows, it.Key(), value)
+				value, err = v.dicts.copyOf(rows, it.Key(), value)
 			}
 			if err == nil {
 				out = append(out, aggregate.Row{ID: string(it.Key()[1:]), Value: value})

@@ -8,15 +8,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// waiting knows who waits for what. Each waiter has a channel of its own that
-// holds at most one wake.
-type waiting struct {
+// waiters tracks the goroutines that wait for effects or positions. Each has a channel with a
+// buffer of one.
+type waiters struct {
 	mu        sync.Mutex
 	effects   map[events.EffectID]map[chan struct{}]struct{}
-	positions map[chan struct{}]uint64 // the entry waited for
+	positions map[chan struct{}]uint64 // the sequence that each waiter needs
 }
 
-func (w *waiting) forEffect(id events.EffectID) (woken <-chan struct{}, leave func()) {
+func (w *waiters) forEffect(id events.EffectID) (woken <-chan struct{}, leave func()) {
 	ch := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -36,7 +36,7 @@ func (w *waiting) forEffect(id events.EffectID) (woken <-chan struct{}, leave fu
 	}
 }
 
-func (w *waiting) forEntry(seq uint64) (woken <-chan struct{}, leave func()) {
+func (w *waiters) forEntry(seq uint64) (woken <-chan struct{}, leave func()) {
 	ch := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -51,9 +51,9 @@ func (w *waiting) forEntry(seq uint64) (woken <-chan struct{}, leave func()) {
 	}
 }
 
-// wake tells those who wait for an effect that entries name, or for one of the
-// entries (P8). The new state is shown already.
-func (w *waiting) wake(entries []events.Stored) {
+// wake signals the waiters for the given entries and for the effects that they refer to (P8). The
+// new state must already be published.
+func (w *waiters) wake(entries []events.Stored) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for ch, want := range w.positions {
@@ -73,7 +73,7 @@ func (w *waiting) wake(entries []events.Stored) {
 	}
 }
 
-func (w *waiting) wakeEffect(id events.EffectID) {
+func (w *waiters) wakeEffect(id events.EffectID) {
 	for ch := range w.effects[id] {
 		signal(ch)
 	}
@@ -82,19 +82,19 @@ func (w *waiting) wakeEffect(id events.EffectID) {
 func signal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
-	default: // it has one that it has not taken yet
+	default: // a signal is already pending
 	}
 }
 
-// Await waits until an effect that was seen, here or by the writer, satisfies
-// done. When ctx ends before, it returns the effect as it then stands, with ctx's
-// error. What it returns is never older than what was seen.
+// Await waits until an effect satisfies done. seen is an earlier view of the effect, from the
+// projection or the writer. If ctx is done first, Await returns the current view with ctx's error.
+// The result is never older than seen.
 func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
-	woken, leave := p.waiting.forEffect(seen.EffectID)
+	woken, leave := p.waiters.forEffect(seen.EffectID)
 	defer leave()
 	for v := seen; ; {
 		var err error
-		if !p.stands(v) || done(v) {
+		if !p.isUnchanged(v) || done(v) {
 			v, err = p.view(seen)
 		}
 		if err != nil || done(v) {
@@ -114,9 +114,9 @@ func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wi
 	}
 }
 
-// stands reports whether an admitted effect is still as it was seen. Time alone changes nothing
-// that is shown of it.
-func (p *Projection) stands(seen *wire.Effect) bool {
+// isUnchanged reports whether seen is still the current view of an admitted effect. Such a view
+// does not depend on the time.
+func (p *Projection) isUnchanged(seen *wire.Effect) bool {
 	state := p.State()
 	if seen.State != wire.StateAdmitted || !state.InMemory(seen.EffectID) {
 		return false
@@ -125,8 +125,8 @@ func (p *Projection) stands(seen *wire.Effect) bool {
 	return e != nil && !seen.Position.Less(e.Position)
 }
 
-// view shows an effect at ledger time, as it was seen until that is applied: only
-// one that has left the live state since is looked up in the rows.
+// view returns the current view of an effect, or seen if the projection has not reached it yet. It
+// reads rows only if the effect has been collected.
 func (p *Projection) view(seen *wire.Effect) (*wire.Effect, error) {
 	state := p.State()
 	if state.Head().Last.Less(seen.Position) {
@@ -147,7 +147,7 @@ func (p *Projection) AwaitPosition(ctx context.Context, at events.Position) erro
 	if p.State().Seq() >= at.Seq {
 		return nil
 	}
-	woken, leave := p.waiting.forEntry(at.Seq)
+	woken, leave := p.waiters.forEntry(at.Seq)
 	defer leave()
 	if p.State().Seq() >= at.Seq {
 		return nil
@@ -158,7 +158,7 @@ func (p *Projection) AwaitPosition(ctx context.Context, at events.Position) erro
 	case <-p.done:
 		return ErrClosed
 	case <-ctx.Done():
-		if p.State().Seq() >= at.Seq { // both at once
+		if p.State().Seq() >= at.Seq { // the entry arrived just as ctx was done
 			return nil
 		}
 		return ctx.Err()

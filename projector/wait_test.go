@@ -71,7 +71,7 @@ func TestAwaitEndsWithContext(t *testing.T) {
 	if err := p.AwaitPosition(ctx, events.Position{Seq: 100}); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	if len(p.waiting.effects) != 0 || len(p.waiting.positions) != 0 {
+	if len(p.waiters.effects) != 0 || len(p.waiters.positions) != 0 {
 		t.Error("somebody still waits")
 	}
 }
@@ -82,10 +82,10 @@ func TestWakesNobodyElse(t *testing.T) {
 	a, b := w.admitted(), w.admitted()
 	p := fresh(t)
 	apply(t, p, w.entries...)
-	wokenA, leaveA := p.waiting.forEffect(a)
-	wokenB, leaveB := p.waiting.forEffect(b)
-	wokenNext, leaveNext := p.waiting.forEntry(uint64(len(w.entries)) + 1)
-	wokenLater, leaveLater := p.waiting.forEntry(uint64(len(w.entries)) + 2)
+	wokenA, leaveA := p.waiters.forEffect(a)
+	wokenB, leaveB := p.waiters.forEffect(b)
+	wokenNext, leaveNext := p.waiters.forEntry(uint64(len(w.entries)) + 1)
+	wokenLater, leaveLater := p.waiters.forEntry(uint64(len(w.entries)) + 2)
 	defer func() { leaveA(); leaveB(); leaveNext(); leaveLater() }()
 	w.must(w.claim(a))
 	apply(t, p, w.entries[len(w.entries)-1])

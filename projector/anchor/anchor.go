@@ -10,33 +10,33 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The decisions that an error leaves to the caller.
+// Errors that callers handle specifically.
 var (
-	// ErrMissing: there is no anchor.
+	// ErrMissing is returned when the anchor file does not exist.
 	ErrMissing = errors.New("the anchor is missing")
-	// ErrDamaged: there is an anchor, and no slot of it is intact.
+	// ErrDamaged is returned when the anchor file has no intact slot.
 	ErrDamaged = errors.New("the anchor is damaged")
-	// ErrExists: there is an anchor already.
-	ErrExists = errors.New("there is an anchor already")
-	// ErrOther: the mark is of another log than the anchor's.
-	ErrOther = errors.New("not the log of the anchor")
+	// ErrExists is returned by [Create] when the anchor file already exists.
+	ErrExists = errors.New("the anchor already exists")
+	// ErrOther is returned for a mark that belongs to a different log than the anchor.
+	ErrOther = errors.New("the log does not match the anchor")
 )
 
 const fileName = "anchor"
 
-// Anchor is the open file. It is safe for concurrent use. One process at a time
-// opens it: the lock of the data directory sees to that.
+// An Anchor is an open anchor file. It is safe for concurrent use. The data directory's lock
+// ensures that only one process opens it.
 type Anchor struct {
 	file vfs.File
 
-	mu      sync.Mutex
-	durable record
-	slot    int    // of the durable record
-	next    *round // of who comes now
+	mu        sync.Mutex
+	durable   record
+	slot      int    // the slot that contains durable
+	nextRound *round // the round that new callers join
 }
 
-// Create makes the anchor of a new ledger, durably. It refuses an existing one,
-// damaged or not.
+// Create durably creates the anchor of a new ledger. It fails if an anchor exists, even a damaged
+// one.
 func Create(fs vfs.FS, dir string, first Mark) error {
 	path := fs.PathJoin(dir, fileName)
 	if _, err := fs.Stat(path); err == nil {
@@ -52,14 +52,14 @@ func Create(fs vfs.FS, dir string, first Mark) error {
 		}
 		content = append(content, slot...)
 	}
-	if err := replaceFile(fs, dir, path, content); err != nil {
+	if err := writeAtomically(fs, dir, path, content); err != nil {
 		return fmt.Errorf("create anchor: %w", err)
 	}
 	return nil
 }
 
-// replaceFile makes a file appear whole or not at all.
-func replaceFile(fs vfs.FS, dir, path string, content []byte) error {
+// writeAtomically replaces a file atomically and durably.
+func writeAtomically(fs vfs.FS, dir, path string, content []byte) error {
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -85,8 +85,8 @@ func replaceFile(fs vfs.FS, dir, path string, content []byte) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Read reads the last mark without opening the anchor, while another process may
-// have it open: [ErrMissing], [ErrDamaged], or what the file system says.
+// Read returns the last mark. It is safe while another process has the anchor open. It returns
+// [ErrMissing], [ErrDamaged] or a file system error.
 func Read(fs vfs.FS, dir string) (Mark, error) {
 	f, err := fs.Open(fs.PathJoin(dir, fileName))
 	if errors.Is(err, os.ErrNotExist) {
@@ -95,16 +95,15 @@ func Read(fs vfs.FS, dir string) (Mark, error) {
 	if err != nil {
 		return Mark{}, fmt.Errorf("read anchor: %w", err)
 	}
-	last, _, err := newest(f)
+	last, _, err := newestSlot(f)
 	return last.Mark, errors.Join(err, f.Close())
 }
 
-// Open opens the anchor to keep it: [ErrMissing], [ErrDamaged], or what the file
-// system says.
+// Open opens the anchor for writing. It returns [ErrMissing], [ErrDamaged] or a file system error.
 //
-// It writes what it found once more, in place. After a failed sync a file system
-// may show content that is not on the disk; built on that, the next write would
-// overwrite the only durable slot (K2).
+// Open rewrites the newest slot in place. After a failed sync, a file system may return content
+// that is not on disk. Trusting that content would make the next write overwrite the only durable
+// slot (K2).
 func Open(fs vfs.FS, dir string) (*Anchor, error) {
 	path := fs.PathJoin(dir, fileName)
 	if _, err := fs.Stat(path); errors.Is(err, os.ErrNotExist) {
@@ -116,9 +115,9 @@ func Open(fs vfs.FS, dir string) (*Anchor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open anchor: %w", err)
 	}
-	a := &Anchor{file: f, next: newRound()}
-	a.next.turn <- struct{}{}
-	if a.durable, a.slot, err = newest(f); err == nil {
+	a := &Anchor{file: f, nextRound: newRound()}
+	a.nextRound.turn <- struct{}{}
+	if a.durable, a.slot, err = newestSlot(f); err == nil {
 		err = a.write(a.slot, a.durable)
 	}
 	if err != nil {
@@ -127,8 +126,8 @@ func Open(fs vfs.FS, dir string) (*Anchor, error) {
 	return a, nil
 }
 
-// newest is the later of the intact slots. A short file has fewer slots.
-func newest(f io.ReaderAt) (last record, at int, err error) {
+// newestSlot returns the newer of the intact slots. A truncated file has fewer slots.
+func newestSlot(f io.ReaderAt) (last record, at int, err error) {
 	at = -1
 	for i := range 2 {
 		slot := make([]byte, slotSize)
@@ -153,12 +152,12 @@ func newest(f io.ReaderAt) (last record, at int, err error) {
 	return last, at, nil
 }
 
-// Load is the last durable mark.
+// Load returns the last durable mark.
 func (a *Anchor) Load() Mark {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.durable.Mark
 }
 
-// Close closes the file. Nobody may be waiting.
+// Close closes the file. No Ensure or Replace may be in progress.
 func (a *Anchor) Close() error { return a.file.Close() }

@@ -245,7 +245,7 @@ func readInto(fs vfs.FS, p []byte) error {
 }
 
 func writeFrom(fs vfs.FS, p []byte) error {
-	return replaceFile(fs, "anchor", "anchor/anchor", append([]byte(nil), p...))
+	return writeAtomically(fs, "anchor", "anchor/anchor", append([]byte(nil), p...))
 }
 
 // K1 with many at once: whoever returned nil before the crash is held.

@@ -5,28 +5,27 @@ import (
 	"fmt"
 )
 
-// round is everybody who is served by one write.
+// A round is the group of callers that share one write.
 type round struct {
-	mark Mark          // the latest that somebody asked for
-	turn chan struct{} // holds the turn to write, once it has come to this round
-	done chan struct{} // closed when the write is over
-	err  error         // of the write; read after done
+	mark Mark          // the latest mark requested in this round
+	turn chan struct{} // receives the write token when it is this round's turn
+	done chan struct{} // closed when the write has finished
+	err  error         // result of the write; valid after done is closed
 }
 
 func newRound() *round { return &round{turn: make(chan struct{}, 1), done: make(chan struct{})} }
 
-// Ensure returns nil when m or a later mark is durable. A mark of another log is
-// [ErrOther]. After any other error nothing is known of m, and what was durable
-// before still is; the next Ensure tries again. A cancelled ctx ends the wait,
-// not a write that runs.
+// Ensure returns nil once m or a later mark is durable. It returns [ErrOther] for a mark of another
+// log. After any other error, m may or may not be durable, earlier marks are unaffected, and the
+// next Ensure retries. Canceling ctx stops the wait, but not a running write.
 func (a *Anchor) Ensure(ctx context.Context, m Mark) error {
 	r, err := a.join(m)
 	if r == nil || err != nil {
 		return err
 	}
 	select {
-	case <-r.turn: // one of the round writes for all
-		return a.serve(r, nil)
+	case <-r.turn: // one caller writes for the whole round
+		return a.commitRound(r, nil)
 	case <-r.done:
 		return r.err
 	case <-ctx.Done():
@@ -34,21 +33,21 @@ func (a *Anchor) Ensure(ctx context.Context, m Mark) error {
 	}
 }
 
-// join enters the coming round, or returns nil when m is durable already.
+// join adds m to the next round. It returns nil if m is already durable.
 func (a *Anchor) join(m Mark) (*round, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if err := a.durable.agrees(m); err != nil {
+	if err := a.durable.checkSameLog(m); err != nil {
 		return nil, err
 	}
 	if m.Seq <= a.durable.Seq {
 		return nil, nil
 	}
-	r := a.next
+	r := a.nextRound
 	if r.mark.Seq == 0 {
 		r.mark = m
 	}
-	if err := r.mark.agrees(m); err != nil {
+	if err := r.mark.checkSameLog(m); err != nil {
 		return nil, err
 	}
 	if m.Seq > r.mark.Seq {
@@ -57,34 +56,34 @@ func (a *Anchor) join(m Mark) (*round, error) {
 	return r, nil
 }
 
-// Replace makes m the mark whatever was before, also of another store or further
-// back: after an operator has recovered the log (SPEC 16), and never else. Who
-// waits for a mark of the log before gets [ErrOther].
+// Replace sets the mark to m unconditionally, even if m is older or belongs to another store. Use
+// it only after an operator has recovered the log (SPEC 16). Callers waiting for a mark of the
+// previous log get [ErrOther].
 func (a *Anchor) Replace(ctx context.Context, m Mark) error {
 	for {
 		a.mu.Lock()
-		r := a.next
+		r := a.nextRound
 		a.mu.Unlock()
 		select {
 		case <-r.turn:
-			return a.serve(r, &m)
-		case <-r.done: // the turn is the next round's
+			return a.commitRound(r, &m)
+		case <-r.done: // the token has moved to the next round
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// serve ends a round whose turn the caller took: it writes the round's mark, or
-// instead, and passes the turn on.
-func (a *Anchor) serve(r *round, instead *Mark) error {
+// commitRound completes a round whose token the caller holds. It writes the round's mark, or
+// instead if that is not nil, and passes the token to the next round.
+func (a *Anchor) commitRound(r *round, instead *Mark) error {
 	a.mu.Lock()
-	a.next = newRound()
+	a.nextRound = newRound()
 	mark := r.mark
 	if instead != nil {
 		mark, r.err = *instead, ErrOther
 	} else {
-		r.err = a.durable.agrees(mark) // it may have been replaced since the round began
+		r.err = a.durable.checkSameLog(mark) // Replace may have run since the round began
 	}
 	err := r.err
 	last, slot := a.durable, a.slot
@@ -99,13 +98,13 @@ func (a *Anchor) serve(r *round, instead *Mark) error {
 	} else if r.err == nil {
 		r.err = err
 	}
-	a.next.turn <- struct{}{}
+	a.nextRound.turn <- struct{}{}
 	a.mu.Unlock()
 	close(r.done)
 	return err
 }
 
-// write puts a record into a slot, durably. The caller has the turn.
+// write durably writes a record to a slot. The caller must hold the write token.
 func (a *Anchor) write(slot int, r record) error {
 	content, err := r.encode()
 	if err == nil {

@@ -12,30 +12,30 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// headName is the file with the last signed head, beside the anchor: no later head
-// may contradict it, so it is as little derived as the anchor is.
+// headName is the file next to the anchor that contains the last signed head. No later head may
+// contradict it, so like the anchor it must survive rebuilds.
 const headName = "signed-head"
 
-// SaveHead remembers a signed head, durably, in the place of the one before.
+// SaveHead durably replaces the last signed head.
 func SaveHead(fs vfs.FS, dir, signed string) error {
 	content := string(events.DigestBytes([]byte(signed))) + "\n" + signed
-	if err := replaceFile(fs, dir, fs.PathJoin(dir, headName), []byte(content)); err != nil {
-		return fmt.Errorf("remember the signed head: %w", err)
+	if err := writeAtomically(fs, dir, fs.PathJoin(dir, headName), []byte(content)); err != nil {
+		return fmt.Errorf("save the signed head: %w", err)
 	}
 	return nil
 }
 
-// ForgetHead has the next head bound by none: the history that the last one was signed for is
-// not that of the log any more, by its owner's word.
+// ForgetHead deletes the last signed head, so that it no longer constrains the next head. Use it
+// after the owner has confirmed that the log's history has changed.
 func ForgetHead(fs vfs.FS, dir string) error {
 	if err := fs.Remove(fs.PathJoin(dir, headName)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("forget the signed head: %w", err)
+		return fmt.Errorf("delete the signed head: %w", err)
 	}
 	return nil
 }
 
-// LoadHead is the last head that was remembered; empty if none was, [ErrDamaged] if
-// it cannot be told.
+// LoadHead returns the last saved head, or "" if there is none. It returns [ErrDamaged] if the
+// checksum does not match.
 func LoadHead(fs vfs.FS, dir string) (string, error) {
 	f, err := fs.Open(fs.PathJoin(dir, headName))
 	if errors.Is(err, os.ErrNotExist) {

@@ -9,17 +9,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Mark is the end of a log as it was seen.
+// A Mark identifies the observed end of a log.
 type Mark struct {
 	LedgerID    events.LedgerID `json:"ledger_id"`
-	Fingerprint events.Digest   `json:"fingerprint"` // of the store
+	Fingerprint events.Digest   `json:"fingerprint"` // fingerprint of the store
 	Seq         uint64          `json:"seq"`
-	SHA256      events.Digest   `json:"sha256"` // of entry Seq
+	SHA256      events.Digest   `json:"sha256"` // digest of entry Seq
 	Time        events.Instant  `json:"time"`
 }
 
-// agrees reports whether m and o can be marks of one log.
-func (m Mark) agrees(o Mark) error {
+// checkSameLog returns [ErrOther] if m and o cannot belong to the same log.
+func (m Mark) checkSameLog(o Mark) error {
 	switch {
 	case m.LedgerID != o.LedgerID:
 		return fmt.Errorf("%w: ledger_id differs", ErrOther)
@@ -32,13 +32,13 @@ func (m Mark) agrees(o Mark) error {
 }
 
 const (
-	// slotSize is the largest sector and page that storage writes as one, so
-	// that a slot is never torn with its neighbour.
+	// slotSize is the largest common sector and page size, so a torn write to one slot cannot
+	// damage the other.
 	slotSize = 4096
 	sumSize  = sha256.Size
 )
 
-// record is the content of a slot. Of two intact ones the larger count is the later.
+// A record is the content of a slot. The record with the higher count is newer.
 type record struct {
 	V     int    `json:"v"`
 	Count uint64 `json:"count"`
@@ -62,8 +62,8 @@ func (r record) encode() ([]byte, error) {
 	return slot, nil
 }
 
-// decode reports false for a slot that is damaged. One that a later version has written is
-// [events.ErrNewer]: its mark may be the last.
+// decode parses a slot and reports whether it is intact. It returns [events.ErrNewer] for a slot
+// written by a newer version, because that slot may contain the latest mark.
 func decode(slot []byte) (r record, intact bool, err error) {
 	if sum := sha256.Sum256(slot[sumSize:]); string(sum[:]) != string(slot[:sumSize]) {
 		return r, false, nil

@@ -1,27 +1,26 @@
-// Package feed writes the stream EFFECT_FEED, which has one message for each event of
-// the log, for filtering and integrations (SPEC 4). The log alone is the truth.
+// Package feed writes the stream EFFECT_FEED, which has one message per log event, for filtering
+// and integrations (SPEC 4). The log remains the only source of truth.
 //
-//	log ──as far as the projection has it──▶ one message an event ──publish, expecting n−1──▶ EFFECT_FEED at n
+//	log ──up to the projection's position──▶ one message per event ──publish, expecting n−1──▶ EFFECT_FEED at n
 //	 ▲                                                                                              │
-//	 └──────── find event n−k … n and compare ◀── last messages ◀── after a start or a refusal ─────┘
+//	 └──────── find events n−k … n and compare ◀── last messages ◀── after a start or rejection ────┘
 //
-// Who follows it reads through a consumer, or listens to effects.event.> and may miss
-// something.
+// Readers use a consumer, or subscribe to effects.event.> if they can tolerate missed messages.
 //
 // Invariants:
 //
-//	F1  Message n is the n-th event of the log, exactly as stored: in order, each once,
-//	    also after a crash, and when several nodes write.
-//	F2  What the stream really holds says where the feed goes on, never what was
-//	    acknowledged: a stream that persists asynchronously forgets its end in a crash.
-//	F3  The end of a stream is compared with the log before it is continued. One that
-//	    tells another story is made anew, with a new epoch.
-//	F4  The log, its writer and the projection never wait for the feed. One that cannot
-//	    be written says why and how far behind it is, and tries again.
-//	F5  An entry that the process has at hand is not read again: that would cost as much
-//	    as to feed it. So the feed stays close to the end of the log, however busy that is.
+//	F1  Message n is the n-th event of the log, exactly as stored. Events appear in order and
+//	    exactly once, even after a crash or with several writing nodes.
+//	F2  The feed resumes from the stream's actual contents, never from acknowledgements,
+//	    because a stream that persists asynchronously can lose its tail in a crash.
+//	F3  The tail of the stream is compared with the log before publishing resumes. If they
+//	    differ, the stream is rebuilt with a new epoch.
+//	F4  The log, its writer and the projection never wait for the feed. A feed that cannot
+//	    publish reports the reason and its lag, and retries.
+//	F5  Cached entries are not read again, because reading costs as much as publishing. This
+//	    keeps the feed close to the end of the log under any load.
 //
-// What waits is published at once, and each message expects to follow the one before it.
-// For the log that would be unsafe; here every writer has the same message for a
-// sequence, and a foreign one among them ends the others as refused.
+// Publishes are pipelined, and each message expects to follow its predecessor. That would be unsafe
+// for the log. It is safe here because all writers publish the same message for a given sequence,
+// and a foreign message causes the rest of the pipeline to be rejected.
 package feed

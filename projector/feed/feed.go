@@ -18,75 +18,75 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// log is what the feed follows.
+// log is the subset of the log's methods that the feed uses.
 type log interface {
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 	Last(ctx context.Context) (uint64, error)
-	// Recent is an entry that the process has at hand, by the digest of its bytes.
+	// Recent returns the cached entry with the given digest.
 	Recent(events.Digest) (events.Stored, bool)
 }
 
-// End is how far the log is known to go: its last entry, and how many events there
-// are up to there.
+// End describes the known end of the log: its last entry and the total number of events.
 type End struct {
 	Seq, Events uint64
 	SHA256      events.Digest
 }
 
-// Config is how the feed is made and fed. Zero means default.
+// Config configures a feed and its stream. Zero values select defaults.
 type Config struct {
 	LedgerID events.LedgerID
-	Replicas int           // (1)
-	MaxBytes int64         // oldest dropped (0: no bound)
-	MaxAge   time.Duration // (0: no bound)
-	// KeepLimits: both are for a stream that is made here; of one that is there they are
-	// another node's to say.
+	Replicas int           // defaults to 1
+	MaxBytes int64         // the oldest messages are dropped beyond it; 0 means no limit
+	MaxAge   time.Duration // 0 means no limit
+	// KeepLimits applies MaxBytes and MaxAge only when the stream is created. The limits of an
+	// existing stream are left to another node.
 	KeepLimits bool
-	// End answers at once, and is never behind what Await has waited for.
+	// End returns the known end of the log without blocking. It includes every entry for which
+	// Await has returned.
 	End func() End
-	// Await waits until the log is known to have an entry.
+	// Await waits until the log is known to contain entry seq.
 	Await func(ctx context.Context, seq uint64) error
-	// Frames opens a connection that takes messages as the wire has them. Without it the
-	// client library makes them, which costs more.
+	// Frames opens a connection that accepts raw NATS protocol frames. If it is nil, the feed
+	// publishes through the client library, which is slower.
 	Frames func() (io.WriteCloser, error)
-	// NewEpoch names an epoch as no other is.
+	// NewEpoch returns a unique epoch id.
 	NewEpoch func() string
-	// Traces are those of requests, where known.
+	// Traces provides the trace contexts of requests.
 	Traces *Traces
-	// Opened is told that the stream is there, which may be a new one.
+	// Opened is called each time the stream has been opened or created.
 	Opened func(context.Context) error
-	// Wait bounds each question to the server (default 5 s).
+	// Wait is the timeout of each request to the server (default 5 s).
 	Wait   time.Duration
 	Logger *slog.Logger
 }
 
 const (
 	defaultWait = 5 * time.Second
-	// The feed rests after each batch, and what comes meanwhile goes out together. Up to
-	// 5,000 events a second a rest is short, and so nothing waits long. When more come it
-	// grows to the longest: an event costs a quarter less among many.
-	shortestRest = 5 * time.Millisecond
-	longestRest  = 40 * time.Millisecond
-	restPerEvent = time.Second / 5000
+	// The feed pauses after each batch so that new events are published together. Up to 5,000
+	// events per second, the pause is minimal to keep latency low. Above that it grows to the
+	// maximum, because large batches cost a quarter less per event.
+	minPause      = 5 * time.Millisecond
+	maxPause      = 40 * time.Millisecond
+	pausePerEvent = time.Second / 5000
 
-	readMost  = 64 // entries at a time
-	firstTry  = 100 * time.Millisecond
-	lastTries = 5 * time.Second
-	lookEvery = 5 * time.Second // at the stream, while the log does not go on
+	readBatch    = 64 // entries per read
+	minBackoff   = 100 * time.Millisecond
+	maxBackoff   = 5 * time.Second
+	pollInterval = 5 * time.Second // how often the stream is checked while the log is idle
 )
 
-// Feed writes the stream while Run runs. Its methods may be called concurrently.
+// A Feed publishes the log's events while Run is running. It is safe for concurrent use.
 type Feed struct {
-	cfg   Config
-	js    jetstream.JetStream
-	nc    *nats.Conn
-	log   log
-	fault atomic.Pointer[string] // why it does not go on
-	wait  time.Duration          // before the next try, of Run
+	cfg         Config
+	js          jetstream.JetStream
+	nc          *nats.Conn
+	log         log
+	stallReason atomic.Pointer[string] // why the feed has stalled, or nil
+	backoff     time.Duration          // the current retry delay of Run
 }
 
-// New is a feed on a connection of its own: what it writes must not stand in the way
-// of the log (F4).
+// New returns a feed. nc must be a dedicated connection, so that the feed's traffic cannot delay
+// the log (F4).
 func New(nc *nats.Conn, l log, c Config) (*Feed, error) {
 	c.Wait = cmp.Or(c.Wait, defaultWait)
 	c.Traces = cmp.Or(c.Traces, &Traces{})
@@ -98,48 +98,49 @@ func New(nc *nats.Conn, l log, c Config) (*Feed, error) {
 	return &Feed{cfg: c, js: js, nc: nc, log: l}, nil
 }
 
-// Run feeds until ctx ends, however often the stream or the log is away.
+// Run publishes events until ctx is canceled. It retries whenever the stream or the log is
+// unavailable.
 func (f *Feed) Run(ctx context.Context) {
-	defer f.fault.Store(nil)
-	for f.wait = firstTry; ctx.Err() == nil; f.wait = min(2*f.wait, lastTries) {
+	defer f.stallReason.Store(nil)
+	for f.backoff = minBackoff; ctx.Err() == nil; f.backoff = min(2*f.backoff, maxBackoff) {
 		err := f.follow(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		went := f.fault.Load() == nil // since the last trouble
-		if went || errors.Is(err, errAgain) {
-			f.wait = firstTry
+		progressed := f.stallReason.Load() == nil // the feed made progress since the last error
+		if progressed || errors.Is(err, errResync) {
+			f.backoff = minBackoff
 		}
-		if !errors.Is(err, errAgain) {
-			if went {
-				f.cfg.Logger.Warn("the feed does not go on", "error", err)
+		if !errors.Is(err, errResync) {
+			if progressed {
+				f.cfg.Logger.Warn("feed stalled", "error", err)
 			}
-			says := err.Error()
-			f.fault.Store(&says)
+			reason := err.Error()
+			f.stallReason.Store(&reason)
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(f.wait):
+		case <-time.After(f.backoff):
 		}
 	}
 }
 
-// errAgain: the place where the feed goes on must be found again.
-var errAgain = errors.New("the feed is not where it was")
+// errResync is returned when the feed must determine its resume position again.
+var errResync = errors.New("the feed stream changed unexpectedly")
 
-// follow feeds from where the stream ends until something is in the way.
+// follow resumes at the end of the stream and publishes until an error occurs.
 func (f *Feed) follow(ctx context.Context) error {
 	stream, err := f.attach(ctx)
 	if err == nil {
 		err = f.cfg.Opened(ctx)
 	}
-	var at place
+	var at cursor
 	if err == nil {
 		at, err = f.resume(ctx, stream)
 	}
-	if errors.Is(err, errOther) {
+	if errors.Is(err, errMismatch) {
 		if err = f.discard(ctx); err == nil {
-			return errAgain
+			return errResync
 		}
 	}
 	if err != nil {
@@ -152,17 +153,18 @@ func (f *Feed) follow(ctx context.Context) error {
 	defer p.close()
 	for {
 		first := at.number
-		if at, err = f.feed(ctx, p, at); err != nil {
+		if at, err = f.publishAvailable(ctx, p, at); err != nil {
 			return err
 		}
-		f.fault.Store(nil)
-		if f.cfg.End().Events >= at.number+window && at.number > first { // enough has come meanwhile (F5)
+		f.stallReason.Store(nil)
+		// a full batch is already waiting (F5)
+		if f.cfg.End().Events >= at.number+window && at.number > first {
 			continue
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(rest(at.number - first)):
+		case <-time.After(batchPause(at.number - first)):
 		}
 		if err = f.await(ctx, at); err != nil {
 			return err
@@ -170,33 +172,33 @@ func (f *Feed) follow(ctx context.Context) error {
 	}
 }
 
-// await waits until the log has an event for a place. Meanwhile it looks whether the stream still ends
-// before that: else nobody would notice what became of it until the log goes on.
-func (f *Feed) await(ctx context.Context, at place) error {
+// await waits until the log has an event at the cursor. In the meantime it checks that the stream
+// has not been deleted or truncated, which would otherwise go unnoticed until the next event.
+func (f *Feed) await(ctx context.Context, at cursor) error {
 	for {
-		waiting, over := context.WithTimeout(ctx, lookEvery)
+		waiting, cancel := context.WithTimeout(ctx, pollInterval)
 		err := f.cfg.Await(waiting, at.seq)
-		over()
+		cancel()
 		if err == nil || ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
 		stream, err := f.js.Stream(ctx, wire.FeedStream)
 		if errors.Is(err, jetstream.ErrStreamNotFound) || err == nil && stream.CachedInfo().State.LastSeq+1 < at.number {
-			return errAgain
+			return errResync
 		}
 	}
 }
 
-// rest is how long the feed gathers after a batch of so many events.
-func rest(fed uint64) time.Duration {
-	return min(max(time.Duration(fed)*restPerEvent, shortestRest), longestRest)
+// batchPause returns the pause after a batch of the given number of events.
+func batchPause(fed uint64) time.Duration {
+	return min(max(time.Duration(fed)*pausePerEvent, minPause), maxPause)
 }
 
-// feed publishes what the log has now, and returns the place behind it.
-func (f *Feed) feed(ctx context.Context, p *publisher, at place) (place, error) {
+// publishAvailable publishes up to the current end of the log, and returns the next cursor.
+func (f *Feed) publishAvailable(ctx context.Context, p *publisher, at cursor) (cursor, error) {
 	for end := f.cfg.End(); at.seq <= end.Seq; {
-		entries, err := eventlog.Since(ctx, f.log, at.seq, eventlog.Tip{Seq: end.Seq, SHA256: end.SHA256}, readMost)
-		if err != nil || len(entries) == 0 { // who answers may be behind the end
+		entries, err := eventlog.Since(ctx, f.log, at.seq, eventlog.Tip{Seq: end.Seq, SHA256: end.SHA256}, readBatch)
+		if err != nil || len(entries) == 0 { // the server that replied may be lagging
 			return at, err
 		}
 		for i := range entries {
@@ -208,29 +210,29 @@ func (f *Feed) feed(ctx context.Context, p *publisher, at place) (place, error) 
 	return at, nil
 }
 
-// place is where an event is: its number, its entry, and its index there.
-type place struct {
-	number uint64 // from 1
+// A cursor identifies an event by its feed number, entry and index.
+type cursor struct {
+	number uint64 // starts at 1
 	seq    uint64
 	index  int
 }
 
-// publish feeds what is left of an entry, and returns the place behind it. With the last
-// one it waits until all are stored.
-func (f *Feed) publish(ctx context.Context, p *publisher, e *events.Stored, at place, last bool) (place, error) {
+// publish publishes the remaining events of an entry and returns the next cursor. If last is set,
+// it waits until all are stored.
+func (f *Feed) publish(ctx context.Context, p *publisher, e *events.Stored, at cursor, last bool) (cursor, error) {
 	for ; at.index < len(e.Events); at.index++ {
 		if err := p.put(ctx, e, at.index, at.number, last && at.index == len(e.Events)-1); err != nil {
 			return at, err
 		}
 		at.number++
 	}
-	return place{number: at.number, seq: at.seq + 1}, nil
+	return cursor{number: at.number, seq: at.seq + 1}, nil
 }
 
-// Status is how the feed stands: what its stream holds, and what it does not hold yet.
+// Status returns the range of events in the stream, the feed's lag, and the reason for any stall.
 func (f *Feed) Status(ctx context.Context) wire.Feed {
 	var s wire.Feed
-	if fault := f.fault.Load(); fault != nil {
+	if fault := f.stallReason.Load(); fault != nil {
 		s.Reason = *fault
 	}
 	end := f.cfg.End().Events
@@ -243,7 +245,7 @@ func (f *Feed) Status(ctx context.Context) wire.Feed {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		s.Reason = "the stream " + wire.FeedStream + " is missing"
 	default:
-		s.Reason = "the stream " + wire.FeedStream + " does not answer"
+		s.Reason = "the stream " + wire.FeedStream + " is not responding"
 	}
 	s.Behind = max(end, s.Last) - s.Last
 	return s

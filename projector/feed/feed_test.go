@@ -55,7 +55,7 @@ func TestLargeEntries(t *testing.T) {
 	f, stop := s.runs()
 	epoch := s.caught(f).Epoch
 	stop()
-	s.adds(slices.Repeat([]int{2, 1}, readMost)...)
+	s.adds(slices.Repeat([]int{2, 1}, readBatch)...)
 	f, _ = s.runs()
 	if now := s.caught(f); now.Epoch != epoch {
 		t.Errorf("epoch %q, then %q", epoch, now.Epoch)
@@ -78,8 +78,8 @@ func TestTriesAgainSoon(t *testing.T) {
 		s.caught(f)
 	}
 	stop()
-	if opened < 6 || f.wait > 2*firstTry {
-		t.Errorf("%d connections, and it waits %v", opened, f.wait)
+	if opened < 6 || f.backoff > 2*minBackoff {
+		t.Errorf("%d connections, and it waits %v", opened, f.backoff)
 	}
 }
 
@@ -119,7 +119,7 @@ func TestBounded(t *testing.T) {
 
 func TestHeaders(t *testing.T) {
 	for in, want := range map[string]string{"a": "a", "a b": "a%20b", "%\"\r\n": "%25%22%0D%0A", "é": "%C3%A9"} {
-		if got := percent(in); got != want {
+		if got := percentEncode(in); got != want {
 			t.Errorf("%q becomes %q, want %q", in, got, want)
 		}
 	}
@@ -137,11 +137,11 @@ func TestTraces(t *testing.T) {
 	if of("") != "" || of("bad") != "" || of("first") != parent {
 		t.Errorf("%q %q", of("bad"), of("first"))
 	}
-	for n := range mostTraces {
+	for n := range maxTraces {
 		known.Note("main", "r", events.CausalID(fmt.Sprint(n)), parent)
 	}
-	if of("first") != "" || of("0") != parent || len(known.of) != mostTraces {
-		t.Errorf("%q %q, %d traces", of("first"), of("0"), len(known.of))
+	if of("first") != "" || of("0") != parent || len(known.byStep) != maxTraces {
+		t.Errorf("%q %q, %d traces", of("first"), of("0"), len(known.byStep))
 	}
 }
 
@@ -152,7 +152,7 @@ func TestTracesAsked(t *testing.T) {
 	known.parent(&events.Event{EffectID: "new", Type: events.TypePrepared, Data: events.Prepared{}})
 	known.parent(&events.Event{EffectID: "new", Type: events.TypeSettled})
 	known.parent(&events.Event{EffectID: "old", Type: events.TypeSettled})
-	if len(asked) != 1 || asked[0] != "old" || len(known.without) != 0 {
-		t.Errorf("asked for %v, remembered %v", asked, known.without)
+	if len(asked) != 1 || asked[0] != "old" || len(known.untraced) != 0 {
+		t.Errorf("asked for %v, remembered %v", asked, known.untraced)
 	}
 }

@@ -181,7 +181,7 @@ func (s *story) caught(f *Feed) wire.Feed {
 			if err != nil {
 				s.Fatalf("event %d: %v", number, err)
 			}
-			if !same(newLetter().of(&entries[n], i), m.Subject, m.Header, m.Data) || !bytes.Equal(m.Data, events.CanonicalOf(&entries[n].Events[i])) {
+			if !messageMatches(newMessageBuilder().build(&entries[n], i), m.Subject, m.Header, m.Data) || !bytes.Equal(m.Data, events.CanonicalOf(&entries[n].Events[i])) {
 				s.Fatalf("event %d is %v %.300s", number, m.Header, m.Data)
 			}
 		}

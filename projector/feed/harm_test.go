@@ -66,7 +66,7 @@ func TestHarm(t *testing.T) {
 			}
 			// What the next event would have been stands behind it.
 			s.adds(2)
-			m := newLetter().of(&s.last, 1)
+			m := newMessageBuilder().build(&s.last, 1)
 			_, err := s.js.PublishMsg(s.Context(), m)
 			return err
 		}},
@@ -176,7 +176,7 @@ func TestBehindTheFeed(t *testing.T) {
 	all := s.end
 	shows(early)
 	f, _ = s.runs()
-	s.until(f, func(now wire.Feed) bool { return strings.Contains(now.Reason, "the log is read up to entry 1 of 3") })
+	s.until(f, func(now wire.Feed) bool { return strings.Contains(now.Reason, "the log has been read only up to entry 1 of 3") })
 	shows(all)
 	if now := s.caught(f); now.Epoch != epoch {
 		t.Errorf("epoch %q, then %q", epoch, now.Epoch)
@@ -193,7 +193,7 @@ func TestNotOurs(t *testing.T) {
 	}
 	f, _ := s.runs()
 	s.until(f, func(now wire.Feed) bool {
-		return strings.Contains(now.Reason, "was not made by effectd") && now.Behind == 4
+		return strings.Contains(now.Reason, "was not created by effectd") && now.Behind == 4
 	})
 	if err := s.js.DeleteStream(t.Context(), wire.FeedStream); err != nil {
 		t.Fatal(err)

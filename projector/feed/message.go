@@ -10,30 +10,33 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Headers of a message of the feed. Those of CloudEvents are in binary mode: the body
-// is the event alone.
+// Headers of a feed message. The CloudEvents headers use binary mode, so the body is just the
+// event.
 const (
-	HeaderPosition    = "Effectd-Position"     // of the event in the log
-	HeaderEntrySHA256 = "Effectd-Entry-Sha256" // of the entry that holds it
+	HeaderPosition    = "Effectd-Position"     // position of the event in the log
+	HeaderEntrySHA256 = "Effectd-Entry-Sha256" // digest of the entry that contains the event
 )
 
-// letter writes messages of the feed, each over the one before it: what it returns is
-// good until the next. Half of what a feed costs would be the headers otherwise.
-type letter struct {
-	msg                                                                     nats.Msg // without its headers until they are asked for
-	headers                                                                 []header // in the order in which they are sent
-	ledger                                                                  events.LedgerID
-	id, lastSeq, lastID, position, entry, typ, source, subject, time, trace []string // the one value of a header each
+// A messageBuilder builds feed messages in a reused buffer, so each result is valid only until the
+// next call. Allocating headers would otherwise be half of the feed's cost.
+type messageBuilder struct {
+	// its headers are filled in only by message
+	msg nats.Msg
+	// in wire order
+	headers []header
+	ledger  events.LedgerID
+	// each aliases the single value of a header
+	id, lastSeq, lastID, position, entry, typ, source, subject, time, trace []string
 }
 
-// header is left out when its one value is empty.
+// A header is omitted if its single value is empty.
 type header struct {
 	name  string
 	value []string
 }
 
-func newLetter() *letter {
-	l := &letter{msg: nats.Msg{Header: nats.Header{}}}
+func newMessageBuilder() *messageBuilder {
+	l := &messageBuilder{msg: nats.Msg{Header: nats.Header{}}}
 	put := func(name, value string) []string {
 		l.headers = append(l.headers, header{name, []string{value}})
 		return l.headers[len(l.headers)-1].value
@@ -48,8 +51,9 @@ func newLetter() *letter {
 	return l
 }
 
-// write is an event as the feed has it, whatever its number.
-func (l *letter) write(e *events.Stored, i int) {
+// write sets the builder to event i of e. It does not set the headers that depend on the feed
+// number.
+func (l *messageBuilder) write(e *events.Stored, i int) {
 	ev := &e.Events[i]
 	if l.ledger != e.LedgerID {
 		l.ledger, l.source[0] = e.LedgerID, "/effectd/"+string(e.LedgerID)
@@ -57,18 +61,18 @@ func (l *letter) write(e *events.Stored, i int) {
 	l.id[0], l.entry[0], l.time[0] = string(ev.ID), string(e.SHA256), ev.Time.String()
 	l.position[0] = events.Position{Seq: e.Seq, Index: i}.String()
 	l.typ[0] = "effectd." + string(ev.Type) + ".v" + strconv.Itoa(ev.V)
-	l.subject[0] = about(ev)
+	l.subject[0] = cloudEventSubject(ev)
 	l.msg.Subject, l.msg.Reply, l.msg.Data = wire.FeedSubject(ev), "", e.Encoded(i)
 }
 
-// of writes an event, and returns the message.
-func (l *letter) of(e *events.Stored, i int) *nats.Msg {
+// build returns the message for event i of e.
+func (l *messageBuilder) build(e *events.Stored, i int) *nats.Msg {
 	l.write(e, i)
 	return l.message()
 }
 
-// message is what was written, for the client library.
-func (l *letter) message() *nats.Msg {
+// message returns the current message in the form that the client library needs.
+func (l *messageBuilder) message() *nats.Msg {
 	clear(l.msg.Header)
 	for _, h := range l.headers {
 		if h.value[0] != "" {
@@ -78,9 +82,9 @@ func (l *letter) message() *nats.Msg {
 	return &l.msg
 }
 
-// frame appends what was written as the NATS client protocol has it on the wire. No part
-// of it has a line break: ids, names and digests cannot, and a subject is escaped.
-func (l *letter) frame(b []byte) []byte {
+// frame appends the current message as a NATS protocol frame. No header contains a line break,
+// because ids, names and digests cannot, and ce-subject is escaped.
+func (l *messageBuilder) frame(b []byte) []byte {
 	// The first header stops the server's search for a trace header, which saves a seventh of an
 	// event's cost. Only the embedded server receives frames. Older servers treat the value as a
 	// subject, and reject the message as a permissions violation.
@@ -105,17 +109,17 @@ func (l *letter) frame(b []byte) []byte {
 	return append(append(append(b, "\r\n"...), l.msg.Data...), "\r\n"...)
 }
 
-// about is the effect or task of an event; empty if it has neither.
-func about(ev *events.Event) string {
+// cloudEventSubject returns the effect or task of an event, or "" if it has neither.
+func cloudEventSubject(ev *events.Event) string {
 	if ev.EffectID != "" {
 		return string(ev.EffectID)
 	}
-	return percent(string(ev.TaskID))
+	return percentEncode(string(ev.TaskID))
 }
 
-// percent writes what cannot stand in a header as CloudEvents does: everything but
-// visible ASCII, and the characters " and %.
-func percent(s string) string {
+// percentEncode escapes a header value as CloudEvents requires: the characters " and %, and
+// everything except visible ASCII.
+func percentEncode(s string) string {
 	plain := func(c byte) bool { return c > ' ' && c < 0x7f && c != '"' && c != '%' }
 	var b strings.Builder
 	for i := range len(s) {

@@ -15,35 +15,36 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// window is how many messages are out and not acknowledged, at most.
+// window is the maximum number of unacknowledged messages.
 const window = 256
 
-// publisher publishes a window at a time. The first message of one expects its sequence.
+// A publisher publishes one window at a time. The first message of a window carries an expected
+// sequence.
 //
-// With one copy of the stream, each further one expects the id of the one before it, so
-// that the acknowledgement of the last speaks for all of them. The copies of a cluster do
-// not agree about that expectation while one restarts: there each expects its sequence
-// and is acknowledged.
+// On an unreplicated stream, each further message expects the id of its predecessor, so the last
+// acknowledgement confirms the whole window. Replicas can disagree about that expectation during a
+// restart, so on a replicated stream every message carries an expected sequence and is
+// acknowledged.
 type publisher struct {
-	f     *Feed
-	each  bool // is acknowledged
-	inbox string
-	acks  chan *nats.Msg
-	sub   *nats.Subscription
-	down  chan nats.Status
+	f       *Feed
+	ackEach bool // every message is acknowledged
+	inbox   string
+	acks    chan *nats.Msg
+	sub     *nats.Subscription
+	down    chan nats.Status
 
-	frames io.WriteCloser // nil: the client library makes them
-	buffer []byte         // frames that are not written yet
+	frames io.WriteCloser // if nil, messages go through the client library
+	buffer []byte         // frames not yet written
 
-	letter *letter
-	before string // id of the message before, in this window
-	out    int    // messages of this window
-	asked  int    // acknowledgements that are to come
+	builder     *messageBuilder
+	prevID      string // id of the previous message in this window
+	inFlight    int    // number of messages in this window
+	pendingAcks int    // number of outstanding acknowledgements
 }
 
 func (f *Feed) publisher(stream jetstream.Stream) (*publisher, error) {
-	p := &publisher{f: f, each: stream.CachedInfo().Config.Replicas > 1, inbox: f.nc.NewInbox(), acks: make(chan *nats.Msg, 2*window),
-		letter: newLetter()}
+	p := &publisher{f: f, ackEach: stream.CachedInfo().Config.Replicas > 1, inbox: f.nc.NewInbox(), acks: make(chan *nats.Msg, 2*window),
+		builder: newMessageBuilder()}
 	if err := p.open(); err != nil {
 		p.close()
 		return nil, fmt.Errorf("feed: %w", err)
@@ -56,7 +57,8 @@ func (p *publisher) open() (err error) {
 	if p.sub, err = p.f.nc.ChanSubscribe(p.inbox, p.acks); err != nil || p.f.cfg.Frames == nil {
 		return err
 	}
-	if err = p.f.nc.Flush(); err != nil { // frames have a way of their own, and would be there first
+	// frames use another connection and could overtake the subscription
+	if err = p.f.nc.Flush(); err != nil {
 		return err
 	}
 	frames, err := p.f.cfg.Frames()
@@ -76,40 +78,40 @@ func (p *publisher) close() {
 	}
 }
 
-// put publishes the i-th event of an entry as the one of a number, which is the one after
-// the last. With the last of a window, or of what there is, it waits until all are stored.
+// put publishes event i of e as message number, which must be the next number. If last is set or
+// the window is full, it waits until all messages are stored.
 func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uint64, last bool) error {
-	p.letter.write(e, i)
-	p.letter.lastSeq[0], p.letter.lastID[0] = "", p.before
-	if p.out == 0 || p.each {
-		p.letter.lastSeq[0], p.letter.lastID[0] = strconv.FormatUint(number-1, 10), ""
+	p.builder.write(e, i)
+	p.builder.lastSeq[0], p.builder.lastID[0] = "", p.prevID
+	if p.inFlight == 0 || p.ackEach {
+		p.builder.lastSeq[0], p.builder.lastID[0] = strconv.FormatUint(number-1, 10), ""
 	}
-	p.letter.trace[0] = p.f.cfg.Traces.parent(&e.Events[i])
-	p.out++
-	last = last || p.out == window
-	if last || p.each {
-		p.letter.msg.Reply = p.inbox
-		p.asked++
+	p.builder.trace[0] = p.f.cfg.Traces.parent(&e.Events[i])
+	p.inFlight++
+	last = last || p.inFlight == window
+	if last || p.ackEach {
+		p.builder.msg.Reply = p.inbox
+		p.pendingAcks++
 	}
 	if err := p.send(last); err != nil {
 		return fmt.Errorf("feed: event %d: %w", number, err)
 	}
-	p.before = string(e.Events[i].ID)
+	p.prevID = string(e.Events[i].ID)
 	if !last {
 		return nil
 	}
-	return p.stored(ctx, number)
+	return p.awaitAcks(ctx, number)
 }
 
-// written is how many bytes go out at once: as many as the server reads at once.
-const written = 60 << 10
+// flushBytes is the size of one write, which matches the server's read buffer.
+const flushBytes = 60 << 10
 
-// send sends what the letter has, with others or, at the last of them, now.
+// send sends the builder's message. Frames are buffered until last is set or the buffer is full.
 func (p *publisher) send(last bool) error {
 	if p.frames == nil {
-		return p.f.nc.PublishMsg(p.letter.message())
+		return p.f.nc.PublishMsg(p.builder.message())
 	}
-	if p.buffer = p.letter.frame(p.buffer); !last && len(p.buffer) < written {
+	if p.buffer = p.builder.frame(p.buffer); !last && len(p.buffer) < flushBytes {
 		return nil
 	}
 	_, err := p.frames.Write(p.buffer)
@@ -117,31 +119,31 @@ func (p *publisher) send(last bool) error {
 	return err
 }
 
-// stored waits until the window that ends with a number is stored.
-func (p *publisher) stored(ctx context.Context, last uint64) error {
-	first := last - uint64(p.asked) + 1
-	ctx, cancel := context.WithTimeoutCause(ctx, p.f.cfg.Wait, errors.New("the stream "+wire.FeedStream+" acknowledges nothing"))
+// awaitAcks waits until the window that ends with message last is stored.
+func (p *publisher) awaitAcks(ctx context.Context, last uint64) error {
+	first := last - uint64(p.pendingAcks) + 1
+	ctx, cancel := context.WithTimeoutCause(ctx, p.f.cfg.Wait, errors.New("timed out waiting for an acknowledgement from stream "+wire.FeedStream))
 	defer cancel()
-	for ; p.asked > 0; p.asked-- {
+	for ; p.pendingAcks > 0; p.pendingAcks-- {
 		select {
 		case m := <-p.acks:
-			if err := judge(m, first, last); err != nil {
+			if err := checkAck(m, first, last); err != nil {
 				return err
 			}
 		case <-p.down:
-			return errAgain
+			return errResync
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	p.out = 0
+	p.inFlight = 0
 	return nil
 }
 
-// judge reads the acknowledgement of one of some numbers.
-func judge(m *nats.Msg, first, last uint64) error {
+// checkAck verifies an acknowledgement for a message in the range first to last.
+func checkAck(m *nats.Msg, first, last uint64) error {
 	if m.Header.Get("Status") == "503" {
-		return errAgain // the stream is gone
+		return errResync // the stream is gone
 	}
 	var ack struct {
 		Stream string `json:"stream"`
@@ -157,13 +159,13 @@ func judge(m *nats.Msg, first, last uint64) error {
 	const wrongID, wrongSequence, wrongSequenceToo = 10070, 10071, 10164
 	switch code := ack.Error.Code; {
 	case code == wrongID, code == wrongSequence, code == wrongSequenceToo:
-		return errAgain
+		return errResync
 	case code != 0:
 		return fmt.Errorf("feed: %s (%d)", ack.Error.Description, code)
 	case ack.Stream != wire.FeedStream:
-		return fmt.Errorf("feed: the stream %s takes its subjects", ack.Stream)
+		return fmt.Errorf("feed: stream %s stored a message meant for EFFECT_FEED; remove the feed's subjects from that stream", ack.Stream)
 	case ack.Seq < first || ack.Seq > last:
-		return errAgain
+		return errResync
 	}
 	return nil
 }

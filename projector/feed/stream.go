@@ -14,26 +14,27 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Metadata of the stream.
+// Stream metadata keys.
 const (
-	MadeFor = "effectd_ledger_id" // as the log's stream has it
-	Epoch   = "effectd_epoch"     // another one: the feed was made again from the first event
+	MadeFor = "effectd_ledger_id" // the ledger id, as in the log's stream
+	Epoch   = "effectd_epoch"     // changes when the feed is rebuilt from the first event
 )
 
-// StreamConfig is the stream of an epoch. Its newest messages are kept.
+// StreamConfig returns the stream configuration for an epoch. At its limits, the stream drops its
+// oldest messages.
 func (c Config) StreamConfig(epoch string) jetstream.StreamConfig {
 	s := jetstream.StreamConfig{
-		Name: wire.FeedStream, Description: "Every event of an effectd ledger. Derived from the log, and made again when it is missing.",
+		Name: wire.FeedStream, Description: "Every event of an effectd ledger. Derived from the log, and rebuilt if it is missing.",
 		Subjects: []string{wire.FeedPrefix + "*.*.*"},
 		Storage:  jetstream.FileStorage, Replicas: max(c.Replicas, 1), Retention: jetstream.LimitsPolicy,
 		Discard: jetstream.DiscardOld, MaxBytes: c.MaxBytes, MaxAge: c.MaxAge, MaxMsgs: -1, MaxMsgSize: -1,
-		Duplicates: shortestWindow, // the expected sequence decides, not the window
+		Duplicates: shortestWindow, // the expected sequence already prevents duplicates
 		DenyDelete: true, DenyPurge: true, AllowDirect: true,
 		Metadata: map[string]string{MadeFor: string(c.LedgerID), Epoch: epoch},
 	}
 	if s.Replicas == 1 {
-		// Else each event costs the disk of the log an fsync. What a crash takes is
-		// written again (F2).
+		// Avoid an fsync per event on the log's disk. Messages lost in a crash are republished
+		// (F2).
 		s.PersistMode = jetstream.AsyncPersistMode
 	}
 	return s
@@ -41,10 +42,10 @@ func (c Config) StreamConfig(epoch string) jetstream.StreamConfig {
 
 const shortestWindow = 100 * time.Millisecond
 
-// errOther: the stream does not hold this log's events.
-var errOther = errors.New("the stream holds something else than the events of the log")
+// errMismatch is returned when the stream does not contain this log's events.
+var errMismatch = errors.New("the stream's contents do not match the log")
 
-// attach opens the stream, and makes it when it is missing. Its bounds follow the
+// attach opens the stream, creating it if necessary, and updates its limits to match the
 // configuration.
 func (f *Feed) attach(ctx context.Context) (jetstream.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
@@ -54,29 +55,29 @@ func (f *Feed) attach(ctx context.Context) (jetstream.Stream, error) {
 		return f.create(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the stream %s does not answer: %w", wire.FeedStream, err)
+		return nil, fmt.Errorf("the stream %s is not responding: %w", wire.FeedStream, err)
 	}
 	have := s.CachedInfo().Config
 	want := f.cfg.StreamConfig(have.Metadata[Epoch])
 	if have.Metadata[Epoch] == "" {
-		return nil, fmt.Errorf("the stream %s was not made by effectd: remove it", wire.FeedStream)
+		return nil, fmt.Errorf("the stream %s was not created by effectd; remove it", wire.FeedStream)
 	}
-	if unfit(have, want) {
-		return nil, errOther
+	if isIncompatible(have, want) {
+		return nil, errMismatch
 	}
 	if f.cfg.KeepLimits || have.MaxBytes == want.MaxBytes && have.MaxAge == want.MaxAge {
 		return s, nil
 	}
 	have.MaxBytes, have.MaxAge = want.MaxBytes, want.MaxAge
 	bounded, err := f.js.UpdateStream(ctx, have)
-	if err != nil { // such as a server of the owner's that lets the ledger have no more
-		f.cfg.Logger.Warn("a stream keeps its bounds", "stream", wire.FeedStream, "error", err)
+	if err != nil { // for example, an external server's account limits forbid it
+		f.cfg.Logger.Warn("cannot update the limits of a stream", "stream", wire.FeedStream, "error", err)
 		return s, nil
 	}
 	return bounded, nil
 }
 
-// Newest is where the last event of a feed is in the log, and the digest of its entry;
+// Newest returns the log position and entry digest of the feed's last event. It returns
 // [jetstream.ErrMsgNotFound] if there is none.
 func Newest(ctx context.Context, js jetstream.JetStream) (at events.Position, entry events.Digest, err error) {
 	m, err := beside.AtLeader(ctx, js, wire.FeedStream, beside.Request{LastFor: wire.FeedPrefix + ">"})
@@ -85,21 +86,21 @@ func Newest(ctx context.Context, js jetstream.JetStream) (at events.Position, en
 	}
 	at, err = events.ParsePosition(m.Header.Get(HeaderPosition))
 	if entry = events.Digest(m.Header.Get(HeaderEntrySHA256)); err != nil || !events.ValidDigest(string(entry)) {
-		return at, "", fmt.Errorf("newest event of the feed: %w: it is no event", jetstream.ErrMsgNotFound)
+		return at, "", fmt.Errorf("newest event of the feed: %w: the last message is not a valid event", jetstream.ErrMsgNotFound)
 	}
 	return at, entry, nil
 }
 
-// unfit reports a stream that is another ledger's, or that somebody changed so that it
-// takes or loses messages in other ways than ours.
-func unfit(have, want jetstream.StreamConfig) bool {
+// isIncompatible reports whether a stream belongs to another ledger, or was reconfigured so that it
+// could accept or drop messages unexpectedly.
+func isIncompatible(have, want jetstream.StreamConfig) bool {
 	return have.Metadata[MadeFor] != want.Metadata[MadeFor] || !slices.Equal(have.Subjects, want.Subjects) ||
 		have.Retention != want.Retention || have.Discard != want.Discard || have.Replicas < want.Replicas ||
 		have.MaxMsgs > 0 || have.MaxMsgsPerSubject > 0 || have.MaxMsgSize > 0 || have.AllowMsgTTL || have.AllowRollup ||
 		have.NoAck || have.Sealed || have.Mirror != nil || len(have.Sources) > 0 || have.SubjectTransform != nil
 }
 
-// create makes the stream of a new epoch. Another node may have been faster.
+// create creates the stream with a new epoch, or opens it if another node created it first.
 func (f *Feed) create(ctx context.Context) (jetstream.Stream, error) {
 	cfg := f.cfg.StreamConfig(f.cfg.NewEpoch())
 	s, err := f.js.CreateStream(ctx, cfg)
@@ -107,19 +108,19 @@ func (f *Feed) create(ctx context.Context) (jetstream.Stream, error) {
 		s, err = f.js.Stream(ctx, wire.FeedStream)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the stream %s cannot be made: %w", wire.FeedStream, err)
+		return nil, fmt.Errorf("cannot create the stream %s: %w", wire.FeedStream, err)
 	}
-	f.cfg.Logger.Info("the feed begins with the first event", "epoch", s.CachedInfo().Config.Metadata[Epoch])
+	f.cfg.Logger.Info("feed stream created; publishing from the first event", "epoch", s.CachedInfo().Config.Metadata[Epoch])
 	return s, nil
 }
 
-// discard removes a stream that tells another story than the log (F3).
+// discard deletes a stream that does not match the log (F3).
 func (f *Feed) discard(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()
-	f.cfg.Logger.Warn("the feed is made anew", "reason", errOther)
+	f.cfg.Logger.Warn("rebuilding the feed", "reason", errMismatch)
 	if err := f.js.DeleteStream(ctx, wire.FeedStream); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
-		return fmt.Errorf("the stream %s cannot be made anew: %w", wire.FeedStream, err)
+		return fmt.Errorf("cannot delete the stream %s to rebuild it: %w", wire.FeedStream, err)
 	}
 	return nil
 }

@@ -7,35 +7,36 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// mostTraces bounds what is remembered; the oldest is forgotten.
-const mostTraces = 4096
+// maxTraces limits the number of cached traces. The oldest is evicted first.
+const maxTraces = 4096
 
-// traceparent is the header of W3C Trace Context, version 00.
+// traceparent matches a version 00 W3C Trace Context header.
 var traceparent = regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
 
-// step is what a trace belongs to: the events of one effect have it in common.
+// step is the cache key for a trace. All events of an effect share it.
 type step struct {
 	tenant events.Tenant
 	run    events.RunID
 	causal events.CausalID
 }
 
-// Traces remembers with which trace an effect was asked for. A log of format 1 does not have
-// that: there, what is forgotten, or fed after a restart, goes without. The zero Traces is empty;
-// it is safe for concurrent use.
+// Traces caches the trace context with which each effect was requested. Log format 1 does not store
+// it, so there an event has no trace after an eviction or a restart. The zero value is ready to
+// use, and it is safe for concurrent use.
 type Traces struct {
-	// Asked is what the log has of an effect that was prepared before this life of the feed. Nil: nothing.
+	// Asked, if not nil, returns the logged traceparent of an effect that is not cached.
 	Asked func(events.EffectID) string
 
-	mu    sync.Mutex
-	of    map[step]string
-	order []step // a ring, oldest at next
-	next  int
-	// without are effects that are not over, and were fed without a trace: nobody is asked for them.
-	without map[events.EffectID]struct{}
+	mu     sync.Mutex
+	byStep map[step]string
+	order  []step // ring buffer; the oldest entry is at next
+	next   int
+	// untraced contains the open effects that are known to have no trace, to avoid calling Asked.
+	untraced map[events.EffectID]struct{}
 }
 
-// Note remembers the trace of a step, if that is one; the first stays.
+// Note records the trace of a step. It ignores an invalid traceparent, and keeps the first one for
+// each step.
 func (t *Traces) Note(tenant events.Tenant, run events.RunID, causal events.CausalID, parent string) {
 	if parent == "" || run == "" || causal == "" || !traceparent.MatchString(parent) {
 		return
@@ -43,45 +44,45 @@ func (t *Traces) Note(tenant events.Tenant, run events.RunID, causal events.Caus
 	s := step{tenant, run, causal}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, known := t.of[s]; known {
+	if _, known := t.byStep[s]; known {
 		return
 	}
-	if t.of == nil {
-		t.of, t.order = map[step]string{}, make([]step, mostTraces)
+	if t.byStep == nil {
+		t.byStep, t.order = map[step]string{}, make([]step, maxTraces)
 	}
-	delete(t.of, t.order[t.next])
-	t.of[s], t.order[t.next] = parent, s
-	t.next = (t.next + 1) % mostTraces
+	delete(t.byStep, t.order[t.next])
+	t.byStep[s], t.order[t.next] = parent, s
+	t.next = (t.next + 1) % maxTraces
 }
 
-// parent is the trace of an event, which comes after those before it in the log.
+// parent returns the traceparent for an event. Events must be passed in log order.
 func (t *Traces) parent(ev *events.Event) string {
 	if p, ok := ev.Data.(events.Prepared); ok {
 		t.Note(ev.Tenant, ev.RunID, ev.CausalID, p.Traceparent)
 	}
-	known, sure := t.remembered(ev)
+	known, sure := t.cached(ev)
 	if !sure && t.Asked != nil && ev.EffectID != "" {
 		known = t.Asked(ev.EffectID)
 	}
 	return known
 }
 
-// remembered is the trace of an event, or that it has none, as far as that is remembered.
-func (t *Traces) remembered(ev *events.Event) (parent string, sure bool) {
+// cached returns the cached traceparent for an event. sure is false on a cache miss.
+func (t *Traces) cached(ev *events.Event) (parent string, sure bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if parent = t.of[step{ev.Tenant, ev.RunID, ev.CausalID}]; parent != "" {
+	if parent = t.byStep[step{ev.Tenant, ev.RunID, ev.CausalID}]; parent != "" {
 		return parent, true
 	}
 	if p, ok := ev.Data.(events.Prepared); ok && p.Traceparent == "" {
-		if t.without == nil || len(t.without) == mostTraces {
-			t.without = map[events.EffectID]struct{}{}
+		if t.untraced == nil || len(t.untraced) == maxTraces {
+			t.untraced = map[events.EffectID]struct{}{}
 		}
-		t.without[ev.EffectID] = struct{}{}
+		t.untraced[ev.EffectID] = struct{}{}
 	}
-	_, sure = t.without[ev.EffectID]
+	_, sure = t.untraced[ev.EffectID]
 	if ev.Type == events.TypeSettled || ev.Type == events.TypeRefused {
-		delete(t.without, ev.EffectID)
+		delete(t.untraced, ev.EffectID)
 	}
 	return "", sure
 }

@@ -7,18 +7,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// prover is the tree that proofs come from.
+// prover is the Merkle tree that provides proofs.
 type prover interface {
 	Leaf(at events.Position) (int64, error)
 	Inclusion(size, leaf int64) (tlog.RecordProof, error)
 	Consistency(size, earlier int64) (tlog.TreeProof, error)
 }
 
-// Prove completes what is to be proven of an effect, under the last head, which must
-// cover it.
+// Prove adds the inclusion proofs, the latest head and the signature to p. That head must cover all
+// events in p.
 func (s *Signer) Prove(t prover, p *wire.Inclusion) error {
 	head, key := s.Last(), s.key.Load()
-	if _, err := key.Verifier.Open(head.Note); err != nil { // the key has just been changed
+	// fails if the key has just been rotated
+	if _, err := key.Verifier.Open(head.Note); err != nil {
 		return err
 	}
 	for i := range p.Events {
@@ -31,7 +32,7 @@ func (s *Signer) Prove(t prover, p *wire.Inclusion) error {
 		if err != nil {
 			return err
 		}
-		e.Hashes = texts(hashes)
+		e.Hashes = encodeHashes(hashes)
 	}
 	p.Key, p.Head = key.Verifier.Name(), head.Note
 	var err error
@@ -39,8 +40,8 @@ func (s *Signer) Prove(t prover, p *wire.Inclusion) error {
 	return err
 }
 
-// Continue proves that the log of an earlier size is the beginning of that of the last
-// head; of size 0 there is nothing to prove.
+// Continue returns the latest head and a proof that it extends the log of the earlier size. If
+// earlier is 0, the proof is empty.
 func (s *Signer) Continue(t prover, earlier int64) (*wire.Consistency, error) {
 	head := s.Last()
 	c := &wire.Consistency{Head: head.Note, Size: earlier, Hashes: []string{}}
@@ -48,11 +49,11 @@ func (s *Signer) Continue(t prover, earlier int64) (*wire.Consistency, error) {
 		return c, nil
 	}
 	hashes, err := t.Consistency(head.Size, earlier)
-	c.Hashes = texts(hashes)
+	c.Hashes = encodeHashes(hashes)
 	return c, err
 }
 
-func texts(hashes []tlog.Hash) []string {
+func encodeHashes(hashes []tlog.Hash) []string {
 	out := make([]string, len(hashes))
 	for i, h := range hashes {
 		out[i] = h.String()

@@ -14,24 +14,24 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// ErrContradicted: the tree does not contain a head that was signed. If the tree is
-// that of the log, the log is not the one of then.
-var ErrContradicted = errors.New("the log is not the one that was signed")
+// ErrContradicted is returned when the tree does not extend a signed head. If the tree matches the
+// log, the log has changed since that head was signed.
+var ErrContradicted = errors.New("the log differs from the log that was signed")
 
-// Signed is a head and the note that proves it.
+// Signed is a head with its signed note.
 type Signed struct {
 	checkpoint.Head
 	Note string
 }
 
-// tree is what heads are made of.
+// tree is the Merkle tree that heads are computed from.
 type tree interface {
 	Head(of events.LedgerID) (checkpoint.Head, bool, error)
 	Root(size int64) (tlog.Hash, error)
 }
 
-// Signer signs with one key, and remembers the last head in the anchor's directory.
-// It is safe for concurrent use.
+// A Signer signs heads, and saves the last one in the anchor's directory. It is safe for concurrent
+// use.
 type Signer struct {
 	key atomic.Pointer[checkpoint.Key]
 	fs  vfs.FS
@@ -40,17 +40,18 @@ type Signer struct {
 	signing sync.Mutex
 	mu      sync.Mutex // guards last
 	last    Signed
-	own     atomic.Pointer[signedBy] // what Own has found last, which is asked ten times a second
+	// caches the last verification by Own, which is called ten times a second
+	own atomic.Pointer[signedBy]
 }
 
-// signedBy is a note whose signature is that of a key.
+// signedBy is a note together with the key that signed it.
 type signedBy struct {
 	note string
 	key  *checkpoint.Key
 }
 
-// NewSigner recalls the last head; the error is [anchor.ErrDamaged], or what the
-// file system says.
+// NewSigner returns a signer that has loaded the last saved head. It returns [anchor.ErrDamaged] or
+// a file system error.
 func NewSigner(key *checkpoint.Key, fs vfs.FS, dir string) (*Signer, error) {
 	note, err := anchor.LoadHead(fs, dir)
 	if err != nil {
@@ -59,7 +60,7 @@ func NewSigner(key *checkpoint.Key, fs vfs.FS, dir string) (*Signer, error) {
 	s := &Signer{fs: fs, dir: dir}
 	s.key.Store(key)
 	if note != "" {
-		h, err := Read(note) // also what an earlier key of the ledger signed binds
+		h, err := Read(note) // a head signed by an earlier key is binding too
 		if err != nil || h.LedgerID != key.Verifier.Ledger {
 			return nil, fmt.Errorf("last signed head: %w", anchor.ErrDamaged)
 		}
@@ -68,20 +69,21 @@ func NewSigner(key *checkpoint.Key, fs vfs.FS, dir string) (*Signer, error) {
 	return s, nil
 }
 
-// Last is the last head that was signed or adopted; its size is 0 if there is none.
+// Last returns the last signed or adopted head. Its size is 0 if there is none.
 func (s *Signer) Last() Signed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last
 }
 
-// Verifier is the public key.
+// Verifier returns the current public key.
 func (s *Signer) Verifier() checkpoint.Verifier { return s.key.Load().Verifier }
 
-// Renew signs with another key from now on, the last head first: nobody has to know both.
+// Renew switches to a new key. The next Sign re-signs the last head if necessary, so verifiers need
+// only the new key.
 func (s *Signer) Renew(key *checkpoint.Key) { s.key.Store(key) }
 
-// Own reports whether the last head, if there is one, is signed with the present key.
+// Own reports whether the last head, if there is one, is signed with the current key.
 func (s *Signer) Own() bool {
 	last := s.Last()
 	asked := signedBy{last.Note, s.key.Load()}
@@ -95,9 +97,8 @@ func (s *Signer) Own() bool {
 	return err == nil
 }
 
-// Sign signs the end of the tree, if that is further than the last head, or the key another one (J1). seen
-// must make durable that the log had the entry; it is called before anything is
-// signed.
+// Sign signs the tree's current head if the tree has grown or the key has changed (J1). It first
+// calls seen, which must durably record that the log contained the head's entry.
 func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()
@@ -106,7 +107,7 @@ func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	if err != nil || !some {
 		return err
 	}
-	if err := contains(t, h, last.Head); err != nil || h.Size < last.Size || h.Size == last.Size && s.Own() {
+	if err := checkExtends(t, h, last.Head); err != nil || h.Size < last.Size || h.Size == last.Size && s.Own() {
 		return err
 	}
 	if err := seen(h); err != nil {
@@ -116,41 +117,41 @@ func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	if err != nil {
 		return err
 	}
-	return s.remember(Signed{h, note})
+	return s.save(Signed{h, note})
 }
 
-// contains checks that the log of an earlier head is the beginning of the tree. A
-// tree that has not come so far contradicts nothing.
-func contains(t tree, now, earlier checkpoint.Head) error {
+// checkExtends verifies that the tree extends an earlier head. A tree that has not reached that
+// head yet is not a contradiction.
+func checkExtends(t tree, now, earlier checkpoint.Head) error {
 	if earlier.Size == 0 || now.Size < earlier.Size && now.Position.Less(earlier.Position) {
 		return nil
 	}
 	if now.Size < earlier.Size {
-		return fmt.Errorf("%w: it has %d events at %s, and had %d at %s", ErrContradicted, now.Size, now.Position, earlier.Size, earlier.Position)
+		return fmt.Errorf("%w: it has %d events at %s, but had %d at %s", ErrContradicted, now.Size, now.Position, earlier.Size, earlier.Position)
 	}
 	root, err := t.Root(earlier.Size)
 	if err == nil && root != earlier.Root {
-		err = fmt.Errorf("%w: it differs at %s or before", ErrContradicted, earlier.Position)
+		err = fmt.Errorf("%w: it differs at or before %s", ErrContradicted, earlier.Position)
 	}
 	return err
 }
 
-// Adopt takes a head that another node signed with the same key for one of its own:
-// it is never contradicted here either. What this key did not sign is left alone.
+// Adopt saves a head that another node signed with the same key, so that this node never
+// contradicts it. It ignores heads that the key did not sign.
 func (s *Signer) Adopt(note string) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()
-	if note == s.Last().Note { // as it mostly is: its signature need not be checked again
+	if note == s.Last().Note { // the common case, which needs no signature check
 		return nil
 	}
 	h, err := s.Verifier().Open(note)
 	if err != nil || h.Size <= s.Last().Size {
 		return nil //nolint:nilerr // of an earlier key, or no head at all: it binds nobody
 	}
-	return s.remember(Signed{h, note})
+	return s.save(Signed{h, note})
 }
 
-func (s *Signer) remember(h Signed) error {
+func (s *Signer) save(h Signed) error {
 	if err := anchor.SaveHead(s.fs, s.dir, h.Note); err != nil {
 		return err
 	}

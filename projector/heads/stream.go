@@ -15,14 +15,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxBytes bounds the stream, oldest dropped: more than 30,000 heads.
+// MaxBytes is the size limit of the stream, enough for more than 30,000 heads. The oldest are
+// dropped.
 const MaxBytes = 16 << 20
 
 const (
 	apiWait = 5 * time.Second
 )
 
-// StreamConfig is the stream of heads.
+// StreamConfig returns the configuration of the stream of heads.
 func StreamConfig(replicas int) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: wire.HeadStream, Description: "Signed heads of the log, for auditors.", Subjects: []string{wire.HeadSubject},
@@ -31,21 +32,21 @@ func StreamConfig(replicas int) jetstream.StreamConfig {
 	}
 }
 
-// Stream publishes heads. One goroutine uses it.
+// A Stream publishes heads. It is not safe for concurrent use.
 type Stream struct {
 	js       jetstream.JetStream
 	replicas int
-	known    bool   // the two below
-	seq      uint64 // of the last message
+	known    bool   // seq and newest are valid
+	seq      uint64 // sequence of the last message
 	newest   string
 }
 
-// NewStream does nothing yet.
+// NewStream returns a Stream. It does not contact the server.
 func NewStream(js jetstream.JetStream, replicas int) *Stream {
 	return &Stream{js: js, replicas: replicas}
 }
 
-// Newest is the last head of the stream, which is made if it is missing (J3).
+// Newest returns the last head in the stream. It creates the stream if it is missing (J3).
 func (s *Stream) Newest(ctx context.Context) (string, error) {
 	if s.known {
 		return s.newest, nil
@@ -65,7 +66,7 @@ func (s *Stream) Newest(ctx context.Context) (string, error) {
 	return newest, nil
 }
 
-// Make finds the stream, or makes it: all that is in it can be signed again.
+// Make opens the stream, or creates it. Recreating it is safe because heads can be signed again.
 func Make(ctx context.Context, js jetstream.JetStream, replicas int) (jetstream.Stream, error) {
 	stream, err := js.Stream(ctx, wire.HeadStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -77,7 +78,7 @@ func Make(ctx context.Context, js jetstream.JetStream, replicas int) (jetstream.
 	return stream, nil
 }
 
-// Newest reads the last head of the stream; [jetstream.ErrMsgNotFound] if there is none.
+// Newest returns the last head in the stream, or [jetstream.ErrMsgNotFound] if there is none.
 func Newest(ctx context.Context, js jetstream.JetStream) (string, error) {
 	m, err := beside.AtLeader(ctx, js, wire.HeadStream, beside.Request{LastFor: wire.HeadSubject})
 	if err != nil {
@@ -86,8 +87,8 @@ func Newest(ctx context.Context, js jetstream.JetStream) (string, error) {
 	return string(m.Data), nil
 }
 
-// Publish appends a head behind [Stream.Newest]. After an error nothing is known of
-// it: ask for the newest again.
+// Publish appends a head after the one that [Stream.Newest] returned. After an error, the head may
+// or may not be stored, so call Newest again.
 func (s *Stream) Publish(ctx context.Context, note string) error {
 	ctx, cancel := context.WithTimeout(ctx, apiWait)
 	defer cancel()
@@ -100,14 +101,14 @@ func (s *Stream) Publish(ctx context.Context, note string) error {
 	return nil
 }
 
-// Read reads a head that was signed here, whatever became of the key: for who asks what
-// was seen, and trusts the place where it lies.
+// Read parses a signed head without verifying its signature. Use it only for heads from trusted
+// storage, which may have been signed with a former key.
 func Read(note string) (checkpoint.Head, error) {
 	text, _, _ := cutSignature(note)
 	return checkpoint.ParseText(text)
 }
 
-// cutSignature parts a note into its text and what signs it.
+// cutSignature splits a note into its text and its signatures.
 func cutSignature(note string) (text, signatures string, found bool) {
 	at := strings.LastIndex(note, "\n\n")
 	if at < 0 {

@@ -1,6 +1,5 @@
-// Package tree keeps the Merkle tree over the events of the log (RFC 6962), from
-// which a node proves that an event is in the log, and that the log of an earlier
-// head is the beginning of a later one.
+// Package tree maintains the Merkle tree over the events of the log (RFC 6962). A node uses it to
+// prove that an event is in the log, and that a later head extends an earlier one.
 //
 //	log ──Read, many entries──▶ leaf hashes ──▶ one batch { hashes, first leaf of each entry, position }
 //	                                                  │
@@ -8,11 +7,11 @@
 //
 // Invariants:
 //
-//	G1  The tree is derived: a missing, damaged or older one, and one of another log,
-//	    is made again from the log.
-//	G2  The position moves with the data, in one batch.
-//	G3  It is read behind the log, by a reader of its own, on no path of a reply.
-//	G4  Proofs may be asked for while it grows.
+//	G1  The tree is derived data. It is rebuilt from the log if it is missing, damaged, in an
+//	    older format or from another log.
+//	G2  The position is stored in the same batch as the data.
+//	G3  The tree follows the log with a separate reader, and never delays a reply.
+//	G4  Proofs may be requested while the tree grows.
 //
 // # Key space
 //

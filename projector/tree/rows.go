@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	chunk = 256 // hashes in a row
-	// flushLeaves is how often what was written is made durable: a crash takes what
-	// came since, and that is read from the log again.
+	chunk = 256 // hashes per row
+	// flushLeaves is the number of leaves between flushes. Leaves lost in a crash are recomputed
+	// from the log.
 	flushLeaves = 64 << 10
 )
 
@@ -27,7 +27,7 @@ func hashKey(chunk int64) []byte       { return numbered('h', uint64(chunk)) }
 func entryKey(seq uint64) []byte       { return numbered('e', seq) }
 func numbered(t byte, n uint64) []byte { return binary.BigEndian.AppendUint64([]byte{t}, n) }
 
-// load reads position and right edge. Nothing stored is the empty tree.
+// load reads the position and the frontier. An empty store is the empty tree.
 func (t *Tree) load() error {
 	t.tip, t.frontier, t.partial = tip{}, checkpoint.Frontier{}, nil
 	text, err := t.get(tipKey)
@@ -39,7 +39,7 @@ func (t *Tree) load() error {
 	}
 	var at tip
 	if err := json.Unmarshal(text, &at, json.RejectUnknownMembers(true)); err != nil || at.V != events.Format || at.Size < 1 {
-		return errors.New("it has another format")
+		return errors.New("the stored tree has an unsupported format")
 	}
 	if t.frontier, err = checkpoint.Resume(at.Size, tlog.HashReaderFunc(t.read)); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (t *Tree) load() error {
 	return nil
 }
 
-// add appends entries in one batch (G2). The caller holds growing.
+// add appends entries in one batch (G2). The caller must hold t.growing.
 func (t *Tree) add(entries []events.Stored) error {
 	frontier, at := t.frontier.Clone(), t.at()
 	last := tlog.StoredHashCount(at.Size) / chunk
@@ -65,7 +65,8 @@ func (t *Tree) add(entries []events.Stored) error {
 	for i := range entries {
 		leaves += len(entries[i].Events)
 	}
-	hashes := append(make([]byte, 0, len(t.partial)+(2*leaves+64)*tlog.HashSize), t.partial...) // a leaf adds two on average
+	// a leaf adds two hashes on average
+	hashes := append(make([]byte, 0, len(t.partial)+(2*leaves+64)*tlog.HashSize), t.partial...)
 	err := t.rows.Use(func(db *pebble.DB) error {
 		b := db.NewBatch()
 		defer b.Close() //nolint:errcheck // of memory
@@ -104,30 +105,31 @@ func (t *Tree) add(entries []events.Stored) error {
 		return fmt.Errorf("store the tree: %w", err)
 	}
 	t.frontier, t.partial = frontier, slices.Clone(hashes)
-	t.using.Lock()
+	t.mu.Lock()
 	t.tip = at
-	t.using.Unlock()
+	t.mu.Unlock()
 	return nil
 }
 
-// Leaf is the number of an event, from 0, by its position in the log.
+// Leaf returns the 0-based leaf index of the event at a log position.
 func (t *Tree) Leaf(at events.Position) (int64, error) {
-	t.using.RLock()
-	defer t.using.RUnlock()
+	t.mu.RLock()
+	defer t.mu.RUnlock()
 	if t.tip.Position.Less(at) {
 		return 0, ErrAbsent
 	}
 	first, err := t.get(entryKey(at.Seq))
 	if err != nil || len(first) != 8 {
-		return 0, errors.Join(errors.New("the tree has no row of the entry"), err)
+		return 0, errors.Join(errors.New("the tree has no row for the entry"), err)
 	}
 	return int64(binary.BigEndian.Uint64(first)) + int64(at.Index), nil
 }
 
-// ReadHashes implements [tlog.HashReader] (G4): what is stored never changes.
+// ReadHashes implements [tlog.HashReader]. Stored hashes never change, so it is safe while the tree
+// grows (G4).
 func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
-	t.using.RLock()
-	defer t.using.RUnlock()
+	t.mu.RLock()
+	defer t.mu.RUnlock()
 	return t.read(indexes)
 }
 
@@ -140,12 +142,12 @@ func (t *Tree) read(indexes []int64) ([]tlog.Hash, error) {
 			var err error
 			at = index / chunk
 			if row, err = t.get(hashKey(at)); err != nil {
-				return nil, fmt.Errorf("hashes of the tree: %w", err)
+				return nil, fmt.Errorf("read tree hashes: %w", err)
 			}
 		}
 		from := index % chunk * tlog.HashSize
 		if int64(len(row)) < from+tlog.HashSize {
-			return nil, errors.New("hashes of the tree are missing")
+			return nil, errors.New("tree hashes are missing")
 		}
 		copy(out[i][:], row[from:])
 	}

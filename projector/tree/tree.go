@@ -15,10 +15,10 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// ErrAbsent: the tree has no such event, or not that many.
-var ErrAbsent = errors.New("the tree has not come so far")
+// ErrAbsent is returned for an event or a size that is beyond the end of the tree.
+var ErrAbsent = errors.New("the tree has not reached that position")
 
-// Tree is the open tree. It is safe for concurrent use.
+// A Tree is an open Merkle tree store. It is safe for concurrent use.
 type Tree struct {
 	dir  string
 	opts projector.Options
@@ -27,27 +27,26 @@ type Tree struct {
 	frontier checkpoint.Frontier
 	partial  []byte // the last chunk of hashes, if it is not full
 
-	using sync.RWMutex // guards the two below; comes after growing
-	rows  *projector.Rows
-	tip   tip
+	mu   sync.RWMutex // guards rows and tip; lock after growing
+	rows *projector.Rows
+	tip  tip
 }
 
-// tip is how far the tree has come.
+// tip is the position of the last leaf.
 type tip struct {
 	V        int             `json:"v"`
-	Size     int64           `json:"size"` // leaves
+	Size     int64           `json:"size"` // number of leaves
 	Position events.Position `json:"position"`
 	Entry    events.Digest   `json:"entry_sha256"`
 	Time     events.Instant  `json:"time"`
 }
 
-// Open opens the tree in dir; what cannot be used there is dropped, and made again
-// by [Tree.Follow].
+// Open opens the tree in dir. An unusable tree is deleted, and [Tree.Follow] rebuilds it.
 func Open(dir string, opts projector.Options) (*Tree, error) {
 	t := &Tree{dir: dir, opts: opts}
 	err := t.open()
 	if errors.Is(err, projector.ErrRebuild) {
-		err = t.renew()
+		err = t.reset()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open tree: %w", err)
@@ -55,7 +54,7 @@ func Open(dir string, opts projector.Options) (*Tree, error) {
 	return t, nil
 }
 
-// open loads what is stored. The caller may write everything.
+// open opens and loads the store. The caller must have exclusive access to t.
 func (t *Tree) open() error {
 	rows, err := projector.OpenRows(t.dir, t.opts)
 	if err != nil {
@@ -68,10 +67,10 @@ func (t *Tree) open() error {
 	return nil
 }
 
-// renew drops the tree, and begins an empty one (G1).
-func (t *Tree) renew() error {
+// reset replaces the tree with an empty one (G1).
+func (t *Tree) reset() error {
 	if t.rows != nil {
-		_ = t.rows.Close() // it is given up
+		_ = t.rows.Close() // the store is about to be deleted
 	}
 	if err := projector.Reset(t.dir, t.opts); err != nil {
 		return err
@@ -79,49 +78,49 @@ func (t *Tree) renew() error {
 	return t.open()
 }
 
-// Renew is for who found that the tree contradicts the log.
+// Renew replaces the tree with an empty one. Call it if the tree contradicts the log.
 func (t *Tree) Renew() error {
 	t.growing.Lock()
 	defer t.growing.Unlock()
-	t.using.Lock()
-	defer t.using.Unlock()
-	return t.renew()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.reset()
 }
 
-// Close makes durable what was stored, and closes the tree.
+// Close flushes and closes the tree.
 func (t *Tree) Close() error {
 	t.growing.Lock()
 	defer t.growing.Unlock()
 	return t.rows.Close()
 }
 
-// Tip is the last entry in the tree; 0 if it is empty.
+// Tip returns the sequence of the last entry in the tree, or 0 if it is empty.
 func (t *Tree) Tip() uint64 { return t.at().Position.Seq }
 
-// Size is the number of leaves.
+// Size returns the number of leaves.
 func (t *Tree) Size() int64 { return t.at().Size }
 
 func (t *Tree) at() tip {
-	t.using.RLock()
-	defer t.using.RUnlock()
+	t.mu.RLock()
+	defer t.mu.RUnlock()
 	return t.tip
 }
 
-// reader gives entries of the log.
+// reader reads entries from the log.
 type reader interface {
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)
 }
 
-// Follow brings the tree to the entry at end, which has this digest. A store that failed is
-// opened again. A tree that does not lead there, or cannot be written even so, is begun anew,
-// once; an error that is left is the log's, or of a disk that takes nothing.
+// Follow extends the tree up to entry end, whose digest is sha. It reopens a failed store. If the
+// tree does not match the log, or still cannot be written, Follow rebuilds it once. Any remaining
+// error comes from the log or from an unwritable disk.
 func (t *Tree) Follow(ctx context.Context, log reader, end uint64, sha events.Digest) error {
 	err := t.follow(ctx, log, end, sha)
 	if err == nil || errors.Is(err, errLog) {
 		return err
 	}
-	if !errors.Is(err, errOther) {
+	if !errors.Is(err, errMismatch) {
 		if again := t.reopen(); again != nil {
 			return errors.Join(err, again)
 		}
@@ -135,25 +134,25 @@ func (t *Tree) Follow(ctx context.Context, log reader, end uint64, sha events.Di
 	return t.follow(ctx, log, end, sha)
 }
 
-// reopen goes on from what a store that failed has kept.
+// reopen reopens a failed store at its last durable position.
 func (t *Tree) reopen() error {
 	t.growing.Lock()
 	defer t.growing.Unlock()
-	t.using.Lock()
-	defer t.using.Unlock()
-	_ = t.rows.Close() // why it failed is known
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_ = t.rows.Close() // the failure is already recorded
 	err := t.open()
 	if errors.Is(err, projector.ErrRebuild) {
-		err = t.renew()
+		err = t.reset()
 	}
 	return err
 }
 
 var (
-	// errOther: the log has another entry where the tree ends.
-	errOther = errors.New("the tree is of another log")
-	// errLog: the log could not be read. A good tree is not given up for that.
-	errLog = errors.New("the tree cannot go on")
+	// errMismatch is returned when the tree's last entry differs from the log's.
+	errMismatch = errors.New("the tree belongs to a different log")
+	// errLog wraps a failure to read the log, which is no reason to rebuild the tree.
+	errLog = errors.New("cannot read the log to extend the tree")
 )
 
 func (t *Tree) follow(ctx context.Context, log reader, end uint64, sha events.Digest) error {
@@ -164,7 +163,7 @@ func (t *Tree) follow(ctx context.Context, log reader, end uint64, sha events.Di
 		at := last.Position.Seq
 		switch {
 		case at > end, at == end && end > 0 && last.Entry != sha:
-			return errOther
+			return errMismatch
 		case at == end:
 			return nil
 		}
@@ -172,11 +171,11 @@ func (t *Tree) follow(ctx context.Context, log reader, end uint64, sha events.Di
 		entries = entries[:min(uint64(len(entries)), end-at)]
 		switch {
 		case len(entries) > 0 && at > 0 && entries[0].Prev != last.Entry:
-			return errOther
+			return errMismatch
 		case len(entries) > 0:
 			err = t.add(entries)
 		case err == nil:
-			err = fmt.Errorf("%w: %w: entry %d is not shown yet", errLog, eventlog.ErrUnavailable, at+1)
+			err = fmt.Errorf("%w: %w: the server has not returned entry %d yet", errLog, eventlog.ErrUnavailable, at+1)
 		default:
 			err = fmt.Errorf("%w: %w", errLog, err)
 		}
@@ -186,7 +185,7 @@ func (t *Tree) follow(ctx context.Context, log reader, end uint64, sha events.Di
 	}
 }
 
-// Head is the end of the tree, and false while it is empty.
+// Head returns the tree's current head, or false if the tree is empty.
 func (t *Tree) Head(of events.LedgerID) (checkpoint.Head, bool, error) {
 	at := t.at()
 	if at.Size == 0 {
@@ -196,7 +195,7 @@ func (t *Tree) Head(of events.LedgerID) (checkpoint.Head, bool, error) {
 	return checkpoint.Head{LedgerID: of, Size: at.Size, Root: root, Position: at.Position, Entry: at.Entry, Time: at.Time}, true, err
 }
 
-// Root is the root over the first events of the log.
+// Root returns the root hash of the first size events.
 func (t *Tree) Root(size int64) (tlog.Hash, error) {
 	if err := t.has(size); err != nil {
 		return tlog.Hash{}, err
@@ -204,7 +203,7 @@ func (t *Tree) Root(size int64) (tlog.Hash, error) {
 	return tlog.TreeHash(size, t)
 }
 
-// Inclusion proves that a leaf is among the first events of the log.
+// Inclusion returns a proof that leaf is in the tree of the first size events.
 func (t *Tree) Inclusion(size, leaf int64) (tlog.RecordProof, error) {
 	if err := t.has(size); err != nil {
 		return nil, err
@@ -215,8 +214,7 @@ func (t *Tree) Inclusion(size, leaf int64) (tlog.RecordProof, error) {
 	return tlog.ProveRecord(size, leaf, t)
 }
 
-// Consistency proves that the tree of an earlier size is the beginning of that of a
-// later one.
+// Consistency returns a proof that the tree of the given size extends the tree of the earlier size.
 func (t *Tree) Consistency(size, earlier int64) (tlog.TreeProof, error) {
 	if err := t.has(size); err != nil {
 		return nil, err

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// listRows are the rows of a live effect in the list tables, in their order;
-// none for nil.
+// listRows returns the keys of a live effect in the order of listTables. They are all nil if e is
+// nil.
 func listRows(e *aggregate.Effect) [len(listTables)][]byte {
 	var rows [len(listTables)][]byte
 	if e == nil {
@@ -24,12 +24,12 @@ func listRows(e *aggregate.Effect) [len(listTables)][]byte {
 	return rows
 }
 
-// moveRows replaces the list rows of an effect's old record by those of its new
-// one.
+// moveRows replaces the list index rows of an effect's old record with those of its new record.
 func moveRows(b *pebble.Batch, old, now *aggregate.Effect) error {
 	from, to := listRows(old), listRows(now)
 	for i := range listTables {
-		summed := listTables[i] == tableCreated && now != nil && now.State.Terminal() // its value may be another one
+		// the summary in the value may have changed
+		summed := listTables[i] == tableCreated && now != nil && now.State.Terminal()
 		if bytes.Equal(from[i], to[i]) && !summed {
 			continue
 		}
@@ -51,7 +51,7 @@ func moveRows(b *pebble.Batch, old, now *aggregate.Effect) error {
 	return nil
 }
 
-// moveLeads replaces the rows that led to a record by those that do now.
+// moveLeads replaces a record's old secondary index rows with its new ones.
 func moveLeads(b *pebble.Batch, old, now []aggregate.Key) error {
 	for _, k := range old {
 		if !slices.Contains(now, k) {
@@ -70,7 +70,7 @@ func moveLeads(b *pebble.Batch, old, now []aggregate.Key) error {
 	return nil
 }
 
-// writeRecord stores a record that changed, or removes one that is gone.
+// writeRecord stores a changed record, or deletes a removed one.
 func writeRecord(b *pebble.Batch, s *aggregate.State, k aggregate.Key, d *dictionaries) error {
 	var err error
 	if !s.UseRecord(k, func(value []byte) {
@@ -81,7 +81,7 @@ func writeRecord(b *pebble.Batch, s *aggregate.State, k aggregate.Key, d *dictio
 	return err
 }
 
-// writeEvent stores the rows that follow from an event alone, but for where it is.
+// writeEvent stores the lookup rows that depend only on the event. Positions are stored separately.
 func writeEvent(b *pebble.Batch, ev *events.Event) error {
 	id := []byte(ev.EffectID)
 	switch d := ev.Data.(type) {
@@ -93,13 +93,13 @@ func writeEvent(b *pebble.Batch, ev *events.Event) error {
 		if err := b.Set(namedKey(ev.EffectID), name.value(), nil); err != nil {
 			return err
 		}
-		if d.Binding.Retry != nil { // the key keeps leading to the first attempt
+		if d.Binding.Retry != nil { // the key keeps pointing to the first attempt
 			return nil
 		}
 		return b.Set(idempotencyKey(d.Binding.IdempotencyKey), id, nil)
 	case events.Admitted:
 		return b.Set(intentKey(ev.IntentSHA256), id, nil)
-	default: // gives no name to an effect
+	default: // other events need no lookup rows
 		return nil
 	}
 }

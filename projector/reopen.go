@@ -1,0 +1,111 @@
+package projector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+const (
+	// minReopenDelay and maxReopenDelay bound the backoff before a failed store is reopened. Disk
+	// problems take time to clear.
+	minReopenDelay = time.Second
+	maxReopenDelay = 30 * time.Second
+	// adoptTimeout limits how long reads are blocked while the new store is swapped in.
+	adoptTimeout = 5 * time.Second
+)
+
+// reopenStore reopens a failed store, rebuilding it if necessary. It catches the new store up to
+// the current state and then swaps it in (P6).
+func (p *Projection) reopenStore(ctx context.Context, l log) error {
+	damaged, opts := p.abandon(), p.opts
+	opts.Folded = nil // those states read from the failed store
+	next, err := Open(p.dir, opts)
+	if err == nil && damaged || errors.Is(err, ErrRebuild) {
+		if next != nil {
+			err = next.Close()
+		}
+		if err == nil || errors.Is(err, ErrRebuild) {
+			if err = Reset(p.dir, opts); err == nil {
+				next, err = Open(p.dir, opts)
+			}
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err = next.CatchUp(ctx, logPrefix{l, p.State().Seq()}, nil); err == nil {
+		err = p.adopt(ctx, l, next)
+	}
+	if err != nil {
+		return errors.Join(err, next.Close())
+	}
+	p.opts.Logger.Info("derived store recovered; writes to it have resumed")
+	return nil
+}
+
+// abandon closes the failed store, and reports whether its contents are corrupt.
+func (p *Projection) abandon() (damaged bool) {
+	p.reading.Lock()
+	defer p.reading.Unlock()
+	if p.db != nil {
+		// the failure is already recorded
+		_ = errors.Join(p.monitor.guard(p.views.close), p.monitor.close(p.db))
+		p.db = nil
+		p.latest.Store(nil) // stop evicting to the failed store
+	}
+	return pebble.IsCorruptionError(p.monitor.get())
+}
+
+// adopt takes over the store of another projection of the same log. It blocks reads and Apply while
+// it runs.
+func (p *Projection) adopt(ctx context.Context, l log, next *Projection) error {
+	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
+	defer cancel()
+	p.reading.Lock()
+	defer p.reading.Unlock()
+	p.storing.Lock()
+	defer p.storing.Unlock()
+	p.applying.Lock()
+	defer p.applying.Unlock()
+	if p.closed {
+		return ErrClosed
+	}
+	if err := next.CatchUp(ctx, logPrefix{l, p.State().Seq()}, nil); err != nil {
+		return err
+	}
+	if err := next.Fault(); err != nil {
+		return err
+	}
+	if at := next.State().Seq(); at != p.State().Seq() {
+		return fmt.Errorf("%w: the server has not returned entry %d yet", eventlog.ErrUnavailable, at+1)
+	}
+	p.db, p.views, p.monitor, p.stored, p.backlog = next.db, next.views, next.monitor, next.stored, next.backlog
+	p.batch, p.gathered, p.changed, p.fresh, p.positions, p.unflushed = next.batch, next.gathered, next.changed, next.fresh, next.positions, next.unflushed
+	p.publishView(p.db)
+	p.base.Evict(p.latest.Load(), p.opts.Resident) // the previous view is closed
+	p.state.Store(p.base.Branch())
+	return nil
+}
+
+// logPrefix is a log limited to the entries up to seq.
+type logPrefix struct {
+	log
+	seq uint64
+}
+
+func (u logPrefix) Last(context.Context) (uint64, error) { return u.seq, nil }
+
+func (u logPrefix) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
+	if from > u.seq {
+		return nil, nil
+	}
+	entries, err := u.log.Read(ctx, from, most)
+	return entries[:min(uint64(len(entries)), u.seq-from+1)], err
+}
