@@ -179,7 +179,7 @@ func TestVerifyExport(t *testing.T) {
 		"cut":                   {all[:len(all)-20], 4, uint64(n), unreadable},
 		"cut while compressed":  {readFile(t, zipped)[:1500], 4, 0, unreadable},
 		"nothing":               {"", 4, 0, unreadable},
-		"not an export":             {"dear diary\n", 1, 1, audit.CorruptEntry},
+		"not an export":         {"dear diary\n", 1, 1, audit.CorruptEntry},
 		"a part, one left out":  {strings.Join(slices.Delete(slices.Clone(l[2:]), 2, 3), ""), 1, 6, audit.SequenceGap},
 		"a part, amount altred": {strings.Replace(strings.Join(l[2:], ""), `"amount":1`, `"amount":2`, 1), 1, 0, ""},
 	} {

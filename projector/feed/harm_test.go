@@ -176,7 +176,9 @@ func TestBehindTheFeed(t *testing.T) {
 	all := s.end
 	shows(early)
 	f, _ = s.runs()
-	s.until(f, func(now wire.Feed) bool { return strings.Contains(now.Reason, "the log has been read only up to entry 1 of 3") })
+	s.until(f, func(now wire.Feed) bool {
+		return strings.Contains(now.Reason, "the log has been read only up to entry 1 of 3")
+	})
 	shows(all)
 	if now := s.caught(f); now.Epoch != epoch {
 		t.Errorf("epoch %q, then %q", epoch, now.Epoch)
