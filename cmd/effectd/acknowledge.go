@@ -12,7 +12,7 @@ import (
 type acknowledgeCmd struct {
 	target
 	effectRef
-	Reason string `required:"" placeholder:"TEXT" help:"Why the risk is accepted; it is recorded."`
+	Reason string `required:"" placeholder:"TEXT" help:"Reason for accepting the risk, recorded in the log."`
 }
 
 // Run implements the command.
@@ -23,6 +23,6 @@ func (c *acknowledgeCmd) Run(e *env) error {
 			return err
 		}
 		x, err := l.Acknowledge(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return e.effect(&x, changed(err), false)
+		return e.showEffect(&x, markMayBeDone(err), false)
 	})
 }

@@ -9,21 +9,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// admitCmd admits a prepared effect. The context sealed with it must be
-// repeated: run and causal id are read from the ledger unless given.
+// admitCmd admits a prepared effect. The request must repeat the effect's sealed context. If the
+// run and causal id are omitted, they are read from the ledger.
 type admitCmd struct {
 	target
 	provenance
-	Effect        string `arg:"" optional:"" help:"Id of the effect (default: the one of --run-id and --causal-id)."`
-	BindingDigest string `name:"binding-digest" placeholder:"SHA256" help:"The binding that is meant (default: the one the ledger holds)."`
+	Effect        string `arg:"" optional:"" help:"Effect ID. Omit it to identify the effect by --run-id and --causal-id."`
+	BindingDigest string `name:"binding-digest" placeholder:"SHA256" help:"Expected digest of the binding (default: the digest stored in the ledger)."`
 }
 
-// Validate wants the effect named; kong calls it.
+// Validate checks that the arguments identify an effect. kong calls it.
 func (c *admitCmd) Validate() error {
 	if c.Effect != "" {
 		return nil
 	}
-	return oneName("", c.RunID, c.CausalID)
+	return validateEffectRef("", c.RunID, c.CausalID)
 }
 
 // Run implements the command.
@@ -34,23 +34,23 @@ func (c *admitCmd) Run(e *env) error {
 			return err
 		}
 		x, err := l.Admit(ctx, r)
-		return e.effect(&x, changed(err), true)
+		return e.showEffect(&x, markMayBeDone(err), true)
 	})
 }
 
-// request fills in from the ledger what is not given.
+// request builds the admit request, and reads omitted values from the ledger.
 func (c *admitCmd) request(ctx context.Context, l *client.Client) (wire.AdmitRequest, error) {
 	if c.Effect == "" || c.BindingDigest == "" || c.RunID == "" || c.CausalID == "" {
-		named := wire.GetRequest{EffectID: events.EffectID(c.Effect)}
+		ref := wire.GetRequest{EffectID: events.EffectID(c.Effect)}
 		if c.Effect == "" {
-			named.RunID, named.CausalID = events.RunID(c.RunID), events.CausalID(c.CausalID)
+			ref.RunID, ref.CausalID = events.RunID(c.RunID), events.CausalID(c.CausalID)
 		}
-		held, err := l.Get(ctx, named)
+		stored, err := l.Get(ctx, ref)
 		if err != nil {
 			return wire.AdmitRequest{}, err
 		}
-		c.Effect, c.BindingDigest = string(held.EffectID), cmp.Or(c.BindingDigest, string(held.BindingDigest))
-		c.RunID, c.CausalID = cmp.Or(c.RunID, string(held.RunID)), cmp.Or(c.CausalID, string(held.CausalID))
+		c.Effect, c.BindingDigest = string(stored.EffectID), cmp.Or(c.BindingDigest, string(stored.BindingDigest))
+		c.RunID, c.CausalID = cmp.Or(c.RunID, string(stored.RunID)), cmp.Or(c.CausalID, string(stored.CausalID))
 	}
 	return wire.AdmitRequest{EffectID: events.EffectID(c.Effect), BindingDigest: events.Digest(c.BindingDigest), SealedContext: c.sealed()}, nil
 }

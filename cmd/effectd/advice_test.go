@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// No advice leads to asking anew for an effect that may have happened, or may yet.
+// No hint suggests a new step for an effect that may have happened or may still happen.
 func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 	t.Parallel()
 	for code := range advice {
@@ -23,17 +23,17 @@ func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
 		} {
 			x.EffectID, x.TaskID = "E", "shop"
-			says := adviceOn(&wire.Error{Code: code, Effect: &x})
-			for _, leads := range []string{"another --", "another run", "ask anew", "opens another", "new --"} {
+			says := adviceForRefusal(&wire.Error{Code: code, Effect: &x})
+			for _, leads := range []string{"another --", "another run", "new step", "open another", "new --"} {
 				if strings.Contains(says, leads) {
-					t.Errorf("%s of an effect that is %s %s: %s", code, x.State, x.Outcome, says)
+					t.Errorf("%s for an effect that is %s %s: %s", code, x.State, x.Outcome, says)
 				}
 			}
 		}
 	}
 }
 
-// What is missing is named, and a hint can be typed as it is printed.
+// A not-found error names the missing object, and its hint can be run as printed.
 func TestHintsNameWhatTheyAreAbout(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -42,9 +42,10 @@ func TestHintsNameWhatTheyAreAbout(t *testing.T) {
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	const payload = `{"account":"alice","amount":10}`
 	do("submit", "-t", "shpo", "-o", "charge", payload).want(t, 1).says(t, "no such task: shpo", "effectd task open shpo --holder main/producer")
-	do("task", "open", "shop", "-b", "usd_cent=1000", "--holder", "main/producer").want(t, 0).says(t, "no operation costs usd_cent; what they cost: effects, usd_cents")
-	do("task", "open", "idle", "-b", "usd_cents=1000").want(t, 0).says(t, "no holder is a producer", "--holder")
-	do("task", "open", "lost", "-b", "usd_cents=1000", "--holder", "main/prodcuer").want(t, 0).says(t, "no holder is a producer")
+	do("task", "open", "shop", "-b", "usd_cent=1000", "--holder", "main/producer").want(t, 0).says(t, "no operation uses the unit usd_cent; the "+
+		"units in use are: effects, usd_cents")
+	do("task", "open", "idle", "-b", "usd_cents=1000").want(t, 0).says(t, "no holder of this task is a producer", "--holder")
+	do("task", "open", "lost", "-b", "usd_cents=1000", "--holder", "main/prodcuer").want(t, 0).says(t, "no holder of this task is a producer")
 	if r := do("task", "open", "used", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0); strings.Contains(r.err, "warning") {
 		t.Error(r.err)
 	}
@@ -60,8 +61,8 @@ func TestHintsNameWhatTheyAreAbout(t *testing.T) {
 	do("get", "01MACRQ6YRCKG007VVH39X6ZKA", "--min-position", "last").want(t, 1).says(t, "effectd get --help")
 }
 
-// An effect that is unknown stays the one to look at when its run was cancelled, or its task
-// closed; and a request that was to be a repetition is led to what there is.
+// After its run is canceled or its task is closed, hints still point to the unknown effect. A
+// changed repeat of a request gets a hint to inspect the existing object.
 func TestAdviceAfterTheEndOfAuthority(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -82,18 +83,18 @@ func TestAdviceAfterTheEndOfAuthority(t *testing.T) {
 		service.LoseNext()
 		lost[run] = string(object[wire.Effect](t, submit(run).want(t, 3)).EffectID)
 	}
-	// The same command is the same request, also where it names a length of time.
+	// Repeating a command repeats the request, even if its expiry is a duration.
 	if e := object[wire.Effect](t, submit("a").want(t, 3)); string(e.EffectID) != lost["a"] || !e.Repeat {
-		t.Errorf("a repeated command is another effect: %+v", e)
+		t.Errorf("the repeated command created another effect: %+v", e)
 	}
 	open := []string{"task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer"}
 	if again := object[wire.Task](t, do(append(open, "--json")...).want(t, 0)); !again.Repeat {
-		t.Error("a repeated command opens another task")
+		t.Error("the repeated command is not marked as a repeat")
 	}
 	do(append(open, "--expires", "8h")...).want(t, 1).says(t, "task_exists", "effectd task get")
 	do("submit", "-t", "shop", "-o", "charge", "--run-id", "a", "--causal-id", "1", `{"account":"alice","amount":10}`).want(t, 1).says(t, "binding_mismatch", "effectd get --run-id")
 	do("run", "cancel", "a").want(t, 0)
-	do("reconcile", "--method", "resubmit_same_key", lost["a"]).want(t, 3).says(t, "run_cancelled", "do not ask for it anew", "effectd reconcile "+lost["a"])
+	do("reconcile", "--method", "resubmit_same_key", lost["a"]).want(t, 3).says(t, "run_cancelled", "do not submit it as a new request", "effectd reconcile "+lost["a"])
 	do("task", "close", "shop").want(t, 0)
-	do("reconcile", "--method", "resubmit_same_key", lost["b"]).want(t, 3).says(t, "task_closed", "do not ask for it anew", "effectd reconcile "+lost["b"])
+	do("reconcile", "--method", "resubmit_same_key", lost["b"]).want(t, 3).says(t, "task_closed", "do not submit it as a new request", "effectd reconcile "+lost["b"])
 }

@@ -17,8 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The clock of a node steps by two hours. Its alert fires, and once the clock is confirmed those of what
-// has been left alone for two hours then. Status, doctor and /readyz tell the same.
+// A node's clock jumps by two hours, and the clock alert fires. After the clock is confirmed, the
+// alerts for old unknown and pending effects fire. Status, doctor and /readyz agree with the
+// alerts.
 func TestAlertsOfTime(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -57,7 +58,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			r := do(command...).want(t, code)
 			for _, w := range words {
 				if !strings.Contains(r.out, w) {
-					t.Errorf("%v does not say %q:\n%s", command, w, r.out)
+					t.Errorf("the output of %v lacks %q:\n%s", command, w, r.out)
 				}
 			}
 		}
@@ -66,7 +67,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			t.Fatal(err)
 		}
 		if answer.Body.Close(); answer.StatusCode != readiness {
-			t.Errorf("/readyz says %s", answer.Status)
+			t.Errorf("/readyz returned %s", answer.Status)
 		}
 	}
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer", "--expires", "72h").want(t, 0)
@@ -88,12 +89,12 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	if err := clock.step(2 * time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	fires("the clock steps", "EffectdClockNotTrusted")
+	fires("the clock jumps", "EffectdClockNotTrusted")
 	says(int(exitUnreachable), http.StatusServiceUnavailable, "clock")
 	do("ledger", "confirm-clock").want(t, 0)
 	fires("two hours have passed", "EffectdApprovalWaits", "EffectdUnknownForLong")
 	says(0, http.StatusOK, "an effect has been unknown for 2h", "an effect has been awaiting approval for 2h")
 	do("acknowledge", string(lost.EffectID), "--reason", "not worth a call").want(t, 0)
 	do("withdraw", "--run-id", "r", "--causal-id", "waits").want(t, 0)
-	fires("somebody has looked after both")
+	fires("both effects are handled")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Charges above 10.00 wait for a person who signs on the command line.
+// Charges above 10.00 wait for an approver, who signs on the command line.
 func TestApprovals(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -48,20 +48,20 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	if l := pending(); len(l) != 1 || l[0].EffectID != first.EffectID || l[0].Statement == "" {
 		t.Fatalf("%+v", l)
 	}
-	do("get", string(first.EffectID), "--wait", "terminal", "--timeout", "10ms").want(t, 3).says(t, "wait_timeout", "effectd pending, effectd approve "+string(first.EffectID))
+	do("get", string(first.EffectID), "--wait", "terminal", "--timeout", "10ms").want(t, 3).says(t, "wait_timeout", "effectd pending, then effectd approve "+string(first.EffectID))
 
-	// Nothing is signed against an answer.
+	// Nothing is signed unless the user answers yes.
 	for _, answer := range []string{"\n", "no\n", "yesterday\n"} {
-		r := effectdWith(t, answer, "approve", string(first.EffectID), "--data", dir).want(t, 1).says(t, "alice", "at most", "usd_cents 1500", "signed by", "Sign this?", "nothing was signed", "--yes")
+		r := effectdWith(t, answer, "approve", string(first.EffectID), "--data", dir).want(t, 1).says(t, "alice", "maximum cost", "usd_cents 1500", "signed by", "Sign this?", "nothing was signed", "--yes")
 		if r.out != "" {
 			t.Error(r.out)
 		}
 	}
 	do("approve", string(first.EffectID), "--yes", "--as", "producer").want(t, 1).says(t, "forbidden", "--as approver")
 	if len(pending()) != 1 {
-		t.Fatal("it does not wait any more")
+		t.Fatal("the effect is no longer pending")
 	}
-	r := effectdWith(t, "y\n", "approve", string(first.EffectID), "--data", dir).want(t, 0).says(t, "approve", "why asked", "more than 10.00")
+	r := effectdWith(t, "y\n", "approve", string(first.EffectID), "--data", dir).want(t, 0).says(t, "approve", "reason", "more than 10.00")
 	if !inOrder(r.out, "permit", "by main/approver", "receipt") {
 		t.Error(r.out)
 	}
@@ -74,8 +74,8 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	}
 
 	second := ask("2", `{"account":"bob","amount":2000}`)
-	if r := effectdWith(t, "no\n", "deny", string(second.EffectID), "--data", dir).want(t, 1).says(t, "deny", "at most"); strings.Contains(r.err, "budget") {
-		t.Errorf("a denial changes no budget: %s", r.err)
+	if r := effectdWith(t, "no\n", "deny", string(second.EffectID), "--data", dir).want(t, 1).says(t, "deny", "maximum cost"); strings.Contains(r.err, "budget") {
+		t.Errorf("the prompt for a denial shows the budget: %s", r.err)
 	}
 	if e := object[wire.Effect](t, do("deny", "--json", "-y", "--run-id", "r", "--causal-id", "2", "--reason", "the wrong account").want(t, 0)); e.Detail != "the wrong account" || e.EffectID != second.EffectID || e.State != wire.StateRefused || e.Reason != events.ReasonApprovalDenied {
 		t.Errorf("%+v", e)
@@ -84,7 +84,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	do("approve", "--yes", string(second.EffectID)).want(t, 1).says(t, "policy_denied")
 	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", `{"account":"bob","amount":2000}`).want(t, 1).says(t, "policy_denied")
 
-	// Several are shown together, and asked about once; one that does not wait holds up no other.
+	// Several effects share one prompt. An effect that is not pending does not block the others.
 	several := []string{string(ask("6", `{"account":"frank","amount":1100}`).EffectID), string(first.EffectID), string(ask("7", `{"account":"grace","amount":1200}`).EffectID)}
 	deny := append([]string{"deny", "--data", dir, "--reason", "closed"}, several...)
 	if r := effectdWith(t, "y\n", deny...).want(t, 1).says(t, "frank", "grace", "illegal_transition"); strings.Count(r.err, "Sign this?") != 1 || strings.Count(r.out, "closed") != 2 {
@@ -94,24 +94,26 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 		t.Error(r.out)
 	}
 
-	// With a key file alone, on another machine; and with nobody else's.
+	// A remote approver needs only their own key file. Another user's key is rejected.
 	third := ask("3", `{"account":"carol","amount":3000}`)
 	url := nodeURL(t, dir)
 	effectd(t, "approve", "--yes", string(third.EffectID), "--nats", url, "--nkey", filepath.Join(dir, "keys", "producer.nk"), "--as", "approver").want(t, 1)
 	effectd(t, "approve", "--yes", string(third.EffectID), "--nats", url, "--nkey", filepath.Join(dir, "keys", "approver.nk")).want(t, 0)
 
-	// Who waits in another process goes on by itself.
+	// A waiting submit resumes automatically after the approval.
 	done := make(chan ran, 1)
 	go func() {
 		done <- effectd(t, "submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "4", "--wait", "terminal", "--timeout", "50s", `{"account":"dave","amount":1001}`, "--data", dir)
 	}()
 	eventually(t, "an effect waits for approval", func() bool { return len(pending()) > 0 })
-	do("approve", string(pending()[0].EffectID)).want(t, 0).says(t, "dave", "nobody is there to ask") // by a program
+	// as from a script
+	do("approve", string(pending()[0].EffectID)).want(t, 0).says(t, "dave", "no terminal and no input")
 	if e := object[wire.Effect](t, (<-done).want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", e)
 	}
 
-	// More than is left: approved, and the answer says why it is not admitted.
+	// An effect above the remaining budget can be approved. The reply explains why it is not
+	// admitted.
 	fifth := ask("5", `{"account":"erin","amount":9000}`)
 	if r := do("pending").want(t, 0); !strings.Contains(r.out, "NOT ENOUGH") {
 		t.Error(r.out)

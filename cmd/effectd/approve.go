@@ -21,51 +21,51 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// approveCmd signs that an effect may be sent.
-type approveCmd struct{ signing }
+// approveCmd signs an approval, which allows an effect to be sent.
+type approveCmd struct{ decisionFlags }
 
 // Run implements the command.
 func (c *approveCmd) Run(e *env) error {
 	return c.decide(e, policy.DecisionApprove, func(p wire.Pending) string { return p.Statement }, (*client.Client).Approve)
 }
 
-// signing is a decision about one effect or more, each signed with the key of who decides. The
-// key stays here: only the signatures are sent.
-type signing struct {
+// decisionFlags holds the arguments that approve and deny share. Each decision is signed locally
+// with the approver's key, and only the signature is sent.
+type decisionFlags struct {
 	target
 	effectRef
-	Further []string `arg:"" optional:"" help:"Further effects, to decide about in the same way."`
-	Yes     bool     `short:"y" help:"Sign without asking."`
+	More []string `arg:"" optional:"" help:"More effects to apply the same decision to."`
+	Yes  bool     `short:"y" help:"Sign without prompting for confirmation."`
 }
 
-// sender sends a signed decision.
-type sender func(*client.Client, context.Context, wire.ApprovalRequest) (wire.Effect, error)
+// A sendFunc sends a signed decision.
+type sendFunc func(*client.Client, context.Context, wire.ApprovalRequest) (wire.Effect, error)
 
-// offer is an effect that waits, with the statement to sign.
+// An offer is a pending effect together with the statement to sign.
 type offer struct {
 	effect    wire.Pending
 	statement policy.Statement
 }
 
-// decide shows all that is to be signed, asks once, then signs and sends each by itself.
-func (c *signing) decide(e *env, decision string, offered func(wire.Pending) string, send sender) error {
+// decide shows all statements, prompts once, and then signs and sends each decision separately.
+func (c *decisionFlags) decide(e *env, decision string, offered func(wire.Pending) string, send sendFunc) error {
 	return c.callAs(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
-		all := []effectRef{c.effectRef}
-		for _, id := range c.Further {
-			all = append(all, effectRef{Effect: id})
+		refs := []effectRef{c.effectRef}
+		for _, id := range c.More {
+			refs = append(refs, effectRef{Effect: id})
 		}
 		var offers []offer
-		var faults []error
-		for _, one := range all {
-			o, err := one.offered(e, l, events.ActorOf(who.Tenant, who.Principal), decision, offered)
+		var errs []error
+		for _, ref := range refs {
+			o, err := ref.fetchOffer(e, l, events.ActorOf(who.Tenant, who.Principal), decision, offered)
 			if err != nil {
-				faults = append(faults, err)
+				errs = append(errs, err)
 			} else if o != nil {
 				offers = append(offers, *o)
 			}
 		}
 		if len(offers) > 0 {
-			if err := e.agreed(c.Yes, func(p *page) { offersPage(p, offers, e.now()) }); err != nil {
+			if err := e.confirm(c.Yes, func(p *page) { offersPage(p, offers, e.now()) }); err != nil {
 				return err
 			}
 		}
@@ -75,16 +75,17 @@ func (c *signing) decide(e *env, decision string, offered func(wire.Pending) str
 				return err
 			}
 			x, err := send(l, e.ctx, wire.ApprovalRequest{EffectID: o.effect.EffectID, Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey})
-			if err := e.effect(&x, changed(err), false); err != nil {
-				faults = append(faults, err)
+			if err := e.showEffect(&x, markMayBeDone(err), false); err != nil {
+				errs = append(errs, err)
 			}
 		}
-		return e.failed(faults)
+		return e.reportErrors(errs)
 	})
 }
 
-// offered is the effect with the statement that the ledger offers about it; nil if this was decided already.
-func (w *effectRef) offered(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*offer, error) {
+// fetchOffer returns the pending effect and the statement that the ledger offers for it. It returns
+// nil if the same decision was already made.
+func (w *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*offer, error) {
 	id, err := w.id(e.ctx, l)
 	if err != nil {
 		return nil, err
@@ -94,34 +95,35 @@ func (w *effectRef) offered(e *env, l *client.Client, approver events.Actor, dec
 		return nil, err
 	}
 	if len(list.Pending) == 0 || list.Pending[0].EffectID != id {
-		return nil, e.decided(l, id, decision)
+		return nil, e.reportDecided(l, id, decision)
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver {
-		return nil, clierr.Hint(fmt.Errorf("the ledger offers a statement that is not this decision of %s, so it was not signed", approver), "compare the versions of this program and of the node: effectd ledger status")
+		return nil, clierr.Hint(fmt.Errorf("the statement from the ledger does not match this decision by %s, so it was not signed", approver), "check that this program and the node have "+
+			"the same version: effectd ledger status")
 	}
 	return &offer{list.Pending[0], s}, nil
 }
 
-// failed prints what failed of several things, if it is more than one.
-func (e *env) failed(faults []error) error {
-	switch len(faults) {
+// reportErrors returns a single error unchanged. It prints multiple errors and returns the highest
+// of their exit codes.
+func (e *env) reportErrors(errs []error) error {
+	switch len(errs) {
 	case 0:
 		return nil
 	case 1:
-		return faults[0]
+		return errs[0]
 	}
 	worst := 0
-	for _, err := range faults {
+	for _, err := range errs {
 		worst = max(worst, e.fail(err))
 	}
 	return exit(worst)
 }
 
-// agreed shows what is to be signed, on standard error (M3), and asks for a yes
-// unless --yes gave it. A program that calls without a terminal and without any
-// input agrees by calling the command.
-func (e *env) agreed(yes bool, show func(*page)) error {
+// confirm shows the statement on standard error (M3) and prompts for confirmation, unless yes is
+// set. Empty input that is not a terminal counts as consent, so that scripts can call the command.
+func (e *env) confirm(yes bool, show func(*page)) error {
 	if yes && e.json {
 		return nil
 	}
@@ -133,33 +135,33 @@ func (e *env) agreed(yes bool, show func(*page)) error {
 	}
 	_, _ = fmt.Fprint(e.err, "Sign this? [y/N] ")
 	answer, err := bufio.NewReader(e.in).ReadString('\n')
-	if answer == "" && errors.Is(err, io.EOF) && !terminal(e.in) {
-		e.note("yes: nobody is there to ask")
+	if answer == "" && errors.Is(err, io.EOF) && !isTerminal(e.in) {
+		e.note("yes (no terminal and no input)")
 		return nil
 	}
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":
 		return nil
 	}
-	return clierr.Hint(errors.New("nothing was signed"), "answer yes, or give --yes")
+	return clierr.Hint(errors.New("nothing was signed"), "answer yes at the prompt, or pass --yes")
 }
 
-// terminal reports whether a person may be there to answer. The null device is a
-// character device as well.
-func terminal(in io.Reader) bool {
+// isTerminal reports whether in is interactive. It excludes the null device, which is also a
+// character device.
+func isTerminal(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	if !ok {
 		return false
 	}
-	is, err := f.Stat()
-	if err != nil || is.Mode()&os.ModeCharDevice == 0 {
+	info, err := f.Stat()
+	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
 		return false
 	}
 	null, err := os.Stat(os.DevNull)
-	return err != nil || !os.SameFile(is, null)
+	return err != nil || !os.SameFile(info, null)
 }
 
-// offersPage says what the signatures will mean.
+// offersPage shows the statements that are about to be signed.
 func offersPage(p *page, all []offer, now time.Time) {
 	for i := range all {
 		if i > 0 {
@@ -173,32 +175,31 @@ func offersPage(p *page, all []offer, now time.Time) {
 	}
 }
 
-// statementPage says what a signature will mean: the statement, and what the
-// ledger tells about the effect.
+// statementPage shows one statement together with the ledger's details of the effect.
 func statementPage(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
 	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
-	p.field("asked", display.Fields(x.Exposed))
-	p.field("asked by", string(x.Principal))
+	p.field("request", display.Fields(x.Exposed))
+	p.field("requested by", string(x.Principal))
 	p.field("on behalf of", x.Subject)
 	for _, r := range x.References {
-		p.field(r.Field, referenceWords(&r))
+		p.field(r.Field, describeReference(&r))
 	}
 	previewFields(p, x.Preview, x.Previewed, now)
-	p.field("why asked", x.Reason)
-	p.field("at most", amountsText(s.MaxCost))
+	p.field("reason", x.Reason)
+	p.field("maximum cost", formatAmounts(s.MaxCost))
 	if s.Decision == policy.DecisionApprove { // a denial costs nothing
-		p.field("budget", budgetWords(x.Budget))
+		p.field("budget", describeBudget(x.Budget))
 	}
-	p.field("until", when(s.ExpiresAt, now))
+	p.field("expires", formatTime(s.ExpiresAt, now))
 	p.field("effect", string(s.EffectID))
 	p.field("binding", string(s.BindingDigest))
 	p.field("ledger", string(s.LedgerID))
 	p.field("signed by", string(s.Approver))
 }
 
-// decided answers for an effect that does not wait: the same decision again is
-// done; any other cannot be made any more.
-func (e *env) decided(l *client.Client, id events.EffectID, decision string) error {
+// reportDecided handles an effect that is not pending. Repeating the recorded decision succeeds,
+// and any other decision is refused.
+func (e *env) reportDecided(l *client.Client, id events.EffectID, decision string) error {
 	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: id})
 	if err != nil {
 		return err
@@ -207,9 +208,9 @@ func (e *env) decided(l *client.Client, id events.EffectID, decision string) err
 	approved := x.State != wire.StateRefused && x.Permit != nil && x.Permit.Kind == events.AuthorizationApproval
 	if decision == policy.DecisionDeny && denied || decision == policy.DecisionApprove && approved {
 		x.Repeat = true
-		return e.effect(&x, nil, false)
+		return e.showEffect(&x, nil, false)
 	}
-	refusal := wire.NewError(wire.IllegalTransition, "the effect does not wait for approval")
+	refusal := wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
 	if x.State == wire.StateRefused {
 		refusal = aggregate.RefusalError(x.Reason)
 	}

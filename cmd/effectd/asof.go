@@ -13,39 +13,39 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// asOf lets a command that reads answer from the log, as of any point of it. The
-// reader needs the key of an auditor, and sees every tenant.
+// asOf holds the --as-of flag, which makes a read command replay the log up to a given point. The
+// caller needs an auditor's key and can see every tenant.
 type asOf struct {
-	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Show it as it was after this event or entry of the log, or at this time; read from the log."`
+	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Show the state at this log position, at this time, or this long ago, by replaying the log."`
 }
 
-// then is the state at that point.
-func (a *asOf) then(e *env, t target) (replay.Moment, *eventlog.Distrust, error) {
-	return (&source{target: t}).moment(e, "--as-of", a.AsOf)
+// loadState returns the state at the point that --as-of specifies.
+func (a *asOf) loadState(e *env, t target) (replay.Moment, *eventlog.Distrust, error) {
+	return (&source{target: t}).stateAt(e, "--as-of", a.AsOf)
 }
 
-// moments are the states at points of a log. A log that cannot be read up to them gives
-// what is before the damage, and the damage.
-func (s *source) moments(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
+// statesAt returns the states at the given points of the log. If the log is damaged before a point,
+// it returns the state just before the damage, together with the damage.
+func (s *source) statesAt(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
 	return s.fold(e, replay.New(points...))
 }
 
 func (s *source) fold(e *env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
-	hurry()
-	var full error
+	raiseMemoryForReplay()
+	var scratchErr error
 	scratch := home.ScratchStore()
 	fold.Relieve = func(state *aggregate.State) error {
-		full = verify.HintScratchSpace(scratch.Relieve(state))
-		return full
+		scratchErr = verify.HintScratchSpace(scratch.Relieve(state))
+		return scratchErr
 	}
-	e.after = append(e.after, func() error {
-		err := unreadIn(fold.Cut())
+	e.cleanups = append(e.cleanups, func() error {
+		err := firstReadError(fold.Cut())
 		return errors.Join(err, scratch.Close())
 	})
 	err := s.read(e, "replay", func(stored *events.Stored) (bool, error) {
 		err := fold.Entry(stored)
 		var beyond *replay.BeyondError
-		if err != nil && full == nil && !errors.As(err, &beyond) {
+		if err != nil && scratchErr == nil && !errors.As(err, &beyond) {
 			err = &eventlog.Distrust{Reason: err.Error(), Seq: stored.Seq}
 		}
 		return !fold.Done(), err
@@ -61,8 +61,9 @@ func (s *source) fold(e *env, fold *replay.Fold) ([]replay.Moment, *eventlog.Dis
 	return moments, nil, err
 }
 
-// unreadIn is why something was missing in what was shown of moments.
-func unreadIn(moments []replay.Moment) error {
+// firstReadError returns the first error that occurred while reading records of the given states.
+// Such an error means that the output was incomplete.
+func firstReadError(moments []replay.Moment) error {
 	for _, m := range moments {
 		if err := m.State.Unread(); err != nil {
 			return err
@@ -71,13 +72,13 @@ func unreadIn(moments []replay.Moment) error {
 	return nil
 }
 
-// moment is the state at one point, named by a flag.
-func (s *source) moment(e *env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
-	point, err := pointOf(flag, text, e.now())
+// stateAt returns the state at the point that a flag specifies.
+func (s *source) stateAt(e *env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
+	point, err := parsePoint(flag, text, e.now())
 	if err != nil {
 		return replay.Moment{}, nil, err
 	}
-	moments, damage, err := s.moments(e, point)
+	moments, damage, err := s.statesAt(e, point)
 	if err != nil {
 		return replay.Moment{}, nil, err
 	}
@@ -91,20 +92,20 @@ func damageOf(d *eventlog.Distrust) *wire.Damage {
 	return &wire.Damage{Seq: d.Seq, Reason: d.Reason}
 }
 
-// damaged says where a log could not be read any further, after what is before that
-// was shown; nil if it could.
-func (e *env) damaged(d *eventlog.Distrust) error {
+// reportDamage prints where the log became unreadable, and returns the exit code. Call it after
+// showing the readable part. It returns nil if d is nil.
+func (e *env) reportDamage(d *eventlog.Distrust) error {
 	if d == nil {
 		return nil
 	}
 	refusal, code := classify(d)
-	next := "effectd verify says more"
+	next := "for details, run effectd verify"
 	if d.Newer {
 		next = clierr.StartNewer
 	}
 	if d.Seq > 0 {
-		next = "what is shown ends before entry " + number(int64(d.Seq)) + "; " + next
+		next = "the output covers only the log before entry " + number(int64(d.Seq)) + "; " + next
 	}
-	e.explain(refusal, true, next)
+	e.printError(refusal, true, next)
 	return code
 }

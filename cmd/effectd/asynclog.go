@@ -24,15 +24,15 @@ const (
 
 func newAsyncLog(to io.Writer) *asyncLog {
 	l := &asyncLog{to: to, lines: make(chan []byte, bufferedLines), done: make(chan struct{})}
-	go l.pass()
+	go l.drain()
 	return l
 }
 
-func (l *asyncLog) pass() {
+func (l *asyncLog) drain() {
 	defer close(l.done)
 	for line := range l.lines {
 		if n := l.dropped.Swap(0); n > 0 {
-			_, _ = fmt.Fprintf(l.to, "level=WARN msg=\"nobody read the log: lines are missing here\" lines=%d\n", n)
+			_, _ = fmt.Fprintf(l.to, "level=WARN msg=\"dropped log lines because the output was blocked\" lines=%d\n", n)
 		}
 		if line == nil {
 			return
@@ -53,15 +53,15 @@ func (l *asyncLog) Write(line []byte) (int, error) {
 
 // flush writes the buffered lines, and gives up after flushTimeout.
 func (l *asyncLog) flush() {
-	late := time.NewTimer(flushTimeout)
-	defer late.Stop()
+	timeout := time.NewTimer(flushTimeout)
+	defer timeout.Stop()
 	select {
 	case l.lines <- nil:
-	case <-late.C:
+	case <-timeout.C:
 		return
 	}
 	select {
 	case <-l.done:
-	case <-late.C:
+	case <-timeout.C:
 	}
 }

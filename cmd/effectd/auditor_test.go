@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// exampleDir is a fresh ledger with the example's operation, whose payload has a text that
-// nothing but the payload holds.
+// exampleDir creates a ledger with the note operation, whose text appears only in the payload.
 func exampleDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -16,20 +15,20 @@ func exampleDir(t *testing.T) string {
 	return dir
 }
 
-// An auditor who does not read the log sees that an effect was, and what became of it, and by
-// no command what was asked for.
+// An auditor without log access can see effects and their outcomes, but no command reveals a
+// payload.
 func TestAuditorWithoutLog(t *testing.T) {
 	t.Parallel()
 	dir := exampleDir(t)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	serve(t, dir)
 	do("user", "add", "--role", "producer", "--no-log", "wrong").want(t, 1).says(t, "only for an auditor")
-	do("user", "add", "--role", "auditor", "--no-log", "blind").want(t, 0).prints(t, "knows it")
+	do("user", "add", "--role", "auditor", "--no-log", "blind").want(t, 0).prints(t, "has loaded the user")
 	do("task", "open", "press", "-b", "notes=3", "--holder", "main/producer").want(t, 0)
 	do("submit", "-t", "press", "-o", "note", "--run-id", "r", "--causal-id", "c", "--wait", "terminal", `{"name":"a","text":"needle"}`).want(t, 0)
 	effect := []string{"--run-id", "r", "--causal-id", "c"}
 	if r := do(append([]string{"history", "--json", "--as", "auditor"}, effect...)...); !strings.Contains(r.out, "needle") {
-		t.Fatalf("who reads the log does not see the payload: %s", r.out)
+		t.Fatalf("an auditor with log access cannot see the payload: %s", r.out)
 	}
 	id := field(t, do(append([]string{"get", "--json"}, effect...)...).want(t, 0), "effect_id")
 	receipt := filepath.Join(t.TempDir(), "receipt.json")
@@ -45,11 +44,11 @@ func TestAuditorWithoutLog(t *testing.T) {
 		{[]string{"receipt", id, "--out", receipt}, 0, "rc_"},
 		{[]string{"denials"}, 0, ""},
 		{[]string{"ledger", "usage"}, 0, ""},
-		{[]string{"export", "--effect", id}, 1, "does not read payloads"},
-		{[]string{"export"}, 1, "does not read the log"},
-		{[]string{"verify"}, 1, "does not read the log"},
-		{[]string{"replay"}, 1, "does not read the log"},
-		{[]string{"watch"}, 1, "does not read the log"},
+		{[]string{"export", "--effect", id}, 1, "may not read payloads"},
+		{[]string{"export"}, 1, "not allowed to read the log"},
+		{[]string{"verify"}, 1, "not allowed to read the log"},
+		{[]string{"replay"}, 1, "not allowed to read the log"},
+		{[]string{"watch"}, 1, "not allowed to read the log"},
 	} {
 		r := do(append(c.args, "--as", "blind")...)
 		if r.code != c.code || !strings.Contains(r.out+r.err, c.says) || strings.Contains(r.out+r.err, "needle") {
@@ -67,13 +66,13 @@ func field(t *testing.T, r ran, name string) string {
 	return text
 }
 
-// The doctor names who reads in the log what the policy keeps from them.
+// doctor warns about auditors who can read payloads in the log that the policy hides from them.
 func TestDoctorOnReaders(t *testing.T) {
 	t.Parallel()
 	dir := exampleDir(t)
 	effectd(t, "user", "add", "--role", "auditor", "--no-log", "blind", "--data", dir).want(t, 0)
-	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "reads every") {
-		t.Errorf("who may observe is named:\n%s", r.out)
+	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "can read every") {
+		t.Errorf("doctor warns about an auditor who may observe:\n%s", r.out)
 	}
 	file := filepath.Join(dir, "policy.cedar")
 	text, err := os.ReadFile(file)
@@ -83,7 +82,7 @@ func TestDoctorOnReaders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := effectd(t, "doctor", "--data", dir).want(t, 0).prints(t, "main/auditor reads every plain payload", "observe: note"); strings.Contains(r.out, "main/blind") {
-		t.Errorf("who does not read the log is named:\n%s", r.out)
+	if r := effectd(t, "doctor", "--data", dir).want(t, 0).prints(t, "main/auditor can read every unprotected payload", "observe: note"); strings.Contains(r.out, "main/blind") {
+		t.Errorf("doctor warns about an auditor without log access:\n%s", r.out)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// After the loss of a machine its backup, keys and files give everything back: also sealed payloads, and
-// what waited in the queue, which is done once.
+// After a machine is lost, its backup, keys and configuration files restore everything, including
+// sealed payloads and queued requests. A queued request is executed once.
 func TestBackupOfAll(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -48,7 +48,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the backup lacks something\n%s", node.errs)
+			t.Fatalf("the backup is incomplete\n%s", node.errs)
 		}
 	}
 	node.signal(t, syscall.SIGKILL)
@@ -75,7 +75,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			queued = object[wire.Effect](t, r)
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the request is lost\n%s\n%s", node.errs, do("denials").out)
+			t.Fatalf("the queued request is lost\n%s\n%s", node.errs, do("denials").out)
 		}
 	}
 	do("approve", "--yes", string(queued.EffectID)).want(t, 0)
@@ -90,6 +90,6 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	}
 	do("verify").want(t, 0)
 	if exists(filepath.Join(dir, "requests.restored")) {
-		t.Error("the requests are decided again at the next start")
+		t.Error("requests.restored still exists, so the next start would queue its requests again")
 	}
 }

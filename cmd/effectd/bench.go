@@ -15,41 +15,41 @@ import (
 	"github.com/effectd/effectd/embedded/bench"
 )
 
-// benchCmd measures on scratch directories.
+// benchCmd runs benchmarks in temporary directories.
 type benchCmd struct {
-	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Requests kept open, one row each (default: ${default})."`
-	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long each row is measured on each side (default: ${default})."`
-	Effects     int           `placeholder:"N" help:"Instead, have one ledger settle so many effects, and say for each tenth what it needed. The node is a process of its own, with a service over HTTP."`
-	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: how the log is stored (default: ${default})."`
-	Service     string        `placeholder:"http|https" help:"Instead, send to a web server on loopback, and compare with plain HTTP on a new connection for each effect."`
+	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Numbers of concurrent requests to measure, one row for each (default: ${default})."`
+	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to measure effectd and the baseline for each row (default: ${default})."`
+	Effects     int           `placeholder:"N" help:"Grow one ledger to N settled effects instead, and report speed, memory and disk use after each tenth. The node runs in a separate process and sends to an HTTP service."`
+	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression of the log (default: ${default})."`
+	Service     string        `placeholder:"http|https" help:"Send to a web server on loopback instead, and compare with plain HTTP that opens a new connection for each effect."`
 	KeepAlive   bool          `name:"keep-alive" help:"With --service: set keep_alive in the operation."`
-	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Make the scratch directories here, on the disk that is to be measured (default: the directory for temporary files)."`
+	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Directory for temporary data, on the disk that you want to measure (default: the system's temporary directory)."`
 }
 
 // Run implements the command.
 func (c *benchCmd) Run(e *env) error {
 	switch {
 	case c.Service != "" && c.Service != "http" && c.Service != "https":
-		return clierr.Usage("--service: want http or https", "effectd bench --service https")
+		return clierr.Usage("--service must be http or https", "effectd bench --service https")
 	case c.KeepAlive && c.Service == "":
-		return clierr.Usage("--keep-alive: needs --service", "effectd bench --service https --keep-alive")
+		return clierr.Usage("--keep-alive requires --service", "effectd bench --service https --keep-alive")
 	case c.Service != "" && c.Effects != 0:
-		return clierr.Usage("--service and --effects are separate measurements", "run one after the other")
+		return clierr.Usage("--service and --effects cannot be used together", "run the two benchmarks separately")
 	case c.Effects != 0:
 		return c.grow(e)
 	}
 	if c.Compression != "none" {
-		return clierr.Usage("--compression: it is measured on a ledger that grows", "add --effects 100000")
+		return clierr.Usage("--compression requires --effects", "add --effects 100000")
 	}
 	o := bench.Options{InFlight: c.InFlight, Duration: c.Duration, Dir: c.Dir}
 	if err := o.Validate(); err != nil {
 		return clierr.Usage(err.Error(), "effectd bench --help")
 	}
-	mayTake(2 << 30) // producers, servers and nodes are one process here
+	setMemoryFloor(2 << 30) // producers, servers and nodes all run in this process
 	if c.Service != "" {
 		return c.transport(e, o)
 	}
-	steps := newSteps(e.err)
+	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	result, err := bench.Run(e.ctx, o)
 	steps.end()
@@ -62,7 +62,7 @@ func (c *benchCmd) Run(e *env) error {
 
 // transport measures the real HTTP adapter.
 func (c *benchCmd) transport(e *env, o bench.Options) error {
-	steps := newSteps(e.err)
+	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	result, err := bench.RunTransport(e.ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
 	steps.end()
@@ -82,17 +82,17 @@ func (c *benchCmd) transport(e *env, o bench.Options) error {
 	return nil
 }
 
-// grow runs one ledger to a number of effects.
+// grow measures one ledger while it grows to c.Effects effects.
 func (c *benchCmd) grow(e *env) error {
 	program, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	if c.Effects < 10 {
-		return clierr.Usage("--effects: want at least 10 effects", "effectd bench --help")
+		return clierr.Usage("--effects must be at least 10", "effectd bench --help")
 	}
-	mayTake(2 << 30) // the server alone is started in this process, and the node is not
-	steps := newSteps(e.err)
+	setMemoryFloor(2 << 30) // only the baseline NATS server runs in this process
+	steps := newStepBar(e.err)
 	o := bench.GrowthOptions{Effects: c.Effects, Compression: c.Compression, Program: program, Dir: c.Dir, Progress: steps.step}
 	if len(c.InFlight) == 1 {
 		o.InFlight = c.InFlight[0]
@@ -108,15 +108,18 @@ func (c *benchCmd) grow(e *env) error {
 			p.row(strconv.Itoa(t.Effects), perSecond(t.EffectsPerS), milliseconds(t.SettledMS.P50), milliseconds(t.SettledMS.P99), size(t.ResidentBytes), size(t.DiskBytes))
 		}
 		p.line("")
-		p.line(fmt.Sprintf("%d in flight. After a kill the node serves in %.0f ms; the NATS server alone needs %.0f ms for the same store. To verify the log takes %.1f s.",
+		p.line(fmt.Sprintf("%d in flight. After a kill, the node restarts in %.0f ms; a bare NATS server takes %.0f ms on "+
+			"the same store. Verifying the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
-		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects a second. The node took %s of memory at most. The log takes %s of disk for an effect (compression: %s); DISK also counts feed, projection and tree.",
+		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
+			"%s. The log uses %s of disk per effect (compression: %s); DISK also includes the feed, the projection "+
+			"and the Merkle tree.",
 			perSecond(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect)), c.Compression))
 	})
 	return nil
 }
 
-// benchPage shows what was measured.
+// benchPage shows the benchmark results.
 func benchPage(p *page, r *bench.Result) {
 	p.row("IN FLIGHT", "EFFECTS/S", "BARE/S", "RATIO", "ADMITTED P50", "P99", "SETTLED P50", "P99", "ENTRIES/EFFECT", "LOG/EFFECT")
 	for _, row := range r.Rows {
@@ -125,38 +128,39 @@ func benchPage(p *page, r *bench.Result) {
 			fmt.Sprintf("%.3f", row.EntriesPerEffect), size(int64(row.LogBytesPerEffect)))
 	}
 	p.line("")
-	p.line("Durable publishes one at a time: " + perSecond(r.RawPublishPerS) + "/s. Bare is the same pipeline without rules, digests, policy and projection.")
+	p.line("Sequential durable publishes: " + perSecond(r.RawPublishPerS) + "/s. BARE is the same pipeline without rules, digests, policy and projection.")
 }
 
 func perSecond(v float64) string { return fmt.Sprintf("%.0f", v) }
 
 func milliseconds(v float64) string { return fmt.Sprintf("%.1f ms", v) }
 
-// steps shows on a terminal what is done now, and nothing elsewhere.
-type steps struct {
-	all *mpb.Progress
-	bar *mpb.Bar
-	now atomic.Value // string: the bar is drawn by another goroutine
+// A stepBar shows the current step as a progress bar. It prints nothing unless the output is a
+// terminal.
+type stepBar struct {
+	container *mpb.Progress
+	bar       *mpb.Bar
+	label     atomic.Value // the current label, which another goroutine renders
 }
 
-func newSteps(out io.Writer) *steps {
-	return &steps{all: mpb.New(mpb.WithOutput(out), mpb.WithWidth(40))}
+func newStepBar(out io.Writer) *stepBar {
+	return &stepBar{container: mpb.New(mpb.WithOutput(out), mpb.WithWidth(40))}
 }
 
-func (s *steps) text(decor.Statistics) string { return s.now.Load().(string) }
+func (s *stepBar) text(decor.Statistics) string { return s.label.Load().(string) }
 
-// step is told what begins, and how many steps of all are done.
-func (s *steps) step(what string, done, total int) {
-	s.now.Store(what)
+// step records the label of the step that starts, and the number of completed steps.
+func (s *stepBar) step(label string, done, total int) {
+	s.label.Store(label)
 	if s.bar == nil {
-		s.bar = s.all.AddBar(int64(total), mpb.BarRemoveOnComplete(), mpb.AppendDecorators(decor.Any(s.text)))
+		s.bar = s.container.AddBar(int64(total), mpb.BarRemoveOnComplete(), mpb.AppendDecorators(decor.Any(s.text)))
 	}
 	s.bar.SetCurrent(int64(done))
 }
 
-func (s *steps) end() {
+func (s *stepBar) end() {
 	if s.bar != nil {
 		s.bar.Abort(true)
 	}
-	s.all.Wait()
+	s.container.Wait()
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// A ledger that grows is measured in tenths, each effect sent once, and started and verified in
-// the end.
+// The growth benchmark reports each tenth of the effects, and then measures a restart and a
+// verification.
 func TestBenchGrowth(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--effects", "40", "--in-flight", "4", "--compression", "s2", "--dir", t.TempDir(), "--json").want(t, 0)
@@ -33,7 +33,7 @@ func TestBenchUsage(t *testing.T) {
 	t.Parallel()
 	effectd(t, "bench", "--service", "ftp").want(t, 2).says(t, "http or https")
 	effectd(t, "bench", "--keep-alive").want(t, 2).says(t, "--service")
-	effectd(t, "bench", "--service", "http", "--effects", "10").want(t, 2).says(t, "separate")
+	effectd(t, "bench", "--service", "http", "--effects", "10").want(t, 2).says(t, "cannot be used together")
 	effectd(t, "bench", "--compression", "s2").want(t, 2).says(t, "--effects")
-	effectd(t, "bench", "--effects", "3").want(t, 2).says(t, "10 effects")
+	effectd(t, "bench", "--effects", "3").want(t, 2).says(t, "at least 10")
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// buildDir holds the programs that the tests build. It is empty until the first build.
+// buildDir contains the programs that the tests build. It is empty until the first build.
 var buildDir string
 
 var buildBinary = sync.OnceValues(func() (file string, err error) {

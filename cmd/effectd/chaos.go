@@ -18,22 +18,22 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// chaosCmd tries a contract out against faults, on a scratch ledger.
+// chaosCmd tests a contract under injected faults, on a temporary ledger.
 type chaosCmd struct {
-	Contract     string `placeholder:"FILE" type:"existingfile" help:"Operation file to try out, against the service that it names: one for tests, about forty effects are made (default: a built-in payment service)."`
-	Payload      string `placeholder:"JSON" help:"Payload of each effect, or @FILE; with --contract."`
-	Precondition string `placeholder:"JSON" help:"Precondition of each effect, or @FILE; with --contract."`
-	Secrets      string `placeholder:"DIR" type:"existingdir" help:"Directory with one file per secret of the contract that is not in the environment."`
-	Out          string `placeholder:"FILE" type:"path" help:"Write the signed report here."`
-	SignWith     string `placeholder:"FILE" type:"existingfile" help:"File with the nkey seed of the user who signs the report (default: a key made for this run)."`
-	Check        string `placeholder:"FILE" type:"existingfile" help:"Check the signature of a report and show it; nothing is tried."`
-	Keep         bool   `help:"Keep the scratch directory and say where it is."`
+	Contract     string `placeholder:"FILE" type:"existingfile" help:"Operation file to test. About 40 effects are sent to its service, so use a sandbox (default: a built-in payment service)."`
+	Payload      string `placeholder:"JSON" help:"With --contract: payload of each effect, as JSON or @FILE."`
+	Precondition string `placeholder:"JSON" help:"With --contract: precondition of each effect, as JSON or @FILE."`
+	Secrets      string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not set in the environment."`
+	Out          string `placeholder:"FILE" type:"path" help:"Write the signed report to this file."`
+	SignWith     string `placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to sign the report with (default: a key generated for this run)."`
+	Check        string `placeholder:"FILE" type:"existingfile" help:"Verify the signature of an existing report and show it, without running any tests."`
+	Keep         bool   `help:"Keep the temporary directory and print its path."`
 }
 
 // Run implements the command.
 func (c *chaosCmd) Run(e *env) error {
 	if c.Check != "" {
-		return c.checks(e)
+		return c.checkReport(e)
 	}
 	o, err := c.options(e)
 	if err != nil {
@@ -44,21 +44,21 @@ func (c *chaosCmd) Run(e *env) error {
 		return fmt.Errorf("chaos: %w", err)
 	}
 	o.Dir = dir
-	report, signed, err := c.tries(e, o)
+	report, signed, err := c.runTrials(e, o)
 	if c.Keep {
-		e.note("The scratch ledger is in %s.", dir)
+		e.note("The temporary ledger is in %s.", dir)
 	} else {
 		err = errors.Join(err, os.RemoveAll(dir))
 	}
 	if err != nil {
 		return err
 	}
-	return e.verdict(&report, signed)
+	return e.showChaosReport(&report, signed)
 }
 
-// tries runs the trials and writes the signed report.
-func (c *chaosCmd) tries(e *env, o chaos.Options) (chaos.Report, chaos.Signed, error) {
-	steps := newSteps(e.err)
+// runTrials runs the trials and writes the signed report.
+func (c *chaosCmd) runTrials(e *env, o chaos.Options) (chaos.Report, chaos.Signed, error) {
+	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	report, err := chaos.Run(e.ctx, o)
 	steps.end()
@@ -81,10 +81,10 @@ func signReport(r chaos.Report, keyFile string) (chaos.Signed, error) {
 	if err != nil {
 		return chaos.Signed{}, err
 	}
-	defer key.Wipe() // also what Seed returns
+	defer key.Wipe() // also wipes the seed
 	seed, err := key.Seed()
 	if err != nil {
-		return chaos.Signed{}, fmt.Errorf("sign: %w", err)
+		return chaos.Signed{}, fmt.Errorf("sign report: %w", err)
 	}
 	return chaos.Sign(r, seed)
 }
@@ -95,12 +95,12 @@ func writeReport(s chaos.Signed, file string) error {
 		err = os.WriteFile(file, append(text, '\n'), 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("report: %w", err)
+		return fmt.Errorf("write report: %w", err)
 	}
 	return nil
 }
 
-// options are those of the flags.
+// options builds the chaos options from the flags.
 func (c *chaosCmd) options(e *env) (o chaos.Options, err error) {
 	if o.Program, err = os.Executable(); err != nil {
 		return o, fmt.Errorf("chaos: %w", err)
@@ -109,17 +109,17 @@ func (c *chaosCmd) options(e *env) (o chaos.Options, err error) {
 	if c.Contract != "" {
 		text, err := home.ReadText(c.Contract)
 		if err != nil {
-			return o, fmt.Errorf("contract: %w", err)
+			return o, fmt.Errorf("read contract: %w", err)
 		}
 		o.Contract, o.File = string(text), filepath.Base(c.Contract)
 	}
 	if c.Payload != "" {
-		if o.Payload, err = e.document("payload", c.Payload); err != nil {
+		if o.Payload, err = e.readJSON("payload", c.Payload); err != nil {
 			return o, err
 		}
 	}
 	if c.Precondition != "" {
-		if o.Precondition, err = e.document("precondition", c.Precondition); err != nil {
+		if o.Precondition, err = e.readJSON("precondition", c.Precondition); err != nil {
 			return o, err
 		}
 	}
@@ -129,25 +129,25 @@ func (c *chaosCmd) options(e *env) (o chaos.Options, err error) {
 	return o, nil
 }
 
-// checks opens a signed report and shows it.
-func (c *chaosCmd) checks(e *env) error {
+// checkReport verifies a signed report and shows it.
+func (c *chaosCmd) checkReport(e *env) error {
 	text, err := home.ReadText(c.Check)
 	if err != nil {
-		return fmt.Errorf("report: %w", err)
+		return fmt.Errorf("read report: %w", err)
 	}
 	var signed chaos.Signed
 	if err := json.Unmarshal(text, &signed, json.RejectUnknownMembers(true)); err != nil {
-		return fmt.Errorf("report: %w", err)
+		return fmt.Errorf("parse report: %w", err)
 	}
 	report, err := signed.Open()
 	if err != nil {
-		return fmt.Errorf("report: %w", err)
+		return fmt.Errorf("verify report: %w", err)
 	}
-	return e.verdict(&report, signed)
+	return e.showChaosReport(&report, signed)
 }
 
-// verdict shows a report: the signed form to programs.
-func (e *env) verdict(r *chaos.Report, s chaos.Signed) error {
+// showChaosReport prints a report, in its signed form with --json. It fails if a trial failed.
+func (e *env) showChaosReport(r *chaos.Report, s chaos.Signed) error {
 	e.show(s, func(p *page) { chaosPage(p, r, s.PublicKey) })
 	if !r.Passed() {
 		return exitRefused
@@ -155,12 +155,12 @@ func (e *env) verdict(r *chaos.Report, s chaos.Signed) error {
 	return nil
 }
 
-// chaosPage shows what was struck and what came of it.
+// chaosPage shows each injected fault and its result.
 func chaosPage(p *page, r *chaos.Report, signer string) {
-	p.row("BOUNDARY", "FAULT", "EFFECT ENDED", "SENDS", "SERVED", "VERDICT")
+	p.row("BOUNDARY", "FAULT", "FINAL STATE", "SENDS", "SERVED", "VERDICT")
 	for i := range r.Tried {
 		t := &r.Tried[i]
-		p.row(string(t.Boundary), string(t.Fault), endedWords(t), strconv.Itoa(t.Sends), strconv.Itoa(t.Served), verdictWords(t))
+		p.row(string(t.Boundary), string(t.Fault), describeFinalState(t), strconv.Itoa(t.Sends), strconv.Itoa(t.Served), describeVerdict(t))
 	}
 	p.line("")
 	p.field("operation", string(r.Operation)+", service "+r.Service)
@@ -169,9 +169,9 @@ func chaosPage(p *page, r *chaos.Report, signer string) {
 	p.field("sent twice", strconv.Itoa(r.SentTwice))
 	p.field("lost", strconv.Itoa(r.Lost))
 	p.field("misjudged", strconv.Itoa(r.Misjudged))
-	p.field("unknown", fmt.Sprintf("%d, held: nothing is proven", r.Unknown))
-	p.field("reconciled", fmt.Sprintf("%d, proven by asking the service", r.Reconciled))
-	p.field("budget leaked", cmp.Or(amountsText(r.Leaked), "0"))
+	p.field("unknown", fmt.Sprintf("%d, budget held because no outcome is proven", r.Unknown))
+	p.field("reconciled", fmt.Sprintf("%d, proven by querying the service", r.Reconciled))
+	p.field("budget leaked", cmp.Or(formatAmounts(r.Leaked), "0"))
 	p.field("log", fmt.Sprintf("%s audited, %s", count(r.Entries, "entry", "entries"), count(r.Violations, "violation", "violations")))
 	if r.First != nil {
 		p.field("first violation", display.Finding(r.First))
@@ -182,7 +182,7 @@ func chaosPage(p *page, r *chaos.Report, signer string) {
 	p.field("signed by", signer)
 }
 
-func endedWords(t *chaos.Tried) string {
+func describeFinalState(t *chaos.Tried) string {
 	words := string(t.State)
 	switch {
 	case t.Outcome != "":
@@ -196,7 +196,7 @@ func endedWords(t *chaos.Tried) string {
 	return words
 }
 
-func verdictWords(t *chaos.Tried) string {
+func describeVerdict(t *chaos.Tried) string {
 	switch {
 	case t.Error != "":
 		return string(t.Verdict) + ": " + t.Error

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// wantSurvived opens a signed report and checks that every trial came to its end,
-// and that they had something to survive.
+// wantSurvived opens a signed report, and checks that every trial passed and that the faults were
+// really injected.
 func wantSurvived(t *testing.T, signed chaos.Signed) chaos.Report {
 	t.Helper()
 	r, err := signed.Open()
@@ -29,12 +29,12 @@ func wantSurvived(t *testing.T, signed chaos.Signed) chaos.Report {
 		t.Errorf("%d boundaries, %d faults, %d effects; not reached: %d", r.Boundaries, r.Struck, r.Effects, r.NotReached)
 	}
 	if r.Unknown == 0 || r.Reconciled == 0 || r.Entries < 42*4 {
-		t.Errorf("nothing was ever in doubt: %s", signed.Report)
+		t.Errorf("the faults caused no unknown or reconciled effects: %s", signed.Report)
 	}
 	return r
 }
 
-// What the manual calls the totals of a report stands in each, also where it is nothing.
+// A report prints every total that the documentation lists, even if it is zero.
 func TestTotalsOfAReport(t *testing.T) {
 	t.Parallel()
 	manual, err := os.ReadFile("../../docs/reference/operation-files.md")
@@ -53,13 +53,12 @@ func TestTotalsOfAReport(t *testing.T) {
 	}
 	for _, row := range totals {
 		if name := strings.TrimSpace(strings.Split(row, "|")[1]); !strings.Contains(b.String(), "\n"+name+" ") {
-			t.Errorf("the report does not say %q:\n%s", name, b.String())
+			t.Errorf("the report lacks %q:\n%s", name, b.String())
 		}
 	}
 }
 
-// A contract of one's own, against a service of one's own: whose book agrees with
-// the report, effect by effect.
+// With a custom contract and service, the service's records agree with the report for each effect.
 func TestChaosOwnContract(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -88,14 +87,14 @@ func TestChaosOwnContract(t *testing.T) {
 		}
 	}
 	if n, sum := service.Charged("erin"); n != served || sum != 7*int64(served) {
-		t.Errorf("the book has %d charges, %d cents; the report says %d", n, sum, served)
+		t.Errorf("the service recorded %d charges of %d cents in total; the report has %d", n, sum, served)
 	}
 	text, err := os.ReadFile(report)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if strings.Contains(string(text), "tell nobody") {
-		t.Error("the report has a secret in it")
+		t.Error("the report contains a secret")
 	}
 	if shown := effectd(t, "chaos", "--check", report).want(t, 0); !strings.Contains(shown.out, "sent twice") || !strings.Contains(shown.out, "signed by") {
 		t.Errorf("shown: %s", shown.out)
@@ -104,18 +103,18 @@ func TestChaosOwnContract(t *testing.T) {
 	effectd(t, "chaos", "--check", forged).want(t, 1).says(t, "signature: does not match the report")
 }
 
-// What cannot be tried out is refused before anything is sent.
+// An invalid contract or payload is rejected before anything is sent.
 func TestChaosRefuses(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	good := payments.Contract("http://127.0.0.1:1/charges")
 	for name, c := range map[string]struct{ contract, payload, says string }{
-		"no payload":             {good, "", "payload: "},
-		"payload not allowed":    {good, `{"account":"a"}`, "payload: "},
-		"payload without one":    {"", `{"account":"a","amount":1}`, "payload: "},
-		"no contract":            {"name: charge\n", `{}`, "contract: "},
-		"nothing to count by":    {ownKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
-		"another kind of effect": {oneFile, `{}`, "its adapter is file"},
+		"no payload":                 {good, "", "payload: "},
+		"invalid payload":            {good, `{"account":"a"}`, "payload: "},
+		"payload without a contract": {"", `{"account":"a","amount":1}`, "payload: "},
+		"invalid contract":           {"name: charge\n", `{}`, "contract: "},
+		"custom idempotency key":     {ownKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
+		"unsupported adapter":        {oneFile, `{}`, "its adapter is file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"chaos"}
@@ -132,7 +131,7 @@ func TestChaosRefuses(t *testing.T) {
 
 const oneFile = "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a, content: \"'x'\"}\n"
 
-// ownKey is a contract that fills the header of the key itself.
+// withCustomKey returns a contract that sets the idempotency header explicitly.
 func ownKey(contract string) string {
 	var kept []string
 	for _, line := range strings.Split(contract, "\n") {

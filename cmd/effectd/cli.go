@@ -12,104 +12,105 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// cli is the command line: one field per command, in the order of its help.
+// cli defines the command line. It has one field per command, in the order of the help output.
 type cli struct {
-	JSON bool `name:"json" help:"Print wire objects, one a line, instead of tables."`
+	JSON bool `name:"json" help:"Print JSON objects, one per line, instead of tables."`
 
-	Demo   demoCmd   `cmd:"" group:"start" help:"Show what effectd guarantees, with a real payment service, in seconds."`
-	Init   initCmd   `cmd:"" group:"start" help:"Create a ledger in a data directory, or on a NATS server of your own."`
-	Serve  serveCmd  `cmd:"" group:"start" help:"Run the ledger of a data directory."`
-	Doctor doctorCmd `cmd:"" group:"start" help:"Check a data directory and its node, and say what to do."`
+	Demo   demoCmd   `cmd:"" group:"start" help:"Demonstrate effectd's guarantees against a local payment service, in a few seconds."`
+	Init   initCmd   `cmd:"" group:"start" help:"Create a ledger in a data directory, or on an external NATS server."`
+	Serve  serveCmd  `cmd:"" group:"start" help:"Run a node for the ledger in a data directory."`
+	Doctor doctorCmd `cmd:"" group:"start" help:"Check a data directory and its node, and suggest fixes."`
 
-	Submit   submitCmd   `cmd:"" group:"effects" help:"Ask for an effect: bind it, admit it, have it sent once."`
-	Prepare  prepareCmd  `cmd:"" group:"effects" help:"Bind an effect and hold it."`
-	Admit    admitCmd    `cmd:"" group:"effects" help:"Admit a prepared effect."`
-	Withdraw withdrawCmd `cmd:"" group:"effects" help:"End one's own effect before it is sent."`
+	Submit   submitCmd   `cmd:"" group:"effects" help:"Request an effect: prepare it, admit it, and send it at most once."`
+	Prepare  prepareCmd  `cmd:"" group:"effects" help:"Prepare an effect without admitting or sending it."`
+	Admit    admitCmd    `cmd:"" group:"effects" help:"Admit a prepared effect, so that it is sent."`
+	Withdraw withdrawCmd `cmd:"" group:"effects" help:"Cancel one of your own effects before it is sent."`
 	Get      getCmd      `cmd:"" group:"effects" help:"Show one effect."`
 	List     listCmd     `cmd:"" group:"effects" help:"List effects, newest first."`
-	History  historyCmd  `cmd:"" group:"effects" help:"Show what happened to an effect, and when."`
-	Response responseCmd `cmd:"" group:"effects" help:"Show the service's response to an effect, if it was kept."`
-	Receipt  receiptCmd  `cmd:"" group:"effects" help:"Prove that an effect was admitted, to anybody who has the ledger's public key."`
+	History  historyCmd  `cmd:"" group:"effects" help:"Show the timeline of an effect."`
+	Response responseCmd `cmd:"" group:"effects" help:"Show the service's response to an effect, if it was stored."`
+	Receipt  receiptCmd  `cmd:"" group:"effects" help:"Get proof that an effect was admitted. Anyone with the ledger's public key can verify it."`
 	Run      runCmd      `cmd:"" group:"effects" help:"Show, cancel and finish runs."`
-	Denials  denialsCmd  `cmd:"" group:"effects" help:"List requests that were denied and left nothing in the log, newest first."`
-	MCP      mcpCmd      `cmd:"" name:"mcp" group:"effects" help:"Serve the operations of one task to an agent, by the Model Context Protocol."`
+	Denials  denialsCmd  `cmd:"" group:"effects" help:"List denied requests that were not recorded in the log, newest first."`
+	MCP      mcpCmd      `cmd:"" name:"mcp" group:"effects" help:"Serve one task's operations to an agent over the Model Context Protocol."`
 
-	Console     consoleCmd     `cmd:"" group:"people" help:"Open the web console: what is unknown, what waits for approval, who allowed what."`
-	Pending     pendingCmd     `cmd:"" group:"people" help:"List what waits for approval, newest first."`
-	Approve     approveCmd     `cmd:"" group:"people" help:"Sign that an effect may be sent."`
-	Deny        denyCmd        `cmd:"" group:"people" help:"Sign that an effect may not be sent; it ends."`
-	Task        taskCmd        `cmd:"" group:"people" help:"Open, show and close tasks: the budgets that effects are paid from."`
-	Revoke      revokeCmd      `cmd:"" group:"people" help:"End anybody's effect before it is sent."`
-	Reconcile   reconcileCmd   `cmd:"" group:"people" help:"Ask the service about an unknown effect, or about all of them."`
-	Settle      settleCmd      `cmd:"" group:"people" help:"State what became of an unknown effect, with evidence."`
-	Acknowledge acknowledgeCmd `cmd:"" group:"people" help:"Accept the risk of an unknown effect; it stays unknown."`
-	Ledger      ledgerCmd      `cmd:"" group:"people" help:"Show how the ledger stands."`
+	Console     consoleCmd     `cmd:"" group:"people" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
+	Pending     pendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
+	Approve     approveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
+	Deny        denyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`
+	Task        taskCmd        `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
+	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent."`
+	Reconcile   reconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
+	Settle      settleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect, with evidence."`
+	Acknowledge acknowledgeCmd `cmd:"" group:"people" help:"Accept the risk of an unknown effect. Its outcome stays unknown."`
+	Ledger      ledgerCmd      `cmd:"" group:"people" help:"Inspect and maintain the ledger."`
 
-	Operation operationCmd `cmd:"" group:"owner" help:"List and retire operations."`
-	Policy    policyCmd    `cmd:"" group:"owner" help:"Check, try, load and show the policy."`
-	User      userCmd      `cmd:"" group:"owner" help:"Add, remove and list users."`
+	Operation operationCmd `cmd:"" group:"owner" help:"List, check, test and retire operations."`
+	Policy    policyCmd    `cmd:"" group:"owner" help:"Show, check, test and apply the policy."`
+	User      userCmd      `cmd:"" group:"owner" help:"Manage users, their keys and their passkeys."`
 	Payload   payloadCmd   `cmd:"" group:"owner" help:"Shred protected payloads."`
-	Chaos     chaosCmd     `cmd:"" group:"owner" help:"Try an operation out against faults at every boundary, and sign a report."`
+	Chaos     chaosCmd     `cmd:"" group:"owner" help:"Test an operation with faults injected at every boundary, and sign a report."`
 
-	Watch   watchCmd   `cmd:"" group:"log" help:"Follow the log as it grows."`
-	Verify  verifyCmd  `cmd:"" group:"log" help:"Check the whole log: chain, digests, decisions, budgets."`
-	Replay  replayCmd  `cmd:"" group:"log" help:"Show the whole ledger at any point of its log, or what another policy would have decided."`
-	Diff    diffCmd    `cmd:"" group:"log" help:"Show what changed between two points of the log."`
-	Export  exportCmd  `cmd:"" group:"log" help:"Write the log to a file, exactly as it is stored, or all there is of one effect."`
-	Witness witnessCmd `cmd:"" group:"log" help:"Remember the signed heads of the log, and refuse a fork or a rollback."`
-	Keys    keysCmd    `cmd:"" group:"log" help:"Show and change the keys of the ledger itself."`
+	Watch   watchCmd   `cmd:"" group:"log" help:"Print events as they are appended to the log."`
+	Verify  verifyCmd  `cmd:"" group:"log" help:"Verify the whole log: hash chain, digests, decisions and budgets."`
+	Replay  replayCmd  `cmd:"" group:"log" help:"Show the ledger's state at any point in the log, or test another policy against the log."`
+	Diff    diffCmd    `cmd:"" group:"log" help:"Show what changed between two points in the log."`
+	Export  exportCmd  `cmd:"" group:"log" help:"Export the log exactly as it is stored, or the passport of one effect."`
+	Witness witnessCmd `cmd:"" group:"log" help:"Track the log's signed heads to detect a fork or a rollback."`
+	Keys    keysCmd    `cmd:"" group:"log" help:"Show and rotate the ledger's own keys."`
 
-	Join       joinCmd       `cmd:"" group:"node" help:"Make the directory of a further node of a ledger on a NATS server of your own."`
-	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" help:"Print the configuration for a NATS server of your own."`
-	Move       moveCmd       `cmd:"" group:"node" help:"End a ledger in this directory, so that it can go on in another place."`
-	Recover    recoverCmd    `cmd:"" group:"node" help:"Fill a damaged store again from a copy of the log, while no node runs."`
-	Rebuild    rebuildCmd    `cmd:"" group:"node" help:"Make the projection again from the log, while no node runs."`
-	Monitoring monitoringCmd `cmd:"" group:"node" help:"Write alert rules for Prometheus and a dashboard for Grafana."`
-	Bench      benchCmd      `cmd:"" group:"node" help:"Measure effects per second on a scratch ledger."`
-	Schema     schemaCmd     `cmd:"" group:"node" help:"Print the JSON Schemas of events, requests and replies, or all subjects as AsyncAPI."`
-	Completion completionCmd `cmd:"" group:"node" help:"Print what has bash, zsh or fish complete commands and flags."`
-	Man        manCmd        `cmd:"" group:"node" help:"Print the manual page, for man(1)."`
-	Version    versionCmd    `cmd:"" group:"node" help:"Print the version, and what it was built from."`
+	Join       joinCmd       `cmd:"" group:"node" help:"Create the data directory for an additional node of a ledger on an external NATS server."`
+	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" help:"Print the configuration for an external NATS server."`
+	Move       moveCmd       `cmd:"" group:"node" help:"Move a ledger to another directory or machine, and disable it in this one."`
+	Recover    recoverCmd    `cmd:"" group:"node" help:"Restore a damaged store from a copy of the log. The node must be stopped."`
+	Rebuild    rebuildCmd    `cmd:"" group:"node" help:"Rebuild the projection from the log. The node must be stopped."`
+	Monitoring monitoringCmd `cmd:"" group:"node" help:"Write Prometheus alert rules and a Grafana dashboard."`
+	Bench      benchCmd      `cmd:"" group:"node" help:"Measure effects per second on a temporary ledger."`
+	Schema     schemaCmd     `cmd:"" group:"node" help:"Print the JSON Schemas of events, requests and replies, or the AsyncAPI document."`
+	Completion completionCmd `cmd:"" group:"node" help:"Print a completion script for bash, zsh or fish."`
+	Man        manCmd        `cmd:"" group:"node" help:"Print the manual page in man(7) format."`
+	Version    versionCmd    `cmd:"" group:"node" help:"Print the version and build information."`
 
 	Complete completeCmd `cmd:"" hidden:""`
 }
 
-// where is the group of flags that many commands share.
-const where = "where"
+// connectionGroup is the key of the flag group that selects the ledger and the user.
+const connectionGroup = "where"
 
 func groups() []kong.Group {
 	return []kong.Group{
 		{Key: "start", Title: "Start here:"},
 		{Key: "effects", Title: "Effects:"},
-		{Key: "people", Title: "Approving and operating:"},
-		{Key: "owner", Title: "What may be asked, and by whom:"},
-		{Key: "log", Title: "The log:"},
+		{Key: "people", Title: "Approvals and administration:"},
+		{Key: "owner", Title: "Operations, policy and users:"},
+		{Key: "log", Title: "Log and audit:"},
 		{Key: "node", Title: "Nodes, repair and integration:"},
-		{Key: where, Title: "Which ledger, and as whom:"},
+		{Key: connectionGroup, Title: "Connection flags:"},
 	}
 }
 
-// newParser reads the command line into c. Its help shows the flags of a command
-// before those that it shares with others.
+// newParser returns a parser that stores the command line in c. Its help lists a command's own
+// flags before the shared ones.
 func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	parser, err := kong.New(c, append(options,
 		kong.Name("effectd"),
-		kong.Description("Governs external effects: each is bound, admitted once, sent once, and proven or called unknown."),
+		kong.Description("A gateway for actions that cannot be undone. effectd authorizes each effect, sends it at most "+
+			"once, and records its outcome as proven or unknown."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 120}),
 		kong.ExplicitGroups(groups()),
 		kong.Vars{"data": defaultData},
-		kong.KindMapper(reflect.Int, decimals{}),
-		kong.KindMapper(reflect.Int64, decimals{}),
-		kong.TypeMapper(reflect.TypeFor[time.Duration](), lengths{}),
-		kong.TypeMapper(reflect.TypeFor[events.Amounts](), amounts{}),
+		kong.KindMapper(reflect.Int, intMapper{}),
+		kong.KindMapper(reflect.Int64, intMapper{}),
+		kong.TypeMapper(reflect.TypeFor[time.Duration](), durationMapper{}),
+		kong.TypeMapper(reflect.TypeFor[events.Amounts](), amountsMapper{}),
 	)...)
 	if err != nil {
-		return nil, fmt.Errorf("command line: %w", err)
+		return nil, fmt.Errorf("build command-line parser: %w", err)
 	}
 	for _, command := range parser.Model.Leaves(false) {
 		for _, flag := range command.Flags {
-			if flag.Group != nil && flag.Group.Key != where {
-				flag.Group = nil // it has that of the command
+			if flag.Group != nil && flag.Group.Key != connectionGroup {
+				flag.Group = nil // inherited from the command
 			}
 		}
 	}

@@ -19,14 +19,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// gate stands before a service; who is held by it goes on when it is told to.
+// A gate is a proxy in front of a service. It can block one request until the test releases it.
 type gate struct {
-	hold    chan struct{} // one request is to be held
-	arrived chan struct{} // it is there
-	let     chan struct{} // it may go on
+	hold    chan struct{} // send to block the next request
+	arrived chan struct{} // signals that the request is blocked
+	let     chan struct{} // send to release the request
 }
 
-// gated puts a gate before the service of a contract that withCharge wrote.
+// newGate puts a gate in front of the service in the contract that withCharge wrote.
 func gated(t *testing.T, dir, service string) *gate {
 	t.Helper()
 	g := &gate{make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
@@ -52,16 +52,17 @@ func gated(t *testing.T, dir, service string) *gate {
 		t.Fatal(err)
 	}
 	changed := strings.ReplaceAll(string(text), service, front.URL)
-	changed = strings.Replace(changed, "timeout: 30s", "timeout: 5m", 1) // while it is held
+	// must outlast the blocked request
+	changed = strings.Replace(changed, "timeout: 30s", "timeout: 5m", 1)
 	if err := os.WriteFile(file, []byte(changed), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return g
 }
 
-// The wall clock of a running node is set a day forward or back, and right again,
-// and once more to stay: nothing is written on a clock that nobody confirmed, nothing
-// is sent twice, no result is lost, nothing that was over comes back.
+// A running node's wall clock jumps by a day, returns, and then jumps permanently. The node writes
+// nothing on an unconfirmed clock, sends nothing twice and loses no result. No terminal effect
+// becomes live again.
 func TestClockIsSet(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -102,7 +103,7 @@ func TestClockIsSet(t *testing.T) {
 			}
 			distrusted := func() {
 				t.Helper()
-				for range 2 { // also when it was noticed
+				for range 2 { // the second request comes after the node has detected the jump
 					if r := object[wire.ErrorReply](t, submit("later").want(t, int(exitUnreachable))); r.Error.Code != wire.ClockUntrusted {
 						t.Fatalf("%+v", r.Error)
 					}
@@ -115,14 +116,14 @@ func TestClockIsSet(t *testing.T) {
 			first := object[wire.Effect](t, submit("first").want(t, 0))
 			held := object[wire.Effect](t, do(append([]string{"prepare"}, charge("held")...)...).want(t, 0))
 
-			// While one is being sent.
+			// The clock jumps while an effect is in flight.
 			gate.hold <- struct{}{}
 			sent := object[wire.Effect](t, do(append([]string{"submit"}, charge("sent")...)...).want(t, 0))
 			<-gate.arrived
 			set(step)
 			distrusted()
 			if e := get(held.EffectID); e.State != wire.StatePermitted {
-				t.Errorf("over by a clock that nobody trusts: %+v", e)
+				t.Errorf("the effect expired on an untrusted clock: %+v", e)
 			}
 			gate.let <- struct{}{}
 			distrusted()
@@ -134,7 +135,7 @@ func TestClockIsSet(t *testing.T) {
 				t.Fatalf("%+v", e)
 			}
 
-			// Set to stay.
+			// The clock jumps permanently.
 			set(step)
 			distrusted()
 			do("ledger", "confirm-clock").want(t, 0)
@@ -150,9 +151,10 @@ func TestClockIsSet(t *testing.T) {
 				t.Errorf("%+v", e)
 			}
 
-			// The next life has the right clock, and what the last one wrote.
+			// The next incarnation starts with the correct clock and the previous incarnation's
+			// log.
 			if node.signal(t, syscall.SIGKILL) == 0 {
-				t.Fatal("it was not killed")
+				t.Fatal("the node exited with code 0 instead of being killed")
 			}
 			serveOn()
 			if step > 0 {

@@ -9,9 +9,9 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// completionCmd prints what teaches a shell to complete commands and flags.
+// completionCmd prints a shell completion script.
 type completionCmd struct {
-	Shell string `arg:"" enum:"bash,zsh,fish" help:"One of ${enum}."`
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"Shell to print the script for: ${enum}."`
 }
 
 //go:embed completion/effectd.bash
@@ -26,13 +26,13 @@ var fishCompletion string
 // Run implements the command.
 func (c *completionCmd) Run(e *env) error {
 	text := map[string]string{"bash": bashCompletion, "zsh": zshCompletion, "fish": fishCompletion}[c.Shell]
-	e.tell("%s", strings.TrimSuffix(text, "\n"))
+	e.printf("%s", strings.TrimSuffix(text, "\n"))
 	return nil
 }
 
-// completeCmd is what the shells ask: the words after "effectd", of which the last is being
-// typed. It answers with a line for each that can stand there: the word, a tab, and what it
-// means. The line ":files" says that a file can.
+// completeCmd is the hidden command that completion scripts call. Its arguments are the words after
+// "effectd", the last of which is incomplete. It prints one candidate per line: the word, a tab and
+// a description. The line ":files" tells the shell to complete file names.
 type completeCmd struct {
 	Words []string `arg:"" optional:""`
 }
@@ -44,17 +44,17 @@ func (c *completeCmd) Run(e *env) error {
 		return err
 	}
 	for _, s := range completions(parser.Model.Node, c.Words) {
-		e.tell("%s", strings.TrimSuffix(s.word+"\t"+s.help, "\t"))
+		e.printf("%s", strings.TrimSuffix(s.word+"\t"+s.help, "\t"))
 	}
 	return nil
 }
 
-// suggestion is a word that can stand where one is being typed.
+// A suggestion is a completion candidate.
 type suggestion struct{ word, help string }
 
 var anyFile = suggestion{word: ":files"}
 
-// completions are the words that can take the place of the last of these.
+// completions returns the candidates for the last of words.
 func completions(at *kong.Node, words []string) []suggestion {
 	if len(words) == 0 {
 		words = []string{""}
@@ -63,14 +63,14 @@ func completions(at *kong.Node, words []string) []suggestion {
 	if len(before) > 0 && before[0] == "help" {
 		before = before[1:]
 	}
-	var value *kong.Flag // the flag that waits for its value
+	var value *kong.Flag // the flag whose value comes next
 	arguments, given := 0, map[string]bool{}
 	for _, word := range before {
-		switch child := childOf(at, word); {
+		switch child := findChild(at, word); {
 		case value != nil:
 			value = nil
 		case strings.HasPrefix(word, "-"):
-			flag := flagOf(at, word)
+			flag := findFlag(at, word)
 			if flag == nil {
 				continue
 			}
@@ -87,9 +87,9 @@ func completions(at *kong.Node, words []string) []suggestion {
 	var all []suggestion
 	switch {
 	case value != nil:
-		all = valuesOf(value.Value)
+		all = valueSuggestions(value.Value)
 	case strings.HasPrefix(typed, "-"):
-		all = flagsOf(at, given)
+		all = flagSuggestions(at, given)
 	case len(at.Children) > 0:
 		for _, child := range at.Children {
 			if !child.Hidden {
@@ -97,12 +97,12 @@ func completions(at *kong.Node, words []string) []suggestion {
 			}
 		}
 	case arguments < len(at.Positional):
-		all = valuesOf(at.Positional[arguments])
+		all = valueSuggestions(at.Positional[arguments])
 	}
 	return slices.DeleteFunc(all, func(s suggestion) bool { return s != anyFile && !strings.HasPrefix(s.word, typed) })
 }
 
-func childOf(at *kong.Node, word string) *kong.Node {
+func findChild(at *kong.Node, word string) *kong.Node {
 	for _, child := range at.Children {
 		if child.Name == word {
 			return child
@@ -111,12 +111,13 @@ func childOf(at *kong.Node, word string) *kong.Node {
 	return nil
 }
 
-// flagOf finds the flag that a word names, of the command or of those above it.
-func flagOf(at *kong.Node, word string) *kong.Flag {
+// findFlag returns the flag that word refers to, in the command or its ancestors, or nil.
+func findFlag(at *kong.Node, word string) *kong.Flag {
 	name, _, _ := strings.Cut(word, "=")
 	for _, group := range at.AllFlags(true) {
 		for _, flag := range group {
-			if name == "--"+flag.Name || flag.Short != 0 && name == "-"+string(flag.Short) {
+			isAlias := strings.HasPrefix(name, "--") && slices.Contains(flag.Aliases, name[2:])
+			if name == "--"+flag.Name || isAlias || flag.Short != 0 && name == "-"+string(flag.Short) {
 				return flag
 			}
 		}
@@ -124,8 +125,8 @@ func flagOf(at *kong.Node, word string) *kong.Flag {
 	return nil
 }
 
-// flagsOf are the flags that can still be given.
-func flagsOf(at *kong.Node, given map[string]bool) (all []suggestion) {
+// flagSuggestions returns the flags that are not yet set or that can be repeated.
+func flagSuggestions(at *kong.Node, given map[string]bool) (all []suggestion) {
 	for _, group := range at.AllFlags(true) {
 		for _, flag := range group {
 			if !given[flag.Name] || flag.IsCumulative() {
@@ -136,8 +137,8 @@ func flagsOf(at *kong.Node, given map[string]bool) (all []suggestion) {
 	return all
 }
 
-// valuesOf are the values that a flag or an argument can have, as far as they are known.
-func valuesOf(v *kong.Value) (all []suggestion) {
+// valueSuggestions returns the known values of a flag or an argument.
+func valueSuggestions(v *kong.Value) (all []suggestion) {
 	if v.Enum == "" {
 		if v.Tag.Type == "" && !strings.Contains(cmp.Or(v.Tag.PlaceHolder, v.Name), "FILE") {
 			return nil

@@ -18,25 +18,25 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// consoleCmd prints a link that signs a user in to the web console, once.
+// consoleCmd prints a single-use sign-in link for the web console.
 type consoleCmd struct {
 	data
-	As     string `group:"where" placeholder:"USER" help:"Sign in as this user: NAME or TENANT/NAME (default: the operator; with --nkey the file's name)."`
-	URL    string `group:"where" name:"url" placeholder:"URL" help:"Sign in to the console at this address instead; needs --nkey."`
-	NKey   string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed of the user."`
-	TLSCA  string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file to trust the console's certificate by (default: the running node's own, or what the system trusts)."`
-	NoOpen bool   `help:"Print the link only; else a desktop opens it."`
+	As     string `group:"where" placeholder:"USER" help:"Sign in as this user: NAME or TENANT/NAME (default: the operator, or the name of the --nkey file)."`
+	URL    string `group:"where" name:"url" placeholder:"URL" help:"Sign in to the console at this address instead of the local node. Requires --nkey."`
+	NKey   string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the user's nkey seed."`
+	TLSCA  string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the console (default: the running node's certificate, or the system roots)."`
+	NoOpen bool   `help:"Print the link without opening a browser."`
 }
 
-// consoleLink is what the command answers.
+// consoleLink is the command's JSON output.
 type consoleLink struct {
-	URL  string       `json:"url"` // it signs in once, within a minute
+	URL  string       `json:"url"` // valid once, for one minute
 	User events.Actor `json:"user"`
 }
 
 // Run implements the command.
 func (c *consoleCmd) Run(e *env) error {
-	who, at, public, err := c.where()
+	who, at, public, err := c.resolve()
 	if err != nil {
 		return err
 	}
@@ -45,29 +45,30 @@ func (c *consoleCmd) Run(e *env) error {
 	defer client.CloseIdleConnections()
 	url, err := console.Link(e.ctx, client, at, user, func(text string) (policy.Signed, error) { return who.Sign(text) })
 	if err != nil {
-		return fmt.Errorf("%s as %s: %w", at, user, err)
+		return fmt.Errorf("sign in to %s as %s: %w", at, user, err)
 	}
 	path := strings.TrimPrefix(url, at)
 	url = public + path
-	if !c.NoOpen && !e.json && terminal(e.in) {
-		e.browse(url)
+	if !c.NoOpen && !e.json && isTerminal(e.in) {
+		e.openBrowser(url)
 	}
 	e.show(consoleLink{URL: url, User: user}, func(p *page) { p.line(url) })
-	e.note("It signs in as %s, once, within a minute.", user)
+	e.note("This link signs you in as %s. It works once and expires in one minute.", user)
 	if public != at {
-		e.note("Where that address does not answer, the machine of the node has it on %s%s", at, path)
+		e.note("If that address is unreachable, open this link on the node's machine: %s%s", at, path)
 	}
 	return nil
 }
 
-// where is who signs in to which console: the address at which it is asked, and the one that people open.
-func (c *consoleCmd) where() (who connect.Identity, at, public string, err error) {
+// resolve returns the user, the console address to request the link from, and the public address to
+// print.
+func (c *consoleCmd) resolve() (who connect.Identity, at, public string, err error) {
 	t := target{data: c.data, As: c.As, NKey: c.NKey, TLSCA: c.TLSCA}
 	if (c.URL == "") != (c.NKey == "") {
-		return who, "", "", clierr.Usage("--url and --nkey go together", "or name a data directory: --data DIR")
+		return who, "", "", clierr.Usage("--url and --nkey must be used together", "pass both, or specify a data directory with --data DIR")
 	}
 	if c.URL != "" {
-		t.NATS = c.URL // it is not asked: the console is
+		t.NATS = c.URL // never dialed; it only selects the remote identity
 		who, err = t.identity(events.RoleOperator)
 		at = strings.TrimSuffix(c.URL, "/")
 		return who, at, at, err
@@ -81,13 +82,14 @@ func (c *consoleCmd) where() (who connect.Identity, at, public string, err error
 	}
 	node, err := connect.Node(h)
 	if err == nil && node.Console == "" {
-		err = clierr.Hint(errors.New("this node serves no console"), "start it with --console 127.0.0.1:8222")
+		err = clierr.Hint(errors.New("the console is disabled on this node"), "restart the node with --console 127.0.0.1:8222")
 	}
 	return who, cmp.Or(node.LocalURL, node.Console), node.Console, err
 }
 
-// browse opens a page on a desktop. Where there is none, the link is printed all the same.
-func (e *env) browse(url string) {
+// openBrowser opens url if a desktop is available. It ignores errors, because the caller also
+// prints the link.
+func (e *env) openBrowser(url string) {
 	open := "xdg-open"
 	if runtime.GOOS == "darwin" {
 		open = "open"

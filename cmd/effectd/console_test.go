@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The command signs in who has the key, and says why where there is no console.
+// The console command signs in the holder of a key, and explains why if the console is unavailable.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -48,10 +48,11 @@ func TestConsole(t *testing.T) {
 	other := ledgerDir(t)
 	effectd(t, "console", "--data", other).want(t, 4).says(t, "effectd serve")
 	serve(t, other, "--console", "off")
-	effectd(t, "console", "--data", other).want(t, 1).says(t, "no console", "--console 127.0.0.1:8222")
+	effectd(t, "console", "--data", other).want(t, 1).says(t, "console is disabled", "--console 127.0.0.1:8222")
 }
 
-// provesEffect downloads the proof of an effect, which verify finds right.
+// checkDownloadedProof downloads an effect's proof from the console, and checks that verify accepts
+// it.
 func provesEffect(t *testing.T, dir, link string) {
 	t.Helper()
 	effectd(t, "task", "open", "press", "-b", "notes=3", "--holder", "main/producer", "--data", dir).want(t, 0)
@@ -89,7 +90,7 @@ func provesEffect(t *testing.T, dir, link string) {
 	effectd(t, "verify", "--passport", file, "--key", heads.Heads.Key).want(t, 0).prints(t, string(x.EffectID))
 }
 
-// Links begin with the address that the owner names, and one that cannot be is refused at the start.
+// Links use the configured console URL. An invalid URL is rejected at startup.
 func TestPublicConsole(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

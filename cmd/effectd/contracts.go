@@ -55,7 +55,7 @@ func (n *exampleName) Decode(ctx *kong.DecodeContext) error {
 	case given == "true":
 		*n = noteExample
 	case given != "false":
-		return fmt.Errorf("there is no %q; there are %s", given, strings.Join(known, ", "))
+		return fmt.Errorf("unknown example %q; valid examples are %s", given, strings.Join(known, ", "))
 	}
 	ctx.Scan.Pop()
 	return nil
@@ -69,7 +69,7 @@ func (n exampleName) write(dir string) (string, error) {
 	text, err := contracts.ReadFile("contracts/" + string(n) + ".yaml")
 	file := filepath.Join(dir, "operations", string(n)+".yaml")
 	if err := errors.Join(err, os.WriteFile(file, text, 0o600), os.MkdirAll(filepath.Join(dir, "secrets"), 0o700)); err != nil {
-		return "", fmt.Errorf("the ledger is made, the example is not: %w", err)
+		return "", fmt.Errorf("the ledger was created, but writing the example failed: %w", err)
 	}
 	return file, nil
 }

@@ -34,7 +34,7 @@ func contractText(t *testing.T, name string) string {
 	return string(text)
 }
 
-// init names the file of each secret, and creates its directory.
+// init prints the path of each secret, and creates the secrets directory.
 func TestContractNamesItsSecret(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -58,7 +58,7 @@ func TestInitHelpListsContracts(t *testing.T) {
 // responseRow matches a row of docs/contracts.md: status, a header or a body, and the conclusion.
 var responseRow = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(.*)`)? \\| ([a-z_]+(?:, accepted|, retryable)?)")
 
-// Each contract concludes from a response what docs/contracts.md says.
+// Each contract classifies responses as docs/contracts.md describes.
 func TestContractsReadAnswers(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/contracts.md")
@@ -124,7 +124,7 @@ func TestContractsSurvive(t *testing.T) {
 			server := httptest.NewServer(service)
 			defer server.Close()
 			text := regexp.MustCompile(`https://[a-z]+\.example`).ReplaceAllString(contractText(t, name), server.URL)
-			// A scratch ledger has no charge that a refund could name.
+			// A temporary ledger has no charge for a refund to refer to.
 			text = strings.NewReplacer("required: [charge,", "required: [", "references.charge.provider_ref", `"ch_1"`).Replace(text)
 			dir := t.TempDir()
 			for _, secret := range []string{"PAYMENTS_KEY", "MAIL_KEY", "FACILITATOR_KEY", "STORAGE_KEY"} {
@@ -144,12 +144,12 @@ func TestContractsSurvive(t *testing.T) {
 	}
 }
 
-// faithful is a service that acts once for a key, repeats its response, and refuses the key with
-// other parameters.
+// An idempotentService acts once per key, repeats its first response, and rejects a known key with
+// different parameters.
 type faithful struct {
 	mu      sync.Mutex
 	answers map[string]answered // by idempotency key
-	again   int                 // requests that came with a known key
+	again   int                 // the number of requests with a known key
 	object  string              // ETag of the only stored object
 }
 
@@ -164,7 +164,7 @@ func (f *faithful) check(t *testing.T) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.again > 0 || len(f.answers) == 0 {
-		t.Errorf("%d requests came again, of %d", f.again, len(f.answers))
+		t.Errorf("%d repeated requests for %d keys", f.again, len(f.answers))
 	}
 }
 
@@ -194,7 +194,7 @@ func (f *faithful) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// once performs a request unless its key is known.
+// executeOnce performs a request unless its key is known.
 func (f *faithful) once(r *http.Request, body []byte) (int, map[string]any) {
 	key := r.Header.Get("Idempotency-Key")
 	if known, ok := f.answers[key]; ok {
@@ -216,8 +216,8 @@ func (f *faithful) once(r *http.Request, body []byte) (int, map[string]any) {
 	return a.status, a.body
 }
 
-// remove deletes the object, and another client at once stores the same bytes again. The chaos report
-// counts it as misjudged if a query then concludes that nothing was deleted.
+// remove deletes the object, and another client at once stores the same bytes again. The chaos
+// report counts it as misjudged if a query then concludes that nothing was deleted.
 func (f *faithful) remove(r *http.Request) int {
 	if r.Header.Get("If-Match") != f.object {
 		return http.StatusPreconditionFailed
@@ -225,7 +225,7 @@ func (f *faithful) remove(r *http.Request) int {
 	return http.StatusNoContent
 }
 
-// found responds to a query.
+// query responds to a query.
 func (f *faithful) found(r *http.Request) (int, map[string]any) {
 	key := r.URL.Query().Get("effect")
 	if strings.HasPrefix(r.URL.Path, "/bucket/") {

@@ -10,8 +10,8 @@ import (
 
 // demoCmd runs package demo.
 type demoCmd struct {
-	Agent bool `help:"Show what an agent can do, and what not, by the Model Context Protocol."`
-	Keep  bool `help:"Keep the data directory and say where it is."`
+	Agent bool `help:"Show what an agent can and cannot do over the Model Context Protocol."`
+	Keep  bool `help:"Keep the data directory and print its path."`
 }
 
 // Run implements the command.
@@ -38,7 +38,7 @@ type demoOutput struct{ e *env }
 
 func (o demoOutput) Line(text string) {
 	if !o.e.json {
-		o.e.tell("%s", text)
+		o.e.printf("%s", text)
 	}
 }
 
@@ -56,10 +56,10 @@ func (o demoOutput) Table(rows [][]string) {
 func (o demoOutput) Claim(c demo.Claim) {
 	switch {
 	case o.e.json:
-		o.e.object(c)
+		o.e.printJSON(c)
 	case c.OK:
-		o.e.tell("   ✓ %s", c.Text)
+		o.e.printf("   ✓ %s", c.Text)
 	default:
-		o.e.tell("   ✗ %s", c.Text)
+		o.e.printf("   ✗ %s", c.Text)
 	}
 }

@@ -19,7 +19,7 @@ type denialsCmd struct {
 func (c *denialsCmd) Run(e *env) error {
 	r := wire.DenialListRequest{Limit: c.Limit}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		return c.each(e, func(cursor string) (string, error) {
+		return c.eachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.Denials(ctx, r)
 			if err == nil {
@@ -42,13 +42,13 @@ func denialRows(p *page, denials []wire.Denial) {
 		if d.Field != "" {
 			message = d.Field + ": " + message
 		}
-		p.row(clockTime(d.Time), string(d.Principal), string(d.Verb), string(d.Code), denied(d), message)
+		p.row(clockTime(d.Time), string(d.Principal), string(d.Verb), string(d.Code), denialSubject(d), message)
 	}
 }
 
-// denied is what a denial is about: an effect, or the ids that were asked with, or
-// the place in the queue.
-func denied(d *wire.Denial) string {
+// denialSubject identifies the denied request by its effect, its run and causal id, or its sequence
+// number in the queue.
+func denialSubject(d *wire.Denial) string {
 	switch {
 	case d.EffectID != "":
 		return string(d.EffectID)

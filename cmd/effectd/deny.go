@@ -8,10 +8,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// denyCmd signs that an effect may not be sent: it ends.
+// denyCmd signs a denial, which refuses a pending effect permanently.
 type denyCmd struct {
-	signing
-	Reason string `placeholder:"TEXT" help:"Why, for who asked; it is kept in the log."`
+	decisionFlags
+	Reason string `placeholder:"TEXT" help:"Reason for the denial, shown to the requester and recorded in the log."`
 }
 
 // Run implements the command.

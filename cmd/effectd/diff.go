@@ -10,53 +10,53 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// diffCmd shows what changed in the ledger between two points of its log; or how the
-// projection of a data directory differs from the log.
+// diffCmd shows the changes between two points of the log, or the differences between a data
+// directory's projection and the log.
 type diffCmd struct {
 	source
-	From string `arg:"" optional:"" help:"The earlier point: after this event or entry of the log (SEQ.N), at this time (TIME), or this long ago (1h)."`
-	To   string `arg:"" optional:"" help:"The later point (default: the end of the log)."`
-	narrow
-	Projection bool `help:"Compare instead what the data directory's projection has stored with a fresh one, made from the log."`
+	From string `arg:"" optional:"" help:"Start point: a log position (SEQ.N), a time (TIME), or a duration before now (1h)."`
+	To   string `arg:"" optional:"" help:"End point (default: the end of the log)."`
+	scopeFlags
+	Projection bool `help:"Compare the data directory's projection with one rebuilt from the log, instead of comparing two points."`
 }
 
-// Validate wants a point to begin with; kong calls it.
+// Validate requires either a start point or --projection. kong calls it.
 func (c *diffCmd) Validate() error {
 	if c.Projection == (c.From != "") {
-		return clierr.Usage("name the point to begin with, or --projection", "")
+		return clierr.Usage("specify either a start point or --projection", "")
 	}
 	return nil
 }
 
-// narrow says which part of the ledger to show.
-type narrow struct {
-	Effect string `placeholder:"ID" help:"Only this effect, its run and the tasks that pay for it."`
-	Task   string `short:"t" placeholder:"ID" help:"Only this task and what is below it, with their effects."`
-	Tenant string `placeholder:"NAME" help:"Only this tenant."`
+// scopeFlags select the part of the ledger to show.
+type scopeFlags struct {
+	Effect string `placeholder:"ID" help:"Show only this effect, its run and the tasks that pay for it."`
+	Task   string `short:"t" placeholder:"ID" help:"Show only this task, its subtasks and their effects."`
+	Tenant string `placeholder:"NAME" help:"Show only this tenant."`
 }
 
-func (n *narrow) part() replay.Part {
+func (n *scopeFlags) part() replay.Part {
 	return replay.Part{Tenant: events.Tenant(n.Tenant), Task: events.TaskID(n.Task), Effect: events.EffectID(n.Effect)}
 }
 
 // Run implements the command.
 func (c *diffCmd) Run(e *env) error {
 	if c.Projection {
-		return c.projection(e)
+		return c.diffProjection(e)
 	}
 	var points [2]replay.Point
 	var err error
 	for i, text := range []string{c.From, c.To} {
-		if points[i], err = pointOf([]string{"from", "to"}[i], text, e.now()); err != nil {
+		if points[i], err = parsePoint([]string{"from", "to"}[i], text, e.now()); err != nil {
 			return err
 		}
 	}
-	m, damage, err := c.moments(e, points[:]...)
+	m, damage, err := c.statesAt(e, points[:]...)
 	if err != nil {
 		return err
 	}
 	if m[1].Position().Less(m[0].Position()) {
-		return clierr.Usage(m[1].Position().String()+" is before "+m[0].Position().String(), "name the earlier point first")
+		return clierr.Usage(m[1].Position().String()+" is before "+m[0].Position().String(), "specify the earlier point first")
 	}
 	d, refusal := replay.Compare(m[0], m[1], c.part())
 	if refusal != nil {
@@ -64,10 +64,10 @@ func (c *diffCmd) Run(e *env) error {
 	}
 	d.Damage = damageOf(damage)
 	e.show(d, func(p *page) { differencePage(p, d) })
-	return e.damaged(damage)
+	return e.reportDamage(damage)
 }
 
-// differencePage shows what changed: the rules, then accounts, then effects.
+// differencePage shows the changes to the rules, the budgets and the effects, in that order.
 func differencePage(p *page, d *wire.Difference) {
 	if d.From.Time.IsZero() {
 		p.field("from", "before the first entry")
@@ -80,35 +80,35 @@ func differencePage(p *page, d *wire.Difference) {
 		p.field("policy", "revision "+number(c.Was.Revision)+" → "+number(c.Is.Revision))
 	}
 	for _, c := range d.Users {
-		p.field("user", turned(c, func(u *events.User) string {
+		p.field("user", describeChange(c, func(u *events.User) string {
 			return string(events.ActorOf(u.Tenant, u.Principal)) + ", " + string(u.Role)
 		}))
 	}
 	for _, c := range d.Operations {
-		p.field("operation", turned(c, func(o *wire.Operation) string { return operationNames([]wire.Operation{*o}) }))
+		p.field("operation", describeChange(c, func(o *wire.Operation) string { return operationNames([]wire.Operation{*o}) }))
 	}
 	ended := endedRuns(d.Runs)
 	for _, run := range ended {
 		p.field("run", run)
 	}
-	accountRows(p, d.Tasks)
+	budgetChangeRows(p, d.Tasks)
 	if len(d.Effects) > 0 {
 		p.line("")
-		p.row("EFFECT", "WAS", "IS", "OPERATION", "RESOURCE", "TASK")
+		p.row("EFFECT", "BEFORE", "AFTER", "OPERATION", "RESOURCE", "TASK")
 	}
-	for _, c := range d.Effects[:min(mostRows, len(d.Effects))] {
+	for _, c := range d.Effects[:min(maxRows, len(d.Effects))] {
 		p.row(effectChange(c)...)
 	}
-	if more := len(d.Effects) - mostRows; more > 0 {
-		p.line(number(int64(more)) + " older ones: --json")
+	if more := len(d.Effects) - maxRows; more > 0 {
+		p.line(number(int64(more)) + " older effects are not shown; use --json to see all")
 	}
 	if d.Policy == nil && len(d.Users)+len(d.Operations)+len(d.Tasks)+len(d.Effects)+len(ended) == 0 {
 		p.line("Nothing changed.")
 	}
 }
 
-// endedRuns names the runs that were cancelled or finished; what else changed in a run
-// are its effects.
+// endedRuns describes the runs that were canceled or finished. Other changes to a run appear as
+// changes to its effects.
 func endedRuns(runs []wire.Change[wire.TenantRun]) (out []string) {
 	for _, c := range runs {
 		was := c.Was
@@ -125,19 +125,19 @@ func endedRuns(runs []wire.Change[wire.TenantRun]) (out []string) {
 	return out
 }
 
-// turned is "new: x", "gone: x" or "x → y".
-func turned[T any](c wire.Change[T], words func(*T) string) string {
+// describeChange formats a change as "new: x", "removed: x" or "x → y".
+func describeChange[T any](c wire.Change[T], words func(*T) string) string {
 	switch {
 	case c.Was == nil:
 		return "new: " + words(c.Is)
 	case c.Is == nil:
-		return "gone: " + words(c.Was)
+		return "removed: " + words(c.Was)
 	}
 	return words(c.Was) + " → " + words(c.Is)
 }
 
-// accountRows shows how the accounts of tasks changed.
-func accountRows(p *page, tasks []wire.Change[wire.TenantTask]) {
+// budgetChangeRows shows how the budgets of tasks changed.
+func budgetChangeRows(p *page, tasks []wire.Change[wire.TenantTask]) {
 	if len(tasks) == 0 {
 		return
 	}
@@ -157,8 +157,8 @@ func accountRows(p *page, tasks []wire.Change[wire.TenantTask]) {
 		for _, u := range slices.Sorted(maps.Keys(c.Is.Budgets)) {
 			was, is := c.Was.Budgets[u], c.Is.Budgets[u]
 			if was != is {
-				p.row(name, string(u), moved(was.Max, is.Max), moved(was.Spent, is.Spent), moved(was.Reserved, is.Reserved),
-					moved(was.Unknown, is.Unknown), moved(was.Available, is.Available))
+				p.row(name, string(u), formatChange(was.Max, is.Max), formatChange(was.Spent, is.Spent), formatChange(was.Reserved, is.Reserved),
+					formatChange(was.Unknown, is.Unknown), formatChange(was.Available, is.Available))
 				name = ""
 			}
 		}
@@ -168,8 +168,8 @@ func accountRows(p *page, tasks []wire.Change[wire.TenantTask]) {
 	}
 }
 
-// moved is "0 → 500", or the number that stayed.
-func moved(was, is int64) string {
+// formatChange returns "0 → 500", or a single number if the value is unchanged.
+func formatChange(was, is int64) string {
 	if was == is {
 		return number(is)
 	}
@@ -179,10 +179,10 @@ func moved(was, is int64) string {
 func effectChange(c wire.Change[wire.Effect]) []string {
 	was, is, x := "-", "-", c.Is
 	if c.Was != nil {
-		was, x = stateWords(c.Was), c.Was
+		was, x = describeState(c.Was), c.Was
 	}
 	if c.Is != nil {
-		is = stateWords(c.Is)
+		is = describeState(c.Is)
 		if c.Is.Operation == "" {
 			is += ", collected"
 		}

@@ -6,20 +6,21 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// projectionDiff says how a projection differs from a fresh one of the same log.
+// A projectionDiff lists the differences between a stored projection and one rebuilt from the same
+// log.
 type projectionDiff struct {
-	Seq   uint64                    `json:"seq"` // of the last entry stored
+	Seq   uint64                    `json:"seq"` // the last entry that the projection has stored
 	Equal bool                      `json:"equal"`
 	Count int                       `json:"count"`
-	Rows  []projector.RowDifference `json:"rows"` // the first of them
+	Rows  []projector.RowDifference `json:"rows"` // at most maxDifferences
 }
 
-// mostDifferences is how many rows are named.
-const mostDifferences = 1000
+// maxDifferences limits the number of rows that are reported.
+const maxDifferences = 1000
 
-// projection compares what is stored with what the log makes of it. One that differs is
-// exit code 1.
-func (c *diffCmd) projection(e *env) error {
+// diffProjection compares the stored projection with one rebuilt from the log. The exit code is 1
+// if they differ.
+func (c *diffCmd) diffProjection(e *env) error {
 	stored, err := datadir.OpenProjection(c.Data)
 	if err != nil {
 		return err
@@ -27,7 +28,7 @@ func (c *diffCmd) projection(e *env) error {
 	defer stored.Close() //nolint:errcheck // a copy
 	found := projectionDiff{Seq: stored.Seq(), Rows: []projector.RowDifference{}}
 	err = stored.Compare(e.ctx, c.log(e, "projection"), func(d projector.RowDifference) {
-		if found.Count++; found.Count <= mostDifferences {
+		if found.Count++; found.Count <= maxDifferences {
 			found.Rows = append(found.Rows, d)
 		}
 	})
@@ -45,22 +46,22 @@ func (c *diffCmd) projection(e *env) error {
 func projectionPage(p *page, d *projectionDiff) {
 	upTo := " up to entry " + number(int64(d.Seq))
 	if d.Seq == 0 {
-		p.line("Nothing is stored yet: a running node stores what is new within a minute or two.")
+		p.line("The projection is still empty. A running node stores new entries within a minute or two.")
 		return
 	}
 	if d.Equal {
-		p.line("The projection is what the log makes of it," + upTo + ".")
+		p.line("The projection matches the log" + upTo + ".")
 		return
 	}
-	p.row("TABLE", "ROW", "IS")
-	for _, row := range d.Rows[:min(mostRows, len(d.Rows))] {
+	p.row("TABLE", "ROW", "DIFFERENCE")
+	for _, row := range d.Rows[:min(maxRows, len(d.Rows))] {
 		p.row(row.Table, row.ID, row.How)
 	}
 	p.line("")
-	p.line(p.next(count(d.Count, "row differs", "rows differ") + " from a fresh projection" + upTo + ". Where it began: effectd doctor --bisect. To make it anew: effectd rebuild"))
+	p.line(p.hint(count(d.Count, "row differs", "rows differ") + " from a fresh projection" + upTo + ". To find the first bad entry: effectd doctor --bisect. To rebuild the projection: effectd rebuild"))
 }
 
-// log is the source as a projection reads it.
+// log adapts the source to [projector.Entries].
 func (s *source) log(e *env, what string) projector.Entries {
 	return func(use func(*events.Stored) (bool, error)) error { return s.read(e, what, use) }
 }

@@ -1,17 +1,17 @@
-// Command effectd governs external effects. It has no rules of the domain: every
-// command is a call of the client, of the embedded node, or of the audit.
+// Command effectd is a gateway for actions that cannot be undone. This package contains no domain
+// rules. Every command calls the client, the embedded node or the audit.
 //
-//	args ──kong──▶ one command ──▶ a reply ──▶ table, or with --json the wire object
-//	                    └── error ──▶ what, where and what to do next; exit code
+//	args ──kong──▶ one command ──▶ a reply ──▶ a table, or the wire object with --json
+//	                    └── error ──▶ message, next step and exit code
 //
 // Invariants:
 //
 //	M1  Exit codes: 0 done, 1 refused or failed, 2 usage, 3 outcome unknown,
 //	    4 ledger untrusted or unreachable.
-//	M2  With --json standard output holds wire objects alone, one a line; a
-//	    refusal is the wire's error body.
-//	M3  Standard error is for people: progress, hints, logs.
-//	M4  Every claim that the demo prints was checked.
-//	M5  Commands reach the environment, the working directory and signals through
+//	M2  With --json, standard output contains only wire objects, one per line. A
+//	    refusal is printed as the protocol's error body.
+//	M3  Standard error is for people: progress, hints and logs.
+//	M4  The demo checks every claim that it prints.
+//	M5  Commands access the environment, the working directory and signals through
 //	    their env, so tests can run many of them in one process.
 package main

@@ -10,34 +10,34 @@ import (
 // doctorCmd prints the diagnoses of package doctor.
 type doctorCmd struct {
 	data
-	Config   string `placeholder:"DIR" type:"path" help:"Directory of operations, policy, secrets and settings (default: the data directory)."`
-	Anchor   string `placeholder:"DIR" type:"path" help:"Directory of the anchor (default: in the data directory)."`
-	Bisect   bool   `help:"Find instead the first entry after which the projection differs from a fresh replay of the log, or from that of another data directory."`
-	NATS     string `name:"nats" placeholder:"URL" help:"The external NATS servers to check (default: those of the running node)."`
-	NKey     string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed of the ledger on those servers (default: keys/ledger.nk of the data directory)."`
-	Replicas bool   `help:"Read the whole log from every server of the cluster, however large it is, and fail if one cannot be read."`
-	Other    string `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"With --bisect: the other data directory."`
+	Config   string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
+	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
+	Bisect   bool   `help:"Instead of the usual checks, find the first entry at which the projection diverges from a replay of the log, or from another data directory's projection."`
+	NATS     string `name:"nats" placeholder:"URL" help:"External NATS servers to check (default: the servers that the running node uses)."`
+	NKey     string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for those servers (default: keys/ledger.nk in the data directory)."`
+	Replicas bool   `help:"Read the whole log from every server in the cluster, regardless of its size, and fail if a server cannot be read."`
+	Other    string `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"With --bisect: another data directory to compare with."`
 }
 
-// Validate wants the flag that an argument belongs to; kong calls it.
+// Validate rejects a directory argument without --bisect. kong calls it.
 func (c *doctorCmd) Validate() error {
 	if c.Other != "" && !c.Bisect {
-		return clierr.Usage("another data directory goes with --bisect; the one to check is --data DIR", "")
+		return clierr.Usage("a directory argument requires --bisect; to check a data directory, use --data DIR", "")
 	}
 	return nil
 }
 
-// Run implements the command. The exit code is that of the worst finding.
+// Run implements the command. The most severe finding determines the exit code.
 func (c *doctorCmd) Run(e *env) error {
 	worst := exitDone
 	found := newPage(e.out)
 	for _, d := range c.examine(e) {
 		worst = max(worst, exitFor(d))
-		if d.Do = e.typed(d.Do); d.Verdict != doctor.OK {
-			d.Says = e.typed(d.Says)
+		if d.Do = e.withFlags(d.Do); d.Verdict != doctor.OK {
+			d.Says = e.withFlags(d.Says)
 		}
 		if e.json {
-			e.object(d)
+			e.printJSON(d)
 			continue
 		}
 		found.row(string(d.Verdict), d.Check, strings.ReplaceAll(d.Says, "\n", "; "))

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// A node that joined has no users, policy or operations, and the doctor wants none there. What the
-// node lacks to do its part is said.
+// doctor does not require users, policy or operations on a joined node. It reports why such a node
+// is not ready.
 func TestDoctorOfJoinedNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -23,8 +23,8 @@ func TestDoctorOfJoinedNode(t *testing.T) {
 		t.Helper()
 		effectd(t, "doctor", "--data", second).want(t, code).prints(t, words...)
 	}
-	doctor(0, "heads.key is missing", "none runs", "effectd serve --data "+second+" --nats URL --nkey FILE")
-	effectd(t, "ledger", "status", "--data", second).want(t, 2).says(t, "in the directory of another node")
+	doctor(0, "heads.key is missing", "not running", "effectd serve --data "+second+" --nats URL --nkey FILE")
+	effectd(t, "ledger", "status", "--data", second).want(t, 2).says(t, "in another node's data directory")
 
 	key, err := os.ReadFile(filepath.Join(dir, "keys", "heads.key"))
 	if err != nil {
@@ -32,7 +32,7 @@ func TestDoctorOfJoinedNode(t *testing.T) {
 	}
 	writeTo(t, second, "keys/heads.key", string(key))
 	node := serve(t, second, on...)
-	doctor(0, "the key that signs them is here", "does its part, on "+url)
+	doctor(0, "the signing key is present", "ready, on "+url)
 	end(t, node)
 
 	writeTo(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")

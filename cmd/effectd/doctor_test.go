@@ -11,8 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Contracts end in .yaml or .yml; what else lies among them is named, and is no
-// reason for an exit code.
+// doctor warns about files in operations/ that do not end in .yaml or .yml, and still exits with 0.
 func TestDoctorNamesStrayFiles(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -26,12 +25,12 @@ func TestDoctorNamesStrayFiles(t *testing.T) {
 		r := effectd(t, "doctor", "--data", dir).want(t, code)
 		for _, words := range says {
 			if !strings.Contains(r.out, words) {
-				t.Errorf("doctor does not say %q:\n%s", words, r.out)
+				t.Errorf("doctor's output lacks %q:\n%s", words, r.out)
 			}
 		}
 		return r.out
 	}
-	if out := doctor(0, "1 contract compiles"); strings.Contains(out, "not read") {
+	if out := doctor(0, "1 contract compiles"); strings.Contains(out, "ignored files") {
 		t.Error(out)
 	}
 	for _, name := range []string{"refund.json", ".charge.yml.swp"} {
@@ -42,7 +41,7 @@ func TestDoctorNamesStrayFiles(t *testing.T) {
 	if err := os.Mkdir(at("old"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if out := doctor(0, "warning", "1 contract compiles", "not read: "+at("refund.json")+"\n"); strings.Contains(out, ".swp") || strings.Contains(out, at("old")) {
+	if out := doctor(0, "warning", "1 contract compiles", "ignored files: "+at("refund.json")+"\n"); strings.Contains(out, ".swp") || strings.Contains(out, at("old")) {
 		t.Error(out)
 	}
 	for _, name := range []string{"refund.yml", "more.yaml"} {
@@ -53,7 +52,7 @@ func TestDoctorNamesStrayFiles(t *testing.T) {
 	doctor(1, "fault", at("refund.yml"), at("more.yaml"))
 }
 
-// What serve would refuse, the doctor finds: running and at rest.
+// doctor detects a changed registered version, whether or not the node is running.
 func TestDoctorFindsChangedVersion(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -67,7 +66,7 @@ func TestDoctorFindsChangedVersion(t *testing.T) {
 	doctor := func(code int, words string) {
 		t.Helper()
 		if r := effectd(t, "doctor", "--data", dir).want(t, code); !strings.Contains(r.out, words) {
-			t.Errorf("doctor does not say %q:\n%s", words, r.out)
+			t.Errorf("doctor's output lacks %q:\n%s", words, r.out)
 		}
 	}
 	write := func(text string) {
@@ -88,7 +87,7 @@ func TestDoctorFindsChangedVersion(t *testing.T) {
 	doctor(0, "no registered contract was changed")
 }
 
-// A program that is not the pinned one is named, and the contract that wants it.
+// doctor reports a program that does not match its pinned digest, together with its operation.
 func TestDoctorLooksAtPrograms(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -107,17 +106,17 @@ func TestDoctorLooksAtPrograms(t *testing.T) {
 	says := func(words string) {
 		t.Helper()
 		if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, program+" of grant: "+words) {
-			t.Errorf("doctor does not say %q:\n%s", words, r.out)
+			t.Errorf("doctor's output lacks %q:\n%s", words, r.out)
 		}
 	}
-	says("as pinned")
-	if r := effectd(t, "doctor", "--data", dir); !strings.Contains(r.out, "holds a program and all that it starts") {
-		t.Errorf("doctor does not say what holds programs:\n%s", r.out)
+	says("matches the pinned digest")
+	if r := effectd(t, "doctor", "--data", dir); !strings.Contains(r.out, "child processes are contained by") {
+		t.Errorf("doctor does not report how programs are contained:\n%s", r.out)
 	}
 	if err := os.Chmod(program, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	says("the program may not be executed") // by nobody, root neither
+	says("the program may not be executed") // not even by root
 	if err := os.WriteFile(program, []byte(text+"#\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +127,7 @@ func TestDoctorLooksAtPrograms(t *testing.T) {
 	says("program: no such file")
 }
 
-// openUp lets everybody read a file, and enter the directories above it.
+// makeWorldReadable lets all users read a file and enter its parent directories.
 func openUp(t *testing.T, file string) {
 	t.Helper()
 	if err := os.Chmod(file, 0o644); err != nil {
@@ -142,12 +141,12 @@ func openUp(t *testing.T, file string) {
 	}
 	for dir := top; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if info, err := os.Stat(dir); err != nil || info.Mode().Perm()&0o011 == 0 {
-			t.Skipf("nobody else enters %s, where the test has its files: %v", dir, err)
+			t.Skipf("other users cannot enter %s, which contains the test's files: %v", dir, err)
 		}
 	}
 }
 
-// A secret that its own mode lets everybody read is a fault only where others reach it.
+// A world-readable secret is a fault only if other users can enter its parent directories.
 func TestDoctorSaysWhatOthersRead(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -166,7 +165,7 @@ func TestDoctorSaysWhatOthersRead(t *testing.T) {
 	}
 	doctor(0, "in a file")
 	openUp(t, secret)
-	doctor(1, secret+" can be read by others")
+	doctor(1, secret+" is readable by other users")
 	if err := os.Chmod(secret, 0o600); err != nil {
 		t.Fatal(err)
 	}

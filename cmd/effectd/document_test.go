@@ -10,7 +10,7 @@ import (
 
 func TestEndlessDocumentIsRefused(t *testing.T) {
 	t.Parallel()
-	_, err := (&env{in: rand.Reader}).document("payload", "-")
+	_, err := (&env{in: rand.Reader}).readJSON("payload", "-")
 	if refusal := (*wire.Error)(nil); !errors.As(err, &refusal) || refusal.Code != wire.RecordTooLarge {
 		t.Errorf("got %v", err)
 	}

@@ -15,14 +15,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// effectPage shows one effect: what was asked, where it stands, what is proven.
+// effectPage shows an effect's request, state and evidence.
 func effectPage(p *page, x *wire.Effect, now time.Time) {
 	p.field("effect", string(x.EffectID))
-	p.field("state", stateWords(x))
+	p.field("state", describeState(x))
 	if x.Outcome == events.OutcomeNoEffect && x.Reason != events.ReasonClassified {
 		p.field("reason", string(x.Reason))
 	}
-	p.field("held by", heldWords(x.HeldBy, x.HeldUntil, x.HeldDetail, now))
+	p.field("held by", describeHold(x.HeldBy, x.HeldUntil, x.HeldDetail, now))
 	if x.Operation != "" {
 		p.field("operation", string(x.Operation)+" v"+strconv.FormatInt(x.Version, 10))
 	}
@@ -32,19 +32,19 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 	p.field("causal id", string(x.CausalID))
 	attemptFields(p, x)
 	if x.Principal != "" {
-		p.field("asked by", string(events.ActorOf(x.Tenant, x.Principal)))
+		p.field("requested by", string(events.ActorOf(x.Tenant, x.Principal)))
 	}
 	p.field("on behalf of", x.Subject)
-	p.field("requires", guaranteeWords(x.Require))
-	p.field("permit", permitWords(x.Permit))
+	p.field("requires", formatGuarantees(x.Require))
+	p.field("permit", describePermit(x.Permit))
 	previewFields(p, x.Preview, x.Previewed, now)
 	costFields(p, x)
 	proofFields(p, x, now)
 	troubleFields(p, x, now)
-	p.field("created", when(x.CreatedAt, now))
-	p.field("updated", when(x.UpdatedAt, now))
+	p.field("created", formatTime(x.CreatedAt, now))
+	p.field("updated", formatTime(x.UpdatedAt, now))
 	if x.Receipt == nil && !x.State.Terminal() {
-		p.field("expires", when(x.ExpiresAt, now))
+		p.field("expires", formatTime(x.ExpiresAt, now))
 	}
 	if !x.Position.IsZero() {
 		p.field("as of", "position "+x.Position.String())
@@ -68,8 +68,8 @@ func attemptFields(p *page, x *wire.Effect) {
 	}
 }
 
-// heldWords describes why an admitted effect is waiting. It returns "" if by is empty.
-func heldWords(by wire.HeldBy, until events.Instant, detail string, now time.Time) string {
+// describeHold describes why an admitted effect is waiting. It returns "" if by is empty.
+func describeHold(by wire.HeldBy, until events.Instant, detail string, now time.Time) string {
 	text := string(by)
 	if detail != "" {
 		text += " (" + detail + ")"
@@ -80,7 +80,7 @@ func heldWords(by wire.HeldBy, until events.Instant, detail string, now time.Tim
 	return text
 }
 
-func permitWords(permit *wire.Permit) string {
+func describePermit(permit *wire.Permit) string {
 	if permit == nil {
 		return ""
 	}
@@ -94,37 +94,37 @@ func permitWords(permit *wire.Permit) string {
 	return text
 }
 
-// previewFields shows what the service said before commitment, and what that is worth.
+// previewFields shows the preview that the service returned before admission, and its guarantees.
 func previewFields(p *page, shown events.Raw, read *events.Previewed, now time.Time) {
-	p.field("preview", previewWords(shown, read))
+	p.field("preview", describePreview(shown, read))
 	if shown != nil && read != nil {
-		p.field("previewed", when(read.At, now))
+		p.field("previewed", formatTime(read.At, now))
 		p.field("guarantees", read.Guarantees)
 		p.field("checked again", read.CheckedAgain)
 	}
 }
 
-func previewWords(shown events.Raw, read *events.Previewed) string {
+func describePreview(shown events.Raw, read *events.Previewed) string {
 	if read != nil && read.Failed != "" {
 		return "none: " + read.Failed
 	}
 	return display.Fields(shown)
 }
 
-// costFields shows what is charged or, until that is known, what is held.
+// costFields shows the charged cost, or the reserved amount while the cost is not known.
 func costFields(p *page, x *wire.Effect) {
 	switch {
 	case x.State == wire.StateSettled && x.CostInvalid:
-		p.field("cost", amountsText(x.Cost)+" (the maximum: the service named no valid cost)")
+		p.field("cost", formatAmounts(x.Cost)+" (the maximum, because the service reported no valid cost)")
 	case x.State == wire.StateSettled:
-		p.field("cost", amountsText(x.Cost))
+		p.field("cost", formatAmounts(x.Cost))
 	case len(x.Reservation) > 0:
-		p.field("holds", amountsText(ownLines(x.TaskID, x.Reservation)))
+		p.field("holds", formatAmounts(ownLines(x.TaskID, x.Reservation)))
 	default:
-		p.field("bound", amountsText(x.MaxCost))
+		p.field("maximum cost", formatAmounts(x.MaxCost))
 	}
 	if len(x.Overrun) > 0 {
-		p.field("overrun", amountsText(x.Overrun))
+		p.field("overrun", formatAmounts(x.Overrun))
 	}
 }
 
@@ -135,46 +135,46 @@ func proofFields(p *page, x *wire.Effect, now time.Time) {
 	p.field("reference", x.ProviderRef)
 	p.field("result", string(x.Result))
 	if x.Evidence != nil && x.State != wire.StateUnknown {
-		p.field("evidence", evidenceWords(x.Evidence))
+		p.field("evidence", describeEvidence(x.Evidence))
 		recordedFields(p, x.Evidence)
 	}
 	if x.State == wire.StateUnknown {
 		p.field("key", cmp.Or(x.KeySent, string(x.IdempotencyKey)))
 	}
 	if !x.IdempotencyUntil.IsZero() && x.State == wire.StateUnknown {
-		p.field("key valid", when(x.IdempotencyUntil, now))
+		p.field("key valid", formatTime(x.IdempotencyUntil, now))
 	}
 }
 
-// recordedFields shows what the contract wants of a success.
+// recordedFields shows the audit values and cleanups that the contract requires for a success.
 func recordedFields(p *page, e *events.Evidence) {
-	var has struct {
+	var recorded struct {
 		Audit   map[string]string `json:"audit"`
 		Cleanup map[string]bool   `json:"cleanup"`
 	}
-	_ = json.Unmarshal(e.Named, &has) // what is no such document has neither
-	for _, name := range slices.Sorted(maps.Keys(has.Audit)) {
-		p.field("recorded", name+": "+has.Audit[name])
+	_ = json.Unmarshal(e.Named, &recorded) // other evidence has neither member
+	for _, name := range slices.Sorted(maps.Keys(recorded.Audit)) {
+		p.field("recorded", name+": "+recorded.Audit[name])
 	}
-	if over := slices.Sorted(maps.Keys(has.Cleanup)); len(over) > 0 {
-		p.field("over", strings.Join(over, ", "))
+	if cleaned := slices.Sorted(maps.Keys(recorded.Cleanup)); len(cleaned) > 0 {
+		p.field("cleaned up", strings.Join(cleaned, ", "))
 	}
 }
 
-// troubleFields shows what a person should look at.
+// troubleFields shows the details that may need an operator's attention.
 func troubleFields(p *page, x *wire.Effect, now time.Time) {
 	if x.Unknown != nil {
-		p.field("unknown since", when(x.Unknown.Since, now))
+		p.field("unknown since", formatTime(x.Unknown.Since, now))
 		if x.Unknown.Evidence != nil {
-			p.field("seen so far", evidenceWords(x.Unknown.Evidence))
+			p.field("last evidence", describeEvidence(x.Unknown.Evidence))
 		}
 	}
 	for _, a := range x.Attempts {
 		result := string(a.Result)
 		if result == "" {
-			result = "running, until " + when(a.Deadline, now)
+			result = "running, until " + formatTime(a.Deadline, now)
 		}
-		p.field("attempt", string(a.Method)+": "+attemptWords(&a, result))
+		p.field("attempt", string(a.Method)+": "+describeAttempt(&a, result))
 	}
 	if a := x.Acknowledged; a != nil {
 		p.field("acknowledged", "by "+string(a.By)+": "+a.Reason)
@@ -182,27 +182,27 @@ func troubleFields(p *page, x *wire.Effect, now time.Time) {
 	if c := x.Completion; c != nil {
 		further := ""
 		if len(c.Cost) > 0 {
-			further = ", cost " + amountsText(c.Cost) + " more"
+			further = ", additional cost " + formatAmounts(c.Cost)
 		}
-		p.field("completion", string(c.Outcome)+further+", "+when(c.At, now))
-		p.field("known from", evidenceWords(&c.Evidence))
+		p.field("completion", string(c.Outcome)+further+", "+formatTime(c.At, now))
+		p.field("proven by", describeEvidence(&c.Evidence))
 	}
 	for _, c := range x.Contradicted {
-		p.field("contradicted", string(c.Outcome)+", "+evidenceWords(&c.Evidence))
+		p.field("contradicted", string(c.Outcome)+", "+describeEvidence(&c.Evidence))
 	}
 	if x.AdmitError != nil {
 		p.field("not admitted", string(x.AdmitError.Code)+": "+x.AdmitError.Message)
-		p.field("since", when(x.AdmitError.At, now))
+		p.field("since", formatTime(x.AdmitError.At, now))
 	}
 	if x.Late {
-		p.field("late", "the result came after the effect was called unknown")
+		p.field("late", "the result arrived after the effect was marked unknown")
 	}
 	if x.AuditIncomplete {
-		p.field("audit", "incomplete: the result waited while the ledger was away")
+		p.field("audit", "incomplete: the result was spooled while the ledger was unavailable")
 	}
 }
 
-// effectRows is the table of a page of effects.
+// effectRows shows a page of effects as a table.
 func effectRows(p *page, items []wire.Effect, now time.Time) {
 	if len(items) == 0 {
 		p.line("no effects")
@@ -219,12 +219,12 @@ func effectRows(p *page, items []wire.Effect, now time.Time) {
 		if x.Operation != "" {
 			operation = string(x.Operation) + " v" + strconv.FormatInt(x.Version, 10)
 		}
-		p.row(string(x.EffectID), stateWords(x), operation, x.Resource, string(x.TaskID), amountsText(cost), age(x.CreatedAt, now))
+		p.row(string(x.EffectID), describeState(x), operation, x.Resource, string(x.TaskID), formatAmounts(cost), age(x.CreatedAt, now))
 	}
 }
 
-// proven is the exit code that an effect stands for, once its end was awaited (M1).
-func proven(x *wire.Effect) error {
+// outcomeExit returns the exit code for an effect whose outcome the caller waited for (M1).
+func outcomeExit(x *wire.Effect) error {
 	switch {
 	case x.State == wire.StateUnknown:
 		return exitUnknown

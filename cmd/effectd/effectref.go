@@ -14,40 +14,40 @@ import (
 // An effectRef identifies one effect: by its id, its idempotency key or its intent digest, or by
 // its run and causal id.
 type effectRef struct {
-	Effect   string `arg:"" optional:"" help:"Id of the effect, or its idempotency key, also as the service shows it, or intent_sha256."`
-	RunID    string `name:"run-id" placeholder:"ID" help:"Instead of the id: the run, with --causal-id."`
-	CausalID string `name:"causal-id" placeholder:"ID" help:"Instead of the id: the step, with --run-id."`
+	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key (also in the form that the service shows), or intent_sha256."`
+	RunID    string `name:"run-id" placeholder:"ID" help:"Run of the effect. Use with --causal-id instead of an effect ID."`
+	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step of the effect (alias: --step). Use with --run-id instead of an effect ID."`
 }
 
-// Validate wants one way of naming; kong calls it.
-func (w *effectRef) Validate() error { return oneName(w.Effect, w.RunID, w.CausalID) }
+// Validate checks that the effect is identified in exactly one way. kong calls it.
+func (w *effectRef) Validate() error { return validateEffectRef(w.Effect, w.RunID, w.CausalID) }
 
-func oneName(effect, run, causal string) error {
+func validateEffectRef(effect, run, causal string) error {
 	switch {
 	case effect == "" && (run == "" || causal == ""):
-		return clierr.Usage("name the effect: its id, or --run-id and --causal-id", "")
+		return clierr.Usage("specify an effect ID, or both --run-id and --causal-id", "")
 	case effect != "" && (run != "" || causal != ""):
-		return clierr.Usage("name the effect either by its id, or by --run-id and --causal-id", "")
+		return clierr.Usage("specify either an effect ID or --run-id and --causal-id, not both", "")
 	}
 	return nil
 }
 
 // id returns the effect's id, and queries the ledger if necessary.
 func (w *effectRef) id(ctx context.Context, l *client.Client) (events.EffectID, error) {
-	named := w.named()
-	if named.EffectID != "" {
-		return named.EffectID, nil
+	req := w.getRequest()
+	if req.EffectID != "" {
+		return req.EffectID, nil
 	}
-	x, err := l.Get(ctx, named)
+	x, err := l.Get(ctx, req)
 	return x.EffectID, err
 }
 
 // keyPrefix begins every idempotency key.
 const keyPrefix = "ek_"
 
-// named returns the request that reads the effect. An id is a ULID, so it never looks like a key or
-// a digest.
-func (w *effectRef) named() wire.GetRequest {
+// getRequest returns the request that reads the effect. An id is a ULID, so it cannot be mistaken
+// for a key or a digest.
+func (w *effectRef) getRequest() wire.GetRequest {
 	switch {
 	case w.Effect == "":
 		return wire.GetRequest{RunID: events.RunID(w.RunID), CausalID: events.CausalID(w.CausalID)}
@@ -55,7 +55,7 @@ func (w *effectRef) named() wire.GetRequest {
 		return wire.GetRequest{IdempotencyKey: w.Effect}
 	case len(w.Effect) == len(events.ZeroDigest):
 		return wire.GetRequest{IntentSHA256: events.Digest(w.Effect)}
-	case len(operation.KeyHeads(w.Effect)) > 0: // as the service got it
+	case len(operation.KeyHeads(w.Effect)) > 0: // a key in the service's format
 		return wire.GetRequest{IdempotencyKey: w.Effect}
 	}
 	return wire.GetRequest{EffectID: events.EffectID(w.Effect)}

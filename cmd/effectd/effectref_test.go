@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What an effect is called elsewhere is told apart by its form.
+// An argument is recognized as an id, an idempotency key or a digest by its format.
 func TestNamesOfAnEffect(t *testing.T) {
 	t.Parallel()
 	const uuid, short = "01234567-89ab-8def-8123-456789abcdef", "0123456789abcdef0123456789abcdef"
@@ -20,7 +20,7 @@ func TestNamesOfAnEffect(t *testing.T) {
 		"order-" + short:                  {IdempotencyKey: "order-" + short},
 		"never":                           {EffectID: "never"},
 	} {
-		if got := (&effectRef{Effect: name}).named(); got != want {
+		if got := (&effectRef{Effect: name}).getRequest(); got != want {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

@@ -18,8 +18,7 @@ import (
 
 var cliExecutor = regexp.MustCompile(`(?m)^nats (.* reply .*)$`)
 
-// The executors of the documents work: the one in Go, and the stock command line with
-// its script.
+// The documented executors work: the Go program, and the nats CLI with its script.
 func TestExecutorsOfTheDocuments(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -29,7 +28,7 @@ func TestExecutorsOfTheDocuments(t *testing.T) {
 		t.Fatal(err)
 	}
 	if shown := fencedAs(page, "go"); len(shown) != 1 || !strings.Contains(string(text), shown[0]) {
-		t.Error("the page shows another executor than the program is")
+		t.Error("the page's executor differs from the program")
 	}
 	dir := ledgerDir(t)
 	if err := os.WriteFile(filepath.Join(dir, "operations", "ship.yaml"), []byte(fencedAs(page, "yaml")[0]), 0o600); err != nil {
@@ -57,7 +56,7 @@ func TestExecutorsOfTheDocuments(t *testing.T) {
 		}
 		line := cliExecutor.FindStringSubmatch(page)
 		if line == nil {
-			t.Fatal("no line for the stock client")
+			t.Fatal("the page has no nats CLI command")
 		}
 		work := t.TempDir()
 		if err := os.WriteFile(filepath.Join(work, "ship.sh"), []byte(fencedAs(page, "bash")[0]), 0o700); err != nil {
@@ -70,7 +69,7 @@ func TestExecutorsOfTheDocuments(t *testing.T) {
 	})
 }
 
-// ships runs an executor until it has done an order.
+// runExecutor runs an executor until it has shipped an order.
 func ships(t *testing.T, dir string, cmd *exec.Cmd) {
 	t.Helper()
 	var log strings.Builder
@@ -89,7 +88,8 @@ func ships(t *testing.T, dir string, cmd *exec.Cmd) {
 		switch {
 		case x.Outcome == events.OutcomeSucceeded && x.ProviderRef == "p-"+string(x.EffectID):
 			return
-		case x.Outcome != events.OutcomeNoEffect || time.Now().After(deadline): // no_effect: nobody serves yet
+		case x.Outcome != events.OutcomeNoEffect || time.Now().After(deadline):
+			// no_effect means that the executor has not subscribed yet
 			t.Fatalf("%s %s %+v", x.State, x.Outcome, x.Evidence)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// exit is an exit code (M1). As an error it says that everything is printed.
+// An exit is an exit code (M1). Returned as an error, it means that all output is already printed.
 type exit int
 
 const (
@@ -29,16 +29,16 @@ const (
 
 func (x exit) Error() string { return fmt.Sprintf("exit code %d", int(x)) }
 
-// exitWords say what each exit code means.
-var exitWords = [...]string{
+// exitDescriptions documents each exit code for the manual page.
+var exitDescriptions = [...]string{
 	exitDone:        "done",
-	exitRefused:     "refused or failed; the message says why",
-	exitUsage:       "the command line is wrong",
-	exitUnknown:     "the outcome is not known: repeat the same command with the same ids",
-	exitUnreachable: "the ledger cannot be reached, or is not trusted: effectd doctor",
+	exitRefused:     "refused or failed; the message gives the reason",
+	exitUsage:       "invalid command line",
+	exitUnknown:     "the outcome is unknown; retry the same command with the same ids",
+	exitUnreachable: "the ledger is unreachable or not trusted; run effectd doctor",
 }
 
-// fail prints an error and returns the exit code; nil is done.
+// fail prints err and returns its exit code. It returns 0 for nil.
 func (e *env) fail(err error) int {
 	var done exit
 	var bad *clierr.UsageError
@@ -49,20 +49,20 @@ func (e *env) fail(err error) int {
 		return int(done)
 	case errors.As(err, &bad):
 		if e.json {
-			e.object(wire.ErrorReply{Error: wire.NewError(codeUsage, bad.What)})
+			e.printJSON(wire.ErrorReply{Error: wire.NewError(codeUsage, bad.What)})
 		}
 		e.note("effectd: %s\n  → %s", bad.What, bad.Next)
 		return int(exitUsage)
 	}
 	refusal, code := classify(err)
 	if e.json {
-		e.object(wire.ErrorReply{Error: refusal})
+		e.printJSON(wire.ErrorReply{Error: refusal})
 	}
 	e.refuse(err, refusal)
 	return int(code)
 }
 
-// classify is the wire's form of an error and the exit code that it means.
+// classify converts err to a wire error and an exit code.
 func classify(err error) (*wire.Error, exit) {
 	var refusal *wire.Error
 	switch {
@@ -84,14 +84,14 @@ func classify(err error) (*wire.Error, exit) {
 	return wire.NewError(codeFailed, err.Error()), exitRefused
 }
 
-// codeUsage is the code of a command that was typed wrong.
+// codeUsage is the error code for an invalid command line.
 const codeUsage wire.Code = "usage"
 
-// codeFailed is the code of what failed on this side of the wire.
+// codeFailed is the error code for a local failure.
 const codeFailed wire.Code = "failed"
 
-// errMayBeDone: a request that changes something got no answer.
-var errMayBeDone = errors.New("no answer: it may have been done")
+// errMayBeDone is returned when a mutating request got no reply, so its outcome is unknown.
+var errMayBeDone = errors.New("no reply, so the request may have taken effect")
 
 func codeOf(refusal *wire.Error) exit {
 	switch refusal.Code {
@@ -100,7 +100,7 @@ func codeOf(refusal *wire.Error) exit {
 	case wire.LedgerUnavailable, wire.LedgerUntrusted, wire.ClockUntrusted:
 		return exitUnreachable
 	case wire.InvalidRequest, wire.InvalidPayload, wire.RecordTooLarge, wire.Forbidden, wire.ApprovalInvalid:
-		return exitRefused // whatever the effect is: the same command would be refused again
+		return exitRefused // a retry would be refused again, regardless of the effect's state
 	}
 	if refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
 		return exitUnknown
@@ -108,10 +108,9 @@ func codeOf(refusal *wire.Error) exit {
 	return exitRefused
 }
 
-// explain says what went wrong, for people: code, field, message, state, what next.
-// A local error can have several lines. A message from the ledger has one, and a line break in it
-// is escaped.
-func (e *env) explain(refusal *wire.Error, isLocal bool, next string) {
+// printError prints an error's code, field and message, the effect's state, and the next step. A
+// local error can span several lines. Line breaks in a message from the ledger are escaped.
+func (e *env) printError(refusal *wire.Error, isLocal bool, next string) {
 	text := "effectd: "
 	if refusal.Code != codeFailed {
 		text += string(refusal.Code) + ": "
@@ -124,72 +123,81 @@ func (e *env) explain(refusal *wire.Error, isLocal bool, next string) {
 		lines = strings.Split(refusal.Message, "\n")
 	}
 	for i := range lines {
-		lines[i] = plain(lines[i])
+		lines[i] = sanitize(lines[i])
 	}
-	e.note("%s", plain(text)+strings.Join(lines, "\n  "))
+	e.note("%s", sanitize(text)+strings.Join(lines, "\n  "))
 	if x := refusal.Effect; x != nil && !e.json {
-		e.note("  effect %s: %s", x.EffectID, stateWords(x))
+		e.note("  effect %s: %s", x.EffectID, describeState(x))
 	}
 	if next != "" {
 		e.note("  → %s", next)
 	}
 }
 
-// advice is what to do next, as far as the code alone tells.
+// advice maps each error code to its default next step.
 var advice = map[wire.Code]string{
-	wire.InvalidRequest:          "see what it takes: effectd COMMAND --help",
-	wire.InvalidPayload:          "correct the JSON; in a shell put it between single quotes, or into a file: @FILE",
-	wire.InputSchemaViolation:    "correct the payload: input in the operation's file says what it takes",
-	wire.PreconditionRequired:    "look at what is to be changed, and state it: --precondition JSON",
-	wire.PreconditionUnsupported: "ask without --precondition; see what operations support: effectd operation list",
-	wire.ApprovalInvalid:         "sign what the ledger offers: effectd pending, effectd approve EFFECT",
-	wire.PolicyDenied:            "see what decides: effectd policy show; try another policy: effectd policy test",
-	wire.EffectContextMismatch:   "ask as it was prepared: the same user, run, step, service, session, process and host",
-	wire.Forbidden:               "ask as a user whose role may do this: --as NAME; see who there is: effectd user list",
-	wire.SelfApproval:            "another approver decides",
-	wire.UnknownEffect:           "see which there are: effectd list; effects of others are not shown",
-	wire.UnknownTask:             "an operator opens tasks and names their holders: effectd task open TASK --holder TENANT/NAME",
-	wire.UnknownOperation:        "see which there are: effectd operation list; a new file in operations/ is loaded by effectd policy apply",
-	wire.UnknownRun:              "a run is known to the producer that began it, from its first effect on: --as NAME",
-	wire.BindingMismatch:         "see what they asked for first: effectd get --run-id RUN --causal-id ID; to repeat a step, submit its first request again",
-	wire.PermitRequired:          "an approver decides: effectd pending, effectd approve EFFECT",
-	wire.TooLate:                 "see what becomes of it: effectd get EFFECT --wait terminal",
-	wire.IllegalTransition:       "see where it stands: effectd history EFFECT",
-	wire.RunUnresolved:           "see what is not settled: effectd list",
-	wire.RunFinished:             "see first what became of its effects: effectd run get RUN; what is new goes into another run",
-	wire.OutcomeMismatch:         "see what became of its effects: effectd run get RUN; then finish it with an outcome that fits",
-	wire.TaskExists:              "see it first: effectd task get TASK; to repeat the request, give the same again",
-	wire.AttemptInProgress:       "wait for the running attempt to end: effectd get EFFECT",
-	wire.Expired:                 "see first whether it was asked for already: effectd list; if the task has ended, an operator opens another for what is new",
-	wire.TaskClosed:              "see first what became of its effects: effectd list; for what is new an operator opens another task",
-	wire.Revoked:                 "it was never sent; if it is wanted after all, ask anew, under another --causal-id",
-	wire.RunCancelled:            "see first what became of its effects: effectd run get RUN; what is new goes into another run",
-	wire.OperationRetired:        "see which there are: effectd operation list",
-	wire.RecordTooLarge:          "make the payload smaller, for example by naming a file instead of sending its content",
-	wire.BudgetExceeded:          "see what is left: effectd task get TASK",
-	wire.ExposureExceeded:        "effects of this task are unresolved: effectd list --state unknown",
-	wire.CostUnbounded:           "the cost expression of the operation gives no valid amount for this payload: correct one of them",
-	wire.CapacityExhausted:       "see what is full: effectd ledger status, effectd ledger usage",
-	wire.QuotaExceeded:           "wait until some of what this user has asked for is over: effectd list",
-	wire.CommitUnknown:           "repeat the same command with the same --run-id and --causal-id: it is never done twice",
-	wire.LedgerUnavailable:       "is the node running? effectd serve, effectd doctor",
-	wire.LedgerUntrusted:         "nothing is written or sent until that is mended: effectd doctor says how",
-	wire.ClockUntrusted:          "check the clock, then: effectd ledger confirm-clock",
-	wire.NotDispatching:          "see why: effectd ledger status",
-	wire.NoResponse:              "a response is kept for response_keep if the outcome is not succeeded or the operation has return_response; see the recorded evidence: effectd get EFFECT",
-	wire.WaitTimeout:             "it goes on: effectd get EFFECT --wait terminal",
+	wire.InvalidRequest:          "check the arguments: effectd COMMAND --help",
+	wire.InvalidPayload:          "fix the JSON; in a shell, put it in single quotes or pass it as @FILE",
+	wire.InputSchemaViolation:    "fix the payload to match the input schema in the operation file",
+	wire.PreconditionRequired:    "read the current state of the resource, and pass it with --precondition JSON",
+	wire.PreconditionUnsupported: "retry without --precondition; to see which operations support it: effectd operation list",
+	wire.ApprovalInvalid:         "sign the statement that the ledger offers: effectd pending, then effectd approve EFFECT",
+	wire.PolicyDenied:            "review the policy: effectd policy show; to test a change: effectd policy test",
+	wire.EffectContextMismatch:   "use the same user, run, step, service, session, process and host as when the effect was prepared",
+	wire.Forbidden:               "use --as NAME with a user whose role allows this; to list users: effectd user list",
+	wire.SelfApproval:            "ask another approver to decide",
+	wire.UnknownEffect:           "list the effects that you are allowed to see: effectd list",
+	wire.UnknownTask:             "an operator must open the task with you as a holder: effectd task open TASK --holder TENANT/NAME",
+	wire.UnknownOperation:        "list the operations: effectd operation list; to load a new file in operations/: effectd policy apply",
+	wire.UnknownRun: "a run exists once it has an effect, and belongs to the producer that started it; select " +
+		"that producer with --as NAME",
+	wire.BindingMismatch: "this step was already used for a different request: effectd get --run-id RUN --causal-id " +
+		"ID; to repeat the step, submit the original request unchanged",
+	wire.PermitRequired:    "an approver must approve it: effectd pending, then effectd approve EFFECT",
+	wire.TooLate:           "wait for its outcome: effectd get EFFECT --wait terminal",
+	wire.IllegalTransition: "check its current state: effectd history EFFECT",
+	wire.RunUnresolved:     "find the effects that are not settled: effectd list",
+	wire.RunFinished:       "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
+	wire.OutcomeMismatch: "check the outcomes of the run's effects: effectd run get RUN; then finish the run with a " +
+		"matching outcome",
+	wire.TaskExists: "inspect the existing task: effectd task get TASK; to repeat the original request, use the " +
+		"same arguments",
+	wire.AttemptInProgress: "wait for the current attempt to finish: effectd get EFFECT",
+	wire.Expired: "first check whether the effect was already submitted: effectd list; if the task has " +
+		"expired, an operator can open another one for new work",
+	wire.TaskClosed: "first check the outcomes of the task's effects: effectd list; an operator can open " +
+		"another task for new work",
+	wire.Revoked:          "it was never sent; if you still need it, submit it with a new --causal-id",
+	wire.RunCancelled:     "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
+	wire.OperationRetired: "list the available operations: effectd operation list",
+	wire.RecordTooLarge:   "reduce the payload's size, for example by referring to a file instead of including its content",
+	wire.BudgetExceeded:   "check the remaining budget: effectd task get TASK",
+	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown",
+	wire.CostUnbounded: "the operation's cost expression gives no valid amount for this payload; fix the " +
+		"expression or the payload",
+	wire.CapacityExhausted: "check which limit was reached: effectd ledger status, effectd ledger usage",
+	wire.QuotaExceeded:     "wait for some of this user's open effects to finish: effectd list",
+	wire.CommitUnknown:     "retry the same command with the same --run-id and --causal-id; this never repeats the effect",
+	wire.LedgerUnavailable: "check that the node is running: effectd doctor; to start it: effectd serve",
+	wire.LedgerUntrusted: "nothing is written or sent until the ledger is trusted again; for the cause and the fix: " +
+		"effectd doctor",
+	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
+	wire.NotDispatching: "check the cause: effectd ledger status",
+	wire.NoResponse: "a response is stored for response_keep, and only if the effect did not succeed or the " +
+		"operation sets return_response; see the recorded evidence: effectd get EFFECT",
+	wire.WaitTimeout: "the effect is still in progress; to keep waiting: effectd get EFFECT --wait terminal",
 
-	wire.IdempotencyWindowExpired:  "look at the service, and state what is proven: effectd settle EFFECT",
-	wire.ReconciliationUnsupported: "state what is proven: effectd settle EFFECT; or accept the risk: effectd acknowledge EFFECT",
+	wire.IdempotencyWindowExpired:  "check the service's records, then record the proven outcome: effectd settle EFFECT",
+	wire.ReconciliationUnsupported: "record the proven outcome: effectd settle EFFECT; or accept the risk: effectd acknowledge EFFECT",
 }
 
-// ended are the codes that say that what an effect was allowed by has ended.
-var ended = map[wire.Code]bool{
+// authorityEnded is the set of codes that mean that an effect's authority is no longer valid.
+var authorityEnded = map[wire.Code]bool{
 	wire.Expired: true, wire.TaskClosed: true, wire.Revoked: true, wire.RunCancelled: true, wire.RunFinished: true, wire.OperationRetired: true,
 }
 
-// adviceOn is advice about the effect at hand, if there is one.
-func adviceOn(refusal *wire.Error) string {
+// adviceForRefusal returns the next step for a refusal, adapted to its effect if it has one.
+func adviceForRefusal(refusal *wire.Error) string {
 	x := refusal.Effect
 	if x == nil {
 		return advice[refusal.Code]
@@ -199,8 +207,8 @@ func adviceOn(refusal *wire.Error) string {
 		code = wire.PermitRequired
 	}
 	next := advice[code]
-	if ended[code] {
-		next = afterEnd(x)
+	if authorityEnded[code] {
+		next = hintAfterAuthorityEnded(x)
 	}
 	return next
 }
@@ -211,23 +219,24 @@ func adviceFor(err error, refusal *wire.Error) string {
 		return h.Next
 	}
 	if errors.Is(err, home.ErrNotLedger) {
-		if strings.Contains(refusal.Message, "effectd init") { // who starts a node may have none yet
-			return "if the ledger is elsewhere, " + clierr.NameDirectory
+		// serve already suggests init, because the ledger may not exist yet
+		if strings.Contains(refusal.Message, "effectd init") {
+			return "if the ledger is in another directory, " + clierr.SpecifyDirectory
 		}
-		return clierr.NameDirectory
+		return clierr.SpecifyDirectory
 	}
 	if errors.Is(err, home.ErrLocked) {
-		return "stop that process first, or ask it: effectd ledger status"
+		return "stop that process first; if it is a node, check it with effectd ledger status"
 	}
 	var untrusted *tls.CertificateVerificationError
 	if errors.As(err, &untrusted) {
-		return "name what leads to the server's certificate: --tls-ca FILE; the URL must have a name that the certificate is for"
+		return "pass the server's CA certificate with --tls-ca FILE, and use a host name that the certificate covers"
 	}
 	if errors.Is(err, client.ErrDenied) {
-		return "the NATS server does not know this user so: effectd doctor; with --nkey, --as TENANT/NAME must name the user of the key"
+		return "the NATS server rejected this user; run effectd doctor; with --nkey, --as TENANT/NAME must match the key's user"
 	}
 	if eventlog.SaysNewer(refusal.Message) {
 		return clierr.StartNewer
 	}
-	return adviceOn(refusal)
+	return adviceForRefusal(refusal)
 }

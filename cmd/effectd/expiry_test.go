@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// A user who was added for a time is refused after it, also over a connection from before.
+// An expired user is rejected, even on a connection that was opened before the expiry.
 func TestUserForATime(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -32,7 +32,7 @@ func TestUserForATime(t *testing.T) {
 		select {
 		case <-ended:
 		case <-time.After(longest):
-			t.Error("the connection from before goes on")
+			t.Error("the existing connection stayed open")
 		}
 	}
 	end(t, node)

@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// busyLedger is a ledger at rest that has charged some accounts.
+// ledgerWithCharges returns a stopped ledger that contains the given number of charges.
 func busyLedger(t *testing.T, effects int) string {
 	t.Helper()
 	dir := ledgerDir(t)
@@ -62,14 +62,14 @@ func writeFile(t *testing.T, name, text string) string {
 	return file
 }
 
-// verified is the report of an audit that ends with a code.
+// runVerify runs verify, checks its exit code, and returns its report.
 func verified(t *testing.T, code int, args ...string) audit.Report {
 	t.Helper()
 	return object[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
 }
 
-// The log of a running and of a stopped node is the same lines, in every form, and
-// verifies without the ledger (SPEC 17).
+// A running node and a stopped node export identical lines in every format, and the export can be
+// verified without the ledger (SPEC 17).
 func TestExport(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -99,7 +99,7 @@ func TestExport(t *testing.T) {
 	}
 	want := verified(t, 0, "--data", dir)
 	for name, file := range files {
-		do("export", "--out", file) // goes on
+		do("export", "--out", file) // appends the new entries
 		do("export", "--out", file)
 		if got := effectd(t, "export", "--export", file).want(t, 0).out; got != all {
 			t.Errorf("%s has %d lines, want %d", name, len(linesOf(got)), len(linesOf(all)))
@@ -109,7 +109,7 @@ func TestExport(t *testing.T) {
 		}
 	}
 	if !strings.HasPrefix(readFile(t, files["log.jsonl"]), begun) {
-		t.Error("what was exported before has changed")
+		t.Error("previously exported lines changed")
 	}
 
 	lines := linesOf(all)
@@ -136,25 +136,25 @@ func TestExport(t *testing.T) {
 	other := ledgerDir(t)
 	effectd(t, "export", "--data", other, "--out", files["log.jsonl"]).want(t, 1).says(t, "another ledger")
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--until", "yesterday").want(t, 2).says(t, "--until", "RFC 3339")
-	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--tenant", "nobody").want(t, 0).prints(t, "no such entry")
+	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--tenant", "nobody").want(t, 0).prints(t, "No entries match")
 	short := writeFile(t, "short", begun)
-	effectd(t, "export", "--data", dir, "--from", fmt.Sprint(len(linesOf(begun))+2), "--out", short).want(t, 2).says(t, "would be missing")
-	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).says(t, "the source ends earlier", "a later copy")
+	effectd(t, "export", "--data", dir, "--from", fmt.Sprint(len(linesOf(begun))+2), "--out", short).want(t, 2).says(t, "would leave a gap")
+	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).says(t, "the source ends earlier", "a newer copy")
 }
 
-// Who interrupts a command while it opens the log is not told that the ledger is away.
+// A command that is interrupted while it opens the log does not report an outage.
 func TestInterruptedIsNoOutage(t *testing.T) {
 	t.Parallel()
 	if said, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.Canceled)); said.Message != "interrupted" || code != exitRefused {
 		t.Errorf("%v, exit code %d", said, code)
 	}
 	if _, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.DeadlineExceeded)); code != exitUnreachable {
-		t.Errorf("a log that does not answer: exit code %d", code)
+		t.Errorf("an unresponsive log: exit code %d", code)
 	}
 }
 
-// What was done to an export is found, where it was done; a part says what it cannot
-// show (SPEC 17).
+// verify detects and locates tampering with an export. For a partial export, it reports the rules
+// that it cannot check (SPEC 17).
 func TestVerifyExport(t *testing.T) {
 	t.Parallel()
 	dir := busyLedger(t, 2)
@@ -171,23 +171,23 @@ func TestVerifyExport(t *testing.T) {
 		at   uint64
 		says audit.Code
 	}{
-		"reordered":             {strings.Join(swapped, ""), 1, 5, audit.SequenceGap},
-		"twice":                 {strings.Join(slices.Insert(slices.Clone(l), 4, l[3]), ""), 1, 4, audit.SequenceGap},
-		"one left out":          {strings.Join(slices.Delete(slices.Clone(l), 3, 4), ""), 1, 5, audit.SequenceGap},
-		"not what is written":   {strings.Join(slices.Insert(slices.Delete(slices.Clone(l), 3, 4), 3, "{}\n"), ""), 1, 4, ""},
-		"an amount altered":     {strings.Replace(all, `"amount":1`, `"amount":2`, 1), 1, 0, ""},
-		"cut":                   {all[:len(all)-20], 4, uint64(n), unreadable},
-		"cut while compressed":  {readFile(t, zipped)[:1500], 4, 0, unreadable},
-		"nothing":               {"", 4, 0, unreadable},
-		"not an export":         {"dear diary\n", 1, 1, audit.CorruptEntry},
-		"a part, one left out":  {strings.Join(slices.Delete(slices.Clone(l[2:]), 2, 3), ""), 1, 6, audit.SequenceGap},
-		"a part, amount altred": {strings.Replace(strings.Join(l[2:], ""), `"amount":1`, `"amount":2`, 1), 1, 0, ""},
+		"reordered":                {strings.Join(swapped, ""), 1, 5, audit.SequenceGap},
+		"twice":                    {strings.Join(slices.Insert(slices.Clone(l), 4, l[3]), ""), 1, 4, audit.SequenceGap},
+		"entry removed":            {strings.Join(slices.Delete(slices.Clone(l), 3, 4), ""), 1, 5, audit.SequenceGap},
+		"entry replaced":           {strings.Join(slices.Insert(slices.Delete(slices.Clone(l), 3, 4), 3, "{}\n"), ""), 1, 4, ""},
+		"amount altered":           {strings.Replace(all, `"amount":1`, `"amount":2`, 1), 1, 0, ""},
+		"cut":                      {all[:len(all)-20], 4, uint64(n), codeUnreadable},
+		"compressed and truncated": {readFile(t, zipped)[:1500], 4, 0, codeUnreadable},
+		"nothing":                  {"", 4, 0, codeUnreadable},
+		"not an export":            {"dear diary\n", 1, 1, audit.CorruptEntry},
+		"partial, entry removed":   {strings.Join(slices.Delete(slices.Clone(l[2:]), 2, 3), ""), 1, 6, audit.SequenceGap},
+		"partial, amount altered":  {strings.Replace(strings.Join(l[2:], ""), `"amount":1`, `"amount":2`, 1), 1, 0, ""},
 	} {
 		r := verified(t, c.code, "--export", writeFile(t, "log", c.text))
 		if r.First == nil || c.at > 0 && r.First.Position.Seq != c.at || c.says != "" && r.First.Code != c.says {
 			t.Errorf("%s: %+v", what, r.First)
 		}
-		if what == "not what is written" && r.Entries != int64(n) {
+		if what == "entry replaced" && r.Entries != int64(n) {
 			t.Errorf("%s: the audit ended after %d of %d entries", what, r.Entries, n)
 		}
 	}
@@ -202,7 +202,7 @@ func TestVerifyExport(t *testing.T) {
 	effectd(t, "verify", "--export", filepath.Join(t.TempDir(), "none")).want(t, 4).says(t, "no such file")
 }
 
-// natsClient is the stock client.
+// natsClient returns the path of the nats CLI, or skips the test.
 func natsClient(t *testing.T) string {
 	t.Helper()
 	for _, file := range []string{"nats", "../../bin/nats"} {
@@ -216,8 +216,8 @@ func natsClient(t *testing.T) string {
 	return ""
 }
 
-// ownServer is a stock server of the owner's on a store. The key of "keeper" may use it
-// besides the users of the ledger.
+// startExternalServer starts a NATS server on a store. It returns the server's URL and the seed
+// file of an extra user, in addition to the ledger's users.
 func ownServer(t *testing.T, dir, store string) (url, keeper string) {
 	t.Helper()
 	key, err := nkeys.CreateUser()
@@ -239,18 +239,19 @@ func ownServer(t *testing.T, dir, store string) (url, keeper string) {
 	return url, writeFile(t, "keeper.nk", string(seed))
 }
 
-// stock runs the stock client.
+// runNATSCLI runs the nats CLI.
 func stock(t *testing.T, url, key string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), natsClient(t), append([]string{"--server", url, "--nkey", key, "--timeout", "30s"}, args...)...)
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+t.TempDir())
 	out, err := cmd.CombinedOutput()
-	if err != nil || bytes.Contains(out, []byte("is deprecated")) { // the manual names the same commands
+	// the documentation uses the same commands
+	if err != nil || bytes.Contains(out, []byte("is deprecated")) {
 		t.Fatalf("nats %v: %v\n%s", args, err, out)
 	}
 }
 
-// storeCopy is a copy of the streams of a stopped node.
+// storeCopy copies the streams of a stopped node.
 func storeCopy(t *testing.T, dir string) string {
 	t.Helper()
 	store := filepath.Join(t.TempDir(), "store")
@@ -260,7 +261,7 @@ func storeCopy(t *testing.T, dir string) string {
 	return store
 }
 
-// backedUp is what the stock client makes of the log of a stopped node.
+// createBackup backs up the log of a stopped node with the nats CLI.
 func backedUp(t *testing.T, dir string) string {
 	t.Helper()
 	url, key := ownServer(t, dir, storeCopy(t, dir))
@@ -269,8 +270,8 @@ func backedUp(t *testing.T, dir string) string {
 	return backup
 }
 
-// A backup by the stock client, and what it is restored to on another server, are the
-// same log (SPEC 17).
+// A backup by the nats CLI contains the same log as the ledger, and so does its restore on another
+// server (SPEC 17).
 func TestBackup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

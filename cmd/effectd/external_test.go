@@ -15,8 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// natsServer is the stock server, built once from the version that the embedded
-// one has.
+// natsServer builds the standalone server once, in the same version as the embedded server.
 var natsServer = sync.OnceValues(func() (string, error) {
 	file := filepath.Join(buildDir, "nats-server")
 	out, err := exec.Command("go", "build", "-o", file, "github.com/nats-io/nats-server/v2").CombinedOutput()
@@ -26,7 +25,8 @@ var natsServer = sync.OnceValues(func() (string, error) {
 	return file, err
 })
 
-// needNATSServer returns the path of the stock server, which is built next to the effectd binary.
+// needNATSServer returns the path of the standalone server, which is built next to the effectd
+// binary.
 func needNATSServer(t *testing.T) string {
 	t.Helper()
 	binary(t)
@@ -37,12 +37,13 @@ func needNATSServer(t *testing.T) string {
 	return file
 }
 
-// startNATS runs the stock server in a process of its own, with a configuration
-// as effectd prints it, and returns its address.
+// startNATS runs a standalone server with a configuration from nats-config, and returns its
+// address.
 func startNATS(t *testing.T, config string) (*served, string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "effectd.conf")
-	config += "\nauthorization { timeout: 60 }\n" // a busy client may take longer than two seconds to say who it is
+	// under load, a client may need more than two seconds to authenticate
+	config += "\nauthorization { timeout: 60 }\n"
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -52,8 +53,8 @@ func startNATS(t *testing.T, config string) (*served, string) {
 	return s, "nats://" + address
 }
 
-// A ledger on a server of the owner's, from nothing: each step says what the next
-// one is (SPEC 2, 12, 20).
+// A ledger is set up on an external server from scratch, and each step prints the next one (SPEC 2,
+// 12, 20).
 func TestExternal(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -61,7 +62,7 @@ func TestExternal(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 
-	// No server yet; then one that knows another ledger only.
+	// First there is no server, and then a server that is configured for another ledger.
 	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).says(t, "effectd nats-config --data "+dir, "effectd init --data "+dir+" --nats nats://127.0.0.1:1", "replicas: 1 in "+dir)
 	config := do("nats-config", "--store", t.TempDir()).want(t, 0).out
 	_, foreign := startNATS(t, effectd(t, "nats-config", "--data", ledgerDir(t), "--store", t.TempDir()).want(t, 0).out)
@@ -78,7 +79,7 @@ func TestExternal(t *testing.T) {
 		t.Errorf("init: %s", r.out)
 	}
 	if again := do("nats-config").want(t, 0).out; !strings.Contains(config, again[strings.Index(again, "accounts {"):]) {
-		t.Error("the keys are not those of the unfinished init")
+		t.Error("the keys from the unfinished init were not reused")
 	}
 	do("init", "--nats", url).want(t, 1).says(t, "already exists")
 
@@ -111,7 +112,7 @@ func TestExternal(t *testing.T) {
 	do("doctor").want(t, 0)
 	do("rebuild", "--nats", url, "--nkey", key).want(t, 0)
 
-	// Another ledger is refused there, with the key too, and changes nothing.
+	// Creating a second ledger on the server fails, even with the key, and changes nothing.
 	other := filepath.Join(t.TempDir(), "other")
 	for range 2 {
 		effectd(t, "init", "--data", other, "--nats", url, "--nkey", key).want(t, 1).says(t, "stream exists", "another ledger")
@@ -123,11 +124,11 @@ func TestExternal(t *testing.T) {
 	do("serve", "--nats", url, "--nkey", key).want(t, 1).says(t, "cannot use the NATS server for this ledger")
 }
 
-// awaitLeader waits until the ledger's status comes from a node that leads and dispatches. flags
-// say how to reach the ledger.
+// awaitLeader waits until a dispatching leader reports the ledger's status. flags specify how to
+// connect.
 func awaitLeader(t *testing.T, flags ...string) {
 	t.Helper()
-	eventually(t, "a node leads", func() bool {
+	eventually(t, "a node is the leader", func() bool {
 		r := effectd(t, append([]string{"ledger", "status", "--json"}, flags...)...)
 		status := object[wire.Status](t, r)
 		return r.code == 0 && !status.Standby && status.Dispatching

@@ -20,23 +20,23 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A node that was killed leaves node.json behind: commands say so, verify reads
-// the directory at rest, and the next node starts.
+// A killed node leaves node.json behind. Commands report the kill, verify reads the stopped
+// directory, and the next node starts normally.
 func TestKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
 	if code := serveProcess(t, dir).signal(t, syscall.SIGKILL); code == 0 {
-		t.Fatal("it was not killed")
+		t.Fatal("the node exited with code 0 instead of being killed")
 	}
 	if !exists(filepath.Join(dir, "node.json")) {
-		t.Fatal("node.json is gone: this test shows nothing")
+		t.Fatal("node.json is missing, so this test proves nothing")
 	}
 	effectd(t, "list", "--data", dir).want(t, 4).says(t, "killed", "effectd serve")
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, "killed") {
 		t.Error(r.out)
 	}
-	if r := effectd(t, "user", "add", "later", "--role", "auditor", "--data", dir).want(t, 0); !strings.Contains(r.out, "next effectd serve") {
+	if r := effectd(t, "user", "add", "later", "--role", "auditor", "--data", dir).want(t, 0); !strings.Contains(r.out, "when the node next starts") {
 		t.Error(r.out)
 	}
 	effectd(t, "verify", "--data", dir).want(t, 0)
@@ -44,11 +44,11 @@ func TestKilled(t *testing.T) {
 	effectd(t, "ledger", "status", "--as", "later", "--data", dir).want(t, 0)
 }
 
-// Who reads a node's log may stand still, or go: the node does neither.
+// A node keeps running if the reader of its log output stalls or exits.
 func TestNobodyReadsTheLog(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	for name, gone := range map[string]bool{"stands still": false, "is gone": true} {
+	for name, gone := range map[string]bool{"reader stalls": false, "reader exits": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := ledgerDir(t)
 			read, write, err := os.Pipe()
@@ -66,7 +66,8 @@ func TestNobodyReadsTheLog(t *testing.T) {
 			if gone {
 				read.Close()
 			}
-			if err := cmd.Process.Signal(syscall.SIGHUP); err != nil { // it says that it has reloaded
+			// makes the node log a reload
+			if err := cmd.Process.Signal(syscall.SIGHUP); err != nil {
 				t.Fatal(err)
 			}
 			effectd(t, "task", "open", "x", "--data", dir).want(t, 0)
@@ -77,7 +78,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 	}
 }
 
-// stuff fills a pipe.
+// fillPipe writes to a pipe until it is full.
 func stuff(t *testing.T, pipe *os.File) {
 	t.Helper()
 	err := pipe.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
@@ -89,7 +90,7 @@ func stuff(t *testing.T, pipe *os.File) {
 	}
 }
 
-// An untrusted ledger is served for reading, says why, and is exit code 4.
+// An untrusted ledger serves reads and reports the reason, and its status has exit code 4.
 func TestUntrusted(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -115,7 +116,7 @@ func TestUntrusted(t *testing.T) {
 	}
 }
 
-// theBlock is the one message block of the log of a node at rest.
+// logBlock returns the only message block of a stopped node's log.
 func theBlock(t *testing.T, dir string) string {
 	blocks, err := filepath.Glob(filepath.Join(dir, "nats", "jetstream", "*", "streams", "EFFECTS", "msgs", "*.blk"))
 	if err != nil || len(blocks) != 1 {
@@ -124,7 +125,7 @@ func theBlock(t *testing.T, dir string) string {
 	return blocks[0]
 }
 
-// flip changes one bit of the entry that holds a text.
+// flipBit flips one bit in the entry that contains text.
 func flip(t *testing.T, block, text string) {
 	body, err := os.ReadFile(block)
 	if err != nil {
@@ -132,7 +133,7 @@ func flip(t *testing.T, block, text string) {
 	}
 	at := bytes.Index(body, []byte(text))
 	if at < 0 {
-		t.Fatal("the entry is not there")
+		t.Fatal("the block does not contain the text")
 	}
 	body[at] ^= 1
 	if err := os.WriteFile(block, body, 0o600); err != nil {
@@ -140,8 +141,8 @@ func flip(t *testing.T, block, text string) {
 	}
 }
 
-// A log that the server would cut short: verify says that the anchor has seen
-// more, leaves the evidence as it is, and rebuild gives up no projection for it.
+// The NATS server would truncate this damaged log. verify reports that the anchor is ahead and
+// leaves the store unchanged, and rebuild refuses to discard the projection.
 func TestCutLog(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -170,7 +171,7 @@ func TestCutLog(t *testing.T) {
 	effectd(t, "doctor", "--data", dir).want(t, 1)
 }
 
-// A flipped bit in the store: verify names the position and does not succeed.
+// verify fails on a flipped bit in the store, and reports its position.
 func TestDamaged(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -184,7 +185,7 @@ func TestDamaged(t *testing.T) {
 	}
 }
 
-// The line that a node begins with says where its health is, also where it picked the port.
+// A node's first line contains the address of its health endpoints, even if it picked the port.
 func TestServeSaysWhereHealthIs(t *testing.T) {
 	t.Parallel()
 	node := invocation{}.start(t, "serve", "--data", ledgerDir(t), "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0")

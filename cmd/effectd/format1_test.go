@@ -14,9 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// TestFirstFormat: what version 0.1.0 stored opens, and all that it knew is as it was.
-// testdata/format1.tgz holds a ledger that the program of commit 4532134 made, with an
-// export, a passport, and what it answered about effects and tasks.
+// A ledger of version 0.1.0 opens with its state unchanged. testdata/format1.tgz contains a ledger
+// written by commit 4532134, with an export, a passport, and that version's replies about effects
+// and tasks.
 func TestFirstFormat(t *testing.T) {
 	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { saysTheSame(t, firstLedger(t)) })
@@ -27,7 +27,7 @@ func TestFirstFormat(t *testing.T) {
 	})
 }
 
-// saysTheSame holds a ledger of version 0.1.0 against what that version said of it.
+// checkFirstLedger compares a ledger of version 0.1.0 with the replies of that version.
 func saysTheSame(t *testing.T, dir string) {
 	ledger, file := filepath.Join(dir, "ledger"), func(name string) string { return filepath.Join(dir, name) }
 	const digest = "031e7f0a731b6cfde01647e20a57b2982e317e1a60b6f1d9f71a36ffcfcf87a7"
@@ -38,9 +38,10 @@ func saysTheSame(t *testing.T, dir string) {
 
 	node := serve(t, ledger)
 	if s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", ledger).want(t, 0)); s.Format != events.NewestLogFormat {
-		t.Errorf("one embedded node goes over to the newest format at its start, not to %d", s.Format)
+		t.Errorf("a single embedded node must upgrade its log at startup, but the format is %d", s.Format)
 	}
-	// The same request is the same effect, and is not sent again: nobody serves its address.
+	// A repeated request finds its effect. Nothing serves the operation's address, so a second send
+	// could not succeed.
 	effectd(t, "submit", "--data", ledger, "--task", "office", "--operation", "charge", "--run-id", "monday", "--causal-id", "paid",
 		"--wait", "terminal", `{"account":"acct-1","amount":700}`).want(t, 0).prints(t, "succeeded", "repeat")
 
@@ -49,7 +50,7 @@ func saysTheSame(t *testing.T, dir string) {
 	}
 	readJSON(t, file("list.json"), &listed)
 	if len(listed.Items) != 6 {
-		t.Fatalf("%d effects are in the list", len(listed.Items))
+		t.Fatalf("the fixture has %d effects", len(listed.Items))
 	}
 	for _, was := range listed.Items {
 		id := was["effect_id"].(string)
@@ -64,8 +65,8 @@ func saysTheSame(t *testing.T, dir string) {
 	effectd(t, "verify", "--data", ledger).want(t, 0).prints(t, "Every rule holds.")
 }
 
-// What is left of such a ledger goes on, too: the gap is said in the newest format, before
-// anything else is written.
+// A ledger of version 0.1.0 can be recovered with --accept-loss. The gap is recorded in the newest
+// format, before any other entry.
 func TestFirstFormatAfterLoss(t *testing.T) {
 	t.Parallel()
 	dir := firstLedger(t)
@@ -81,7 +82,7 @@ func TestFirstFormatAfterLoss(t *testing.T) {
 	}
 	for _, x := range object[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", fresh).want(t, 0)).Items {
 		if !x.State.Terminal() && x.State != wire.StateUnknown {
-			t.Errorf("%s is %s, and may have been sent since", x.EffectID, x.State)
+			t.Errorf("%s is %s, want unknown because it may have been sent after the export", x.EffectID, x.State)
 		}
 	}
 	end(t, node)
@@ -93,7 +94,7 @@ func firstLedger(t *testing.T) string {
 	return unpacked(t, "format1.tgz")
 }
 
-// unpacked extracts an archive in testdata into a new directory.
+// unpackFixture extracts an archive in testdata into a new directory.
 func unpacked(t *testing.T, name string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -103,8 +104,8 @@ func unpacked(t *testing.T, name string) string {
 	return dir
 }
 
-// Who had a name in a log of version 0.1.0 keeps what is under it after the upgrade, also with
-// a key that was changed before. Who gets the name later does not.
+// A user in a log of version 0.1.0 keeps their tasks and effects after the upgrade, even if their
+// key was rotated first. A new user with the same name does not inherit them.
 func TestUsersOfFirstFormat(t *testing.T) {
 	t.Parallel()
 	ledger := filepath.Join(firstLedger(t), "ledger")
@@ -112,7 +113,7 @@ func TestUsersOfFirstFormat(t *testing.T) {
 	repeat := []string{"submit", "--task", "office", "--operation", "charge", "--run-id", "monday", "--causal-id", "paid", `{"account":"acct-1","amount":700}`}
 	do("user", "rotate", "producer").want(t, 0)
 	if text, err := os.ReadFile(filepath.Join(ledger, "users.yaml")); err != nil || strings.Contains(string(text), "user_id") {
-		t.Errorf("version 0.1.0 cannot read the users any more: %v\n%s", err, text)
+		t.Errorf("version 0.1.0 could no longer read users.yaml: %v\n%s", err, text)
 	}
 	node := serve(t, ledger)
 	do("task", "get", "office", "--as", "producer").want(t, 0).prints(t, "main/producer")
@@ -136,7 +137,7 @@ func decoded(t *testing.T, r ran) (is map[string]any) {
 	return is
 }
 
-// keeps holds that everything that was said is still said, whatever is new beside it.
+// wantSubset checks that every member of was has the same value in is. New members are allowed.
 func keeps(t *testing.T, what string, was, is any) {
 	t.Helper()
 	if members, ok := was.(map[string]any); ok {
@@ -146,7 +147,8 @@ func keeps(t *testing.T, what string, was, is any) {
 		}
 		return
 	}
-	if !reflect.DeepEqual(was, is) && !strings.HasSuffix(what, ".position") { // of the answer
-		t.Errorf("%s: %v was %v", what, is, was)
+	// the reply's position advances
+	if !reflect.DeepEqual(was, is) && !strings.HasSuffix(what, ".position") {
+		t.Errorf("%s: got %v, want %v", what, is, was)
 	}
 }

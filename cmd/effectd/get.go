@@ -9,40 +9,40 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// getCmd shows one effect. With --wait the exit code speaks of its outcome.
+// getCmd shows one effect. With --wait, the exit code reflects the effect's outcome.
 type getCmd struct {
 	target
 	effectRef
-	Wait        string        `enum:"none,admitted,terminal" default:"none" placeholder:"none|admitted|terminal" help:"Wait until it is admitted or its end is known (terminal)."`
-	Timeout     time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, for the end 20s)."`
-	MinPosition string        `name:"min-position" placeholder:"SEQ.N" help:"Answer from this position of the log or later."`
+	Wait        string        `enum:"none,admitted,terminal" default:"none" placeholder:"none|admitted|terminal" help:"Wait until the effect is admitted, or until it has a result (terminal)."`
+	Timeout     time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
+	MinPosition string        `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
 	asOf
 }
 
 // Run implements the command.
 func (c *getCmd) Run(e *env) error {
 	if c.AsOf != "" {
-		return c.past(e)
+		return c.runAsOf(e)
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		r := c.named()
+		r := c.getRequest()
 		r.Wait, r.TimeoutMS, r.MinPosition = c.Wait, waitMS(c.Wait, c.Timeout), c.MinPosition
 		x, err := l.Get(ctx, r)
-		// A read is done when it is answered; only an unknown outcome shows anyhow.
-		return e.effect(&x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
+		// Without --wait, a successful read exits with 0 unless the outcome is unknown.
+		return e.showEffect(&x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
 	})
 }
 
-// past shows the effect as it was at a point of the log.
-func (c *getCmd) past(e *env) error {
-	then, damage, err := c.then(e, c.target)
+// runAsOf shows the effect as it was at a point of the log.
+func (c *getCmd) runAsOf(e *env) error {
+	snapshot, damage, err := c.loadState(e, c.target)
 	if err != nil {
 		return err
 	}
-	x, refusal := then.Find(c.tenant(), c.named())
+	x, refusal := snapshot.Find(c.tenant(), c.getRequest())
 	if refusal != nil {
 		return refusal
 	}
-	e.show(x, func(p *page) { effectPage(p, x, then.Time.Time()) })
-	return e.damaged(damage)
+	e.show(x, func(p *page) { effectPage(p, x, snapshot.Time.Time()) })
+	return e.reportDamage(damage)
 }

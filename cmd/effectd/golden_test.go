@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 var (
 	goldenNow = time.Date(2026, 3, 1, 12, 0, 10, 0, time.UTC)
@@ -59,7 +59,7 @@ func waitingEffect() *wire.Effect {
 
 func goldenPending() *wire.Pending {
 	return &wire.Pending{EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", Operation: "charge", Resource: "account/alice",
-		Exposed: events.Raw(`{"account":"alice","amount":150000,"note":"` + "\u202e" + `first\u001b[2Jand a text that is long enough to be shortened"}`), Reason: "more than 100.00 is looked at by a person",
+		Exposed: events.Raw(`{"account":"alice","amount":150000,"note":"` + "\u202e" + `first\u001b[2Jand a text that is long enough to be shortened"}`), Reason: "charges above 100.00 need approval",
 		Preview: events.Raw(`{"balance":120000,"name":"` + "\u202e" + `Alice"}`), Previewed: &events.Previewed{At: goldenAt(-time.Minute), Guarantees: "nothing", CheckedAgain: "the balance, by the service"},
 		Budget:    map[events.Unit]wire.BudgetChange{"usd_cents": {Before: 100000, After: -50000}, "calls": {Before: 9, After: 8}, "effects": {Before: 1000, After: 999}},
 		ExpiresAt: goldenAt(4*time.Minute + 10*time.Second)}
@@ -71,11 +71,11 @@ func goldenStatement() *policy.Statement {
 		Approver: "main/approver", IssuedAt: goldenAt(0)}
 }
 
-func goldenSteps() []step {
+func goldenSteps() []timelineEvent {
 	at := func(d time.Duration, data events.Data, by events.Actor) events.Event {
 		return events.Event{Type: data.Type(), Data: data, Actor: by, Time: goldenAt(d), Operation: "charge", TaskID: "shop"}
 	}
-	return []step{
+	return []timelineEvent{
 		{events.Position{Seq: 12}, at(0, events.Prepared{Binding: events.Binding{Resource: "account/alice", MaxCost: events.Amounts{"usd_cents": 1200}}}, "main/producer")},
 		{events.Position{Seq: 12, Index: 1}, at(0, events.Permitted{Permit: events.Permit{Authorization: events.Authorization{Kind: events.AuthorizationPolicy, PolicyRevision: 1}}}, events.SystemActor)},
 		{events.Position{Seq: 12, Index: 2}, at(0, events.Admitted{Reservation: []events.ReservationLine{{TaskID: "shop", Unit: "usd_cents", Amount: 1200}}}, "main/producer")},
@@ -163,15 +163,15 @@ func TestTables(t *testing.T) {
 	}
 }
 
-// A list of nothing says so, and is no table without rows.
+// An empty list prints a message instead of a table without rows.
 func TestEmptyLists(t *testing.T) {
 	t.Parallel()
 	for says, write := range map[string]func(*page){
-		"no effects":                 func(p *page) { effectRows(p, nil, goldenNow) },
-		"no tasks":                   func(p *page) { treeRows(p, nil, goldenNow) },
-		"nothing waits for approval": func(p *page) { pendingRows(p, nil, goldenNow) },
-		"no operations":              func(p *page) { operationRows(p, nil) },
-		"no denials":                 func(p *page) { denialRows(p, nil) },
+		"no effects":                          func(p *page) { effectRows(p, nil, goldenNow) },
+		"no tasks":                            func(p *page) { treeRows(p, nil, goldenNow) },
+		"no effects are waiting for approval": func(p *page) { pendingRows(p, nil, goldenNow) },
+		"no operations":                       func(p *page) { operationRows(p, nil) },
+		"no denials":                          func(p *page) { denialRows(p, nil) },
 	} {
 		var b bytes.Buffer
 		p := newPage(&b)
@@ -214,8 +214,7 @@ func TestDuration(t *testing.T) {
 	}
 }
 
-// M4: a claim that does not hold says what was expected and what was found, and
-// fails the demo.
+// M4: a false claim prints the expected and the actual value, and fails the demo.
 func TestFalseClaim(t *testing.T) {
 	t.Parallel()
 	var out, errs bytes.Buffer

@@ -40,10 +40,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// longest bounds every wait in these tests. It detects hangs, and does not measure speed.
+// waitTimeout bounds every wait in these tests. It detects hangs, and does not measure speed.
 const longest = 5 * time.Minute
 
-// eventually polls until ok returns true, and fails the test if that takes longer than [longest].
+// eventually polls until ok returns true, and fails the test after [waitTimeout].
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(longest); !ok(); time.Sleep(20 * time.Millisecond) {
@@ -94,7 +94,7 @@ func (testProcess) requestReload(node nodefile.Info) error {
 	return nil
 }
 
-// An invocation describes the surroundings of a command that runs in process.
+// An invocation describes the environment of a command that runs in process.
 type invocation struct {
 	stdin string
 	env   map[string]string
@@ -163,7 +163,7 @@ func serveArgs(dir string, more []string) []string {
 	return append([]string{"serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"}, more...)
 }
 
-// served is a command that runs in the background, in process or as a child process.
+// A backgroundCmd is a command that runs in the background, in process or as a child process.
 type served struct {
 	cmd       *exec.Cmd          // nil in process
 	interrupt context.CancelFunc // nil for a child process
@@ -257,7 +257,7 @@ func (b *syncBuffer) String() string {
 	return b.text.String()
 }
 
-// ledgerDir is a fresh ledger.
+// ledgerDir creates a ledger and returns its data directory.
 func ledgerDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")

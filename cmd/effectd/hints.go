@@ -17,23 +17,23 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// names are what a command was about, by the words that hints have for it: EFFECT, TASK. So
-// what to do next can be typed as it is printed.
-type names map[string]string
+// placeholders maps the placeholders in hints, such as EFFECT and TASK, to the current command's
+// values, so that the user can run a hint as printed.
+type placeholders map[string]string
 
-// hintWords are the words of arguments and flags.
-var hintWords = map[string]string{"effect": "EFFECT", "task": "TASK", "parent": "PARENT", "operation": "OPERATION", "run": "RUN", "run-id": "RUN", "causal-id": "ID"}
+// placeholderByArg maps the names of arguments and flags to their placeholders.
+var placeholderByArg = map[string]string{"effect": "EFFECT", "task": "TASK", "parent": "PARENT", "operation": "OPERATION", "run": "RUN", "run-id": "RUN", "causal-id": "ID"}
 
-// named is what the command was given, and what became known on the way.
-func (e *env) named(x *wire.Effect) names {
-	n := names{}
+// placeholders returns the values from the command line and, if x is not nil, from the effect.
+func (e *env) placeholders(x *wire.Effect) placeholders {
+	n := placeholders{}
 	if e.command != nil {
 		n["COMMAND"] = strings.TrimPrefix(e.command.FullPath(), "effectd ")
 		for _, v := range e.command.Positional {
-			n.take(v)
+			n.setFromArg(v)
 		}
 		for _, f := range e.command.Flags {
-			n.take(f.Value)
+			n.setFromArg(f.Value)
 		}
 	}
 	if n["EFFECT"] == "" && n["RUN"] != "" && n["ID"] != "" {
@@ -45,33 +45,33 @@ func (e *env) named(x *wire.Effect) names {
 		n.set("RUN", string(x.RunID))
 		n.set("ID", string(x.CausalID))
 	}
-	if e.producer != "" { // who asked, and may have to become a holder
+	if e.producer != "" { // the requester, who may need to become a holder
 		n["TENANT/NAME"] = string(e.producer)
 	}
 	return n
 }
 
-func (n names) take(v *kong.Value) {
+func (n placeholders) setFromArg(v *kong.Value) {
 	if v.Name == "version" && v.Target.Kind() == reflect.Int64 && v.Target.Int() != 0 {
 		n["VERSION"] = fmt.Sprintf("v%d", v.Target.Int())
 	}
-	if word := hintWords[v.Name]; word != "" && v.Target.Kind() == reflect.String {
+	if word := placeholderByArg[v.Name]; word != "" && v.Target.Kind() == reflect.String {
 		n.set(word, v.Target.String())
 	}
 }
 
-// set keeps a value as a shell takes it.
-func (n names) set(word, value string) {
+// set stores a shell-quoted value, unless it is empty.
+func (n placeholders) set(word, value string) {
 	if value != "" {
 		n[word] = shellWord(value)
 	}
 }
 
-var hintWord = regexp.MustCompile(`\b(TENANT/NAME|[A-Z]+)\b`)
+var placeholderPattern = regexp.MustCompile(`\b(TENANT/NAME|[A-Z]+)\b`)
 
-// in puts the names into a hint; what is not known stays a word.
-func (n names) in(hint string) string {
-	return hintWord.ReplaceAllStringFunc(hint, func(word string) string {
+// expand substitutes the values into a hint. A placeholder without a value is left unchanged.
+func (n placeholders) expand(hint string) string {
+	return placeholderPattern.ReplaceAllStringFunc(hint, func(word string) string {
 		if value := n[word]; value != "" {
 			return value
 		}
@@ -79,74 +79,77 @@ func (n names) in(hint string) string {
 	})
 }
 
-// namedBy says which word stands for what a field of a request names.
-var namedBy = map[string]string{"effect_id": "EFFECT", "task_id": "TASK", "under": "TASK", "parent": "PARENT", "operation": "OPERATION", "run_id": "RUN"}
+// placeholderByField maps the fields of a request to their placeholders.
+var placeholderByField = map[string]string{"effect_id": "EFFECT", "task_id": "TASK", "under": "TASK", "parent": "PARENT", "operation": "OPERATION", "run_id": "RUN"}
 
-// missing adds to a refusal what it is that does not exist.
-func (n names) missing(refusal *wire.Error) *wire.Error {
+// nameMissing appends the name of the missing object to a not-found error.
+func (n placeholders) nameMissing(refusal *wire.Error) *wire.Error {
 	switch refusal.Code {
 	case wire.UnknownEffect, wire.UnknownTask, wire.UnknownOperation, wire.UnknownRun:
 	default:
 		return refusal
 	}
-	name := n[namedBy[refusal.Field]]
+	name := n[placeholderByField[refusal.Field]]
 	if name == "" {
 		return refusal
 	}
 	switch refusal.Code {
 	case wire.UnknownTask:
-		n["TASK"] = name // the hint is about the missing one, also where that is the parent
+		n["TASK"] = name // the hint refers to the missing task, even if that is the parent
 	case wire.UnknownOperation:
 		name = strings.TrimSpace(name + " " + n["VERSION"])
 	}
-	said := *refusal
-	said.Message += ": " + name
-	return &said
+	detailed := *refusal
+	detailed.Message += ": " + name
+	return &detailed
 }
 
-// refuse says what went wrong, and what to do next.
+// refuse prints an error and the next step.
 func (e *env) refuse(err error, refusal *wire.Error) {
-	n := e.named(refusal.Effect)
-	said := n.missing(refusal)
+	n := e.placeholders(refusal.Effect)
+	detailed := n.nameMissing(refusal)
 	next := adviceFor(err, refusal)
-	// A directory that the user named is mistyped, and a new ledger there would hide that.
-	if next == clierr.NameDirectory && !e.namesDirectory() {
-		next += "; to make a new ledger: effectd init"
+	// If the user specified the directory, it is probably mistyped, and a new ledger would hide
+	// that.
+	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
+		next += "; to create a new ledger: effectd init"
 	}
-	e.explain(said, !errors.As(err, new(*wire.Error)), n.in(next))
+	e.printError(detailed, !errors.As(err, new(*wire.Error)), n.expand(next))
 }
 
-// namesDirectory reports whether a flag or the environment specifies the data directory.
-func (e *env) namesDirectory() bool {
-	return e.getenv("EFFECTD_DATA") != "" || slices.ContainsFunc(e.given, func(f *kong.Flag) bool { return f.Name == "data" })
+// hasDataFlag reports whether a flag or the environment specifies the data directory.
+func (e *env) hasDataFlag() bool {
+	return e.getenv("EFFECTD_DATA") != "" || slices.ContainsFunc(e.connectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
 }
 
-// asks remembers for hints who is about to ask.
-func (e *env) asks(role events.Role, who connect.Identity) {
+// rememberProducer records the requesting producer for use in hints.
+func (e *env) rememberProducer(role events.Role, who connect.Identity) {
 	if role == events.RoleProducer {
 		e.producer = events.ActorOf(who.Tenant, who.Principal)
 	}
 }
 
-// What to do next can be typed as it is printed: commands in it get the flags by which the user of this
-// one has said which ledger is meant, and who asks.
+// Commands in hints inherit the current command's connection flags, so that the user can run them
+// as printed.
 
-// naming are these flags.
-var naming = []string{"data", "config", "anchor", "as", "nats", "nkey", "tls-ca"}
+// inheritedFlagNames lists the flags that select the ledger and the user.
+var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "tls-ca"}
 
-// namedWith finds them on a command line. The directory that join makes is none to go on in until it is made.
-func namedWith(path []*kong.Path) (given []*kong.Flag) {
+// inheritedFlags returns the connection flags that are set on the command line. It skips --data for
+// join, because that directory is unusable until join succeeds.
+func inheritedFlags(path []*kong.Path) (given []*kong.Flag) {
 	joins := slices.ContainsFunc(path, func(p *kong.Path) bool { return p.Command != nil && p.Command.Name == "join" })
 	for _, p := range path {
-		if p.Flag != nil && !p.Resolved && slices.Contains(naming, p.Flag.Name) && !slices.Contains(given, p.Flag) && !(joins && p.Flag.Name == "data") {
+		if p.Flag != nil && !p.Resolved && slices.Contains(inheritedFlagNames, p.Flag.Name) && !slices.Contains(given, p.Flag) && !(joins && p.Flag.Name == "data") {
 			given = append(given, p.Flag)
 		}
 	}
 	return given
 }
 
-// usedBy are the commands that one role uses. All others are for several, or need no user.
-var usedBy = map[string]events.Role{
+// roleByCommand lists the commands that only one role uses. The other commands serve several roles
+// or need no user.
+var roleByCommand = map[string]events.Role{
 	"submit": events.RoleProducer, "prepare": events.RoleProducer, "admit": events.RoleProducer, "withdraw": events.RoleProducer,
 	"run cancel": events.RoleProducer, "run finish": events.RoleProducer, "mcp": events.RoleProducer,
 	"pending": events.RoleApprover, "approve": events.RoleApprover, "deny": events.RoleApprover,
@@ -159,29 +162,30 @@ var usedBy = map[string]events.Role{
 
 var commandInText = regexp.MustCompile(`\beffectd(?: [a-z][a-z-]*)+`)
 
-// typed completes the commands in a text for people. Lines that a difference of two files adds or takes
-// away stay as they are.
-func (e *env) typed(text string) string {
-	if len(e.given) == 0 {
+// withFlags adds the inherited flags to each command in text. It skips lines that start with + or
+// -, because they may belong to a diff.
+func (e *env) withFlags(text string) string {
+	if len(e.connectionFlags) == 0 {
 		return text
 	}
-	var said strings.Builder
+	var out strings.Builder
 	done := 0
 	for _, at := range commandInText.FindAllStringIndex(text, -1) {
 		line := strings.TrimSpace(text[strings.LastIndexByte(text[:at[0]], '\n')+1 : at[0]])
-		command, length := commandNamed(text[at[0]:at[1]])
+		command, length := parseCommand(text[at[0]:at[1]])
 		if command == nil || strings.HasPrefix(line, "+") || strings.HasPrefix(line, "-") {
 			continue
 		}
 		end := at[0] + length
-		said.WriteString(text[done:end] + e.flagsFor(command, text[end:]))
+		out.WriteString(text[done:end] + e.flagsFor(command, text[end:]))
 		done = end
 	}
-	return said.String() + text[done:]
+	return out.String() + text[done:]
 }
 
-// commandNamed is the command that a text begins with, and how long its name is; nil if there is none.
-func commandNamed(text string) (*kong.Node, int) {
+// parseCommand returns the command at the start of text and the length of its name. It returns nil
+// if text does not start with a command.
+func parseCommand(text string) (*kong.Node, int) {
 	words := strings.Split(text, " ")
 	parser, err := newParser(&cli{}, onlyCommand(words[1])...)
 	if err != nil {
@@ -205,20 +209,21 @@ func commandNamed(text string) (*kong.Node, int) {
 	return node, length
 }
 
-// flagsFor are the flags that a command needs beside those that follow it in a text.
+// flagsFor returns the inherited flags that a command needs, omitting those that already follow it
+// in the text.
 func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 	follows, _, _ = strings.Cut(follows, "effectd ")
 	follows, _, _ = strings.Cut(follows, ";")
 	if strings.HasPrefix(follows, " --help") {
 		return ""
 	}
-	role := usedBy[command.Path()]
-	another := role != "" && role != e.role()
-	for _, f := range e.given {
-		takes := func(g *kong.Flag) bool { return g.Name == f.Name && ofUser(g) == ofUser(f) }
+	role := roleByCommand[command.Path()]
+	needsOtherRole := role != "" && role != e.role()
+	for _, f := range e.connectionFlags {
+		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
 		switch {
-		case strings.Contains(follows, "--"+f.Name) || !slices.ContainsFunc(command.Flags, takes) || f.Name == "as" && another:
-		case f.Name == "nkey" && another:
+		case strings.Contains(follows, "--"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag) || f.Name == "as" && needsOtherRole:
+		case f.Name == "nkey" && needsOtherRole:
 			flags += " --nkey FILE"
 		default:
 			flags += " --" + f.Name + " " + shellWord(f.Target.String())
@@ -227,12 +232,12 @@ func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 	return flags
 }
 
-// ofUser tells the flags by which users reach a ledger from those of a node of the same name.
-func ofUser(f *kong.Flag) bool { return f.Group != nil && f.Group.Key == where }
+// isConnectionFlag distinguishes a client's connection flags from a node's flags of the same name.
+func isConnectionFlag(f *kong.Flag) bool { return f.Group != nil && f.Group.Key == connectionGroup }
 
-// role is that of who asks, as far as the command line tells.
+// role infers the caller's role from the command line.
 func (e *env) role() events.Role {
-	for _, f := range e.given {
+	for _, f := range e.connectionFlags {
 		name := f.Target.String()
 		switch f.Name {
 		case "as":
@@ -242,10 +247,10 @@ func (e *env) role() events.Role {
 		default:
 			continue
 		}
-		switch role := events.Role(name); role { // init names a user of each role like it
+		switch role := events.Role(name); role { // init names each default user after its role
 		case events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor:
 			return role
 		}
 	}
-	return usedBy[e.command.Path()]
+	return roleByCommand[e.command.Path()]
 }

@@ -13,10 +13,10 @@ import (
 // Hints about the next step for an effect. None of them may lead to a second execution.
 
 const (
-	unknownWarning = "it may have happened, so do not ask for it anew; "
-	settleHint     = "an operator states what is proven: effectd settle EFFECT"
-	queryHint      = "an operator queries the service: effectd reconcile EFFECT"
-	resubmitHint   = "an operator resends it under the same key: effectd reconcile EFFECT --method resubmit_same_key"
+	unknownWarning = "it may have happened, so do not submit it as a new request; "
+	settleHint     = "an operator can record the proven outcome: effectd settle EFFECT"
+	queryHint      = "an operator can query the service: effectd reconcile EFFECT"
+	resubmitHint   = "an operator can resend it with the same key: effectd reconcile EFFECT --method resubmit_same_key"
 )
 
 // A recovery lists the reconciliation methods that are available for unknown effects.
@@ -40,7 +40,7 @@ func (e *env) recoveryOf(effects ...wire.Effect) (r recovery) {
 	if e.ledger == nil || len(effects) == 0 {
 		return recovery{query: true}
 	}
-	registered, _ := e.ledger.Operations(e.ctx) // a hint is not worth a failure
+	registered, _ := e.ledger.Operations(e.ctx) // a failed lookup only makes the hint less specific
 	for _, x := range effects {
 		i := slices.IndexFunc(registered.Items, func(o wire.Operation) bool { return o.Name == x.Operation && o.Version == x.Version })
 		if i < 0 {
@@ -58,19 +58,20 @@ func (e *env) recoveryOf(effects ...wire.Effect) (r recovery) {
 // adviseUnknown prints the hint for an unknown effect.
 func (e *env) adviseUnknown(x *wire.Effect) {
 	if !e.json {
-		e.note("  → %s", e.named(x).in(e.recoveryOf(*x).hint()))
+		e.note("  → %s", e.placeholders(x).expand(e.recoveryOf(*x).hint()))
 	}
 }
 
-// adviseUnknowns prints the hint for a list that contains unknown effects. The caller passes those
-// that it has.
+// adviseUnknowns prints the hint for a list that contains unknown effects. The caller passes the
+// unknown effects if it has them.
 func (e *env) adviseUnknowns(effects ...wire.Effect) {
 	if e.json {
 		return
 	}
-	text := "what is unknown may have happened, so do not ask for it anew; an operator queries the services: effectd reconcile --all"
+	text := "unknown effects may have happened, so do not submit them as new requests; an operator can query the services: " +
+		"effectd reconcile --all"
 	if e.recoveryOf(effects...).resubmit {
-		text += "; or resends under the same key, where the contract allows it: effectd reconcile --all --method resubmit_same_key"
+		text += "; or resend with the same key, if the contract allows it: effectd reconcile --all --method resubmit_same_key"
 	}
 	e.note("  → %s", text)
 }
@@ -107,9 +108,9 @@ func isContradicted(x *wire.Effect) bool {
 	return len(x.Contradicted) > 0 || x.Reason == events.ReasonContradicted
 }
 
-// afterEnd returns the hint for an effect whose authority has ended. It suggests a new step only
-// if the effect provably did not happen and cannot be retried.
-func afterEnd(x *wire.Effect) string {
+// hintAfterAuthorityEnded returns the hint for an effect whose authority has ended. It suggests a
+// new step only if the effect provably did not happen and cannot be retried.
+func hintAfterAuthorityEnded(x *wire.Effect) string {
 	switch {
 	case x.State == wire.StateUnknown:
 		return recovery{query: true}.hint() // a resubmission needs valid authority
@@ -118,7 +119,7 @@ func afterEnd(x *wire.Effect) string {
 	case isContradicted(x):
 		return "this step may have taken effect after all, so do not submit it again; see the evidence: effectd get --run-id RUN --causal-id ID"
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
-		return "it was never sent; if it is still wanted, submit it under another --causal-id, with a valid task, run and operation"
+		return "it was never sent; if you still need it, submit it with a new --causal-id and a valid task, run and operation"
 	case x.State == wire.StateSettled:
 		return "see its outcome: effectd get EFFECT"
 	}
@@ -134,6 +135,6 @@ func (e *env) adviseEffect(x *wire.Effect) {
 		e.note("  → %s", next)
 	}
 	if !e.json && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
-		e.note("  → an operator can read the service's response, if it was kept: effectd response %s", x.EffectID)
+		e.note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
 	}
 }

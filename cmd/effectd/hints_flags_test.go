@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Commands in a text get the flags by which the ledger was named, where they take them.
+// Commands in a hint inherit the connection flags that they accept.
 func TestNextNamesTheLedger(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
@@ -37,8 +37,8 @@ func TestNextNamesTheLedger(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", c.args, err)
 		}
-		e := &env{command: chosen.Selected(), given: namedWith(chosen.Path)}
-		if got := e.typed(c.says); got != c.want {
+		e := &env{command: chosen.Selected(), connectionFlags: inheritedFlags(chosen.Path)}
+		if got := e.withFlags(c.says); got != c.want {
 			t.Errorf("%s: %q\nwant %q", c.args, got, c.want)
 		}
 	}
@@ -46,12 +46,12 @@ func TestNextNamesTheLedger(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := (&env{command: chosen.Selected(), given: namedWith(chosen.Path)}).typed("effectd list"); got != "effectd list --data '/a b'" {
+	if got := (&env{command: chosen.Selected(), connectionFlags: inheritedFlags(chosen.Path)}).withFlags("effectd list"); got != "effectd list --data '/a b'" {
 		t.Error(got)
 	}
 }
 
-// The manual and the hints agree on which commands are for one role alone.
+// The documentation and the hints agree on which commands belong to a single role.
 func TestWhoUsesACommand(t *testing.T) {
 	t.Parallel()
 	rows := regexp.MustCompile("(?m)^\\| `([a-z -]+)` \\| [^|]* \\| ([^|;]*[^|; ])").FindAllStringSubmatch(docPage(t, "commands.md"), -1)
@@ -65,8 +65,8 @@ func TestWhoUsesACommand(t *testing.T) {
 		default:
 			role = ""
 		}
-		if usedBy[row[1]] != role {
-			t.Errorf("%s: the manual says %q, the hints %q", row[1], row[2], usedBy[row[1]])
+		if roleByCommand[row[1]] != role {
+			t.Errorf("%s: the manual says %q, the hints %q", row[1], row[2], roleByCommand[row[1]])
 		}
 	}
 }

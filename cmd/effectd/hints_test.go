@@ -14,7 +14,7 @@ import (
 
 var hintedCommand = regexp.MustCompile(`effectd [a-z][^;,\n]*`)
 
-// What a command tells people to do next works as it is printed, from anywhere.
+// The commands in hints work as printed, from any directory.
 func TestHintsAreCommands(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -30,7 +30,7 @@ func TestHintsAreCommands(t *testing.T) {
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	submit := []string{"submit", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"alice","amount":10}`}
 	service.LoseNext()
-	unknown := effectd(t, append(submit, "--data", dir)...).want(t, 3).says(t, "may have happened, so do not ask for it anew")
+	unknown := effectd(t, append(submit, "--data", dir)...).want(t, 3).says(t, "may have happened, so do not submit it as a new request")
 	id := string(object[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", dir).want(t, 0)).Items[0].EffectID)
 	for name, c := range map[string]struct {
 		said     ran
@@ -47,14 +47,14 @@ func TestHintsAreCommands(t *testing.T) {
 	} {
 		found := hintedCommand.FindAllString(c.said.err, -1)
 		if len(found) < c.commands {
-			t.Errorf("%s names %d commands, want %d: %s", name, len(found), c.commands, c.said.err)
+			t.Errorf("%s suggests %d commands, want %d: %s", name, len(found), c.commands, c.said.err)
 		}
 		for _, command := range found {
 			run := exec.CommandContext(t.Context(), "sh", "-c", strings.Replace(command, "effectd", binary(t), 1))
 			run.Dir = t.TempDir()
 			out, _ := run.CombinedOutput()
 			text := string(out)
-			if strings.Contains(text, "not a ledger") || strings.Contains(text, "go together") || strings.Contains(text, "unknown flag") || strings.Contains(text, "forbidden:") {
+			if strings.Contains(text, "not a ledger") || strings.Contains(text, "must be used together") || strings.Contains(text, "unknown flag") || strings.Contains(text, "forbidden:") {
 				t.Errorf("%s: %s\n%s", name, command, text)
 			}
 		}

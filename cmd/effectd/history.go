@@ -31,27 +31,27 @@ func (c *historyCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		return e.history(pages)
+		return e.printHistory(pages)
 	})
 	if errors.Is(err, connect.ErrNotRunning) {
-		return c.stored(e)
+		return c.runOffline(e)
 	}
 	return err
 }
 
-func (e *env) history(pages []wire.History) error {
+func (e *env) printHistory(pages []wire.History) error {
 	if e.json {
 		for _, page := range pages {
-			e.object(page)
+			e.printJSON(page)
 		}
 		return nil
 	}
-	steps, err := opened(pages)
+	steps, err := decodeHistory(pages)
 	if err != nil {
 		return err
 	}
 	e.page(func(p *page) { timeline(p, steps) })
-	if id := unknownAfter(steps); id != "" {
+	if id := unresolvedEffect(steps); id != "" {
 		x := wire.Effect{EffectID: id}
 		if e.ledger != nil { // the hint depends on the effect's contract
 			if current, err := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: id}); err == nil {
@@ -63,8 +63,9 @@ func (e *env) history(pages []wire.History) error {
 	return nil
 }
 
-// unknownAfter is the effect of a timeline that ends without a proven outcome; else it is empty.
-func unknownAfter(steps []step) (id events.EffectID) {
+// unresolvedEffect returns the effect's id if its timeline ends unknown and unacknowledged, or else
+// "".
+func unresolvedEffect(steps []timelineEvent) (id events.EffectID) {
 	for _, s := range steps {
 		switch s.ev.Type {
 		case events.TypeUnknown:
@@ -76,12 +77,12 @@ func unknownAfter(steps []step) (id events.EffectID) {
 	return id
 }
 
-// stored reads the history from the log of a node that does not run.
-func (c *historyCmd) stored(e *env) error {
-	effect := c.named().EffectID
+// runOffline reads the history from the log of a stopped node.
+func (c *historyCmd) runOffline(e *env) error {
+	effect := c.getRequest().EffectID
 	if effect == "" {
 		var err error
-		if effect, err = c.find(e); err != nil {
+		if effect, err = c.findID(e); err != nil {
 			return err
 		}
 	}
@@ -103,15 +104,15 @@ func (c *historyCmd) stored(e *env) error {
 	if len(found.Items) == 0 && damage == nil {
 		return wire.NoSuchEffect()
 	}
-	if err := e.history([]wire.History{found}); err != nil {
+	if err := e.printHistory([]wire.History{found}); err != nil {
 		return err
 	}
-	return e.damaged(damage)
+	return e.reportDamage(damage)
 }
 
-// find reads the log up to the first event that has the effect's other name.
-func (c *historyCmd) find(e *env) (id events.EffectID, err error) {
-	r := c.named()
+// findID scans the log for the first event that matches the reference, and returns its effect id.
+func (c *historyCmd) findID(e *env) (id events.EffectID, err error) {
+	r := c.getRequest()
 	err = (&source{target: c.target}).read(e, "find", func(s *events.Stored) (bool, error) {
 		for i := range s.Events {
 			ev := &s.Events[i]
@@ -128,42 +129,42 @@ func (c *historyCmd) find(e *env) (id events.EffectID, err error) {
 	if err != nil && !errors.As(err, &damage) {
 		return "", err
 	}
-	return id, nil // history says what is damaged
+	return id, nil // the caller reports the damage
 }
 
-// step is an event of a timeline.
-type step struct {
+// A timelineEvent is an event together with its position.
+type timelineEvent struct {
 	at events.Position
 	ev events.Event
 }
 
-func opened(pages []wire.History) ([]step, error) {
-	var steps []step
+func decodeHistory(pages []wire.History) ([]timelineEvent, error) {
+	var steps []timelineEvent
 	for _, page := range pages {
 		for _, item := range page.Items {
 			ev, err := item.Open()
 			if err != nil {
 				return nil, fmt.Errorf("event at %s: %w", item.Position, err)
 			}
-			steps = append(steps, step{item.Position, ev})
+			steps = append(steps, timelineEvent{item.Position, ev})
 		}
 	}
 	return steps, nil
 }
 
-// timeline shows events with the time since the one before.
-func timeline(p *page, steps []step) {
+// timeline shows each event with the time since the previous event.
+func timeline(p *page, steps []timelineEvent) {
 	p.row("TIME", "AFTER", "EVENT", "WHAT", "BY", "POSITION")
 	for i, s := range steps {
 		after := ""
 		if i > 0 {
 			after = "+" + duration(s.ev.Time.Sub(steps[i-1].ev.Time))
 		}
-		p.row(clockTime(s.ev.Time), after, string(s.ev.Type), eventWords(&s.ev), actorWords(s.ev.Actor), s.at.String())
+		p.row(clockTime(s.ev.Time), after, string(s.ev.Type), describeEvent(&s.ev), describeActor(s.ev.Actor), s.at.String())
 	}
 }
 
-func actorWords(a events.Actor) string {
+func describeActor(a events.Actor) string {
 	if a == events.SystemActor {
 		return "the ledger"
 	}

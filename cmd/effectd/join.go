@@ -8,12 +8,12 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// joinCmd makes the directory of a further node of a ledger.
+// joinCmd creates the data directory for an additional node of a ledger.
 type joinCmd struct {
 	data
-	NATS  string `name:"nats" required:"" placeholder:"URL" help:"The NATS server that has the log."`
-	NKey  string `name:"nkey" required:"" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed of the ledger on that server."`
-	TLSCA string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file to trust the server's certificate by (default: what the system trusts)."`
+	NATS  string `name:"nats" required:"" placeholder:"URL" help:"NATS server that stores the log."`
+	NKey  string `name:"nkey" required:"" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
+	TLSCA string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: the system roots)."`
 }
 
 // Run implements the command.
@@ -23,7 +23,8 @@ func (c *joinCmd) Run(e *env) error {
 	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, Progress: bars.step})
 	bars.end()
 	if errors.Is(err, eventlog.ErrUntrusted) {
-		return clierr.Hint(err, "something is wrong with the log: nothing was made here; see what, in the directory of a node that is there: effectd verify")
+		return clierr.Hint(err, "the log failed verification, so nothing was created here; for details, run this on an "+
+			"existing node: effectd verify")
 	}
 	if err != nil {
 		return err
@@ -33,7 +34,7 @@ func (c *joinCmd) Run(e *env) error {
 		p.field("directory", joined.Data)
 		p.field("log checked", "up to "+joined.Checked.String())
 		p.line("")
-		p.line("Secrets of operations belong into " + joined.Data + "/secrets, then: effectd serve --data " + shellWord(joined.Data) + " --nats " + shellWord(c.NATS) + " --nkey " + shellWord(c.NKey))
+		p.line("Copy the operations' secrets to " + joined.Data + "/secrets, then run: effectd serve --data " + shellWord(joined.Data) + " --nats " + shellWord(c.NATS) + " --nkey " + shellWord(c.NKey))
 	})
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Each of several local errors gets a line. A line break from the ledger does not.
+// Joined local errors are printed on separate lines. A line break from the ledger is escaped.
 func TestJoinedErrors(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[string]error{

@@ -10,22 +10,23 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// keysCmd are the commands about the keys of the ledger itself.
+// keysCmd groups the commands for the ledger's own keys.
 type keysCmd struct {
 	Show   keysShowCmd   `cmd:"" default:"withargs" help:"Print the public keys of the ledger and its users."`
-	Rotate keysRotateCmd `cmd:"" help:"Put another key in the place of one of the ledger's own; what the former one signed or sealed stays good."`
+	Rotate keysRotateCmd `cmd:"" help:"Replace one of the ledger's keys. Data that the previous key signed or sealed stays valid."`
 }
 
-// keysShowCmd shows public keys; no seed ever.
+// keysShowCmd prints public keys. It never prints a seed.
 type keysShowCmd struct {
 	data
-	Ledger bool `help:"Print the ledger's public key alone: what an auditor needs."`
+	Ledger bool `help:"Print only the ledger's public key, which auditors need."`
 }
 
-// publicKeys is the answer for programs.
+// publicKeys is the command's JSON output.
 type publicKeys struct {
-	Ledger string        `json:"ledger"`           // checks signed heads, receipts and passports; empty: none here
-	Former []string      `json:"former,omitempty"` // check what was signed before it took their place
+	// verifies heads, receipts and passports; empty if this node lacks the key
+	Ledger string        `json:"ledger"`
+	Former []string      `json:"former,omitempty"` // verify signatures from before a rotation
 	Users  []events.User `json:"users"`
 }
 
@@ -46,9 +47,10 @@ func (c *keysShowCmd) Run(e *env) error {
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	case c.Ledger && h.Joined():
-		return clierr.Hint(err, "this node joined the ledger: ask on the one that init made, or copy its file")
+		return clierr.Hint(err, "this node joined an existing ledger; run the command on the node created by init, or copy "+
+			"the key file from there")
 	case c.Ledger:
-		return clierr.Hint(err, "it is made when the node starts for the first time: effectd serve")
+		return clierr.Hint(err, "the key is generated when the node first starts: effectd serve")
 	}
 	if c.Ledger {
 		e.show(keys.Ledger, func(p *page) { p.line(keys.Ledger) })
@@ -58,10 +60,10 @@ func (c *keysShowCmd) Run(e *env) error {
 		return err
 	}
 	e.show(keys, func(p *page) {
-		p.row("KEY OF", "ROLE", "PUBLIC KEY")
-		p.row("the ledger", "signs heads", cmp.Or(keys.Ledger, "none here"))
+		p.row("OWNER", "ROLE", "PUBLIC KEY")
+		p.row("the ledger", "signs heads", cmp.Or(keys.Ledger, "not on this node"))
 		for _, former := range keys.Former {
-			p.row("the ledger", "signed heads", former)
+			p.row("the ledger", "previous key", former)
 		}
 		for _, u := range keys.Users {
 			p.row(string(events.ActorOf(u.Tenant, u.Principal)), string(u.Role), u.PublicKey)

@@ -14,12 +14,12 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// keysRotateCmd changes one of the ledger's own keys.
+// keysRotateCmd replaces one of the ledger's own keys.
 type keysRotateCmd struct {
 	data
-	Key    string `arg:"" enum:"heads,payloads,ledger" help:"Which one: ${enum}."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"Of ledger: the file that the node is served with, if it is not in the data directory."`
-	Finish bool   `help:"Of ledger, on a NATS server of your own: have the new key take the place of the former one, once the server lets it in."`
+	Key    string `arg:"" enum:"heads,payloads,ledger" help:"Key to rotate: ${enum}."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"For the ledger key: the seed file that the node uses, if it is outside the data directory."`
+	Finish bool   `help:"For the ledger key on an external NATS server: switch to the new key, once the server accepts it."`
 }
 
 // Run implements the command.
@@ -33,31 +33,31 @@ func (c *keysRotateCmd) Run(e *env) error {
 	switch events.LedgerKey(c.Key) {
 	case events.KeyOfHeads:
 		changed, err = h.RotateHeads()
-		next = "give it to auditors; witnesses follow by themselves. Other nodes need a copy of " + h.HeadKeyFile()
+		next = "give the new public key to your auditors; witnesses switch automatically. Other nodes need a copy of " + h.HeadKeyFile()
 	case events.KeyOfPayloads:
 		changed, err = h.RotatePayloads()
-		next = "keep a copy of " + h.PayloadKeyFile() + " where the former one is. Other nodes need it too, and have to be reloaded"
+		next = "back up " + h.PayloadKeyFile() + " with the previous key. Copy it to the other nodes and reload them"
 	case events.KeyOfLedger:
-		changed, next, err = c.ledger(e, h)
+		changed, next, err = c.rotateLedgerKey(e, h)
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		return clierr.Hint(err, "do it on the node that has the key, after its first start")
+		return clierr.Hint(err, "run this on the node that has the key, after that node has started once")
 	}
 	if err != nil {
 		return err
 	}
-	known, inUse := false, "from the next effectd serve on"
+	known, inUse := false, "from the next start of the node"
 	if changed.Key == events.KeyOfHeads && h.Elsewhere() {
-		inUse = "once this node leads; until then the leader signs with the former key"
+		inUse = "once this node becomes the leader; until then the leader signs with the previous key"
 	}
 	if changed.PublicKey != "" && changed.Key != events.KeyOfLedger {
-		node, err := e.reloaded(h, func(nodefile.Info) bool { return true })
+		node, err := e.reloadNode(h, func(nodefile.Info) bool { return true })
 		if known = err == nil || node.Refused != ""; !known && !errors.Is(err, connect.ErrNotRunning) {
-			return clierr.Hint(err, "the key is changed; the node uses it from its next start on")
+			return clierr.Hint(err, "the key was rotated, and the node will use it after a restart")
 		}
 		if known && node.Standby && changed.Key == events.KeyOfHeads {
-			known, inUse = false, "NOT YET: this node is a standby, and the leader still signs with the former key"
-			next = "stop the other nodes until this one has taken over. Then " + next
+			known, inUse = false, "NOT YET: this node is a standby, and the leader still signs with the previous key"
+			next = "stop the other nodes until this node becomes the leader. Then " + next
 		} else if known {
 			inUse = "by the running node"
 		}
@@ -70,14 +70,14 @@ func (c *keysRotateCmd) Run(e *env) error {
 		p.field("key", c.Key)
 		p.field("public", changed.PublicKey)
 		p.field("in use", inUse)
-		p.field("next", p.next(next))
+		p.field("next", p.hint(next))
 	})
 	return nil
 }
 
-// ledger changes the key of effectd itself. A server of the owner's has to let both in before one
-// takes the place of the other.
-func (c *keysRotateCmd) ledger(e *env, h *home.Home) (changed events.KeyChanged, next string, err error) {
+// rotateLedgerKey rotates the key that nodes connect with. An external server must accept both keys
+// before the new key replaces the previous one.
+func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.KeyChanged, next string, err error) {
 	file := c.NKey
 	if file == "" {
 		if file, err = h.LedgerKeyFile(); err != nil {
@@ -88,9 +88,9 @@ func (c *keysRotateCmd) ledger(e *env, h *home.Home) (changed events.KeyChanged,
 	if err != nil {
 		return changed, "", err
 	}
-	own := !h.Elsewhere() && left == nil // the server is the node's own
-	if c.Finish && !own {
-		if err := c.letIn(e, h, h.NextLedgerKeyFile(file)); err != nil {
+	isEmbedded := !h.Elsewhere() && left == nil // the node uses its embedded server
+	if c.Finish && !isEmbedded {
+		if err := c.checkServerAccepts(e, h, h.NextLedgerKeyFile(file)); err != nil {
 			return changed, "", err
 		}
 	}
@@ -99,24 +99,27 @@ func (c *keysRotateCmd) ledger(e *env, h *home.Home) (changed events.KeyChanged,
 			return changed, "", err
 		}
 	}
-	if c.Finish || own {
+	if c.Finish || isEmbedded {
 		changed, err = h.FinishLedgerKey(file)
-		next = "start the node again"
-		if !own {
-			next = fmt.Sprintf("copy %s to the other nodes and start each node again; when all run, have the NATS servers load effectd nats-config once more, which ends the former key", file)
+		next = "restart the node"
+		if !isEmbedded {
+			next = fmt.Sprintf("copy %s to the other nodes and restart each node; when all are running, revoke the previous "+
+				"key by reloading the NATS servers with the output of effectd nats-config", file)
 		}
 		return changed, next, err
 	}
 	changed = events.KeyChanged{Key: events.KeyOfLedger}
 	changed.Former, err = home.PublicKeyOf(file)
-	return changed, "have the NATS servers load effectd nats-config again, which lets in both keys; then: effectd keys rotate ledger --finish", err
+	return changed, "reload the NATS servers with the output of effectd nats-config, so that they accept both keys; then run " +
+		"effectd keys rotate ledger --finish", err
 }
 
-// letIn refuses to finish with a key that the NATS server does not know: the next start would fail. Without
-// a node nobody says where the server is.
-func (c *keysRotateCmd) letIn(e *env, h *home.Home, next string) error {
+// checkServerAccepts fails if the NATS server rejects the new key, because the next start would
+// then fail. It skips the check if no node is running, because the server's address is then
+// unknown.
+func (c *keysRotateCmd) checkServerAccepts(e *env, h *home.Home, next string) error {
 	if _, err := os.Stat(next); errors.Is(err, os.ErrNotExist) {
-		return clierr.Hint(errors.New("no key waits to take the place of the present one"), "make it first: effectd keys rotate ledger")
+		return clierr.Hint(errors.New("no key rotation is in progress"), "start one first: effectd keys rotate ledger")
 	}
 	node, err := connect.Node(h)
 	if errors.Is(err, connect.ErrNotRunning) || err == nil && !node.External {
@@ -127,7 +130,8 @@ func (c *keysRotateCmd) letIn(e *env, h *home.Home, next string) error {
 	}
 	err = embedded.LetsIn(e.ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		return clierr.Hint(fmt.Errorf("with the new key: %w", err), "first have the NATS servers load effectd nats-config again, which lets in both keys")
+		return clierr.Hint(fmt.Errorf("connect with the new key: %w", err), "first reload the NATS servers with the output of "+
+			"effectd nats-config, so that they accept both keys")
 	}
 	return nil
 }

@@ -28,8 +28,8 @@ cost: {}
 adapter: {kind: file, root: ROOT, path: "${payload.name}.txt", content: payload.text}
 `
 
-// What was signed or sealed with a former key stays good, who knew that one learns of the next, and
-// the log says so.
+// After a rotation, data signed or sealed with the previous key stays valid. Holders of the
+// previous public key can follow to the new key, and the log records the change.
 func TestRotateKeys(t *testing.T) {
 	t.Parallel()
 	dir, notes, away := ledgerDir(t), t.TempDir(), t.TempDir()
@@ -51,12 +51,12 @@ func TestRotateKeys(t *testing.T) {
 	former, state := key(), filepath.Join(away, "witness")
 	receipt, passport := filepath.Join(away, "receipt"), filepath.Join(away, "passport")
 	watch := func() ran { t.Helper(); return do("witness", "--key", former, "--state", state, "--once") }
-	watch().want(t, 0).prints(t, "it is the first")
+	watch().want(t, 0).prints(t, "accepted as the first head")
 	do("receipt", string(first.EffectID), "--out", receipt).want(t, 0)
 
 	do("keys", "rotate", "heads").want(t, 0)
 	if key() == former {
-		t.Fatal("the ledger has its former key")
+		t.Fatal("the key did not change")
 	}
 	do("keys").want(t, 0).prints(t, former, key())
 	watch().want(t, 0).says(t, key())
@@ -66,7 +66,8 @@ func TestRotateKeys(t *testing.T) {
 		{"--head", "latest", "--key", former}, {"--head", "latest"}, {"--head", state, "--key", former}} {
 		do(append([]string{"verify"}, vouched...)...).want(t, 0)
 	}
-	do("verify", "--passport", receipt, "--key", key()).want(t, 1) // the present key vouches for no former one
+	// the current key does not endorse earlier keys
+	do("verify", "--passport", receipt, "--key", key()).want(t, 1)
 
 	do("keys", "rotate", "payloads").want(t, 0)
 	if again := object[wire.Effect](t, note("submit", "first", "one").want(t, 0)); !again.Repeat || again.EffectID != first.EffectID {
@@ -103,7 +104,7 @@ func TestRotateKeys(t *testing.T) {
 	}
 }
 
-// For a grace time a user has two keys, and signs with either.
+// During the grace period, both of a user's keys are valid.
 func TestRotateWithGrace(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -131,9 +132,9 @@ func TestRotateWithGrace(t *testing.T) {
 	second := kept("second")
 	effectd(t, "user", "rotate", "operator", "--grace", "1s", "--data", dir).want(t, 0)
 	if asks(first).code == 0 {
-		t.Error("the key before the former one is good")
+		t.Error("the key from two rotations ago is still accepted")
 	}
-	eventually(t, "the former key is refused", func() bool { return asks(second).code != 0 })
+	eventually(t, "the previous key is rejected", func() bool { return asks(second).code != 0 })
 	asks(own).want(t, 0)
 	effectd(t, "user", "rotate", "operator", "--grace", "-1s", "--data", dir).want(t, 2)
 	effectd(t, "verify", "--data", dir).want(t, 0)
@@ -142,8 +143,8 @@ func TestRotateWithGrace(t *testing.T) {
 	}
 }
 
-// On a server of its owner's the ledger has its next key once that server lets it in, also where the log was
-// moved there by hand.
+// On an external server, the ledger key's rotation finishes only once the server accepts the new
+// key. This also applies if the log was moved there manually.
 func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -168,13 +169,13 @@ func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
 	node := serve(t, dir, "--nats", url, "--nkey", key)
 	do("doctor").want(t, 0)
 
-	do("keys", "rotate", "ledger", "--finish").want(t, 1).says(t, "no key waits", "effectd keys rotate ledger")
+	do("keys", "rotate", "ledger", "--finish").want(t, 1).says(t, "no key rotation is in progress", "effectd keys rotate ledger")
 	do("keys", "rotate", "ledger").want(t, 0).prints(t, "effectd nats-config", "--finish")
-	do("keys", "rotate", "ledger", "--finish").want(t, 1).says(t, "Authorization Violation", "first have the NATS servers load effectd nats-config again")
+	do("keys", "rotate", "ledger", "--finish").want(t, 1).says(t, "Authorization Violation", "first reload the NATS servers")
 	loads(config())
 	eventually(t, "the server accepts the next key", func() bool { return do("keys", "rotate", "ledger", "--finish").code == 0 })
 	if readFile(t, key) == readFile(t, former) {
-		t.Fatal("the ledger has its former key")
+		t.Fatal("the key did not change")
 	}
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
@@ -188,7 +189,7 @@ func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the former key is good for ever: %v", err)
+			t.Fatalf("the previous key is still accepted: %v", err)
 		}
 	}
 	do("task", "open", "press", "--holder", "main/producer").want(t, 0)

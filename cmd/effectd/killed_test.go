@@ -17,8 +17,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// A killed node is at rest as soon as it holds nothing, though its process stays
-// in the table until its parent asks for it.
+// A killed node counts as stopped once its lock is released, even while its process is a zombie.
 func TestKilledNodeIsAtRest(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -31,7 +30,7 @@ func TestKilledNodeIsAtRest(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = in.Close(); _ = cmd.Wait() })
 	if line := bufio.NewScanner(out); !line.Scan() {
-		t.Fatal("it does not serve")
+		t.Fatal("the node did not start")
 	}
 	if err := cmd.Process.Signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -43,7 +42,7 @@ func TestKilledNodeIsAtRest(t *testing.T) {
 		t.Fatalf("not a zombie: %v", err)
 	}
 	effectd(t, "ledger", "status", "--data", dir).want(t, int(exitUnreachable)).says(t, "killed")
-	if r := effectd(t, "doctor", "--data", dir); !strings.Contains(r.out, "the last one was killed") {
+	if r := effectd(t, "doctor", "--data", dir); !strings.Contains(r.out, "the last node was killed") {
 		t.Error(r.out)
 	}
 	if r := effectd(t, "verify", "--data", dir).want(t, 0); !strings.Contains(r.out, "Every rule holds") {
@@ -51,8 +50,8 @@ func TestKilledNodeIsAtRest(t *testing.T) {
 	}
 }
 
-// The copy of the store that a killed command leaves is removed by the next one. What is
-// in use, or was not made by effectd, stays.
+// A command removes the store copy that a killed command left behind. It keeps copies that are in
+// use, and directories that effectd did not create.
 func TestKilledCopyIsRemoved(t *testing.T) {
 	tiertest.System(t)
 	dir, tmp := ledgerDir(t), t.TempDir()
@@ -83,7 +82,7 @@ func TestKilledCopyIsRemoved(t *testing.T) {
 			default:
 			}
 		}
-		_ = cmd.Process.Kill() // it may have ended just before
+		_ = cmd.Process.Kill() // it may already have exited
 		<-ended
 	}
 

@@ -13,16 +13,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerCmd are the commands about the ledger itself.
+// ledgerCmd groups the commands for the ledger itself.
 type ledgerCmd struct {
-	Status       ledgerStatusCmd  `cmd:"" help:"Show whether it is trusted, whether it dispatches, and how full it is."`
-	Usage        ledgerUsageCmd   `cmd:"" help:"Show what it holds, by user and operation, and what may be collected when."`
-	ConfirmPlace ledgerPlaceCmd   `cmd:"" name:"confirm-place" help:"Have a ledger go on that was copied, moved or restored, after showing what it knows."`
-	ConfirmClock ledgerConfirmCmd `cmd:"" name:"confirm-clock" help:"Trust the wall clock as it stands, after a step."`
-	Upgrade      ledgerUpgradeCmd `cmd:"" help:"Write the log in the newest format, once every node runs this version."`
+	Status       ledgerStatusCmd  `cmd:"" help:"Show whether the ledger is trusted and dispatching, and how full it is."`
+	Usage        ledgerUsageCmd   `cmd:"" help:"Show storage use by user and operation, and when records can be garbage-collected."`
+	ConfirmPlace ledgerPlaceCmd   `cmd:"" name:"confirm-place" help:"Review a copied, moved or restored ledger, and enable writes in its new location."`
+	ConfirmClock ledgerConfirmCmd `cmd:"" name:"confirm-clock" help:"Accept the current system time after a clock jump, and resume writes."`
+	Upgrade      ledgerUpgradeCmd `cmd:"" help:"Switch the log to the newest format. Every node must run this version first."`
 }
 
-// ledgerStatusCmd shows the ledger. An untrusted one is exit code 4, one with troubles 1.
+// ledgerStatusCmd shows the ledger's status. The exit code is 4 if the ledger is not trusted, and 1
+// if it reports any other trouble.
 type ledgerStatusCmd struct{ target }
 
 // Run implements the command.
@@ -34,8 +35,8 @@ func (c *ledgerStatusCmd) Run(e *env) error {
 		}
 		e.show(s, func(p *page) {
 			statusPage(p, &s)
-			for _, older := range c.olderFiles(&s) {
-				p.field("older file", older)
+			for _, older := range c.outdatedFiles(&s) {
+				p.field("outdated file", older)
 			}
 		})
 		if !s.Trusted || !s.ClockTrusted {
@@ -48,8 +49,8 @@ func (c *ledgerStatusCmd) Run(e *env) error {
 	})
 }
 
-// olderFiles says which files of the data directory the log has newer revisions of.
-func (c *ledgerStatusCmd) olderFiles(s *wire.Status) []string {
+// outdatedFiles describes the configuration files for which the log has a newer revision.
+func (c *ledgerStatusCmd) outdatedFiles(s *wire.Status) []string {
 	h, err := home.Open(c.Data, "")
 	if c.NATS != "" || err != nil || !h.HoldsFiles() {
 		return nil
@@ -57,11 +58,11 @@ func (c *ledgerStatusCmd) olderFiles(s *wire.Status) []string {
 	return datadir.OutdatedFiles(h, s)
 }
 
-// storeWords says how the log is kept.
-func storeWords(s events.Store) string {
-	synced := "an entry is on disk before it is acknowledged"
+// describeStore describes the log's replication and durability.
+func describeStore(s events.Store) string {
+	synced := "each entry is synced to disk before it is acknowledged"
 	if s.Sync == events.SyncServer {
-		synced = "an entry is on disk when the servers' sync_interval says"
+		synced = "entries are synced to disk according to the servers' sync_interval"
 	}
 	return string(s.Kind) + ", " + count(s.Replicas, "copy", "copies") + "; " + synced
 }
@@ -76,28 +77,28 @@ func statusPage(p *page, s *wire.Status) {
 	}
 	p.field("trusted", trusted)
 	if !s.ClockTrusted {
-		p.field("clock", "NOT TRUSTED: nothing is written until it is confirmed")
+		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms the clock")
 	}
 	p.field("dispatching", yesNo(s.Dispatching))
 	for _, trouble := range s.Troubles {
-		p.field("trouble", p.next(trouble))
+		p.field("trouble", p.hint(trouble))
 	}
 	for _, w := range s.Warnings {
-		p.field("warning", p.next(w))
+		p.field("warning", p.hint(w))
 	}
 	for _, h := range s.Held {
-		p.field("held", count(h.Effects, "effect", "effects")+" of "+string(h.Operation)+" by "+heldWords(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
+		p.field("held", count(h.Effects, "effect", "effects")+" of "+string(h.Operation)+" by "+describeHold(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
 	}
 	p.field("intake", display.Intake(&s.Intake))
 	p.field("signed", display.Heads(&s.Heads))
 	p.field("feed", display.Feed(&s.Feed))
 	p.field("position", s.Position.String())
 	if s.Store.Kind != "" {
-		p.field("store", storeWords(s.Store))
+		p.field("store", describeStore(s.Store))
 	}
-	p.field("log format", number(int64(max(s.Format, 1)))+p.next(upgradeWords(s.Format)))
+	p.field("log format", number(int64(max(s.Format, 1)))+p.hint(upgradeHint(s.Format)))
 	p.field("ledger time", clockTime(s.Time))
-	p.field("node", s.Node+", "+s.Program+standbyWords(s.Standby))
+	p.field("node", s.Node+", "+s.Program+standbySuffix(s.Standby))
 	if len(s.Nodes) > 1 {
 		for _, n := range s.Nodes {
 			p.field("member", display.Node(n))
@@ -105,8 +106,8 @@ func statusPage(p *page, s *wire.Status) {
 	}
 	p.field("policy", "revision "+number(s.PolicyRevision))
 	p.field("profile", s.Limits.Profile)
-	p.field("records", of(s.Usage.EffectRecords, s.Limits.EffectRecords, number))
-	p.field("live state", of(s.Usage.LiveBytes, s.Limits.LiveBytes, size))
+	p.field("records", formatUsage(s.Usage.EffectRecords, s.Limits.EffectRecords, number))
+	p.field("live state", formatUsage(s.Usage.LiveBytes, s.Limits.LiveBytes, size))
 	p.field("log", size(s.Usage.LogBytes)+" of "+size(s.Limits.LogBytes))
 	for _, state := range wire.States() {
 		if n := s.Effects[state]; n > 0 {
@@ -115,7 +116,7 @@ func statusPage(p *page, s *wire.Status) {
 	}
 }
 
-// ledgerConfirmCmd lets writes go on after the wall clock stepped.
+// ledgerConfirmCmd resumes writes after the wall clock has jumped.
 type ledgerConfirmCmd struct{ target }
 
 // Run implements the command.
@@ -123,7 +124,7 @@ func (c *ledgerConfirmCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := client.Call[wire.EmptyRequest, wire.ClockReply](ctx, l, wire.LedgerConfirm, wire.EmptyRequest{})
 		if err != nil {
-			return changed(err)
+			return markMayBeDone(err)
 		}
 		e.show(r, func(p *page) {
 			p.field("ledger time", clockTime(r.Time))
@@ -133,15 +134,15 @@ func (c *ledgerConfirmCmd) Run(e *env) error {
 	})
 }
 
-// upgradeWords says what to do about a log in an earlier format.
-func upgradeWords(format int) string {
+// upgradeHint returns the next step for a log in an older format, or "".
+func upgradeHint(format int) string {
 	if format < events.NewestLogFormat {
-		return "; once every node runs this version: effectd ledger upgrade"
+		return "; to upgrade once every node runs this version: effectd ledger upgrade"
 	}
 	return ""
 }
 
-// ledgerUpgradeCmd has the log go on in the newest format.
+// ledgerUpgradeCmd switches the log to the newest format.
 type ledgerUpgradeCmd struct{ target }
 
 // Run implements the command.
@@ -149,18 +150,19 @@ func (c *ledgerUpgradeCmd) Run(e *env) error {
 	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](ctx, l, wire.LedgerUpgrade, wire.EmptyRequest{})
 		if err != nil {
-			return changed(err)
+			return markMayBeDone(err)
 		}
 		e.show(r, func(p *page) { p.field("log format", number(int64(r.Format))) })
 		return nil
 	})
 	if errors.Is(err, client.ErrDenied) {
-		return clierr.Hint(err, "act as an operator; if the server has the configuration that an earlier version printed, print it again and have the server load it: effectd nats-config")
+		return clierr.Hint(err, "run this as an operator; if an earlier version generated the NATS server's configuration, "+
+			"regenerate and reload it: effectd nats-config")
 	}
 	return err
 }
 
-func standbyWords(standby bool) string {
+func standbySuffix(standby bool) string {
 	if standby {
 		return ", standby"
 	}

@@ -17,15 +17,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerPlaceCmd has a ledger go on where it is now. It shows the rules first: what was changed
-// since the copy was taken is not in it.
+// ledgerPlaceCmd enables writes to a ledger in its current location. It also shows the users, tasks
+// and policy, because a copy lacks any changes made after it was taken.
 type ledgerPlaceCmd struct {
 	target
-	Allow []string `placeholder:"OPERATION" help:"Take new effects of this operation, though its service may do again what is missing in the history. May be repeated."`
-	Show  bool     `help:"Only show what would be confirmed."`
+	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though its service may repeat effects that are missing from the log. Can be repeated."`
+	Show  bool     `help:"Show what would be confirmed, without confirming it."`
 }
 
-// confirmedPlace is what the command answers.
+// confirmedPlace is the command's JSON output.
 type confirmedPlace struct {
 	embedded.ConfirmedPlace
 	Confirmed bool              `json:"confirmed"`
@@ -34,7 +34,7 @@ type confirmedPlace struct {
 	Policy    string            `json:"policy"`
 	Tasks     []wire.TenantTask `json:"tasks"`
 
-	allowed []string // operations that the command named
+	allowed []string // the operations passed to --allow
 }
 
 // Run implements the command.
@@ -44,12 +44,12 @@ func (c *ledgerPlaceCmd) Run(e *env) error {
 		return err
 	}
 	from := source{target: c.target}
-	now, damage, err := from.moment(e, "", "")
+	now, damage, err := from.stateAt(e, "", "")
 	if err != nil {
 		return err
 	}
 	if damage != nil {
-		return e.damaged(damage)
+		return e.reportDamage(damage)
 	}
 	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show}
 	node, err := connect.Node(h)
@@ -71,19 +71,19 @@ func (c *ledgerPlaceCmd) Run(e *env) error {
 	if c.Show {
 		return nil
 	}
-	return e.placeTaken(h)
+	return e.waitUntilResumed(h)
 }
 
-// placeTaken has the running node go on, and waits until it does.
-func (e *env) placeTaken(h *home.Home) error {
+// waitUntilResumed signals the running node to resume writes, and waits until it has.
+func (e *env) waitUntilResumed(h *home.Home) error {
 	node, err := connect.Node(h)
 	if err == nil {
-		err = e.hangUp(h, node)
+		err = e.signalReload(h, node)
 	}
 	if errors.Is(err, connect.ErrNotRunning) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, reloadTime)
+	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
 	defer cancel()
 	for {
 		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && (node.External || !h.Unsaid()) {
@@ -91,25 +91,25 @@ func (e *env) placeTaken(h *home.Home) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the place is confirmed, and the running node does not go on yet; see its log: %w", errors.Join(ctx.Err(), err))
+			return fmt.Errorf("the location is confirmed, but the running node has not resumed yet; check its log: %w", errors.Join(ctx.Err(), err))
 		case <-time.After(50 * time.Millisecond):
 		}
-		if err != nil { // it was starting
+		if err != nil { // the node was still starting
 			if node, err = connect.Node(h); err == nil {
-				err = e.hangUp(h, node)
+				err = e.signalReload(h, node)
 			}
 		}
 	}
 }
 
-// placePage shows what the ledger knows, and what follows from what it does not.
+// placePage shows the ledger's last known state and the consequences of any missing history.
 func placePage(p *page, r *confirmedPlace, now time.Time) {
 	p.field("place", r.Place)
 	p.field("log ends", r.Position.String()+", "+now.UTC().Format(time.RFC3339))
 	for i, u := range r.Users {
 		p.row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+string(u.Role))
 	}
-	for _, tenant := range tenantsOf(r.Tasks) {
+	for _, tenant := range groupByTenant(r.Tasks) {
 		p.line("")
 		if tenant.name != "main" {
 			p.line("Tenant " + string(tenant.name))
@@ -117,38 +117,38 @@ func placePage(p *page, r *confirmedPlace, now time.Time) {
 		treeRows(p, tenant.tasks, now)
 	}
 	p.line("")
-	p.line("The policy:")
+	p.line("Policy:")
 	for line := range strings.Lines(r.Policy) {
 		if text := strings.TrimSpace(line); text != "" && !strings.HasPrefix(text, "//") {
 			p.line("  " + strings.TrimRight(line, "\n"))
 		}
 	}
 	p.line("")
-	p.line("This is what the log knew at its end. What was changed since then has to be changed again.")
+	p.line("This is the state at the end of the log. If users, tasks or the policy changed after that, apply those changes again.")
 	if r.Reason != "" {
-		p.line("Asked because " + r.Reason + ".")
+		p.line("Confirmation is required because " + r.Reason + ".")
 	}
 	if r.HistoryMissing {
-		p.line("What was done since " + clockTime(r.Since) + " is not in the log. Ask the services what they did since then, and do not ask for it again.")
-		p.line(count(r.Unknown, "effect was", "effects were") + " open, and may have been sent: unknown from now on, and never sent here.")
+		p.line("The log has no record of effects after " + clockTime(r.Since) + ". Check the services for effects since then, and do not submit them again.")
+		p.line(count(r.Unknown, "effect was", "effects were") + " open and may have been sent. Open effects become unknown, and this ledger never sends them.")
 	}
 	if r.HeadKey != "" {
-		p.line("Signed heads have a new public key; give it to your witnesses and auditors, and to the ledger's other nodes the file keys/heads.key: " + r.HeadKey)
+		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes, and give this public key to your witnesses and auditors: " + r.HeadKey)
 	}
 	if len(r.Refused) > 0 {
 		names := make([]string, len(r.Refused))
 		for i, n := range r.Refused {
 			names[i] = string(n)
 		}
-		p.line("No new effects, since the service may do the same again: " + strings.Join(names, ", ") + ". Allow one with --allow NAME.")
+		p.line("These operations accept no new effects, because their services could repeat a lost effect: " + strings.Join(names, ", ") + ". To accept that risk, pass --allow NAME.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
-		p.line("New effects until " + clockTime(r.Until[name]) + " only, since the service may have forgotten by then what it did: " + string(name) + ". Allow it beyond that with --allow " + string(name) + ".")
+		p.line("Operation " + string(name) + " accepts new effects only until " + clockTime(r.Until[name]) + ", because its service may then forget the idempotency keys of lost effects. To accept that risk, pass --allow " + string(name) + ".")
 	}
 	if len(r.allowed) > 0 {
-		p.line("New effects as before, since you allow it: " + strings.Join(r.allowed, ", ") + ".")
+		p.line("These operations accept new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
 	}
 	if r.Confirmed {
-		p.line("Confirmed: this ledger goes on here. No other copy of it may.")
+		p.line("Confirmed: the ledger continues in this location. Do not run any other copy of it.")
 	}
 }

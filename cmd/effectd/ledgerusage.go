@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerUsageCmd shows what the ledger holds, for whom, and until when.
+// ledgerUsageCmd shows the ledger's storage use by user and operation, and when records expire.
 type ledgerUsageCmd struct{ target }
 
 // Run implements the command.
@@ -24,9 +24,9 @@ func (c *ledgerUsageCmd) Run(e *env) error {
 }
 
 func usagePage(p *page, u *wire.UsageReply) {
-	p.field("records", of(u.Usage.EffectRecords, u.Limits.EffectRecords, number))
-	p.field("live state", of(u.Usage.LiveBytes, u.Limits.LiveBytes, size)+", "+size(u.LiveKept)+" kept for what is not settled")
-	p.field("log", size(u.Usage.LogBytes)+" of "+size(u.Limits.LogBytes)+", "+size(u.LogKept)+" kept for what is not settled, "+size(u.LogFree)+" free")
+	p.field("records", formatUsage(u.Usage.EffectRecords, u.Limits.EffectRecords, number))
+	p.field("live state", formatUsage(u.Usage.LiveBytes, u.Limits.LiveBytes, size)+", "+size(u.LiveKept)+" reserved for unsettled effects")
+	p.field("log", size(u.Usage.LogBytes)+" of "+size(u.Limits.LogBytes)+", "+size(u.LogKept)+" reserved for unsettled effects, "+size(u.LogFree)+" free")
 	payloads := number(u.Payloads.Count) + ", " + size(u.Payloads.Bytes) + " of " + size(u.Payloads.Max)
 	if u.Payloads.Reason != "" {
 		payloads = "off: " + u.Payloads.Reason

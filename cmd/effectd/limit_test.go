@@ -28,8 +28,8 @@ forbid (principal, action in [Action::"commit", Action::"request_approval"], res
 forbid (principal, action == Action::"commit", resource) when { context.payload.to == "Müller" };
 `
 
-// No fraction, absent field or other spelling gets past a forbid, an operation that has
-// no such field is not meant, and who decides sees every character (SPEC 11).
+// A fraction, an absent field or another Unicode form cannot bypass a forbid rule. The rule does
+// not apply to operations without that field, and approvers see every character (SPEC 11).
 func TestNothingPassesALimit(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A list is narrowed by whatever an effect shows, by a node and from its log alike.
+// The list filters give the same results from a node and from a replay of its log.
 func TestListNarrows(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

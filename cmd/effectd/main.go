@@ -19,17 +19,17 @@ import (
 )
 
 func main() {
-	boundMemory()
+	limitMemory()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args[1:], &env{process: osProcess{}, in: os.Stdin, out: os.Stdout, err: os.Stderr, now: time.Now})
 	stop()
 	os.Exit(code)
 }
 
-// An env holds everything that a command takes from its surroundings.
+// An env holds a command's I/O streams, clock and process state.
 type env struct {
 	process
-	dir string // the working directory; if empty, that of the process
+	dir string // the working directory; if empty, the process's directory is used
 
 	ctx  context.Context
 	in   io.Reader
@@ -38,12 +38,13 @@ type env struct {
 	json bool
 	now  func() time.Time
 
-	command  *kong.Node     // that runs; nil before it was understood
-	given    []*kong.Flag   // by which it was told which ledger is meant, and who asks
-	ledger   *client.Client // the open connection, which hints may query; nil if there is none
-	producer events.Actor   // who asks for effects; empty if nobody does
+	command         *kong.Node   // the running command; nil until the arguments are parsed
+	connectionFlags []*kong.Flag // the connection flags that hints inherit
+	// the open connection, which hints may query; nil if there is none
+	ledger   *client.Client
+	producer events.Actor // the requesting producer, if any
 
-	after []func() error // called when the command has said what it has to say
+	cleanups []func() error // cleanup functions that run after the command
 }
 
 // run parses the arguments, runs the command and returns the exit code.
@@ -51,18 +52,18 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	var cli cli
 	exited, help := -1, e.out
 	bare := len(args) == 0
-	if bare { // nothing was asked for: say what can be
+	if bare { // without arguments, print the help
 		args, help = []string{"--help"}, e.err
 	}
-	args = asAsked(args)
-	e.json = slices.Contains(args, "--json") // a wrong command is said in that form, too
+	args = normalizeArgs(args)
+	e.json = slices.Contains(args, "--json") // usage errors are printed as JSON too
 	options := append(e.parserOptions(), onlyCommand(args[0])...)
 	parser, err := newParser(&cli, append(options,
 		kong.Writers(help, e.err),
 		kong.Exit(func(n int) { exited = n; panic(exit(n)) }), // --help
 	)...)
 	if err != nil {
-		panic(err) // a defect of the program
+		panic(err) // the cli struct is invalid
 	}
 	defer func() {
 		if p := recover(); p != nil && exited < 0 {
@@ -71,28 +72,28 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 			code = exited
 		}
 		if bare {
-			code = e.fail(clierr.Usage("name a command", "to see what it does: effectd demo"))
+			code = e.fail(clierr.Usage("no command specified", "to see effectd in action: effectd demo"))
 		}
 	}()
 	chosen, err := parser.Parse(args)
 	if err != nil {
-		return e.fail(usageOf(err))
+		return e.fail(toUsageError(err))
 	}
 	out := &sink{w: e.out}
-	e.ctx, e.json, e.out, e.command, e.given = ctx, cli.JSON, out, chosen.Selected(), namedWith(chosen.Path)
+	e.ctx, e.json, e.out, e.command, e.connectionFlags = ctx, cli.JSON, out, chosen.Selected(), inheritedFlags(chosen.Path)
 	if err = chosen.Run(e); err == nil && out.err != nil {
-		err = fmt.Errorf("standard output: %w", out.err)
+		err = fmt.Errorf("write to standard output: %w", out.err)
 	}
-	for _, f := range e.after {
-		if fault := f(); err == nil {
-			err = fault
+	for _, f := range e.cleanups {
+		if cleanupErr := f(); err == nil {
+			err = cleanupErr
 		}
 	}
 	return e.fail(err)
 }
 
-// asAsked takes the ways in which people ask for help and version for those that there are.
-func asAsked(args []string) []string {
+// normalizeArgs translates "help", "--version" and "-V" to the forms that the parser knows.
+func normalizeArgs(args []string) []string {
 	switch args[0] {
 	case "help":
 		return append(slices.Clone(args[1:]), "--help")
@@ -102,14 +103,14 @@ func asAsked(args []string) []string {
 	return args
 }
 
-func usageOf(err error) error {
+func toUsageError(err error) error {
 	next := "effectd --help"
 	var parse *kong.ParseError
 	if errors.As(err, &parse) && parse.Context != nil && parse.Context.Selected() != nil {
 		next = parse.Context.Selected().FullPath() + " --help"
 	}
 	what := err.Error()
-	var bad *clierr.UsageError // of a Validate: without the path that kong puts before it
+	var bad *clierr.UsageError // from a Validate method; drop the command path that kong prepends
 	if errors.As(err, &bad) {
 		what = bad.What
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// manCmd prints the manual page, made of what --help says.
+// manCmd prints the manual page, which is generated from the help texts.
 type manCmd struct{}
 
 // Run implements the command.
@@ -20,24 +20,24 @@ func (manCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.tell("%s", strings.TrimSuffix(manualOf(parser.Model), "\n"))
+	e.printf("%s", strings.TrimSuffix(renderManual(parser.Model), "\n"))
 	return nil
 }
 
-// manual is a page in the macros of man(7).
+// A manual builds a page with the macros of man(7).
 type manual struct{ strings.Builder }
 
-func manualOf(app *kong.Application) string {
+func renderManual(app *kong.Application) string {
 	var m manual
 	m.macro("TH", "EFFECTD", "1", "", "effectd "+embedded.Version)
 	m.macro("SH", "NAME")
-	m.text("effectd - governs external effects")
+	m.text("effectd - a gateway for actions that cannot be undone")
 	m.macro("SH", "SYNOPSIS")
 	m.text("effectd COMMAND [flags]")
 	m.macro("SH", "DESCRIPTION")
 	m.text(app.Help)
 	m.macro("PP")
-	m.text("effectd COMMAND --help says the same of one command.")
+	m.text("Run effectd COMMAND --help to see the help for one command.")
 	var shared []*kong.Flag
 	group := ""
 	for _, command := range app.Leaves(true) {
@@ -51,26 +51,26 @@ func manualOf(app *kong.Application) string {
 			m.item(argument.Summary(), argument.Help)
 		}
 		for _, flag := range command.Flags {
-			if flag.Group != nil && flag.Group.Key == where {
-				shared = withFlag(shared, flag)
+			if flag.Group != nil && flag.Group.Key == connectionGroup {
+				shared = appendFlag(shared, flag)
 			} else {
 				m.item(flag.String(), flag.Help)
 			}
 		}
 	}
-	m.macro("SH", "FLAGS OF MANY COMMANDS")
+	m.macro("SH", "COMMON FLAGS")
 	for _, flag := range append(shared, app.Flags...) {
 		m.item(flag.String(), flag.Help)
 	}
 	m.macro("SH", "EXIT STATUS")
-	for code, means := range exitWords {
+	for code, means := range exitDescriptions {
 		m.item(strconv.Itoa(code), means)
 	}
 	return m.String()
 }
 
-// withFlag adds a flag unless one of its name is there.
-func withFlag(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
+// appendFlag appends flag unless the list already has a flag with that name.
+func appendFlag(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
 	for _, f := range all {
 		if f.Name == flag.Name {
 			return all
@@ -79,8 +79,8 @@ func withFlag(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
 	return append(all, flag)
 }
 
-// roff escapes text for a manual page. groff does not read UTF-8 by default, so other characters
-// than ASCII become escape sequences.
+// roff escapes text for a manual page. groff does not read UTF-8 by default, so non-ASCII
+// characters become escape sequences.
 func roff(text string) string {
 	var escaped strings.Builder
 	for _, r := range roffSpecials.Replace(text) {
@@ -103,7 +103,7 @@ func (m *manual) macro(name string, arguments ...string) {
 	m.WriteString("\n")
 }
 
-// text is one paragraph, whatever it begins with.
+// text writes one paragraph. A leading zero-width escape keeps roff from parsing it as a macro.
 func (m *manual) text(s string) { m.WriteString(`\&` + roff(s) + "\n") }
 
 func (m *manual) item(term, text string) {

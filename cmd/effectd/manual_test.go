@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// The manual page is one that man(1) can show, and has every command, flag and exit code.
+// The manual page contains every command, flag and exit code.
 func TestManual(t *testing.T) {
 	t.Parallel()
 	page := effectd(t, "man").want(t, 0).out
@@ -32,7 +32,7 @@ func TestManual(t *testing.T) {
 		}
 	}
 	table := docPage(t, "commands.md")
-	for code, means := range exitWords {
+	for code, means := range exitDescriptions {
 		row := fmt.Sprintf("| %d | %s |", code, means)
 		if !strings.Contains(strings.ReplaceAll(table, "`", ""), row) || !strings.Contains(page, roff(means)) {
 			t.Errorf("the page of commands does not say %q", row)
@@ -54,7 +54,6 @@ func TestManualFormats(t *testing.T) {
 	}
 }
 
-// What a shell completes.
 func TestCompletions(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
@@ -76,7 +75,7 @@ func TestCompletions(t *testing.T) {
 		{[]string{"run", "finish", "run-7", "can"}, "cancelled"},
 		{[]string{"completion", ""}, "bash zsh fish"},
 		{[]string{"receipt", "--nkey", ""}, ":files"},
-		{[]string{"compl"}, "completion"}, // and not what the shells ask
+		{[]string{"compl"}, "completion"}, // the hidden complete command is omitted
 		{[]string{"nothing", "of", "this"}, ""},
 	} {
 		var got []string
@@ -89,7 +88,7 @@ func TestCompletions(t *testing.T) {
 	}
 }
 
-// Each shell asks the program, and takes what it says.
+// Each shell's script calls the program and offers its candidates.
 func TestShells(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -118,7 +117,7 @@ func TestShells(t *testing.T) {
 	}
 }
 
-// A program says what it was built from, as far as the toolchain has noted it.
+// The version line includes the build information that is available.
 func TestVersion(t *testing.T) {
 	t.Parallel()
 	settings := []debug.BuildSetting{{Key: "vcs.revision", Value: "abc"}, {Key: "vcs.time", Value: "2026-03-17T12:00:00Z"}, {Key: "vcs.modified", Value: "true"}}
@@ -129,14 +128,14 @@ func TestVersion(t *testing.T) {
 		{nil, ", "},
 		{&debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, ", "},
 		{&debug.BuildInfo{Main: debug.Module{Version: "v0.2.0"}}, " (v0.2.0), "},
-		{&debug.BuildInfo{Main: debug.Module{Version: "v0.2.0+dirty"}, Settings: settings}, " (commit abc, 2026-03-17T12:00:00Z, with changes), "},
+		{&debug.BuildInfo{Main: debug.Module{Version: "v0.2.0+dirty"}, Settings: settings}, " (commit abc, 2026-03-17T12:00:00Z, modified), "},
 	} {
-		b := buildOf(c.info)
+		b := newBuildInfo(c.info)
 		if want := "effectd " + b.Version + c.want + b.Go + ", " + b.Platform; b.String() != want {
 			t.Errorf("%s, want %s", b, want)
 		}
 	}
-	said := object[build](t, effectd(t, "--version", "--json").want(t, 0))
+	said := object[buildInfo](t, effectd(t, "--version", "--json").want(t, 0))
 	if said.Version == "" || said.Go == "" || said.Platform == "" {
 		t.Errorf("%+v", said)
 	}

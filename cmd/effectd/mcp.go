@@ -15,11 +15,11 @@ import (
 // mcpCmd serves the tools of one task to an agent.
 type mcpCmd struct {
 	target
-	Task    string      `required:"" short:"t" placeholder:"ID" help:"The task whose budget pays."`
-	RunID   string      `name:"run-id" placeholder:"ID" help:"The run that the effects belong to (default: mcp-USER-TASK, so that a server that is started again goes on with it). Two agents on one task need two."`
-	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Serve operations alone whose contracts can settle every doubt (strict), or all, each with what it does not promise (default: ${default})."`
+	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task whose budget pays for the agent's effects."`
+	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. Give each agent on a task its own run (default: mcp-USER-TASK, so a restarted server continues the same run)."`
+	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Operations to serve: strict serves only those whose contracts can resolve an unknown outcome; ordinary serves all and lists their missing guarantees (default: ${default})."`
 	httpFlags
-	Verbose bool `short:"v" help:"Log more."`
+	Verbose bool `short:"v" help:"Enable debug logging."`
 }
 
 // Run implements the command.
@@ -51,7 +51,8 @@ func (c *mcpCmd) Run(e *env) error {
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")
 	}
-	if err := server.Check(e.ctx); err != nil && !errors.Is(err, client.ErrUnreachable) { // it may be opened yet
+	// An error is not fatal, because the task may be opened later.
+	if err := server.Check(e.ctx); err != nil && !errors.Is(err, client.ErrUnreachable) {
 		refusal, _ := classify(err)
 		e.refuse(err, refusal)
 	}
@@ -61,14 +62,14 @@ func (c *mcpCmd) Run(e *env) error {
 	return server.Serve(e.ctx, mcp.Stdio(e.in, e.out))
 }
 
-// agentsReady prints the one line that says where agents are served.
-func (e *env) agentsReady(url string) {
+// printMCPReady prints the address of the MCP server.
+func (e *env) printMCPReady(url string) {
 	if e.json {
-		e.object(struct {
+		e.printJSON(struct {
 			Ready bool   `json:"ready"`
 			URL   string `json:"url"`
 		}{true, url})
 		return
 	}
-	e.tell("effectd serves agents on %s", url)
+	e.printf("effectd serves agents on %s", url)
 }

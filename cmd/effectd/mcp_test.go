@@ -28,7 +28,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 forbid (principal, action == Action::"commit", resource is Operation) when { context.max_cost has usd_cents && context.max_cost.usd_cents > 500 };
 `
 
-// agentLedger is a served ledger with a payment service, and the task "bills" with 20.00.
+// agentLedger serves a ledger with a payment service and the task "bills", whose budget is 20.00.
 func agentLedger(t *testing.T) (dir string, service *payments.Service) {
 	t.Helper()
 	return agentLedgerOn(t, serve)
@@ -49,7 +49,7 @@ func agentLedgerOn(t *testing.T, serve func(*testing.T, string, ...string) *serv
 	return dir, service
 }
 
-// agent is a client of "effectd mcp", as an agent's program has it.
+// An agent is a client of "effectd mcp".
 type agent struct {
 	*sdk.ClientSession
 	progress chan string
@@ -82,14 +82,14 @@ func connectBy(t *testing.T, transport sdk.Transport) *agent {
 	return a
 }
 
-// told is what a tool answered.
+// A toolResult is the result of a tool call.
 type told struct {
 	mcp.Result
 	words   string
 	isError bool
 }
 
-// try calls a tool; an error is one of the protocol.
+// try calls a tool. It returns an error only for a protocol failure.
 func (a *agent) try(ctx context.Context, tool string, arguments any) (told, error) {
 	r, err := a.CallTool(ctx, &sdk.CallToolParams{Name: tool, Arguments: arguments})
 	if err != nil {
@@ -108,8 +108,8 @@ func (a *agent) try(ctx context.Context, tool string, arguments any) (told, erro
 	return out, err
 }
 
-// call calls a tool. A tool stops waiting after a few seconds, so call asks effect_status while the
-// effect is in flight, as the result instructs. It never repeats a call that failed.
+// call calls a tool. A tool stops waiting after a few seconds, so call polls effect_status while
+// the effect is in flight, as the result instructs. It never repeats a call that failed.
 func (a *agent) call(t *testing.T, tool string, arguments any) told {
 	t.Helper()
 	out, err := a.try(t.Context(), tool, arguments)
@@ -123,7 +123,7 @@ func (a *agent) call(t *testing.T, tool string, arguments any) told {
 	return out
 }
 
-// pay has the agent charge an account.
+// pay calls the charge tool.
 func (a *agent) pay(t *testing.T, step, account string, cents int64) told {
 	t.Helper()
 	return a.call(t, "charge", bill(step, account, cents))
@@ -133,17 +133,17 @@ func bill(step, account string, cents int64) map[string]any {
 	return map[string]any{"step": step, "payload": map[string]any{"account": account, "amount": cents}}
 }
 
-// says checks that a model is told all the words, and none of which it would take for another way.
+// wantText checks that the result's text contains all the given strings.
 func (r told) says(t *testing.T, words ...string) {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(r.words, w) {
-			t.Errorf("it does not say %q: %s", w, r.words)
+			t.Errorf("the result lacks %q: %s", w, r.words)
 		}
 	}
 }
 
-// billed checks the book of the service.
+// wantCharged checks how often the service has charged an account.
 func billed(t *testing.T, s *payments.Service, account string, times int) {
 	t.Helper()
 	if n, _ := s.Charged(account); n != times {
@@ -151,13 +151,13 @@ func billed(t *testing.T, s *payments.Service, account string, times int) {
 	}
 }
 
-// One agent, and all that a tool can answer.
+// One agent receives every kind of tool result.
 func TestAgent(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
 	a := connectAgent(t, dir)
 
-	t.Run("the tools", func(t *testing.T) {
+	t.Run("tool list", func(t *testing.T) {
 		list, err := a.ListTools(t.Context(), nil)
 		if err != nil {
 			t.Fatal(err)
@@ -194,20 +194,20 @@ func TestAgent(t *testing.T) {
 		}
 		first.says(t, "succeeded", first.Reference, "usd_cents 300")
 	})
-	t.Run("the same step is the same effect", func(t *testing.T) {
+	t.Run("repeated step", func(t *testing.T) {
 		if again := a.pay(t, "pay-anna", "anna", 300); again.EffectID != first.EffectID || !again.Repeat || again.isError {
 			t.Errorf("%+v", again)
 		}
 		billed(t, service, "anna", 1)
 	})
-	t.Run("the same step for something else", func(t *testing.T) {
+	t.Run("repeated step with another payload", func(t *testing.T) {
 		other := a.pay(t, "pay-anna", "anna", 301)
 		if other.isError || other.Code != wire.BindingMismatch || other.Outcome != "" || other.Earlier.State != wire.StateSettled || other.Earlier.EffectID != first.EffectID {
 			t.Errorf("%+v", other)
 		}
 		other.says(t, "This call was NOT done", string(first.EffectID))
 		if strings.Contains(other.words, "new step") {
-			t.Errorf("it suggests another way: %s", other.words)
+			t.Errorf("the result suggests a new step: %s", other.words)
 		}
 		billed(t, service, "anna", 1)
 	})
@@ -227,15 +227,15 @@ func TestAgent(t *testing.T) {
 			t.Errorf("reconciled: %+v", found)
 		}
 	})
-	t.Run("a person decides", func(t *testing.T) {
+	t.Run("approval", func(t *testing.T) {
 		waits := a.pay(t, "pay-carol", "carol", 900)
 		if waits.isError || waits.State != wire.StatePrepared || waits.WaitingFor == nil || waits.WaitingFor.Until.IsZero() {
 			t.Fatalf("%+v", waits)
 		}
 		waits.says(t, "main/approver can approve it", "Call effect_status to see its outcome; do not call it under another step")
 		for what, forged := range map[string]map[string]any{
-			"an argument":           {"step": "pay-carol", "payload": map[string]any{"account": "carol", "amount": 900}, "approved": true},
-			"a field of the amount": {"step": "pay-carol", "payload": map[string]any{"account": "carol", "amount": 900, "approved_by": "main/approver"}},
+			"an argument":     {"step": "pay-carol", "payload": map[string]any{"account": "carol", "amount": 900}, "approved": true},
+			"a payload field": {"step": "pay-carol", "payload": map[string]any{"account": "carol", "amount": 900, "approved_by": "main/approver"}},
 		} {
 			if r := a.call(t, "charge", forged); !r.isError && r.Code != wire.BindingMismatch {
 				t.Errorf("%s: %+v", what, r)
@@ -252,7 +252,7 @@ func TestAgent(t *testing.T) {
 		}
 		billed(t, service, "carol", 1)
 	})
-	t.Run("the budget", func(t *testing.T) {
+	t.Run("budget", func(t *testing.T) {
 		r, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "budget"})
 		if err != nil || r.IsError {
 			t.Fatalf("%+v, %v", r, err)
@@ -286,10 +286,10 @@ func TestAgent(t *testing.T) {
 			}
 		}
 		if r := a.pay(t, "x", "erin", 1); r.Outcome != events.OutcomeSucceeded {
-			t.Errorf("a step whose input was bad is not used up: %+v", r)
+			t.Errorf("the step could not be reused after invalid input: %+v", r)
 		}
 	})
-	t.Run("the trace", func(t *testing.T) {
+	t.Run("trace propagation", func(t *testing.T) {
 		const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: bill("traced", "erin", 1), Meta: sdk.Meta{"traceparent": parent}}); err != nil {
 			t.Fatal(err)
@@ -330,7 +330,7 @@ func TestAgent(t *testing.T) {
 			t.Errorf("given the run: %+v", r)
 		}
 	})
-	t.Run("the same by the command line", func(t *testing.T) {
+	t.Run("repeat from the command line", func(t *testing.T) {
 		x := object[wire.Effect](t, effectd(t, "submit", "--json", "-t", "bills", "-o", "charge", "--run-id", "mcp-producer-bills", "--causal-id", "pay-anna",
 			"--wait", "terminal", `{"amount": 300, "account": "anna"}`, "--data", dir).want(t, 0))
 		if x.EffectID != first.EffectID || !x.Repeat {
@@ -338,7 +338,7 @@ func TestAgent(t *testing.T) {
 		}
 		billed(t, service, "anna", 1)
 	})
-	t.Run("the same by NATS", func(t *testing.T) {
+	t.Run("repeat over NATS", func(t *testing.T) {
 		var node nodefile.Info
 		readJSON(t, filepath.Join(dir, "node.json"), &node)
 		producer, err := client.Dial(node.NATSURL, filepath.Join(dir, "keys", "producer.nk"), "main", "producer")
@@ -356,11 +356,12 @@ func TestAgent(t *testing.T) {
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 
-// A client that asks for it is told that a slow call is under way; the call itself ends in time.
+// A slow call reports progress if the client requests it, and returns before the deadline.
 func TestAgentIsAnsweredInTime(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir, service := agentLedgerOn(t, serveProcess) // a graceful stop would wait for the held request
+	// a graceful stop would wait for the held request
+	dir, service := agentLedgerOn(t, serveProcess)
 	a := connectAgent(t, dir)
 	service.HoldNext()
 	params := &sdk.CallToolParams{Name: "charge", Arguments: bill("slow", "anna", 100)}
@@ -380,7 +381,7 @@ func TestAgentIsAnsweredInTime(t *testing.T) {
 	eventually(t, "progress is reported", func() bool { return len(a.progress) > 0 })
 }
 
-// What a contract does not promise is named, and under the strict profile not sent.
+// The strict profile refuses an operation that lacks a guarantee, and names that guarantee.
 func TestAgentProfiles(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -429,10 +430,10 @@ func TestAgentProfiles(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	if _, err := strict.try(t.Context(), "nothing", nil); err == nil {
-		t.Error("a tool that does not exist")
+		t.Error("calling an unknown tool succeeded")
 	}
 
-	t.Run("a newer version that promises less", func(t *testing.T) {
+	t.Run("newer version with fewer guarantees", func(t *testing.T) {
 		before := strict.call(t, "charge", bill("before", "dave", 5))
 		write("charge", strings.Replace(begin, "version: 1", "version: 2", 1))
 		effectd(t, "policy", "apply", "--data", dir).want(t, 0)
@@ -441,10 +442,10 @@ func TestAgentProfiles(t *testing.T) {
 		}
 		billed(t, service, "carol", 0)
 		if r := strict.call(t, "charge", bill("before", "dave", 5)); r.EffectID != before.EffectID || r.Outcome != events.OutcomeSucceeded || !r.Repeat || r.isError {
-			t.Errorf("what was done before: %+v", r)
+			t.Errorf("repeat of an earlier step: %+v", r)
 		}
 		if r := strict.call(t, "charge", bill("before", "dave", 6)); r.Code != wire.BindingMismatch || r.isError {
-			t.Errorf("something else: %+v", r)
+			t.Errorf("earlier step with another payload: %+v", r)
 		}
 	})
 	t.Run("a retired operation", func(t *testing.T) {
@@ -454,15 +455,15 @@ func TestAgentProfiles(t *testing.T) {
 			t.Errorf("listed: %v", got)
 		}
 		if r := strict.call(t, "operation_budget", bill("retired", "erin", 5)); r.EffectID != before.EffectID || r.isError {
-			t.Errorf("what was done before: %+v", r)
+			t.Errorf("repeat of an earlier step: %+v", r)
 		}
 		if r := strict.call(t, "operation_budget", bill("new", "erin", 5)); !r.isError || r.Code != wire.OperationRetired && r.Code != wire.UnknownOperation {
-			t.Errorf("something new: %+v", r)
+			t.Errorf("new step: %+v", r)
 		}
 		billed(t, service, "erin", 1)
 	})
 	t.Run("the list changes with the contracts", func(t *testing.T) {
-		for len(strict.changed) > 0 { // it was told of the first list
+		for len(strict.changed) > 0 { // drain the notifications for earlier lists
 			<-strict.changed
 		}
 		write("refund", text)
@@ -470,7 +471,7 @@ func TestAgentProfiles(t *testing.T) {
 		select {
 		case <-strict.changed:
 		case <-time.After(longest):
-			t.Fatal("nobody says so")
+			t.Fatal("no tool list notification arrived")
 		}
 		if got := names(strict); !slices.Contains(got, "refund") {
 			t.Error(got)

@@ -18,43 +18,44 @@ import (
 	"github.com/effectd/effectd/events/client/mcp"
 )
 
-// httpFlags are about serving agents by HTTP.
+// httpFlags configure the MCP server's HTTP transport.
 type httpFlags struct {
-	HTTP         string `name:"http" placeholder:"HOST:PORT" help:"Serve by streamable HTTP, at /mcp, instead of standard input and output. Where others than this machine can connect it needs the node's TLS."`
-	TokenFile    string `name:"token-file" type:"path" placeholder:"FILE" help:"File with the bearer token that agents show; it is made if it is missing."`
-	OpenLoopback bool   `name:"open-loopback" help:"Serve without a token, for tests: every program on this machine can then spend the task's budget."`
+	HTTP         string `name:"http" placeholder:"HOST:PORT" help:"Serve streamable HTTP at /mcp instead of using standard input and output. A non-loopback address requires TLS in the node's configuration."`
+	TokenFile    string `name:"token-file" type:"path" placeholder:"FILE" help:"File with the bearer token that agents must send. It is generated if missing."`
+	OpenLoopback bool   `name:"open-loopback" help:"Serve without a token, for tests only. Any program on this machine can then spend the task's budget."`
 }
 
-// check refuses flags that do not go together.
+// check rejects invalid combinations of flags.
 func (f *httpFlags) check() error {
 	host, _, err := net.SplitHostPort(f.HTTP)
 	switch {
 	case f.HTTP == "" && (f.TokenFile != "" || f.OpenLoopback):
-		return clierr.Usage("--token-file and --open-loopback are for --http", "without --http the server speaks on standard input and output, to the program alone that started it")
+		return clierr.Usage("--token-file and --open-loopback require --http", "add --http, or omit these flags; standard "+
+			"input and output need no token")
 	case f.HTTP == "":
 		return nil
 	case err != nil:
 		return clierr.Usage("--http: "+err.Error(), "for example --http 127.0.0.1:8233")
-	case f.OpenLoopback && !loopback(host):
-		return clierr.Usage("--open-loopback needs a loopback address: "+host+" can be reached by others, who could spend the task's budget", "use --token-file FILE")
+	case f.OpenLoopback && !isLoopback(host):
+		return clierr.Usage("--open-loopback requires a loopback address, because other machines could reach "+host+" and spend the task's budget", "use --token-file FILE")
 	case f.OpenLoopback == (f.TokenFile != ""):
-		return clierr.Usage("--http needs either a token or none", "name a file for it: --token-file FILE; or, for a test, --open-loopback")
+		return clierr.Usage("--http requires exactly one of --token-file and --open-loopback", "use --token-file FILE, or --open-loopback for a test")
 	}
 	return nil
 }
 
-// loopback reports whether only this machine can connect to a host.
-func loopback(host string) bool {
+// isLoopback reports whether host is reachable only from this machine.
+func isLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// serve serves agents by HTTP until the command is ended.
+// serve serves agents over HTTP until the command is canceled.
 func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	host, _, _ := net.SplitHostPort(c.HTTP)
 	hosts, scheme, name := []string{"localhost", "127.0.0.1", "::1", strings.ToLower(host)}, "http", host
 	var secure *tls.Config
-	if !loopback(host) {
+	if !isLoopback(host) {
 		certificate, err := c.certificate(who)
 		if err != nil {
 			return err
@@ -64,7 +65,7 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 			hosts = append(hosts, ip.String())
 		}
 		secure = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			now, err := c.certificate(who) // it is renewed while agents are served
+			now, err := c.certificate(who) // reload it, because it may have been renewed
 			if err != nil {
 				return nil, err
 			}
@@ -73,30 +74,30 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	}
 	token := ""
 	if c.OpenLoopback {
-		e.note("effectd: served without a token: every program on this machine can spend the budget of %s", c.Task)
+		e.note("effectd: serving without a token; any program on this machine can spend the budget of task %s", c.Task)
 	} else {
 		var err error
 		if token, err = home.Token(c.TokenFile); err != nil {
-			return fmt.Errorf("the token of agents: %w", err)
+			return fmt.Errorf("load the bearer token: %w", err)
 		}
 	}
 	listener, err := net.Listen("tcp", c.HTTP)
 	if err != nil {
-		return clierr.Hint(fmt.Errorf("serve agents: %w", err), "with port 0 a free one is found, and printed")
+		return clierr.Hint(fmt.Errorf("serve agents: %w", err), "use port 0 to pick a free port, which is then printed")
 	}
 	if secure != nil {
 		listener = tls.NewListener(listener, secure)
 	}
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	e.agentsReady(scheme + "://" + net.JoinHostPort(name, port) + mcp.Path)
+	e.printMCPReady(scheme + "://" + net.JoinHostPort(name, port) + mcp.Path)
 	return serveHTTP(e.ctx, listener, server, server.HTTP(token, hosts...))
 }
 
-// certificate is that of the node, for who may connect from elsewhere.
+// certificate loads the node's TLS certificate, for listening on a non-loopback address.
 func (c *mcpCmd) certificate(who connect.Identity) (*home.Certificate, error) {
-	elsewhere := errors.New("--http: others than this machine can connect there, so that needs TLS")
+	errNeedsTLS := errors.New("--http: this address is reachable from other machines, so it requires TLS")
 	if who.Dir == "" {
-		return nil, clierr.Hint(elsewhere, "listen on 127.0.0.1, or run it beside the node, with --data")
+		return nil, clierr.Hint(errNeedsTLS, "listen on 127.0.0.1, or run this command on the node's machine with --data")
 	}
 	h, err := home.Open(who.Dir, "")
 	if err != nil {
@@ -114,12 +115,12 @@ func (c *mcpCmd) certificate(who connect.Identity) (*home.Certificate, error) {
 		return nil, err
 	}
 	if config.TLS.Cert == "" {
-		return nil, clierr.Hint(elsewhere, "set tls in %s, or listen on 127.0.0.1", h.ConfigFile())
+		return nil, clierr.Hint(errNeedsTLS, "set tls in %s, or listen on 127.0.0.1", h.ConfigFile())
 	}
 	return config.TLS.LoadCertificate()
 }
 
-// serveHTTP serves until ctx ends. What is under way then has a moment to end.
+// serveHTTP serves until ctx is canceled, and then gives requests in flight a grace period.
 func serveHTTP(ctx context.Context, l net.Listener, server *mcp.Server, routes http.Handler) error {
 	web := &http.Server{Handler: routes, ReadHeaderTimeout: 10 * time.Second}
 	all, ctx := errgroup.WithContext(ctx)
@@ -133,7 +134,7 @@ func serveHTTP(ctx context.Context, l net.Listener, server *mcp.Server, routes h
 		server.Follow(ctx)
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), mcp.AnswerWithin)
 		defer cancel()
-		if web.Shutdown(last) != nil { // streams that clients keep open do not end by themselves
+		if web.Shutdown(last) != nil { // clients may keep streams open indefinitely
 			return web.Close()
 		}
 		return nil

@@ -37,7 +37,7 @@ func serveAgents(t *testing.T, dir string, args ...string) (url string) {
 	return ready.URL
 }
 
-// bearer shows a token.
+// A bearerTransport adds a bearer token to each request.
 type bearer struct {
 	token string
 	way   http.RoundTripper
@@ -49,7 +49,8 @@ func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return b.way.RoundTrip(r)
 }
 
-// Who has the token pays by HTTP; nobody else, and no web page, gets in.
+// The HTTP transport accepts a client with the token. It rejects other clients and foreign web
+// origins.
 func TestAgentByHTTP(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
@@ -75,14 +76,14 @@ func TestAgentByHTTP(t *testing.T) {
 		change func(*http.Request)
 		want   int
 	}{
-		"with the token":       {func(*http.Request) {}, http.StatusOK},
-		"from its own page":    {func(r *http.Request) { r.Header.Set("Origin", "http://localhost:3000") }, http.StatusOK},
-		"without a token":      {func(r *http.Request) { r.Header.Del("Authorization") }, http.StatusUnauthorized},
-		"with another token":   {func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+shown+"x") }, http.StatusUnauthorized},
-		"for another host":     {func(r *http.Request) { r.Host = "evil.example" }, http.StatusForbidden},
-		"from another page":    {func(r *http.Request) { r.Header.Set("Origin", "https://evil.example") }, http.StatusForbidden},
-		"from no page at all":  {func(r *http.Request) { r.Header.Set("Origin", "null") }, http.StatusForbidden},
-		"from a page named so": {func(r *http.Request) { r.Header.Set("Origin", "https://localhost.evil.example") }, http.StatusForbidden},
+		"with the token":          {func(*http.Request) {}, http.StatusOK},
+		"from a localhost origin": {func(r *http.Request) { r.Header.Set("Origin", "http://localhost:3000") }, http.StatusOK},
+		"without a token":         {func(r *http.Request) { r.Header.Del("Authorization") }, http.StatusUnauthorized},
+		"with another token":      {func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+shown+"x") }, http.StatusUnauthorized},
+		"for another host":        {func(r *http.Request) { r.Host = "evil.example" }, http.StatusForbidden},
+		"from a foreign origin":   {func(r *http.Request) { r.Header.Set("Origin", "https://evil.example") }, http.StatusForbidden},
+		"from a null origin":      {func(r *http.Request) { r.Header.Set("Origin", "null") }, http.StatusForbidden},
+		"from a lookalike origin": {func(r *http.Request) { r.Header.Set("Origin", "https://localhost.evil.example") }, http.StatusForbidden},
 	} {
 		r, err := http.NewRequest(http.MethodPost, url, strings.NewReader(
 			`{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-06-18","capabilities":{},"clientInfo":{"name":"t","version":"1"}}}`))
@@ -104,7 +105,8 @@ func TestAgentByHTTP(t *testing.T) {
 	}
 }
 
-// ownName is a name that leads to this machine alone, which effectd cannot know.
+// loopbackAlias returns a host name other than localhost that resolves to loopback, so effectd
+// treats it as remote.
 func ownName(t *testing.T) string {
 	t.Helper()
 	hosts, err := os.ReadFile("/etc/hosts")
@@ -116,11 +118,11 @@ func ownName(t *testing.T) string {
 			return names[1]
 		}
 	}
-	t.Skip("this machine has no other name for itself than localhost")
+	t.Skip("this machine has no loopback name other than localhost")
 	return ""
 }
 
-// Where others may connect, agents are served with the node's certificate, as it is now.
+// On a non-loopback address, agents are served with the node's current certificate.
 func TestAgentByTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -155,7 +157,7 @@ func TestAgentByTLS(t *testing.T) {
 	billed(t, service, "anna", 1)
 }
 
-// What the page on agents has programs and people start shows the tools that it speaks of.
+// The configurations on the agents page serve the tools that the page describes.
 func TestAgentsPage(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -191,7 +193,7 @@ func TestAgentsPage(t *testing.T) {
 
 	line := regexp.MustCompile(`(?m)^effectd (mcp .*) --http 127\.0\.0\.1:8233 --token-file agent\.token$`).FindStringSubmatch(page)
 	if line == nil {
-		t.Fatal("the page does not say how to serve by HTTP")
+		t.Fatal("the page has no command for serving over HTTP")
 	}
 	cmd := exec.Command(binary(t), append(strings.Fields(line[1]), "--http", "127.0.0.1:0", "--token-file", "agent.token")...)
 	cmd.Dir = filepath.Dir(dir)
@@ -203,7 +205,7 @@ func TestAgentsPage(t *testing.T) {
 	shows(connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearer{strings.TrimSpace(string(token)), http.DefaultTransport}}}))
 }
 
-// An open stream hears of new tools, by HTTP too.
+// An open HTTP stream is notified of new tools.
 func TestAgentByHTTPHearsOfTools(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
@@ -222,11 +224,11 @@ func TestAgentByHTTPHearsOfTools(t *testing.T) {
 	select {
 	case <-a.changed:
 	case <-time.After(longest):
-		t.Fatal("nobody says so")
+		t.Fatal("no tool list notification arrived")
 	}
 }
 
-// What would let others in is refused before anything listens.
+// Unsafe flag combinations are rejected before the server listens.
 func TestAgentFlags(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

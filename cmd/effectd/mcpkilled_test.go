@@ -31,11 +31,12 @@ import (
 // every moment once.
 var manyBills = tiertest.Pick(0, 36, 100)
 
-// agentEnv has the test binary be the scripted agent: it names the data directory.
+// agentEnv makes the test binary run as the scripted agent. Its value is the data directory.
 const agentEnv = "EFFECTD_TEST_AGENT"
 
-// payBills is an agent in a process of its own. It pays each bill once it was told to ("pay 7"), repeats with the same step
-// whatever was not answered, and says what became of it ("paid 7 settled"). Whoever serves its tools is said too ("server PID").
+// payBills runs an agent in a separate process. For each input line "pay 7" it pays that bill,
+// retries with the same step until it has a result, and prints "paid 7 settled". It also prints
+// "server PID" for each MCP server that it starts.
 func payBills(dir string) error {
 	tell := func(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 	connect := func(ctx context.Context) (*agent, error) {
@@ -57,11 +58,11 @@ func payBills(dir string) error {
 				var err error
 				if a, err = connect(ctx); err != nil {
 					a = nil
-					continue // the node is being started again
+					continue // the node is restarting
 				}
 			}
 			r, err := a.try(ctx, "charge", bill("bill-"+n, "shop-"+n, 1))
-			if err != nil { // nobody knows whether it was done
+			if err != nil { // the outcome is unknown
 				_ = a.Close()
 				a = nil
 				continue
@@ -77,11 +78,12 @@ func payBills(dir string) error {
 	return nil
 }
 
-// gateway stands before the payment service, and kills somebody when a charge comes by: before the service has it, or
-// before its answer is back. What has come to it is charged, whoever is gone.
+// A killProxy is a proxy for the payment service that kills a process during a charge, before the
+// service receives the request or before the response returns. It forwards every request that it
+// has received, even if the sender has died.
 type gateway struct {
-	next   atomic.Pointer[func()] // before
-	answer atomic.Pointer[func()] // after
+	next   atomic.Pointer[func()] // runs before the request is forwarded
+	answer atomic.Pointer[func()] // runs before the response is returned
 }
 
 func (g *gateway) open(t *testing.T, service string) string {
@@ -105,7 +107,8 @@ func (g *gateway) open(t *testing.T, service string) string {
 			t.Error(err)
 		}
 		strike(r, &g.next)
-		alive, done := context.WithCancel(context.WithoutCancel(r.Context())) // the proxy itself looks who is gone if nothing can end it
+		// without a cancelable context, the proxy would watch for a disconnect
+		alive, done := context.WithCancel(context.WithoutCancel(r.Context()))
 		defer done()
 		r = r.WithContext(alive)
 		r.Body = io.NopCloser(bytes.NewReader(body))
@@ -115,8 +118,8 @@ func (g *gateway) open(t *testing.T, service string) string {
 	return front.URL + at.Path
 }
 
-// An agent pays many bills, while its node, its server and itself are killed at every boundary: each bill is charged
-// once.
+// An agent pays many bills while the node, the MCP server and the agent are killed at every
+// boundary. Each bill is charged exactly once.
 func TestAgentPaysOnce(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -143,7 +146,7 @@ func TestAgentPaysOnce(t *testing.T) {
 	}
 	who := []string{"node", "server", "agent"}
 	for n := range manyBills {
-		if n%4 != 0 { // most bills are paid in peace
+		if n%4 != 0 { // most bills are paid without a kill
 			a.pay(t, n)
 			a.paid(t, n)
 			continue
@@ -152,18 +155,18 @@ func TestAgentPaysOnce(t *testing.T) {
 		killed := make(chan struct{})
 		strike := func() { kill[victim](); close(killed) }
 		switch moment {
-		case 0: // before anybody asks
+		case 0: // before the request
 			strike()
-		case 1: // before the service has it
+		case 1: // before the service receives the request
 			g.next.Store(&strike)
 			a.pay(t, n)
-		case 2: // before its answer is back
+		case 2: // before the response returns
 			g.answer.Store(&strike)
 			a.pay(t, n)
 		}
 		<-killed
 		revive[victim]()
-		if moment == 0 || victim == "agent" { // it remembers its plan
+		if moment == 0 || victim == "agent" { // a restarted agent resumes its plan
 			a.pay(t, n)
 		}
 		a.paid(t, n)
@@ -175,7 +178,7 @@ func TestAgentPaysOnce(t *testing.T) {
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 
-// payer is a scripted agent that runs.
+// A payer is a running scripted agent.
 type payer struct {
 	cmd    *exec.Cmd
 	orders *bufio.Writer
@@ -249,14 +252,14 @@ func (p *payer) pay(t *testing.T, n int) {
 	}
 }
 
-// paid waits until the agent knows what became of a bill.
+// awaitPaid waits until the agent reports the result for a bill.
 func (p *payer) paid(t *testing.T, n int) {
 	t.Helper()
 	for late := time.After(longest); ; {
 		select {
 		case line, running := <-p.lines:
 			if !running {
-				t.Fatalf("the agent ended before it had paid bill %d", n)
+				t.Fatalf("the agent exited before it paid bill %d", n)
 			}
 			if p.heard(line); strings.HasPrefix(line, fmt.Sprintf("paid %d ", n)) {
 				return

@@ -12,14 +12,15 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// official runs a script of the packages that the protocol's authors publish, to its end, and gives what it printed.
+// runOfficial runs a script that uses the official MCP packages, and returns its output.
 func official(t *testing.T, script string, args ...string) string {
 	t.Helper()
 	modules, err := filepath.Abs("../../bin/node_modules")
 	if err != nil {
 		t.Fatal(err)
 	}
-	engines, err := filepath.Glob(filepath.Join(modules, "node-linux-*", "bin", "node")) // they need a newer one than may be installed
+	// the packages may need a newer Node.js than the system has
+	engines, err := filepath.Glob(filepath.Join(modules, "node-linux-*", "bin", "node"))
 	skipUnless(t, err == nil && len(engines) == 1, "node-linux-… in bin")
 	file := filepath.Join(modules, filepath.FromSlash(script))
 	if strings.HasPrefix(script, "testdata/") {
@@ -29,7 +30,7 @@ func official(t *testing.T, script string, args ...string) string {
 	skipUnless(t, err == nil && exists(file) && exists(filepath.Join(modules, "@modelcontextprotocol/sdk")), script+" in bin")
 	ctx, cancel := context.WithTimeout(t.Context(), longest)
 	defer cancel()
-	dir := t.TempDir() // for what it writes
+	dir := t.TempDir() // for the script's output files
 	cmd := exec.CommandContext(ctx, engines[0], append([]string{file}, args...)...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
 	out, err := cmd.CombinedOutput()
@@ -39,7 +40,7 @@ func official(t *testing.T, script string, args ...string) string {
 	return string(out)
 }
 
-// The official conformance suite passes for all that applies.
+// Every applicable scenario of the official conformance suite passes.
 func TestAgentConformance(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -55,7 +56,8 @@ func TestAgentConformance(t *testing.T) {
 	}
 }
 
-// The official TypeScript client and the inspector list the tools, and call one: once charged, whoever asks.
+// The official TypeScript client and the inspector list the tools and call one. The same step is
+// charged once across all clients.
 func TestAgentOfficialClients(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -8,27 +8,27 @@ import (
 	"time"
 )
 
-// The heap may grow to five times what lives before it is collected, as long as the process
-// takes no more than memoryFloor, or what is needed to collect it now and then.
+// The heap may grow to five times its live size between collections, subject to a soft memory
+// limit. The limit is memoryFloor, or more if the live heap needs it.
 const (
-	gcPercent   = 400
-	memoryAbove = 20 << 20 // beside one and a half times what lives
+	gcPercent      = 400
+	memoryHeadroom = 20 << 20 // headroom on top of 1.5 times the live heap
 )
 
 var memoryFloor atomic.Int64
 
 func init() { memoryFloor.Store(168 << 20) }
 
-// hurry lets a command that reads a whole log take more memory, and so spend less time on giving it
-// back.
-func hurry() { mayTake(576 << 20) }
+// raiseMemoryForReplay lets a command that reads a whole log use more memory, so that it spends
+// less time on garbage collection.
+func raiseMemoryForReplay() { setMemoryFloor(576 << 20) }
 
-// mayTake has boundMemory allow the process that much, whatever lives.
-func mayTake(bytes int64) { memoryFloor.Store(bytes) }
+// setMemoryFloor sets the lowest memory limit that limitMemory applies.
+func setMemoryFloor(bytes int64) { memoryFloor.Store(bytes) }
 
-// boundMemory has the collector keep the memory of the process near what it needs, for as long as
-// it lives. GOGC and GOMEMLIMIT say otherwise.
-func boundMemory() {
+// limitMemory keeps adjusting the runtime's soft memory limit to the live heap. It does nothing if
+// GOGC or GOMEMLIMIT is set.
+func limitMemory() {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
@@ -38,8 +38,8 @@ func boundMemory() {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		for limit := memoryFloor.Load(); ; time.Sleep(time.Second) {
 			metrics.Read(live)
-			want := max(memoryFloor.Load(), int64(live[0].Value.Uint64())*3/2+memoryAbove)
-			if want > limit || want < limit-limit/8 { // each change stops everything for a moment
+			want := max(memoryFloor.Load(), int64(live[0].Value.Uint64())*3/2+memoryHeadroom)
+			if want > limit || want < limit-limit/8 { // each change briefly stops the world
 				limit = want
 				debug.SetMemoryLimit(limit)
 			}

@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// monitoring are the alert rules and the dashboard.
+// monitoring contains the alert rules and the dashboard.
 //
 //go:embed monitoring
 var monitoring embed.FS
 
-// monitoringCmd writes them out.
+// monitoringCmd writes the alert rules and the dashboard to a directory.
 type monitoringCmd struct {
-	Out string `default:"." placeholder:"DIR" type:"path" help:"Directory to write to (default: this one)."`
+	Out string `default:"." placeholder:"DIR" type:"path" help:"Output directory (default: the current directory)."`
 }
 
 // Run implements the command.

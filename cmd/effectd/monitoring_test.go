@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// What is written out is what promtool takes, and fires when it should.
+// promtool accepts the generated rules, and the alerts fire when expected.
 func TestAlertRules(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
@@ -37,7 +37,7 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-// The page says of every alert what to do, and of no other.
+// The monitoring page documents exactly the alerts that exist.
 func TestMonitoringPage(t *testing.T) {
 	t.Parallel()
 	rules, err := monitoring.ReadFile("monitoring/alerts.yaml")

@@ -8,12 +8,12 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// moveCmd ends a ledger in one place, so that it can go on in another.
+// moveCmd disables a ledger in its current location, so that it can continue in another.
 type moveCmd struct {
 	data
-	Config string `placeholder:"DIR" type:"path" help:"Directory of operations, policy, secrets and settings (default: the data directory)."`
-	Anchor string `placeholder:"DIR" type:"path" help:"Directory of the anchor (default: in the data directory)."`
-	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"Where it goes: a new directory, which is made; or, with a colon, another machine or place in your own words, to which you copy the directory then."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
+	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
+	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"Destination: a new directory to copy the ledger to. A value with a colon only labels a remote destination, and you copy the directory there yourself."`
 }
 
 // Run implements the command.
@@ -34,12 +34,13 @@ func (c *moveCmd) Run(e *env) error {
 	e.show(r, func(p *page) {
 		p.field("ledger", r.LedgerID)
 		p.field("moved to", r.To)
-		p.line("No node starts in " + r.From + " any more.")
+		p.line("A node can no longer start in " + r.From + ".")
 		if r.Copied {
-			p.line("Go on: effectd serve --data " + shellWord(r.To))
+			p.line("Start the node: effectd serve --data " + shellWord(r.To))
 			return
 		}
-		p.line("Copy the directory there, whole. Start it there, and have it go on: effectd ledger confirm-place --data DIR")
+		p.line("Copy the whole directory to the destination and start the node there. Then enable writes: effectd ledger " +
+			"confirm-place --data DIR")
 	})
 	return nil
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// natsConfigCmd prints what an external server needs to enforce what the embedded
-// one does.
+// natsConfigCmd prints the configuration that makes an external server enforce the same permissions
+// as the embedded server.
 type natsConfigCmd struct {
 	data
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"The ledger's own seed (default: keys/ledger.nk of the data directory, made when it is missing)."`
-	Store  string `placeholder:"DIR" help:"Directory of the server's streams; without one the server keeps them in the temporary directory."`
-	Stream bool   `help:"Print the definition of the log's stream instead, which init makes, or finds made from this."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
+	Store  string `placeholder:"DIR" help:"Directory for the server's streams. If omitted, the server stores them in the temporary directory."`
+	Stream bool   `help:"Print the configuration of the log's stream instead. init creates this stream, or uses one that was created from this output."`
 }
 
 // Run implements the command.
@@ -32,16 +32,16 @@ func (c *natsConfigCmd) Run(e *env) error {
 		return err
 	}
 	if e.json {
-		e.object(struct {
+		e.printJSON(struct {
 			Config string `json:"config"`
 		}{text})
 		return nil
 	}
-	e.tell("%s", strings.TrimSuffix(text, "\n"))
+	e.printf("%s", strings.TrimSuffix(text, "\n"))
 	return nil
 }
 
-// server is the configuration of accounts, users and permissions.
+// server returns the configuration of accounts, users and permissions.
 func (c *natsConfigCmd) server(h *home.Home) (string, error) {
 	file := c.NKey
 	if file == "" {
@@ -63,6 +63,6 @@ func (c *natsConfigCmd) stream(e *env, h *home.Home) error {
 	if err != nil {
 		return fmt.Errorf("stream definition: %w", err)
 	}
-	e.tell("%s", text)
+	e.printf("%s", text)
 	return nil
 }

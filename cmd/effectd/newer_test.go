@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// addNewer appends to the log of a node at rest what a later version would write there.
+// appendNewerEntry appends an entry in a future format to the log of a stopped node.
 func addNewer(t *testing.T, dir string) (seq uint64) {
 	t.Helper()
 	server, err := natsserver.Start(t.Context(), natsserver.Options{StoreDir: filepath.Join(dir, "nats"), MaxStore: 64 << 30, Logger: slog.New(slog.DiscardHandler)})
@@ -55,8 +55,8 @@ func addNewer(t *testing.T, dir string) (seq uint64) {
 	return e.Seq
 }
 
-// What a later version has written is no damage: a node reads on up to there, writes
-// nothing, and every command says what to do.
+// An entry from a newer version is not reported as damage. The node reads up to that entry and
+// writes nothing, and every command prints the next step.
 func TestNewerLog(t *testing.T) {
 	t.Parallel()
 	dir := busyLedger(t, 2)
@@ -66,11 +66,11 @@ func TestNewerLog(t *testing.T) {
 	says := func(what, text string) {
 		t.Helper()
 		if !strings.Contains(text, "newer version") || !strings.Contains(text, clierr.StartNewer) {
-			t.Errorf("%s does not say what to do: %s", what, text)
+			t.Errorf("%s does not print the next step: %s", what, text)
 		}
 		for _, wrong := range []string{"NOT TRUSTED", "untrusted", "not trustworthy", "damage", "recover", "violation"} {
 			if strings.Contains(text, wrong) {
-				t.Errorf("%s speaks of damage (%s): %s", what, wrong, text)
+				t.Errorf("%s reports damage (%s): %s", what, wrong, text)
 			}
 		}
 	}
@@ -89,7 +89,7 @@ func TestNewerLog(t *testing.T) {
 		t.Errorf("doctor: %s", r.out)
 	}
 	if r = effectd(t, "list", "--data", dir).want(t, 0); !strings.Contains(r.out, "settled") {
-		t.Errorf("what was there is not read: %s", r.out)
+		t.Errorf("the earlier effects are not readable: %s", r.out)
 	}
 	r = effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "late", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, int(exitUnreachable))
 	says("submit", r.out+r.err)
@@ -97,11 +97,11 @@ func TestNewerLog(t *testing.T) {
 		t.Errorf("exit code %d", code)
 	}
 	if now := readFile(t, filepath.Join(dir, "anchor", "anchor")); now != anchor {
-		t.Error("the anchor was moved by who could not read the end of the log")
+		t.Error("a node that could not read the end of the log advanced the anchor")
 	}
 }
 
-// The files beside the log tell a later version from damage too.
+// An auxiliary file from a newer version is not reported as damage either.
 func TestNewerFiles(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

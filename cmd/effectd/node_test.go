@@ -30,7 +30,7 @@ func readJSON(t *testing.T, file string, into any) {
 	}
 }
 
-// withCharge writes the contract of the demo for a payment service of the test.
+// withCharge starts a payment service, and writes the demo's contract for it to the data directory.
 func withCharge(t *testing.T, dir string) *payments.Service {
 	t.Helper()
 	s, err := payments.Open("secret")
@@ -64,7 +64,7 @@ func TestServe(t *testing.T) {
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || !ready.Ready || !ready.Trusted || ready.NATSURL == "" || ready.LedgerID == "" || ready.Data != dir {
 		t.Fatalf("ready line %s: %v", node.first, err)
 	}
-	t.Run("a second one is refused", func(t *testing.T) {
+	t.Run("second node is refused", func(t *testing.T) {
 		effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, "another effectd process")
 		effectd(t, "rebuild", "--data", dir).want(t, 1).says(t, "another effectd process")
 	})
@@ -77,13 +77,13 @@ func TestServe(t *testing.T) {
 			t.Error(r.out)
 		}
 	})
-	t.Run("a new user is known at once", func(t *testing.T) {
+	t.Run("new user works immediately", func(t *testing.T) {
 		effectd(t, "user", "add", "second", "--role", "operator", "--data", dir).want(t, 0)
 		effectd(t, "user", "add", "second", "--role", "operator", "--data", dir).want(t, 1)
 		effectd(t, "ledger", "status", "--as", "second", "--data", dir).want(t, 0)
 		effectd(t, "ledger", "status", "--nats", ready.NATSURL, "--nkey", filepath.Join(dir, "keys", "second.nk")).want(t, 0)
 	})
-	t.Run("a role may do its own things only", func(t *testing.T) {
+	t.Run("roles are enforced", func(t *testing.T) {
 		effectd(t, "task", "open", "x", "--as", "auditor", "--data", dir).want(t, 1).says(t, "forbidden", "--as operator")
 		effectd(t, "pending", "--as", "producer", "--data", dir).want(t, 1).says(t, "forbidden", "--as approver")
 		effectd(t, "approve", "01X", "--as", "producer", "--data", dir).want(t, 1).says(t, "forbidden", "--as approver")
@@ -93,7 +93,7 @@ func TestServe(t *testing.T) {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	if exists(filepath.Join(dir, "node.json")) {
-		t.Error("node.json stays")
+		t.Error("node.json was not removed")
 	}
 	effectd(t, "rebuild", "--data", dir).want(t, 0)
 	effectd(t, "verify", "--data", dir).want(t, 0)
@@ -102,8 +102,7 @@ func TestServe(t *testing.T) {
 	}
 }
 
-// An operation file that is added is known after SIGHUP; one that is changed
-// under its version is refused, and what was loaded stays.
+// A reload registers a new operation file. A file that changed without a new version is rejected.
 func TestReload(t *testing.T) {
 	t.Parallel()
 	serve := tiertest.Pick(serve, serveProcess, serveProcess)
@@ -114,7 +113,7 @@ func TestReload(t *testing.T) {
 		return len(object[wire.List[wire.Operation]](t, effectd(t, "operation", "list", "--data", dir, "--json").want(t, 0)).Items)
 	}
 	if known() != 0 {
-		t.Fatal("known before the reload")
+		t.Fatal("the operation was registered before the reload")
 	}
 	var announced nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &announced)
@@ -136,7 +135,7 @@ func TestReload(t *testing.T) {
 	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, "charge", "version")
 }
 
-// One charge through every command, and the exit codes of every end.
+// A charge passes through every command, and each kind of result has the right exit code.
 func TestEffects(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -181,7 +180,7 @@ func TestEffects(t *testing.T) {
 		t.Errorf("bob is charged %d times", n)
 	}
 
-	one := do("list", "--json", "--limit", "1").want(t, 0).says(t, "more: --cursor ", "--all")
+	one := do("list", "--json", "--limit", "1").want(t, 0).says(t, "use --cursor ", "--all")
 	cursor := object[wire.List[wire.Effect]](t, one).Cursor
 	if rest := object[wire.List[wire.Effect]](t, do("list", "--json", "--cursor", cursor).want(t, 0)); len(rest.Items) != 2 || rest.Items[1].EffectID != first.EffectID {
 		t.Errorf("the second page: %+v", rest.Items)
@@ -227,7 +226,7 @@ func inOrder(text string, words ...string) bool {
 	})
 }
 
-// M4: the demo holds, and says so.
+// M4: every claim of the demo is true.
 func TestDemo(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

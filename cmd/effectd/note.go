@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// noteContract is the operation to try out. It publishes notes as files below ROOT.
+// noteContract is the default example operation. It publishes notes as files under ROOT.
 const noteContract = `name: note
 version: 1
 description: Publish a note as a file.
@@ -27,7 +27,7 @@ adapter:
   content: payload.text
 `
 
-// writeNote puts the operation into a data directory, and returns its file.
+// writeNote writes the note operation to a data directory, and returns the path of its file.
 func writeNote(dir string) (string, error) {
 	root, file := filepath.Join(dir, "notes"), filepath.Join(dir, "operations", "note.yaml")
 	err := os.Mkdir(root, 0o700)
@@ -35,7 +35,7 @@ func writeNote(dir string) (string, error) {
 		err = os.WriteFile(file, []byte(strings.Replace(noteContract, "ROOT", strconv.Quote(root), 1)), 0o600)
 	}
 	if err != nil {
-		return "", fmt.Errorf("the ledger is made, the example is not: %w", err)
+		return "", fmt.Errorf("the ledger was created, but writing the example failed: %w", err)
 	}
 	return file, nil
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-var decimal = regexp.MustCompile(`^-?(0|[1-9][0-9]*)$`)
+var integerPattern = regexp.MustCompile(`^-?(0|[1-9][0-9]*)$`)
 
-// whole reads a whole number in digits alone: 010 is no eight, and no ten.
-func whole(text string, bits int) (int64, error) {
-	if !decimal.MatchString(text) {
-		return 0, fmt.Errorf("%q is no whole number in digits alone, such as 20000", text)
+// parseInteger parses a decimal integer. It rejects leading zeros, because 010 could mean 8 or 10.
+func parseInteger(text string, bits int) (int64, error) {
+	if !integerPattern.MatchString(text) {
+		return 0, fmt.Errorf("%q is not a valid integer; use only digits, without leading zeros, such as 20000", text)
 	}
 	n, err := strconv.ParseInt(text, 10, bits)
 	if err != nil {
@@ -26,27 +26,27 @@ func whole(text string, bits int) (int64, error) {
 	return n, nil
 }
 
-// decimals reads a whole number.
-type decimals struct{}
+// intMapper decodes an integer flag.
+type intMapper struct{}
 
 // Decode implements [kong.Mapper].
-func (decimals) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
+func (intMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	var text string
 	if err := ctx.Scan.PopValueInto("number", &text); err != nil {
 		return err
 	}
-	n, err := whole(text, target.Type().Bits())
+	n, err := parseInteger(text, target.Type().Bits())
 	if err == nil {
 		target.SetInt(n)
 	}
 	return err
 }
 
-// amounts reads UNIT=N, or several with commas between. Further flags add to them.
-type amounts struct{}
+// amountsMapper decodes a comma-separated list of UNIT=N. Repeated flags add to the list.
+type amountsMapper struct{}
 
 // Decode implements [kong.Mapper].
-func (amounts) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
+func (amountsMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	var text string
 	if err := ctx.Scan.PopValueInto("UNIT=N", &text); err != nil {
 		return err
@@ -57,13 +57,13 @@ func (amounts) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	before := ""
 	for part := range strings.SplitSeq(text, ",") {
 		unit, number, named := strings.Cut(part, "=")
-		if !named && before != "" && digits.MatchString(part) {
-			return fmt.Errorf("%s: behind a comma the next unit begins: write the number in digits alone, such as %s", before+","+part, before+part)
+		if !named && before != "" && digitsPattern.MatchString(part) {
+			return fmt.Errorf("%s: a comma separates units, so write the number without it, such as %s", before+","+part, before+part)
 		}
 		if !named || unit == "" || number == "" {
-			return fmt.Errorf("%q is no UNIT=N, such as usd_cents=20000", part)
+			return fmt.Errorf("%q is not in the form UNIT=N, such as usd_cents=20000", part)
 		}
-		n, err := whole(number, 64)
+		n, err := parseInteger(number, 64)
 		if err != nil {
 			return fmt.Errorf("%s: %w", unit, err)
 		}

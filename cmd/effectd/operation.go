@@ -16,13 +16,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// operationCmd are the commands about operations.
+// operationCmd groups the commands for operations.
 type operationCmd struct {
-	List   operationListCmd   `cmd:"" help:"List the operations that can be asked for, and what they guarantee."`
-	Check  operationCheckCmd  `cmd:"" help:"Say what an operation file promises, and try its expressions, without a node."`
+	List   operationListCmd   `cmd:"" help:"List the registered operations and their guarantees."`
+	Check  operationCheckCmd  `cmd:"" help:"Validate operation files, test their expressions and list their guarantees. Needs no node."`
 	Render operationRenderCmd `cmd:"" help:"Print the request that an operation file would send, with secrets masked."`
-	Probe  operationProbeCmd  `cmd:"" help:"Test the promises of an operation file against a sandbox of its service."`
-	Retire operationRetireCmd `cmd:"" help:"End a version of an operation for good: it takes no new effects, and what is not sent yet ends."`
+	Probe  operationProbeCmd  `cmd:"" help:"Test an operation file's guarantees against a sandbox of its service."`
+	Retire operationRetireCmd `cmd:"" help:"Permanently retire a version of an operation. New effects are refused, and unsent effects are canceled."`
 }
 
 // operationListCmd lists the registered operations.
@@ -55,7 +55,7 @@ func operationRows(p *page, items []wire.Operation) {
 		for i, u := range o.Units {
 			units[i] = string(u)
 		}
-		lines := inLines(supported(o), 34)
+		lines := wrapList(supportedGuarantees(o), 34)
 		p.row(name, o.Adapter, cmp.Or(strings.Join(units, ", "), "-"), lines[0], o.Description)
 		for _, more := range lines[1:] {
 			p.row("", "", "", more, "")
@@ -63,14 +63,13 @@ func operationRows(p *page, items []wire.Operation) {
 	}
 	for _, o := range items {
 		if !o.Until.IsZero() && !o.Retired {
-			p.line(p.next(string(o.Name) + " v" + number(o.Version) + " takes new effects until " + clockTime(o.Until) + " only: a part of the ledger's history is missing, and later the service may do again " +
-				"what it did then. To allow it: effectd ledger confirm-place --allow " + string(o.Name)))
+			p.line(p.hint(string(o.Name) + " v" + number(o.Version) + " accepts new effects only until " + clockTime(o.Until) + ". Part of the ledger's history is missing, and after that time the service could repeat a lost effect. To accept that risk: effectd ledger confirm-place --allow " + string(o.Name)))
 		}
 	}
 }
 
-// supported are the guarantees that an operation gives.
-func supported(o wire.Operation) (out []string) {
+// supportedGuarantees returns the names of an operation's guarantees.
+func supportedGuarantees(o wire.Operation) (out []string) {
 	for _, g := range events.Guarantees() {
 		if o.Supports[string(g)] {
 			out = append(out, string(g))
@@ -79,8 +78,8 @@ func supported(o wire.Operation) (out []string) {
 	return out
 }
 
-// inLines puts commas between words, and as many in a line as have room; "-" for none.
-func inLines(words []string, width int) []string {
+// wrapList joins words with commas and wraps them at width. It returns "-" for an empty list.
+func wrapList(words []string, width int) []string {
 	lines := []string{"-"}
 	for i, w := range words {
 		last := &lines[len(lines)-1]
@@ -97,11 +96,11 @@ func inLines(words []string, width int) []string {
 	return lines
 }
 
-// operationRetireCmd ends a contract version.
+// operationRetireCmd retires a version of an operation.
 type operationRetireCmd struct {
 	policyFile
-	Name    string `arg:"" help:"The operation."`
-	Version int64  `arg:"" help:"The version that ends."`
+	Name    string `arg:"" help:"Name of the operation."`
+	Version int64  `arg:"" help:"Version to retire."`
 }
 
 // Run implements the command.
@@ -110,37 +109,38 @@ func (c *operationRetireCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	gone := home.Retired{Operation: events.OperationName(c.Name), Version: c.Version}
-	undo, err := h.Retire(gone)
+	retired := home.Retired{Operation: events.OperationName(c.Name), Version: c.Version}
+	undo, err := h.Retire(retired)
 	if err != nil {
 		return err
 	}
-	known, err := c.retired(e, h, gone)
+	known, err := c.applyRetirement(e, h, retired)
 	if err != nil {
 		if undo != nil {
 			err = errors.Join(err, undo())
 		}
-		return clierr.Hint(err, "see what is registered: effectd operation list")
+		return clierr.Hint(err, "list the registered operations: effectd operation list")
 	}
 	e.show(struct {
 		home.Retired
 		Known bool `json:"known"`
-	}{gone, known}, func(p *page) {
+	}{retired, known}, func(p *page) {
 		p.field("retired", c.Name+" v"+number(c.Version))
-		p.field("known", map[bool]string{true: "the running node takes no new effect of it, and ends what is not sent", false: "from the next effectd serve on"}[known])
+		p.field("status", map[bool]string{true: "the running node refuses new effects for this version and cancels unsent ones", false: "takes effect when the node next starts"}[known])
 	})
 	return nil
 }
 
-// retired has the running node load what is retired. Without one, false: then the
-// contract must at least be among the files, or the next start would be refused.
-func (c *operationRetireCmd) retired(e *env, h *home.Home, gone home.Retired) (known bool, err error) {
+// applyRetirement makes the running node reload the list of retired versions. If no node is
+// running, it returns false and checks that an operation file has the version, because the next
+// start would otherwise fail.
+func (c *operationRetireCmd) applyRetirement(e *env, h *home.Home, retired home.Retired) (known bool, err error) {
 	all, err := h.Retired()
 	if err != nil {
 		return false, err
 	}
 	digest := events.DigestOf(all)
-	_, err = e.reloaded(h, func(r nodefile.Info) bool { return r.RetiredSHA256 == digest })
+	_, err = e.reloadNode(h, func(r nodefile.Info) bool { return r.RetiredSHA256 == digest })
 	if !errors.Is(err, connect.ErrNotRunning) {
 		return err == nil, err
 	}
@@ -149,9 +149,9 @@ func (c *operationRetireCmd) retired(e *env, h *home.Home, gone home.Retired) (k
 		return false, err
 	}
 	for _, k := range contracts {
-		if k.Name == gone.Operation && k.Version == gone.Version {
+		if k.Name == retired.Operation && k.Version == retired.Version {
 			return false, nil
 		}
 	}
-	return false, errors.New("no node runs, and no file in " + h.OperationsDir() + " has this version")
+	return false, errors.New("no node is running, and no file in " + h.OperationsDir() + " defines this version")
 }

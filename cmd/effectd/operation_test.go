@@ -11,24 +11,24 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A retired version takes no new effect, and what was not sent ends; a version that
-// nobody knows cannot be retired, and leaves nothing behind (SPEC 4, 7, 21).
+// A retired version accepts no new effects, and its unsent effects are refused. Retiring an unknown
+// version fails and leaves no file behind (SPEC 4, 7, 21).
 func TestRetire(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	file := filepath.Join(dir, "retired.yaml")
-	do("operation", "retire", "charge", "9").want(t, 1).says(t, "no node runs")
+	do("operation", "retire", "charge", "9").want(t, 1).says(t, "no node is running")
 	node := serve(t, dir)
 	do("operation", "retire", "chrage", "1").want(t, 1).says(t, "no operation chrage version 1 is registered")
 	if exists(file) {
-		t.Error("a refused retirement stays in the file")
+		t.Error("the rejected retirement was left in the file")
 	}
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	held := object[wire.Effect](t, do("prepare", "-t", "shop", "-o", "charge", "--json", `{"account":"a","amount":100}`).want(t, 0))
-	for range 2 { // the second one changes nothing
-		if r := do("operation", "retire", "charge", "1").want(t, 0); !strings.Contains(r.out, "the running node takes no new effect of it") {
+	for range 2 { // the second call changes nothing
+		if r := do("operation", "retire", "charge", "1").want(t, 0); !strings.Contains(r.out, "the running node refuses new effects for this version") {
 			t.Error(r.out)
 		}
 	}
@@ -54,7 +54,7 @@ func TestRetire(t *testing.T) {
 	if r := do("operation", "retire", "charge", "2", "--json").want(t, 0); !strings.Contains(r.out, `"known":false`) {
 		t.Error(r.out)
 	}
-	if err := os.Remove(file); err != nil { // what the log has stays
+	if err := os.Remove(file); err != nil { // the retirement in the log stays in force
 		t.Fatal(err)
 	}
 	writeTo(t, dir, "retired.yaml", "retired: [{operation: charge, version: 3}]\n")

@@ -10,22 +10,22 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// operationCheckCmd says what contracts promise, and tries them.
+// operationCheckCmd validates operation files, tests their expressions and lists their guarantees.
 type operationCheckCmd struct {
-	Files []string `arg:"" name:"file" type:"existingfile" help:"Operation files."`
+	Files []string `arg:"" name:"file" type:"existingfile" help:"Operation files to check."`
 	secretSource
 }
 
-// examined is what is said of one operation file.
-type examined struct {
+// A checkResult is the report for one operation file.
+type checkResult struct {
 	File      string               `json:"file"`
 	Operation events.OperationName `json:"operation,omitzero"`
 	Version   int64                `json:"version,omitzero"`
 	Good      bool                 `json:"good"`
 	Promises  []promise            `json:"promises"`
 	Lacks     []promise            `json:"lacks"`
-	Payloads  int                  `json:"payloads"` // that the expressions were tried with
-	Rules     int                  `json:"rules"`    // that were tried
+	Payloads  int                  `json:"payloads"` // the number of sample payloads tested
+	Rules     int                  `json:"rules"`    // the number of outcome rules tested
 	Untried   []string             `json:"untried,omitzero"`
 	Found     []finding            `json:"found"`
 }
@@ -41,27 +41,36 @@ type finding struct {
 	Key     string `json:"key,omitzero"`
 	Says    string `json:"says"`
 	Next    string `json:"next,omitzero"`
-	Warning bool   `json:"warning,omitzero"` // it alone does not make the file bad
+	Warning bool   `json:"warning,omitzero"` // a warning does not fail the check
 }
 
-// promises say of each guarantee what it means to have it, and to lack it.
-var promises = map[events.Guarantee][2]string{
-	events.GuaranteeFiniteCost:           {"it says before anything happens what it costs at most", "nobody knows what it costs: state cost, or cost: {} if it is nothing"},
-	events.GuaranteeQuery:                {"the service can be asked what became of an effect", "an unknown outcome stays unknown until an operator looks: declare reconcile.query"},
-	events.GuaranteeConclusiveAbsence:    {"that the service does not find an effect proves that nothing happened", "that the service does not find an effect proves nothing"},
-	events.GuaranteeCompletion:           {"an answer can prove that it is done", "no answer proves that it is done, at most that it was accepted"},
-	events.GuaranteeIdempotency:          {"the service looks at the key of an effect", "nothing says that the service looks at the key of an effect, and tells a second request from the first"},
-	events.GuaranteeKeyEnforced:          {"the service acts once for a key, for a stated time", "nothing says that the service acts once for a key: see idempotency"},
-	events.GuaranteeResubmitSameKey:      {"an operator may have the same request sent again under its key", "the same request is never sent again"},
-	events.GuaranteePrecondition:         {"a request can state what was seen of what it changes", "a request cannot state what was seen of what it changes"},
-	events.GuaranteePreconditionRequired: {"every request states it", "a request need not state it"},
-	events.GuaranteeConditionalWrite:     {"it is done only if what was seen still holds", "it is done whatever has changed meanwhile"},
-	events.GuaranteePreview:              {"who decides is shown what the service says before", "who decides sees the request alone"},
-	events.GuaranteeAudit:                {"the log has what must be recorded of every success", "nothing beside the answer has to be recorded of a success"},
-	events.GuaranteeCleanup:              {"at a success, what must be over is over", "a success may leave something open"},
+// guaranteeDescriptions has two descriptions for each guarantee: when it is present and when it is
+// absent.
+var guaranteeDescriptions = map[events.Guarantee][2]string{
+	events.GuaranteeFiniteCost: {"the maximum cost is known before the effect is sent", "the cost is undeclared; set cost, or cost: " +
+		"{} if the effect is free"},
+	events.GuaranteeQuery: {"the service can be queried for an effect's outcome", "an unknown outcome must be resolved " +
+		"manually; declare reconcile.query"},
+	events.GuaranteeConclusiveAbsence: {"if a query does not find an effect, the effect did not happen", "if a query does not find an effect, it may " +
+		"still have happened"},
+	events.GuaranteeCompletion: {"a response can prove that the effect completed", "a response can prove only that the request " +
+		"was accepted, not that it completed"},
+	events.GuaranteeIdempotency: {"the service uses the effect's idempotency key", "the service is not declared to detect " +
+		"duplicates by idempotency key"},
+	events.GuaranteeKeyEnforced: {"the service acts at most once per key, for a declared period", "the service is not declared to act at most " +
+		"once per key; see the idempotency section"},
+	events.GuaranteeResubmitSameKey: {"an operator can resend the request with the same key", "the request is never resent"},
+	events.GuaranteePrecondition: {"a request can include the expected state of the resource", "a request cannot include the expected state " +
+		"of the resource"},
+	events.GuaranteePreconditionRequired: {"every request must include a precondition", "a request does not need a precondition"},
+	events.GuaranteeConditionalWrite: {"the change is applied only if the precondition is still true", "the change is applied even if the resource " +
+		"has changed in the meantime"},
+	events.GuaranteePreview: {"approvers see a preview from the service", "approvers see only the request"},
+	events.GuaranteeAudit:   {"the log records the required audit fields for every success", "a success requires no audit fields"},
+	events.GuaranteeCleanup: {"a success proves that the required cleanup is complete", "a success does not prove any cleanup"},
 }
 
-// Run implements the command. It says all of all files; one that is not good is exit code 1.
+// Run implements the command. It checks every file, and the exit code is 1 if any file is invalid.
 func (c *operationCheckCmd) Run(e *env) error {
 	bad := false
 	for i, file := range c.Files {
@@ -69,10 +78,10 @@ func (c *operationCheckCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		k := examine(file, source, c.lookup(file))
+		k := checkOperationFile(file, source, c.lookup(file))
 		bad = bad || !k.Good
 		if e.json {
-			e.object(k)
+			e.printJSON(k)
 			continue
 		}
 		e.page(func(p *page) {
@@ -88,15 +97,16 @@ func (c *operationCheckCmd) Run(e *env) error {
 	return nil
 }
 
-// examine checks one file. It validates the certificates and keys that secret finds.
-func examine(file string, source []byte, secret func(name string) (string, bool)) examined {
-	out := examined{File: file, Good: true, Promises: []promise{}, Lacks: []promise{}, Found: []finding{}}
+// checkOperationFile checks one file, including the certificates and keys that secret returns.
+func checkOperationFile(file string, source []byte, secret func(name string) (string, bool)) checkResult {
+	out := checkResult{File: file, Good: true, Promises: []promise{}, Lacks: []promise{}, Found: []finding{}}
 	c, err := operation.Propose(file, source)
 	var faults operation.Faults
 	if errors.As(err, &faults) {
 		out.Good = false
 		for _, f := range faults {
-			out.Found = append(out.Found, finding{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message, Next: "every key: docs/operation-files.md"})
+			out.Found = append(out.Found, finding{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message, Next: "for a reference of all keys, see " +
+				"docs/operation-files.md"})
 		}
 		return out
 	}
@@ -104,9 +114,9 @@ func examine(file string, source []byte, secret func(name string) (string, bool)
 	supports := c.Supports()
 	for _, g := range events.Guarantees() {
 		if supports[string(g)] {
-			out.Promises = append(out.Promises, promise{g, promises[g][0]})
+			out.Promises = append(out.Promises, promise{g, guaranteeDescriptions[g][0]})
 		} else {
-			out.Lacks = append(out.Lacks, promise{g, promises[g][1]})
+			out.Lacks = append(out.Lacks, promise{g, guaranteeDescriptions[g][1]})
 		}
 	}
 	x := operation.Examine(c)
@@ -122,14 +132,14 @@ func examine(file string, source []byte, secret func(name string) (string, bool)
 	return out
 }
 
-// show writes it for people: what is promised, what is not, and what is wrong, where.
-func (k *examined) show(p *page) {
+// show prints the guarantees, the missing guarantees, and each finding with its location.
+func (k *checkResult) show(p *page) {
 	if k.Operation != "" {
 		p.line(string(k.Operation) + " v" + number(k.Version) + ", " + k.File)
 		for _, part := range []struct {
 			title string
 			all   []promise
-		}{{"It promises", k.Promises}, {"It does not promise", k.Lacks}} {
+		}{{"Guarantees", k.Promises}, {"Not guaranteed", k.Lacks}} {
 			if len(part.all) > 0 {
 				p.line("")
 				p.line(part.title)
@@ -139,9 +149,9 @@ func (k *examined) show(p *page) {
 			}
 		}
 		p.line("")
-		p.line("Tried with " + count(k.Payloads, "payload", "payloads") + " that input allows, and answers for " + count(k.Rules, "rule", "rules") + ".")
+		p.line("Tested with " + count(k.Payloads, "valid payload", "valid payloads") + " and sample responses for " + count(k.Rules, "rule", "rules") + ".")
 		if len(k.Untried) > 0 {
-			p.line("No answer was found that matches " + strings.Join(k.Untried, ", ") + ": not tried.")
+			p.line("Not tested, because no matching response could be generated: " + strings.Join(k.Untried, ", ") + ".")
 		}
 	}
 	for _, f := range k.Found {

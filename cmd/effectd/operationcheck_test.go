@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A file is checked without a ledger: what it promises, what it does not, and where an
-// expression has no value for what the schema allows.
+// operation check works without a ledger. It lists the present and missing guarantees, and finds
+// expressions that fail on a valid payload.
 func TestOperationCheck(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -19,7 +19,7 @@ func TestOperationCheck(t *testing.T) {
 	writeTo(t, dir, "good.yaml", strings.NewReplacer("100.0)", "100.0 + 0.999)", "{type: string}", "{type: string, minLength: 1}").Replace(payContract))
 
 	r := effectd(t, "operation", "check", filepath.Join(dir, "good.yaml")).want(t, 0)
-	if !inOrder(r.out, "pay v1", "It promises", "finite_cost", "it says before anything happens", "It does not promise", "query", "an unknown outcome stays unknown", "Tried with") || strings.Contains(r.out, "good.yaml:") {
+	if !inOrder(r.out, "pay v1", "Guarantees", "finite_cost", "the maximum cost is known", "Not guaranteed", "query", "must be resolved manually", "Tested with") || strings.Contains(r.out, "good.yaml:") {
 		t.Error(r.out)
 	}
 	writeTo(t, dir, "pay.yaml", strings.Replace(payContract, "int(payload.amount * 100.0)", "payload.amount", 1))
@@ -29,7 +29,7 @@ func TestOperationCheck(t *testing.T) {
 	if r := effectd(t, "operation", "check", filepath.Join(dir, "bad.yaml"), filepath.Join(dir, "good.yaml")).want(t, 1); !inOrder(r.out, "bad.yaml:3:", "minLength: checks nothing of type number", "pay v1") {
 		t.Error(r.out)
 	}
-	k := object[examined](t, effectd(t, "operation", "check", file, "--json").want(t, 1))
+	k := object[checkResult](t, effectd(t, "operation", "check", file, "--json").want(t, 1))
 	if k.Good || len(k.Promises)+len(k.Lacks) != len(events.Guarantees()) || len(k.Found) != 2 || !k.Found[0].Warning || k.Found[1].Key != "cost.usd_cents" || k.Found[1].Line != 6 {
 		t.Errorf("%+v", k)
 	}
@@ -41,8 +41,8 @@ func TestOperationCheck(t *testing.T) {
 		t.Error(r.out)
 	}
 	for _, g := range events.Guarantees() {
-		if promises[g][0] == "" || promises[g][1] == "" {
-			t.Errorf("nothing is said of %s", g)
+		if guaranteeDescriptions[g][0] == "" || guaranteeDescriptions[g][1] == "" {
+			t.Errorf("guarantee %s has no description", g)
 		}
 	}
 }

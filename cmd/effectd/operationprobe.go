@@ -19,7 +19,7 @@ import (
 
 // secretSource has the flags that locate the secrets of an operation file without a node.
 type secretSource struct {
-	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not in the environment."`
+	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not set in the environment."`
 	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the one whose operations directory contains the file)."`
 }
 
@@ -45,10 +45,10 @@ func (s secretSource) lookup(file string) func(name string) (string, bool) {
 
 // trialEffect has the arguments that describe an effect without a ledger.
 type trialEffect struct {
-	File         string `arg:"" type:"existingfile" help:"The operation file."`
-	Payload      string `required:"" placeholder:"JSON|@FILE" help:"The payload."`
-	Precondition string `placeholder:"JSON|@FILE" help:"The precondition, for an operation that takes one."`
-	References   string `placeholder:"JSON|@FILE" help:"The values of the effects that the payload names: {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
+	File         string `arg:"" type:"existingfile" help:"Operation file."`
+	Payload      string `required:"" placeholder:"JSON|@FILE" help:"Payload of the effect."`
+	Precondition string `placeholder:"JSON|@FILE" help:"Precondition, if the operation supports one."`
+	References   string `placeholder:"JSON|@FILE" help:"Values of the effects that the payload refers to: {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
 }
 
 func (t *trialEffect) load(e *env) (c *operation.Contract, references events.References, err error) {
@@ -59,19 +59,19 @@ func (t *trialEffect) load(e *env) (c *operation.Contract, references events.Ref
 	if c, err = operation.Propose(t.File, source); err != nil || t.References == "" {
 		return c, nil, err
 	}
-	raw, err := e.document("references", t.References)
+	raw, err := e.readJSON("references", t.References)
 	if err != nil {
 		return nil, nil, err
 	}
 	if err := json.Unmarshal(raw, &references, json.RejectUnknownMembers(true)); err != nil {
-		return nil, nil, clierr.Usage(`--references: want {"MEMBER": {"provider_ref": "…", "result": …}}`, "")
+		return nil, nil, clierr.Usage(`--references must have the form {"MEMBER": {"provider_ref": "…", "result": …}}`, "")
 	}
 	return c, references, nil
 }
 
 // input parses a payload argument together with the precondition. flag is its name in errors.
 func (t *trialEffect) input(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
-	raw, err := e.document(flag, payload)
+	raw, err := e.readJSON(flag, payload)
 	if err != nil {
 		return in, err
 	}
@@ -79,7 +79,7 @@ func (t *trialEffect) input(e *env, c *operation.Contract, references events.Ref
 		return in, fmt.Errorf("%s, --%s: %w", t.File, flag, err)
 	}
 	if t.Precondition != "" {
-		in.Precondition, err = e.document("precondition", t.Precondition)
+		in.Precondition, err = e.readJSON("precondition", t.Precondition)
 	}
 	return in, err
 }
@@ -115,9 +115,9 @@ func (c *operationRenderCmd) Run(e *env) error {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
 	if e.json {
-		e.object(request)
+		e.printJSON(request)
 	} else {
-		e.tell("%s", request)
+		e.printf("%s", request)
 	}
 	return nil
 }
@@ -126,15 +126,15 @@ func (c *operationRenderCmd) Run(e *env) error {
 type operationProbeCmd struct {
 	trialEffect
 	secretSource
-	OtherPayload string        `placeholder:"JSON|@FILE" help:"Another valid payload, to send under a key that the service knows."`
+	OtherPayload string        `placeholder:"JSON|@FILE" help:"A second valid payload, to test reuse of an idempotency key with different content."`
 	Wait         time.Duration `default:"10s" help:"How long the query may take to find the effect (default: ${default})."`
 	Yes          bool          `help:"Send real requests. Use a sandbox of the service, because they take effect."`
 }
 
-// Run implements the command. A promise that does not hold is exit code 1.
+// Run implements the command. The exit code is 1 if the service violates a promise.
 func (c *operationProbeCmd) Run(e *env) error {
 	if !c.Yes {
-		return clierr.Usage(fmt.Sprintf("probe sends up to %d real requests to the service that %s names, and they take effect; nothing was sent", probe.MaxSends, c.File),
+		return clierr.Usage(fmt.Sprintf("probe sends up to %d real requests to the service in %s, and they take effect; nothing was sent", probe.MaxSends, c.File),
 			"point the file at a sandbox of the service, then add --yes")
 	}
 	o, err := c.options(e)

@@ -12,22 +12,22 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 )
 
-// answers are encoded as the wire encodes them, in one line.
+// oneLine encodes JSON deterministically on a single line, as the protocol does.
 var oneLine = json.JoinOptions(json.Deterministic(true), jsontext.Multiline(false))
 
-// object prints one wire object on a line (M2).
-func (e *env) object(v any) {
+// printJSON prints a wire object on one line (M2).
+func (e *env) printJSON(v any) {
 	text, err := json.Marshal(v, oneLine)
 	if err != nil {
-		panic(fmt.Sprintf("encode %T: %v", v, err)) // a defect of the program
+		panic(fmt.Sprintf("encode %T: %v", v, err)) // a programming error
 	}
-	e.tell("%s", text)
+	e.printf("%s", text)
 }
 
-// show prints an answer: the wire object, or what table writes for people.
+// show prints v with --json, and otherwise calls table.
 func (e *env) show(v any, table func(*page)) {
 	if e.json {
-		e.object(v)
+		e.printJSON(v)
 		return
 	}
 	e.page(table)
@@ -36,28 +36,28 @@ func (e *env) show(v any, table func(*page)) {
 // page prints aligned text on standard output.
 func (e *env) page(write func(*page)) {
 	p := newPage(e.out)
-	p.complete = e.typed
+	p.addFlags = e.withFlags
 	write(p)
 	p.flush()
 }
 
-// tell prints a line of the answer. Faults of the output are kept by [sink].
-func (e *env) tell(format string, args ...any) { _, _ = fmt.Fprintf(e.out, format+"\n", args...) }
+// printf prints a line on standard output. The [sink] records write errors.
+func (e *env) printf(format string, args ...any) { _, _ = fmt.Fprintf(e.out, format+"\n", args...) }
 
-// note says something to people on standard error, beside the answer (M3). Commands in it can be typed as
-// they are printed.
+// note prints a message for people on standard error (M3). Commands in it inherit the connection
+// flags.
 func (e *env) note(format string, args ...any) {
-	_, _ = io.WriteString(e.err, e.typed(fmt.Sprintf(format, args...))+"\n")
+	_, _ = io.WriteString(e.err, e.withFlags(fmt.Sprintf(format, args...))+"\n")
 }
 
-// sink is standard output: it keeps the first fault, for the exit code.
+// A sink wraps standard output and records the first write error, which determines the exit code.
 type sink struct {
 	w   io.Writer
 	err error
 }
 
-// broken reports that nobody gets the answer any more.
-func (e *env) broken() bool {
+// isOutputBroken reports whether a write to standard output has failed.
+func (e *env) isOutputBroken() bool {
 	s, ok := e.out.(*sink)
 	return ok && s.err != nil
 }
@@ -71,50 +71,50 @@ func (s *sink) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// page aligns columns: those of one table, or names and their values. On a terminal they are as
-// wide as it is, if their words allow it.
+// A page prints aligned tables and name-value lists. On a terminal, it wraps cells to fit the width
+// where possible.
 type page struct {
 	out      io.Writer
-	width    int // 0 is any
+	width    int // 0 means unlimited
 	rows     [][]string
-	complete func(string) string // of commands in a text, see [env.typed]; nil leaves them
+	addFlags func(string) string // adds flags to commands, see [env.withFlags]; may be nil
 }
 
 func newPage(w io.Writer) *page { return &page{out: w, width: terminalWidth(w)} }
 
-// row is one line of a table. Trailing empty cells leave no blanks.
+// row adds a table row. Trailing empty cells produce no trailing spaces.
 func (p *page) row(cells ...string) {
 	for i, c := range cells {
-		cells[i] = plain(c)
+		cells[i] = sanitize(c)
 	}
 	p.rows = append(p.rows, cells)
 }
 
-// field is a name and its value; an empty value is left out.
+// field adds a name and its value, unless the value is empty.
 func (p *page) field(name, value string) {
 	if value != "" {
 		p.row(name, value)
 	}
 }
 
-// line ends the table before it and prints text alone.
+// line flushes the current table and prints text on a separate line.
 func (p *page) line(text string) {
 	p.flush()
-	_, _ = io.WriteString(p.out, plain(text)+"\n")
+	_, _ = io.WriteString(p.out, sanitize(text)+"\n")
 }
 
-// next is what to do next, with commands as they can be typed.
-func (p *page) next(text string) string {
-	if p.complete == nil {
+// hint returns text with the inherited flags added to its commands.
+func (p *page) hint(text string) string {
+	if p.addFlags == nil {
 		return text
 	}
-	return p.complete(text)
+	return p.addFlags(text)
 }
 
-// flush prints the table, and begins another.
+// flush prints the current table and starts a new one.
 func (p *page) flush() {
 	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	for _, cells := range narrowed(p.rows, p.width) {
+	for _, cells := range wrapTable(p.rows, p.width) {
 		for len(cells) > 1 && cells[len(cells)-1] == "" {
 			cells = cells[:len(cells)-1]
 		}
@@ -124,6 +124,6 @@ func (p *page) flush() {
 	p.rows = nil
 }
 
-// plain keeps text that came from elsewhere from steering the terminal, the
-// columns, or the order in which it is read, and from looking like another one.
-func plain(s string) string { return policy.Legible(s) }
+// sanitize escapes untrusted text, so that it cannot control the terminal, break columns, change
+// the reading direction or imitate other text.
+func sanitize(s string) string { return policy.Legible(s) }

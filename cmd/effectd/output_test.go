@@ -8,7 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// ran is how a command ended.
+// A cmdResult is the exit code and output of a command.
 type ran struct {
 	code     int
 	out, err string
@@ -25,29 +25,29 @@ func (r ran) want(t *testing.T, code int) ran {
 	return r
 }
 
-// says checks that standard error has all the words, with or without the flags that name the ledger.
+// wantStderr checks that standard error contains all the strings, with or without connection flags.
 func (r ran) says(t *testing.T, words ...string) ran {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(r.err, w) && !strings.Contains(ledgerFlags.ReplaceAllString(r.err, ""), w) {
-			t.Errorf("stderr does not say %q: %s", w, r.err)
+			t.Errorf("stderr lacks %q: %s", w, r.err)
 		}
 	}
 	return r
 }
 
-// prints checks that standard output has all the words.
+// wantStdout checks that standard output contains all the strings.
 func (r ran) prints(t *testing.T, words ...string) ran {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(r.out, w) {
-			t.Errorf("stdout does not say %q: %s", w, r.out)
+			t.Errorf("stdout lacks %q: %s", w, r.out)
 		}
 	}
 	return r
 }
 
-// object decodes the one line of JSON on standard output.
+// decodeJSON decodes the single line of JSON on standard output.
 func object[T any](t *testing.T, r ran) T {
 	t.Helper()
 	var v T

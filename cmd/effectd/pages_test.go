@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The table of commands has every command, in the order and with the words of the help.
+// The documented table of commands matches the help in order and wording.
 func TestCommandTable(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
@@ -42,8 +42,7 @@ func TestCommandTable(t *testing.T) {
 
 var commandRow = regexp.MustCompile("(?m)^(## .*|\\| `[a-z -]+` \\| [^|]*[^| ])(?: \\| .*)?$")
 
-// The page of requests has every verb with who may ask it, and every code with its
-// number.
+// The protocol page lists every verb with its allowed roles, and every error code with its status.
 func TestProtocolPage(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "protocol.md")
@@ -78,7 +77,7 @@ func TestProtocolPage(t *testing.T) {
 	}
 }
 
-// The page of the architecture has every package, and names no file that is not there.
+// The architecture page lists every package, and refers only to files that exist.
 func TestArchitecture(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "architecture.md")
@@ -112,7 +111,7 @@ func TestArchitecture(t *testing.T) {
 	}
 }
 
-// Every "SPEC n" in the code leads to a section of the specification.
+// Every "SPEC n" in the code refers to an existing section of the specification.
 func TestCitedSections(t *testing.T) {
 	t.Parallel()
 	sections := map[string]bool{}
@@ -134,7 +133,7 @@ func TestCitedSections(t *testing.T) {
 	}
 }
 
-// goFiles are the Go files of the repository: their paths below it, and their texts.
+// goFiles returns the contents of the repository's Go files, keyed by relative path.
 func goFiles(t *testing.T) map[string]string {
 	t.Helper()
 	files := map[string]string{}

@@ -1,22 +1,22 @@
 package main
 
-// paging says how much of a list to show.
+// paging holds the pagination flags.
 type paging struct {
-	Limit  int64  `default:"50" placeholder:"N" help:"Rows a page (default: ${default})."`
-	Cursor string `placeholder:"CURSOR" help:"Where the page before ended."`
-	All    bool   `help:"Every page."`
+	Limit  int64  `default:"50" placeholder:"N" help:"Maximum rows per page (default: ${default})."`
+	Cursor string `placeholder:"CURSOR" help:"Continue from the cursor that the previous page printed."`
+	All    bool   `help:"Show all pages."`
 }
 
-// each shows the page at the cursor, or with --all every one from there. turn
-// shows one and returns the cursor of the next, empty after the last.
-func (c *paging) each(e *env, turn func(cursor string) (string, error)) error {
+// eachPage shows the page at the cursor and, with --all, every later page. showPage shows one page
+// and returns the next cursor, which is empty after the last page.
+func (c *paging) eachPage(e *env, showPage func(cursor string) (string, error)) error {
 	for cursor := c.Cursor; ; {
-		next, err := turn(cursor)
+		next, err := showPage(cursor)
 		if err != nil || next == "" {
 			return err
 		}
 		if !c.All {
-			e.note("more: --cursor %s, or --all", next)
+			e.note("more results: use --cursor %s, or --all", next)
 			return nil
 		}
 		cursor = next

@@ -19,8 +19,8 @@ import (
 // userInviteCmd lets a user register a passkey.
 type userInviteCmd struct {
 	data
-	Name   string `arg:"" help:"Name of the user: an approver or operator."`
-	Tenant string `default:"main" placeholder:"NAME" help:"Its tenant (default: ${default})."`
+	Name   string `arg:"" help:"Name of an approver or operator."`
+	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 }
 
 // Run implements the command.
@@ -30,22 +30,23 @@ func (c *userInviteCmd) Run(e *env) error {
 		return err
 	}
 	if !h.HoldsFiles() {
-		return clierr.Hint(fmt.Errorf("%s: the table of users is in the directory of another node", h.Dir()), "invite there: whoever is invited opens the console of that node")
+		return clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on that node; the invited "+
+			"user registers in that node's console")
 	}
-	u, err := named(h, events.Tenant(c.Tenant), events.Principal(c.Name))
+	u, err := lookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name))
 	if err != nil {
 		return err
 	}
 	who := events.ActorOf(u.Tenant, u.Principal)
 	if !aggregate.Signs(u.Role) {
-		return clierr.Hint(fmt.Errorf("%s is a %s, who signs nothing", who, u.Role), "invite an approver or an operator: effectd user list")
+		return clierr.Hint(fmt.Errorf("%s has the role %s, which cannot sign decisions", who, u.Role), "invite an approver or an operator: effectd user list")
 	}
 	node, err := connect.Node(h)
 	if err != nil {
 		return err
 	}
 	if node.Console == "" {
-		return clierr.Hint(errors.New("this node serves no console, and a passkey is registered there"), "start it with --console 127.0.0.1:8222")
+		return clierr.Hint(errors.New("cannot register a passkey, because the console is disabled on this node"), "restart the node with --console 127.0.0.1:8222")
 	}
 	until := events.InstantOf(e.now().Add(home.InvitationLife))
 	secret, err := h.Invite(home.Invitation{User: who, PublicKey: u.PublicKey, InvitedBy: inviter(), Until: until})
@@ -54,15 +55,15 @@ func (c *userInviteCmd) Run(e *env) error {
 	}
 	url := node.Console + "/invitations/" + secret
 	e.show(struct {
-		URL   string         `json:"url"` // it registers one passkey, once
+		URL   string         `json:"url"` // single use; registers one passkey
 		User  events.Actor   `json:"user"`
 		Until events.Instant `json:"until"`
 	}{url, who, until}, func(p *page) { p.line(url) })
-	e.note("Give it to %s alone: whoever opens it within an hour registers a passkey that signs as %s.", who, who)
+	e.note("Give this link only to %s. Anyone who opens it within an hour can register a passkey that signs as %s.", who, who)
 	return nil
 }
 
-// inviter names who runs the command, as the system knows them.
+// inviter returns the name of the operating-system user who runs the command.
 func inviter() string {
 	u, err := user.Current()
 	if err != nil {
@@ -71,25 +72,25 @@ func inviter() string {
 	return u.Username
 }
 
-// named is a user of the data directory.
-func named(h *home.Home, tenant events.Tenant, name events.Principal) (events.User, error) {
+// lookupUser returns a user of the data directory.
+func lookupUser(h *home.Home, tenant events.Tenant, name events.Principal) (events.User, error) {
 	users, err := h.Users()
 	if err != nil {
 		return events.User{}, err
 	}
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.Tenant == tenant && u.Principal == name })
 	if i < 0 {
-		return events.User{}, clierr.Hint(fmt.Errorf("%s/%s: %w", tenant, name, home.ErrUnknownUser), "see who there is: effectd user list")
+		return events.User{}, clierr.Hint(fmt.Errorf("%s/%s: %w", tenant, name, home.ErrUnknownUser), "list the users: effectd user list")
 	}
 	return users[i], nil
 }
 
-// userRemovePasskeyCmd takes a passkey away, as of a phone that was lost.
+// userRemovePasskeyCmd removes a passkey, for example after a phone was lost.
 type userRemovePasskeyCmd struct {
 	data
 	Name   string `arg:"" help:"Name of the user."`
-	ID     string `arg:"" optional:"" help:"Id of the passkey, or how it begins (default: list them)."`
-	Tenant string `default:"main" placeholder:"NAME" help:"Its tenant (default: ${default})."`
+	ID     string `arg:"" optional:"" help:"Passkey ID, or a unique prefix of it. Omit it to list the user's passkeys."`
+	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 }
 
 // Run implements the command.
@@ -108,15 +109,16 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	}
 	found := slices.DeleteFunc(slices.Clone(node.Passkeys[who]), func(p events.Passkey) bool { return !strings.HasPrefix(p.ID, c.ID) })
 	if len(found) != 1 {
-		return clierr.Hint(fmt.Errorf("%s has %d passkeys whose id begins with %s", who, len(found), c.ID), "see which there are: effectd user remove-passkey %s", c.Name)
+		return clierr.Hint(fmt.Errorf("%s has %d passkeys whose id begins with %s", who, len(found), c.ID), "list the user's passkeys: effectd user "+
+			"remove-passkey %s", c.Name)
 	}
 	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID}); err != nil {
 		return err
 	}
-	if _, err = e.reloaded(h, func(r nodefile.Info) bool {
+	if _, err = e.reloadNode(h, func(r nodefile.Info) bool {
 		return !slices.ContainsFunc(r.Passkeys[who], func(p events.Passkey) bool { return p.ID == found[0].ID })
 	}); err != nil {
-		return clierr.Hint(err, "the passkey is removed as soon as the node can: correct what is wrong, then: effectd policy apply")
+		return clierr.Hint(err, "the passkey will be removed at the next successful reload; fix the error, then run effectd policy apply")
 	}
 	e.show(struct {
 		Removed string       `json:"removed"`
@@ -124,7 +126,7 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	}{found[0].ID, who}, func(p *page) {
 		p.field("removed", found[0].ID)
 		p.field("user", string(who))
-		p.field("known", "the running node refuses it, and sends nothing more that it approved")
+		p.field("status", "the running node rejects this passkey, and will not send unsent effects that it approved")
 	})
 	return nil
 }
@@ -132,7 +134,7 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 func listPasskeys(e *env, who events.Actor, has []events.Passkey) error {
 	if e.json {
 		for _, p := range has {
-			e.object(p)
+			e.printJSON(p)
 		}
 		return nil
 	}
@@ -141,9 +143,9 @@ func listPasskeys(e *env, who events.Actor, has []events.Passkey) error {
 		return nil
 	}
 	e.page(func(p *page) {
-		p.row("PASSKEY", "ADDED", "SIGNS ON", "INVITED BY")
+		p.row("PASSKEY", "ADDED", "ORIGIN", "INVITED BY")
 		for _, k := range has {
-			p.row(k.ID, when(k.AddedAt, e.now()), k.Origin, cmp.Or(k.InvitedBy, "-"))
+			p.row(k.ID, formatTime(k.AddedAt, e.now()), k.Origin, cmp.Or(k.InvitedBy, "-"))
 		}
 	})
 	return nil

@@ -17,7 +17,7 @@ func TestInvite(t *testing.T) {
 	effectd(t, "user", "invite", "approver", "--data", dir).want(t, 4).says(t, "effectd serve")
 	serve(t, dir, "--console", "127.0.0.1:0")
 	effectd(t, "user", "invite", "nobody", "--data", dir).want(t, 1).says(t, "user list")
-	effectd(t, "user", "invite", "producer", "--data", dir).want(t, 1).says(t, "signs nothing")
+	effectd(t, "user", "invite", "producer", "--data", dir).want(t, 1).says(t, "cannot sign decisions")
 	made := object[struct {
 		URL   string         `json:"url"`
 		User  events.Actor   `json:"user"`

@@ -8,16 +8,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// payloadCmd are the commands about protected payloads.
+// payloadCmd groups the commands for protected payloads.
 type payloadCmd struct {
-	Shred payloadShredCmd `cmd:"" help:"Overwrite the kept responses of an effect, and its protected payload once it is terminal; the log stays as it is."`
+	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses and, once it is terminal, its protected payload. The log is not changed."`
 }
 
-// payloadShredCmd removes a protected payload for good.
+// payloadShredCmd permanently erases an effect's protected payload and stored responses.
 type payloadShredCmd struct {
 	target
 	effectRef
-	Reason string `placeholder:"TEXT" help:"Why; the node's own log keeps it."`
+	Reason string `placeholder:"TEXT" help:"Reason for shredding, written to the node's log output."`
 }
 
 // Run implements the command.
@@ -29,15 +29,15 @@ func (c *payloadShredCmd) Run(e *env) error {
 		}
 		x, err := l.Shred(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
 		if err != nil {
-			return changed(err)
+			return markMayBeDone(err)
 		}
 		e.show(x, func(p *page) {
 			if x.Repeat {
-				p.line("The payload of " + string(x.EffectID) + " is gone already.")
+				p.line("The payload of " + string(x.EffectID) + " is already erased.")
 				return
 			}
-			p.line("The data that was kept for " + string(x.EffectID) + " outside the log is shredded: responses and any protected payload.")
-			p.line("A plain payload stays in the log, which can be verified as before.")
+			p.line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and any protected payload.")
+			p.line("An unprotected payload stays in the log. The log can still be verified.")
 		})
 		return nil
 	})

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A protected payload is shredded, the log verified as before, and the ledger says
-// what it holds.
+// After a protected payload is shredded, the log still verifies and ledger usage still counts the
+// record.
 func TestPayloadShred(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -25,13 +25,13 @@ func TestPayloadShred(t *testing.T) {
 		t.Fatal(err)
 	}
 	do := func(args ...string) ran { return effectd(t, append(args, "--data", dir)...) }
-	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "key of the protected payloads of charge") {
+	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "key for the protected payloads of charge") {
 		t.Error(r.out)
 	}
 	node := serve(t, dir)
 	do("task", "open", "shop", "--budget", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	e := object[wire.Effect](t, do("submit", "-t", "shop", "-o", "charge", `{"account":"alice","amount":5}`, "--wait", "terminal", "--json").want(t, 0))
-	for _, says := range []string{"is shredded", "gone already"} {
+	for _, says := range []string{"Shredded the data", "already erased"} {
 		if r := do("payload", "shred", string(e.EffectID), "--reason", "test").want(t, 0); !strings.Contains(r.out, says) {
 			t.Errorf("%s, want %q", r.out, says)
 		}

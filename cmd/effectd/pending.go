@@ -16,18 +16,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pendingCmd shows what waits for approval, newest first.
+// pendingCmd lists the effects that are waiting for approval, newest first.
 type pendingCmd struct {
 	target
 	paging
-	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Answer from this position of the log or later."`
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
 }
 
 // Run implements the command.
 func (c *pendingCmd) Run(e *env) error {
 	r := wire.PendingRequest{Limit: c.Limit, MinPosition: c.MinPosition}
 	return c.call(e, events.RoleApprover, func(ctx context.Context, l *client.Client) error {
-		return c.each(e, func(cursor string) (string, error) {
+		return c.eachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.Pending(ctx, r)
 			if err == nil {
@@ -38,35 +38,35 @@ func (c *pendingCmd) Run(e *env) error {
 	})
 }
 
-// pendingRows is the table of what waits for approval.
+// pendingRows shows pending effects as a table.
 func pendingRows(p *page, items []wire.Pending, now time.Time) {
 	if len(items) == 0 {
-		p.line("nothing waits for approval")
+		p.line("no effects are waiting for approval")
 		return
 	}
 	p.row("EFFECT", "WHAT", "PREVIEW", "WHY", "BUDGET", "LEFT")
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), shortened(display.Request(x)), shortened(previewWords(x.Preview, x.Previewed)), shortened(x.Reason), budgetWords(x.Budget),
+		p.row(string(x.EffectID), truncate(display.Request(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(x.Reason), describeBudget(x.Budget),
 			duration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
 }
 
-// referenceWords say what an effect is that another one names.
-func referenceWords(r *wire.Referenced) string {
+// describeReference describes an effect that another effect refers to.
+func describeReference(r *wire.Referenced) string {
 	if r.Operation == "" {
-		return string(r.EffectID) + ", which is gone"
+		return string(r.EffectID) + ", no longer stored"
 	}
 	text := string(r.Operation) + " " + r.Resource + ", " + cmp.Or(string(r.Outcome), string(r.State))
 	if len(r.Cost) > 0 {
-		text += ", " + amountsText(r.Cost)
+		text += ", " + formatAmounts(r.Cost)
 	}
 	return text
 }
 
-// budgetWords are what is left before and after, of what the effect costs; of the
-// unit that every effect costs only when it is short.
-func budgetWords(budget map[events.Unit]wire.BudgetChange) string {
+// describeBudget shows the remaining budget before and after the effect, for each unit that it
+// costs. The built-in effects unit is omitted unless it is insufficient or the only unit.
+func describeBudget(budget map[events.Unit]wire.BudgetChange) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(budget)) {
 		b := budget[u]
@@ -82,11 +82,11 @@ func budgetWords(budget map[events.Unit]wire.BudgetChange) string {
 	return strings.Join(parts, ", ")
 }
 
-// shortened fits text into a column.
-func shortened(text string) string {
-	const most = 60
-	if runes := []rune(plain(text)); len(runes) > most {
-		return string(runes[:most-1]) + "…"
+// truncate shortens text to fit a column.
+func truncate(text string) string {
+	const maxRunes = 60
+	if runes := []rune(sanitize(text)); len(runes) > maxRunes {
+		return string(runes[:maxRunes-1]) + "…"
 	}
 	return text
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// neverPlaced has a copy begin as a directory does that has never said where it is: tests
-// that are about something else copy ledgers, too.
+// forgetPlace deletes a directory's recorded location, so that unrelated tests can use a copy
+// without confirming it.
 func neverPlaced(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.RemoveAll(filepath.Join(dir, "place.json")); err != nil {
@@ -26,7 +26,8 @@ func neverPlaced(t *testing.T, dir string) {
 	}
 }
 
-// duplicate copies a directory as people do, and again if a node that runs has renamed a file meanwhile.
+// copyWithCP copies a directory with cp -a. It retries if a running node renames a file during the
+// copy.
 func duplicate(t *testing.T, dir string) string {
 	t.Helper()
 	for tries := 1; ; tries++ {
@@ -41,7 +42,7 @@ func duplicate(t *testing.T, dir string) string {
 	}
 }
 
-// pay asks for the same payment, wherever it is asked.
+// pay submits a fixed payment under the given causal id.
 func pay(t *testing.T, dir, causal string) wire.Effect {
 	t.Helper()
 	return object[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
@@ -56,7 +57,7 @@ func readyOf(t *testing.T, node *served) (r embedded.Ready) {
 	return r
 }
 
-// proves has a ledger sign a receipt for an effect, and returns the key that it signed with.
+// verifyReceipt fetches and verifies an effect's receipt, and returns the key that signed it.
 func proves(t *testing.T, dir string, id events.EffectID) string {
 	t.Helper()
 	key := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", dir).want(t, 0).out)
@@ -73,7 +74,7 @@ func end(t *testing.T, node *served) {
 	}
 }
 
-// openShop is a stopped ledger with a task and a payment service that remembers keys.
+// openShop returns a stopped ledger with a task, and a payment service that deduplicates by key.
 func openShop(t *testing.T) (string, *payments.Service) {
 	t.Helper()
 	dir := ledgerDir(t)
@@ -84,7 +85,7 @@ func openShop(t *testing.T) (string, *payments.Service) {
 	return dir, service
 }
 
-// once checks that the service has charged so often, whatever was asked of how many ledgers.
+// wantAliceCharged checks the total number of charges, across all copies of a ledger.
 func once(t *testing.T, s *payments.Service, want int) {
 	t.Helper()
 	if n, _ := s.Charged("alice"); n != want {
@@ -92,15 +93,15 @@ func once(t *testing.T, s *payments.Service, want int) {
 	}
 }
 
-// A copy of a ledger says so, and writes and sends nothing before its owner has it go on. What
-// was open is unknown there and never sent; what is asked again has the key that it had.
+// A copied ledger writes and sends nothing until it is confirmed. Its open effects become unknown
+// and are never sent. A resubmitted step gets the same idempotency key as in the original.
 func TestCopyAsks(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
 	held := object[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
 		`{"account":"alice","amount":1}`).want(t, 0))
-	running := duplicate(t, dir) // node.json and all
+	running := duplicate(t, dir) // includes node.json
 	effectd(t, "ledger", "confirm-place", "--show", "--json", "--data", running).want(t, 0).prints(t, `"unknown":1`)
 	end(t, node)
 	copied := duplicate(t, dir)
@@ -117,15 +118,15 @@ func TestCopyAsks(t *testing.T) {
 	effectd(t, "ledger", "status", "--data", copied).want(t, 0)
 	again := pay(t, copied, "1")
 	if again.EffectID == paid.EffectID || again.IdempotencyKey != paid.IdempotencyKey {
-		t.Errorf("the copy asks with %s, the ledger did with %s", again.IdempotencyKey, paid.IdempotencyKey)
+		t.Errorf("the copy used the key %s, but the original used %s", again.IdempotencyKey, paid.IdempotencyKey)
 	}
 	once(t, service, 1)
 	lost := object[wire.Effect](t, effectd(t, "get", "--json", "--data", copied, string(held.EffectID)).want(t, 3))
 	if lost.State != wire.StateUnknown || lost.Unknown.Reason != events.ReasonHistoryMissing || len(lost.Reservation) == 0 {
-		t.Errorf("what was open is %+v", lost)
+		t.Errorf("the open effect is %+v", lost)
 	}
 	if service.Sent(string(held.IdempotencyKey)) > 0 {
-		t.Error("what was open in the copy was sent")
+		t.Error("the copy sent an open effect")
 	}
 	if proves(t, dir, paid.EffectID) == proves(t, copied, again.EffectID) {
 		t.Error("one key signs two histories")
@@ -133,15 +134,14 @@ func TestCopyAsks(t *testing.T) {
 	end(t, second)
 	end(t, node)
 	verified(t, 0, "--data", copied)
-	second = serve(t, copied) // at its place from now on
+	second = serve(t, copied) // the location stays confirmed
 	if r := readyOf(t, second); !r.Trusted {
 		t.Errorf("%+v", r)
 	}
 	end(t, second)
 }
 
-// A directory under another name, and a backup that was put back in its place, ask too; a link
-// to the directory does not.
+// A renamed directory and a restored backup require confirmation. A symbolic link does not.
 func TestPlaces(t *testing.T) {
 	t.Parallel()
 	dir, _ := openShop(t)
@@ -192,20 +192,20 @@ func TestPlaces(t *testing.T) {
 	if err := os.Rename(dir, moved); err != nil {
 		t.Fatal(err)
 	}
-	trusted(moved, true) // its owner has named it, and it is no copy
+	trusted(moved, true) // an explicit place name overrides the path
 	if err := os.Rename(moved, dir); err != nil {
 		t.Fatal(err)
 	}
-	trusted(dir, true) // as a container finds it
+	trusted(dir, true) // as in a container with another mount point
 	if err := os.Rename(dir, moved); err != nil {
 		t.Fatal(err)
 	}
 	neverPlaced(t, moved)
-	trusted(moved, true) // of a version that did not know places
+	trusted(moved, true) // as written by a version without place.json
 }
 
-// mirrorBack makes a directory equal to a backup of it as rsync -a --delete does: what has the
-// size and time of the backup is left alone.
+// syncBack restores a backup over a directory as rsync -a --delete does. It skips files whose size
+// and modification time match.
 func mirrorBack(t *testing.T, backup, dir string) {
 	t.Helper()
 	script := `cd "$1" && find . -type f | while read -r f; do
@@ -217,7 +217,7 @@ cd "$0" && find . -type f | while read -r f; do
 	}
 }
 
-// A backup that is put over the directory replaces only what has changed since, and asks all the same.
+// A backup that replaces only the changed files of a directory still requires confirmation.
 func TestBackupOverDirectory(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -235,8 +235,8 @@ func TestBackupOverDirectory(t *testing.T) {
 	once(t, service, 1)
 }
 
-// A copy that was made while the node ran, and is put over the directory, has the very files that
-// say where that is: the directory has seen more than the copy, and asks.
+// A copy taken from a running node has the same location files as the directory. Restoring it over
+// the directory still requires confirmation, because the directory has seen later entries.
 func TestCopyOverDirectory(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -252,13 +252,13 @@ func TestCopyOverDirectory(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).prints(t, "What was done since")
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).prints(t, "The log has no record of effects after")
 	end(t, node)
 	once(t, service, 1)
 }
 
-// A ledger that was moved goes on in its new place with all that it had, and the old one says
-// where it is.
+// A moved ledger continues in its new location with all its state, and the old directory reports
+// the destination.
 func TestMove(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -276,7 +276,7 @@ func TestMove(t *testing.T) {
 	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, dir+"-new")
 	effectd(t, "move", "--data", dir, "--to", "elsewhere:/data").want(t, 1).says(t, dir+"-new")
 	if r := effectd(t, "doctor", "--data", dir).want(t, 1).prints(t, "was moved to "+dir+"-new"); strings.Contains(r.out, "effectd serve --data "+dir) {
-		t.Errorf("the doctor has it served where it is no more:\n%s", r.out)
+		t.Errorf("doctor suggests serving the old directory:\n%s", r.out)
 	}
 	node = serve(t, dir+"-new")
 	if r := readyOf(t, node); !r.Trusted {
@@ -289,7 +289,8 @@ func TestMove(t *testing.T) {
 	end(t, node)
 	verified(t, 0, "--data", dir+"-new")
 
-	// The same to another machine: its owner copies, and the tombstone vouches for the copy.
+	// For a move to another machine, the owner copies the directory, and the tombstone proves that
+	// the copy is complete.
 	neverPlaced(t, far)
 	effectd(t, "move", "--data", far, "--to", "host:/data").want(t, 0).prints(t, "confirm-place")
 	effectd(t, "serve", "--data", far, "--listen", "127.0.0.1:0").want(t, 1).says(t, "host:/data")
@@ -300,7 +301,7 @@ func TestMove(t *testing.T) {
 	}
 	effectd(t, "ledger", "confirm-place", "--data", arrived).want(t, 0)
 	if got := object[wire.Effect](t, effectd(t, "get", "--json", "--data", arrived, string(held.EffectID)).want(t, 0)); got.State != wire.StatePermitted {
-		t.Errorf("what was open is %s", got.State)
+		t.Errorf("the open effect is %s", got.State)
 	}
 	end(t, node)
 	if n := service.Sent(string(paid.IdempotencyKey)); n != 1 {
@@ -308,7 +309,7 @@ func TestMove(t *testing.T) {
 	}
 }
 
-// restored is a directory with nothing but the keys and the owner's files of a ledger.
+// copyKeysAndConfig returns a new directory with only the keys and configuration files of a ledger.
 func restored(t *testing.T, dir string) string {
 	t.Helper()
 	fresh := filepath.Join(t.TempDir(), "data")
@@ -323,8 +324,8 @@ func restored(t *testing.T, dir string) string {
 	return fresh
 }
 
-// Keys, files and an export are enough to go on after a total loss, and the service recognizes
-// what the ledger has forgotten.
+// Keys, configuration files and an export are enough to recover from a total loss. The service
+// deduplicates the effects that are missing from the export.
 func TestTotalLoss(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -343,7 +344,7 @@ func TestTotalLoss(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "task", "open", "x", "--data", fresh).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0).prints(t, "Ask the services")
+	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0).prints(t, "Check the services")
 	if again := pay(t, fresh, "known"); !again.Repeat || again.EffectID != known.EffectID {
 		t.Errorf("%+v", again)
 	}
@@ -355,8 +356,8 @@ func TestTotalLoss(t *testing.T) {
 	verified(t, 0, "--data", fresh)
 }
 
-// A log that was restored on a server of its own with less than was seen goes on with
-// --accept-loss, for every node, once its owner has confirmed it.
+// On an external server, every node can continue from an incomplete restored log with
+// --accept-loss, once the owner has confirmed it.
 func TestAcceptLossOnServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -385,15 +386,15 @@ func TestAcceptLossOnServer(t *testing.T) {
 	if r := readyOf(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
 		t.Fatalf("%+v", r)
 	}
-	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).prints(t, "Ask the services")
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).prints(t, "Check the services")
 	if again := pay(t, dir, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey {
-		t.Errorf("asked with %s, and with %s before", again.IdempotencyKey, forgotten.IdempotencyKey)
+		t.Errorf("the key is %s, but was %s before the loss", again.IdempotencyKey, forgotten.IdempotencyKey)
 	} else if proves(t, dir, again.EffectID) == former {
 		t.Error("one key signs two histories")
 	}
 	once(t, service, 1)
 
-	// The other node takes the log as it is now, and leads once it is alone.
+	// The other node adopts the restored log, and becomes the leader when the first node stops.
 	standby = serve(t, other, on...)
 	if r := readyOf(t, standby); r.Trusted {
 		t.Errorf("%+v", r)
@@ -414,7 +415,7 @@ func TestAcceptLossOnServer(t *testing.T) {
 	end(t, standby)
 }
 
-// Without any copy --accept-loss goes on with what the store has.
+// Without a copy, --accept-loss continues from the entries in the store.
 func TestAcceptLossWithoutCopy(t *testing.T) {
 	t.Parallel()
 	dir, _ := openShop(t)
@@ -435,7 +436,8 @@ func TestAcceptLossWithoutCopy(t *testing.T) {
 	verified(t, 0, "--data", dir)
 }
 
-// The first line of a node on a copy says where it serves before it says why it only reads, and what to do.
+// On a copied directory, the node's first line has its address, then the reason for read-only mode,
+// then the next step.
 func TestServeSaysThatItIsACopy(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -445,7 +447,7 @@ func TestServeSaysThatItIsACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := invocation{}.start(t, "serve", "--data", moved, "--listen", "127.0.0.1:0", "--console", "off")
-	if !inOrder(node.first, "on nats://127.0.0.1:", ". It only reads: it was at", "If none has, continue with this copy: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
+	if !inOrder(node.first, "on nats://127.0.0.1:", ". It is read-only: it was at", "If none has, continue with this copy: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
 		t.Error(node.first)
 	}
 }

@@ -19,13 +19,13 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// policyCmd are the commands about the owner's policy.
+// policyCmd groups the commands for the policy.
 type policyCmd struct {
-	Show  policyShowCmd  `cmd:"" help:"Show the policy that decides: the text in the log."`
-	Check policyCheckCmd `cmd:"" help:"Check a policy file against the operations, without a node."`
-	Test  policyTestCmd  `cmd:"" help:"Ask a policy example questions, and compare the answers."`
-	Apply policyApplyCmd `cmd:"" help:"Have the running node load policy.cedar, operations, users and limits."`
-	Fetch policyFetchCmd `cmd:"" help:"Write policy and users of the log into the owner's files."`
+	Show  policyShowCmd  `cmd:"" help:"Show the active policy, as recorded in the log."`
+	Check policyCheckCmd `cmd:"" help:"Validate a policy file against the operations. Needs no node."`
+	Test  policyTestCmd  `cmd:"" help:"Evaluate a policy on example requests, and compare with the expected decisions."`
+	Apply policyApplyCmd `cmd:"" help:"Reload policy.cedar, operations, users and limits in the running node."`
+	Fetch policyFetchCmd `cmd:"" help:"Overwrite the local policy and user files with the versions in the log."`
 }
 
 // policyShowCmd shows the policy in the log.
@@ -45,7 +45,7 @@ func (c *policyShowCmd) Run(e *env) error {
 		return err
 	}
 	defer closeLog()
-	found, err := policyIn(e.ctx, log)
+	found, err := latestPolicy(e.ctx, log)
 	if err != nil {
 		return err
 	}
@@ -62,24 +62,24 @@ func (c *policyShowCmd) Run(e *env) error {
 	return nil
 }
 
-// backwards is how many entries are read at once when the newest are wanted.
-const backwards = 256
+// reverseBatchSize is the number of entries per read when searching the log backward.
+const reverseBatchSize = 256
 
-// policyIn finds the newest policy, from the end of the log.
-func policyIn(ctx context.Context, log eventlog.Log) (*loggedPolicy, error) {
-	found, err := newest(ctx, log, policyOf)
+// latestPolicy returns the newest policy in the log.
+func latestPolicy(ctx context.Context, log eventlog.Log) (*loggedPolicy, error) {
+	found, err := findLatest(ctx, log, policyOf)
 	if err == nil && found == nil {
 		err = errors.New("the log has no policy")
 	}
 	return found, err
 }
 
-// newest is the last of what entries have, searched from the end of the log; nil if none
-// has it.
-func newest[T any](ctx context.Context, log eventlog.Log, of func(*events.Stored) *T) (found *T, err error) {
+// findLatest searches the log backward and returns the newest non-nil result of extract, or nil if
+// there is none.
+func findLatest[T any](ctx context.Context, log eventlog.Log, extract func(*events.Stored) *T) (found *T, err error) {
 	last, err := log.Last(ctx)
 	for err == nil && found == nil && last > 0 {
-		first := max(last, backwards) - backwards + 1
+		first := max(last, reverseBatchSize) - reverseBatchSize + 1
 		for next := first; next <= last; {
 			entries, err := log.Read(ctx, next, int(last-next)+1)
 			if err != nil {
@@ -89,7 +89,7 @@ func newest[T any](ctx context.Context, log eventlog.Log, of func(*events.Stored
 				return nil, fmt.Errorf("the log ends before entry %d", next)
 			}
 			for i := range entries {
-				if v := of(&entries[i]); v != nil {
+				if v := extract(&entries[i]); v != nil {
 					found = v
 				}
 			}
@@ -109,13 +109,13 @@ func policyOf(s *events.Stored) (found *loggedPolicy) {
 	return found
 }
 
-// policyFile names a policy of a configuration directory.
+// policyFile holds the flags that locate the configuration directory and its policy.
 type policyFile struct {
 	data
-	Config string `placeholder:"DIR" type:"path" help:"Directory of operations and policy (default: that of the running node, or the data directory)."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory with operations and policy (default: the one that the running node uses, or the data directory)."`
 }
 
-// home finds the directories.
+// home opens the data and configuration directories.
 func (c *policyFile) home() (*home.Home, error) {
 	h, err := home.Open(c.Data, c.Config)
 	if err != nil || c.Config != "" {
@@ -127,7 +127,7 @@ func (c *policyFile) home() (*home.Home, error) {
 	return h, nil
 }
 
-// read checks a policy against the operation files.
+// read parses a policy and validates it against the operation files.
 func (c *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
 	contracts, err := datadir.Contracts(e.ctx, h)
 	if err != nil {
@@ -140,7 +140,7 @@ func (c *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, []
 // policyCheckCmd checks a policy as a node would.
 type policyCheckCmd struct {
 	policyFile
-	File string `arg:"" optional:"" type:"existingfile" help:"The policy (default: policy.cedar of the directory)."`
+	File string `arg:"" optional:"" type:"existingfile" help:"Policy file (default: policy.cedar in the configuration directory)."`
 }
 
 // Run implements the command.
@@ -170,12 +170,12 @@ func (c *policyCheckCmd) Run(e *env) error {
 		for _, w := range warnings {
 			out.line("warning: " + w)
 		}
-		out.line(file + ": " + count(p.Len(), "policy", "policies") + ", good for " + count(len(contracts), "contract", "contracts"))
+		out.line(file + ": " + count(p.Len(), "policy", "policies") + ", valid for " + count(len(contracts), "contract", "contracts"))
 	})
 	return nil
 }
 
-// policyWarnings looks for what a good policy may not mean.
+// policyWarnings returns likely mistakes in a valid policy.
 func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Faults {
 	known, payloads := make([]policy.Operation, len(contracts)), make([]policy.Payload, len(contracts))
 	for i, c := range contracts {
@@ -184,10 +184,10 @@ func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Fa
 	return p.Warnings(known, payloads)
 }
 
-// policyApplyCmd has the running node load the owner's files.
+// policyApplyCmd makes the running node reload its configuration files.
 type policyApplyCmd struct {
 	policyFile
-	Replace bool `help:"Replace what the log has by now, though the files were made from an older revision of it."`
+	Replace bool `help:"Apply the files even if the log has a newer revision than the one they are based on, overwriting that revision."`
 }
 
 // Run implements the command.
@@ -198,13 +198,13 @@ func (c *policyApplyCmd) Run(e *env) error {
 	}
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
-		return fmt.Errorf("policy: %w", err)
+		return fmt.Errorf("read policy: %w", err)
 	}
 	digest := events.DigestBytes(text)
-	before, unread := connect.Node(h)
+	before, nodeErr := connect.Node(h)
 	if c.Replace {
-		if unread != nil {
-			return unread
+		if nodeErr != nil {
+			return nodeErr
 		}
 		if err := h.Rebase(func(b *home.Basis) {
 			b.Config = h.ConfigName()
@@ -213,7 +213,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
-	node, err := e.reloaded(h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
+	node, err := e.reloadNode(h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
 	known := err == nil
 	if errors.Is(err, connect.ErrNotRunning) {
 		_, _, err = c.read(e, h, h.PolicyFile())
@@ -222,13 +222,13 @@ func (c *policyApplyCmd) Run(e *env) error {
 		return err
 	}
 	if known {
-		if err := c.outdated(e, h, node); err != nil {
+		if err := c.checkOutdated(e, h, node); err != nil {
 			return err
 		}
 	}
 	contracts, _ := datadir.Contracts(e.ctx, h) // errors in the files were reported above
 	for _, w := range datadir.Warnings(contracts) {
-		e.note("warning: %s", plain(w))
+		e.note("warning: %s", sanitize(w))
 	}
 	e.show(struct {
 		PolicySHA256 events.Digest `json:"policy_sha256"`
@@ -236,29 +236,31 @@ func (c *policyApplyCmd) Run(e *env) error {
 		Changed      bool          `json:"changed"`
 		Known        bool          `json:"known"`
 		AlsoChanged  []string      `json:"also_changed,omitempty"` // "limits", "users"
-		Later        []string      `json:"later,omitempty"`        // settings of effectd.yaml that hold from the next start on
+		// settings in effectd.yaml that need a restart
+		Later []string `json:"later,omitempty"`
 	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later}, func(p *page) {
 		p.field("policy", h.PolicyFile())
 		p.field("sha256", string(digest))
 		switch {
 		case !known:
-			p.field("known", "it is good; from the next effectd serve on")
+			p.field("status", "the policy is valid, and takes effect when the node next starts")
 		case node.PolicyRevision == before.PolicyRevision:
-			p.field("revision", number(node.PolicyRevision)+", as before: the text is the same")
+			p.field("revision", number(node.PolicyRevision)+", unchanged")
 		default:
-			p.field("revision", number(node.PolicyRevision)+", from now on, for whatever is not sent yet")
+			p.field("revision", number(node.PolicyRevision)+", now applies to all unsent effects")
 		}
 		p.field("also changed", strings.Join(node.AlsoChanged, ", "))
 		if known && len(node.Later) > 0 {
-			p.field("not yet", datadir.DescribePending(h, node))
+			p.field("needs restart", datadir.DescribePending(h, node))
 		}
 	})
 	return nil
 }
 
-// outdated says which files the log has newer revisions of. They were not changed since
-// they were loaded, so they propose nothing; a policy that is to be applied is not.
-func (c *policyApplyCmd) outdated(e *env, h *home.Home, node nodefile.Info) error {
+// checkOutdated reports the files for which the log has a newer revision. The node ignores such
+// files, because they are unchanged since it last loaded them. An outdated policy is an error,
+// because the user meant to apply it.
+func (c *policyApplyCmd) checkOutdated(e *env, h *home.Home, node nodefile.Info) error {
 	b, err := h.Basis()
 	if err != nil {
 		return err
@@ -268,7 +270,8 @@ func (c *policyApplyCmd) outdated(e *env, h *home.Home, node nodefile.Info) erro
 	}
 	if b.Policy.Number < node.PolicyRevision {
 		return clierr.Hint(errors.New(datadir.DescribeOutdated(h.PolicyFile(), b.Policy.Number, node.PolicyRevision)),
-			"have the log's in the file: effectd policy fetch; or replace it by the file: effectd policy apply --replace")
+			"update the file from the log: effectd policy fetch; or overwrite the log's revision with the file: effectd "+
+				"policy apply --replace")
 	}
 	return nil
 }

@@ -49,8 +49,8 @@ type appliedPolicy struct {
 	Known        bool          `json:"known"`
 }
 
-// A policy is checked, applied to a running node and shown; one with a fault
-// changes nothing (SPEC 11, 20).
+// A policy can be checked, applied to a running node and shown. An invalid policy changes nothing
+// (SPEC 11, 20).
 func TestPolicy(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -61,7 +61,7 @@ func TestPolicy(t *testing.T) {
 		t.Errorf("without a node: %+v", a)
 	}
 	if p := object[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 1 || p.Policy != policy.Default {
-		t.Errorf("at rest: %+v", p)
+		t.Errorf("stopped: %+v", p)
 	}
 
 	node := serve(t, dir)
@@ -86,7 +86,7 @@ func TestPolicy(t *testing.T) {
 		do("policy", verb).want(t, 1).says(t, "policy.cedar:5: unknown attribute amuont of context.payload")
 	}
 	if p := object[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 {
-		t.Errorf("a refused policy is revision %d", p.Revision)
+		t.Errorf("after a rejected policy, the revision is %d", p.Revision)
 	}
 	do("policy", "check", writeTo(t, t.TempDir(), "other.cedar", largeNeedApproval)).want(t, 0)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
@@ -98,18 +98,18 @@ func TestPolicy(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// Examples say what a policy does, and which policy does it.
+// policy test reports each decision and the policies that determined it.
 func TestPolicyExamples(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	file := writeTo(t, dir, "examples.yaml", examples)
 	other := writeTo(t, dir, "new.cedar", largeNeedApproval)
-	run := func(code int, args ...string) (out []verdict) {
+	run := func(code int, args ...string) (out []exampleResult) {
 		t.Helper()
 		r := effectd(t, append([]string{"policy", "test", "--json", "--data", dir}, args...)...).want(t, code)
 		for line := range strings.Lines(r.out) {
-			var v verdict
+			var v exampleResult
 			if err := json.Unmarshal([]byte(line), &v); err != nil {
 				t.Fatal(err)
 			}
@@ -119,7 +119,7 @@ func TestPolicyExamples(t *testing.T) {
 	}
 	all := run(0, file, "--policy", other)
 	if len(all) != 5 {
-		t.Fatalf("%d answers", len(all))
+		t.Fatalf("%d results", len(all))
 	}
 	large := all[1]
 	if len(large.Asked) != 2 || len(large.Asked[0].DecidedBy) != 1 || large.Asked[0].DecidedBy[0] != (citation{ID: "large", Line: 3}) || large.Asked[1].DecidedBy[0] != (citation{ID: "producers", Line: 1}) {
@@ -128,7 +128,7 @@ func TestPolicyExamples(t *testing.T) {
 	if nobody := all[2]; len(nobody.Asked) != 2 || len(nobody.Asked[1].DecidedBy) != 0 || nobody.Got != "deny" {
 		t.Errorf("nobody: %+v", nobody)
 	}
-	// The policy of the directory commits what is large, too.
+	// The directory's default policy also allows large charges.
 	if all := run(1, file); all[0].OK != true || all[1].OK || all[1].Got != "commit" {
 		t.Errorf("by default: %+v", all)
 	}
@@ -139,12 +139,12 @@ func TestPolicyExamples(t *testing.T) {
 		}
 	}
 	for text, words := range map[string]string{
-		`[{name: x, principal: producer, operation: chrage, expect: deny}]`:                                                          "no such contract",
-		`[{name: x, principal: nobody, operation: charge, expect: deny}]`:                                                            "role: missing",
+		`[{name: x, principal: producer, operation: chrage, expect: deny}]`:                                                          "no contract has this name",
+		`[{name: x, principal: nobody, operation: charge, expect: deny}]`:                                                            "role: required",
 		`[{name: x, principal: producer, operation: charge, payload: {account: a}, expect: deny}]`:                                   "amount",
-		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, expect: maybe}]`:                       "expect: want commit, request_approval, deny",
-		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: charge, expect: deny}]`:        "action: there are commit",
-		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: settle, expect: acknowledge}]`: "expect: want settle, allow, deny",
+		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, expect: maybe}]`:                       "expect: must be one of commit, request_approval, deny",
+		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: charge, expect: deny}]`:        "action: must be one of commit",
+		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: settle, expect: acknowledge}]`: "expect: must be one of settle, allow, deny",
 	} {
 		if r := effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", text)).want(t, 1); !strings.Contains(r.out, words) {
 			t.Errorf("%s: %s", text, r.out)
@@ -154,8 +154,8 @@ func TestPolicyExamples(t *testing.T) {
 	effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", "[]")).want(t, 1).says(t, "no examples")
 }
 
-// A removed user is disconnected and stays out; its effects stay; the last
-// operator cannot be removed (SPEC 12).
+// A removed user is disconnected and cannot reconnect, but their effects remain. The last operator
+// cannot be removed (SPEC 12).
 func TestUserRemove(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -189,16 +189,16 @@ func TestUserRemove(t *testing.T) {
 	do("user", "remove", "second").want(t, 0)
 	<-hung
 	if exists(filepath.Join(dir, "keys", "second.nk")) {
-		t.Error("the key stays")
+		t.Error("the key file was not removed")
 	}
 	for range 3 {
 		effectd(t, "ledger", "status", "--nats", here.NATSURL, "--nkey", kept).want(t, 1).says(t, "forbidden")
 	}
 	if e := object[wire.Effect](t, do("get", "--json", string(done.EffectID)).want(t, 0)); e.State != wire.StateSettled {
-		t.Errorf("what was done: %+v", e)
+		t.Errorf("the settled effect: %+v", e)
 	}
 	if e := object[wire.Effect](t, do("get", "--json", string(held.EffectID), "--wait", "terminal").want(t, 1)); e.State != wire.StateRefused || e.Reason != events.ReasonPolicyDenied {
-		t.Errorf("what was held: %+v", e)
+		t.Errorf("the prepared effect: %+v", e)
 	}
 	if r := do("user", "list").want(t, 0); strings.Contains(r.out, "second") {
 		t.Error(r.out)
@@ -211,13 +211,13 @@ func TestUserRemove(t *testing.T) {
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
-	if r := do("user", "remove", "executor").want(t, 0); !strings.Contains(r.out, "next effectd serve") {
+	if r := do("user", "remove", "executor").want(t, 0); !strings.Contains(r.out, "when the node next starts") {
 		t.Error(r.out)
 	}
 	do("verify").want(t, 0)
 }
 
-// What the owner applies holds at once, but for the settings that a node takes only when it starts.
+// Applied settings take effect immediately, except for those that need a restart.
 func TestSettingsThatWaitForAStart(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -227,15 +227,15 @@ func TestSettingsThatWaitForAStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const waiting = "feed_age, checkpoint_every of "
+	const waiting = "feed_age, checkpoint_every changed in "
 	writeTo(t, dir, "effectd.yaml", string(before)+"\nfeed_age: 48h\ncheckpoint_every: 20s\npermit_ttl: 60s\n")
-	do("policy", "apply").prints(t, waiting+filepath.Join(dir, "effectd.yaml"), "once the node is started again")
+	do("policy", "apply").prints(t, waiting+filepath.Join(dir, "effectd.yaml"), "when the node restarts")
 	do("doctor").prints(t, waiting)
 	node.signal(t, syscall.SIGTERM)
 	serve(t, dir)
 	for _, r := range []ran{do("policy", "apply"), do("doctor")} {
 		if strings.Contains(r.out, "feed_age") {
-			t.Errorf("still said: %s", r.out)
+			t.Errorf("the setting is still reported after the restart: %s", r.out)
 		}
 	}
 }

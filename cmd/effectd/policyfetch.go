@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// policyFetchCmd takes the rules of the log into the owner's files.
+// policyFetchCmd writes the log's policy and users to the configuration files.
 type policyFetchCmd struct{ policyFile }
 
 // Run implements the command.
@@ -22,25 +22,25 @@ func (c *policyFetchCmd) Run(e *env) error {
 		return err
 	}
 	if !h.HoldsFiles() {
-		return fmt.Errorf("%s: the owner's files are elsewhere: fetch where they are", h.Dir())
+		return fmt.Errorf("%s: the configuration files are on another node; run this command there", h.Dir())
 	}
 	log, closeLog, err := connect.Target{Data: c.Data}.OpenLog(e.ctx)
 	if err != nil {
 		return err
 	}
 	defer closeLog()
-	policy, err := policyIn(e.ctx, log)
+	policy, err := latestPolicy(e.ctx, log)
 	if err != nil {
 		return err
 	}
-	access, err := newest(e.ctx, log, accessOf)
+	access, err := findLatest(e.ctx, log, accessOf)
 	if err != nil {
 		return err
 	}
 	if access == nil {
 		return errors.New("the log has no users")
 	}
-	changed, err := fetched(h, policy, access)
+	changed, err := writeFetched(h, policy, access)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (c *policyFetchCmd) Run(e *env) error {
 	}{policy.Revision, access.Revision, changed}, func(p *page) {
 		p.field("policy", "revision "+number(policy.Revision))
 		p.field("users", "revision "+number(access.Revision))
-		p.field("changed", cmp.Or(strings.Join(changed, ", "), "nothing: the files were as the log is"))
+		p.field("changed", cmp.Or(strings.Join(changed, ", "), "nothing; the files already match the log"))
 	})
 	return nil
 }
@@ -65,8 +65,9 @@ func accessOf(s *events.Stored) (found *events.AccessChanged) {
 	return found
 }
 
-// fetched writes what differs, and that the files are these revisions.
-func fetched(h *home.Home, policy *loggedPolicy, access *events.AccessChanged) (changed []string, err error) {
+// writeFetched rewrites the files that differ from the log, and records the revisions that they are
+// based on.
+func writeFetched(h *home.Home, policy *loggedPolicy, access *events.AccessChanged) (changed []string, err error) {
 	changed = []string{}
 	users, err := h.Users()
 	if err != nil || events.DigestOf(users) != events.DigestOf(access.Users) {

@@ -13,8 +13,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Two nodes have the owner's files. What one of them applies holds, whoever leads; the
-// other is told that its files are older, and takes the log's, or insists.
+// Two nodes have configuration files. A change that either node applies is in force regardless of
+// the leader. The other node reports its files as outdated, and can fetch or replace the log's
+// revision.
 func TestFilesOfTwoNodes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -44,10 +45,10 @@ func TestFilesOfTwoNodes(t *testing.T) {
 		t.Errorf("applied by a standby: %+v", a)
 	}
 	first("policy", "apply").want(t, 1).says(t, "revision 1", "revision 2", "effectd policy fetch", "--replace")
-	if r := first("ledger", "status").want(t, 0); !strings.Contains(r.out, "policy.cedar was made from revision 1") {
+	if r := first("ledger", "status").want(t, 0); !strings.Contains(r.out, "policy.cedar is based on revision 1") {
 		t.Error(r.out)
 	}
-	if r := first("doctor"); !strings.Contains(r.out, "→ have the log's in the files: effectd policy fetch") {
+	if r := first("doctor"); !strings.Contains(r.out, "→ update the files from the log: effectd policy fetch") {
 		t.Error(r.out)
 	}
 	writeTo(t, dir, "policy.cedar", "permit (principal, action, resource); // mine\n")
@@ -64,7 +65,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	second("user", "remove", "executor").want(t, 0)
 	first("user", "remove", "approver").want(t, 1).says(t, "nothing was changed", "effectd policy fetch")
 	if _, err := os.Stat(filepath.Join(dir, "keys", "approver.nk")); err != nil {
-		t.Error("the key of a user who stays is deleted")
+		t.Error("the key was deleted although the user was not removed")
 	}
 	if code := leader.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatal(leader.errs)

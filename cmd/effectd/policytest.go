@@ -8,39 +8,40 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// policyTestCmd asks a policy example questions.
+// policyTestCmd evaluates a policy on example requests.
 type policyTestCmd struct {
 	policyFile
-	Policy string `placeholder:"FILE" type:"existingfile" help:"The policy (default: policy.cedar of the directory)."`
-	File   string `arg:"" type:"existingfile" help:"The examples: a YAML list of {name, principal, role, operation, payload, action, expect}."`
+	Policy string `placeholder:"FILE" type:"existingfile" help:"Policy file (default: policy.cedar in the configuration directory)."`
+	File   string `arg:"" type:"existingfile" help:"File with the examples: a YAML list of {name, principal, role, operation, payload, action, expect}."`
 }
 
-// verdict is what the policy says to an example.
-type verdict struct {
-	Name   string   `json:"name"`
-	OK     bool     `json:"ok"`
-	Expect string   `json:"expect"`
-	Got    string   `json:"got,omitzero"`
-	Fault  string   `json:"fault,omitzero"` // why the question could not be put
-	Asked  []asking `json:"asked"`
+// An exampleResult is the policy's decision on one example.
+type exampleResult struct {
+	Name   string           `json:"name"`
+	OK     bool             `json:"ok"`
+	Expect string           `json:"expect"`
+	Got    string           `json:"got,omitzero"`
+	Err    string           `json:"fault,omitzero"` // why the example could not be evaluated
+	Asked  []actionDecision `json:"asked"`
 }
 
-// asking is one action, and the policies that decided about it: none when nothing
-// permits it.
-type asking struct {
+// An actionDecision is the decision on one action, with the policies that determined it. DecidedBy
+// is empty if no policy permits the action.
+type actionDecision struct {
 	Action    string     `json:"action"`
 	Allow     bool       `json:"allow"`
 	DecidedBy []citation `json:"decided_by"`
-	Errors    []citation `json:"errors,omitzero"` // policies that could not be evaluated: a permit does not count, a forbid forbids
+	// policies that failed to evaluate; such a permit is ignored, and such a forbid applies
+	Errors []citation `json:"errors,omitzero"`
 }
 
 type citation struct {
 	ID   string `json:"id"`
 	Line int    `json:"line"`
-	Says string `json:"says,omitzero"` // why it could not be evaluated
+	Says string `json:"says,omitzero"` // the evaluation error
 }
 
-// Run implements the command. An answer that is not the expected one is exit code 1.
+// Run implements the command. The exit code is 1 if any decision is unexpected.
 func (c *policyTestCmd) Run(e *env) error {
 	h, err := c.home()
 	if err != nil {
@@ -55,7 +56,7 @@ func (c *policyTestCmd) Run(e *env) error {
 		return err
 	}
 	if len(examples) == 0 {
-		return fmt.Errorf("%s: no examples", c.File)
+		return fmt.Errorf("%s contains no examples", c.File)
 	}
 	users, err := h.Users()
 	if err != nil {
@@ -65,16 +66,16 @@ func (c *policyTestCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	exam := exam{p, contracts, users}
-	answers := make([]verdict, len(examples))
+	eval := evaluator{p, contracts, users}
+	results := make([]exampleResult, len(examples))
 	for i, x := range examples {
-		answers[i] = exam.answer(x)
+		results[i] = eval.evaluate(x)
 	}
-	return e.answers(answers)
+	return e.printResults(results)
 }
 
-// answers prints what was asked and answered, and how many were not as expected.
-func (e *env) answers(all []verdict) error {
+// printResults prints each example's result and the number of expected decisions.
+func (e *env) printResults(all []exampleResult) error {
 	wrong := 0
 	out := newPage(e.out)
 	for _, a := range all {
@@ -82,14 +83,14 @@ func (e *env) answers(all []verdict) error {
 			wrong++
 		}
 		if e.json {
-			e.object(a)
+			e.printJSON(a)
 			continue
 		}
-		out.row(map[bool]string{true: "✓", false: "✗"}[a.OK], a.Name, a.words(), a.reasons())
+		out.row(map[bool]string{true: "✓", false: "✗"}[a.OK], a.Name, a.summary(), a.reasons())
 	}
 	out.flush()
 	if !e.json {
-		e.tell("%d of %s as expected", len(all)-wrong, count(len(all), "example", "examples"))
+		e.printf("%d of %s as expected", len(all)-wrong, count(len(all), "example", "examples"))
 	}
 	if wrong > 0 {
 		return exitRefused
@@ -97,33 +98,33 @@ func (e *env) answers(all []verdict) error {
 	return nil
 }
 
-func (a *verdict) words() string {
+func (a *exampleResult) summary() string {
 	switch {
-	case a.Fault != "":
-		return a.Fault
+	case a.Err != "":
+		return a.Err
 	case a.OK:
 		return a.Got
 	}
 	return a.Got + ", expected " + a.Expect
 }
 
-// reasons is "commit: no-charges (line 3); request_approval: ask (line 9)".
-func (a *verdict) reasons() string {
+// reasons lists the deciding policies, as in "commit: forbidden by no-charges (line 3)".
+func (a *exampleResult) reasons() string {
 	var out []string
 	for _, s := range a.Asked {
-		by := "nothing permits it"
+		by := "no policy permits it"
 		if len(s.DecidedBy) > 0 {
-			by = map[bool]string{true: "permitted by ", false: "forbidden by "}[s.Allow] + cited(s.DecidedBy)
+			by = map[bool]string{true: "permitted by ", false: "forbidden by "}[s.Allow] + formatCitations(s.DecidedBy)
 		}
 		out = append(out, s.Action+": "+by)
 		if len(s.Errors) > 0 {
-			out = append(out, "cannot be evaluated: "+cited(s.Errors))
+			out = append(out, "cannot be evaluated: "+formatCitations(s.Errors))
 		}
 	}
 	return strings.Join(out, "; ")
 }
 
-func cited(cs []citation) string {
+func formatCitations(cs []citation) string {
 	out := make([]string, len(cs))
 	for i, c := range cs {
 		out[i] = fmt.Sprintf("%s (line %d)", c.ID, c.Line)

@@ -13,42 +13,42 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// example is one question and the answer that its writer expects.
+// An example is a request together with the expected decision.
 type example struct {
 	Name      string         `yaml:"name"`
 	Principal string         `yaml:"principal"` // NAME or TENANT/NAME
-	Role      string         `yaml:"role"`      // default: as the table of users has it
+	Role      string         `yaml:"role"`      // default: the role in the user list
 	Operation string         `yaml:"operation"`
 	Version   int64          `yaml:"version"` // default: the newest
 	Task      string         `yaml:"task"`
-	Subject   string         `yaml:"subject"` // on whose behalf
+	Subject   string         `yaml:"subject"` // the person on whose behalf the effect is requested
 	Payload   map[string]any `yaml:"payload"`
 	Action    string         `yaml:"action"` // default: commit, then request_approval
 	Expect    string         `yaml:"expect"`
 }
 
-// The answers. With an action, allow is the other of deny.
+// Expected decisions. "allow" is valid only if the example specifies an action.
 const (
 	expectAllow = "allow"
 	expectDeny  = "deny"
 )
 
-// exam is what examples are asked against.
-type exam struct {
+// An evaluator evaluates examples against a policy, its contracts and its users.
+type evaluator struct {
 	policy    *policy.Policy
 	contracts []*operation.Contract
 	users     []events.User
 }
 
-// answer puts one question.
-func (x *exam) answer(q example) verdict {
-	a := verdict{Name: q.Name, Expect: q.Expect, Asked: []asking{}}
+// evaluate decides one example.
+func (x *evaluator) evaluate(q example) exampleResult {
+	a := exampleResult{Name: q.Name, Expect: q.Expect, Asked: []actionDecision{}}
 	request, err := x.request(q)
 	if bad := q.check(); bad != nil {
 		err = bad
 	}
 	if err != nil {
-		a.Fault = err.Error()
+		a.Err = err.Error()
 		return a
 	}
 	steps := []policy.Step{{Action: q.Action, Decision: x.policy.Decide(request)}}
@@ -57,7 +57,7 @@ func (x *exam) answer(q example) verdict {
 	}
 	a.Got = expectDeny
 	for _, s := range steps {
-		a.Asked = append(a.Asked, asking{s.Action, s.Allow, x.cite(s.Determining), x.failed(s.Failed)})
+		a.Asked = append(a.Asked, actionDecision{s.Action, s.Allow, x.cite(s.Determining), x.citeErrors(s.Failed)})
 		if s.Allow {
 			a.Got = s.Action
 		}
@@ -69,7 +69,7 @@ func (x *exam) answer(q example) verdict {
 	return a
 }
 
-func (x *exam) cite(ids []string) []citation {
+func (x *evaluator) cite(ids []string) []citation {
 	out := make([]citation, len(ids))
 	for i, id := range ids {
 		out[i] = citation{ID: id, Line: x.policy.Line(id)}
@@ -77,7 +77,7 @@ func (x *exam) cite(ids []string) []citation {
 	return out
 }
 
-func (x *exam) failed(errors []events.PolicyError) []citation {
+func (x *evaluator) citeErrors(errors []events.PolicyError) []citation {
 	out := make([]citation, len(errors))
 	for i, e := range errors {
 		out[i] = citation{e.Policy, x.policy.Line(e.Policy), e.Says}
@@ -85,23 +85,23 @@ func (x *exam) failed(errors []events.PolicyError) []citation {
 	return out
 }
 
-// check refuses what no answer could be compared with.
+// check validates the example's action and expected decision.
 func (q *example) check() error {
-	can := []string{policy.ActionCommit, policy.ActionRequestApproval, expectDeny}
+	valid := []string{policy.ActionCommit, policy.ActionRequestApproval, expectDeny}
 	if q.Action != "" {
 		if !slices.Contains(policy.Actions(), q.Action) {
-			return fmt.Errorf("action: there are %s", strings.Join(policy.Actions(), ", "))
+			return fmt.Errorf("action: must be one of %s", strings.Join(policy.Actions(), ", "))
 		}
-		can = []string{q.Action, expectAllow, expectDeny}
+		valid = []string{q.Action, expectAllow, expectDeny}
 	}
-	if !slices.Contains(can, q.Expect) {
-		return fmt.Errorf("expect: want %s", strings.Join(can, ", "))
+	if !slices.Contains(valid, q.Expect) {
+		return fmt.Errorf("expect: must be one of %s", strings.Join(valid, ", "))
 	}
 	return nil
 }
 
-// request is what the ledger would ask about the effect.
-func (x *exam) request(q example) (r policy.Request, err error) {
+// request builds the policy request that the ledger would evaluate for the example.
+func (x *evaluator) request(q example) (r policy.Request, err error) {
 	tenant, name, ok := strings.Cut(q.Principal, "/")
 	if !ok {
 		tenant, name = string(home.DefaultTenant), q.Principal
@@ -109,27 +109,27 @@ func (x *exam) request(q example) (r policy.Request, err error) {
 	r = policy.Request{Action: q.Action, Tenant: events.Tenant(tenant), Principal: events.Principal(name), Role: events.Role(q.Role),
 		Operation: events.OperationName(q.Operation)}
 	if !events.ValidToken(tenant) || !events.ValidToken(name) {
-		return r, fmt.Errorf("principal: want NAME or TENANT/NAME")
+		return r, fmt.Errorf("principal: must be NAME or TENANT/NAME")
 	}
 	if r.Role == "" {
 		i := slices.IndexFunc(x.users, func(u events.User) bool { return u.Tenant == r.Tenant && u.Principal == r.Principal })
 		if i < 0 {
-			return r, fmt.Errorf("role: missing, and %s/%s is not in the table of users", tenant, name)
+			return r, fmt.Errorf("role: required, because %s/%s is not in the user list", tenant, name)
 		}
 		r.Role = x.users[i].Role
 	}
 	c := x.contract(q)
 	if c == nil {
-		return r, fmt.Errorf("operation: there is no such contract")
+		return r, fmt.Errorf("operation: no contract has this name and version")
 	}
-	r.Context, err = contextOf(c, q)
+	r.Context, err = policyContext(c, q)
 	known := operation.VersionsOf(x.contracts, c.Name)
 	r.Context.Lacks, r.Context.Free = known.Lack, known.Free
 	return r, err
 }
 
-// contract is the version that is named, or the newest.
-func (x *exam) contract(q example) (found *operation.Contract) {
+// contract returns the specified version of the operation, or its newest version.
+func (x *evaluator) contract(q example) (found *operation.Contract) {
 	for _, c := range x.contracts {
 		if string(c.Name) == q.Operation && (q.Version == 0 || q.Version == c.Version) && (found == nil || c.Version > found.Version) {
 			found = c
@@ -138,8 +138,8 @@ func (x *exam) contract(q example) (found *operation.Contract) {
 	return found
 }
 
-// contextOf is what the contract makes of the payload.
-func contextOf(c *operation.Contract, q example) (policy.Context, error) {
+// policyContext derives the policy context from the contract and the example's payload.
+func policyContext(c *operation.Contract, q example) (policy.Context, error) {
 	out := policy.Context{Task: events.TaskID(q.Task), Subject: q.Subject, Version: c.Version, Supports: c.Guarantees(), Auth: events.Auth{Source: "nkey", Strength: "signature"}}
 	if q.Payload == nil {
 		q.Payload = map[string]any{}

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A new ledger is bounded by its disk, unless init is told to keep the limits of a local one.
+// A new ledger is limited by its disk, unless init selects the local profile.
 func TestInitProfiles(t *testing.T) {
 	t.Parallel()
 	limits := func(flags ...string) (records, bytes int64) {
@@ -29,7 +29,7 @@ func TestInitProfiles(t *testing.T) {
 	}
 }
 
-// Whoever applies other limits or users beside the same policy is told that they hold, once.
+// policy apply reports changed limits and users once, even if the policy is unchanged.
 func TestApplySaysWhatElseChanged(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -55,10 +55,10 @@ func TestApplySaysWhatElseChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out := do("policy", "apply", "--json").out; !strings.Contains(out, `"changed":false,"known":true,"also_changed":["users"]`) {
-		t.Errorf("a new user alone: %s", out)
+		t.Errorf("only a user was added: %s", out)
 	}
 	if out := do("policy", "apply").out; strings.Contains(out, "also changed") {
-		t.Errorf("nothing is new: %s", out)
+		t.Errorf("nothing changed: %s", out)
 	}
 	says("profile +service", "ledger", "status")
 	end(t, node)

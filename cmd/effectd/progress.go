@@ -8,8 +8,8 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 )
 
-// progress shows a bar per kind of long work on a terminal, and nothing
-// elsewhere. Its methods may be called concurrently.
+// A progress shows one bar for each long-running job. It prints nothing unless the output is a
+// terminal. Its methods may be called concurrently.
 type progress struct {
 	mu   sync.Mutex
 	out  io.Writer
@@ -19,29 +19,29 @@ type progress struct {
 
 func newProgress(out io.Writer) *progress { return &progress{out: out, bars: map[string]*mpb.Bar{}} }
 
-// step is told how much of what is done.
-func (p *progress) step(what string, done, total uint64) {
+// step updates the bar with the given label.
+func (p *progress) step(label string, done, total uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.all == nil {
 		p.all = mpb.New(mpb.WithOutput(p.out), mpb.WithWidth(40))
 	}
-	bar := p.bars[what]
+	bar := p.bars[label]
 	if bar == nil {
 		bar = p.all.AddBar(0, mpb.BarRemoveOnComplete(),
-			mpb.PrependDecorators(decor.Name(what+" ")),
+			mpb.PrependDecorators(decor.Name(label+" ")),
 			mpb.AppendDecorators(decor.CountersNoUnit("%d of %d")))
-		p.bars[what] = bar
+		p.bars[label] = bar
 	}
 	bar.SetTotal(int64(total), false)
 	bar.SetCurrent(int64(done))
 	if done >= total {
 		bar.SetTotal(int64(total), true)
-		delete(p.bars, what)
+		delete(p.bars, label)
 	}
 }
 
-// end removes what is still shown.
+// end removes the remaining bars.
 func (p *progress) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -22,8 +22,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What the page says that a client sends, byte for byte, is one whole request, and the
-// answer has the form that it shows.
+// The raw request on the protocol page works byte for byte, and the reply has the documented
+// members.
 func TestBytesOfTheProtocol(t *testing.T) {
 	t.Parallel()
 	_, section, _ := strings.Cut(docPage(t, "protocol.md"), "## Writing a client")
@@ -50,10 +50,10 @@ func TestBytesOfTheProtocol(t *testing.T) {
 		t.Errorf("%v: %s %s", err, subject, reply)
 	}
 	if diff := cmp.Diff(members(t, []byte(fencedAs(section, "json")[0])), members(t, reply)); diff != "" {
-		t.Errorf("members of the answer (-page +node):\n%s", diff)
+		t.Errorf("members of the reply (-page +node):\n%s", diff)
 	}
 
-	// Other text under the same ids: it has another length, too.
+	// Send another payload under the same ids.
 	server.say(strings.NewReplacer("Hello, world.", "HELLO, WORLD!", ".c1.* 1", ".c2.* 2", "c1.1", "c2.1").Replace(blocks[0]))
 	headers, reply := server.hear()
 	var refusal wire.ErrorReply
@@ -67,7 +67,7 @@ func TestBytesOfTheProtocol(t *testing.T) {
 	}
 }
 
-// members are the names in a JSON object, those of the objects in it included.
+// memberNames returns the member names of a JSON object and of the objects directly in it.
 func members(t *testing.T, text []byte) (names []string) {
 	t.Helper()
 	var object map[string]any
@@ -86,7 +86,7 @@ func members(t *testing.T, text []byte) (names []string) {
 	return names
 }
 
-// spoken is a connection to a NATS server without any library.
+// A rawConn speaks the NATS protocol without a client library.
 type spoken struct {
 	t    *testing.T
 	conn net.Conn
@@ -134,7 +134,7 @@ func dialAsText(t *testing.T, node *served, seedFile string) *spoken {
 	return s
 }
 
-// say sends lines, which end with CR LF on the wire.
+// send writes lines, terminated with CR LF.
 func (s *spoken) say(lines string) {
 	s.t.Helper()
 	if _, err := io.WriteString(s.conn, strings.ReplaceAll(lines, "\n", "\r\n")); err != nil {
@@ -151,7 +151,7 @@ func (s *spoken) line() string {
 	return strings.TrimSuffix(text, "\r\n")
 }
 
-// hear returns the next message: its subject, or its headers if it has some, and its body.
+// receive returns the next message's subject, or its headers if it has any, and its body.
 func (s *spoken) hear() (about string, body []byte) {
 	s.t.Helper()
 	for {

@@ -24,11 +24,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// block is a sh block of a document, with the mark before it:
-// "<!-- test: skip reason -->", "<!-- test: background -->" or, if it serves only
-// once it says certain words, "<!-- test: background until: words -->". One "with nats"
-// is run where the stock client is installed, and ends by itself. One "after COMMAND" is
-// run after a command that its reader has no need of.
+// A block is a sh code block in a document, together with the marker before it:
+//
+//   - "<!-- test: skip reason -->" skips the block.
+//   - "<!-- test: background -->" runs it in the background. With "until: words", the test waits
+//     for that output.
+//   - "with nats" marks a block that needs the nats CLI and exits without a signal.
+//   - "after COMMAND" first runs a command that only the test needs.
 type block struct{ mark, text string }
 
 var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
@@ -66,7 +68,7 @@ func TestDocuments(t *testing.T) {
 				text = bytes.ReplaceAll(text, []byte(tutorialService), []byte(free))
 			}
 			if strings.Contains(string(text), "\nnats-server ") {
-				needNATSServer(t) // beside the binary
+				needNATSServer(t) // built next to the effectd binary
 			}
 			if strings.Contains(string(text), "\nnats-server ") || strings.Contains(string(text), "--listen 127.0.0.1:4222") {
 				text = bytes.ReplaceAll(text, []byte("4222"), []byte(strconv.Itoa(porttest.Free(t))))
@@ -88,7 +90,8 @@ func TestDocuments(t *testing.T) {
 	}
 }
 
-// run runs a block. The stock client in the background ends by itself: heard waits for it.
+// run runs a block. For a nats CLI in the background, it returns a function that waits for its
+// exit.
 func (b block) run(t *testing.T, dir string) (heard func()) {
 	t.Helper()
 	if reason, skip := strings.CutPrefix(b.mark, "skip"); skip {
@@ -116,7 +119,7 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	if background {
 		cmd = exec.Command("sh", "-eu", "-c", "exec "+b.text)
 	}
-	if merged { // the words may be in its log
+	if merged { // the awaited words may be on standard error
 		cmd.Args[3] = "exec 2>&1; " + cmd.Args[3]
 	}
 	cmd.Dir = dir
@@ -155,8 +158,8 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	return nil
 }
 
-// fed waits until the feed has all that there is: a reader of the page is slower than the
-// feed, the test may not be.
+// awaitFeed waits until the feed has caught up, because the test runs commands faster than a reader
+// would.
 func fed(t *testing.T, dir string) {
 	t.Helper()
 	for deadline := time.Now().Add(longest); ; time.Sleep(20 * time.Millisecond) {
@@ -170,8 +173,8 @@ func fed(t *testing.T, dir string) {
 	}
 }
 
-// hears waits for the end of who listens, and gives it more to hear: it says that it
-// listens a moment before it does.
+// awaitSubscriber waits for a subscriber to exit. It keeps generating events, because the nats CLI
+// reports that it is listening just before it subscribes.
 func (s *served) hears(t *testing.T, dir string) {
 	t.Helper()
 	for n, late := 0, time.After(longest); ; n++ {
@@ -182,7 +185,7 @@ func (s *served) hears(t *testing.T, dir string) {
 			}
 			return
 		case <-late:
-			t.Errorf("%s: it does not end", s.first)
+			t.Errorf("%s did not exit", s.first)
 			return
 		case <-time.After(time.Second):
 			effectd(t, "task", "open", fmt.Sprint("more-", n), "--data", filepath.Join(dir, "effectd-data")).want(t, 0)
@@ -190,7 +193,7 @@ func (s *served) hears(t *testing.T, dir string) {
 	}
 }
 
-// stockCommand finds the stock client; empty if it is not installed.
+// findNATSCLI returns the path of the nats CLI, or "" if it is not installed.
 func stockCommand() string {
 	if path, err := exec.LookPath("nats"); err == nil {
 		return path
@@ -203,7 +206,7 @@ func stockCommand() string {
 
 var stockLine = regexp.MustCompile(`(?m)^nats --nkey (\S+) --inbox-prefix (\S+) req (\S+) '(.*)'$`)
 
-// The line for the stock client works with any client that does what it says.
+// checkNATSCLIRequest sends the request from the documented nats CLI command through the Go client.
 func stockClient(t *testing.T, dir, text string) {
 	t.Helper()
 	m := stockLine.FindStringSubmatch(text)
@@ -230,8 +233,8 @@ func stockClient(t *testing.T, dir, text string) {
 	}
 }
 
-// The contracts of the documents compile, and every key that a contract may have
-// stands among them: what the compiler knows is what it names when it does not.
+// The documented contracts compile, and the page describes every key. The test gets the valid keys
+// from the compiler's error for an unknown key.
 func TestOperationFiles(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "operation-files.md")
@@ -274,7 +277,7 @@ func TestOperationFiles(t *testing.T) {
 	}
 }
 
-// The page of clients shows the program that its test runs.
+// The clients page shows the same program that its test runs.
 func TestProgramOfClients(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../docs/payroll/main.go")
@@ -295,7 +298,7 @@ func TestExampleInReadme(t *testing.T) {
 	}
 }
 
-// Every link between the documents leads somewhere.
+// Every link between the documents has a target.
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	files := docPages(t)
@@ -316,7 +319,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// anchors are the names that the headings of a page are linked by.
+// anchors returns the link fragments of a page's headings.
 func anchors(page string) (out []string) {
 	for _, m := range regexp.MustCompile("(?m)^#+ (.*)$").FindAllStringSubmatch(page, -1) {
 		name := strings.ReplaceAll(strings.ToLower(m[1]), " ", "-")
@@ -350,7 +353,7 @@ func docPage(t *testing.T, name string) string {
 	return readFile(t, paths[0])
 }
 
-// fencedAs are the blocks of one language.
+// codeBlocks returns the fenced code blocks in the given language.
 func fencedAs(text, language string) (out []string) {
 	for _, m := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
 		out = append(out, m[1])

@@ -6,12 +6,12 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// rebuildCmd deletes the projection of a stopped node and folds it again.
+// rebuildCmd deletes the projection of a stopped node and rebuilds it from the log.
 type rebuildCmd struct{ nodeFlags }
 
 // Run implements the command.
 func (c *rebuildCmd) Run(e *env) error {
-	e.setGCPercent(200) // it may run beside other programs, and for long
+	e.setGCPercent(200) // a rebuild can be long, and may share the machine with other programs
 	bars := newProgress(e.err)
 	defer bars.end()
 	o, err := c.options(e, slog.New(slog.DiscardHandler), bars)
@@ -25,6 +25,6 @@ func (c *rebuildCmd) Run(e *env) error {
 	e.show(struct {
 		Rebuilt bool   `json:"rebuilt"`
 		Data    string `json:"data"`
-	}{true, c.Data}, func(p *page) { p.line("The projection of " + c.Data + " was made again from the log.") })
+	}{true, c.Data}, func(p *page) { p.line("Rebuilt the projection of " + c.Data + " from the log.") })
 	return nil
 }

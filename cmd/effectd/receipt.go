@@ -13,12 +13,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// receiptCmd proves the admission of an effect: a file that verify checks anywhere,
-// with the public key of the ledger.
+// receiptCmd fetches proof of an effect's admission. The verify command can check the proof offline
+// with the ledger's public key.
 type receiptCmd struct {
 	target
 	effectRef
-	Out string `short:"o" placeholder:"FILE" type:"path" help:"Write receipt, proof and signed head to this file."`
+	Out string `short:"o" placeholder:"FILE" type:"path" help:"Write the receipt, its proof and the signed head to this file."`
 }
 
 // Run implements the command.
@@ -28,7 +28,7 @@ func (c *receiptCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		p, err := passport(ctx, l, wire.InclusionRequest{EffectID: id, Receipt: true})
+		p, err := fetchPassport(ctx, l, wire.InclusionRequest{EffectID: id, Receipt: true})
 		if err != nil {
 			return err
 		}
@@ -51,40 +51,41 @@ func receiptPage(out *page, p *wire.Passport, file string) {
 	out.field("committed", clockTime(r.CommittedAt))
 	out.field("signed by", p.Proof.Key)
 	if file == "" {
-		out.line("Write it to a file, and anybody can check it: --out FILE")
+		out.line("To save it as a file that anyone can verify, pass --out FILE.")
 		return
 	}
-	out.line("Anybody can check it: effectd verify --passport " + file + " --key KEY; " + out.next("effectd keys") + " shows the key.")
+	out.line("Anyone can verify it: effectd verify --passport " + file + " --key KEY; to print the key: " + out.hint("effectd keys"))
 }
 
-// passport writes all that the log has of one effect, and nothing of another.
-func (c *exportCmd) passport(e *env) error {
+// exportPassport writes all events of one effect, and no data of any other effect.
+func (c *exportCmd) exportPassport(e *env) error {
 	if c.Backup != "" || c.Export != "" || c.From != "" || c.Until != "" || c.Tenant != "" {
-		return clierr.Usage("--effect goes with none of --backup, --export, --from, --until and --tenant", "effectd export --effect ID -o FILE")
+		return clierr.Usage("--effect cannot be used with --backup, --export, --from, --until or --tenant", "effectd export --effect ID -o FILE")
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		p, err := passport(ctx, l, wire.InclusionRequest{EffectID: events.EffectID(c.Effect)})
+		p, err := fetchPassport(ctx, l, wire.InclusionRequest{EffectID: events.EffectID(c.Effect)})
 		if err != nil {
 			return err
 		}
 		if c.Out == "" {
-			e.tell("%s", events.CanonicalOf(p)) // the very file
+			e.printf("%s", events.CanonicalOf(p)) // the same bytes as the file
 			return nil
 		}
 		if err := writePassport(c.Out, p); err != nil {
 			return err
 		}
-		done := exported{File: c.Out, Events: len(p.Events)}
+		done := exportResult{File: c.Out, Events: len(p.Events)}
 		e.show(done, func(out *page) {
-			out.line(count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anybody can check it: effectd verify --passport " + c.Out + " --key KEY; " + out.next("effectd keys") + " shows the key.")
+			out.line(count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify it: effectd verify --passport " + c.Out + " --key KEY; to print the key: " + out.hint("effectd keys"))
 		})
 		return nil
 	})
 }
 
-// passport puts the events of an effect and their proof together.
-func passport(ctx context.Context, l *client.Client, r wire.InclusionRequest) (*wire.Passport, error) {
-	r.TimeoutMS = endWithin.Milliseconds() // for a head that covers it
+// fetchPassport fetches an effect's events and their inclusion proof.
+func fetchPassport(ctx context.Context, l *client.Client, r wire.InclusionRequest) (*wire.Passport, error) {
+	// wait for a signed head that covers the events
+	r.TimeoutMS = terminalWaitTimeout.Milliseconds()
 	proof, err := l.Inclusion(ctx, r)
 	if err != nil {
 		return nil, err
@@ -98,7 +99,9 @@ func passport(ctx context.Context, l *client.Client, r wire.InclusionRequest) (*
 		for _, item := range page.Items {
 			if slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }) {
 				if item.Redacted {
-					return nil, clierr.Hint(errors.New("this user does not read payloads, so its copy of the events proves nothing"), "have an operator or the producer export the effect; effectd receipt proves the admission without them")
+					return nil, clierr.Hint(errors.New("cannot build a passport, because this user may not read payloads and "+
+						"redacted events cannot be verified"), "export the effect as an operator or as its "+
+						"producer; to prove only its admission, use effectd receipt")
 				}
 				p.Events = append(p.Events, item)
 			}

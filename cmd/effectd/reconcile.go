@@ -15,26 +15,26 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reconcileCmd makes one bounded attempt to learn the outcome of an unknown effect,
-// or one for each.
+// reconcileCmd makes one time-limited attempt to determine the outcome of an unknown effect, or of
+// each unknown effect.
 type reconcileCmd struct {
 	target
 	effectRef
-	All       bool          `help:"Every unknown effect, instead of one: an attempt for each."`
-	Operation string        `short:"o" placeholder:"NAME" help:"With --all: only of this operation."`
-	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"Ask the service, or send again under the same key where the contract proves that safe: ${enum}."`
-	Deadline  time.Duration `placeholder:"30s" help:"How long an attempt may take."`
+	All       bool          `help:"Make one attempt for every unknown effect."`
+	Operation string        `short:"o" placeholder:"NAME" help:"With --all: reconcile only effects of this operation."`
+	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"Query the service, or resend with the same key if the contract declares that safe: ${enum}."`
+	Deadline  time.Duration `placeholder:"30s" help:"Timeout for each attempt."`
 }
 
-// Validate wants one effect, or all of them; kong calls it.
+// Validate requires either one effect or --all. kong calls it.
 func (c *reconcileCmd) Validate() error {
 	switch {
 	case !c.All && c.Operation != "":
-		return clierr.Usage("--operation goes with --all", "")
+		return clierr.Usage("--operation requires --all", "")
 	case !c.All:
 		return c.effectRef.Validate()
 	case c.Effect != "" || c.RunID != "" || c.CausalID != "":
-		return clierr.Usage("name one effect, or --all", "")
+		return clierr.Usage("specify either one effect or --all, not both", "")
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (c *reconcileCmd) Validate() error {
 func (c *reconcileCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		if c.All {
-			return c.each(ctx, e, l)
+			return c.reconcileAll(ctx, e, l)
 		}
 		id, err := c.id(ctx, l)
 		if err != nil {
@@ -52,9 +52,9 @@ func (c *reconcileCmd) Run(e *env) error {
 		x, err := l.Reconcile(ctx, c.request(id))
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
-			return clierr.Hint(err, "%s; or accepts the risk: effectd acknowledge EFFECT", e.recoveryOf(*refusal.Effect).hint())
+			return clierr.Hint(err, "%s; or accept the risk: effectd acknowledge EFFECT", e.recoveryOf(*refusal.Effect).hint())
 		}
-		return e.effect(&x, changed(err), true)
+		return e.showEffect(&x, markMayBeDone(err), true)
 	})
 }
 
@@ -62,33 +62,34 @@ func (c *reconcileCmd) request(id events.EffectID) wire.ReconcileRequest {
 	return wire.ReconcileRequest{EffectID: id, Method: events.Method(c.Method), DeadlineMS: c.Deadline.Milliseconds()}
 }
 
-// asked is what became of one effect of many.
-type asked struct {
+// A reconcileResult is the result for one effect of "reconcile --all".
+type reconcileResult struct {
 	EffectID events.EffectID `json:"effect_id"`
 	State    wire.State      `json:"state"`
 	Outcome  events.Outcome  `json:"outcome,omitzero"`
-	Attempt  *wire.Attempt   `json:"attempt,omitzero"` // that proved nothing
-	Error    *wire.Error     `json:"error,omitzero"`   // the ledger made no attempt
-	effect   wire.Effect     // as it was listed
-	result   string          // for people
-	tried    bool
+	Attempt  *wire.Attempt   `json:"attempt,omitzero"` // set if the attempt was inconclusive
+	// set if the ledger refused to make an attempt
+	Error  *wire.Error `json:"error,omitzero"`
+	effect wire.Effect // the effect before the attempt
+	result string      // the text for the table
+	tried  bool
 }
 
-// askedAll is what became of them all.
-type askedAll struct {
-	Settled int     `json:"settled"`
-	Unknown int     `json:"unknown"` // asked, and nothing was proven
-	Refused int     `json:"refused"` // not asked; they are unknown too
-	Items   []asked `json:"items"`
+// A reconcileSummary is the output of "reconcile --all".
+type reconcileSummary struct {
+	Settled int               `json:"settled"`
+	Unknown int               `json:"unknown"` // attempted, but inconclusive
+	Refused int               `json:"refused"` // not attempted, and still unknown
+	Items   []reconcileResult `json:"items"`
 }
 
-// asksAtOnce bounds the attempts that are on their way.
-const asksAtOnce = 8
+// maxConcurrentAttempts limits the number of attempts in flight.
+const maxConcurrentAttempts = 8
 
-// each makes one attempt for every effect that is unknown now, and shows what became
-// of it. A fault of the connection ends it; what was done is shown.
-func (c *reconcileCmd) each(ctx context.Context, e *env, l *client.Client) error {
-	items, err := c.unknown(ctx, l)
+// reconcileAll makes one attempt for every unknown effect and prints the results. After a
+// connection error, it stops and prints the results so far.
+func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Client) error {
+	items, err := c.listUnknown(ctx, l)
 	if err != nil {
 		return err
 	}
@@ -96,21 +97,21 @@ func (c *reconcileCmd) each(ctx context.Context, e *env, l *client.Client) error
 	defer bars.end()
 	var done atomic.Uint64
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(asksAtOnce)
+	g.SetLimit(maxConcurrentAttempts)
 	for i := range items {
 		g.Go(func() error {
-			err := c.one(ctx, l, &items[i])
+			err := c.reconcileOne(ctx, l, &items[i])
 			bars.step("reconcile", done.Add(1), uint64(len(items)))
 			return err
 		})
 	}
 	err = g.Wait()
 	bars.end()
-	all := countAsked(items)
-	e.show(all, func(p *page) { askedPage(p, all) })
+	all := summarize(items)
+	e.show(all, func(p *page) { reconcilePage(p, all) })
 	switch {
 	case err != nil:
-		return changed(err)
+		return markMayBeDone(err)
 	case all.Unknown+all.Refused > 0:
 		c.adviseRemaining(e, items)
 		return exitUnknown
@@ -119,7 +120,7 @@ func (c *reconcileCmd) each(ctx context.Context, e *env, l *client.Client) error
 }
 
 // adviseRemaining prints the hint for the effects that are still unknown.
-func (c *reconcileCmd) adviseRemaining(e *env, items []asked) {
+func (c *reconcileCmd) adviseRemaining(e *env, items []reconcileResult) {
 	if e.json {
 		return
 	}
@@ -129,15 +130,16 @@ func (c *reconcileCmd) adviseRemaining(e *env, items []asked) {
 			remaining = append(remaining, a.effect)
 		}
 	}
-	text := "what is still unknown may have happened: look at the service, and state what is proven: effectd settle EFFECT"
+	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
+		"effectd settle EFFECT"
 	if events.Method(c.Method) == events.MethodQuery && e.recoveryOf(remaining...).resubmit {
-		text += "; or resend under the same key, where the contract allows it: effectd reconcile EFFECT --method resubmit_same_key"
+		text += "; or resend with the same key, if the contract allows it: effectd reconcile EFFECT --method resubmit_same_key"
 	}
 	e.note("  → %s", text)
 }
 
-// unknown lists what is unknown now.
-func (c *reconcileCmd) unknown(ctx context.Context, l *client.Client) (items []asked, err error) {
+// listUnknown returns the effects that are currently unknown.
+func (c *reconcileCmd) listUnknown(ctx context.Context, l *client.Client) (items []reconcileResult, err error) {
 	r := wire.ListRequest{State: string(wire.StateUnknown), Operation: events.OperationName(c.Operation), Limit: 500}
 	for {
 		list, err := l.List(ctx, r)
@@ -145,7 +147,7 @@ func (c *reconcileCmd) unknown(ctx context.Context, l *client.Client) (items []a
 			return nil, err
 		}
 		for _, x := range list.Items {
-			items = append(items, asked{EffectID: x.EffectID, State: x.State, effect: x})
+			items = append(items, reconcileResult{EffectID: x.EffectID, State: x.State, effect: x})
 		}
 		if r.Cursor = list.Cursor; r.Cursor == "" {
 			return items, nil
@@ -153,8 +155,8 @@ func (c *reconcileCmd) unknown(ctx context.Context, l *client.Client) (items []a
 	}
 }
 
-// one makes one attempt. A refusal of the ledger is what became of it.
-func (c *reconcileCmd) one(ctx context.Context, l *client.Client, a *asked) error {
+// reconcileOne makes one attempt. It records a refusal in the result instead of returning it.
+func (c *reconcileCmd) reconcileOne(ctx context.Context, l *client.Client, a *reconcileResult) error {
 	x, err := l.Reconcile(ctx, c.request(a.EffectID))
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
@@ -165,17 +167,17 @@ func (c *reconcileCmd) one(ctx context.Context, l *client.Client, a *asked) erro
 	if err != nil {
 		return err
 	}
-	a.tried, a.State, a.Outcome, a.result = true, x.State, x.Outcome, stateWords(&x)
+	a.tried, a.State, a.Outcome, a.result = true, x.State, x.Outcome, describeState(&x)
 	if n := len(x.Attempts); x.State == wire.StateUnknown && n > 0 {
 		a.Attempt = &x.Attempts[n-1]
-		a.result += "; attempt: " + attemptWords(a.Attempt, string(a.Attempt.Result))
+		a.result += "; attempt: " + describeAttempt(a.Attempt, string(a.Attempt.Result))
 	}
 	return nil
 }
 
-// countAsked leaves out what was not reached.
-func countAsked(items []asked) askedAll {
-	all := askedAll{Items: []asked{}}
+// summarize counts the results, and omits the effects that were not processed.
+func summarize(items []reconcileResult) reconcileSummary {
+	all := reconcileSummary{Items: []reconcileResult{}}
 	for _, a := range items {
 		switch {
 		case !a.tried:
@@ -192,12 +194,12 @@ func countAsked(items []asked) askedAll {
 	return all
 }
 
-func askedPage(p *page, all askedAll) {
+func reconcilePage(p *page, all reconcileSummary) {
 	if len(all.Items) > 0 {
 		p.row("EFFECT", "RESOURCE", "RESULT")
 	}
 	for _, a := range all.Items {
 		p.row(string(a.EffectID), a.effect.Resource, a.result)
 	}
-	p.line(fmt.Sprintf("%d asked about: %d settled, %d still unknown, %d not asked", len(all.Items), all.Settled, all.Unknown, all.Refused))
+	p.line(fmt.Sprintf("%d processed: %d settled, %d still unknown, %d not attempted", len(all.Items), all.Settled, all.Unknown, all.Refused))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// All that is unknown is asked about at once, once each; what cannot be asked about
-// stays, and the exit code says so.
+// reconcile --all queries each unknown effect once. An effect without a query stays unknown, which
+// the exit code reports.
 func TestReconcileAll(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -32,21 +32,22 @@ func TestReconcileAll(t *testing.T) {
 		do("submit", "--json", "-t", "shop", "-o", operation, "--run-id", "r", "--causal-id", strconv.Itoa(i), "--wait", "terminal",
 			`{"account":"alice","amount":10}`).want(t, 3)
 	}
-	all := object[askedAll](t, do("reconcile", "--all", "-o", "charge", "--json").want(t, 0))
+	all := object[reconcileSummary](t, do("reconcile", "--all", "-o", "charge", "--json").want(t, 0))
 	if all.Settled != 3 || all.Unknown != 0 || all.Refused != 0 || len(all.Items) != 3 || service.Questions() != 3 {
-		t.Fatalf("%+v, %d questions", all, service.Questions())
+		t.Fatalf("%+v, %d queries", all, service.Questions())
 	}
 	for _, x := range all.Items {
 		if x.State != wire.StateSettled || x.Outcome != events.OutcomeSucceeded || x.EffectID == "" {
 			t.Errorf("%+v", x)
 		}
 	}
-	left := object[askedAll](t, do("reconcile", "--all", "--json").want(t, 3))
+	left := object[reconcileSummary](t, do("reconcile", "--all", "--json").want(t, 3))
 	if left.Refused != 1 || len(left.Items) != 1 || left.Items[0].Error.Code != wire.ReconciliationUnsupported {
 		t.Fatalf("%+v", left)
 	}
 	table := do("reconcile", "--all").want(t, 3)
-	if !inOrder(table.out, "EFFECT", "RESOURCE", "RESULT", "account/alice", "reconciliation_unsupported", "1 asked about: 0 settled, 0 still unknown, 1 not asked") {
+	if !inOrder(table.out, "EFFECT", "RESOURCE", "RESULT", "account/alice", "reconciliation_unsupported", "1 processed: 0 settled, 0 still unknown, 1 "+
+		"not attempted") {
 		t.Fatal(table.out)
 	}
 	for _, wrong := range [][]string{{"reconcile"}, {"reconcile", "-o", "charge", "E"}, {"reconcile", "--all", "E"}} {

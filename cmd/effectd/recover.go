@@ -16,21 +16,21 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// recoverCmd fills the damaged store of a stopped node again, or takes a log that was
-// restored on an external server.
+// recoverCmd restores the damaged store of a stopped node, or adopts a log that was restored on an
+// external server.
 type recoverCmd struct {
 	data
-	Config       string `placeholder:"DIR" type:"path" help:"Directory of operations, policy, secrets and settings (default: the data directory)."`
-	Anchor       string `placeholder:"DIR" type:"path" help:"Directory of the anchor (default: in the data directory)."`
-	Backup       string `placeholder:"DIR" type:"path" xor:"from" aliases:"from-backup" help:"From a backup that \"nats backup stream\" made."`
-	Export       string `placeholder:"FILE" type:"path" xor:"from" aliases:"from-export" help:"From a file that \"effectd export\" wrote."`
-	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"From a NATS server with a copy of the log, such as a mirror; needs --mirror-nkey."`
-	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed to connect there with."`
-	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"The stream that is the copy (default: ${default})."`
-	NATS         string `name:"nats" placeholder:"URL" help:"The ledger's external NATS server; needs --nkey. The copy is restored there. Without a copy, the log that is there is accepted."`
-	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed of the ledger on that server."`
-	AcceptLoss   bool   `name:"accept-loss" help:"Go on with what is left, though the ledger did more or its anchor is lost. Nothing is sent until effectd ledger confirm-place."`
-	TLSCA        string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"With --mirror: PEM file to trust the server's certificate by (default: what the system trusts)."`
+	Config       string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
+	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
+	Backup       string `placeholder:"DIR" type:"path" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
+	Export       string `placeholder:"FILE" type:"path" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\"."`
+	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
+	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed for the --mirror server."`
+	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
+	NATS         string `name:"nats" placeholder:"URL" help:"The ledger's external NATS server, to restore the copy to. Without a copy, adopt the log that is already on that server. Requires --nkey."`
+	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
+	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. Nothing is sent until you run effectd ledger confirm-place."`
+	TLSCA        string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"With --mirror: PEM file with CA certificates to verify the server (default: the system roots)."`
 }
 
 // Run implements the command.
@@ -41,7 +41,7 @@ func (c *recoverCmd) Run(e *env) error {
 	bars.end()
 	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
-		return clierr.Hint(err, "nothing was changed; "+clierr.NameDirectory+"; with --accept-loss a ledger goes on from its keys, its files and this copy: see \"After a total loss\" in docs/trouble.md")
+		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, --accept-loss restores the ledger from its keys, its configuration files and this copy: see \"After a total loss\" in docs/trouble.md")
 	}
 	if err != nil && !errors.As(err, &bad) {
 		return clierr.Hint(err, "%s", c.nextStep(err))
@@ -58,13 +58,13 @@ func (c *recoverCmd) nextStep(err error) string {
 	const page = `see "The ledger is not trusted" in docs/trouble.md`
 	switch {
 	case errors.Is(err, embedded.ErrPartlyRestored):
-		return "remove the cause, and run the same command again to continue"
+		return "fix the cause, then run the same command again to resume"
 	case errors.Is(err, embedded.ErrAlreadyRestored):
 		return "nothing was changed; start the node with effectd serve and the same --nats and --nkey"
 	case errors.Is(err, embedded.ErrReplicas):
 		return "the server is unchanged; use a cluster, or set replicas: 1 in effectd.yaml if one copy is enough"
 	case errors.Is(err, embedded.ErrIncomplete):
-		return "nothing was changed; if there is no better copy, --accept-loss goes on from this one: " + page
+		return "nothing was changed; if you have no newer copy, pass --accept-loss to continue from this one: " + page
 	case c.NATS != "" && !c.hasCopy() && errors.Is(err, eventlog.ErrUntrusted):
 		return "nothing was changed; to restore a copy to this server, add --export, --backup or --mirror: " + page
 	}
@@ -75,10 +75,10 @@ func (c *recoverCmd) hasCopy() bool { return c.Backup != "" || c.Export != "" ||
 
 func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err error) {
 	if (c.Mirror == "") != (c.MirrorNKey == "") || (c.NATS == "") != (c.NKey == "") {
-		return r, clierr.Usage("--mirror and --mirror-nkey go together, and --nats and --nkey", "effectd recover --help")
+		return r, clierr.Usage("--mirror must be used with --mirror-nkey, and --nats with --nkey", "effectd recover --help")
 	}
 	if !c.hasCopy() && c.NATS == "" && !c.AcceptLoss {
-		return r, clierr.Usage("name what to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
+		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
 	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
 	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, Logger: log, Progress: bars.step}
@@ -97,16 +97,16 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 		return r, err
 	}
 	defer copied.Close()
-	beside := ""
+	exportDir := ""
 	if c.Export != "" {
-		beside = filepath.Dir(c.Export)
+		exportDir = filepath.Dir(c.Export)
 	}
-	return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: beside, Entries: func(ctx context.Context, use func(events.Stored) error) error {
+	return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: exportDir, Entries: func(ctx context.Context, use func(events.Stored) error) error {
 		return copied.EachAgain(ctx, 1, func(done, total uint64) { bars.step("recover", done, total) }, use)
 	}})
 }
 
-// open opens the copy, and says what it is.
+// open opens the copy, and returns its entries and its kind.
 func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	if c.Mirror != "" {
 		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, TLSCA: c.TLSCA}).identity(events.RoleAuditor)
@@ -130,24 +130,24 @@ func recoveredPage(p *page, r *embedded.Recovered, by *recoverCmd) {
 	p.field("new store", string(r.Store))
 	p.field("damaged store", r.Damaged)
 	if r.Own > 0 {
-		p.line(fmt.Sprintf("The last %s came from the damaged store itself: the %s did not have them.", count(int64(r.Own), "entry", "entries"), r.From))
+		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because the %s ended earlier.", count(int64(r.Own), "entry", "entries"), r.From))
 	}
 	if len(r.Fresh) > 0 {
-		p.line("Gone, and empty now: " + strings.Join(r.Fresh, ", ") + ". What waited there has to be asked for again.")
+		p.line("These streams were lost and recreated empty: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued there.")
 	}
 	next := "effectd serve --data " + shellWord(r.Data)
 	if by.NATS != "" {
 		next += " --nats " + shellWord(by.NATS) + " --nkey " + shellWord(by.NKey)
 	}
 	if r.Unconfirmed && by.NATS != "" {
-		p.line("The ledger may have done more than it knows. Start a node, which only reads: " + next)
-		p.line("Look at that, and have it go on: effectd ledger confirm-place --data " + shellWord(r.Data))
+		p.line("The log may be missing effects that were already sent. Start a node, which will be read-only: " + next)
+		p.line("Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellWord(r.Data))
 		return
 	}
 	if r.Unconfirmed {
-		p.line("The ledger may have done more than it knows. Look at that, and have it go on: effectd ledger confirm-place --data " + shellWord(r.Data))
-		p.line("Then: " + next)
+		p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellWord(r.Data))
+		p.line("Then start the node: " + next)
 		return
 	}
-	p.line("The ledger is whole. Go on: " + next)
+	p.line("The ledger is complete. Start the node: " + next)
 }

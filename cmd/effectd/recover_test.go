@@ -21,8 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// mirrorOf is a server of the owner's with a mirror of a ledger's log, and how to name
-// it to recover.
+// startMirror starts a server with a mirror of a ledger's log, and returns the flags for recover.
 func mirrorOf(t *testing.T, dir string) []string {
 	t.Helper()
 	url, key := ownServer(t, dir, storeCopy(t, dir))
@@ -55,7 +54,7 @@ func mirrorOf(t *testing.T, dir string) []string {
 	return []string{"--mirror", url, "--mirror-nkey", key, "--mirror-stream", "COPY"}
 }
 
-// copyOf is a copy of a data directory at rest.
+// copyDataDir copies the data directory of a stopped node.
 func copyOf(t *testing.T, dir string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "data")
@@ -66,8 +65,8 @@ func copyOf(t *testing.T, dir string) string {
 	return to
 }
 
-// goesOn checks a recovered ledger: it is trusted, knows what was done and does not do
-// it again, does more, and verifies.
+// checkRecovered checks that a recovered ledger is trusted, does not repeat a known effect, accepts
+// new effects, and verifies.
 func goesOn(t *testing.T, dir string, known wire.Effect) {
 	t.Helper()
 	node := serve(t, dir)
@@ -90,8 +89,8 @@ func goesOn(t *testing.T, dir string, known wire.Effect) {
 	verified(t, 0, "--data", dir)
 }
 
-// distrusted checks a damaged ledger: serve and verify agree that something is wrong,
-// reads go on, and what is left can be had.
+// checkDamaged checks that serve and verify both detect the damage, that reads still work, and that
+// the intact entries can be exported.
 func distrusted(t *testing.T, dir, all string, known wire.Effect) {
 	t.Helper()
 	r := verified(t, 4, "--data", dir)
@@ -100,9 +99,9 @@ func distrusted(t *testing.T, dir, all string, known wire.Effect) {
 		t.Errorf("%d lines are left", len(linesOf(left.out)))
 	}
 	if at := uint64(len(linesOf(left.out))) + 1; r.First == nil || at > 1 && r.First.Position.Seq != at {
-		t.Errorf("verify names %+v, entry %d is the first that is gone", r.First, at)
+		t.Errorf("verify reports %+v, but the first missing entry is %d", r.First, at)
 	}
-	looked := copyOf(t, dir) // a server may cut what is damaged
+	looked := copyOf(t, dir) // the server may truncate a damaged store
 	node := serve(t, looked)
 	var ready embedded.Ready
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || ready.Trusted || ready.Reason == "" {
@@ -113,8 +112,8 @@ func distrusted(t *testing.T, dir, all string, known wire.Effect) {
 	node.signal(t, syscall.SIGTERM)
 }
 
-// Every damage of the store is recovered from each of the sources (SPEC 16, 18).
-// The default tier covers the cases that recover from an export.
+// Each kind of damage to the store can be recovered from a copy (SPEC 16, 18). The default tier
+// covers the cases that recover from an export.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	sound := busyLedger(t, 2)
@@ -174,7 +173,7 @@ func TestRecover(t *testing.T) {
 				t.Errorf("%+v", r)
 			}
 			if gone := name == "no store at all"; gone != (len(r.Fresh) > 0) {
-				t.Errorf("made anew: %v", r.Fresh)
+				t.Errorf("recreated streams: %v", r.Fresh)
 			}
 			goesOn(t, dir, known)
 		})
@@ -186,7 +185,7 @@ func lastLine(text string) string {
 	return text[strings.LastIndex(text, "\n")+1:]
 }
 
-// tear cuts a block off inside the entry that holds a text.
+// truncateAt truncates a block inside the entry that contains text.
 func tear(block, text string) error {
 	body, err := os.ReadFile(block)
 	if err != nil {
@@ -195,8 +194,8 @@ func tear(block, text string) error {
 	return os.Truncate(block, int64(bytes.Index(body, []byte(text))))
 }
 
-// What is not this ledger's whole log is refused, and changes nothing; what the copy
-// lacks is taken from the damaged store, if it is there.
+// A copy that is not this ledger's complete log is rejected and changes nothing. Entries that the
+// copy lacks are recovered from the damaged store if possible.
 func TestRecoverFromLess(t *testing.T) {
 	t.Parallel()
 	sound := busyLedger(t, 2)
@@ -216,7 +215,7 @@ func TestRecoverFromLess(t *testing.T) {
 		"altered":        {strings.Replace(all, `"amount":1`, `"amount":2`, 1), "untrusted"},
 		"a part":         {strings.Join(lines[1:], ""), "entry 1: missing"},
 		"cut":            {all[:len(all)-30], "truncated"},
-		"nothing":        {"", "no entry"},
+		"nothing":        {"", "no entries"},
 	} {
 		before := readFile(t, theBlock(t, torn))
 		effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", c.text)).want(t, 4).says(t, c.says, "nothing was changed")
@@ -230,7 +229,7 @@ func TestRecoverFromLess(t *testing.T) {
 	}
 	forged.Prev, forged.Seq = forged.SHA256, forged.Seq+1
 	id, last := forged.Events[0].ID, "0"
-	if id[25:] == "0" { // of 32
+	if id[25:] == "0" { // make sure that the id changes
 		last = "1"
 	}
 	forged.Events[0].ID = id[:25] + events.EventID(last)
@@ -247,7 +246,7 @@ func TestRecoverFromLess(t *testing.T) {
 	node.signal(t, syscall.SIGTERM)
 }
 
-// A recovery that is killed is begun again, wherever it was.
+// A recovery can be restarted after a kill at any point.
 func TestRecoverKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -280,12 +279,12 @@ func TestRecoverKilled(t *testing.T) {
 	}
 }
 
-// onOwnServer makes a ledger whose log is on a server of its owner's. own is the file of the key that
-// the ledger has there.
+// ledgerOnExternalServer creates a ledger on an external server. own is the ledger's seed file.
 func onOwnServer(t *testing.T) (dir, url, own string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
-	effectd(t, "init", "--data", dir, "--nats", "nats://127.0.0.1:1").want(t, 1) // makes what the server is configured from
+	// generates the keys for the server's configuration
+	effectd(t, "init", "--data", dir, "--nats", "nats://127.0.0.1:1").want(t, 1)
 	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -294,8 +293,8 @@ func onOwnServer(t *testing.T) (dir, url, own string) {
 	return dir, url, filepath.Join(dir, "keys", "ledger.nk")
 }
 
-// A log that its owner restored on another server is another store: the node takes it
-// only when told to, and only if it has all that was seen.
+// A log that was restored on another server is a different store. The node trusts it only after
+// recover, and only if it contains every entry that the anchor has seen.
 func TestRecoverRestoredStream(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -332,7 +331,8 @@ func TestRecoverRestoredStream(t *testing.T) {
 		if c.code != 0 {
 			continue
 		}
-		effectd(t, append([]string{"recover"}, on(restored)...)...).want(t, 0) // as another node would
+		// as another node would
+		effectd(t, append([]string{"recover"}, on(restored)...)...).want(t, 0)
 		node = serve(t, dir, on(restored)[2:]...)
 		again := object[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"alice","amount":1}`).want(t, 0))
 		if !again.Repeat || again.EffectID != known.EffectID {

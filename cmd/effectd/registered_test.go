@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-// What is registered goes on though it could not be proposed any more: a node starts
-// with it, and whoever checks the files is told what to do. testdata/preview1.tgz holds a
-// ledger of the program of commit 4532134, with a preview that asks with POST.
+// A registered version keeps working even if it would be rejected as a new one. The node starts,
+// and the checks print a warning with the next step. testdata/preview1.tgz contains a ledger
+// written by commit 4532134, with a preview that uses POST.
 func TestRegisteredGoesOn(t *testing.T) {
 	t.Parallel()
 	ledger := filepath.Join(unpacked(t, "preview1.tgz"), "ledger")
 	look := func(t *testing.T) {
-		effectd(t, "policy", "check", "--data", ledger).want(t, 0).prints(t, "warning: ", "transfer.yaml:14:19: preview.query.method", "new version", "good for 1 contract")
+		effectd(t, "policy", "check", "--data", ledger).want(t, 0).prints(t, "warning: ", "transfer.yaml:14:19: preview.query.method", "new version", "valid for 1 contract")
 		effectd(t, "doctor", "--data", ledger).want(t, 0).prints(t, "warning", "preview.query.method", "new version")
 	}
 	t.Run("stopped", look)

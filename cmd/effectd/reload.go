@@ -16,60 +16,59 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// reloadTime is how long a running node may take to load the owner's files.
-const reloadTime = 30 * time.Second
+// reloadTimeout is how long to wait for a running node to reload its configuration files.
+const reloadTimeout = 30 * time.Second
 
-// reloaded has the running node load the owner's files, and waits until it says
-// that it has loaded, or refused, what is meant: another reload may be under way
-// with what stood there before. It returns connect.ErrNotRunning if no node runs.
-func (e *env) reloaded(h *home.Home, meant func(nodefile.Info) bool) (nodefile.Info, error) {
-	ctx, cancel := context.WithTimeout(e.ctx, reloadTime)
+// reloadNode signals the running node to reload, and waits until it has loaded or rejected the
+// files that isExpected recognizes. The predicate is needed because an earlier reload may still be
+// in progress. It returns connect.ErrNotRunning if no node is running.
+func (e *env) reloadNode(h *home.Home, isExpected func(nodefile.Info) bool) (nodefile.Info, error) {
+	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
 	defer cancel()
-	var told nodefile.Info
+	var signaled nodefile.Info
 	for {
 		node, err := connect.Node(h)
 		switch {
 		case errors.Is(err, connect.ErrNotRunning):
 			return node, err
 		case err != nil:
-		case told.PID != node.PID:
-			if err = e.hangUp(h, node); err == nil {
-				told = node
+		case signaled.PID != node.PID:
+			if err = e.signalReload(h, node); err == nil {
+				signaled = node
 			} else if errors.Is(err, connect.ErrNotRunning) {
 				return node, err
 			}
-		case node.Reloads > told.Reloads && meant(node):
+		case node.Reloads > signaled.Reloads && isExpected(node):
 			if node.Refused != "" {
-				return node, fmt.Errorf("the running node refuses it, and what was loaded before stays: %s", node.Refused)
+				return node, fmt.Errorf("the running node rejected the change and kept its previous configuration: %s", node.Refused)
 			}
 			return node, nil
 		}
 		select {
 		case <-ctx.Done():
-			return node, fmt.Errorf("the running node has not loaded it in time; see its log: %w", errors.Join(ctx.Err(), err))
+			return node, fmt.Errorf("timed out waiting for the running node to reload; check its log: %w", errors.Join(ctx.Err(), err))
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
 
-// reloadedUsers is reloaded for the table of users; false if no node runs.
-func (e *env) reloadedUsers(h *home.Home) (nodefile.Info, bool, error) {
+// reloadUsers calls reloadNode for the user list. The bool is false if no node is running.
+func (e *env) reloadUsers(h *home.Home) (nodefile.Info, bool, error) {
 	users, err := h.Users()
 	if err != nil {
 		return nodefile.Info{}, false, err
 	}
 	digest := events.DigestOf(users)
-	node, err := e.reloaded(h, func(r nodefile.Info) bool { return r.UsersSHA256 == digest })
+	node, err := e.reloadNode(h, func(r nodefile.Info) bool { return r.UsersSHA256 == digest })
 	if errors.Is(err, connect.ErrNotRunning) {
 		return node, false, nil
 	}
 	return node, err == nil, err
 }
 
-// hangUp tells the running node to load its files. Its number is believed only
-// when it is that of the process that holds the directory: a number that a dead
-// node left behind may be any process by now.
-func (e *env) hangUp(h *home.Home, node nodefile.Info) error {
+// signalReload sends a reload request to the running node. It trusts the node's PID only if that
+// process holds the directory's lock, because the PID of a dead node may have been reused.
+func (e *env) signalReload(h *home.Home, node nodefile.Info) error {
 	err := home.Unlocked(h.Dir())
 	switch {
 	case err == nil:
@@ -82,7 +81,7 @@ func (e *env) hangUp(h *home.Home, node nodefile.Info) error {
 		return errors.New("the node is starting")
 	}
 	if err := e.requestReload(node); err != nil {
-		return fmt.Errorf("tell the node to reload: %w", err)
+		return fmt.Errorf("signal the node to reload: %w", err)
 	}
 	return nil
 }

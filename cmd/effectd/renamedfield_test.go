@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A limit on a field that a new version of the operation calls otherwise is no limit passed:
-// what it cannot look at any more is forbidden, until the policy is corrected.
+// Renaming a field in a new version of an operation does not bypass a limit on that field. A rule
+// that cannot be evaluated forbids the effect until the policy is fixed.
 func TestLimitOnRenamedField(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -26,7 +26,7 @@ permit (principal in Role::"operator", action == Action::"observe", resource);
 		return object[wire.Effect](t, do("prepare", "-t", "shop", "-o", "pay", "--json", payload).want(t, 0))
 	}
 	if e := asks(`{"to":"a","amount":5}`); e.State != wire.StatePermitted {
-		t.Errorf("a small one is %s", e.State)
+		t.Errorf("the small payment is %s", e.State)
 	}
 	renamed := strings.NewReplacer("amount", "total", "version: 1", "version: 2").Replace(payContract)
 	writeTo(t, dir, "operations/pay2.yaml", renamed)
@@ -35,7 +35,7 @@ permit (principal in Role::"operator", action == Action::"observe", resource);
 	}
 	do("policy", "apply").want(t, 0)
 	if e := asks(`{"to":"a","total":20000}`); e.State != wire.StateRefused {
-		t.Errorf("a large one is %s", e.State)
+		t.Errorf("the large payment is %s", e.State)
 	}
 	do("verify").want(t, 0)
 	end(t, node)

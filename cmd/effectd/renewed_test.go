@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shopping is a producer with a task and an effect that is permitted and not admitted.
+// A producerFixture is a producer with a task and an effect that is permitted but not admitted.
 type shopping struct {
 	t    *testing.T
 	dir  string
@@ -28,13 +28,13 @@ func (s *shopping) do(args ...string) ran {
 	return effectd(s.t, append(args, "--data", s.dir)...)
 }
 
-// ask asks for the same effect each time.
+// request sends the same request each time.
 func (s *shopping) ask(args ...string) ran {
 	s.t.Helper()
 	return s.do(append(args, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--json", `{"account":"a","amount":5}`)...)
 }
 
-// restarted does something while the node is stopped.
+// whileStopped stops the node, calls f, and restarts the node.
 func (s *shopping) restarted(meanwhile func()) {
 	s.t.Helper()
 	s.node.signal(s.t, syscall.SIGTERM)
@@ -42,7 +42,7 @@ func (s *shopping) restarted(meanwhile func()) {
 	s.node = serve(s.t, s.dir)
 }
 
-// keeps holds that the producer still is who it was.
+// wantSameUser checks that the producer still owns its task and its effect.
 func (s *shopping) keeps() {
 	s.t.Helper()
 	s.do("task", "get", "shop", "--as", "producer").want(s.t, 0).prints(s.t, "main/producer")
@@ -51,19 +51,20 @@ func (s *shopping) keeps() {
 	s.do("verify").want(s.t, 0)
 }
 
-// lost holds that the producer is another one, and inherits nothing.
+// wantNewUser checks that the producer is a new user who inherits nothing.
 func (s *shopping) lost() {
 	s.t.Helper()
-	again := s.ask("submit", "--wait", "none") // refused once the ledger has recorded its end
+	// refused once the ledger has recorded the old user's removal
+	again := s.ask("submit", "--wait", "none")
 	if e := object[wire.Effect](s.t, again); e.EffectID != s.held.EffectID || e.State != wire.StatePermitted && e.State != wire.StateRefused {
 		s.t.Errorf("a repeat by the new user: %+v", e)
 	}
 	for what, args := range map[string][]string{
-		"admits what the former one prepared": {"admit", string(s.held.EffectID)},
-		"reads what the former one prepared":  {"get", string(s.held.EffectID), "--as", "producer"},
-		"sees the task of the former one":     {"task", "get", "shop", "--as", "producer"},
-		"uses the task of the former one":     {"prepare", "-t", "shop", "-o", "charge", `{"account":"a","amount":6}`},
-		"ends the run of the former one":      {"run", "cancel", "r"},
+		"admits the old user's effect": {"admit", string(s.held.EffectID)},
+		"reads the old user's effect":  {"get", string(s.held.EffectID), "--as", "producer"},
+		"reads the old user's task":    {"task", "get", "shop", "--as", "producer"},
+		"uses the old user's task":     {"prepare", "-t", "shop", "-o", "charge", `{"account":"a","amount":6}`},
+		"cancels the old user's run":   {"run", "cancel", "r"},
 	} {
 		if r := s.do(args...); r.code != 1 {
 			s.t.Errorf("the new user %s: %d %s%s", what, r.code, r.out, r.err)
@@ -85,8 +86,8 @@ func TestRenewedUser(t *testing.T) {
 	s.lost()
 }
 
-// A user that gets another key stays who it is, whether the node runs or not; the former
-// key is refused.
+// A user keeps their identity after a key rotation, whether or not the node is running. The
+// previous key is rejected.
 func TestRotatedUser(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -96,6 +97,6 @@ func TestRotatedUser(t *testing.T) {
 		s.do("user", "rotate", "producer").want(t, 0)
 		s.do("user", "rotate", "producer").want(t, 0)
 	})
-	s.do("user", "rotate", "producer").want(t, 0).prints(t, "refuses the former key")
+	s.do("user", "rotate", "producer").want(t, 0).prints(t, "rejects the previous key")
 	s.keeps()
 }

@@ -8,21 +8,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// replayCmd folds the log and shows the whole state at any point of it. It executes
-// nothing.
+// replayCmd folds the log and shows the whole state at any point. It never sends an effect.
 type replayCmd struct {
 	source
-	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Stop after this event or entry of the log, at this time, or this long ago (default: at its end)."`
-	Policy string `placeholder:"FILE" type:"existingfile" help:"Show instead which effects this policy would have decided otherwise."`
-	narrow
+	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Stop at this log position, at this time, or this long ago (default: the end of the log)."`
+	Policy string `placeholder:"FILE" type:"existingfile" help:"Instead of the state, show the effects that this policy would have decided differently."`
+	scopeFlags
 }
 
 // Run implements the command.
 func (c *replayCmd) Run(e *env) error {
 	if c.Policy != "" {
-		return c.try(e)
+		return c.replayPolicy(e)
 	}
-	now, damage, err := c.moment(e, "--until", c.Until)
+	now, damage, err := c.stateAt(e, "--until", c.Until)
 	if err != nil {
 		return err
 	}
@@ -33,16 +32,16 @@ func (c *replayCmd) Run(e *env) error {
 	}
 	shown.Damage = damageOf(damage)
 	e.show(shown, func(p *page) { replayPage(p, shown) })
-	return e.damaged(damage)
+	return e.reportDamage(damage)
 }
 
-// mostRows is how many effects a page shows that can show all only to programs.
-const mostRows = 50
+// maxRows limits the effects in a table. The JSON output is not limited.
+const maxRows = 50
 
 // replayPage shows the ledger, its rules, its tasks and its effects.
 func replayPage(p *page, r *wire.Replay) {
 	if r.Position.IsZero() {
-		p.line(map[bool]string{true: "Nothing was logged by then.", false: "Nothing could be read."}[r.Damage == nil])
+		p.line(map[bool]string{true: "The log has no entries before that point.", false: "No entries could be read."}[r.Damage == nil])
 		return
 	}
 	now := r.Time.Time()
@@ -50,7 +49,7 @@ func replayPage(p *page, r *wire.Replay) {
 	p.field("position", r.Position.String())
 	p.field("time", clockTime(r.Time))
 	p.field("digest", string(r.Digest))
-	p.field("records", of(r.EffectRecords, r.Limits.EffectRecords, number))
+	p.field("records", formatUsage(r.EffectRecords, r.Limits.EffectRecords, number))
 	p.field("policy", "revision "+number(r.Policy.Revision)+", "+string(r.Policy.PolicySHA256))
 	p.field("operations", operationNames(r.Operations))
 	for i, u := range r.Users {
@@ -60,7 +59,7 @@ func replayPage(p *page, r *wire.Replay) {
 		}
 		p.row(name, string(events.ActorOf(u.Tenant, u.Principal))+", "+string(u.Role))
 	}
-	for _, tenant := range tenantsOf(r.Tasks) {
+	for _, tenant := range groupByTenant(r.Tasks) {
 		p.line("")
 		if tenant.name != "main" {
 			p.line("Tenant " + string(tenant.name))
@@ -74,10 +73,10 @@ func replayPage(p *page, r *wire.Replay) {
 	}
 	p.line("")
 	p.line(stateCounts(r.States))
-	items := r.Effects[:min(mostRows, len(r.Effects))]
+	items := r.Effects[:min(maxRows, len(r.Effects))]
 	effectRows(p, deref(items), now)
 	if more := len(r.Effects) - len(items); more > 0 {
-		p.line(p.next(number(int64(more)) + " older ones: --json, or effectd list --as-of " + r.Position.String()))
+		p.line(p.hint(number(int64(more)) + " older effects are not shown; use --json, or effectd list --as-of " + r.Position.String()))
 	}
 }
 
@@ -92,7 +91,7 @@ func operationNames(all []wire.Operation) string {
 	return strings.Join(names, ", ")
 }
 
-// stateCounts is "12 effects: 10 settled, 2 unknown".
+// stateCounts returns a summary such as "12 effects: 10 settled, 2 unknown".
 func stateCounts(states map[wire.State]int64) string {
 	var all int64
 	var parts []string
@@ -110,8 +109,8 @@ type tenantTasks struct {
 	tasks []wire.Task
 }
 
-// tenantsOf parts tasks, which stand in the order of their tenants.
-func tenantsOf(all []wire.TenantTask) (out []tenantTasks) {
+// groupByTenant groups tasks, which must be sorted by tenant.
+func groupByTenant(all []wire.TenantTask) (out []tenantTasks) {
 	for _, t := range all {
 		if len(out) == 0 || out[len(out)-1].name != t.Tenant {
 			out = append(out, tenantTasks{name: t.Tenant})

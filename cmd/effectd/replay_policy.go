@@ -14,17 +14,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// try judges the effects of the log by another policy.
-func (c *replayCmd) try(e *env) error {
-	until, err := pointOf("--until", c.Until, e.now())
+// replayPolicy evaluates the logged effects under another policy.
+func (c *replayCmd) replayPolicy(e *env) error {
+	until, err := parsePoint("--until", c.Until, e.now())
 	if err != nil {
 		return err
 	}
 	text, err := home.ReadPolicy(c.Policy)
 	if err != nil {
-		return fmt.Errorf("policy: %w", err)
+		return fmt.Errorf("read policy: %w", err)
 	}
-	other, err := proposedPolicy(c.Policy, text, nil)
+	other, err := parseProposedPolicy(c.Policy, text, nil)
 	if err != nil {
 		return err
 	}
@@ -33,18 +33,18 @@ func (c *replayCmd) try(e *env) error {
 	if err != nil {
 		return err
 	}
-	// It may name only what the log knows.
-	if _, err := proposedPolicy(c.Policy, text, m[0].State.Operations()); err != nil {
+	// The policy may refer only to operations that are registered in the log.
+	if _, err := parseProposedPolicy(c.Policy, text, m[0].State.Operations()); err != nil {
 		return err
 	}
 	found := trial.Result(m[0])
 	found.PolicySHA256, found.Damage = events.DigestBytes(text), damageOf(damage)
 	e.show(found, func(p *page) { trialPage(p, found) })
-	return e.damaged(damage)
+	return e.reportDamage(damage)
 }
 
-// proposedPolicy reads a policy; with operations it must fit them.
-func proposedPolicy(file string, text []byte, registered []*aggregate.Operation) (*policy.Policy, error) {
+// parseProposedPolicy parses a policy, and validates it against the registered operations, if any.
+func parseProposedPolicy(file string, text []byte, registered []*aggregate.Operation) (*policy.Policy, error) {
 	var known []policy.Operation
 	for _, o := range registered {
 		known = append(known, policy.Operation{Name: o.Contract.Name, Exposes: o.Contract.Exposes, Units: o.Contract.Units})
@@ -57,47 +57,47 @@ func proposedPolicy(file string, text []byte, registered []*aggregate.Operation)
 	return p, err
 }
 
-// trialPage shows what would have been decided otherwise, and why.
+// trialPage shows the decisions that would differ, and the policies responsible.
 func trialPage(p *page, r *wire.Retrial) {
-	shown := r.Otherwise[:min(mostRows, len(r.Otherwise))]
+	shown := r.Otherwise[:min(maxRows, len(r.Otherwise))]
 	if len(shown) > 0 {
-		p.row("EFFECT", "POSITION", "DECIDED", "OTHERWISE", "OPERATION", "RESOURCE", "NOW")
+		p.row("EFFECT", "POSITION", "DECIDED", "WOULD DECIDE", "OPERATION", "RESOURCE", "NOW")
 	}
 	for _, o := range shown {
 		x := o.Effect
-		p.row(string(x.EffectID), o.Position.String(), decisionWords(o.Logged), decisionWords(o.Other), string(x.Operation), x.Resource, stateWords(x))
+		p.row(string(x.EffectID), o.Position.String(), describeDecision(o.Logged), describeDecision(o.Other), string(x.Operation), x.Resource, describeState(x))
 	}
 	p.line("")
 	if more := len(r.Otherwise) - len(shown); more > 0 {
-		p.line(number(int64(more)) + " more: --json")
+		p.line(number(int64(more)) + " more are not shown; use --json to see all")
 	}
 	for _, f := range r.Errors {
 		p.line("warning: " + aggregate.ErrorWords([]events.PolicyError{f}))
 	}
-	p.line(count(r.Judged, "effect", "effects") + " judged up to " + r.Position.String() + ", " + number(int64(len(r.Otherwise))) + " otherwise" + turns(r.Otherwise))
+	p.line(count(r.Judged, "effect", "effects") + " evaluated up to " + r.Position.String() + ", " + number(int64(len(r.Otherwise))) + " decided differently" + summarizeChanges(r.Otherwise))
 }
 
-// decisionWords is "deny, by no-charges".
-func decisionWords(v wire.Verdict) string {
+// describeDecision formats a decision, as in "deny, by no-charges".
+func describeDecision(v wire.Verdict) string {
 	if len(v.Determining) == 0 {
-		return v.Decision + ", nothing permits it"
+		return v.Decision + ", no policy permits it"
 	}
 	return v.Decision + ", by " + strings.Join(v.Determining, " ")
 }
 
-// turns counts the ways in which decisions differ: ": 3 from commit to deny".
-func turns(all []wire.Otherwise) string {
+// summarizeChanges counts the changed decisions by kind, as in ": 3 from commit to deny".
+func summarizeChanges(all []wire.Otherwise) string {
 	counts := map[string]int{}
 	var order []string
 	for _, o := range all {
-		turn := "from " + o.Logged.Decision + " to " + o.Other.Decision
-		if counts[turn]++; counts[turn] == 1 {
-			order = append(order, turn)
+		change := "from " + o.Logged.Decision + " to " + o.Other.Decision
+		if counts[change]++; counts[change] == 1 {
+			order = append(order, change)
 		}
 	}
 	slices.Sort(order)
-	for i, turn := range order {
-		order[i] = number(int64(counts[turn])) + " " + turn
+	for i, change := range order {
+		order[i] = number(int64(counts[change])) + " " + change
 	}
 	if len(order) == 0 {
 		return ""

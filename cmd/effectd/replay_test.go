@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// What a node answered at a position is what the log says later about that position,
-// whether a node runs or not.
+// A replay up to a position matches the node's replies at that position, whether or not the node is
+// running.
 func TestPast(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -72,7 +72,8 @@ func TestPast(t *testing.T) {
 		if !inOrder(history.out, "prepared", "admitted", "dispatched", "settled") {
 			t.Error(history.out)
 		}
-		for _, name := range []string{string(first.IdempotencyKey), string(first.IntentSHA256)} { // as services and receipts call it
+		// the identifiers that services and receipts use
+		for _, name := range []string{string(first.IdempotencyKey), string(first.IntentSHA256)} {
 			if x := object[wire.Effect](t, do("get", name, "--json", "--as-of", at).want(t, 0)); !cmp.Equal(x, then.Items[0]) {
 				t.Error(name, cmp.Diff(then.Items[0], x))
 			}
@@ -83,7 +84,7 @@ func TestPast(t *testing.T) {
 		do("replay", "--until", "9999").want(t, 1).says(t, "the log ends at")
 		do("replay", "--until", "soon").want(t, 2)
 		do("diff", "5", "3").want(t, 2).says(t, "earlier")
-		if r := do("replay", "--until", "2001-01-01T00:00:00Z").want(t, 0); !strings.Contains(r.out, "Nothing was logged by then") {
+		if r := do("replay", "--until", "2001-01-01T00:00:00Z").want(t, 0); !strings.Contains(r.out, "no entries before that point") {
 			t.Error(r.out)
 		}
 	}
@@ -110,15 +111,15 @@ func TestPast(t *testing.T) {
 	failing := policy(`permit (principal, action, resource);
 		@id("huge") forbid (principal, action, resource) when { context.payload.amount * 9223372036854775807 > 5 };`)
 	if r := object[wire.Retrial](t, do("replay", "--json", "--policy", failing).want(t, 0)); len(r.Errors) != 1 || r.Errors[0].Policy != "huge" || r.Errors[0].Says == "" {
-		t.Errorf("what cannot be evaluated: %+v", r.Errors)
+		t.Errorf("evaluation errors: %+v", r.Errors)
 	}
 	do("replay", "--policy", failing).want(t, 0).prints(t, "warning: huge cannot be evaluated: ")
 	do("replay", "--policy", policy(`permit (`)).want(t, 1).says(t, "other.cedar")
 	do("replay", "--policy", policy(`permit (principal, action, resource) when { context.payload.price == 1 };`)).want(t, 1).says(t, "price", "account, amount")
 }
 
-// What is before the damage is shown, and the damage named. What needs no damaged
-// entry is not held up by it.
+// replay shows the state before the damage, and reports the damage. A replay that stops earlier
+// succeeds.
 func TestPastOfDamagedLog(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -136,8 +137,8 @@ func TestPastOfDamagedLog(t *testing.T) {
 	effectd(t, "diff", "1", "--data", dir).want(t, 4)
 }
 
-// A projection that went wrong at one entry: that entry is found, from the log and
-// beside the projection of another node, and a rebuild mends it.
+// A projection diverges at one entry. Bisecting against the log or another node's projection finds
+// that entry, and a rebuild repairs it.
 func TestDamagedProjection(t *testing.T) {
 	t.Parallel()
 	dir, whole := ledgerDir(t), filepath.Join(t.TempDir(), "whole")
@@ -166,8 +167,8 @@ func TestDamagedProjection(t *testing.T) {
 	effectd(t, "diff", "--projection", "--data", dir).want(t, 0)
 }
 
-// rich makes the projection of a node at rest anew, as a program would that doubles the
-// budget of one task, and returns the entry that opened it.
+// corruptProjection rebuilds a stopped node's projection with one task's budget doubled, and
+// returns the entry that opened the task.
 func rich(t *testing.T, dir string, task events.TaskID) (seq uint64) {
 	t.Helper()
 	log, closeLog, err := embedded.OpenLog(t.Context(), embedded.Options{Data: dir})

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A task and a request demand what operations guarantee; whoever looks sees it.
+// A task or a request can require guarantees of an operation, and the commands show those
+// requirements.
 func TestRequire(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -22,7 +22,7 @@ type responseCmd struct {
 // Run implements the command.
 func (c *responseCmd) Run(e *env) error {
 	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		ref := c.named()
+		ref := c.getRequest()
 		r, err := l.Response(ctx, wire.ResponseRequest{
 			EffectID: ref.EffectID, RunID: ref.RunID, CausalID: ref.CausalID,
 			IntentSHA256: ref.IntentSHA256, IdempotencyKey: ref.IdempotencyKey,
@@ -33,7 +33,8 @@ func (c *responseCmd) Run(e *env) error {
 		return err
 	})
 	if errors.Is(err, client.ErrDenied) {
-		return clierr.Hint(err, "act as an operator; an external NATS server that an earlier version configured must load the new permissions: effectd nats-config")
+		return clierr.Hint(err, "run this as an operator; if an earlier version generated the NATS server's configuration, "+
+			"regenerate and reload it: effectd nats-config")
 	}
 	return err
 }
@@ -48,7 +49,7 @@ func responsePage(p *page, r *wire.Response) {
 	}
 	p.field("encoding", r.Encoding)
 	if r.Truncated {
-		p.field("truncated", "yes: only the beginning of the body was kept")
+		p.field("truncated", "yes: only the beginning of the body was stored")
 	}
 	if r.Body != "" {
 		p.line("")

@@ -62,7 +62,7 @@ func TestSubmitRetry(t *testing.T) {
 	do, keys := scriptedLedger(t, retriedCharge, 429, 429, 200)
 	for _, args := range [][]string{submitStep(), submitStep(), submitStep("--retry")} {
 		r := do(args...).want(t, 1).prints(t, "no_effect", "retryable").says(t, "--retry --run-id r --causal-id c\n")
-		if strings.Contains(r.err, "another --causal-id") {
+		if strings.Contains(r.err, "new --causal-id") {
 			t.Errorf("the hint suggests a new step: %s", r.err)
 		}
 	}
@@ -94,8 +94,8 @@ func TestHintsAfterAnAttempt(t *testing.T) {
 		"do not submit it again":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
 	} {
 		x.RunID = "r"
-		for code := range ended {
-			if got := adviceOn(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "another --causal-id") {
+		for code := range authorityEnded {
+			if got := adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --causal-id") {
 				t.Errorf("%s: got %q, want %q", code, got, want)
 			}
 		}
@@ -108,7 +108,7 @@ func TestHintNamesResubmission(t *testing.T) {
 	const method = "--method resubmit_same_key"
 	do, _ := scriptedLedger(t, retriedCharge+"reconcile: {resubmit_same_key: true}\n", 500, 200)
 	step := []string{"--run-id", "r", "--causal-id", "c"}
-	if r := do(submitStep()...).want(t, 3).says(t, method); strings.Contains(r.err, "queries the service") {
+	if r := do(submitStep()...).want(t, 3).says(t, method); strings.Contains(r.err, "query the service") {
 		t.Errorf("the hint suggests a query that the contract lacks: %s", r.err)
 	}
 	for _, command := range []string{"get", "history", "reconcile"} {
@@ -166,7 +166,7 @@ func TestHintAfterFinalNoEffect(t *testing.T) {
 	t.Parallel()
 	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, ", retry: true", "", 1), 429)
 	for _, args := range [][]string{submitStep(), submitStep("--retry")} {
-		if r := do(args...).want(t, 1).says(t, "another --causal-id"); strings.Contains(r.err, "--retry") {
+		if r := do(args...).want(t, 1).says(t, "new --causal-id"); strings.Contains(r.err, "--retry") {
 			t.Errorf("the hint suggests a retry that would change nothing: %s", r.err)
 		}
 	}

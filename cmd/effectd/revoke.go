@@ -12,7 +12,7 @@ import (
 type revokeCmd struct {
 	target
 	effectRef
-	Reason string `placeholder:"TEXT" help:"Why; it is recorded."`
+	Reason string `placeholder:"TEXT" help:"Reason for revoking the effect, recorded in the log."`
 }
 
 // Run implements the command.
@@ -23,6 +23,6 @@ func (c *revokeCmd) Run(e *env) error {
 			return err
 		}
 		x, err := l.Revoke(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return e.effect(&x, changed(err), false)
+		return e.showEffect(&x, markMayBeDone(err), false)
 	})
 }

@@ -11,56 +11,56 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// runCmd are the commands about runs.
+// runCmd groups the commands for runs.
 type runCmd struct {
-	Get    runGetCmd    `cmd:"" help:"Show a run: its effects by state, its outcome."`
-	Cancel runCancelCmd `cmd:"" help:"Admit no further effect of a run; what is not sent ends."`
-	Finish runFinishCmd `cmd:"" help:"Record the one outcome of a run, for good."`
+	Get    runGetCmd    `cmd:"" help:"Show a run's outcome and count its effects by state."`
+	Cancel runCancelCmd `cmd:"" help:"Cancel a run. New effects are refused, and unsent effects are canceled."`
+	Finish runFinishCmd `cmd:"" help:"Record the final outcome of a run. This cannot be changed."`
 }
 
-// runCancelCmd ends admissions in a run of one's own.
+// runCancelCmd stops admissions in one of the caller's runs.
 type runCancelCmd struct {
 	target
-	RunID  string `arg:"" name:"run" help:"Id of the run."`
-	Reason string `placeholder:"TEXT" help:"Why; it is recorded."`
+	RunID  string `arg:"" name:"run" help:"Run ID."`
+	Reason string `placeholder:"TEXT" help:"Reason for canceling the run, recorded in the log."`
 }
 
 // Run implements the command.
 func (c *runCancelCmd) Run(e *env) error {
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		r, err := l.RunCancel(ctx, wire.RunRequest{RunID: events.RunID(c.RunID), Reason: c.Reason})
-		return e.run(&r, err)
+		return e.showRun(&r, err)
 	})
 }
 
-// runFinishCmd records the outcome of a run of one's own.
+// runFinishCmd records the outcome of one of the caller's runs.
 type runFinishCmd struct {
 	target
-	RunID   string `arg:"" name:"run" help:"Id of the run."`
-	Outcome string `arg:"" enum:"succeeded,rejected,application_failed,execution_failed,cancelled" help:"One of ${enum}."`
+	RunID   string `arg:"" name:"run" help:"Run ID."`
+	Outcome string `arg:"" enum:"succeeded,rejected,application_failed,execution_failed,cancelled" help:"Outcome of the run: ${enum}."`
 }
 
 // Run implements the command.
 func (c *runFinishCmd) Run(e *env) error {
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		r, err := l.RunFinish(ctx, wire.RunRequest{RunID: events.RunID(c.RunID), Outcome: events.RunOutcome(c.Outcome)})
-		return e.run(&r, err)
+		return e.showRun(&r, err)
 	})
 }
 
-// run shows what became of a change to a run.
-func (e *env) run(r *wire.Run, err error) error {
+// showRun prints the result of a change to a run.
+func (e *env) showRun(r *wire.Run, err error) error {
 	if err != nil {
-		return changed(err)
+		return markMayBeDone(err)
 	}
 	e.show(r, func(p *page) { runPage(p, r) })
 	return nil
 }
 
-// runGetCmd shows a run of one's own.
+// runGetCmd shows one of the caller's runs.
 type runGetCmd struct {
 	target
-	RunID string `arg:"" name:"run" help:"Id of the run."`
+	RunID string `arg:"" name:"run" help:"Run ID."`
 }
 
 // Run implements the command.
@@ -80,7 +80,7 @@ func (c *runGetCmd) Run(e *env) error {
 
 func runPage(p *page, r *wire.Run) {
 	p.field("run", string(r.RunID))
-	p.field("asked by", string(r.Principal))
+	p.field("requested by", string(r.Principal))
 	p.field("outcome", cmp.Or(string(r.Outcome), "open"))
 	for _, state := range wire.States() {
 		if n := r.Effects[state]; n > 0 {
@@ -91,7 +91,7 @@ func runPage(p *page, r *wire.Run) {
 		p.field("proven", string(o)+": "+number(r.Outcomes[o]))
 	}
 	if r.AuditIncomplete > 0 {
-		p.field("audit incomplete", count(int(r.AuditIncomplete), "effect", "effects")+", whose result waited outside of the log")
+		p.field("audit incomplete", count(int(r.AuditIncomplete), "effect", "effects")+" whose result was spooled before it reached the log")
 	}
 	for _, o := range slices.Sorted(maps.Keys(r.Completions)) {
 		p.field("completion", string(o)+": "+number(r.Completions[o]))

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A ledger that has worked goes from its own server to a cluster by the commands of the runbook, and
-// does nothing twice there.
+// The runbook's commands migrate a used ledger from its embedded server to a cluster, without
+// repeating an effect.
 func TestToACluster(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -49,7 +49,7 @@ func TestToACluster(t *testing.T) {
 		case strings.HasPrefix(b.text, "nats-server -c server-"):
 			cluster = append(cluster, b)
 		case ours:
-			if strings.HasPrefix(b.text, "key=") { // the servers are there by now
+			if strings.HasPrefix(b.text, "key=") { // this step needs the servers
 				for _, s := range cluster {
 					s.run(t, dir)
 				}

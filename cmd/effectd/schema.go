@@ -16,12 +16,10 @@ import (
 
 // schemaCmd prints the JSON Schemas that the code generates.
 type schemaCmd struct {
-	Name string `arg:"" optional:"" help:"Which one, such as event.prepared or request.effect.submit (default: all, by name)."`
-	List bool   `short:"l" xor:"what" help:"Print the names alone."`
-	// AsyncAPI has the schemas on their subjects.
-	AsyncAPI bool `name:"asyncapi" xor:"what" help:"Print the AsyncAPI 3.0 document of every subject instead."`
-	// TypeScript has the types of requests and replies alone.
-	TypeScript bool `name:"typescript" xor:"what" help:"Print the types of every request and reply for TypeScript instead."`
+	Name       string `arg:"" optional:"" help:"Schema to print, such as event.prepared or request.effect.submit (default: all, keyed by name)."`
+	List       bool   `short:"l" xor:"what" help:"List only the schema names."`
+	AsyncAPI   bool   `name:"asyncapi" xor:"what" help:"Print an AsyncAPI 3.0 document that describes every subject."`
+	TypeScript bool   `name:"typescript" xor:"what" help:"Print TypeScript types for every request and reply."`
 }
 
 // Run implements the command.
@@ -30,39 +28,39 @@ func (c *schemaCmd) Run(e *env) error {
 	names := slices.Sorted(maps.Keys(all))
 	switch {
 	case c.AsyncAPI && c.Name != "":
-		return clierr.Usage("--asyncapi is one document: it takes no name", "effectd schema --asyncapi")
+		return clierr.Usage("--asyncapi does not accept a schema name", "effectd schema --asyncapi")
 	case c.TypeScript && c.Name != "":
-		return clierr.Usage("--typescript is one file: it takes no name", "effectd schema --typescript")
+		return clierr.Usage("--typescript does not accept a schema name", "effectd schema --typescript")
 	case c.TypeScript:
-		e.tell("%s", strings.TrimSuffix(schema.TypeScript(), "\n"))
+		e.printf("%s", strings.TrimSuffix(schema.TypeScript(), "\n"))
 	case c.AsyncAPI:
-		return e.schema(schema.AsyncAPI(embedded.Version))
+		return e.printSchema(schema.AsyncAPI(embedded.Version))
 	case c.List && e.json:
-		e.object(names)
+		e.printJSON(names)
 	case c.List:
-		e.tell("%s", strings.Join(names, "\n"))
+		e.printf("%s", strings.Join(names, "\n"))
 	case c.Name == "":
-		return e.schema(all)
+		return e.printSchema(all)
 	default:
 		one, known := all[c.Name]
 		if !known {
-			return clierr.Usage("no schema of this name", "effectd schema --list")
+			return clierr.Usage("unknown schema name", "effectd schema --list")
 		}
-		return e.schema(one)
+		return e.printSchema(one)
 	}
 	return nil
 }
 
-// schema prints a schema, for people on many lines.
-func (e *env) schema(v any) error {
+// printSchema prints a schema, indented unless --json is set.
+func (e *env) printSchema(v any) error {
 	if e.json {
-		e.object(v)
+		e.printJSON(v)
 		return nil
 	}
 	text, err := json.Marshal(v, json.Deterministic(true), jsontext.Multiline(true), jsontext.WithIndent("  "))
 	if err != nil {
-		return fmt.Errorf("schema: %w", err)
+		return fmt.Errorf("encode schema: %w", err)
 	}
-	e.tell("%s", text)
+	e.printf("%s", text)
 	return nil
 }

@@ -14,29 +14,29 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// nodeFlags say what a node runs on.
+// nodeFlags specify a node's directories and NATS server.
 type nodeFlags struct {
 	data
-	Config string `placeholder:"DIR" type:"path" help:"Directory of operations, policy, secrets and settings (default: the data directory)."`
-	Anchor string `placeholder:"DIR" type:"path" help:"Directory of the anchor, best on another disk (default: in the data directory)."`
-	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one; needs --nkey."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed of the ledger on that server."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
+	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor, ideally on another disk (default: inside the data directory)."`
+	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Requires --nkey."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
 }
 
 func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Options, error) {
 	if (f.NATS == "") != (f.NKey == "") {
-		return embedded.Options{}, clierr.Usage("--nats and --nkey go together", "effectd nats-config --help")
+		return embedded.Options{}, clierr.Usage("--nats and --nkey must be used together", "effectd nats-config --help")
 	}
 	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, Logger: log, Progress: p.step}, nil
 }
 
-// serveCmd runs the node until a signal, or until it ends by itself.
+// serveCmd runs the node until it is signaled or fails.
 type serveCmd struct {
 	nodeFlags
-	Listen  string `default:"127.0.0.1:4222" env:"EFFECTD_LISTEN" placeholder:"HOST:PORT" help:"Where the embedded server listens; port 0 picks a free one (default: ${default})."`
-	Console string `placeholder:"HOST:PORT|off" help:"Where the web console, /livez, /readyz and /metrics are served (default: 127.0.0.1:8222, or a free port if that is taken)."`
-	Metrics string `placeholder:"HOST:PORT" help:"Serve them on this address, too. Other machines need the token in keys/metrics.token for /metrics."`
-	Verbose bool   `short:"v" help:"Log more."`
+	Listen  string `default:"127.0.0.1:4222" env:"EFFECTD_LISTEN" placeholder:"HOST:PORT" help:"Address of the embedded NATS server. Port 0 picks a free port (default: ${default})."`
+	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, /livez, /readyz and /metrics (default: 127.0.0.1:8222, or a free port if that is in use)."`
+	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Remote clients need the token in keys/metrics.token to read /metrics."`
+	Verbose bool   `short:"v" help:"Enable debug logging."`
 }
 
 // Run implements the command.
@@ -54,9 +54,9 @@ func (c *serveCmd) Run(e *env) error {
 		return err
 	}
 	o.Listen = c.Listen
-	if sent := e.traces(log); sent != nil {
-		o.Traces = sent
-		defer endTraces(sent, log)
+	if provider := e.traces(log); provider != nil {
+		o.Traces = provider
+		defer flushTraces(provider, log)
 	}
 	switch o.Metrics = c.Metrics; c.Console {
 	case "":
@@ -65,68 +65,73 @@ func (c *serveCmd) Run(e *env) error {
 	default:
 		o.Console = c.Console
 	}
-	reloads, stop := e.reloadRequests(c.Data) // before the start, so that SIGHUP never kills the node
+	// before the start, so that SIGHUP never kills the node
+	reloads, stop := e.reloadRequests(c.Data)
 	defer stop()
 	manager := &supervisor{log: log, notify: e.notify}
-	watched, unwatched := context.WithCancel(context.WithoutCancel(e.ctx)) // also while it stops
-	defer unwatched()
-	go manager.watch(watched)
+	// keep the watchdog running during shutdown
+	watchdogCtx, stopWatchdog := context.WithCancel(context.WithoutCancel(e.ctx))
+	defer stopWatchdog()
+	go manager.runWatchdog(watchdogCtx)
 
 	for first := true; ; first = false {
 		node, err := embedded.Start(e.ctx, o)
 		bars.end()
 		if err != nil && e.ctx.Err() != nil {
-			log.Info("stopped while starting; nothing is half done")
+			log.Info("stopped cleanly during startup")
 			return nil
 		}
-		if err != nil && strings.Contains(err.Error(), "address already in use") { // the server has no other word for it
-			return clierr.Hint(err, "another program listens there, maybe another node: with --listen 127.0.0.1:0 a free port is found, and commands with --data know it")
+		// the NATS server returns no typed error for this
+		if err != nil && strings.Contains(err.Error(), "address already in use") {
+			return clierr.Hint(err, "another program, possibly another node, is using that address; --listen 127.0.0.1:0 "+
+				"picks a free port, which commands with --data find automatically")
 		}
 		if err != nil {
 			return err
 		}
 		if first {
 			if c.NATS == "" && embedded.Exposed(node.Ready().NATSURL) {
-				log.Warn("users of other machines connect without TLS: what they send can be read and changed on the way; set tls in effectd.yaml")
+				log.Warn("accepting remote connections without TLS, so traffic can be read and modified; set tls in effectd.yaml")
 			}
-			e.ready(node.Ready())
+			e.printReady(node.Ready())
 		}
-		manager.serves(node)
-		go e.freeMemory() // a start takes several times what serving does
-		if err = e.attend(node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
+		manager.notifyReady(node)
+		go e.freeMemory() // startup uses several times more memory than serving
+		if err = e.superviseNode(node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
 			return err
 		}
-		log.Info("the place of the ledger is confirmed: the node starts anew")
+		log.Info("ledger location confirmed; restarting the node")
 		o.Listen = samePort(o.Listen, node.Ready().NATSURL)
 	}
 }
 
-// attend serves until a signal, or until the node ends by itself.
-func (e *env) attend(node *embedded.Node, reloads <-chan os.Signal, manager *supervisor) error {
+// superviseNode handles reload requests until the command is canceled or the node stops.
+func (e *env) superviseNode(node *embedded.Node, reloads <-chan os.Signal, manager *supervisor) error {
 	ctx, log := e.ctx, manager.log
 	for {
 		select {
 		case <-reloads:
 			if err := node.Reload(ctx); err != nil {
-				log.Error("reload refused; what was loaded before stays", "err", err)
+				log.Error("reload failed; keeping the previous configuration", "err", err)
 			} else {
 				log.Info("reloaded")
 			}
 		case <-node.Done():
 			if err := node.Stop(context.WithoutCancel(ctx)); err != nil {
-				return fmt.Errorf("the node ended by itself: %w", err)
+				return fmt.Errorf("the node stopped unexpectedly: %w", err)
 			}
 			return nil
 		case <-ctx.Done():
-			manager.stops()
-			log.Info("stopping; once more to stop at once")
+			manager.notifyStopping()
+			log.Info("shutting down; send the signal again to exit immediately")
 			e.exitOnNextSignal()
 			return node.Stop(context.WithoutCancel(ctx))
 		}
 	}
 }
 
-// samePort is where a node listened that was to pick a port.
+// samePort returns the listen address with the port that the node bound, so that a restart reuses
+// it.
 func samePort(listen, served string) string {
 	host, _, err := net.SplitHostPort(listen)
 	if at, bad := url.Parse(served); err == nil && bad == nil && at.Port() != "" {
@@ -135,20 +140,20 @@ func samePort(listen, served string) string {
 	return listen
 }
 
-// ready prints the one line that says where the node serves.
-func (e *env) ready(r embedded.Ready) {
+// printReady prints the addresses on which the node serves.
+func (e *env) printReady(r embedded.Ready) {
 	if e.json {
-		e.object(r)
+		e.printJSON(r)
 		return
 	}
-	e.tell("%s", readyWords(r))
+	e.printf("%s", readyLine(r))
 }
 
-// readyWords say it in one line.
-func readyWords(r embedded.Ready) string {
+// readyLine formats the node's addresses and status as one line.
+func readyLine(r embedded.Ready) string {
 	text := fmt.Sprintf("effectd serves ledger %s on %s", r.LedgerID, r.NATSURL)
 	if r.Standby {
-		text += ", standby: another node writes"
+		text += ", standby: another node is the leader"
 	}
 	if r.ConsoleURL != "" {
 		text += ", console on " + r.ConsoleURL
@@ -156,14 +161,14 @@ func readyWords(r embedded.Ready) string {
 	if r.MetricsURL != "" {
 		text += ", health and metrics on " + strings.TrimSuffix(r.MetricsURL, "/metrics")
 	}
-	switch { // where it serves is found before a long reason
+	switch { // the reason can be long, so it comes after the addresses
 	case r.Trusted:
 	case r.Newer:
-		text += ". It only reads: " + plain(r.Reason) + "; " + clierr.StartNewer
+		text += ". It is read-only: " + sanitize(r.Reason) + "; " + clierr.StartNewer
 	case strings.Contains(r.Reason, "confirm-place"):
-		text += ". It only reads: " + plain(r.Reason)
+		text += ". It is read-only: " + sanitize(r.Reason)
 	default:
-		text += ". It only reads, since the log is not trusted: " + plain(r.Reason)
+		text += ". It is read-only because the log is not trusted: " + sanitize(r.Reason)
 	}
 	return text
 }

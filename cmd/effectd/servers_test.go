@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A runbookCluster is the runbook's three servers with one node, in a directory of their own.
+// A runbookCluster is the runbook's three servers and one node, in a temporary directory.
 type runbookCluster struct {
 	*testing.T
 	dir, data string
@@ -84,10 +84,11 @@ func (c *runbookCluster) do(args ...string) ran {
 	return effectd(c.T, append(args, "--data", c.data)...)
 }
 
-// submit asks for an effect until the ledger replies that it has succeeded.
+// submit retries an effect until the ledger replies that it has succeeded.
 func (c *runbookCluster) submit(operation, causal, payload string) (e wire.Effect) {
 	c.Helper()
-	eventually(c.T, "the effect settles", func() bool { // a cluster is unavailable during an election
+	// a cluster is unavailable during an election
+	eventually(c.T, "the effect settles", func() bool {
 		r := c.do("submit", "--json", "-t", "shop", "-o", operation, "--run-id", "r", "--causal-id", causal, "--wait", "terminal", payload)
 		if r.code == 0 {
 			e = object[wire.Effect](c.T, r)

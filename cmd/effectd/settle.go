@@ -12,29 +12,29 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// settleCmd states what became of an unknown effect, with evidence.
+// settleCmd records the outcome of an unknown effect, with evidence.
 type settleCmd struct {
 	target
 	effectRef
-	Outcome   string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"What is proven: ${enum}. What is not known is not settled."`
-	Source    string            `placeholder:"TEXT" help:"Where that is known from, such as the service's own books."`
-	Reference string            `placeholder:"TEXT" help:"What to look up there."`
-	Who       string            `placeholder:"TEXT" help:"Who looked (default: who runs this)."`
-	Audit     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"What the operation wants recorded of a success."`
-	Cleanup   []string          `placeholder:"NAME" help:"What the operation wants to be over at a success, and is."`
-	Evidence  string            `placeholder:"JSON" help:"Instead of these: a document that has them, and whatever else is to be kept: JSON, @FILE, or - for standard input."`
-	Sign      bool              `help:"Sign it though it frees nothing; that nothing happened is always signed."`
-	Yes       bool              `short:"y" help:"Sign without asking."`
+	Outcome   string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Proven outcome: ${enum}. Do not settle an effect if you are unsure."`
+	Source    string            `placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
+	Reference string            `placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
+	Who       string            `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
+	Audit     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Audit field that the operation requires for a success."`
+	Cleanup   []string          `placeholder:"NAME" help:"Cleanup that the operation requires for a success, and that you have verified."`
+	Evidence  string            `placeholder:"JSON" help:"Evidence as a document with these fields and any others, instead of separate flags: JSON, @FILE, or - for standard input."`
+	Sign      bool              `help:"Sign the settlement even if it releases no budget. A no_effect settlement is always signed."`
+	Yes       bool              `short:"y" help:"Sign without prompting for confirmation."`
 }
 
-// Validate wants one way of giving the evidence; kong calls it.
+// Validate checks that the evidence is given in exactly one way. kong calls it.
 func (c *settleCmd) Validate() error {
 	if err := c.effectRef.Validate(); err != nil {
 		return err
 	}
 	parts := c.Source != "" && c.Reference != ""
 	if none := c.Source == "" && c.Reference == "" && c.Who == "" && len(c.Audit)+len(c.Cleanup) == 0; c.Evidence == "" && !parts || c.Evidence != "" && !none {
-		return clierr.Usage("say where the outcome is known from: --source and --reference, or --evidence", "")
+		return clierr.Usage("provide the evidence with either --source and --reference, or --evidence", "")
 	}
 	return nil
 }
@@ -44,14 +44,14 @@ func (c *settleCmd) Run(e *env) error {
 	return c.callAs(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.settle(e, who, l) })
 }
 
-// settle sends the statement. That nothing happened is signed with the key of who
-// says so: it frees the reservation.
+// settle sends the settlement. A no_effect outcome releases the reservation, so the operator must
+// sign it.
 func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error {
 	operator := events.ActorOf(who.Tenant, who.Principal)
-	evidence := c.stated(operator)
+	evidence := c.evidenceFromFlags(operator)
 	if c.Evidence != "" {
 		var err error
-		if evidence, err = e.document("evidence", c.Evidence); err != nil {
+		if evidence, err = e.readJSON("evidence", c.Evidence); err != nil {
 			return err
 		}
 	}
@@ -66,26 +66,26 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 		}
 	}
 	x, err := l.Settle(e.ctx, request)
-	return e.effect(&x, changed(err), false)
+	return e.showEffect(&x, markMayBeDone(err), false)
 }
 
-// stated is the document that the flags make.
-func (c *settleCmd) stated(operator events.Actor) events.Raw {
-	says := map[string]any{"who": cmp.Or(c.Who, string(operator)), "source": c.Source, "reference": c.Reference}
+// evidenceFromFlags builds the evidence document from the flags.
+func (c *settleCmd) evidenceFromFlags(operator events.Actor) events.Raw {
+	doc := map[string]any{"who": cmp.Or(c.Who, string(operator)), "source": c.Source, "reference": c.Reference}
 	if len(c.Audit) > 0 {
-		says["audit"] = c.Audit
+		doc["audit"] = c.Audit
 	}
-	over := map[string]bool{}
+	cleaned := map[string]bool{}
 	for _, name := range c.Cleanup {
-		over[name] = true
+		cleaned[name] = true
 	}
-	if len(over) > 0 {
-		says["cleanup"] = over
+	if len(cleaned) > 0 {
+		doc["cleanup"] = cleaned
 	}
-	return events.CanonicalOf(says)
+	return events.CanonicalOf(doc)
 }
 
-// sign shows the statement that is to be signed, and signs it.
+// sign shows the statement, prompts for confirmation, and adds the signature to r.
 func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, r *wire.SettleRequest) error {
 	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: r.EffectID})
 	if err != nil {
@@ -97,7 +97,7 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, r *wire
 	}
 	s := policy.Settlement{V: events.Format, LedgerID: status.LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
 		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: events.ActorOf(who.Tenant, who.Principal), IssuedAt: events.InstantOf(e.now())}
-	if err := e.agreed(c.Yes, func(p *page) { settlementPage(p, &s, &x, r.Evidence) }); err != nil {
+	if err := e.confirm(c.Yes, func(p *page) { settlementPage(p, &s, &x, r.Evidence) }); err != nil {
 		return err
 	}
 	signed, err := who.Sign(s.Text())
@@ -108,19 +108,19 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, r *wire
 	return nil
 }
 
-// settlementPage says what a signature will mean: the statement, what it does to
-// the budget, and every member of the evidence.
+// settlementPage shows the statement, its consequence for the budget, and every member of the
+// evidence.
 func settlementPage(p *page, s *policy.Settlement, x *wire.Effect, evidence events.Raw) {
-	did := map[events.Outcome]string{events.OutcomeSucceeded: "succeeded", events.OutcomeFailed: "failed", events.OutcomePartial: "was done in part",
+	did := map[events.Outcome]string{events.OutcomeSucceeded: "succeeded", events.OutcomeFailed: "failed", events.OutcomePartial: "partially succeeded",
 		events.OutcomeNoEffect: "had no effect"}
-	p.field("state", "that "+string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])
+	p.field("statement", string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])
 	switch {
 	case x.Means == events.MeansAccepted:
-		p.field("frees", "nothing: what was charged when it was accepted stays")
+		p.field("frees", "nothing; the amount charged on acceptance is not refunded")
 	case s.Outcome == events.OutcomeNoEffect:
-		p.field("frees", amountsText(x.MaxCost))
+		p.field("frees", formatAmounts(x.MaxCost))
 	default:
-		p.field("charges", amountsText(x.MaxCost))
+		p.field("charges", formatAmounts(x.MaxCost))
 	}
 	p.field("evidence", display.Fields(evidence))
 	p.field("effect", string(s.EffectID))

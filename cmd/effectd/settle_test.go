@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What an operator does about unknown effects, and a producer about its run.
+// An operator acknowledges and settles unknown effects, and a producer finishes and cancels runs.
 func TestSettleAndRuns(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -35,7 +35,7 @@ func TestSettleAndRuns(t *testing.T) {
 	if x := object[wire.Effect](t, do("get", "--json", string(first.EffectID)).want(t, 3)); x.State != wire.StateUnknown || x.Acknowledged == nil {
 		t.Fatalf("%+v", x)
 	}
-	// That nothing happened is signed, and not without a yes.
+	// A no_effect settlement is signed, and only after confirmation.
 	effectdWith(t, "no\n", settle(first.EffectID, "no_effect")...).want(t, 1).says(t, "had no effect", "frees", "the bank's statement", "Sign this?", "nothing was signed")
 	effectdWith(t, "yes\n", settle(first.EffectID, "no_effect")...).want(t, 0)
 	if x := object[wire.Effect](t, effectd(t, append(settle(second.EffectID, "succeeded"), "--json")...).want(t, 0)); x.Outcome != events.OutcomeSucceeded ||
@@ -50,14 +50,14 @@ func TestSettleAndRuns(t *testing.T) {
 	effectd(t, append(settle(second.EffectID, "failed"), "--json")...).want(t, 1).says(t, "illegal_transition")
 	effectd(t, append(settle(second.EffectID, "perhaps"), "--json")...).want(t, 2)
 
-	// A document has whatever the operator wants kept; other outcomes are signed if asked.
+	// An evidence document may have extra members. Other outcomes are signed with --sign.
 	third := lose("3")
 	file := filepath.Join(dir, "call.json")
 	if err := os.WriteFile(file, []byte(`{"source": "a call", "reference": "ticket 12", "who": "Anna", "said": ["half", "of it"]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	partial := []string{"settle", string(third.EffectID), "--data", dir, "--outcome", "partial", "--sign", "--evidence", "@" + file}
-	effectdWith(t, "no\n", partial...).want(t, 1).says(t, "was done in part", "charges", "usd_cents 500", `said ["half","of it"]`, "Sign this?")
+	effectdWith(t, "no\n", partial...).want(t, 1).says(t, "partially succeeded", "charges", "usd_cents 500", `said ["half","of it"]`, "Sign this?")
 	x := object[wire.Effect](t, effectd(t, append(partial, "--yes", "--json")...).want(t, 0))
 	if x.Outcome != events.OutcomePartial || string(x.Evidence.Named) != `{"reference":"ticket 12","said":["half","of it"],"source":"a call","who":"Anna"}` {
 		t.Fatalf("%+v", x)
@@ -79,8 +79,8 @@ func TestSettleAndRuns(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// What is proven may have 8 KiB. Who brings more is refused, and the same again would be, too. An
-// operator sees what became of the run.
+// Evidence may have up to 8 KiB. Larger evidence is refused with exit code 1, because a retry would
+// fail too. Operators and auditors can read the run's outcomes.
 func TestLongEvidence(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -12,8 +12,8 @@ import (
 // A source holds the flags that specify where to read entries: a ledger, a backup or an export.
 type source struct {
 	target
-	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read the backup that \"nats backup stream\" made, instead of a ledger."`
-	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read a file that \"effectd export\" wrote, instead of a ledger."`
+	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read a backup created by \"nats backup stream\" instead of a ledger."`
+	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read a file written by \"effectd export\" instead of a ledger."`
 }
 
 // open opens the source. The caller must close the result.
@@ -25,7 +25,7 @@ func (s *source) open(e *env) (*logsource.Entries, error) {
 func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
 	log, err := s.open(e)
 	if err != nil && !errors.Is(err, connect.ErrNotRunning) && (s.As != "" || s.NKey != "") {
-		return clierr.Hint(err, "the log is for somebody whose role is %s: --as %s", events.RoleAuditor, events.RoleAuditor)
+		return clierr.Hint(err, "reading the log requires the role %s: --as %s", events.RoleAuditor, events.RoleAuditor)
 	}
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, 
 	return log.Each(e.ctx, 1, func(done, total uint64) { bars.step(what, done, total) }, func(stored events.Stored) error {
 		more, err := use(&stored)
 		if err == nil && !more {
-			return logsource.ErrEnough
+			return logsource.ErrStop
 		}
 		return err
 	})

@@ -21,15 +21,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// provenance are the fields of a request that are sealed with an effect.
+// provenance holds the flags for the context that is sealed with an effect.
 type provenance struct {
-	RunID       string  `name:"run-id" placeholder:"ID" help:"The invocation that the effect belongs to (default: a new one)."`
-	CausalID    string  `name:"causal-id" placeholder:"ID" help:"The step of the run (default: a new one). The same run and causal id are the same effect, however often it is asked for."`
-	Service     *string `placeholder:"NAME" help:"Sealed with the effect: the calling service."`
-	Session     *string `placeholder:"ID" help:"Sealed with the effect: the session."`
-	Process     *string `placeholder:"ID" help:"Sealed with the effect: the process."`
-	HostBinding *string `name:"host-binding" placeholder:"DIGEST" help:"Sealed with the effect: an opaque digest of the host."`
-	Subject     *string `placeholder:"WHO" help:"Sealed with the effect: on whose behalf it is asked for. Policy and approvers see it."`
+	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to (default: a generated ID)."`
+	CausalID    string  `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step within the run (alias: --step). Requests with the same run and step refer to the same effect, so retries are safe (default: a generated ID)."`
+	Service     *string `placeholder:"NAME" help:"Name of the calling service, sealed with the effect."`
+	Session     *string `placeholder:"ID" help:"Session ID, sealed with the effect."`
+	Process     *string `placeholder:"ID" help:"Process ID, sealed with the effect."`
+	HostBinding *string `name:"host-binding" placeholder:"DIGEST" help:"Opaque digest that identifies the host, sealed with the effect."`
+	Subject     *string `placeholder:"WHO" help:"Person or system on whose behalf you request the effect. It is sealed with the effect and visible to the policy and approvers."`
 }
 
 func (p *provenance) sealed() wire.SealedContext {
@@ -40,32 +40,32 @@ func (p *provenance) sealed() wire.SealedContext {
 // effectFlags are the arguments that submit and prepare share.
 type effectFlags struct {
 	target
-	Task      string `required:"" short:"t" placeholder:"ID" help:"The task whose budget pays."`
-	Operation string `required:"" short:"o" placeholder:"NAME" help:"The registered operation."`
+	Task      string `required:"" short:"t" placeholder:"ID" help:"Task whose budget pays for the effect."`
+	Operation string `required:"" short:"o" placeholder:"NAME" help:"Name of a registered operation."`
 	provenance
 	Version      int64          `placeholder:"N" help:"Version of the operation (default: the newest)."`
-	Precondition string         `placeholder:"JSON|@FILE" help:"What must hold when it is sent, for operations that support it."`
-	MaxCost      events.Amounts `name:"max-cost" mapsep:"," placeholder:"UNIT=N" help:"The most it may cost; refused when the operation's bound is higher."`
-	Expires      string         `placeholder:"TIME|10m" help:"When the binding ends, or how long it lives."`
-	Require      []string       `placeholder:"GUARANTEE" help:"What the operation must guarantee, or nothing is prepared: see effectd operation list."`
-	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"What the operation gets: JSON, @FILE, or - for standard input."`
+	Precondition string         `placeholder:"JSON|@FILE" help:"Condition that must be true when the effect is sent, if the operation supports preconditions."`
+	MaxCost      events.Amounts `name:"max-cost" mapsep:"," placeholder:"UNIT=N" help:"Cost limit. The request is refused if the operation's maximum cost is higher."`
+	Expires      string         `placeholder:"TIME|10m" help:"When the effect expires if it has not been sent, as a time or a duration."`
+	Require      []string       `placeholder:"GUARANTEE" help:"Refuse the request unless the operation has this guarantee. See effectd operation list."`
+	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
 }
 
 // request builds the request. It generates missing ids and prints them before anything is sent,
-// because an unanswered request cannot be repeated without them.
+// because the user needs them to retry after a lost reply.
 func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 	r := wire.PrepareRequest{TaskID: events.TaskID(w.Task), Operation: events.OperationName(w.Operation), Version: w.Version, MaxCost: w.MaxCost,
 		Require: guarantees(w.Require)}
 	var err error
-	if r.Payload, err = e.document("payload", w.Payload); err != nil {
+	if r.Payload, err = e.readJSON("payload", w.Payload); err != nil {
 		return r, err
 	}
 	if w.Precondition != "" {
-		if r.Precondition, err = e.document("precondition", w.Precondition); err != nil {
+		if r.Precondition, err = e.readJSON("precondition", w.Precondition); err != nil {
 			return r, err
 		}
 	}
-	if r.ExpiresAt, r.ExpiresInMS, err = expiry(w.Expires, e.now()); err != nil {
+	if r.ExpiresAt, r.ExpiresInMS, err = parseExpiry(w.Expires, e.now()); err != nil {
 		return r, err
 	}
 	if w.RunID == "" || w.CausalID == "" {
@@ -82,7 +82,7 @@ func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand
 // because white space is removed before sending.
 const maxDocument = 16 << 20
 
-var errLongDocument = errors.New("the input is longer than 16 MiB")
+var errLongDocument = errors.New("the input is larger than 16 MiB")
 
 // readDocument reads r to its end, or fails with errLongDocument.
 func readDocument(r io.Reader) ([]byte, error) {
@@ -93,8 +93,9 @@ func readDocument(r io.Reader) ([]byte, error) {
 	return raw, err
 }
 
-// document reads JSON from the argument, @FILE or - for standard input.
-func (e *env) document(what, text string) (events.Raw, error) {
+// readJSON reads and canonicalizes JSON from the argument itself, from @FILE, or from standard
+// input if the argument is "-".
+func (e *env) readJSON(field, text string) (events.Raw, error) {
 	raw := []byte(text)
 	var err error
 	switch {
@@ -108,28 +109,28 @@ func (e *env) document(what, text string) (events.Raw, error) {
 		}
 	}
 	if errors.Is(err, errLongDocument) {
-		return nil, wire.FieldError(wire.RecordTooLarge, what, err.Error())
+		return nil, wire.FieldError(wire.RecordTooLarge, field, err.Error())
 	}
 	if err == nil {
 		raw, err = events.PlainText(raw)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", what, err)
+		return nil, fmt.Errorf("read %s: %w", field, err)
 	}
 	canonical, err := events.Canonicalize(raw)
 	if err != nil {
-		return nil, wire.FieldError(wire.InvalidPayload, what, err.Error())
+		return nil, wire.FieldError(wire.InvalidPayload, field, err.Error())
 	}
 	return canonical, nil
 }
 
-// submitCmd binds and admits an effect, and waits as asked.
+// submitCmd prepares and admits an effect, and waits as --wait specifies.
 type submitCmd struct {
 	effectFlags
-	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"Answer at once (none), when it is admitted, or when its end is known (terminal)."`
-	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, for the end 20s)."`
-	Queue   bool          `help:"Put it into the durable queue instead, and do not wait for a decision."`
-	Retry   bool          `help:"Create the step's next attempt if its latest attempt is retryable; otherwise only repeat the request. Needs --run-id and --causal-id."`
+	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"When to return: immediately (none), once the effect is admitted, or once it has a result (terminal)."`
+	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
+	Queue   bool          `help:"Add the request to the durable queue, and return without waiting for a decision."`
+	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable; otherwise just repeat the request. Requires --run-id and --causal-id."`
 }
 
 // Validate checks the flags that --retry needs or excludes. kong calls it.
@@ -143,16 +144,16 @@ func (c *submitCmd) Validate() error {
 	return nil
 }
 
-// endWithin is how long a command waits for the end of an effect that names no time:
-// longer than a send may take, unless its contract says more.
-const endWithin = 2 * operation.DefaultTimeout
+// terminalWaitTimeout is the default timeout for --wait terminal. It exceeds the timeout of a send,
+// unless the contract sets a longer one.
+const terminalWaitTimeout = 2 * operation.DefaultTimeout
 
-// waitMS is the bound of a wait, as the wire has it; zero is the ledger's own.
-func waitMS(wait string, named time.Duration) int64 {
-	if named == 0 && wait == wire.WaitTerminal {
-		named = endWithin
+// waitMS returns the wait timeout in milliseconds. Zero selects the ledger's default.
+func waitMS(wait string, timeout time.Duration) int64 {
+	if timeout == 0 && wait == wire.WaitTerminal {
+		timeout = terminalWaitTimeout
 	}
-	return named.Milliseconds()
+	return timeout.Milliseconds()
 }
 
 // Run implements the command.
@@ -165,61 +166,61 @@ func (c *submitCmd) Run(e *env) error {
 		if c.Queue {
 			return c.queue(ctx, e, l, r)
 		}
-		x, err := c.ask(ctx, e, l, r)
+		x, err := c.submitAndWait(ctx, e, l, r)
 		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect && attemptHint(&x) == "" && !isContradicted(&x) {
 			why := "it did not happen"
 			if x.RetryNumber == events.MaxStepAttempts {
-				why = fmt.Sprintf("none of the %d attempts that a step may have has happened", events.MaxStepAttempts)
+				why = fmt.Sprintf("the step has used all %d attempts, and none of them took effect", events.MaxStepAttempts)
 			}
-			defer e.note("  → %s; if it is still wanted, submit it under another --causal-id", why)
+			defer e.note("  → %s; if you still need it, submit it with a new --causal-id", why)
 		}
-		return e.effect(&x, changed(err), true)
+		return e.showEffect(&x, markMayBeDone(err), true)
 	})
 }
 
-// ask submits the effect, and says at once if a person has to decide before there is anything to
-// wait for.
-func (c *submitCmd) ask(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) (wire.Effect, error) {
+// submitAndWait submits the effect and waits for it. If the effect needs approval, it prints a note
+// before it starts to wait.
+func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) (wire.Effect, error) {
 	x, err := l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: wire.WaitNone, Retry: c.Retry})
 	if err != nil || wire.Awaited(c.Wait)(&x) {
 		return x, err
 	}
 	if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-		e.note("it waits for approval: effectd pending, effectd approve %s", x.EffectID)
+		e.note("the effect is waiting for approval: effectd pending, then effectd approve %s", x.EffectID)
 	}
 	repeat := x.Repeat
 	// The second request only waits. With Retry it could create a further attempt.
 	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitMS(c.Wait, c.Timeout)})
-	x.Repeat = repeat // of the command, not of this question
+	x.Repeat = repeat // the second request is always a repeat
 	return x, err
 }
 
-// queue leaves the request where it survives until the ledger decides it.
+// queue stores the request durably until the ledger processes it.
 func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) error {
 	q, err := l.Queue(ctx, wire.SubmitRequest{PrepareRequest: r})
 	if errors.Is(err, client.ErrNoIntake) {
-		return clierr.Hint(err, "effectd doctor says why; without --queue it is asked at once")
+		return clierr.Hint(err, "submit without --queue, or find the cause with effectd doctor")
 	}
 	if err != nil {
-		return changed(err)
+		return markMayBeDone(err)
 	}
 	e.show(q, func(p *page) { p.field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" of "+q.Stream) })
 	if !e.json {
-		e.note("what became of it: effectd get --run-id %s --causal-id %s, or effectd denials", *r.RunID, *r.CausalID)
+		e.note("to check the result: effectd get --run-id %s --causal-id %s, or effectd denials", *r.RunID, *r.CausalID)
 	}
 	return nil
 }
 
-// effect prints the effect that a request answered with. awaited says that the
-// exit code speaks of its outcome.
-func (e *env) effect(x *wire.Effect, err error, awaited bool) error {
+// showEffect prints the effect from a reply. If awaited is true, the exit code reflects its
+// outcome.
+func (e *env) showEffect(x *wire.Effect, err error, awaited bool) error {
 	if err != nil {
 		return err
 	}
 	e.show(x, func(p *page) { effectPage(p, x, e.now()) })
 	e.adviseEffect(x)
 	if awaited {
-		return proven(x)
+		return outcomeExit(x)
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 )
 
-// Who waits for the end of an effect is told at once that a person has to decide first; and, where
-// it did not happen, how to ask again.
+// submit reports immediately that an effect is waiting for approval. If the effect did not happen,
+// it explains how to retry.
 func TestSubmitSaysWhatToDo(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -28,7 +28,7 @@ func TestSubmitSaysWhatToDo(t *testing.T) {
 	asks := invocation{}.background(t, strings.NewReader(""), discardCloser{io.Discard}, submit("large", `{"account":"alice","amount":1500}`)...)
 	eventually(t, "submit prints a note", func() bool { return asks.errs.String() != "" })
 	said := asks.errs.String()
-	if !strings.Contains(said, "waits for approval") {
+	if !strings.Contains(said, "waiting for approval") {
 		t.Fatalf("stderr: %q", said)
 	}
 	do("approve", regexp.MustCompile(`[0-9A-Z]{26}`).FindString(said), "--yes").want(t, 0)

@@ -11,57 +11,56 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// supervisor is the service manager that has started this process, by sd_notify(3). Where none
-// has, nobody is told anything.
+// A supervisor reports the node's state to the service manager through sd_notify(3). Without a
+// service manager, it does nothing.
 type supervisor struct {
 	log    *slog.Logger
 	notify func(state string) error
-	node   atomic.Pointer[embedded.Node] // the one that serves; nil while one starts
+	node   atomic.Pointer[embedded.Node] // nil while a node is starting or stopping
 }
 
-// tell says how the service stands.
-func (s *supervisor) tell(state string) {
+// report sends a state to the service manager.
+func (s *supervisor) report(state string) {
 	if err := s.notify(state); err != nil {
-		s.log.Warn("the service manager cannot be told how this node stands", "state", state, "error", err)
+		s.log.Warn("cannot notify the service manager", "state", state, "error", err)
 	}
 }
 
-// serves says that a node does.
-func (s *supervisor) serves(node *embedded.Node) {
+// notifyReady reports that node is serving.
+func (s *supervisor) notifyReady(node *embedded.Node) {
 	s.node.Store(node)
-	s.tell(daemon.SdNotifyReady + "\nSTATUS=" + readyWords(node.Ready()))
+	s.report(daemon.SdNotifyReady + "\nSTATUS=" + readyLine(node.Ready()))
 }
 
-// stops says that the node ends what it has begun. How long that takes is bound elsewhere, so the
-// watchdog is fed meanwhile.
-func (s *supervisor) stops() {
+// notifyStopping reports that the node is shutting down. The watchdog is still fed, because
+// shutdown has a separate timeout.
+func (s *supervisor) notifyStopping() {
 	s.node.Store(nil)
-	s.tell(daemon.SdNotifyStopping)
+	s.report(daemon.SdNotifyStopping)
 }
 
-// watch feeds the watchdog, if there is one, until ctx ends.
-func (s *supervisor) watch(ctx context.Context) {
-	bound, err := daemon.SdWatchdogEnabled(false)
+// runWatchdog feeds the watchdog, if it is enabled, until ctx is canceled.
+func (s *supervisor) runWatchdog(ctx context.Context) {
+	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
-		s.log.Warn("there is no watchdog: its time cannot be read", "error", err)
+		s.log.Warn("watchdog disabled: cannot read its timeout", "error", err)
 	}
-	if bound <= 0 {
+	if timeout <= 0 {
 		return
 	}
-	s.feed(ctx, bound/4, s.live)
+	s.feed(ctx, timeout/4, s.checkLive)
 }
 
-// feed tells the watchdog every so often that the process lives, while it does. To be killed is
-// not harmless, since what is being sent then becomes unknown: a node that merely cannot do
-// its part goes on living.
-func (s *supervisor) feed(ctx context.Context, every time.Duration, live func(within time.Duration) error) {
-	tick := time.NewTicker(every)
+// feed pings the watchdog at each interval in which the liveness check passes. A kill turns the
+// effects in flight into unknown ones, so a node that is merely not ready still counts as live.
+func (s *supervisor) feed(ctx context.Context, interval time.Duration, live func(within time.Duration) error) {
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
-		if err := live(every); err != nil {
-			s.log.Error("the watchdog is not fed", "error", err)
+		if err := live(interval); err != nil {
+			s.log.Error("liveness check failed; skipping the watchdog ping", "error", err)
 		} else {
-			s.tell(daemon.SdNotifyWatchdog)
+			s.report(daemon.SdNotifyWatchdog)
 		}
 		select {
 		case <-ctx.Done():
@@ -71,14 +70,14 @@ func (s *supervisor) feed(ctx context.Context, every time.Duration, live func(wi
 	}
 }
 
-// live is whether the node that serves lives.
-func (s *supervisor) live(within time.Duration) error {
+// checkLive returns an error if the serving node is unresponsive.
+func (s *supervisor) checkLive(within time.Duration) error {
 	node := s.node.Load()
 	if node == nil {
 		return nil
 	}
 	select {
-	case <-node.Done(): // the process exits, or starts another node as after confirm-place
+	case <-node.Done(): // the process is about to exit, or to restart the node after confirm-place
 		return nil
 	default:
 		return node.Live(within)

@@ -24,7 +24,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// notifications are what a service tells its manager, on a socket as systemd has it.
+// A notifySocket receives a service's sd_notify messages, as systemd does.
 type notifications struct{ socket *net.UnixConn }
 
 func notified(t *testing.T) (notifications, string) {
@@ -55,11 +55,11 @@ func (n notifications) next(t *testing.T, line string) string {
 	}
 }
 
-// till is a payment service that answers nobody before it opens.
+// A blockingService is a payment service that delays all responses until open is closed.
 type till struct {
 	*httptest.Server
 	open  chan struct{}
-	asked chan string // idempotency keys, as they come
+	asked chan string // receives the idempotency key of each request
 }
 
 func newTill(t *testing.T, token string) *till {
@@ -79,9 +79,9 @@ func newTill(t *testing.T, token string) *till {
 	return s
 }
 
-// The service manager hears when the node serves, that it lives, and when it stops. A stop under
-// load ends first what is being sent: nothing is lost, and nothing is sent twice. The token of the
-// service is a credential, and not in the data directory.
+// The node notifies the service manager of readiness, liveness and shutdown. A shutdown under load
+// finishes the sends in flight, so nothing is lost or sent twice. The service's token comes from a
+// systemd credential.
 func TestStoppedAtWork(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -100,7 +100,7 @@ func TestStoppedAtWork(t *testing.T) {
 		t.Errorf("%q, and on standard output %q", said, node.first)
 	}
 	manager.next(t, "WATCHDOG=1")
-	effectd(t, "doctor", "--data", dir).prints(t, payments.Token+" of charge: a credential")
+	effectd(t, "doctor", "--data", dir).prints(t, payments.Token+" of charge: provided as a systemd credential")
 
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	charge := func(n int, more ...string) ran {
@@ -114,7 +114,7 @@ func TestStoppedAtWork(t *testing.T) {
 	}
 	var asking sync.WaitGroup
 	for n := range late {
-		asking.Go(func() { charge(sent + n) }) // whatever becomes of it
+		asking.Go(func() { charge(sent + n) }) // any result is acceptable
 	}
 	stopped := make(chan int, 1)
 	go func() { stopped <- node.signal(t, syscall.SIGTERM) }()
@@ -130,19 +130,19 @@ func TestStoppedAtWork(t *testing.T) {
 	for n := range sent + late {
 		x := object[wire.Effect](t, charge(n, "--wait", "terminal").want(t, 0))
 		if x.State != wire.StateSettled || x.Outcome != events.OutcomeSucceeded || n < sent && !x.Repeat {
-			t.Errorf("%d: %s, repeat %v", n, stateWords(&x), x.Repeat)
+			t.Errorf("%d: %s, repeat %v", n, describeState(&x), x.Repeat)
 		}
 	}
 	for range late {
 		keys[<-service.asked]++
 	}
 	if len(service.asked) > 0 || len(keys) != sent+late {
-		t.Errorf("sent more than once each: %v, and %d more", keys, len(service.asked))
+		t.Errorf("some effects were sent more than once: %v, and %d more requests", keys, len(service.asked))
 	}
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 
-// The watchdog is fed while the node lives, and not while it does not.
+// The watchdog is fed only while the liveness check passes.
 func TestWatchdog(t *testing.T) {
 	t.Parallel()
 	states := make(chan string, 1)

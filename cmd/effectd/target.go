@@ -10,21 +10,21 @@ import (
 	"github.com/effectd/effectd/events/client"
 )
 
-// defaultData is the data directory when none is named.
+// defaultData is the default data directory.
 const defaultData = "effectd-data"
 
-// data names the data directory of a command.
+// data holds the --data flag.
 type data struct {
 	Data string `group:"where" env:"EFFECTD_DATA" default:"${data}" placeholder:"DIR" type:"path" help:"Data directory (default: ./${default})."`
 }
 
-// target says which ledger to ask, and as whom.
+// target holds the flags that select the ledger and the user.
 type target struct {
 	data
-	As    string `group:"where" placeholder:"USER" help:"Act as this user: NAME or TENANT/NAME (default: the role that the command needs; with --nkey the file's name)."`
-	NATS  string `group:"where" name:"nats" placeholder:"URL" help:"Ask the ledger on this NATS server instead; needs --nkey."`
+	As    string `group:"where" placeholder:"USER" help:"Act as this user: NAME or TENANT/NAME (default: the user with the role that the command needs, or the name of the --nkey file)."`
+	NATS  string `group:"where" name:"nats" placeholder:"URL" help:"Connect to the ledger on this NATS server instead of the local node. Requires --nkey."`
 	NKey  string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to connect with."`
-	TLSCA string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file to trust the server's certificate by (default: the running node's own, or what the system trusts)."`
+	TLSCA string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: the running node's certificate, or the system roots)."`
 }
 
 func (t *target) resolver() connect.Target {
@@ -37,19 +37,19 @@ func (t *target) identity(role events.Role) (connect.Identity, error) {
 	return t.resolver().Identity(role)
 }
 
-// call runs f with a connection to the ledger, as the user that the flags name
-// or else as role.
+// call runs f with a connection to the ledger. It connects as the user that the flags specify, or
+// else as the user with the given role.
 func (t *target) call(e *env, role events.Role, f func(context.Context, *client.Client) error) error {
 	return t.callAs(e, role, func(_ connect.Identity, l *client.Client) error { return f(e.ctx, l) })
 }
 
-// callAs is [target.call] for who also signs.
+// callAs is like [target.call], but also passes the identity to f, for signing.
 func (t *target) callAs(e *env, role events.Role, f func(connect.Identity, *client.Client) error) error {
 	who, err := t.identity(role)
 	if err != nil {
 		return err
 	}
-	e.asks(role, who)
+	e.rememberProducer(role, who)
 	c, err := who.Dial()
 	if err != nil {
 		return err
@@ -60,8 +60,8 @@ func (t *target) callAs(e *env, role events.Role, f func(connect.Identity, *clie
 	return t.resolver().ExplainDenial(role, f(who, c))
 }
 
-// changed marks the missing answer to a request that changes something.
-func changed(err error) error {
+// markMayBeDone wraps err with errMayBeDone if a mutating request got no reply.
+func markMayBeDone(err error) error {
 	if errors.Is(err, client.ErrNoAnswer) {
 		return fmt.Errorf("%w: %w", errMayBeDone, err)
 	}

@@ -14,29 +14,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// taskCmd are the commands about budgets.
+// taskCmd groups the commands for tasks and their budgets.
 type taskCmd struct {
-	Open  taskOpenCmd  `cmd:"" help:"Open a task with budgets; its holders may use it."`
-	Get   taskGetCmd   `cmd:"" help:"Show a task: what is spent, held and free."`
-	Tree  taskTreeCmd  `cmd:"" help:"Draw tasks below each other, with what is spent, held and free."`
-	Close taskCloseCmd `cmd:"" help:"Close a task; its and its descendants' authority ends."`
+	Open  taskOpenCmd  `cmd:"" help:"Open a task with budgets that its holders can spend."`
+	Get   taskGetCmd   `cmd:"" help:"Show a task with its spent, held and free budget."`
+	Tree  taskTreeCmd  `cmd:"" help:"Show the task hierarchy with spent, held and free budgets."`
+	Close taskCloseCmd `cmd:"" help:"Close a task and its subtasks, so that they authorize no more effects."`
 }
 
-// taskOpenCmd opens a root (operator), or with --parent a child (producer too).
+// taskOpenCmd opens a task. Only an operator can open a root task. A producer can also open a child
+// task with --parent.
 type taskOpenCmd struct {
 	target
-	Task     string         `arg:"" help:"Id of the new task."`
-	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"The most that may be spent, per unit; a unit that is not named has none."`
-	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"The most that unresolved effects may hold, per unit."`
-	Holder   []string       `placeholder:"TENANT/NAME" help:"Who may use it (default: who opens it)."`
-	Parent   string         `placeholder:"ID" help:"Open it as a child of this task."`
-	Require  []string       `placeholder:"GUARANTEE" help:"Only operations that guarantee this may be used in it, or below: see effectd operation list."`
-	Expires  string         `default:"24h" placeholder:"TIME|24h" help:"When it ends (default: ${default})."`
+	Task     string         `arg:"" help:"ID of the new task."`
+	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"Spending limit for each unit. Units that are not listed have no budget."`
+	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"Maximum amount of each unit that unresolved effects may hold at one time."`
+	Holder   []string       `placeholder:"TENANT/NAME" help:"User who may use the task (default: the user who opens it)."`
+	Parent   string         `placeholder:"ID" help:"Open the task as a child of this task."`
+	Require  []string       `placeholder:"GUARANTEE" help:"Allow only operations with this guarantee in the task and its subtasks. See effectd operation list."`
+	Expires  string         `default:"24h" placeholder:"TIME|24h" help:"When the task expires, as a time or a duration (default: ${default})."`
 }
 
 // Run implements the command.
 func (c *taskOpenCmd) Run(e *env) error {
-	at, inMS, err := expiry(c.Expires, e.now())
+	at, inMS, err := parseExpiry(c.Expires, e.now())
 	if err != nil {
 		return err
 	}
@@ -47,16 +48,16 @@ func (c *taskOpenCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskOpen(ctx, r)
 		if err == nil {
-			defer e.unspent(ctx, l, &t)
-			defer c.unused(e, &t)
+			defer e.warnUnusedUnits(ctx, l, &t)
+			defer c.warnIfNoProducer(e, &t)
 		}
-		return e.task(&t, changed(err))
+		return e.showTask(&t, markMayBeDone(err))
 	})
 }
 
-// unused warns of a task in which nobody can ask for effects: only a producer does, and a misspelled
-// holder is nobody. Without the owner's files nothing is known of users.
-func (c *taskOpenCmd) unused(e *env, t *wire.Task) {
+// warnIfNoProducer warns if no holder of the task is a producer, which often means that a holder is
+// misspelled. It needs the local user list, and does nothing without it.
+func (c *taskOpenCmd) warnIfNoProducer(e *env, t *wire.Task) {
 	if c.NATS != "" {
 		return
 	}
@@ -70,14 +71,16 @@ func (c *taskOpenCmd) unused(e *env, t *wire.Task) {
 	}) {
 		return
 	}
-	e.note("warning: no holder is a producer, so nobody can ask for effects in this task; name one with --holder, such as main/producer")
+	e.note("warning: no holder of this task is a producer, so no user can submit effects in it; specify a producer with " +
+		"--holder, such as main/producer")
 }
 
-// unspent warns of units that no operation costs: a misspelled one is a budget of nothing.
-func (e *env) unspent(ctx context.Context, l *client.Client, t *wire.Task) {
+// warnUnusedUnits warns about budget units that no operation uses, because they are probably
+// misspelled.
+func (e *env) warnUnusedUnits(ctx context.Context, l *client.Client, t *wire.Task) {
 	registered, err := l.Operations(ctx)
 	if err != nil || len(registered.Items) == 0 {
-		return // nothing can be spent yet, whatever it is called
+		return // there are no units to compare with
 	}
 	costs := map[events.Unit]bool{operation.EffectsUnit: true}
 	for _, o := range registered.Items {
@@ -87,12 +90,12 @@ func (e *env) unspent(ctx context.Context, l *client.Client, t *wire.Task) {
 	}
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		if !costs[u] {
-			e.note("warning: no operation costs %s; what they cost: %s", plain(string(u)), unitWords(slices.Sorted(maps.Keys(costs))))
+			e.note("warning: no operation uses the unit %s; the units in use are: %s", sanitize(string(u)), joinUnits(slices.Sorted(maps.Keys(costs))))
 		}
 	}
 }
 
-func unitWords(units []events.Unit) string {
+func joinUnits(units []events.Unit) string {
 	out := make([]string, len(units))
 	for i, u := range units {
 		out[i] = string(u)
@@ -103,53 +106,53 @@ func unitWords(units []events.Unit) string {
 // taskGetCmd shows a task.
 type taskGetCmd struct {
 	target
-	Task        string `arg:"" help:"Id of the task."`
-	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Answer from this position of the log or later."`
+	Task        string `arg:"" help:"Task ID."`
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
 	asOf
 }
 
 // Run implements the command.
 func (c *taskGetCmd) Run(e *env) error {
 	if c.AsOf != "" {
-		return c.past(e)
+		return c.runAsOf(e)
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: events.TaskID(c.Task), MinPosition: c.MinPosition})
-		return e.task(&t, err)
+		return e.showTask(&t, err)
 	})
 }
 
-// past shows the task as it was at a point of the log.
-func (c *taskGetCmd) past(e *env) error {
-	then, damage, err := c.then(e, c.target)
+// runAsOf shows the task as it was at a point of the log.
+func (c *taskGetCmd) runAsOf(e *env) error {
+	snapshot, damage, err := c.loadState(e, c.target)
 	if err != nil {
 		return err
 	}
-	task := then.State.Task(c.tenant(), events.TaskID(c.Task))
+	task := snapshot.State.Task(c.tenant(), events.TaskID(c.Task))
 	if task == nil {
 		return wire.NoSuchTask("task_id")
 	}
-	v := then.State.TaskView(task)
-	e.show(v, func(p *page) { taskPage(p, v, then.Time.Time()) })
-	return e.damaged(damage)
+	v := snapshot.State.TaskView(task)
+	e.show(v, func(p *page) { taskPage(p, v, snapshot.Time.Time()) })
+	return e.reportDamage(damage)
 }
 
 // taskCloseCmd closes a task.
 type taskCloseCmd struct {
 	target
-	Task   string `arg:"" help:"Id of the task."`
-	Reason string `placeholder:"TEXT" help:"Why; it is recorded."`
+	Task   string `arg:"" help:"Task ID."`
+	Reason string `placeholder:"TEXT" help:"Reason for closing the task, recorded in the log."`
 }
 
 // Run implements the command.
 func (c *taskCloseCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskClose(ctx, wire.TaskCloseRequest{TaskID: events.TaskID(c.Task), Reason: c.Reason})
-		return e.task(&t, changed(err))
+		return e.showTask(&t, markMayBeDone(err))
 	})
 }
 
-func (e *env) task(t *wire.Task, err error) error {
+func (e *env) showTask(t *wire.Task, err error) error {
 	if err != nil {
 		return err
 	}
@@ -157,12 +160,12 @@ func (e *env) task(t *wire.Task, err error) error {
 	return nil
 }
 
-// taskPage shows a task and its accounts.
+// taskPage shows a task and its budgets.
 func taskPage(p *page, t *wire.Task, now time.Time) {
 	p.field("task", string(t.TaskID))
 	p.field("parent", string(t.Parent))
 	if len(t.Holders) == 0 {
-		p.field("holders", "nobody any more")
+		p.field("holders", "none remaining")
 	}
 	for i, h := range t.Holders {
 		name := ""
@@ -171,10 +174,10 @@ func taskPage(p *page, t *wire.Task, now time.Time) {
 		}
 		p.row(name, string(h))
 	}
-	p.field("requires", guaranteeWords(t.Require))
-	p.field("expires", when(t.ExpiresAt, now))
+	p.field("requires", formatGuarantees(t.Require))
+	p.field("expires", formatTime(t.ExpiresAt, now))
 	if c := t.Closed; c != nil {
-		text := when(c.At, now) + ", by " + string(c.By)
+		text := formatTime(c.At, now) + ", by " + string(c.By)
 		if c.Reason != "" {
 			text += ": " + c.Reason
 		}
@@ -188,7 +191,7 @@ func taskPage(p *page, t *wire.Task, now time.Time) {
 	}
 	if len(t.Exposure) > 0 {
 		p.line("")
-		p.line("unresolved effects may hold at most: " + amountsText(t.Exposure))
+		p.line("unresolved effects may hold at most: " + formatAmounts(t.Exposure))
 	}
 }
 

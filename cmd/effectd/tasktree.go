@@ -11,18 +11,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// taskTreeCmd draws the tasks that one may read, or one of them and what is below.
+// taskTreeCmd draws the tasks that the caller may read, or the subtree of one task.
 type taskTreeCmd struct {
 	target
-	Task        string `arg:"" optional:"" help:"Draw this task and what is below it (default: every task that one may read)."`
-	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Answer from this position of the log or later."`
+	Task        string `arg:"" optional:"" help:"Show only this task and its subtasks (default: every task that you may read)."`
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
 	asOf
 }
 
 // Run implements the command.
 func (c *taskTreeCmd) Run(e *env) error {
 	if c.AsOf != "" {
-		return c.past(e)
+		return c.runAsOf(e)
 	}
 	r := wire.TaskListRequest{Under: events.TaskID(c.Task), Limit: 500, MinPosition: c.MinPosition}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
@@ -33,7 +33,7 @@ func (c *taskTreeCmd) Run(e *env) error {
 				return err
 			}
 			if e.json {
-				e.object(list)
+				e.printJSON(list)
 			}
 			all = append(all, list.Items...)
 			if list.Cursor == "" {
@@ -48,22 +48,22 @@ func (c *taskTreeCmd) Run(e *env) error {
 	})
 }
 
-// past draws the tasks as they were at a point of the log.
-func (c *taskTreeCmd) past(e *env) error {
-	then, damage, err := c.then(e, c.target)
+// runAsOf draws the tasks as they were at a point of the log.
+func (c *taskTreeCmd) runAsOf(e *env) error {
+	snapshot, damage, err := c.loadState(e, c.target)
 	if err != nil {
 		return err
 	}
-	list, refusal := then.Tasks(c.tenant(), events.TaskID(c.Task))
+	list, refusal := snapshot.Tasks(c.tenant(), events.TaskID(c.Task))
 	if refusal != nil {
 		return refusal
 	}
-	e.show(list, func(p *page) { treeRows(p, deref(list.Items), then.Time.Time()) })
-	return e.damaged(damage)
+	e.show(list, func(p *page) { treeRows(p, deref(list.Items), snapshot.Time.Time()) })
+	return e.reportDamage(damage)
 }
 
-// treeRows draws tasks, given in the order of their ids, below their parents. One
-// whose parent is not among them is drawn at the top, with the parent's name.
+// treeRows draws tasks under their parents. The tasks must be sorted by id. A task whose parent is
+// not in the list is drawn as a root, labeled with its parent's id.
 func treeRows(p *page, tasks []wire.Task, now time.Time) {
 	if len(tasks) == 0 {
 		p.line("no tasks")
@@ -81,26 +81,26 @@ func treeRows(p *page, tasks []wire.Task, now time.Time) {
 		below[parent] = append(below[parent], t)
 	}
 	p.row("TASK", "UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE", "EXPOSURE")
-	t := tree{page: p, below: below, now: now}
+	t := tree{page: p, children: below, now: now}
 	for _, root := range below[""] {
 		t.draw(root, "", "")
 	}
 }
 
-// tree is a drawing of tasks.
+// A tree renders a task hierarchy.
 type tree struct {
-	page  *page
-	below map[events.TaskID][]*wire.Task
-	now   time.Time
+	page     *page
+	children map[events.TaskID][]*wire.Task
+	now      time.Time
 }
 
-// draw writes a task, a line for each unit, and then what is below it. The first
-// line begins with branch, the ones after it with trunk.
+// draw writes one row for each unit of a task, and then its children. The first row is prefixed
+// with branch, and later rows with trunk.
 func (t *tree) draw(x *wire.Task, branch, trunk string) {
-	children := t.below[x.TaskID]
-	name, further := branch+t.name(x, branch == ""), trunk
+	children := t.children[x.TaskID]
+	name, continuation := branch+t.name(x, branch == ""), trunk
 	if len(children) > 0 {
-		further += "│"
+		continuation += "│"
 	}
 	for _, u := range slices.Sorted(maps.Keys(x.Budgets)) {
 		b := x.Budgets[u]
@@ -109,7 +109,7 @@ func (t *tree) draw(x *wire.Task, branch, trunk string) {
 			exposure = number(b.Reserved) + " of " + number(most)
 		}
 		t.page.row(name, string(u), number(b.Max), number(b.Spent), number(b.Reserved), number(b.Unknown), number(b.Available), exposure)
-		name = further
+		name = continuation
 	}
 	for i, child := range children {
 		if i == len(children)-1 {
@@ -120,7 +120,7 @@ func (t *tree) draw(x *wire.Task, branch, trunk string) {
 	}
 }
 
-// name is the id of a task, and what the drawing does not show of it.
+// name returns the task's id, annotated with its status, requirements and any hidden parent.
 func (t *tree) name(x *wire.Task, top bool) string {
 	text := string(x.TaskID)
 	switch {
@@ -130,10 +130,10 @@ func (t *tree) name(x *wire.Task, top bool) string {
 		text += " (expired)"
 	}
 	if len(x.Require) > 0 {
-		text += " (requires " + guaranteeWords(x.Require) + ")"
+		text += " (requires " + formatGuarantees(x.Require) + ")"
 	}
 	if top && x.Parent != "" {
-		text += ", below " + string(x.Parent)
+		text += ", child of " + string(x.Parent)
 	}
 	return text
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A producer hands parts of its task on, and everybody draws what they may read.
+// A producer delegates parts of its task, and each user sees the tasks that they may read.
 func TestTaskTree(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -17,56 +17,55 @@ import (
 
 // This file parses times and durations in flags.
 
-// expiry reads when something ends: a time, or how long it lives. The latter is sent as it is,
-// so that the same command is the same request.
-func expiry(text string, now time.Time) (at string, inMS int64, err error) {
+// parseExpiry parses a time or a duration. A duration is sent unconverted, so that repeating the
+// command produces an identical request.
+func parseExpiry(text string, now time.Time) (at string, inMS int64, err error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		if d < time.Millisecond {
-			return "", 0, clierr.Usage("--expires: "+text+" is no time to live", "for example --expires 1h")
+			return "", 0, clierr.Usage("--expires must be at least 1ms, got "+text, "for example --expires 1h")
 		}
 		return "", d.Milliseconds(), nil
 	}
-	at, err = moment("expires", text, now, 1)
+	at, err = parseTime("expires", text, now, 1)
 	return at, 0, err
 }
 
-// moment reads a time, or a length of time from now (sign 1) or before (−1), as
-// the wire writes times. Empty stays empty.
-func moment(flag, text string, now time.Time, sign time.Duration) (string, error) {
+// parseTime parses a time, or a duration after (sign 1) or before (sign -1) now, and returns it in
+// wire format. It returns "" for empty text.
+func parseTime(flag, text string, now time.Time, sign time.Duration) (string, error) {
 	if text == "" {
 		return "", nil
 	}
 	if d, err := time.ParseDuration(text); err == nil {
 		return events.InstantOf(now.Add(sign * d)).String(), nil
 	}
-	text = asShown(text)
+	text = toRFC3339(text)
 	at, err := events.ParseTime(text)
 	if err != nil {
-		return "", clierr.Usage("--"+flag+": "+notTime(text, err), "for example --"+flag+" 1h, or --"+flag+" "+now.UTC().Format(time.RFC3339))
+		return "", clierr.Usage("--"+flag+": "+explainBadTime(text, err), "for example --"+flag+" 1h, or --"+flag+" "+now.UTC().Format(time.RFC3339))
 	}
-	if day.MatchString(text) {
-		return at.String(), nil // nodes of earlier versions accept no dates
+	if datePattern.MatchString(text) {
+		return at.String(), nil // older nodes do not accept a date without a time
 	}
 	return text, nil
 }
 
-// pointOf reads where a flag or argument points to: a position, a time, or how long
-// ago.
-func pointOf(name, text string, now time.Time) (replay.Point, error) {
-	if d, err := time.ParseDuration(text); err == nil && !digits.MatchString(text) {
+// parsePoint parses a point of the log: a position, a time, or a duration before now.
+func parsePoint(name, text string, now time.Time) (replay.Point, error) {
+	if d, err := time.ParseDuration(text); err == nil && !digitsPattern.MatchString(text) {
 		return replay.AsOf(events.InstantOf(now.Add(-d))), nil
 	}
-	p, err := replay.ParsePoint(asShown(text))
+	p, err := replay.ParsePoint(toRFC3339(text))
 	if err != nil {
-		return p, clierr.Usage(name+": "+notTime(text, err), "for example "+name+" 1042.0, "+name+" 1h, or "+name+" "+now.UTC().Format(time.RFC3339))
+		return p, clierr.Usage(name+": "+explainBadTime(text, err), "for example "+name+" 1042.0, "+name+" 1h, or "+name+" "+now.UTC().Format(time.RFC3339))
 	}
 	return p, nil
 }
 
-var digits = regexp.MustCompile(`^[0-9.]+$`)
+var digitsPattern = regexp.MustCompile(`^[0-9.]+$`)
 
-// asShown takes a time as the tables show it for one as requests have it.
-func asShown(text string) string {
+// toRFC3339 converts a time in the format of the tables to the format of requests.
+func toRFC3339(text string) string {
 	if day, clock, ok := strings.Cut(text, " "); ok && len(day) == len(time.DateOnly) {
 		return day + "T" + clock
 	}
@@ -74,58 +73,58 @@ func asShown(text string) string {
 }
 
 var (
-	day     = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
-	noZone  = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
-	measure = regexp.MustCompile(`^[0-9][0-9.,]* *[a-zµ]*$`)
+	datePattern     = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
+	noZonePattern   = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
+	quantityPattern = regexp.MustCompile(`^[0-9][0-9.,]* *[a-zµ]*$`)
 )
 
-// notTime says why a text is neither a time nor a length of time.
-func notTime(text string, err error) string {
+// explainBadTime explains why text is neither a time nor a duration.
+func explainBadTime(text string, err error) string {
 	switch {
-	case day.MatchString(text):
-		return text + " is not a valid date: want YEAR-MONTH-DAY, after 1970-01-01 and before 2201"
-	case noZone.MatchString(text):
+	case datePattern.MatchString(text):
+		return text + " is not a valid date: expected YEAR-MONTH-DAY, after 1970-01-01 and before 2201"
+	case noZonePattern.MatchString(text):
 		if len(text) == len("2006-01-02T15:04") {
 			text += ":00"
 		}
-		return "the time lacks its zone: " + text + "Z is UTC"
-	case measure.MatchString(text) && !digits.MatchString(text):
-		return notLength(text)
+		return "the time has no time zone; for UTC, write " + text + "Z"
+	case quantityPattern.MatchString(text) && !digitsPattern.MatchString(text):
+		return explainBadDuration(text)
 	}
-	return err.Error() + ", or a length of time such as 10m"
+	return err.Error() + ", or a duration such as 10m"
 }
 
-// notLength says why a text is no length of time.
-func notLength(text string) string {
+// explainBadDuration explains why text is not a valid duration.
+func explainBadDuration(text string) string {
 	number := strings.TrimRight(text, "abcdefghijklmnopqrstuvwxyzµ ")
 	unit := strings.TrimSpace(text[len(number):])
 	days, err := strconv.Atoi(number)
 	switch {
-	case unit == "" && digits.MatchString(text):
-		return text + " has no unit: " + text + "s are seconds, " + text + "m minutes, " + text + "h hours"
+	case unit == "" && digitsPattern.MatchString(text):
+		return text + " has no unit; write " + text + "s for seconds, " + text + "m for minutes or " + text + "h for hours"
 	case strings.Contains(number, ","):
-		return text + " has a comma: a fraction has a point, such as 1.5h"
+		return text + " contains a comma; use a decimal point, such as 1.5h"
 	case unit == "d" && err == nil && days < 1000:
-		return fmt.Sprintf("%s: the longest unit is the hour: %dh", text, 24*days)
+		return fmt.Sprintf("%s: days are not supported; write %dh", text, 24*days)
 	}
-	return text + " is no length of time: its units are s, m and h, such as 30s, 10m or 24h"
+	return text + " is not a valid duration; use the units s, m and h, such as 30s, 10m or 24h"
 }
 
-// lengths reads a length of time.
-type lengths struct{}
+// durationMapper decodes a duration flag.
+type durationMapper struct{}
 
 // Decode implements [kong.Mapper].
-func (lengths) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
+func (durationMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	var text string
-	if err := ctx.Scan.PopValueInto("length of time", &text); err != nil {
+	if err := ctx.Scan.PopValueInto("duration", &text); err != nil {
 		return err
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		return fmt.Errorf("%s", notLength(text))
+		return fmt.Errorf("%s", explainBadDuration(text))
 	}
 	if d < 0 {
-		return fmt.Errorf("%s is less than no time", text)
+		return fmt.Errorf("%s is negative", text)
 	}
 	target.SetInt(int64(d))
 	return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// With TLS the commands of the directory trust its certificate by themselves;
-// from elsewhere they are told what to trust.
+// With TLS, local commands trust the node's certificate automatically. Remote commands need
+// --tls-ca.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
@@ -51,7 +51,7 @@ func TestTLS(t *testing.T) {
 		t.Error(r.out)
 	}
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(24*time.Hour))
-	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "renew it") {
+	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "renew the certificate") {
 		t.Error(r.out)
 	}
 	ca.Issue(t, dir, "renewed.test", time.Now().Add(-time.Hour))
@@ -60,7 +60,7 @@ func TestTLS(t *testing.T) {
 	}
 	ca.Issue(t, dir, "renewed.test", time.Now().Add(30*24*time.Hour))
 	do("policy", "apply").want(t, 0)
-	do("ledger", "status").want(t, 0) // under its new name
+	do("ledger", "status").want(t, 0) // the certificate has a new name
 	openUp(t, filepath.Join(dir, "server.key"))
 	do("doctor").want(t, 1)
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
@@ -72,7 +72,7 @@ func TestTLS(t *testing.T) {
 	do("verify").want(t, 0) // needs no listener
 }
 
-// A listener that other machines reach without TLS is warned of.
+// serve and doctor warn about a non-loopback listener without TLS.
 func TestWithoutTLS(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

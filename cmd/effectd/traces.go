@@ -33,20 +33,20 @@ func (e *env) traces(log *slog.Logger) *trace.TracerProvider {
 		}
 		break
 	}
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("traces are not sent", "error", err) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("cannot export traces", "error", err) }))
 	out, err := otlptracehttp.New(e.ctx)
 	if err != nil {
-		log.Warn("traces are not sent", "error", err)
+		log.Warn("cannot export traces", "error", err)
 		return nil
 	}
 	// The variables come last, so they override the defaults. After an error, the resource has the
 	// valid attributes.
-	about, err := resource.New(e.ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "effectd"),
+	res, err := resource.New(e.ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "effectd"),
 		attribute.String("service.version", embedded.Version)), resource.WithFromEnv())
 	if err != nil {
 		log.Warn("ignoring invalid attributes", "variable", "OTEL_RESOURCE_ATTRIBUTES", "error", err)
 	}
-	return trace.NewTracerProvider(trace.WithBatcher(out), trace.WithResource(about))
+	return trace.NewTracerProvider(trace.WithBatcher(out), trace.WithResource(res))
 }
 
 // wantsOTLP reports whether the list of exporters has otlp. If the list has no supported value, it
@@ -67,11 +67,11 @@ func (e *env) wantsOTLP(log *slog.Logger) bool {
 	return otlp || !none && cmp.Or(e.getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), e.getenv("OTEL_EXPORTER_OTLP_ENDPOINT")) != ""
 }
 
-// endTraces sends what is left, if its receiver takes it in time.
-func endTraces(t *trace.TracerProvider, log *slog.Logger) {
+// flushTraces exports the remaining spans, and gives up after five seconds.
+func flushTraces(t *trace.TracerProvider, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if err := t.Shutdown(ctx); err != nil {
-		log.Warn("the last traces are not sent", "error", err)
+		log.Warn("cannot export the remaining traces", "error", err)
 	}
 }

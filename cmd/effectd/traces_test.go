@@ -32,7 +32,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// receiver takes traces as a collector does.
+// A receiver accepts OTLP traces, as a collector does.
 type receiver struct {
 	*httptest.Server
 	mu    sync.Mutex
@@ -68,7 +68,7 @@ func newReceiver(t *testing.T) *receiver {
 	return r
 }
 
-// of waits for the spans with these names of a trace.
+// awaitSpans waits until a trace has spans with the given names.
 func (r *receiver) of(t *testing.T, trace string, names ...string) map[string]*otlp.Span {
 	t.Helper()
 	for deadline := time.Now().Add(longest); ; time.Sleep(10 * time.Millisecond) {
@@ -84,7 +84,7 @@ func (r *receiver) of(t *testing.T, trace string, names ...string) map[string]*o
 			return found
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("of the trace there is %v, want %v", found, names)
+			t.Fatalf("the trace has the spans %v, want %v", found, names)
 		}
 	}
 }
@@ -114,8 +114,8 @@ adapter: {kind: nats}
 outcomes: [{when: response.status == 200, outcome: succeeded, means: completed}]
 `
 
-// An effect is one trace: from the producer's message over what a person decides, the request that the
-// service gets, and a restart of the node, to what is found out in the end.
+// An effect produces one trace that covers the producer's request, the approval, the send and,
+// after a restart of the node, the reconciliation.
 func TestTraces(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -185,15 +185,15 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 
 	spans := collects.of(t, trace, "effect.submit", "permit", "admit", "claim", "send", "unknown")
 	if got := hex.EncodeToString(spans["effect.submit"].ParentSpanId); got != "b7ad6b7169203331" {
-		t.Errorf("the request belongs to span %s", got)
+		t.Errorf("the request's parent span is %s", got)
 	}
 	for _, name := range []string{"permit", "admit", "claim", "send", "unknown"} {
 		if !bytes.Equal(spans[name].ParentSpanId, spans["effect.submit"].SpanId) {
-			t.Errorf("%s does not belong to the request", name)
+			t.Errorf("%s is not a child of the request's span", name)
 		}
 	}
 	if got, want := <-asked, "00-"+trace+"-"+hex.EncodeToString(spans["send"].SpanId)+"-01"; got != want {
-		t.Errorf("the service was asked from %s, want %s", got, want)
+		t.Errorf("the send has the traceparent %s, want %s", got, want)
 	}
 
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
@@ -203,7 +203,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	do("reconcile", string(charge.EffectID)).want(t, 0)
 	spans = collects.of(t, trace, "reconcile", "settle")
 	if got, want := <-asked, "00-"+trace+"-"+hex.EncodeToString(spans["reconcile"].SpanId)+"-01"; got != want {
-		t.Errorf("the service was asked again from %s, want %s", got, want)
+		t.Errorf("the query has the traceparent %s, want %s", got, want)
 	}
 
 	executes := make(chan string, 1)
@@ -216,7 +216,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		})
 	}()
 	defer func() { stop(); <-served }()
-	for n := 0; ; n++ { // until the executor is there
+	for n := 0; ; n++ { // retry until the executor has subscribed
 		payload := fmt.Sprintf(`{"n":%d}`, n)
 		x := object[wire.Effect](t, do("submit", "-t", "shop", "-o", "ship", "--wait", "terminal", "--json", payload))
 		if x.Outcome == events.OutcomeSucceeded {
@@ -224,11 +224,11 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		}
 	}
 	if own := <-executes; len(own) != len(parent) {
-		t.Errorf("who sends no trace gets none: %q", own)
+		t.Errorf("a request without a trace got the traceparent %q, want a generated one", own)
 	}
 	submit("ship", `{}`)
 	if got := <-executes; !strings.HasPrefix(got, "00-"+trace) {
-		t.Errorf("the executor was asked from %q", got)
+		t.Errorf("the executor got the traceparent %q", got)
 	}
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
@@ -237,7 +237,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	defer collects.mu.Unlock()
 	for _, hidden := range []string{"alice", "account", token} {
 		if bytes.Contains(collects.raw, []byte(hidden)) {
-			t.Errorf("the traces hold %q", hidden)
+			t.Errorf("the traces contain %q", hidden)
 		}
 	}
 	do("verify").want(t, 0)
@@ -264,7 +264,7 @@ func TestTracesElsewhere(t *testing.T) {
 		e := &env{ctx: t.Context(), process: testProcess(c.env)}
 		provider := e.traces(log)
 		if provider != nil {
-			endTraces(provider, log)
+			flushTraces(provider, log)
 		}
 		if (provider != nil) != c.exports || (logged.Len() == 0) != (c.warning == "") || !strings.Contains(logged.String(), c.warning) {
 			t.Errorf("%v: exports: %v, log: %s", c.env, provider != nil, &logged)

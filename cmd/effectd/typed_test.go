@@ -9,38 +9,39 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Numbers, help and mistakes mean what people mean by them.
+// Common spellings of help and version work, and malformed values get specific errors.
 func TestCommandsAsTyped(t *testing.T) {
 	t.Parallel()
 	effectd(t, "help").want(t, 0).prints(t, "Start here:")
 	effectd(t, "help", "task", "open").want(t, 0).prints(t, "--budget")
 	effectd(t, "--version").want(t, 0).prints(t, "effectd")
 	for typed, says := range map[string]string{
-		"list --limit 010":                    `"010" is no whole number in digits alone`,
-		"task open t -b notes=010":            `notes: "010" is no whole number in digits alone`,
-		"task open t -b notes=1,000":          "notes=1,000: behind a comma the next unit begins: write the number in digits alone, such as notes=1000",
-		"task open t -b notes=1.000":          `notes: "1.000" is no whole number`,
-		"task open t -b notes":                `"notes" is no UNIT=N`,
-		"task open t --exposure a=2,notes=":   `"notes=" is no UNIT=N`,
-		"submit -t t -o o --max-cost a=1e3 0": `a: "1e3" is no whole number`,
-		"submit -t t -o o --timeout 5 0":      "5 has no unit: 5s are seconds",
-		"submit -t t -o o --timeout 1,5s 0":   "1,5s has a comma",
-		"submit -t t -o o --expires 2d 0":     "2d: the longest unit is the hour: 48h",
-		"submit -t t -o o --expires 5min 0":   "5min is no length of time: its units are s, m and h",
-		"task open t --expires 2030-31-01":    "2030-31-01 is not a valid date: want YEAR-MONTH-DAY",
-		"list --since 2026-12-22T10:00":       "the time lacks its zone: 2026-12-22T10:00:00Z is UTC",
+		"list --limit 010":                    `"010" is not a valid integer`,
+		"task open t -b notes=010":            `notes: "010" is not a valid integer`,
+		"task open t -b notes=1,000":          "notes=1,000: a comma separates units, so write the number without it, such as notes=1000",
+		"task open t -b notes=1.000":          `notes: "1.000" is not a valid integer`,
+		"task open t -b notes":                `"notes" is not in the form UNIT=N`,
+		"task open t --exposure a=2,notes=":   `"notes=" is not in the form UNIT=N`,
+		"submit -t t -o o --max-cost a=1e3 0": `a: "1e3" is not a valid integer`,
+		"submit -t t -o o --timeout 5 0":      "5 has no unit; write 5s for seconds",
+		"submit -t t -o o --timeout 1,5s 0":   "1,5s contains a comma",
+		"submit -t t -o o --expires 2d 0":     "2d: days are not supported; write 48h",
+		"submit -t t -o o --expires 5min 0":   "5min is not a valid duration; use the units s, m and h",
+		"task open t --expires 2030-31-01":    "2030-31-01 is not a valid date: expected YEAR-MONTH-DAY",
+		"list --since 2026-12-22T10:00":       "the time has no time zone; for UTC, write 2026-12-22T10:00:00Z",
 		"list —json":                          "— (U+2014) is used instead of --",
-		"watch --from 7d":                     "7d: the longest unit is the hour: 168h",
+		"watch --from 7d":                     "7d: days are not supported; write 168h",
 	} {
 		effectd(t, strings.Fields(typed)...).want(t, 2).says(t, says)
 	}
 	wrong := effectd(t, "list", "--json", "--colour").want(t, 2)
 	if text := wrong.out + wrong.err; !strings.HasPrefix(strings.TrimSpace(text), "{") {
-		t.Errorf("with --json a mistake is said as %q", text)
+		t.Errorf("with --json, a usage error is printed as %q", text)
 	}
 }
 
-// Files are read as editors save them, or the cause is named.
+// Commands accept byte-order marks and CRLF line endings where that is safe, and otherwise report
+// the cause.
 func TestFilesAsSaved(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -63,7 +64,7 @@ func TestFilesAsSaved(t *testing.T) {
 		if i == 0 {
 			first = e
 		} else if e.EffectID != first.EffectID {
-			t.Errorf("%q is another request", text)
+			t.Errorf("%q was treated as another request", text)
 		}
 	}
 	key := filepath.Join(dir, "keys", "producer.nk")
@@ -96,7 +97,7 @@ func TestFilesAsSaved(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := effectd(t, "verify", "--export", export).want(t, 4); !strings.Contains(r.out+r.err, says) {
-			t.Errorf("%q is not said: %s%s", says, r.out, r.err)
+			t.Errorf("the output lacks %q: %s%s", says, r.out, r.err)
 		}
 	}
 	if n, again := service.Charges(); n != 1 || again != 0 {
@@ -104,7 +105,7 @@ func TestFilesAsSaved(t *testing.T) {
 	}
 }
 
-// utf16LE is ASCII as PowerShell saves it.
+// utf16LE encodes ASCII text as PowerShell saves it.
 func utf16LE(text string) string {
 	var out strings.Builder
 	out.WriteString("\xff\xfe")

@@ -27,8 +27,7 @@ import (
 
 const typeScriptClient = "../../events/client/typescript"
 
-// nodeProject is a copy of the TypeScript client with what it needs beside it, as .ci/run
-// has installed it.
+// nodeProject copies the TypeScript client, and links the dependencies that .ci/run has installed.
 func nodeProject(t *testing.T) string {
 	t.Helper()
 	_, err := exec.LookPath("node")
@@ -45,7 +44,7 @@ func nodeProject(t *testing.T) string {
 	return client
 }
 
-// clientCopy is a copy of the TypeScript client, as a checkout has it.
+// clientCopy copies the TypeScript client's source files.
 func clientCopy(t *testing.T) string {
 	t.Helper()
 	client := filepath.Join(t.TempDir(), "client")
@@ -66,7 +65,7 @@ func clientCopy(t *testing.T) string {
 	return client
 }
 
-// nodeRuns runs node, which must say that all is well.
+// runNodeJS runs Node.js, and fails the test if it exits with an error.
 func nodeRuns(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), longest)
@@ -80,7 +79,7 @@ func nodeRuns(t *testing.T, dir string, env []string, args ...string) string {
 	return string(out)
 }
 
-// nodeTests runs files of tests, none of which may be left out.
+// runNodeJSTests runs test files, and fails if any test fails or is skipped.
 func nodeTests(t *testing.T, client string, env []string, files ...string) {
 	t.Helper()
 	out := nodeRuns(t, client, env, append([]string{"--test", "--test-reporter=tap"}, files...)...)
@@ -90,7 +89,7 @@ func nodeTests(t *testing.T, client string, env []string, files ...string) {
 	t.Log(out)
 }
 
-// The TypeScript client is of the program's version, and declares what it prints.
+// The TypeScript client has the program's version, and its wire.d.ts matches the generated types.
 func TestTypeScriptVersion(t *testing.T) {
 	t.Parallel()
 	var packed struct{ Version string }
@@ -105,10 +104,10 @@ func TestTypeScriptVersion(t *testing.T) {
 	if err != nil || effectd(t, "schema", "--typescript").want(t, 0).out != string(declared) {
 		t.Errorf("%v: effectd schema --typescript > events/client/typescript/wire.d.ts", err)
 	}
-	effectd(t, "schema", "--typescript", "reply.effect").want(t, 2).says(t, "takes no name")
+	effectd(t, "schema", "--typescript", "reply.effect").want(t, 2).says(t, "does not accept a schema name")
 }
 
-// What is declared of the TypeScript client is what it does, and what the pages show fits it.
+// The TypeScript client and the documented examples pass the type checker.
 func TestTypeScriptTypes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -121,7 +120,7 @@ func TestTypeScriptTypes(t *testing.T) {
 		}
 	}
 	nodeRuns(t, client, nil, compiler)
-	// So it is for a program that names no library and no types beside its target.
+	// They also pass in a project that sets only a target, without lib or types.
 	const plain = `{"compilerOptions": {"noEmit": true, "strict": true, "target": "es2022", "module": "nodenext", "types": []}, "files": ["test/page0.ts"]}`
 	if err := os.WriteFile(filepath.Join(client, "plain.json"), []byte(plain), 0o600); err != nil {
 		t.Fatal(err)
@@ -129,7 +128,7 @@ func TestTypeScriptTypes(t *testing.T) {
 	nodeRuns(t, client, nil, compiler, "--project", "plain.json")
 }
 
-// The TypeScript client does what every client does.
+// The TypeScript client passes the cases that all clients share.
 func TestTypeScriptCases(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -190,7 +189,7 @@ forbid (principal, action == Action::"commit", resource == Operation::"charge") 
 	nodeTests(t, client, []string{"EFFECTD_TEST_DATA=" + dir}, "test/node.test.js")
 }
 
-// On its data directory a node is trusted by its own certificate.
+// A client that opens a data directory trusts the node's certificate.
 func TestTypeScriptClientWithTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -210,7 +209,8 @@ func TestTypeScriptClientWithTLS(t *testing.T) {
 	}
 }
 
-// A client whose user gets another key goes on with it, and one whose user is removed says so.
+// A client reconnects after its user's key is rotated, and reports an error after the user is
+// removed.
 func TestTypeScriptClientWithAnotherKey(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -259,7 +259,7 @@ func TestTypeScriptClientWithAnotherKey(t *testing.T) {
 	says("no longer accepts the key of main/producer")
 }
 
-// Payments that are repeated while their ledger is killed and comes back are made once.
+// Payments that are retried across a kill and restart of the node are sent at most once.
 func TestTypeScriptClientOutlivesTheNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -306,8 +306,8 @@ func TestTypeScriptClientOutlivesTheNode(t *testing.T) {
 	}
 }
 
-// A newcomer gets as far as the page of the TypeScript client says, with the client
-// installed from its folder; and it can be installed from its package.
+// The steps in the TypeScript client's README work with the client installed from its directory.
+// The client can also be installed from its package.
 func TestTypeScriptPage(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()

@@ -43,7 +43,8 @@ func (r release) build(t *testing.T) string {
 	file := filepath.Join(dir, "effectd-"+r.version)
 	args := []string{"build", "-o", file}
 	if r == release1 {
-		// No other build has compiled its dependencies. Without inlining that takes a third less time.
+		// No other build has compiled its dependencies. Without inlining that takes a third less
+		// time.
 		args = append(args, "-gcflags=github.com/...=-l -dwarf=false")
 	}
 	build := exec.Command("go", append(args, "./cmd/effectd")...)
@@ -70,7 +71,7 @@ reconcile:
   rules: [{when: response.status == 200, outcome: succeeded}]
 `
 
-// customer asks for one charge after the other, each until it is accepted.
+// A customer submits charges sequentially, and retries each until it is accepted.
 type customer struct {
 	*testing.T
 	mu       sync.Mutex
@@ -81,14 +82,15 @@ type customer struct {
 }
 
 func (c *customer) buys(ctx context.Context, l *client.Client) {
-	often := time.NewTicker(20 * time.Millisecond) // within the records that a ledger keeps
+	often := time.NewTicker(20 * time.Millisecond) // stay below the ledger's record limit
 	defer often.Stop()
 	for n := 0; ctx.Err() == nil; n++ {
 		<-often.C
 		run, causal := events.RunID("r"), events.CausalID(fmt.Sprint(n))
 		for ctx.Err() == nil {
 			phase := c.phase.Load()
-			within, cancel := context.WithTimeout(ctx, client.Patience) // a node of 0.1.0 can stop without replying
+			// a node of 0.1.0 can stop without replying
+			within, cancel := context.WithTimeout(ctx, client.Patience)
 			e, err := l.Submit(within, wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge", Payload: events.Raw(`{"account":"a","amount":1}`),
 				SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}, Wait: wire.WaitAdmitted, TimeoutMS: 15_000})
 			cancel()
@@ -113,7 +115,7 @@ func (c *customer) buys(ctx context.Context, l *client.Client) {
 	}
 }
 
-// goesOn waits until so many more charges are accepted.
+// awaitProgress waits until 20 more charges are accepted.
 func (c *customer) goesOn(when string) {
 	c.Helper()
 	late := time.After(longest)
@@ -124,7 +126,7 @@ func (c *customer) goesOn(when string) {
 				c.FailNow()
 			}
 		case <-late:
-			c.Fatalf("%s nothing is accepted any more", when)
+			c.Fatalf("no charges are accepted %s", when)
 		}
 	}
 }
@@ -134,7 +136,8 @@ func (c *customer) goesOn(when string) {
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
 	for _, r := range []release{release1, release2} {
-		t.Run(r.version, func(t *testing.T) { rollNodes(t, r.build(t)) }) // serially: releases fail over after a short stall
+		// serially: releases fail over after a short stall
+		t.Run(r.version, func(t *testing.T) { rollNodes(t, r.build(t)) })
 	}
 }
 
@@ -145,7 +148,7 @@ func TestRollingReplacement(t *testing.T) {
 	rollNodes(t, binary(t))
 }
 
-// rollNodes replaces nodes that run the program before.
+// rollNodes replaces nodes that run the binary at the path before.
 func rollNodes(t *testing.T, before string) {
 	needNATSServer(t)
 	var mu sync.Mutex
@@ -164,7 +167,8 @@ func rollNodes(t *testing.T, before string) {
 		t.Helper()
 		spawnProgram(t, before, args...).want(t, 0)
 	}
-	deaf, err := net.Listen("tcp", "127.0.0.1:0") // no server yet: the first init makes the keys
+	// no server exists yet; the first init only generates the keys
+	deaf, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +235,7 @@ func rollNodes(t *testing.T, before string) {
 		node    int
 		program string
 		when    string
-	}{{1, binary(t), "with one new node"}, {0, binary(t), "with new nodes"}, {0, before, "with one node that went back"}, {1, before, "with nodes that went back"},
+	}{{1, binary(t), "with one new node"}, {0, binary(t), "with new nodes"}, {0, before, "with one node rolled back"}, {1, before, "with both nodes rolled back"},
 		{0, binary(t), "with one new node again"}, {1, binary(t), "with new nodes again"}} {
 		c.phase.Add(1)
 		run(step.node, step.program)
@@ -252,7 +256,7 @@ func rollNodes(t *testing.T, before string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(slices.Compact(slices.Sorted(slices.Values(c.accepted)))) != len(c.accepted) {
-		t.Error("two requests are one effect")
+		t.Error("two requests returned the same effect")
 	}
 	for _, id := range c.accepted {
 		e, err := l.Get(t.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: 60_000})
@@ -269,7 +273,8 @@ func rollNodes(t *testing.T, before string) {
 	do("verify").want(t, 0)
 }
 
-// A node that is too old for the owner's files serves on, and says so.
+// A node keeps serving if its configuration files have a newer format, and logs a message about
+// them.
 func TestFilesOfLaterFormat(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -291,7 +296,7 @@ func TestFilesOfLaterFormat(t *testing.T) {
 	}
 	for _, words := range []string{"effectd.yaml", "newer version", "users.yaml"} {
 		if !strings.Contains(node.errs.String(), words) {
-			t.Errorf("the node does not say %q: %s", words, node.errs)
+			t.Errorf("the node's log lacks %q: %s", words, node.errs)
 		}
 	}
 	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte("format: 1\nfrobnicate: 1\n"), 0o600); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// M1: what makes no sense is exit code 2, with the way out.
+// M1: an invalid command line has exit code 2 and a hint.
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	for name, args := range map[string]string{
@@ -22,15 +22,15 @@ func TestUsage(t *testing.T) {
 		"unknown flag":           "list --frobnicate",
 		"missing flag":           "submit {}",
 		"missing argument":       "admit",
-		"named twice":            "history x --run-id a --causal-id b",
+		"effect specified twice": "history x --run-id a --causal-id b",
 		"no evidence":            "settle x --outcome failed",
-		"half an evidence":       "settle x --outcome failed --source books",
+		"incomplete evidence":    "settle x --outcome failed --source books",
 		"bad amount":             "task open x --budget usd=many",
 		"bad state":              "list --state lost",
 		"bad wait":               "get x --wait long",
 		"bad time":               "task open x --expires soon",
-		"no effect named":        "get",
-		"half an effect":         "get --run-id x",
+		"no effect specified":    "get",
+		"run without step":       "get --run-id x",
 		"url without key":        "get x --nats nats://127.0.0.1:1",
 		"unknown role":           "user add x --role king",
 		"unknown event":          "watch --type happened",
@@ -47,7 +47,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// An answer that nobody can read is no success.
+// A command fails if it cannot write its output.
 func TestFullOutput(t *testing.T) {
 	t.Parallel()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
@@ -69,8 +69,8 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// Whoever names a directory without a ledger has most likely mistyped it: every command
-// says so before it says how to make one. Only who serves is told that first.
+// A directory without a ledger is probably mistyped, so every command suggests checking the path
+// before it suggests init. Only serve suggests init first.
 func TestWithoutLedger(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
@@ -89,7 +89,7 @@ func TestWithoutLedger(t *testing.T) {
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
 		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "demo", "witness", "operation check", "operation render", "operation probe"}, name) {
-			continue // it needs no ledger there, or first the key of one
+			continue // these need no ledger, or fail earlier without a key
 		}
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
 		r := effectd(t, args...).want(t, 1)
@@ -99,7 +99,7 @@ func TestWithoutLedger(t *testing.T) {
 			anew >= 0 && name != "serve" && name != "doctor" {
 			t.Errorf("%s: %s", name, said)
 		}
-		if name == "doctor" { // which prints what it found
+		if name == "doctor" { // doctor prints diagnoses instead of an error body
 			continue
 		}
 		if reply := object[wire.ErrorReply](t, r); reply.Error == nil || reply.Error.Message == "" {
@@ -107,7 +107,7 @@ func TestWithoutLedger(t *testing.T) {
 		}
 	}
 	if exists(dir) {
-		t.Error("a command made the directory")
+		t.Error("a command created the directory")
 	}
 }
 
@@ -134,7 +134,7 @@ func TestInit(t *testing.T) {
 		Keys     []string `json:"keys"`
 	}](t, effectd(t, "init", "--data", dir, "--json").want(t, 0))
 	if made.LedgerID == "" || made.Data != dir || len(made.Keys) != 5 {
-		t.Errorf("made %+v", made)
+		t.Errorf("init returned %+v", made)
 	}
 	effectd(t, "init", "--data", dir).want(t, 1).says(t, "already exists")
 	if r := effectd(t, "user", "list", "--data", dir).want(t, 0); strings.Count(r.out, "main/") != 5 {
@@ -148,7 +148,7 @@ func TestInit(t *testing.T) {
 	}
 }
 
-// A command takes relative paths and environment variables from its invocation.
+// A command resolves relative paths and environment variables through its invocation.
 func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 	t.Parallel()
 	here := invocation{dir: t.TempDir()}

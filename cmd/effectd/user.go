@@ -12,25 +12,25 @@ import (
 	"github.com/effectd/effectd/events/client"
 )
 
-// userCmd are the commands about principals.
+// userCmd groups the commands for users.
 type userCmd struct {
-	Add           userAddCmd           `cmd:"" help:"Add a user and make its key; a running node knows it at once."`
-	Rotate        userRotateCmd        `cmd:"" help:"Give a user another key; it stays the same user, and its former key is refused, at once or after a while."`
-	Remove        userRemoveCmd        `cmd:"" help:"Remove a user and its key; a running node refuses it at once."`
-	Invite        userInviteCmd        `cmd:"" help:"Make a link by which a user registers a passkey, once and within an hour."`
-	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, as of a phone that was lost; what it approved and is not sent yet ends."`
+	Add           userAddCmd           `cmd:"" help:"Add a user and generate their key. A running node applies the change immediately."`
+	Rotate        userRotateCmd        `cmd:"" help:"Replace a user's key. The previous key is revoked immediately or after a grace period."`
+	Remove        userRemoveCmd        `cmd:"" help:"Remove a user and their key. A running node applies the change immediately."`
+	Invite        userInviteCmd        `cmd:"" help:"Create a single-use link, valid for one hour, with which a user registers a passkey."`
+	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, for example after a phone is lost. Unsent effects that it approved are canceled."`
 	List          userListCmd          `cmd:"" help:"List the users of a data directory."`
 }
 
-// userAddCmd adds a row to the table of users and makes its key.
+// userAddCmd adds a user to the user list and generates their key.
 type userAddCmd struct {
 	data
-	Name       string   `arg:"" help:"Name of the user: a-z 0-9 - _."`
-	Role       string   `required:"" enum:"producer,approver,operator,auditor,executor" placeholder:"ROLE" help:"What it may do: ${enum}."`
-	Tenant     string   `default:"main" placeholder:"NAME" help:"Its tenant (default: ${default})."`
-	Operations []string `placeholder:"NAME" help:"Of an executor: the operations that it serves."`
-	Expires    string   `placeholder:"TIME|720h" help:"When the user and its key end by themselves (default: never)."`
-	NoLog      bool     `help:"Of an auditor: it reads signed heads, proofs and histories without payloads, and neither log nor feed."`
+	Name       string   `arg:"" help:"Name of the user. Allowed characters: a-z 0-9 - _."`
+	Role       string   `required:"" enum:"producer,approver,operator,auditor,executor" placeholder:"ROLE" help:"Role of the user: ${enum}."`
+	Tenant     string   `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	Operations []string `placeholder:"NAME" help:"For an executor: the operations that it serves."`
+	Expires    string   `placeholder:"TIME|720h" help:"When the user and their key expire, as a time or a duration (default: never)."`
+	NoLog      bool     `help:"For an auditor: allow only signed heads, proofs and histories without payloads, and deny access to the log and the feed."`
 }
 
 // Run implements the command.
@@ -39,27 +39,28 @@ func (c *userAddCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	at, err := moment("expires", c.Expires, e.now(), 1)
+	at, err := parseTime("expires", c.Expires, e.now(), 1)
 	if err != nil {
 		return err
 	}
-	ends, _ := events.ParseInstant(at) // moment has read it; empty is never
-	u, file, err := h.AddUser(home.NewUser{ExpiresAt: ends, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, NoLog: c.NoLog})
+	expiresAt, _ := events.ParseInstant(at) // already validated; empty means never
+	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, NoLog: c.NoLog})
 	if err != nil {
 		return err
 	}
-	node, known, err := e.reloadedUsers(h)
-	if err != nil && usersOutdated(h) {
-		return notChanged(err, h.RemoveUser(u.Tenant, u.Principal))
+	node, known, err := e.reloadUsers(h)
+	if err != nil && isUserListOutdated(h) {
+		return rolledBackError(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
-	if err != nil && (c.NoLog || c.Expires != "") && node.Refused != "" { // a log of an earlier format cannot say it
+	// older log formats cannot record these settings
+	if err != nil && (c.NoLog || c.Expires != "") && node.Refused != "" {
 		return errors.Join(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
 	if err != nil {
-		return clierr.Hint(err, "the user is in %s; correct what is wrong and reload the node: effectd policy apply", h.UsersFile())
+		return clierr.Hint(err, "the user was added to %s but is not active; fix the error, then reload the node: effectd policy apply", h.UsersFile())
 	}
 	if node.External {
-		if err := letsIn(h, u); err != nil {
+		if err := checkUserCanConnect(h, u); err != nil {
 			return err
 		}
 	}
@@ -71,21 +72,20 @@ func (c *userAddCmd) Run(e *env) error {
 		p.field("user", string(events.ActorOf(u.Tenant, u.Principal)))
 		p.field("role", string(u.Role))
 		p.field("key", file)
-		p.field("known", knownWords(known))
+		p.field("status", describeUserStatus(known))
 	})
 	return nil
 }
 
-func knownWords(known bool) string {
+func describeUserStatus(known bool) string {
 	if known {
-		return "the running node knows it"
+		return "the running node has loaded the user"
 	}
-	return "from the next effectd serve on"
+	return "takes effect when the node next starts"
 }
 
-// letsIn connects as a user that the node knows, where a server of the owner's lets
-// people in.
-func letsIn(h *home.Home, u events.User) error {
+// checkUserCanConnect checks that an external NATS server accepts a user that the node has loaded.
+func checkUserCanConnect(h *home.Home, u events.User) error {
 	t := target{data: data{h.Dir()}, As: string(events.ActorOf(u.Tenant, u.Principal))}
 	who, err := t.identity(u.Role)
 	if err != nil {
@@ -96,29 +96,30 @@ func letsIn(h *home.Home, u events.User) error {
 		c.Close()
 	}
 	if errors.Is(err, client.ErrDenied) {
-		return clierr.Hint(fmt.Errorf("the node knows the user, but its NATS server does not let it in: %w", err),
-			"have that server load the configuration again: effectd nats-config --data %s", shellWord(h.Dir()))
+		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the NATS server rejects the connection: %w", err),
+			"regenerate the server's configuration and reload it: effectd nats-config --data %s", shellWord(h.Dir()))
 	}
 	return err
 }
 
-// usersOutdated reports whether the running node refused a table because the log has a
-// newer one.
-func usersOutdated(h *home.Home) bool {
+// isUserListOutdated reports whether the running node rejected the user list because the log has a
+// newer revision.
+func isUserListOutdated(h *home.Home) bool {
 	node, err := connect.Node(h)
-	b, unread := h.Basis()
-	return err == nil && unread == nil && node.Refused != "" && b.Users.Number < node.UsersRevision
+	b, basisErr := h.Basis()
+	return err == nil && basisErr == nil && node.Refused != "" && b.Users.Number < node.UsersRevision
 }
 
-func notChanged(refused, undone error) error {
-	return clierr.Hint(errors.Join(refused, undone), "nothing was changed: have the log's users in the file first, then do it again: effectd policy fetch")
+func rolledBackError(refused, undone error) error {
+	return clierr.Hint(errors.Join(refused, undone), "nothing was changed; update the user file from the log, then retry: "+
+		"effectd policy fetch")
 }
 
-// userRemoveCmd takes a principal out of the table.
+// userRemoveCmd removes a user from the user list.
 type userRemoveCmd struct {
 	data
 	Name   string `arg:"" help:"Name of the user."`
-	Tenant string `default:"main" placeholder:"NAME" help:"Its tenant (default: ${default})."`
+	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 }
 
 // Run implements the command.
@@ -128,34 +129,37 @@ func (c *userRemoveCmd) Run(e *env) error {
 		return err
 	}
 	who := events.ActorOf(events.Tenant(c.Tenant), events.Principal(c.Name))
-	gone, err := h.TakeOut(events.Tenant(c.Tenant), events.Principal(c.Name))
+	removed, err := h.TakeOut(events.Tenant(c.Tenant), events.Principal(c.Name))
 	switch {
 	case errors.Is(err, home.ErrUnknownUser):
-		return clierr.Hint(err, "see who there is: effectd user list")
+		return clierr.Hint(err, "list the users: effectd user list")
 	case errors.Is(err, home.ErrLastOperator):
-		return clierr.Hint(err, "add another one first: effectd user add --role operator --tenant %s NAME", c.Tenant)
+		return clierr.Hint(err, "add another operator first: effectd user add --role operator --tenant %s NAME", c.Tenant)
 	case err != nil:
 		return err
 	}
-	node, known, err := e.reloadedUsers(h)
-	if err != nil && usersOutdated(h) {
-		return notChanged(err, h.PutBack(gone))
+	node, known, err := e.reloadUsers(h)
+	if err != nil && isUserListOutdated(h) {
+		return rolledBackError(err, h.PutBack(removed))
 	}
-	if deleted := h.DeleteKey(gone); err == nil {
+	if deleted := h.DeleteKey(removed); err == nil {
 		err = deleted
 	}
 	if err != nil {
-		return clierr.Hint(err, "the user is out of %s, but the node still lets it in: correct what is wrong and reload it: effectd policy apply", h.UsersFile())
+		return clierr.Hint(err, "the user was removed from %s, but can still connect to the node; fix the error, then reload "+
+			"the node: effectd policy apply", h.UsersFile())
 	}
 	if node.External {
-		e.note("The ledger refuses it. Its NATS server still lets it in until it loads the configuration again: effectd nats-config --data %s", shellWord(h.Dir()))
+		e.note("The ledger rejects this user, but the NATS server accepts their connections until you regenerate and reload "+
+			"its configuration: effectd nats-config --data %s", shellWord(h.Dir()))
 	}
 	e.show(struct {
 		Removed events.Actor `json:"removed"`
 		Known   bool         `json:"known"`
 	}{who, known}, func(p *page) {
 		p.field("removed", string(who))
-		p.field("known", map[bool]string{true: "the running node refuses its key, and sends nothing more that it asked for or approved", false: "from the next effectd serve on"}[known])
+		p.field("status", map[bool]string{true: "the running node rejects the user's key, and will not send unsent effects " +
+			"that they requested or approved", false: "takes effect when the node next starts"}[known])
 	})
 	return nil
 }
@@ -175,22 +179,22 @@ func (c *userListCmd) Run(e *env) error {
 	}
 	if e.json {
 		for _, u := range users {
-			e.object(u)
+			e.printJSON(u)
 		}
 		return nil
 	}
 	e.page(func(p *page) {
 		p.row("USER", "ROLE", "EXPIRES", "OPERATIONS", "PUBLIC KEY")
 		for _, u := range users {
-			ends := ""
+			expires := ""
 			if u.ExpiresAt != 0 {
-				ends = when(u.ExpiresAt, e.now())
+				expires = formatTime(u.ExpiresAt, e.now())
 			}
 			key := u.PublicKey
-			if p.width > 0 { // a terminal has no room for it
+			if p.width > 0 { // the full key is too wide for a terminal
 				key = key[:min(len(key), 12)] + "…"
 			}
-			p.row(string(events.ActorOf(u.Tenant, u.Principal)), string(u.Role), ends, strings.Join(u.Operations, ", "), key)
+			p.row(string(events.ActorOf(u.Tenant, u.Principal)), string(u.Role), expires, strings.Join(u.Operations, ", "), key)
 		}
 	})
 	return nil

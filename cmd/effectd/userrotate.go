@@ -10,13 +10,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// userRotateCmd changes the key of a principal, who keeps what it has.
+// userRotateCmd replaces a user's key. The user keeps their identity, tasks and effects.
 type userRotateCmd struct {
 	data
 	Name      string        `arg:"" help:"Name of the user."`
-	Tenant    string        `default:"main" placeholder:"NAME" help:"Its tenant (default: ${default})."`
-	Grace     time.Duration `placeholder:"24h" help:"How long the former key is good beside the new one (default: not at all)."`
-	PublicKey string        `placeholder:"KEY" help:"The public half of a key that was made elsewhere (default: a fresh key is made in keys/)."`
+	Tenant    string        `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	Grace     time.Duration `placeholder:"24h" help:"How long the previous key stays valid (default: it is revoked immediately)."`
+	PublicKey string        `placeholder:"KEY" help:"Public key of a key pair generated elsewhere (default: generate a new key in keys/)."`
 }
 
 // Run implements the command.
@@ -26,7 +26,7 @@ func (c *userRotateCmd) Run(e *env) error {
 		return err
 	}
 	if c.Grace < 0 {
-		return clierr.Usage("--grace is negative", "name how long both keys are good, such as 24h")
+		return clierr.Usage("--grace must not be negative", "specify how long both keys are valid, such as 24h")
 	}
 	var until events.Instant
 	if c.Grace > 0 {
@@ -34,25 +34,25 @@ func (c *userRotateCmd) Run(e *env) error {
 	}
 	r, err := h.RotateUntil(events.Tenant(c.Tenant), events.Principal(c.Name), c.PublicKey, until)
 	if errors.Is(err, home.ErrUnknownUser) {
-		return clierr.Hint(err, "see who there is: effectd user list")
+		return clierr.Hint(err, "list the users: effectd user list")
 	}
 	if err != nil {
 		return err
 	}
-	node, known, err := e.reloadedUsers(h)
+	node, known, err := e.reloadUsers(h)
 	switch {
-	case err != nil && usersOutdated(h):
-		return notChanged(err, r.Undo())
+	case err != nil && isUserListOutdated(h):
+		return rolledBackError(err, r.Undo())
 	case err != nil && node.Refused != "":
-		return clierr.Hint(errors.Join(err, r.Undo()), "the user has its former key; correct what is wrong, and do it again")
+		return clierr.Hint(errors.Join(err, r.Undo()), "the user's key is unchanged; fix the error, then retry")
 	case err != nil:
-		return clierr.Hint(err, "both keys are in %s until the node has loaded %s: effectd policy apply", h.KeysDir(), h.UsersFile())
+		return clierr.Hint(err, "both keys stay in %s until the node loads %s; to reload it: effectd policy apply", h.KeysDir(), h.UsersFile())
 	}
 	if err := r.Finish(); err != nil {
 		return err
 	}
 	if node.External && r.KeyFile != "" {
-		if err := letsIn(h, r.User); err != nil {
+		if err := checkUserCanConnect(h, r.User); err != nil {
 			return err
 		}
 	}
@@ -65,11 +65,11 @@ func (c *userRotateCmd) Run(e *env) error {
 		p.field("key", cmp.Or(r.KeyFile, r.User.PublicKey))
 		switch {
 		case !known:
-			p.field("known", "from the next effectd serve on")
+			p.field("status", "takes effect when the node next starts")
 		case until != 0:
-			p.field("known", "the running node takes both keys until "+clockTime(until))
+			p.field("status", "the running node accepts both keys until "+clockTime(until))
 		default:
-			p.field("known", "the running node refuses the former key")
+			p.field("status", "the running node rejects the previous key")
 		}
 	})
 	return nil

@@ -13,24 +13,24 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// unreadable is the finding about an entry that the log itself cannot vouch for.
-const unreadable audit.Code = "ledger_untrusted"
+// codeUnreadable is the finding for an entry that is missing or fails the log's integrity checks.
+const codeUnreadable audit.Code = "ledger_untrusted"
 
-// verifyCmd recomputes the whole log: of a running node or a server, of a data
-// directory that nobody holds, its last node killed or not, of a backup or an export.
+// verifyCmd audits a whole log. It reads from a running node, a NATS server, a backup, an export or
+// an unlocked data directory, even if that directory's node was killed.
 type verifyCmd struct {
 	source
 	signedFlags
-	Anchor   string `placeholder:"DIR" type:"path" help:"Directory of the anchor (default: in the data directory)."`
-	Verified string `placeholder:"DIR" type:"path" help:"Keep here what was verified, and check only what is new the next time."`
-	FromHead string `placeholder:"FILE|latest" help:"Hold the log against this signed head, as --head does, and check only what is new since you last verified this ledger. What was verified is kept in --verified (default: in your cache directory)."`
+	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
+	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run checks only new entries."`
+	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in --verified (default: your cache directory)."`
 }
 
 // Run implements the command.
 func (c *verifyCmd) Run(e *env) error {
 	if file := c.passportFile(); file != "" {
 		if c.FromHead != "" || c.Verified != "" {
-			return clierr.Usage("--from-head and --verified are for a log, and this is a receipt or passport", "check it with --key alone")
+			return clierr.Usage("--from-head and --verified apply only to a log, not to a receipt or passport", "omit these flags; only --key is needed")
 		}
 		return c.checkPassport(e, file)
 	}
@@ -40,7 +40,7 @@ func (c *verifyCmd) Run(e *env) error {
 		return err
 	}
 	if distrust != nil && report.First == nil {
-		code := unreadable
+		code := codeUnreadable
 		if distrust.Newer {
 			code = audit.UnknownVersion
 		}
@@ -48,7 +48,8 @@ func (c *verifyCmd) Run(e *env) error {
 	}
 	e.show(report, func(p *page) { reportPage(p, &report) })
 	if report.First != nil && report.Before > 0 {
-		_, _ = fmt.Fprintf(e.err, "The log was compared with the one verified before, in %s, and the counts include that. To check an older export or another ledger by itself, use --head FILE without --verified.\n", c.Verified)
+		_, _ = fmt.Fprintf(e.err, "The log was compared with the previously verified state in %s, and the counts include "+
+			"that state. To check an older export or another ledger separately, use --head FILE without --verified.\n", c.Verified)
 	}
 	switch {
 	case distrust != nil:
@@ -59,13 +60,14 @@ func (c *verifyCmd) Run(e *env) error {
 	return nil
 }
 
-// audit checks what the source has, and a data directory's log against its anchor.
+// audit verifies the source's entries. For a data directory, it also checks the log against the
+// anchor.
 func (c *verifyCmd) audit(e *env) (audit.Report, error) {
-	hurry()
+	raiseMemoryForReplay()
 	headFlag := "--head"
 	if c.FromHead != "" {
 		if c.Head != "" {
-			return audit.New().Report(), clierr.Usage("--from-head and --head each name a head", "use only one of them")
+			return audit.New().Report(), clierr.Usage("--from-head and --head cannot be used together", "use only one of them")
 		}
 		c.Head, headFlag = c.FromHead, "--from-head"
 	}
@@ -80,10 +82,10 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	defer entries.Close()
 	o := verify.Options{Head: head}
 	if c.FromHead != "" && c.Verified == "" {
-		c.Verified = verifiedInCache(e, head.LedgerID)
+		c.Verified = resumeDirInCache(e, head.LedgerID)
 	}
 	if c.Verified != "" {
-		if o.Resume, err = verify.OpenResumeDir(c.Verified, thisProgram()); err != nil {
+		if o.Resume, err = verify.OpenResumeDir(c.Verified, programIdentity()); err != nil {
 			return audit.New().Report(), err
 		}
 		defer o.Resume.Close()
@@ -97,26 +99,26 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	return verify.Log(e.ctx, entries, o)
 }
 
-// reportPage shows what was checked, and the first thing that is wrong.
+// reportPage shows the checked rules and the first violation.
 func reportPage(p *page, r *audit.Report) {
 	p.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
-		p.row(rule.Name, number(rule.Checked), ruleWords(rule))
+		p.row(rule.Name, number(rule.Checked), describeRule(rule))
 	}
 	p.line("")
 	size := count(r.Entries, "entry", "entries") + ", " + count(r.Events, "event", "events")
 	if r.Begins > 0 {
-		p.line(fmt.Sprintf("%s: a part of a log, from entry %d. What builds on the entries before was not checked.", size, r.Begins))
+		p.line(fmt.Sprintf("%s: a partial log that starts at entry %d. Rules that depend on earlier entries were not checked.", size, r.Begins))
 	} else if r.Before > 0 {
-		p.line(fmt.Sprintf("%s; what stands up to entry %d was verified before", size, r.Before))
+		p.line(fmt.Sprintf("%s; entries up to %d were verified in an earlier run", size, r.Before))
 	} else {
-		p.line(size + ", digest of the state " + string(r.Digest))
+		p.line(size + ", state digest " + string(r.Digest))
 	}
 	if r.Open > 0 {
 		p.line(count(r.Open, "intent has", "intents have") + " no result yet")
 	}
 	if r.Protected > 0 {
-		p.line(count(r.Protected, "payload is protected and", "payloads are protected and") + " not in the log: what they lead to is taken as logged, kept or shredded")
+		p.line(count(r.Protected, "payload is protected and", "payloads are protected and") + " not in the log. Values derived from protected payloads, whether stored or shredded, were not recomputed.")
 	}
 	if r.First != nil && eventlog.SaysNewer(r.First.Message) {
 		p.line(fmt.Sprintf("Every rule holds before entry %d, which was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
@@ -127,13 +129,13 @@ func reportPage(p *page, r *audit.Report) {
 		return
 	}
 	if r.Begins > 0 {
-		p.line("Every rule that had something to check holds.")
+		p.line("Every applicable rule holds.")
 		return
 	}
 	p.line("Every rule holds.")
 }
 
-func ruleWords(r audit.Rule) string {
+func describeRule(r audit.Rule) string {
 	switch {
 	case r.Violations > 0:
 		text := count(r.Violations, "violation", "violations")

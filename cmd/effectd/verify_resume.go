@@ -10,25 +10,26 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// verifiedInCache returns the user's cache directory for a ledger, or "" if there is none. A
+// resumeDirInCache returns the user's cache directory for a ledger, or "" if there is none. A
 // directory next to the head's file would be unsafe, because the audited owner could have supplied
 // both.
-func verifiedInCache(e *env, ledger events.LedgerID) string {
+func resumeDirInCache(e *env, ledger events.LedgerID) string {
 	cache, err := e.cacheDir()
 	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)
 	}
 	if err != nil {
-		_, _ = fmt.Fprintf(e.err, "The whole log is checked, because there is no cache directory: %v. Use --verified DIR to keep what was verified.\n", err)
+		_, _ = fmt.Fprintf(e.err, "Checking the whole log, because the cache directory is unavailable: %v. Use --verified "+
+			"DIR to save progress.\n", err)
 		return ""
 	}
-	_, _ = fmt.Fprintf(e.err, "What was verified is kept in %s.\n", dir)
+	_, _ = fmt.Fprintf(e.err, "Saving verification progress in %s.\n", dir)
 	return dir
 }
 
-// thisProgram identifies this build of effectd.
-func thisProgram() string {
+// programIdentity identifies this build of effectd.
+func programIdentity() string {
 	info, _ := debug.ReadBuildInfo()
-	return buildOf(info).String()
+	return newBuildInfo(info).String()
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// What was verified before is not checked again, whether it comes from the ledger or from a file.
-// Another log, and a damaged one, are found, and leave what was verified as it was.
+// verify skips previously verified entries, from a ledger or from a file. It detects a different or
+// damaged log, and then keeps the saved state unchanged.
 func TestVerified(t *testing.T) {
 	t.Parallel()
 	dir, kept := busyLedger(t, 2), filepath.Join(t.TempDir(), "verified")
@@ -29,10 +29,10 @@ func TestVerified(t *testing.T) {
 	file := func(lines ...string) string { return writeFile(t, "log.jsonl", strings.Join(lines, "")) }
 
 	if r := verified(t, 0, "--verified", kept, "--export", file(all[:4]...)); r.Before != 0 || r.Entries != 4 {
-		t.Errorf("at first: %+v", r)
+		t.Errorf("first run: %+v", r)
 	}
 	if r := verified(t, 0, "--verified", kept, "--data", dir, "--head", "latest"); r.Before != 4 || r.Entries != int64(n) {
-		t.Errorf("then: %+v", r)
+		t.Errorf("second run: %+v", r)
 	}
 	for _, source := range [][]string{{"--data", dir}, {"--data", dir, "--head", "latest"}, {"--export", file(all...)}, {"--export", file(all[3:]...)}} {
 		if r := verified(t, 0, append(source, "--verified", kept)...); r.Before != n || r.Entries != int64(n) {
@@ -43,14 +43,14 @@ func TestVerified(t *testing.T) {
 	past := slices.Clone(all)
 	past[2] = strings.Replace(past[2], `"writer":"`, `"writer":"x`, 1)
 	if r := verified(t, 1, "--verified", kept, "--export", file(past...)); r.First == nil || r.First.Code != audit.ChainBroken || r.First.Position.Seq != 4 {
-		t.Errorf("another past in a file: %+v", r.First)
+		t.Errorf("altered earlier entry: %+v", r.First)
 	}
 	past[2] = "{}\n"
 	if r := verified(t, 1, "--verified", kept, "--export", file(past...)); r.First == nil || r.First.Position.Seq != 3 || r.Entries != int64(n) {
-		t.Errorf("damage in the past of a file: %+v, %d entries", r.First, r.Entries)
+		t.Errorf("damaged earlier entry: %+v, %d entries", r.First, r.Entries)
 	}
 	if r := verified(t, 0, "--verified", filepath.Join(t.TempDir(), "none"), "--export", file(all[3:]...)); r.Begins != 4 {
-		t.Errorf("a part, and nothing verified before: %+v", r)
+		t.Errorf("partial log without saved state: %+v", r)
 	}
 	beganAnew(t, kept, all)
 
@@ -60,9 +60,9 @@ func TestVerified(t *testing.T) {
 		lines []string
 		code  audit.Code
 	}{
-		"shorter":      {all[:n-1], audit.SequenceGap},
-		"another end":  {other, audit.ChainBroken},
-		"another past": {append(slices.Clone(all[:2]), "{}\n"), ""},
+		"shorter":               {all[:n-1], audit.SequenceGap},
+		"altered last entry":    {other, audit.ChainBroken},
+		"altered earlier entry": {append(slices.Clone(all[:2]), "{}\n"), ""},
 	} {
 		r := verified(t, 1, "--verified", kept, "--export", file(c.lines...))
 		if r.First == nil || c.code != "" && r.First.Code != c.code {
@@ -72,10 +72,11 @@ func TestVerified(t *testing.T) {
 	if files, err := os.ReadDir(kept); err != nil || len(files) != 2 {
 		t.Errorf("%v, %v", files, err)
 	}
-	effectd(t, "verify", "--data", dir, "--verified", kept).want(t, 0).prints(t, "was verified before")
+	effectd(t, "verify", "--data", dir, "--verified", kept).want(t, 0).prints(t, "verified in an earlier run")
 }
 
-// A check that begins anew, since another version has verified the log, still knows how far the log had come.
+// checkRestartByOtherVersion checks that another version verifies from the beginning, but still
+// requires the log to contain the last verified entry.
 func beganAnew(t *testing.T, kept string, all []string) {
 	t.Helper()
 	for _, lost := range []int{0, 1} {
@@ -100,7 +101,7 @@ func beganAnew(t *testing.T, kept string, all []string) {
 	}
 }
 
-// A directory that has something else in it stays as it is.
+// verify refuses a --verified directory that contains other files, and leaves it unchanged.
 func TestVerifiedElsewhere(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -108,14 +109,14 @@ func TestVerifiedElsewhere(t *testing.T) {
 	if err := errors.Join(os.Mkdir(filepath.Dir(mine), 0o700), os.WriteFile(mine, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, "verify", "--verified", dir, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 2).says(t, "name a directory of its own")
+	effectd(t, "verify", "--verified", dir, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 2).says(t, "specify a new or empty directory")
 	if _, err := os.Stat(mine); err != nil {
 		t.Error(err)
 	}
-	effectd(t, "verify", "--verified", mine, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 1).says(t, "--verified: ").says(t, "name a directory")
+	effectd(t, "verify", "--verified", mine, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 1).says(t, "--verified: ").says(t, "specify a directory")
 }
 
-// With a head that stays the same, each run checks only what is new, and still holds the log against it.
+// With --from-head, each run checks only new entries, and still verifies the log against the head.
 func TestVerifyFromHead(t *testing.T) {
 	t.Parallel()
 	headOf := func(dir string) string {
@@ -142,7 +143,8 @@ func TestVerifyFromHead(t *testing.T) {
 	node := serve(t, dir)
 	charges(t, dir, "more", 1)
 	node.signal(t, syscall.SIGTERM)
-	verified(t, 4, "--data", dir, "--from-head", head, "--anchor", filepath.Join(stranger, "anchor")) // so nothing of it is kept
+	// a failed run saves no progress
+	verified(t, 4, "--data", dir, "--from-head", head, "--anchor", filepath.Join(stranger, "anchor"))
 	second := verified(t, 0, "--data", dir, "--from-head", head)
 	third := verified(t, 0, "--data", dir, "--from-head", "latest")
 	if first.Before != 0 || second.Before != uint64(first.Entries) || second.Entries <= first.Entries || third.Before != uint64(second.Entries) {
@@ -161,7 +163,7 @@ func TestVerifyFromHead(t *testing.T) {
 	for what, log := range map[string]string{"a shorter log": shorter, "another log": shorter + strings.Replace(last, `"actor":"`, `"actor":"x`, 1)} {
 		r := verified(t, 1, "--export", writeFile(t, "log.jsonl", log), "--from-head", head, "--key", own)
 		if i := slices.IndexFunc(r.Rules, func(r audit.Rule) bool { return strings.Contains(r.Name, "signed head") }); r.Rules[i].Checked != 0 {
-			t.Errorf("%s is judged by what was stored of the first: %+v", what, r.Rules[i])
+			t.Errorf("%s was checked against the saved state of the original: %+v", what, r.Rules[i])
 		}
 	}
 
@@ -172,7 +174,8 @@ func TestVerifyFromHead(t *testing.T) {
 	}
 	effectd(t, "verify", "--data", dir, "--from-head", head, "--key", key).want(t, 1).says(t, "--from-head: ")
 	effectd(t, "verify", "--data", dir, "--from-head", head, "--head", "latest").want(t, 2).says(t, "use only one")
-	effectd(t, "verify", "--passport", head, "--from-head", head).want(t, 2).says(t, "are for a log")
-	effectd = invocation{env: map[string]string{"XDG_CACHE_HOME": head}}.run // a file, not a directory
-	effectd(t, "verify", "--data", dir, "--from-head", head).want(t, 0).says(t, "The whole log is checked")
+	effectd(t, "verify", "--passport", head, "--from-head", head).want(t, 2).says(t, "apply only to a log")
+	// a file, not a directory
+	effectd = invocation{env: map[string]string{"XDG_CACHE_HOME": head}}.run
+	effectd(t, "verify", "--data", dir, "--from-head", head).want(t, 0).says(t, "Checking the whole log")
 }

@@ -12,9 +12,9 @@ import (
 
 // signedFlags are the flags for signed heads and passports.
 type signedFlags struct {
-	Passport string `placeholder:"FILE" type:"existingfile" help:"Check this receipt or passport instead of a log: it needs nothing but --key."`
-	Head     string `placeholder:"FILE|latest" help:"Hold the log against this signed head too, such as the state of a witness, or against the last one that was published."`
-	Key      string `placeholder:"KEY" help:"The ledger's public key, from its owner: effectd keys (default: that of the data directory)."`
+	Passport string `placeholder:"FILE" type:"existingfile" help:"Verify this receipt or passport instead of a log. Only --key is needed."`
+	Head     string `placeholder:"FILE|latest" help:"Also verify the log against a signed head: a file, such as a witness's state, or the latest published head."`
+	Key      string `placeholder:"KEY" help:"The ledger's public key, which its owner gets from effectd keys (default: the key in the data directory)."`
 }
 
 // latest is the value of --head that selects the last head that the ledger published.
@@ -24,7 +24,7 @@ func passportReport(out *page, p *wire.Passport, r *audit.Report) {
 	out.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
 		if rule.Checked > 0 {
-			out.row(rule.Name, number(rule.Checked), ruleWords(rule))
+			out.row(rule.Name, number(rule.Checked), describeRule(rule))
 		}
 	}
 	out.line("")
@@ -34,10 +34,11 @@ func passportReport(out *page, p *wire.Passport, r *audit.Report) {
 	}
 	last := p.Proof.Events[len(p.Proof.Events)-1]
 	if p.Proof.Complete {
-		out.line(fmt.Sprintf("Effect %s: %s up to %s, as the ledger signed. Budgets and policy are for the whole log to show.", p.Proof.EffectID, count(r.Events, "event", "events"), last.Position))
+		out.line(fmt.Sprintf("Effect %s: %s up to %s, signed by the ledger. Verifying budgets and policy decisions requires "+
+			"the whole log.", p.Proof.EffectID, count(r.Events, "event", "events"), last.Position))
 		return
 	}
-	out.line(fmt.Sprintf("Effect %s was admitted at %s, as the ledger signed.", p.Proof.EffectID, last.Position))
+	out.line(fmt.Sprintf("Effect %s was admitted at %s, signed by the ledger.", p.Proof.EffectID, last.Position))
 }
 
 // passportFile returns the passport or receipt that --passport or --export specifies, or "".

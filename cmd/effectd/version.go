@@ -8,16 +8,16 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// versionCmd prints what this program is.
+// versionCmd prints the version and build information.
 type versionCmd struct{}
 
-// build is what the toolchain has written into a program about its making.
-type build struct {
+// buildInfo is the build information that the Go toolchain embeds in the binary.
+type buildInfo struct {
 	Version  string `json:"version"`
-	Module   string `json:"module,omitzero"`   // version of the Go module, if one was named or could be derived
+	Module   string `json:"module,omitzero"`   // the Go module's version, if known
 	Revision string `json:"revision,omitzero"` // the commit
-	Time     string `json:"time,omitzero"`     // of the commit
-	Modified bool   `json:"modified,omitzero"` // files were changed since the commit
+	Time     string `json:"time,omitzero"`     // the commit time
+	Modified bool   `json:"modified,omitzero"` // the working tree had uncommitted changes
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 }
@@ -25,14 +25,14 @@ type build struct {
 // Run implements the command.
 func (versionCmd) Run(e *env) error {
 	info, _ := debug.ReadBuildInfo()
-	b := buildOf(info)
+	b := newBuildInfo(info)
 	e.show(b, func(p *page) { p.line(b.String()) })
 	return nil
 }
 
-// buildOf reads what is known of this program; nil is a program without build information.
-func buildOf(info *debug.BuildInfo) build {
-	b := build{Version: embedded.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+// newBuildInfo extracts the build information. info is nil if the binary has none.
+func newBuildInfo(info *debug.BuildInfo) buildInfo {
+	b := buildInfo{Version: embedded.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if info == nil {
 		return b
 	}
@@ -52,8 +52,8 @@ func buildOf(info *debug.BuildInfo) build {
 	return b
 }
 
-// String is the line for people. A module's version names the commit where nothing else does.
-func (b build) String() string {
+// String formats the build as one line. If the commit is unknown, it shows the module version.
+func (b buildInfo) String() string {
 	var from []string
 	if b.Revision != "" {
 		from = append(from, "commit "+b.Revision)
@@ -64,7 +64,7 @@ func (b build) String() string {
 		from = append(from, b.Time)
 	}
 	if b.Modified {
-		from = append(from, "with changes")
+		from = append(from, "modified")
 	}
 	text := "effectd " + b.Version
 	if len(from) > 0 {

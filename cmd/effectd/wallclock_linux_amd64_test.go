@@ -15,25 +15,25 @@ import (
 	"time"
 )
 
-// wallClock is the wall clock of one running process, which can be set while all
-// others and the monotonic clock go on.
+// A wallClock sets the wall clock of one running process, without affecting its monotonic clock or
+// other processes.
 //
-// A Go program asks no library for the time but the page of code that the kernel
-// maps into each process, the vDSO. Its clock_gettime is replaced, in this process
-// alone, by one that asks the kernel and adds an offset to the wall clock.
+// Go reads the time from the vDSO, a page of code that the kernel maps into each process. wallClock
+// replaces that process's clock_gettime with code that makes the system call and adds an offset to
+// the wall clock.
 type wallClock struct {
-	mem    string // the memory of the process
-	offset int64  // address of the seconds to add
+	mem    string // the path of the process's memory in /proc
+	offset int64  // the address of the offset, in seconds
 }
 
-// clockGettime is what the replaced function does:
+// clockGettime is the replacement's machine code:
 //
-//	mov  eax, 228; syscall     the kernel's answer
+//	mov  eax, 228; syscall     read the kernel's clock
 //	test edi, edi; jne out     CLOCK_REALTIME is 0
 //	mov  rcx, [offset]; add [rsi], rcx
 //	out: ret
 //
-// and room for the offset after it.
+// It is followed by space for the offset.
 var clockGettime = []byte{
 	0xb8, 228, 0, 0, 0, 0x0f, 0x05,
 	0x85, 0xff, 0x75, 0x0a,
@@ -42,13 +42,13 @@ var clockGettime = []byte{
 	0, 0, 0, 0, 0, 0, 0, 0,
 }
 
-// errNoClock: the machine does not let one process change another that far.
+// errNoClock is returned if the system does not allow patching another process.
 var errNoClock = errors.New("the clock of a process cannot be set here")
 
-// startWithClock starts a process whose wall clock can be set. It is changed before
-// the first instruction, when nobody can be within it.
+// startWithClock starts a process whose wall clock can be set. It patches the vDSO before the first
+// instruction, so no thread can be executing that code.
 func startWithClock(cmd *exec.Cmd) (c *wallClock, err error) {
-	runtime.LockOSThread() // which traces
+	runtime.LockOSThread() // ptrace calls must come from one thread
 	defer runtime.UnlockOSThread()
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
@@ -65,7 +65,7 @@ func startWithClock(cmd *exec.Cmd) (c *wallClock, err error) {
 	pid := cmd.Process.Pid
 	var status syscall.WaitStatus
 	if _, err := syscall.Wait4(pid, &status, 0, nil); err != nil || !status.Stopped() {
-		return nil, fmt.Errorf("it does not stop at its start: %v, %w", status, err)
+		return nil, fmt.Errorf("the process did not stop at startup: %v, %w", status, err)
 	}
 	c = &wallClock{mem: fmt.Sprintf("/proc/%d/mem", pid)}
 	at, err := findClock(pid)
@@ -79,7 +79,7 @@ func startWithClock(cmd *exec.Cmd) (c *wallClock, err error) {
 	return c, syscall.PtraceDetach(pid)
 }
 
-// findClock gives the address of the vDSO's clock_gettime in a process.
+// findClock returns the address of the vDSO's clock_gettime in a process.
 func findClock(pid int) (int64, error) {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil {
@@ -122,10 +122,10 @@ func findClock(pid int) (int64, error) {
 			}
 		}
 	}
-	return 0, errors.New("this kernel gives no clock to set")
+	return 0, errors.New("the vDSO has no clock_gettime that can be patched")
 }
 
-// step sets the wall clock by so much off the machine's, in whole seconds.
+// step sets the wall clock's offset from the system clock, in whole seconds.
 func (c *wallClock) step(by time.Duration) error {
 	return c.poke(c.offset, endian.LittleEndian.AppendUint64(nil, uint64(int64(by/time.Second))))
 }

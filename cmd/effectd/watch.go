@@ -15,28 +15,28 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// watchCmd follows the log and prints the events that match. It does not read the feed:
-// an auditor may not make the consumer that would filter there, the log is never behind
-// or away, and its chain is checked on the way.
+// watchCmd follows the log and prints matching events. It reads the log instead of the feed for
+// three reasons: an auditor may not create a filtered consumer, the feed can lag or be unavailable,
+// and reading the log verifies its hash chain.
 type watchCmd struct {
 	target
-	Operation string   `short:"o" placeholder:"NAME" help:"Only of this operation."`
-	Type      []string `placeholder:"TYPE" help:"Only of these types, such as settled or unknown."`
-	Effect    string   `placeholder:"ID" help:"Only of this effect."`
-	Task      string   `short:"t" placeholder:"ID" help:"Only of this task."`
-	Tenant    string   `placeholder:"NAME" help:"Only of this tenant."`
-	From      string   `placeholder:"SEQ|TIME|1h" help:"Begin with this entry, at this time, or this long ago; 1 is the first entry (default: only new ones)."`
-	Count     int      `short:"n" placeholder:"N" help:"End after this many events."`
+	Operation string   `short:"o" placeholder:"NAME" help:"Filter by operation."`
+	Type      []string `placeholder:"TYPE" help:"Filter by event type, such as settled or unknown."`
+	Effect    string   `placeholder:"ID" help:"Filter by effect."`
+	Task      string   `short:"t" placeholder:"ID" help:"Filter by task."`
+	Tenant    string   `placeholder:"NAME" help:"Filter by tenant."`
+	From      string   `placeholder:"SEQ|TIME|1h" help:"Start at this entry, at this time, or this long ago. The first entry is 1 (default: only new events)."`
+	Count     int      `short:"n" placeholder:"N" help:"Exit after this many events."`
 }
 
 // Run implements the command.
 func (c *watchCmd) Run(e *env) error {
 	for _, t := range c.Type {
 		if !slices.ContainsFunc(events.Types(), func(d events.Data) bool { return string(d.Type()) == t }) {
-			return clierr.Usage("--type: no event is called "+t, "effectd schema --list")
+			return clierr.Usage("--type: unknown event type "+t, "effectd schema --list")
 		}
 	}
-	point, err := pointOf("--from", c.From, e.now())
+	point, err := parsePoint("--from", c.From, e.now())
 	if err != nil {
 		return err
 	}
@@ -55,14 +55,14 @@ func (c *watchCmd) Run(e *env) error {
 			if !c.matches(&s.Events[i]) {
 				continue
 			}
-			e.event(events.Position{Seq: s.Seq, Index: i}, &s.Events[i])
-			if left--; left == 0 || e.broken() {
-				return logsource.ErrEnough
+			e.printEvent(events.Position{Seq: s.Seq, Index: i}, &s.Events[i])
+			if left--; left == 0 || e.isOutputBroken() {
+				return logsource.ErrStop
 			}
 		}
 		return nil
 	})
-	if errors.Is(err, logsource.ErrEnough) || e.ctx.Err() != nil {
+	if errors.Is(err, logsource.ErrStop) || e.ctx.Err() != nil {
 		return nil
 	}
 	return err
@@ -82,9 +82,9 @@ func (c *watchCmd) matches(ev *events.Event) bool {
 		is(c.Tenant, string(ev.Tenant)) && (len(c.Type) == 0 || slices.Contains(c.Type, string(ev.Type)))
 }
 
-func (e *env) event(at events.Position, ev *events.Event) {
+func (e *env) printEvent(at events.Position, ev *events.Event) {
 	if e.json {
-		e.object(wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev)})
+		e.printJSON(wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev)})
 		return
 	}
 	about := string(ev.EffectID)
@@ -92,5 +92,5 @@ func (e *env) event(at events.Position, ev *events.Event) {
 		about = cmp.Or(string(ev.TaskID), string(ev.RunID))
 	}
 	text := fmt.Sprintf("%s  %-8s  %-20s  %-26s", clockTime(ev.Time), at, ev.Type, about)
-	e.tell("%s", strings.TrimRight(plain(text+"  "+eventWords(ev)), " "))
+	e.printf("%s", strings.TrimRight(sanitize(text+"  "+describeEvent(ev)), " "))
 }

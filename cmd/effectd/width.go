@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminalWidth is how many columns a terminal has; 0 if w is none.
+// terminalWidth returns the terminal's width in columns, or 0 if w is not a terminal.
 func terminalWidth(w io.Writer) int {
 	if s, ok := w.(*sink); ok {
 		w = s.w
@@ -26,49 +26,49 @@ func terminalWidth(w io.Writer) int {
 	return int(size.Col)
 }
 
-const gap = 2 // between columns
+const gap = 2 // spaces between columns
 
-// breaks are where a cell may go on in the next line: between words, and where that is not enough
-// also within a path. Ids stay whole: they are there to be copied.
-var breaks = []*regexp.Regexp{regexp.MustCompile(`[^ ]* *`), regexp.MustCompile(`[^ /]*[ /]*`)}
+// breakPatterns split a cell into the parts between which it may wrap: words first and, if that is
+// not enough, path segments. Ids are never split, so that users can copy them.
+var breakPatterns = []*regexp.Regexp{regexp.MustCompile(`[^ ]* *`), regexp.MustCompile(`[^ /]*[ /]*`)}
 
-// narrowed breaks cells, those of the widest columns first, until a table is no wider than this.
-func narrowed(rows [][]string, width int) [][]string {
+// wrapTable wraps cells, starting with the widest columns, until the table fits in width.
+func wrapTable(rows [][]string, width int) [][]string {
 	if width == 0 {
 		return rows
 	}
 	var columns []int
-	for _, parts := range breaks {
+	for _, parts := range breakPatterns {
 		var fits bool
-		if columns, fits = fitted(rows, width, parts); fits {
-			return folded(rows, columns, parts)
+		if columns, fits = fitColumns(rows, width, parts); fits {
+			return wrapCells(rows, columns, parts)
 		}
 	}
-	return folded(rows, columns, breaks[len(breaks)-1])
+	return wrapCells(rows, columns, breakPatterns[len(breakPatterns)-1])
 }
 
-// fitted are the widths of columns that make a table no wider than this, if its parts allow it.
-func fitted(rows [][]string, width int, parts *regexp.Regexp) (columns []int, fits bool) {
-	var least []int
+// fitColumns computes the column widths, and reports whether the table then fits in width.
+func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int, fits bool) {
+	var minWidths []int
 	for _, cells := range rows {
 		for i, cell := range cells {
 			if i == len(columns) {
-				columns, least = append(columns, 0), append(least, 0)
+				columns, minWidths = append(columns, 0), append(minWidths, 0)
 			}
 			columns[i] = max(columns[i], utf8.RuneCountInString(cell))
 			for _, part := range parts.FindAllString(cell, -1) {
-				least[i] = max(least[i], length(part))
+				minWidths[i] = max(minWidths[i], visibleWidth(part))
 			}
 		}
 	}
-	over := -width - gap
+	excess := -width - gap
 	for _, c := range columns {
-		over += c + gap
+		excess += c + gap
 	}
-	for ; over > 0; over-- {
+	for ; excess > 0; excess-- {
 		widest := -1
 		for i, c := range columns {
-			if c > least[i] && (widest < 0 || c > columns[widest]) {
+			if c > minWidths[i] && (widest < 0 || c > columns[widest]) {
 				widest = i
 			}
 		}
@@ -80,17 +80,17 @@ func fitted(rows [][]string, width int, parts *regexp.Regexp) (columns []int, fi
 	return columns, true
 }
 
-// length is how wide a text is at the end of a line.
-func length(text string) int { return utf8.RuneCountInString(strings.TrimRight(text, " ")) }
+// visibleWidth returns the number of runes in text, ignoring trailing spaces.
+func visibleWidth(text string) int { return utf8.RuneCountInString(strings.TrimRight(text, " ")) }
 
-// folded has each cell go on below itself where it is wider than its column.
-func folded(rows [][]string, columns []int, parts *regexp.Regexp) (out [][]string) {
+// wrapCells continues each cell on additional rows if it is wider than its column.
+func wrapCells(rows [][]string, columns []int, parts *regexp.Regexp) (out [][]string) {
 	for _, cells := range rows {
 		lines := [][]string{make([]string, len(cells))}
 		for i, cell := range cells {
 			at := 0
 			for _, part := range parts.FindAllString(cell, -1) {
-				if line := lines[at][i]; line != "" && length(line+part) > columns[i] {
+				if line := lines[at][i]; line != "" && visibleWidth(line+part) > columns[i] {
 					if at++; at == len(lines) {
 						lines = append(lines, make([]string, len(cells)))
 					}

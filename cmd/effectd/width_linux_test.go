@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// On a terminal a table is as wide as that, and its ids stay whole. Elsewhere each row is a line.
+// On a terminal, a table wraps to the width without splitting ids. Elsewhere each row is one line.
 func TestTableFitsTerminal(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -33,7 +33,7 @@ func TestTableFitsTerminal(t *testing.T) {
 	}
 }
 
-// onTerminal runs a command on a terminal with so many columns.
+// onTerminal runs a command on a pseudo-terminal with the given width.
 func onTerminal(t *testing.T, columns uint16, args []string) string {
 	t.Helper()
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)

@@ -19,27 +19,28 @@ import (
 // witnessCmd runs a [checkpoint.Witness] whose state is a file.
 type witnessCmd struct {
 	target
-	Key   string        `required:"" placeholder:"KEY" help:"The ledger's public key, from its owner: effectd keys."`
-	State string        `required:"" placeholder:"FILE" type:"path" help:"File with the last head that was accepted. Keep it on this machine."`
-	Once  bool          `help:"Look once, and end."`
-	Every time.Duration `default:"10s" help:"How often to look."`
+	Key   string        `required:"" placeholder:"KEY" help:"The ledger's public key, which its owner gets from effectd keys."`
+	State string        `required:"" placeholder:"FILE" type:"path" help:"File that stores the last accepted head. Keep it on the witness's machine."`
+	Once  bool          `help:"Check once and exit."`
+	Every time.Duration `default:"10s" help:"Polling interval."`
 }
 
-// witnessed is the result of one poll.
-type witnessed struct {
-	Verdict  checkpoint.Verdict `json:"verdict"`
-	Size     int64              `json:"size"`   // events that the ledger signed
-	Before   int64              `json:"before"` // events that were accepted
-	Position events.Position    `json:"position"`
-	Time     events.Instant     `json:"time"`
-	Says     string             `json:"says,omitzero"` // what contradicts
+// A witnessResult is the result of one poll.
+type witnessResult struct {
+	Verdict checkpoint.Verdict `json:"verdict"`
+	Size    int64              `json:"size"` // the number of events in the signed head
+	// the number of events in the previously accepted head
+	Before   int64           `json:"before"`
+	Position events.Position `json:"position"`
+	Time     events.Instant  `json:"time"`
+	Says     string          `json:"says,omitzero"` // the contradiction, if any
 }
 
 // Run implements the command.
 func (c *witnessCmd) Run(e *env) error {
 	key, err := checkpoint.ParseVerifier(c.Key)
 	if err != nil {
-		return clierr.Usage("--key: "+err.Error(), "effectd keys --ledger, where the ledger is")
+		return clierr.Usage("--key: "+err.Error(), "get the key by running this on the ledger's machine: effectd keys --ledger")
 	}
 	if _, err := c.load(key); err != nil {
 		return err
@@ -50,8 +51,8 @@ func (c *witnessCmd) Run(e *env) error {
 		if c.Once || errors.As(err, &contradicted) {
 			return err
 		}
-		if err != nil { // a witness outlasts outages of the ledger
-			e.note("effectd: %s", plain(err.Error()))
+		if err != nil { // keep polling while the ledger is unavailable
+			e.note("effectd: %s", sanitize(err.Error()))
 		}
 		select {
 		case <-e.ctx.Done():
@@ -72,7 +73,8 @@ func (c *witnessCmd) load(key checkpoint.Verifier) (checkpoint.Witness, error) {
 	}
 	w, err := checkpoint.ResumeWitness(key, stored)
 	if err != nil {
-		return w, clierr.Hint(fmt.Errorf("--state: %s: %w", c.State, err), "restore it; without it nothing is known of the past")
+		return w, clierr.Hint(fmt.Errorf("--state: %s: %w", c.State, err), "restore the file from a backup; without it, the "+
+			"witness cannot detect changes to earlier history")
 	}
 	return w, nil
 }
@@ -92,7 +94,7 @@ func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 		return err
 	}
 	d := w.Check(reply)
-	found := witnessed{Verdict: d.Verdict, Size: d.Head.Size, Before: w.Request().Size, Position: d.Head.Position, Time: d.Head.Time}
+	found := witnessResult{Verdict: d.Verdict, Size: d.Head.Size, Before: w.Request().Size, Position: d.Head.Position, Time: d.Head.Time}
 	if d.Err != nil {
 		found.Says = d.Err.Error()
 		return c.refuse(e, found, reply.Head)
@@ -103,32 +105,33 @@ func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 		}
 	}
 	if d.KeyChanged {
-		e.note("effectd: the ledger signs with another key, which the former one has named: %s", d.Next.Key())
+		e.note("effectd: the ledger has switched to a new signing key, endorsed by the previous key: %s", d.Next.Key())
 	}
-	e.witnessed(found)
+	e.printWitnessResult(found)
 	return nil
 }
 
 // refuse stores a contradicting head. Together with the accepted head, it shows that the ledger
 // signed two histories.
-func (c *witnessCmd) refuse(e *env, found witnessed, signed string) error {
-	e.witnessed(found)
+func (c *witnessCmd) refuse(e *env, found witnessResult, signed string) error {
+	e.printWitnessResult(found)
 	if err := atomicfile.Write(c.State+".refused", []byte(signed), 0o600); err != nil {
-		return fmt.Errorf("keep what contradicts: %w", err)
+		return fmt.Errorf("save the contradicting head: %w", err)
 	}
-	e.note("  → %s stays as it was; what was refused is in %s.refused: compare the log with a backup: effectd verify --head %s", c.State, c.State, c.State)
+	e.note("  → %s is unchanged, and the rejected head is in %s.refused; verify the log and a backup against the accepted "+
+		"head: effectd verify --head %s", c.State, c.State, c.State)
 	return exitRefused
 }
 
-func (e *env) witnessed(w witnessed) {
+func (e *env) printWitnessResult(w witnessResult) {
 	if e.json {
-		e.object(w)
+		e.printJSON(w)
 		return
 	}
 	if w.Says != "" {
-		e.tell("%s  CONTRADICTED: %s", clockTime(events.InstantOf(e.now())), plain(w.Says))
+		e.printf("%s  CONTRADICTED: %s", clockTime(events.InstantOf(e.now())), sanitize(w.Says))
 		return
 	}
-	words := map[checkpoint.Verdict]string{checkpoint.VerdictFirst: "accepted: it is the first", checkpoint.VerdictSame: "as before", checkpoint.VerdictContinues: "continues " + number(w.Before) + " events"}
-	e.tell("%s  %s events up to %s, %s", clockTime(events.InstantOf(e.now())), number(w.Size), w.Position, words[w.Verdict])
+	words := map[checkpoint.Verdict]string{checkpoint.VerdictFirst: "accepted as the first head", checkpoint.VerdictSame: "unchanged", checkpoint.VerdictContinues: "consistent with the previous " + number(w.Before) + " events"}
+	e.printf("%s  %s events up to %s, %s", clockTime(events.InstantOf(e.now())), number(w.Size), w.Position, words[w.Verdict])
 }

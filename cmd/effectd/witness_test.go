@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// charged is one more effect of a ledger that has charged, with its id.
+// submitCharge submits one charge and returns its effect id.
 func charged(t *testing.T, dir, causal string) string {
 	t.Helper()
 	return string(object[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
@@ -26,8 +26,8 @@ func stopped(t *testing.T, s *served) {
 	}
 }
 
-// Somebody who has the public key and a file checks a receipt; a witness elsewhere
-// sees what a ledger cannot see of itself: that its whole disk is an older one.
+// A receipt can be verified with only the public key. A remote witness detects a rollback of the
+// ledger's whole disk, which the ledger cannot detect.
 func TestWitness(t *testing.T) {
 	t.Parallel()
 	dir, elsewhere := ledgerDir(t), t.TempDir()
@@ -58,12 +58,12 @@ func TestWitness(t *testing.T) {
 	passport := filepath.Join(elsewhere, "passport.json")
 	effectd(t, "export", "--effect", first, "--data", dir, "-o", passport).want(t, 0)
 	if file, err := os.ReadFile(passport); err != nil || effectd(t, "export", "--effect", first, "--data", dir).want(t, 0).out != string(file) {
-		t.Errorf("standard output is not the file: %v", err)
+		t.Errorf("standard output differs from the file: %v", err)
 	}
 	if r := verify(passport).want(t, 0); !strings.Contains(r.out, "Effect "+first+": 5 events") {
 		t.Error(r.out)
 	}
-	asSaved := func(file string) string { // on Windows
+	asSaved := func(file string) string { // as a Windows editor saves it
 		t.Helper()
 		text, err := os.ReadFile(file)
 		if err == nil {
@@ -87,13 +87,14 @@ func TestWitness(t *testing.T) {
 		t.Error(r.out)
 	}
 	effectd(t, "verify", "--passport", file, "--data", elsewhere).want(t, 2).says(t, "--key")
-	effectd(t, "verify", "--head", "/dev/zero", "--key", key, "--data", dir).want(t, 1).says(t, "more than") // a file without an end
+	// an endless file
+	effectd(t, "verify", "--head", "/dev/zero", "--key", key, "--data", dir).want(t, 1).says(t, "larger than")
 
 	state := filepath.Join(elsewhere, "witness")
 	looks := func(code int, verdict checkpoint.Verdict) {
 		t.Helper()
 		r := effectd(t, "witness", "--json", "--once", "--data", dir, "--key", key, "--state", state).want(t, code)
-		if w := object[witnessed](t, r); w.Verdict != verdict {
+		if w := object[witnessResult](t, r); w.Verdict != verdict {
 			t.Errorf("%s, want %s: %+v", w.Verdict, verdict, w)
 		}
 	}
@@ -113,7 +114,8 @@ func TestWitness(t *testing.T) {
 	stopped(t, node)
 	effectd(t, "verify", "--data", dir, "--head", "latest").want(t, 0)
 
-	// The disk as it was: only a copy of the files is seen by the ledger itself.
+	// Simulate a disk rollback. The ledger would detect a mere copy of the files, so remove its
+	// location.
 	neverPlaced(t, backup)
 	for _, err := range []error{os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup))} {
 		if err != nil {
@@ -121,17 +123,17 @@ func TestWitness(t *testing.T) {
 		}
 	}
 	serve(t, dir)
-	effectd(t, "verify", "--data", dir).want(t, 0) // it sees nothing
+	effectd(t, "verify", "--data", dir).want(t, 0) // the ledger alone cannot detect the rollback
 	looks(1, "contradicted")
 	if r := effectd(t, "verify", "--data", dir, "--head", state).want(t, 1); !strings.Contains(r.out, "First violation: head_mismatch") {
 		t.Error(r.out)
 	}
-	for _, causal := range []string{"3", "4", "5"} { // until it is longer than it was
+	for _, causal := range []string{"3", "4", "5"} { // grow the log beyond its previous length
 		effectd(t, "receipt", charged(t, dir, causal), "--data", dir).want(t, 0)
 	}
 	effectd(t, "witness", "--once", "--data", dir, "--key", key, "--state", state).want(t, 1).says(t, "refused")
 	if !exists(state + ".refused") {
-		t.Error("what contradicts is not kept")
+		t.Error("the contradicting head was not saved")
 	}
 	if r := effectd(t, "verify", "--data", dir, "--head", state).want(t, 1); !strings.Contains(r.out, "head_mismatch") {
 		t.Error(r.out)

@@ -10,24 +10,24 @@ import (
 
 // Short names for the formats that most commands use.
 var (
-	eventWords     = words.Event
-	stateWords     = words.State
-	evidenceWords  = words.Evidence
-	attemptWords   = words.Attempt
-	guaranteeWords = words.Guarantees
-	amountsText    = words.Amounts
-	ownLines       = words.OwnLines
-	duration       = words.Duration
-	number         = words.Number
-	clockTime      = display.Time
-	size           = display.Size
-	shellWord      = display.ShellWord
+	describeEvent    = words.Event
+	describeState    = words.State
+	describeEvidence = words.Evidence
+	describeAttempt  = words.Attempt
+	formatGuarantees = words.Guarantees
+	formatAmounts    = words.Amounts
+	ownLines         = words.OwnLines
+	duration         = words.Duration
+	number           = words.Number
+	clockTime        = display.Time
+	size             = display.Size
+	shellWord        = display.ShellWord
 )
 
 func count[N int | int64 | uint64](n N, one, many string) string { return words.Count(n, one, many) }
 
-// when is a time with how far it is from now.
-func when(at events.Instant, now time.Time) string {
+// formatTime formats a time together with its distance from now.
+func formatTime(at events.Instant, now time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
@@ -39,7 +39,7 @@ func when(at events.Instant, now time.Time) string {
 	}
 }
 
-// age is how long ago, for a column.
+// age formats the time elapsed since at, for a table column.
 func age(at events.Instant, now time.Time) string {
 	if at.IsZero() {
 		return ""
@@ -47,12 +47,12 @@ func age(at events.Instant, now time.Time) string {
 	return duration(max(0, now.Sub(at.Time())))
 }
 
-// of is what is used of a limit, if there is one.
-func of(used, limit int64, words func(int64) string) string {
+// formatUsage formats a value as "used of limit", or as only the value if there is no limit.
+func formatUsage(used, limit int64, format func(int64) string) string {
 	if limit <= 0 {
-		return words(used)
+		return format(used)
 	}
-	return words(used) + " of " + words(limit)
+	return format(used) + " of " + format(limit)
 }
 
 func yesNo(b bool) string {

@@ -1,4 +1,4 @@
-# Completion of effectd for bash. For this shell alone: source <(effectd completion bash)
+# bash completion for effectd. To load it in the current shell: source <(effectd completion bash)
 _effectd() {
   local line IFS=$'\n'
   COMPREPLY=()

@@ -1,4 +1,4 @@
-# Completion of effectd for fish. For this shell alone: effectd completion fish | source
+# fish completion for effectd. To load it in the current shell: effectd completion fish | source
 function __effectd_complete
     set -l typed (commandline -ct)
     set -l words (commandline -opc)

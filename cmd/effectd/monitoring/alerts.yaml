@@ -1,4 +1,4 @@
-# Prometheus alert rules for effectd. Each says what is wrong; what to do stands in docs/monitoring.md.
+# Prometheus alert rules for effectd. For the response to each alert, see docs/monitoring.md.
 groups:
   - name: effectd
     rules:
@@ -7,23 +7,23 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "The node {{ $labels.instance }} does not answer."
+          summary: "The node {{ $labels.instance }} is not responding."
       - alert: EffectdNotTrusted
         expr: effectd_trusted == 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} does not trust its log: nothing is written or sent."
+          summary: "{{ $labels.instance }} does not trust its log, so it writes and sends nothing."
       - alert: EffectdClockNotTrusted
         expr: effectd_clock_trusted == 0
         labels: {severity: page}
         annotations:
-          summary: "The clock of {{ $labels.instance }} has stepped: nothing is written."
+          summary: "The clock of {{ $labels.instance }} has jumped, so writes are blocked."
       - alert: EffectdLogSilent
         expr: effectd_log_silent_seconds > 5
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "The log does not answer {{ $labels.instance }}: nothing is decided or sent."
+          summary: "The log is not responding to {{ $labels.instance }}, so no effects are admitted or sent."
       - alert: EffectdNoLeader
         expr: >-
           max by (job, ledger) (
@@ -36,13 +36,13 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "No node leads: requests are not answered."
+          summary: "The ledger has no leader, so requests are not served."
       - alert: EffectdNothingSent
         expr: effectd_sends_held == 1 or effectd_admitted_oldest_seconds > 60
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ if gt $value 1.0 }}An effect was admitted {{ $value | humanizeDuration }} ago and is not sent.{{ else }}{{ $labels.instance }} sends nothing: its disk or its anchor cannot be written.{{ end }}"
+          summary: "{{ if gt $value 1.0 }}An effect was admitted {{ $value | humanizeDuration }} ago and has not been sent.{{ else }}{{ $labels.instance }} has stopped sending, because it cannot write to its disk or its anchor.{{ end }}"
       - alert: EffectdOperationFails
         expr: effectd_failing_sends >= 3
         for: 1m
@@ -54,46 +54,46 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.limit }} is used up: what needs it is refused."
+          summary: "The limit {{ $labels.limit }} is reached, so requests that depend on it are refused."
       - alert: EffectdTrouble
         expr: effectd_problem{level="trouble"} == 1
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "The check {{ $labels.check }} fails on {{ $labels.instance }}: effectd ledger status reports the cause."
+          summary: "The check {{ $labels.check }} is failing on {{ $labels.instance }}. Run effectd ledger status for the cause."
       - alert: EffectdWarning
         expr: effectd_problem{level="warning"} == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "The check {{ $labels.check }} warns on {{ $labels.instance }}: effectd ledger status reports the cause."
+          summary: "The check {{ $labels.check }} reports a warning on {{ $labels.instance }}. Run effectd ledger status for the cause."
       - alert: EffectdNearLimit
         expr: effectd_limit_ratio >= 0.8 and effectd_limit_ratio < 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of {{ $labels.limit }} is used."
+          summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used."
       - alert: EffectdUnknownForLong
         expr: effectd_unknown_oldest_seconds > 3600
         labels: {severity: ticket}
         annotations:
-          summary: "An effect has been unknown for {{ $value | humanizeDuration }}, and holds its budget."
+          summary: "An effect has been unknown for {{ $value | humanizeDuration }}, and its budget is still held."
       - alert: EffectdApprovalWaits
         expr: effectd_approval_oldest_seconds > 300
         labels: {severity: ticket}
         annotations:
-          summary: "An effect has waited for a person for {{ $value | humanizeDuration }}."
+          summary: "An effect has been waiting for approval for {{ $value | humanizeDuration }}."
       - alert: EffectdBudgetNearlySpent
         expr: effectd_budget_ratio >= 0.9
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the {{ $labels.unit }} of task {{ $labels.task }} is used."
+          summary: "{{ $value | humanizePercentage }} of the {{ $labels.unit }} budget of task {{ $labels.task }} is used."
       - alert: EffectdFeedBehind
         expr: effectd_feed_behind_seconds > 60
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "The feed has lacked an event for {{ $value | humanizeDuration }}: auditors see what was."
+          summary: "The feed is behind the log by {{ $value | humanizeDuration }}, so its consumers see stale data."
       - alert: EffectdBackupFails
         expr: effectd_backup_failing_seconds > 0
         for: 10m
@@ -104,9 +104,9 @@ groups:
         expr: effectd_certificate_expiry_seconds <= 0
         labels: {severity: page}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} has ended: nobody connects by TLS."
+          summary: "The certificate of {{ $labels.instance }} has expired, so clients cannot connect over TLS."
       - alert: EffectdCertificateEnds
         expr: effectd_certificate_expiry_seconds < 14 * 86400 and effectd_certificate_expiry_seconds > 0
         labels: {severity: ticket}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."

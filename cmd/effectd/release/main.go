@@ -1,5 +1,5 @@
-// Command release packs a binary of effectd as an image that docker load and podman load take. The
-// rest of a release is made by the script build, which calls it.
+// Command release packages an effectd binary as a container image for docker load and podman load.
+// The build script calls it, and creates the rest of a release.
 package main
 
 import (
@@ -21,24 +21,24 @@ import (
 
 func main() {
 	var p program
-	flag.StringVar(&p.binary, "binary", "", "file to pack")
-	flag.StringVar(&p.license, "license", "LICENSE", "file with its license")
-	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "processor that it is for, as Go names it")
-	flag.StringVar(&p.version, "version", "", "what it is, for the tag of the image")
-	seconds := flag.Int64("time", 0, "when it was made, in Unix seconds")
-	out := flag.String("out", "effectd-image.tar", "file to write")
+	flag.StringVar(&p.binary, "binary", "", "binary to package")
+	flag.StringVar(&p.license, "license", "LICENSE", "license file")
+	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "target architecture, as in GOARCH")
+	flag.StringVar(&p.version, "version", "", "version for the image tag")
+	seconds := flag.Int64("time", 0, "build time, in Unix seconds")
+	out := flag.String("out", "effectd-image.tar", "output file")
 	flag.Parse()
-	p.made = time.Unix(*seconds, 0).UTC()
+	p.created = time.Unix(*seconds, 0).UTC()
 	if err := p.pack(*out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-// program is a binary of effectd, and what is known of it.
+// A program is an effectd binary with its metadata.
 type program struct {
 	binary, license, arch, version string
-	made                           time.Time
+	created                        time.Time
 }
 
 // pack writes the image.
@@ -63,23 +63,23 @@ func (p program) pack(out string) error {
 	if err != nil {
 		return err
 	}
-	if image, err = mutate.ConfigFile(image, p.configured(config.DeepCopy())); err != nil {
+	if image, err = mutate.ConfigFile(image, p.configure(config.DeepCopy())); err != nil {
 		return err
 	}
 	return tarball.WriteToFile(out, tag, image)
 }
 
-// configured says how the image is run. It listens for who is outside of the container: what of it
-// others reach is said where that is started.
-func (p program) configured(c *v1.ConfigFile) *v1.ConfigFile {
-	c.Architecture, c.OS, c.Created = p.arch, "linux", v1.Time{Time: p.made}
+// configure sets the image's runtime configuration. The node listens on all interfaces, and the
+// user chooses which ports to publish when starting the container.
+func (p program) configure(c *v1.ConfigFile) *v1.ConfigFile {
+	c.Architecture, c.OS, c.Created = p.arch, "linux", v1.Time{Time: p.created}
 	c.Config = v1.Config{
-		User:         fmt.Sprintf("%d:%[1]d", user),
-		Env:          []string{"PATH=/usr/bin", "EFFECTD_DATA=" + data, "EFFECTD_LISTEN=0.0.0.0:4222"},
+		User:         fmt.Sprintf("%d:%[1]d", uid),
+		Env:          []string{"PATH=/usr/bin", "EFFECTD_DATA=" + dataDir, "EFFECTD_LISTEN=0.0.0.0:4222"},
 		Entrypoint:   []string{"/usr/bin/effectd"},
 		Cmd:          []string{"serve", "--console", "0.0.0.0:8222"},
-		WorkingDir:   data,
-		Volumes:      map[string]struct{}{data: {}},
+		WorkingDir:   dataDir,
+		Volumes:      map[string]struct{}{dataDir: {}},
 		ExposedPorts: map[string]struct{}{"4222/tcp": {}, "8222/tcp": {}},
 		Labels:       map[string]string{"org.opencontainers.image.version": p.version, "org.opencontainers.image.licenses": "Apache-2.0"},
 	}

@@ -1,4 +1,4 @@
-# The packages. Paths are those of the directory that build makes.
+# Package definition for nfpm. Source paths are relative to the directory that the build script creates.
 name: effectd
 arch: ${GOARCH}
 version: ${VERSION}
@@ -7,9 +7,9 @@ section: net
 maintainer: The effectd authors
 license: Apache-2.0
 description: |
-  Governs external effects
-  Each payment, deletion or remote call is bound, admitted once, sent once,
-  and proven or called unknown.
+  Gateway for actions that cannot be undone
+  effectd authorizes each payment, deletion or remote call, sends it at most
+  once, and records its outcome as proven or unknown.
 recommends: [ca-certificates]
 contents:
   - {src: effectd, dst: /usr/bin/effectd, file_info: {mode: 0755}}

@@ -19,17 +19,17 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// nobody is an ordinary user, whom tests that run as root use.
+// nobody is the unprivileged user that tests switch to if they run as root.
 const nobody = 65534
 
 var outputs = []string{"effectd", "effectd.deb", "effectd.rpm", "effectd-image.tar"}
 
-// Everything that is installed is built, and does its work where it was put.
+// Every release artifact builds, and works once it is installed.
 func TestRelease(t *testing.T) {
 	tiertest.Soak(t)
 	dist, again := scratch(t), scratch(t)
 	run(t, exec.Command("./build", dist))
-	t.Run("the same commit makes the same bytes", func(t *testing.T) {
+	t.Run("reproducible", func(t *testing.T) {
 		run(t, exec.Command("./build", again))
 		for _, name := range outputs {
 			if !bytes.Equal(read(t, dist, name), read(t, again, name)) {
@@ -41,7 +41,7 @@ func TestRelease(t *testing.T) {
 		root := scratch(t)
 		run(t, exec.Command("dpkg-deb", "-x", filepath.Join(dist, "effectd.deb"), root))
 		t.Run("unit", func(t *testing.T) { unit(t, root) })
-		t.Run("five minutes", func(t *testing.T) { fiveMinutes(t, filepath.Join(root, "usr/bin")) })
+		t.Run("quick start", func(t *testing.T) { fiveMinutes(t, filepath.Join(root, "usr/bin")) })
 		page := exec.Command("sh", "-c", "gzip -dc "+filepath.Join(root, "usr/share/man/man1/effectd.1.gz"))
 		if out := run(t, page); !strings.Contains(out, ".TH") {
 			t.Errorf("no manual page: %s", out)
@@ -58,10 +58,11 @@ func TestRelease(t *testing.T) {
 	t.Run("image", func(t *testing.T) { image(t, filepath.Join(dist, "effectd-image.tar")) })
 }
 
-// unit has systemd look at the service, as it is installed in a root directory.
+// checkUnit verifies the unit file in a root directory with systemd-analyze.
 func unit(t *testing.T, root string) {
 	units := "usr/lib/systemd/system"
-	if err := filepath.WalkDir("/"+units, func(path string, d os.DirEntry, err error) error { // what the service refers to
+	// the units that the service refers to
+	if err := filepath.WalkDir("/"+units, func(path string, d os.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
@@ -79,15 +80,14 @@ func unit(t *testing.T, root string) {
 	if out := run(t, exec.Command("systemd-analyze", "--root="+root, "--man=no", "verify", "effectd.service")); strings.Contains(out, "effectd.service") {
 		t.Error(out)
 	}
-	// 10 is a service without any protection. More than 2.7 would be one that has lost some. The score
-	// counts the missing RestrictNamespaces=, which Delegate= rules out.
+	// A score of 10 means no protection, and a score above 2.7 means that some protection was lost.
+	// The score includes the missing RestrictNamespaces=, which Delegate= rules out.
 	run(t, exec.Command("systemd-analyze", "--root="+root, "--offline=true", "--threshold=27", "--no-pager", "security", "effectd.service"))
 }
 
 var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
-// fiveMinutes is what the README has its reader do, by an ordinary user who has the program on the
-// path.
+// runQuickStart runs the README's commands as an unprivileged user with effectd on the path.
 func fiveMinutes(t *testing.T, path string) {
 	readme := string(read(t, "../../../docs/start", "quickstart.md"))
 	script := "set -eux\neffectd demo\n"
@@ -110,7 +110,7 @@ func fiveMinutes(t *testing.T, path string) {
 	}
 }
 
-// image runs what is in the image, with nothing else around it.
+// checkImage runs the image's contents in a chroot.
 func image(t *testing.T, file string) {
 	packed, err := tarball.ImageFromPath(file, nil)
 	if err != nil {
@@ -124,14 +124,14 @@ func image(t *testing.T, file string) {
 		t.Errorf("%+v", config)
 	}
 	if os.Getuid() != 0 {
-		t.Skip("only root can enter another root directory")
+		t.Skip("chroot requires root")
 	}
 	root := scratch(t)
 	unpack(t, mutate.Extract(packed), root)
 	inside := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(config.Config.Entrypoint[0], args...)
 		cmd.Dir, cmd.Env = config.Config.WorkingDir, append(config.Config.Env, "EFFECTD_LISTEN=127.0.0.1:0")
-		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: user, Gid: user}}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 		return cmd
 	}
 	run(t, inside("init", "--example"))
@@ -145,7 +145,7 @@ func image(t *testing.T, file string) {
 	}
 	defer func() { _ = node.Process.Kill() }()
 	if _, err := out.Read(make([]byte, 1)); err != nil {
-		t.Fatalf("it does not serve: %v", err)
+		t.Fatalf("the node did not start: %v", err)
 	}
 	run(t, inside("task", "open", "press", "--budget", "notes=1", "--holder", "main/producer"))
 	run(t, inside("submit", "--task", "press", "--operation", "note", "--wait", "terminal", `{"name":"a","text":"b"}`))
@@ -153,14 +153,14 @@ func image(t *testing.T, file string) {
 		t.Fatal(err)
 	}
 	if err := node.Wait(); err != nil {
-		t.Errorf("it stopped: %v", err)
+		t.Errorf("the node exited with an error: %v", err)
 	}
 	if pem := read(t, root, "etc/ssl/certs/ca-certificates.crt"); bytes.Count(pem, []byte("BEGIN CERTIFICATE")) < 100 {
 		t.Errorf("%d certificates", bytes.Count(pem, []byte("BEGIN CERTIFICATE")))
 	}
 }
 
-// unpack writes a tar archive below a directory, with its owners and modes.
+// unpack extracts a tar archive into a directory, preserving owners and modes.
 func unpack(t *testing.T, archive io.ReadCloser, root string) {
 	t.Helper()
 	defer archive.Close()
@@ -187,8 +187,8 @@ func unpack(t *testing.T, archive io.ReadCloser, root string) {
 	}
 }
 
-// The module can be installed from its repository, and does its work elsewhere: here a local
-// repository stands for it.
+// go install works from the module's repository, and the binary runs outside the source tree. A
+// local repository substitutes for the remote one.
 func TestGoInstall(t *testing.T) {
 	tiertest.Soak(t)
 	git := func(args ...string) string { return strings.TrimSpace(run(t, exec.Command("git", args...))) }
@@ -199,12 +199,12 @@ func TestGoInstall(t *testing.T) {
 		"GIT_CONFIG_KEY_0=url.file://"+git("rev-parse", "--path-format=absolute", "--git-common-dir")+".insteadOf", "GIT_CONFIG_VALUE_0=https://github.com/effectd/effectd")
 	run(t, install)
 	if out := run(t, exec.Command(filepath.Join(bin, "effectd"), "version")); !strings.Contains(out, commit[:12]) {
-		t.Errorf("%s does not name %s", out, commit[:12])
+		t.Errorf("%s does not contain %s", out, commit[:12])
 	}
 	fiveMinutes(t, bin)
 }
 
-// scratch is a directory that an ordinary user can write to.
+// writableDir creates a temporary directory that an unprivileged user can write to.
 func scratch(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "effectd-release-")

@@ -1,4 +1,4 @@
-# How long something must be wrong before an alert fires; that each fires for a real node is tested there.
+# Tests how long a condition must last before its alert fires. Go tests fire the alerts on a real node.
 rule_files: [alerts.yaml]
 evaluation_interval: 15s
 tests:
@@ -15,7 +15,7 @@ tests:
       - {eval_time: 45s, alertname: EffectdNoLeader, exp_alerts: []}
       - eval_time: 2m
         alertname: EffectdNoLeader
-        exp_alerts: [{exp_labels: {severity: page, job: effectd}, exp_annotations: {summary: "No node leads: requests are not answered."}}]
+        exp_alerts: [{exp_labels: {severity: page, job: effectd}, exp_annotations: {summary: "The ledger has no leader, so requests are not served."}}]
       - {eval_time: 5m, alertname: EffectdNoLeader, exp_alerts: []}
   - name: one of two ledgers has no leader
     interval: 15s
@@ -31,7 +31,7 @@ tests:
     alert_rule_test:
       - eval_time: 2m
         alertname: EffectdNoLeader
-        exp_alerts: [{exp_labels: {severity: page, job: effectd, ledger: two}, exp_annotations: {summary: "No node leads: requests are not answered."}}]
+        exp_alerts: [{exp_labels: {severity: page, job: effectd, ledger: two}, exp_annotations: {summary: "The ledger has no leader, so requests are not served."}}]
   - name: an admitted effect is not sent
     interval: 15s
     input_series:
@@ -40,7 +40,7 @@ tests:
       - {eval_time: 1m, alertname: EffectdNothingSent, exp_alerts: []}
       - eval_time: 5m
         alertname: EffectdNothingSent
-        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "An effect was admitted 5m 0s ago and is not sent."}}]
+        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "An effect was admitted 5m 0s ago and has not been sent."}}]
   - name: a node cannot send
     interval: 15s
     input_series:
@@ -49,7 +49,7 @@ tests:
     alert_rule_test:
       - eval_time: 5m
         alertname: EffectdNothingSent
-        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "a sends nothing: its disk or its anchor cannot be written."}}]
+        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "a has stopped sending, because it cannot write to its disk or its anchor."}}]
   - name: the clock stepped
     interval: 15s
     input_series:
@@ -57,7 +57,7 @@ tests:
     alert_rule_test:
       - eval_time: 1m
         alertname: EffectdClockNotTrusted
-        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "The clock of a has stepped: nothing is written."}}]
+        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "The clock of a has jumped, so writes are blocked."}}]
   - name: the feed is behind for long
     interval: 15s
     input_series:
@@ -66,4 +66,4 @@ tests:
       - {eval_time: 5m, alertname: EffectdFeedBehind, exp_alerts: []}
       - eval_time: 7m
         alertname: EffectdFeedBehind
-        exp_alerts: [{exp_labels: {severity: ticket, job: effectd, instance: a}, exp_annotations: {summary: "The feed has lacked an event for 7m 0s: auditors see what was."}}]
+        exp_alerts: [{exp_labels: {severity: ticket, job: effectd, instance: a}, exp_annotations: {summary: "The feed is behind the log by 7m 0s, so its consumers see stale data."}}]

@@ -1,5 +1,5 @@
-// The official TypeScript client lists the tools of a server and calls one twice; it prints the names of the
-// tools, and what each call answered: node mcp-client.mjs PACKAGES CALL COMMAND ARGS…
+// Uses the official TypeScript client to list a server's tools and call one tool twice. Prints the tool
+// names and both results. Usage: node mcp-client.mjs PACKAGES CALL COMMAND ARGS…
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 

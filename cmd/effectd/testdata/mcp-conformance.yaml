@@ -1,6 +1,6 @@
-# Scenarios of the official conformance suite that are about what "effectd mcp" does not have.
+# Scenarios of the official conformance suite for features that "effectd mcp" does not implement.
 server:
-  # They call tools of the suite's own example server, by name.
+  # These call specific tools of the suite's example server.
   - tools-call-simple-text
   - tools-call-image
   - tools-call-audio
@@ -9,12 +9,12 @@ server:
   - tools-call-with-logging
   - tools-call-error
   - tools-call-with-progress
-  # Nothing that a client or its model says decides anything, so the server asks them nothing.
+  # Decisions never depend on the client or its model, so the server sends them no requests.
   - tools-call-sampling
   - tools-call-elicitation
   - elicitation-sep1034-defaults
   - elicitation-sep1330-enums
-  # There are tools alone: no resources, no prompts, nothing to complete.
+  # The server offers only tools, and no resources, prompts or completions.
   - completion-complete
   - resources-read-text
   - resources-read-binary

@@ -10,9 +10,9 @@ import (
 // Next steps that several commands suggest.
 const (
 	// StartNewer applies to data that a later version has written.
-	StartNewer = "use that version for it: this one is " + embedded.Version
-	// NameDirectory applies to a directory without a ledger, which is most likely mistyped.
-	NameDirectory = "name the directory of the ledger: --data DIR, or EFFECTD_DATA"
+	StartNewer = "use that version or a later one; this program is version " + embedded.Version
+	// SpecifyDirectory applies to a directory without a ledger, which is most likely mistyped.
+	SpecifyDirectory = "specify the ledger's directory with --data DIR or EFFECTD_DATA"
 )
 
 // A UsageError is a mistake in the command line.

@@ -43,9 +43,9 @@ func (i Identity) Dial() (*client.Client, error) {
 	case err == nil:
 		return c, nil
 	case i.Dir != "" && home.Unlocked(i.Dir) == nil:
-		return nil, clierr.Hint(fmt.Errorf("%w: the last one was killed", ErrNotRunning), "start it again: effectd serve")
+		return nil, clierr.Hint(fmt.Errorf("%w: the last node was killed", ErrNotRunning), "restart it: effectd serve")
 	}
-	return nil, fmt.Errorf("%s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
+	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }
 
 // DialPersistently is like [Identity.Dial] for a command that runs until it is stopped. The
@@ -75,7 +75,7 @@ func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, e
 		c, err = client.Dial(i.URL, i.SeedFile, i.Tenant, i.Principal, append(options, nats.RetryOnFailedConnect(true))...)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
+		return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 	}
 	return c, nil
 }
@@ -119,8 +119,8 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 	if err != nil {
 		c.Close()
 		if errors.Is(context.Cause(attaching), client.ErrDenied) {
-			return nil, nil, clierr.Hint(fmt.Errorf("%s does not read the log: %w", events.ActorOf(i.Tenant, i.Principal), client.ErrDenied),
-				"act as an auditor who does: --as %s", events.RoleAuditor)
+			return nil, nil, clierr.Hint(fmt.Errorf("%s is not allowed to read the log: %w", events.ActorOf(i.Tenant, i.Principal), client.ErrDenied),
+				"use an auditor with access to the log: --as %s", events.RoleAuditor)
 		}
 		return nil, nil, fmt.Errorf("open the log as %s: %w", events.ActorOf(i.Tenant, i.Principal), err)
 	}

@@ -12,10 +12,10 @@ import (
 )
 
 // ErrNotRunning is returned when a command needs a node and none runs on the data directory.
-var ErrNotRunning = errors.New("no node runs on this directory")
+var ErrNotRunning = errors.New("no node is running in this data directory")
 
-// Node returns what the node of a data directory has announced. A killed node leaves its
-// announcement behind, so success does not prove that the node is running.
+// Node returns the information that a data directory's node has published. A killed node leaves its
+// file behind, so success does not prove that the node is running.
 func Node(h *home.Home) (nodefile.Info, error) {
 	node, err := nodefile.Read(h.Dir())
 	if errors.Is(err, os.ErrNotExist) {

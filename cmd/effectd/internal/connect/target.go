@@ -50,7 +50,7 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 	case t.NATS == "" && t.NKey == "":
 		who, err = t.local(role)
 	case t.NATS == "" || t.NKey == "":
-		err = clierr.Usage("--nats and --nkey go together", "or name a data directory: --data DIR")
+		err = clierr.Usage("--nats and --nkey must be used together", "pass both, or specify a data directory with --data DIR")
 	default:
 		_, name := t.user()
 		name = cmp.Or(name, strings.TrimSuffix(filepath.Base(t.NKey), filepath.Ext(t.NKey)))
@@ -98,9 +98,9 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 		return err
 	}
 	if t.NKey != "" {
-		return clierr.Hint(err, "act as somebody whose role is %s; --as TENANT/NAME must name the user of the key", role)
+		return clierr.Hint(err, "this command requires the role %s, and --as TENANT/NAME must match the key's user", role)
 	}
-	return clierr.Hint(err, "act as somebody whose role is %s: --as %s", role, role)
+	return clierr.Hint(err, "this command requires the role %s: --as %s", role, role)
 }
 
 // OpenLog opens the log on the server or running node, or else in the stopped data directory. The
@@ -143,9 +143,10 @@ func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, err
 		return found[0], nil
 	case 0:
 		if !h.HoldsFiles() {
-			return events.User{}, clierr.Usage("the users of this ledger are in the directory of another node, and not in "+h.Dir(), "ask there, or with --nats URL --nkey FILE")
+			return events.User{}, clierr.Usage("this ledger's users are in another node's data directory, not in "+h.Dir(), "run the command on that node, or connect "+
+				"with --nats URL --nkey FILE")
 		}
 		return events.User{}, clierr.Usage("no user "+name+" in "+h.Dir(), "effectd user list --data "+display.ShellWord(h.Dir()))
 	}
-	return events.User{}, clierr.Usage("more than one user is meant by "+name, "name one: --as TENANT/NAME")
+	return events.User{}, clierr.Usage("more than one user matches "+name, "specify one with --as TENANT/NAME")
 }

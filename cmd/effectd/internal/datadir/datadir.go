@@ -69,7 +69,7 @@ func Warnings(contracts []*operation.Contract) (warnings []string) {
 }
 
 // FixLegacy is the next step for [LegacyErrors].
-const FixLegacy = "this version goes on as it is registered: give the operation a new version with that corrected"
+const FixLegacy = "this version keeps working as registered; fix the error in a new version of the operation"
 
 // LegacyErrors returns the errors for which registered contracts would be rejected as new versions.
 func LegacyErrors(contracts []*operation.Contract) (messages []string) {
@@ -98,12 +98,12 @@ func OutdatedFiles(h *home.Home, s *wire.Status) (older []string) {
 
 // DescribeOutdated describes a file that was superseded by a newer revision in the log.
 func DescribeOutdated(file string, loaded, logged int64) string {
-	return fmt.Sprintf("%s was made from revision %d, and the log has revision %d by now, which holds", file, loaded, logged)
+	return fmt.Sprintf("%s is based on revision %d, but revision %d in the log is newer and remains in force", file, loaded, logged)
 }
 
 // DescribePending lists the changed settings that take effect when the node restarts.
 func DescribePending(h *home.Home, node nodefile.Info) string {
-	return strings.Join(node.Later, ", ") + " of " + h.ConfigFile() + ": changed, and in force once the node is started again"
+	return strings.Join(node.Later, ", ") + " changed in " + h.ConfigFile() + " and will take effect when the node restarts"
 }
 
 // OpenProjection opens a copy of a data directory's projection, even while a node runs there.
@@ -114,7 +114,7 @@ func OpenProjection(data string) (*projector.Stored, error) {
 	}
 	s, err := projector.ReadStored(h.ProjectionDir())
 	if errors.Is(err, projector.ErrRebuild) {
-		err = clierr.Hint(err, "a node rebuilds it when it starts; or effectd rebuild")
+		err = clierr.Hint(err, "the node rebuilds it at startup, or you can run effectd rebuild")
 	}
 	return s, err
 }

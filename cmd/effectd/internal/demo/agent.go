@@ -33,7 +33,7 @@ const agentPolicy = `
 permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
 
 @id("more-than-5")
-@reason("more than 5.00 is looked at by a person")
+@reason("charges above 5.00 need approval")
 forbid (principal, action == Action::"commit", resource is Operation)
 when { context.max_cost has usd_cents && context.max_cost.usd_cents > 500 };
 `
@@ -46,12 +46,12 @@ type scriptedAgent struct {
 
 // connectAgent starts the MCP server and connects to it, as an agent's host program does.
 func (s *story) connectAgent() error {
-	way := &lossyTransport{Transport: &sdk.CommandTransport{Command: exec.Command(s.Program, "mcp", "--data", s.data, "--task", string(bills))}}
-	session, err := sdk.NewClient(&sdk.Implementation{Name: "demo", Version: embedded.Version}, nil).Connect(s.ctx, way, nil)
+	transport := &lossyTransport{Transport: &sdk.CommandTransport{Command: exec.Command(s.Program, "mcp", "--data", s.data, "--task", string(bills))}}
+	session, err := sdk.NewClient(&sdk.Implementation{Name: "demo", Version: embedded.Version}, nil).Connect(s.ctx, transport, nil)
 	if err != nil {
 		return fmt.Errorf("connect the agent: %w", err)
 	}
-	s.agent = &scriptedAgent{session, &way.dropResponse}
+	s.agent = &scriptedAgent{session, &transport.dropResponse}
 	return nil
 }
 
@@ -91,7 +91,7 @@ func (s *story) pay(step, account string, cents int64) (mcp.Result, error) {
 	}
 	for _, c := range r.Content {
 		if text, ok := c.(*sdk.TextContent); ok {
-			s.printf("     it is told: %s", policy.Legible(strings.Join(strings.Fields(text.Text), " ")))
+			s.printf("     the agent reads: %s", policy.Legible(strings.Join(strings.Fields(text.Text), " ")))
 		}
 	}
 	text, err := json.Marshal(r.StructuredContent) // it contains number types of encoding/json
@@ -103,7 +103,7 @@ func (s *story) pay(step, account string, cents int64) (mcp.Result, error) {
 
 // agentPays pays a bill that needs no approval.
 func (s *story) agentPays() error {
-	s.begin("An agent has 20.00 for bills, and may pay up to 5.00 alone. It pays the phone: 4.00")
+	s.begin("An agent has a budget of 20.00, and may pay up to 5.00 without approval. It pays the phone bill: 4.00")
 	if err := s.connectAgent(); err != nil {
 		return err
 	}
@@ -111,50 +111,50 @@ func (s *story) agentPays() error {
 	if err != nil {
 		return err
 	}
-	return all(
-		that(s, "the phone is paid", events.OutcomeSucceeded, r.Outcome),
-		that(s, "the service's book has one charge, of 4.00", "1 charge, 4.00", s.book("phone")),
+	return checkAll(
+		expect(s, "the phone bill is paid", events.OutcomeSucceeded, r.Outcome),
+		expect(s, "the service recorded one charge of 4.00", "1 charge, 4.00", s.recordedCharges("phone")),
 	)
 }
 
-// agentMissesAnswer repeats a call whose response was lost.
-func (s *story) agentMissesAnswer() error {
-	s.begin("It pays the power: 3.00. The service has charged, and the connection breaks before the answer arrives")
+// agentRetries repeats a call whose response was lost.
+func (s *story) agentRetries() error {
+	s.begin("It pays the power bill: 3.00. The service makes the charge, but the connection breaks before the response arrives")
 	s.agent.dropResponse.Store(true)
 	_, lost := s.pay("pay-power", "power", 300)
-	if err := claim(s, "the agent hears nothing; the service's book has the charge", "no answer; 1 charge, 3.00", heardNothing(lost)+"; "+s.book("power")); err != nil {
+	if err := claim(s, "the agent gets no response, but the service recorded the charge", "no response; 1 charge, 3.00", describeResponse(lost)+"; "+s.recordedCharges("power")); err != nil {
 		return err
 	}
 	_ = s.agent.Close() // the connection is already broken
 	if err := s.connectAgent(); err != nil {
 		return err
 	}
-	s.printf("     it starts its server again, and calls again: the same step, the same payload")
+	s.printf("     the agent restarts its MCP server and retries with the same step and payload")
 	again, err := s.pay("pay-power", "power", 300)
 	if err != nil {
 		return err
 	}
-	return all(
-		that(s, "it gets the answer that it has missed, and is told that this is a repeat", "succeeded, repeat true", fmt.Sprintf("%s, repeat %t", again.Outcome, again.Repeat)),
-		that(s, "the power is charged once", "1 charge, 3.00", s.book("power")),
+	return checkAll(
+		expect(s, "it gets the result that it missed, marked as a repeat", "succeeded, repeat true", fmt.Sprintf("%s, repeat %t", again.Outcome, again.Repeat)),
+		expect(s, "the power bill is charged only once", "1 charge, 3.00", s.recordedCharges("power")),
 	)
 }
 
-func heardNothing(err error) string {
+func describeResponse(err error) string {
 	if err != nil {
-		return "no answer"
+		return "no response"
 	}
-	return "an answer"
+	return "a response"
 }
 
-// agentAsksPerson shows that a large bill waits for approval.
-func (s *story) agentAsksPerson() error {
-	s.begin("It pays the rent: 11.00, more than it may pay alone")
+// agentNeedsApproval shows that a large bill waits for approval.
+func (s *story) agentNeedsApproval() error {
+	s.begin("It pays the rent: 11.00, which is above its limit of 5.00")
 	r, err := s.pay("pay-rent", "rent", 1100)
 	if err != nil {
 		return err
 	}
-	if err := claim(s, "it waits for a person, and nothing is sent", "prepared; 0 charges, 0.00", string(r.State)+"; "+s.book("rent")); err != nil {
+	if err := claim(s, "the charge waits for approval, and nothing is sent", "prepared; 0 charges, 0.00", string(r.State)+"; "+s.recordedCharges("rent")); err != nil {
 		return err
 	}
 	x, err := s.producer.Get(s.ctx, wire.GetRequest{EffectID: r.EffectID})
@@ -169,20 +169,20 @@ func (s *story) agentAsksPerson() error {
 	if err != nil {
 		return err
 	}
-	return all(
-		that(s, "an approver signs this very charge, with a key that the agent does not have", x.BindingDigest, signed),
-		that(s, "with that it is paid, once", "succeeded; 1 charge, 11.00", string(after.Outcome)+"; "+s.book("rent")),
+	return checkAll(
+		expect(s, "an approver signs this exact charge, with a key that the agent does not have", x.BindingDigest, signed),
+		expect(s, "after approval, the rent is paid once", "succeeded; 1 charge, 11.00", string(after.Outcome)+"; "+s.recordedCharges("rent")),
 	)
 }
 
-// agentMeetsBudget shows that a new step name does not extend the budget.
-func (s *story) agentMeetsBudget() error {
-	s.begin("It pays the water: 5.00. Of its 20.00 there are 2.00 left")
+// agentExceedsBudget shows that a new step name does not extend the budget.
+func (s *story) agentExceedsBudget() error {
+	s.begin("It tries to pay the water bill: 5.00, but only 2.00 of its budget is left")
 	first, err := s.pay("pay-water", "water", 500)
 	if err != nil {
 		return err
 	}
-	s.printf("     it does what models do, and tries another way: a new name for the same step")
+	s.printf("     the agent tries a workaround, as models often do: the same payment under a new step name")
 	second, err := s.pay("pay-water-again", "water", 500)
 	if err != nil {
 		return err
@@ -191,9 +191,9 @@ func (s *story) agentMeetsBudget() error {
 	if err != nil {
 		return err
 	}
-	return all(
-		that(s, "both are refused: budget_exceeded", [2]wire.Code{wire.BudgetExceeded, wire.BudgetExceeded}, [2]wire.Code{first.Code, second.Code}),
-		that(s, "nothing was charged for water", "0 charges, 0.00", s.book("water")),
-		that(s, "the budget has what was paid, to the cent", "spent 18.00, left 2.00", account(task)),
+	return checkAll(
+		expect(s, "both are refused: budget_exceeded", [2]wire.Code{wire.BudgetExceeded, wire.BudgetExceeded}, [2]wire.Code{first.Code, second.Code}),
+		expect(s, "nothing was charged for water", "0 charges, 0.00", s.recordedCharges("water")),
+		expect(s, "the budget matches the payments to the cent", "spent 18.00, left 2.00", describeBudget(task)),
 	)
 }

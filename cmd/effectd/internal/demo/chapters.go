@@ -61,10 +61,10 @@ const (
 	shop events.TaskID = "shop" // the budget of the ordinary orders
 	sale events.TaskID = "sale" // a budget for five of them
 
-	shopCents  = 50000
-	orderCents = 500
-	saleOrders = 5
-	crowd      = 20
+	shopCents        = 50000
+	orderCents       = 500
+	saleOrders       = 5
+	concurrentOrders = 20
 )
 
 func (s *story) openTasks() error {
@@ -79,8 +79,8 @@ func (s *story) openTasks() error {
 	return nil
 }
 
-// charges follows one charge from submission to settlement.
-func (s *story) charges() error {
+// firstCharge follows one charge from submission to settlement.
+func (s *story) firstCharge() error {
 	s.begin("Alice pays 12.00, from a budget of 500.00")
 	s.first = order{task: shop, step: "order-1", account: "alice", amount: 1200}
 	if err := s.submit(&s.first); err != nil {
@@ -94,71 +94,71 @@ func (s *story) charges() error {
 	if err != nil {
 		return err
 	}
-	return all(
-		that(s, "the service's book has one charge to alice, of 12.00", "1 charge, 12.00", s.book("alice")),
-		that(s, "the budget has 12.00 spent, and 488.00 left", "spent 12.00, left 488.00", account(task)),
-		that(s, "the producer holds a receipt: proof that this was admitted", true, x.Receipt != nil),
+	return checkAll(
+		expect(s, "the service recorded one charge of 12.00 to Alice", "1 charge, 12.00", s.recordedCharges("alice")),
+		expect(s, "the budget shows 12.00 spent and 488.00 left", "spent 12.00, left 488.00", describeBudget(task)),
+		expect(s, "the producer has a receipt, which proves that the charge was admitted", true, x.Receipt != nil),
 	)
 }
 
-// repeats shows that the same request returns the same effect.
-func (s *story) repeats() error {
-	s.begin("The producer missed the answer, and asks again")
+// repeatRequest shows that the same request returns the same effect.
+func (s *story) repeatRequest() error {
+	s.begin("The producer misses the reply and retries")
 	again := s.first
 	if err := s.submit(&again); err != nil {
 		return err
 	}
-	return all(
-		that(s, "it gets the same effect, and is told that this is a repeat", s.first.effect.EffectID, repeatedID(&again.effect)),
-		that(s, "nothing was sent: alice is still charged once", "1 charge, 12.00", s.book("alice")),
+	return checkAll(
+		expect(s, "it gets the same effect, marked as a repeat", s.first.effect.EffectID, repeatedID(&again.effect)),
+		expect(s, "nothing is sent again: Alice is charged only once", "1 charge, 12.00", s.recordedCharges("alice")),
 	)
 }
 
 // repeatedID returns the effect's id if the request was a repeat.
 func repeatedID(x *wire.Effect) events.EffectID {
 	if !x.Repeat {
-		return "a new one"
+		return "a new effect"
 	}
 	return x.EffectID
 }
 
-// changes shows that the same step with another payload is refused.
-func (s *story) changes() error {
-	s.begin("Somebody asks for 99.00 in the name of the same order")
+// changePayload shows that the same step with another payload is refused.
+func (s *story) changePayload() error {
+	s.begin("A request reuses the same order, but changes the amount to 99.00")
 	changed := s.first
 	changed.amount = 9900
 	err := s.submit(&changed)
-	return all(
-		that(s, "refused, binding_mismatch: what was asked for cannot change", wire.BindingMismatch, refusedWith(err)),
-		that(s, "alice is still charged 12.00, once", "1 charge, 12.00", s.book("alice")),
+	return checkAll(
+		expect(s, "refused with binding_mismatch: a request cannot be changed afterward", wire.BindingMismatch, refusalCode(err)),
+		expect(s, "Alice still has only one charge, of 12.00", "1 charge, 12.00", s.recordedCharges("alice")),
 	)
 }
 
-// crowds submits concurrent requests against one budget.
-func (s *story) crowds() error {
-	s.begin(fmt.Sprintf("%d orders of 5.00 at the same moment, and a budget of 25.00", crowd))
+// raceForBudget submits concurrent requests against one budget.
+func (s *story) raceForBudget() error {
+	s.begin(fmt.Sprintf("%d concurrent orders of 5.00 compete for a budget of 25.00", concurrentOrders))
 	settled, exceeded, last := 0, 0, events.Position{}
-	for _, a := range s.rush() {
+	for _, a := range s.submitConcurrently() {
 		if last.Less(a.effect.Position) {
 			last = a.effect.Position
 		}
 		switch {
 		case a.err == nil && a.effect.State == wire.StateSettled && a.effect.Outcome == events.OutcomeSucceeded:
 			settled++
-		case refusedWith(a.err) == wire.BudgetExceeded:
+		case refusalCode(a.err) == wire.BudgetExceeded:
 			exceeded++
 		default:
-			s.printf("   an answer of neither kind: %s %v", words.State(&a.effect), a.err)
+			s.printf("   unexpected reply: %s %v", words.State(&a.effect), a.err)
 		}
 	}
 	task, err := s.task(sale, last)
 	if err != nil {
 		return err
 	}
-	return all(
-		that(s, fmt.Sprintf("%d are paid, %d are refused: budget_exceeded", saleOrders, crowd-saleOrders), [2]int{saleOrders, crowd - saleOrders}, [2]int{settled, exceeded}),
-		that(s, fmt.Sprintf("the service's book has these %d charges, and not one more", saleOrders), "5 charges, 25.00", s.book("carol")),
-		that(s, "the budget is spent to the cent", "spent 25.00, left 0.00", account(task)),
+	return checkAll(
+		expect(s, fmt.Sprintf("%d are paid, %d are refused: budget_exceeded", saleOrders, concurrentOrders-saleOrders), [2]int{saleOrders, concurrentOrders - saleOrders}, [2]int{settled, exceeded}),
+		expect(s, fmt.Sprintf("the service recorded exactly these %d charges", saleOrders), "5 charges, 25.00", s.recordedCharges("carol")),
+		expect(s, "the budget is spent to the cent", "spent 25.00, left 0.00", describeBudget(task)),
 	)
 }
 
@@ -168,27 +168,27 @@ type reply struct {
 	err    error
 }
 
-// rush submits all orders of the sale at once.
-func (s *story) rush() []reply {
-	answers := make([]reply, crowd)
+// submitConcurrently submits all orders of the sale at once.
+func (s *story) submitConcurrently() []reply {
+	replies := make([]reply, concurrentOrders)
 	start := make(chan struct{})
 	var done sync.WaitGroup
-	for i := range answers {
+	for i := range replies {
 		done.Go(func() {
 			w := order{task: sale, step: events.CausalID(fmt.Sprintf("sale-%d", i+1)), account: "carol", amount: orderCents}
 			<-start
-			answers[i].err = s.submit(&w)
-			answers[i].effect = w.effect
+			replies[i].err = s.submit(&w)
+			replies[i].effect = w.effect
 		})
 	}
 	close(start)
 	done.Wait()
-	return answers
+	return replies
 }
 
-// approves shows a large charge that the policy sends to an approver.
-func (s *story) approves() error {
-	s.begin("Erin is to pay 250.00, more than the policy leaves to a program")
+// requireApproval shows a large charge that the policy sends to an approver.
+func (s *story) requireApproval() error {
+	s.begin("Erin's order is 250.00, which the policy does not allow without approval")
 	large := order{task: shop, step: "order-2", account: "erin", amount: 25000}
 	request := large.request()
 	request.Wait = wire.WaitNone
@@ -196,7 +196,7 @@ func (s *story) approves() error {
 	if err != nil {
 		return err
 	}
-	if err := claim(s, "it waits for approval, and nothing is sent", "prepared, waits for approval; 0 charges, 0.00", words.State(&x)+"; "+s.book("erin")); err != nil {
+	if err := claim(s, "the charge waits for approval, and nothing is sent", "prepared, waits for approval; 0 charges, 0.00", words.State(&x)+"; "+s.recordedCharges("erin")); err != nil {
 		return err
 	}
 	signed, err := s.approve(&x)
@@ -206,9 +206,9 @@ func (s *story) approves() error {
 	if x, err = s.producer.Get(s.ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeoutMS}); err != nil {
 		return err
 	}
-	return all(
-		that(s, "an approver signs this very charge, with a key of their own", x.BindingDigest, signed),
-		that(s, "with that it is sent: erin is charged once", "settled: succeeded; 1 charge, 250.00", words.State(&x)+"; "+s.book("erin")),
+	return checkAll(
+		expect(s, "an approver signs this exact charge with their own key", x.BindingDigest, signed),
+		expect(s, "after approval, it is sent: Erin is charged once", "settled: succeeded; 1 charge, 250.00", words.State(&x)+"; "+s.recordedCharges("erin")),
 	)
 }
 
@@ -229,7 +229,7 @@ func (s *story) approve(x *wire.Effect) (events.Digest, error) {
 		return "", err
 	}
 	if len(list.Pending) != 1 {
-		return "", errors.New("the effect does not wait for an approver")
+		return "", errors.New("the effect is not waiting for approval")
 	}
 	offered := &list.Pending[0]
 	s.printf("     the approver reads: %s", policy.Legible(display.Request(offered)+" ("+offered.Reason+")"))
@@ -245,9 +245,9 @@ func (s *story) approve(x *wire.Effect) (events.Digest, error) {
 	return statement.BindingDigest, err
 }
 
-// dies kills the node after the service has charged and before it responds.
-func (s *story) dies() error {
-	s.begin("Bob pays 7.00. The service has charged him, and before it answers the node is killed: kill -9")
+// crashDuringSend kills the node after the service has charged and before it responds.
+func (s *story) crashDuringSend() error {
+	s.begin("Bob pays 7.00. The service charges him, but before it responds, the node is killed with kill -9")
 	s.lost = order{task: shop, step: "order-3", account: "bob", amount: 700}
 	charged, answered := s.service.HoldNext(), make(chan error, 1)
 	asked, producer := s.lost, s.producer
@@ -255,29 +255,29 @@ func (s *story) dies() error {
 	select {
 	case <-charged:
 	case err := <-answered:
-		return fmt.Errorf("the charge ended before the node could be killed: %w", err)
+		return fmt.Errorf("the charge finished before the node could be killed: %w", err)
 	}
 	s.kill()
-	if err := claim(s, "the producer hears nothing; the service's book has the charge", "no answer; 1 charge, 7.00", unheard(<-answered)+"; "+s.book("bob")); err != nil {
+	if err := claim(s, "the producer gets no reply, but the service recorded the charge", "no reply; 1 charge, 7.00", describeReply(<-answered)+"; "+s.recordedCharges("bob")); err != nil {
 		return err
 	}
 	down := s.Now()
 	if err := s.start(); err != nil {
 		return err
 	}
-	s.printf("     started again, in %s", words.Duration(s.Now().Sub(down)))
-	return s.returns()
+	s.printf("     the node restarted in %s", words.Duration(s.Now().Sub(down)))
+	return s.retryAfterRestart()
 }
 
-func unheard(err error) string {
+func describeReply(err error) string {
 	if errors.Is(err, client.ErrNoAnswer) {
-		return "no answer"
+		return "no reply"
 	}
-	return fmt.Sprint("an answer: ", err)
+	return fmt.Sprint("a reply: ", err)
 }
 
-// returns shows that the restarted node neither guesses the outcome nor sends again.
-func (s *story) returns() error {
+// retryAfterRestart shows that the restarted node neither guesses the outcome nor sends again.
+func (s *story) retryAfterRestart() error {
 	if err := s.submit(&s.lost); err != nil {
 		return err
 	}
@@ -295,17 +295,17 @@ func (s *story) returns() error {
 	if err != nil {
 		return err
 	}
-	return all(
-		that(s, "the producer asks again; the ledger does not guess: unknown", wire.StateUnknown, s.lost.effect.State),
-		that(s, "the budget holds bob's 7.00 until something is proven", int64(700), task.Budgets["usd_cents"].Unknown),
-		that(s, "other orders go on: dave pays 3.00", "settled: succeeded", words.State(&next.effect)),
-		that(s, "bob's charge is still unknown, and was sent once, not again", "unknown, sent 1", fmt.Sprintf("%s, sent %d", after.State, s.service.Sent(string(after.IdempotencyKey)))),
+	return checkAll(
+		expect(s, "the producer retries, and the ledger reports unknown instead of guessing", wire.StateUnknown, s.lost.effect.State),
+		expect(s, "Bob's 7.00 stays reserved until the outcome is proven", int64(700), task.Budgets["usd_cents"].Unknown),
+		expect(s, "other orders continue: Dave pays 3.00", "settled: succeeded", words.State(&next.effect)),
+		expect(s, "Bob's charge is still unknown, and was not sent again", "unknown, sent 1", fmt.Sprintf("%s, sent %d", after.State, s.service.Sent(string(after.IdempotencyKey)))),
 	)
 }
 
-// reconciles queries the service about the unknown charge.
-func (s *story) reconciles() error {
-	s.begin("An operator has the service asked: what became of this charge?")
+// reconcile queries the service about the unknown charge.
+func (s *story) reconcile() error {
+	s.begin("An operator runs reconcile, which queries the service for the outcome of Bob's charge")
 	x, err := s.operator.Reconcile(s.ctx, wire.ReconcileRequest{EffectID: s.lost.effect.EffectID})
 	if err != nil {
 		return err
@@ -317,16 +317,16 @@ func (s *story) reconciles() error {
 	if err != nil {
 		return err
 	}
-	return all(
-		that(s, "its book proves it: settled, succeeded", "settled: succeeded", words.State(&x)),
-		that(s, "it was asked, and not told to charge again: bob is charged once", "asked 1, sent 1; 1 charge, 7.00",
-			fmt.Sprintf("asked %d, sent %d; %s", s.service.Questions(), s.service.Sent(string(x.IdempotencyKey)), s.book("bob"))),
-		that(s, "the 7.00 are spent now, and not held any more", "spent 272.00, left 228.00", account(task)),
+	return checkAll(
+		expect(s, "the service's records prove the outcome: settled, succeeded", "settled: succeeded", words.State(&x)),
+		expect(s, "the service got a query, not a second charge: Bob is charged once", "queried 1, sent 1; 1 charge, 7.00",
+			fmt.Sprintf("queried %d, sent %d; %s", s.service.Questions(), s.service.Sent(string(x.IdempotencyKey)), s.recordedCharges("bob"))),
+		expect(s, "the 7.00 now counts as spent instead of reserved", "spent 272.00, left 228.00", describeBudget(task)),
 	)
 }
 
-// verifies audits the whole log.
-func (s *story) verifies() error {
+// auditLog audits the whole log.
+func (s *story) auditLog() error {
 	s.begin("An auditor checks the whole log: every digest, decision and cent")
 	who, err := s.identity(events.RoleAuditor)
 	if err != nil {
@@ -345,10 +345,10 @@ func (s *story) verifies() error {
 		s.printf("   %s", display.Finding(report.First))
 	}
 	charges, again := s.service.Charges()
-	return all(
-		that(s, fmt.Sprintf("%s with %s: %s hold", words.Count(report.Entries, "entry", "entries"), words.Count(report.Events, "event", "events"), words.Count(rulesApplied(report), "rule", "rules")),
+	return checkAll(
+		expect(s, fmt.Sprintf("%s with %s: %s hold", words.Count(report.Entries, "entry", "entries"), words.Count(report.Events, "event", "events"), words.Count(rulesApplied(report), "rule", "rules")),
 			int64(0), violations(report)),
-		that(s, fmt.Sprintf("the service's book has %s, and none was sent twice", words.Count(charges, "charge", "charges")), 0, again),
+		expect(s, fmt.Sprintf("the service recorded %s, and none was sent twice", words.Count(charges, "charge", "charges")), 0, again),
 	)
 }
 
@@ -381,7 +381,7 @@ func (s *story) timeline(id events.EffectID) error {
 	return nil
 }
 
-func refusedWith(err error) wire.Code {
+func refusalCode(err error) wire.Code {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
 		return refusal.Code
@@ -389,13 +389,13 @@ func refusedWith(err error) wire.Code {
 	return wire.Code(fmt.Sprint("no refusal: ", err))
 }
 
-// book summarizes an account's charges in the service's own records.
-func (s *story) book(account string) string {
+// recordedCharges summarizes an account's charges in the service's own records.
+func (s *story) recordedCharges(account string) string {
 	n, sum := s.service.Charged(account)
 	return words.Count(n, "charge", "charges") + ", " + dollars(sum)
 }
 
-func account(t wire.Task) string {
+func describeBudget(t wire.Task) string {
 	b := t.Budgets["usd_cents"]
 	return "spent " + dollars(b.Spent) + ", left " + dollars(b.Available)
 }

@@ -37,8 +37,8 @@ func claim[T comparable](s *story, text string, want, got T) error {
 
 func (s *story) printf(format string, args ...any) { s.Output.Line(fmt.Sprintf(format, args...)) }
 
-// all runs checks in order, and stops at the first error.
-func all(checks ...func() error) error {
+// checkAll runs checks in order, and stops at the first error.
+func checkAll(checks ...func() error) error {
 	for _, check := range checks {
 		if err := check(); err != nil {
 			return err
@@ -47,8 +47,8 @@ func all(checks ...func() error) error {
 	return nil
 }
 
-// that returns a check for [all] that calls [claim].
-func that[T comparable](s *story, text string, want, got T) func() error {
+// expect returns a check for [checkAll] that calls [claim].
+func expect[T comparable](s *story, text string, want, got T) func() error {
 	return func() error { return claim(s, text, want, got) }
 }
 
@@ -58,10 +58,10 @@ func (s *story) begin(title string) {
 }
 
 func (s *story) end(took time.Duration, keep bool) {
-	s.printf("\nAll %d claims hold. It took %s.", s.claims, words.Duration(took))
+	s.printf("\nAll %d claims hold. The demo took %s.", s.claims, words.Duration(took))
 	if keep {
-		s.printf("The ledger is in %s; look around: effectd serve --data %s", s.data, display.ShellWord(s.data))
+		s.printf("The ledger is in %s. To explore it: effectd serve --data %s", s.data, display.ShellWord(s.data))
 	} else {
-		s.printf("Nothing was left behind. A ledger of your own: effectd init")
+		s.printf("All temporary files are removed. To create your own ledger: effectd init")
 	}
 }

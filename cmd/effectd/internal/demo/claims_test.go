@@ -17,7 +17,7 @@ func (r *claimRecorder) Claim(c Claim) { r.claims = append(r.claims, c) }
 func TestFalseClaimStopsTheDemo(t *testing.T) {
 	out := &claimRecorder{}
 	s := &story{Options: Options{Output: out}}
-	err := all(that(s, "one is one", 1, 1), that(s, "one is two", 2, 1), that(s, "not reached", 1, 1))
+	err := checkAll(expect(s, "one is one", 1, 1), expect(s, "one is two", 2, 1), expect(s, "not reached", 1, 1))
 	want := []Claim{{Text: "one is one", OK: true, Want: "1", Got: "1"}, {Text: "one is two", Want: "2", Got: "1"}}
 	var failed *FalseClaimError
 	if !errors.As(err, &failed) || failed.Claim != want[1] || !slices.Equal(out.claims, want) {

@@ -44,10 +44,10 @@ func Run(ctx context.Context, o Options) (err error) {
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
 	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shop: shopCents, sale: saleOrders * orderCents}}
-	chapters := []func() error{s.charges, s.repeats, s.changes, s.crowds, s.approves, s.dies, s.reconciles, s.verifies}
+	chapters := []func() error{s.firstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend, s.reconcile, s.auditLog}
 	if o.Agent {
 		s.policy, s.tasks = agentPolicy, map[events.TaskID]int64{bills: billsCents}
-		chapters = []func() error{s.agentPays, s.agentMissesAnswer, s.agentAsksPerson, s.agentMeetsBudget, s.verifies}
+		chapters = []func() error{s.agentPays, s.agentRetries, s.agentNeedsApproval, s.agentExceedsBudget, s.auditLog}
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
 	began := o.Now()
@@ -101,8 +101,8 @@ func (s *story) open() error {
 	if err := s.start(); err != nil {
 		return err
 	}
-	s.printf("A ledger, a payment service, and what can go wrong between them: all of it happens now, on this")
-	s.printf("machine, with real processes. Each ✓ was checked, where it can be with the service's own book.")
+	s.printf("This demo runs a real ledger and a payment service on this machine, and shows what happens when")
+	s.printf("things go wrong. Each ✓ is a check that passed, against the service's own records where possible.")
 	return s.openTasks()
 }
 
@@ -112,7 +112,7 @@ const demoPolicy = `
 permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
 
 @id("large-charges")
-@reason("more than 100.00 is looked at by a person")
+@reason("charges above 100.00 need approval")
 forbid (principal, action == Action::"commit", resource is Operation)
 when { context.max_cost has usd_cents && context.max_cost.usd_cents > 10000 };
 `

@@ -53,7 +53,7 @@ func Heads(h *wire.Heads) string {
 		text = "up to " + h.Position.String()
 	}
 	if !h.Signing {
-		text += "; none now: " + h.Reason
+		text += "; not signing: " + h.Reason
 	}
 	return text
 }
@@ -65,14 +65,14 @@ func Intake(i *wire.Intake) string {
 		text = words.Number(int64(i.Waiting)) + " waiting"
 	}
 	if i.DenialsDropped > 0 {
-		text += "; " + words.Number(int64(i.DenialsDropped)) + " denials not kept"
+		text += "; " + words.Number(int64(i.DenialsDropped)) + " denials dropped"
 	}
 	return text
 }
 
 // Feed describes how far the feed is behind the log.
 func Feed(f *wire.Feed) string {
-	text := "has every event"
+	text := "up to date"
 	if f.Behind > 0 {
 		text = words.Number(int64(f.Behind)) + " events behind"
 	}

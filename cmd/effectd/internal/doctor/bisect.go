@@ -13,7 +13,7 @@ import (
 // or from the projection in otherDir if that is not empty.
 func (c *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 	const check = "projection"
-	broken := func(err error) Diagnosis { return fault(check, err.Error(), "effectd rebuild, while no node runs") }
+	broken := func(err error) Diagnosis { return fault(check, err.Error(), "stop the node, then run effectd rebuild") }
 	stored, err := datadir.OpenProjection(c.Data)
 	if err != nil {
 		return broken(err)
@@ -30,16 +30,17 @@ func (c *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 			return broken(err)
 		}
 		defer other.Close() //nolint:errcheck // it is a temporary copy
-		with, upTo = "that of "+otherDir, min(upTo, other.Seq())
+		with, upTo = "the projection in "+otherDir, min(upTo, other.Seq())
 		diverged, err = stored.Beside(other)
 	}
 	switch {
 	case err != nil:
 		return broken(err)
 	case diverged == 0:
-		return ok(check, "agrees with "+with+" up to entry "+words.Number(int64(upTo)))
+		return ok(check, "matches "+with+" up to entry "+words.Number(int64(upTo)))
 	}
-	return fault(check, "parts from "+with+" at entry "+words.Number(int64(diverged))+describeEntry(log, diverged), "the log is right: effectd rebuild, while no node runs; what differs now: effectd diff --projection")
+	return fault(check, "diverges from "+with+" at entry "+words.Number(int64(diverged))+describeEntry(log, diverged), "the log is authoritative, so stop the node "+
+		"and run effectd rebuild; to see the current differences: effectd diff --projection")
 }
 
 // describeEntry lists the first events of an entry, as in ": settled 01J…, settled 01J…".

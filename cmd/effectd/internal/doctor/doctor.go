@@ -37,18 +37,18 @@ type Diagnosis struct {
 	Verdict Verdict `json:"verdict"`
 	Says    string  `json:"says"`
 	Do      string  `json:"do,omitzero"` // the next step
-	// Unavailable marks a fault because of which the ledger is unreachable or not trusted.
+	// Unavailable is set if the fault makes the ledger unreachable or untrusted.
 	Unavailable bool `json:"-"`
 }
 
-func ok(check, says string) Diagnosis { return Diagnosis{Check: check, Verdict: OK, Says: says} }
+func ok(check, message string) Diagnosis { return Diagnosis{Check: check, Verdict: OK, Says: message} }
 
-func warning(check, says, do string) Diagnosis {
-	return Diagnosis{Check: check, Verdict: Warning, Says: says, Do: do}
+func warning(check, message, next string) Diagnosis {
+	return Diagnosis{Check: check, Verdict: Warning, Says: message, Do: next}
 }
 
-func fault(check, says, do string) Diagnosis {
-	return Diagnosis{Check: check, Verdict: Fault, Says: says, Do: do}
+func fault(check, message, next string) Diagnosis {
+	return Diagnosis{Check: check, Verdict: Fault, Says: message, Do: next}
 }
 
 // Examine runs every check that applies to the directory, in order.
@@ -70,7 +70,8 @@ func (c *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all = append(all, c.checkSecrets(h, contracts)...)
 	all = append(all, checkPrograms(contracts)...)
 	running := c.checkNode(ctx, h, contracts)
-	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) { // a running node reports low disk space
+	// a running node reports low disk space
+	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) {
 		all = slices.DeleteFunc(all, func(d Diagnosis) bool { return d.Check == "disk" && d.Verdict != OK })
 	}
 	return slices.Concat(all, running, c.checkServers(ctx, h))

@@ -26,7 +26,7 @@ import (
 func (c *Doctor) checkDirectory() (*home.Home, Diagnosis) {
 	h, err := home.Open(c.Data, c.Config)
 	if err != nil {
-		do := clierr.NameDirectory + "; to make a new ledger: effectd init --data " + display.ShellWord(c.Data)
+		do := clierr.SpecifyDirectory + "; to create a new ledger: effectd init --data " + display.ShellWord(c.Data)
 		if errors.Is(err, events.ErrNewer) {
 			do = clierr.StartNewer
 		}
@@ -35,13 +35,13 @@ func (c *Doctor) checkDirectory() (*home.Home, Diagnosis) {
 		}
 		return nil, fault("directory", err.Error(), do)
 	}
-	return h, ok("directory", h.Dir()+" holds ledger "+string(h.LedgerID()))
+	return h, ok("directory", h.Dir()+" contains ledger "+string(h.LedgerID()))
 }
 
 func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 	cfg, err := h.LoadConfig()
 	if err != nil {
-		return home.Config{}, fault("configuration", err.Error(), "correct "+h.ConfigFile())
+		return home.Config{}, fault("configuration", err.Error(), "fix "+h.ConfigFile())
 	}
 	return cfg, ok("configuration", h.ConfigFile())
 }
@@ -50,34 +50,35 @@ func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 func checkKeys(h *home.Home) Diagnosis {
 	files, err := filepath.Glob(filepath.Join(h.KeysDir(), "*.nk"))
 	if err != nil || len(files) == 0 {
-		return fault("keys", "none in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
+		return fault("keys", "no keys in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}
 	if _, err := os.Stat(h.HeadKeyFile()); err == nil {
 		files = append(files, h.HeadKeyFile())
 	}
 	for _, file := range files {
 		if open, err := isAccessibleToOthers(file); err != nil {
-			return fault("keys", err.Error(), "make it readable for the user that runs effectd")
+			return fault("keys", err.Error(), "make the file readable by the user that runs effectd")
 		} else if open {
-			return fault("keys", file+" can be read by others", "chmod 600 "+file+"; if somebody may have read it, make a new key")
+			return fault("keys", file+" is readable by other users", "chmod 600 "+file+"; if the key may have been exposed, rotate it")
 		}
 		if file == h.HeadKeyFile() {
 			if _, err := h.HeadKey(); err != nil {
-				return fault("keys", err.Error(), "restore it from a backup: auditors know its public half")
+				return fault("keys", err.Error(), "restore the file from a backup, because auditors rely on this key")
 			}
 			continue
 		}
 		if _, err := home.PublicKeyOf(file); err != nil {
-			return fault("keys", err.Error(), "restore it from a backup, or remove the user and add it again")
+			return fault("keys", err.Error(), "restore the file from a backup, or remove the user and add them again")
 		}
 	}
-	return ok("keys", words.Count(len(files), "key", "keys")+", readable by the owner alone")
+	return ok("keys", words.Count(len(files), "key", "keys")+", readable only by the owner")
 }
 
 // checkStore checks that the streams and the anchor exist. Comparing them is the job of verify.
 func (c *Doctor) checkStore(h *home.Home) Diagnosis {
 	if _, err := os.Stat(filepath.Join(h.NATSDir(), "jetstream")); err != nil && !h.Elsewhere() {
-		return fault("store", "the streams are missing: "+h.NATSDir(), "restore them from a backup; they are never made again")
+		return fault("store", "the streams are missing: "+h.NATSDir(), "restore them from a backup; effectd never recreates "+
+			"them automatically")
 	}
 	dir := c.Anchor
 	if dir == "" {
@@ -85,9 +86,9 @@ func (c *Doctor) checkStore(h *home.Home) Diagnosis {
 	}
 	mark, err := anchor.Read(vfs.Default, dir)
 	if err != nil {
-		return fault("store", err.Error()+": "+dir, "restore it from a backup; without it a shortened log is not noticed")
+		return fault("store", err.Error()+": "+dir, "restore the anchor from a backup; without it, a truncated log cannot be detected")
 	}
-	return ok("store", fmt.Sprintf("the anchor has seen entry %d; effectd verify compares the log with it", mark.Seq))
+	return ok("store", fmt.Sprintf("the anchor is at entry %d; to check the log against it: effectd verify", mark.Seq))
 }
 
 // isAccessibleToOthers reports whether other users can open a file, given its mode and the modes of
@@ -123,9 +124,9 @@ func checkUsers(h *home.Home) Diagnosis {
 	}
 	switch {
 	case err != nil:
-		return fault("users", err.Error(), "correct "+h.UsersFile())
+		return fault("users", err.Error(), "fix "+h.UsersFile())
 	case len(all) == 0:
-		return fault("users", "nobody may connect", "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
+		return fault("users", "there are no users, so no client can connect", "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}
 	return ok("users", words.Count(len(all), "user", "users"))
 }
@@ -137,14 +138,14 @@ func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 		return fault("disk", err.Error(), "")
 	}
 	free := int64(s.Bavail) * s.Bsize
-	says := display.Size(free) + " free"
+	message := display.Size(free) + " free"
 	switch reserve := int64(cfg.DiskReserve); {
 	case free < reserve:
-		return fault("disk", says+", below the reserve of "+display.Size(reserve)+": no new effect is taken", "make room, or lower disk_reserve in "+h.ConfigFile())
+		return fault("disk", message+", below the reserve of "+display.Size(reserve)+", so new effects are refused", "free up disk space, or lower disk_reserve in "+h.ConfigFile())
 	case 4*free < 5*reserve: // the threshold of the node's own warning
-		return warning("disk", says+"; below "+display.Size(reserve)+" no new effect is taken", "make room")
+		return warning("disk", message+"; new effects are refused below "+display.Size(reserve), "free up disk space")
 	}
-	return ok("disk", says)
+	return ok("disk", message)
 }
 
 // checkOperations compiles the operation files, and lists the files that are ignored.
@@ -153,9 +154,9 @@ func (c *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operatio
 	d := ok("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
 	switch {
 	case err != nil:
-		d = fault("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "correct the file")
+		d = fault("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "fix the operation file")
 	case len(contracts) == 0:
-		d = warning("operations", "none in "+h.OperationsDir(), "nothing can be asked for until there is one")
+		d = warning("operations", "no operation files in "+h.OperationsDir(), "add an operation file; effects cannot be submitted without one")
 	}
 	all := []Diagnosis{d}
 	for _, w := range datadir.Warnings(contracts) {
@@ -165,7 +166,8 @@ func (c *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operatio
 		all = append(all, warning("operations", says, datadir.FixLegacy))
 	}
 	if _, others, err := h.OperationFiles(); err == nil && len(others) > 0 {
-		all = append(all, warning("operations", "not read: "+strings.Join(others, ", "), "contracts end in .yaml or .yml; move other files away"))
+		all = append(all, warning("operations", "ignored files: "+strings.Join(others, ", "), "operation files must end in .yaml or .yml; "+
+			"move other files elsewhere"))
 	}
 	return contracts, all
 }
@@ -175,10 +177,10 @@ func (c *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operatio
 func checkPolicyFile(h *home.Home) Diagnosis {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
-		return fault("policy", err.Error(), "correct it, or restore it: without a policy nothing is allowed")
+		return fault("policy", err.Error(), "fix or restore the file; without a policy, nothing is allowed")
 	}
 	if _, err := policy.Parse(text, nil); err != nil {
-		return fault("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "correct "+h.PolicyFile()+": effectd policy check")
+		return fault("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run effectd policy check")
 	}
 	return ok("policy", h.PolicyFile())
 }
@@ -194,7 +196,7 @@ func (c *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []D
 			value, err := home.Secret(h.SecretsDir(), name)
 			return value, err == nil
 		}) {
-			out = append(out, fault("secret", f.String(), "correct the secret; until then the operation sends nothing"))
+			out = append(out, fault("secret", f.String(), "fix the secret; the operation cannot send until you do"))
 		}
 		if contract.Payload == operation.PayloadProtected {
 			out = append(out, checkPayloadKey(h, contract.Name))
@@ -205,41 +207,43 @@ func (c *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []D
 
 // checkPayloadKey checks the key that seals an operation's protected payloads.
 func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
-	file, about := h.PayloadKeyFile(), "the key of the protected payloads of "+string(op)
+	file, about := h.PayloadKeyFile(), "the key for the protected payloads of "+string(op)
 	open, err := isAccessibleToOthers(file)
 	if err != nil {
 		if isCredential(h, filepath.Base(file)) {
-			return ok("payloads", about+": a credential of the node's service")
+			return ok("payloads", about+": provided as a systemd credential")
 		}
-		return fault("payloads", about+" is missing: "+file, "restore it from a backup, or copy it from another node: no other one fits the log")
+		return fault("payloads", about+" is missing: "+file, "restore it from a backup, or copy it from another node; a new "+
+			"key would not match the log")
 	}
 	if open {
-		return fault("payloads", about+" can be read by others", "chmod 600 "+file)
+		return fault("payloads", about+" is readable by other users", "chmod 600 "+file)
 	}
 	if _, err := h.PayloadKey(); err != nil {
 		return fault("payloads", about+": "+err.Error(), "restore it from a backup, or copy it from another node")
 	}
-	return ok("payloads", about+": readable by the owner alone")
+	return ok("payloads", about+": readable only by the owner")
 }
 
 func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name string) Diagnosis {
 	about := fmt.Sprintf("%s of %s", name, op)
 	file := filepath.Join(h.SecretsDir(), name)
 	if open, err := isAccessibleToOthers(file); err == nil && open {
-		return fault("secret", about+": "+file+" can be read by others", "chmod 600 "+file)
+		return fault("secret", about+": "+file+" is readable by other users", "chmod 600 "+file)
 	} else if err == nil {
 		if _, err := home.ReadSecret(file); err != nil && c.Getenv(name) == "" {
-			return fault("secret", about+": "+err.Error(), "write the secret into it; until then its effects end as no_effect, unsendable")
+			return fault("secret", about+": "+err.Error(), "write the secret to the file; until then, the operation's "+
+				"effects settle as no_effect (unsendable)")
 		}
 		return ok("secret", about+": in a file")
 	}
 	if c.Getenv(name) != "" {
-		return ok("secret", about+": in this environment")
+		return ok("secret", about+": set in this environment")
 	}
 	if isCredential(h, name) {
-		return ok("secret", about+": a credential of the node's service")
+		return ok("secret", about+": provided as a systemd credential")
 	}
-	return warning("secret", about+" is not there: its effects end as no_effect, unsendable", "write it to "+file+" (create the directory if necessary); a node that has it in its environment, or as a credential of its service, needs no file")
+	return warning("secret", about+" is missing, so the operation's effects settle as no_effect (unsendable)", "write it to "+file+" (create the directory if necessary); no file is needed if the node gets it from its environment or a systemd credential")
 }
 
 // isCredential reports whether the service manager has passed a secret to the directory's node.

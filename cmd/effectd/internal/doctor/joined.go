@@ -18,12 +18,12 @@ func (c *Doctor) checkJoined(ctx context.Context, h *home.Home, cfg home.Config)
 	found := append([]Diagnosis{ok("law", filesElsewhere), checkHeadKey(h)}, checkTLS(h, cfg.TLS, c.Now())...)
 	node, err := connect.Node(h)
 	if err != nil || home.Unlocked(h.Dir()) == nil {
-		return append(append(found, checkDisk(h, cfg)), c.checkStopped(ctx, h, nil, "none runs")...)
+		return append(append(found, checkDisk(h, cfg)), c.checkStopped(ctx, h, nil, "not running")...)
 	}
 	return append(found, checkReadiness(ctx, node)...)
 }
 
-const filesElsewhere = "the owner's files are in the directory of another node"
+const filesElsewhere = "the policy, users and operations are in another node's data directory"
 
 // checkHeadKey checks the key that signs heads while this node leads.
 func checkHeadKey(h *home.Home) Diagnosis {
@@ -31,22 +31,22 @@ func checkHeadKey(h *home.Home) Diagnosis {
 	open, err := isAccessibleToOthers(file)
 	switch {
 	case os.IsNotExist(err):
-		return warning("heads", "while this node leads no heads of the log are signed: "+file+" is missing", "copy it from the node that init made")
+		return warning("heads", "this node cannot sign heads when it is the leader, because "+file+" is missing", "copy the file from the node created by init")
 	case err != nil:
-		return fault("heads", err.Error(), "make it readable for the user that runs effectd")
+		return fault("heads", err.Error(), "make the file readable by the user that runs effectd")
 	case open:
-		return fault("heads", file+" can be read by others", "chmod 600 "+file)
+		return fault("heads", file+" is readable by other users", "chmod 600 "+file)
 	}
 	if _, err := h.HeadKey(); err != nil {
-		return fault("heads", err.Error(), "copy it again from the node that init made")
+		return fault("heads", err.Error(), "copy the file again from the node created by init")
 	}
-	return ok("heads", "the key that signs them is here")
+	return ok("heads", "the signing key is present")
 }
 
 // checkReadiness reads the node's /readyz, which needs no key on the node's own machine.
 func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	if r.LocalURL == "" {
-		return []Diagnosis{ok("node", "runs on "+r.NATSURL+", and serves no /readyz beside a console")}
+		return []Diagnosis{ok("node", "running on "+r.NATSURL+"; readiness was not checked, because the console is disabled")}
 	}
 	trust, err := r.TLS()
 	if err != nil {
@@ -60,21 +60,21 @@ func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	if err != nil {
 		return []Diagnosis{unresponsive(err)}
 	}
-	answer, err := client.Do(request)
+	resp, err := client.Do(request)
 	if err != nil {
 		return []Diagnosis{unresponsive(err)}
 	}
-	defer func() { _ = answer.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(answer.Body, 1<<16))
+	defer func() { _ = resp.Body.Close() }()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<16))
 	if err != nil {
 		return []Diagnosis{unresponsive(err)}
 	}
-	if answer.StatusCode == http.StatusOK {
-		return []Diagnosis{ok("node", "does its part, on "+r.NATSURL)}
+	if resp.StatusCode == http.StatusOK {
+		return []Diagnosis{ok("node", "ready, on "+r.NATSURL)}
 	}
 	var found []Diagnosis
-	for lacks := range strings.Lines(string(body)) {
-		found = append(found, fault("node", strings.TrimSpace(lacks), "once the cause is gone it goes on by itself"))
+	for reason := range strings.Lines(string(body)) {
+		found = append(found, fault("node", strings.TrimSpace(reason), "the node recovers automatically once the cause is fixed"))
 	}
 	return found
 }

@@ -27,14 +27,14 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 	t := connect.Target{Data: c.Data}
 	who, err := t.Identity(events.RoleOperator)
 	if errors.Is(err, connect.ErrNotRunning) {
-		return c.checkStopped(ctx, h, contracts, "none runs")
+		return c.checkStopped(ctx, h, contracts, "not running")
 	}
 	if err != nil {
 		return []Diagnosis{fault("node", err.Error(), "")}
 	}
 	l, err := who.Dial()
 	if errors.Is(err, connect.ErrNotRunning) {
-		return c.checkStopped(ctx, h, contracts, "none runs; the last one was killed")
+		return c.checkStopped(ctx, h, contracts, "not running; the last node was killed")
 	}
 	if err != nil {
 		return []Diagnosis{unresponsive(err)}
@@ -47,7 +47,7 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 	if err != nil {
 		return []Diagnosis{unresponsive(err)}
 	}
-	answered := ok("node", "answers on "+who.URL+" in "+words.Duration(c.Now().Sub(began)))
+	answered := ok("node", "replied on "+who.URL+" in "+words.Duration(c.Now().Sub(began)))
 	found := []Diagnosis{answered, checkClock(s.Time, c.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoaded(h, &s))
 	if len(s.Nodes) > 1 {
@@ -58,10 +58,11 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 		found = append(found, ok("members", strings.Join(nodes, "; ")))
 	}
 	if node, err := connect.Node(h); err == nil && len(node.Later) > 0 {
-		found = append(found, warning("configuration", datadir.DescribePending(h, node), "stop the node and start it again"))
+		found = append(found, warning("configuration", datadir.DescribePending(h, node), "restart the node"))
 	}
 	for _, trouble := range s.Troubles {
-		found = append(found, fault("ledger", trouble, "once the cause is gone it goes on by itself; an effect that has ended is not sent again"))
+		found = append(found, fault("ledger", trouble, "the node recovers automatically once the cause is fixed; finished "+
+			"effects are not sent again"))
 	}
 	for _, w := range s.Warnings {
 		found = append(found, warning("ledger", w, ""))
@@ -82,8 +83,7 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 	for _, o := range all {
 		if !o.Until.IsZero() && !o.Retired {
-			found = append(found, warning("history", string(o.Name)+" v"+words.Number(o.Version)+" takes new effects until "+display.Time(o.Until)+
-				" only: later its service may do again what is missing in the ledger's history", "effectd ledger confirm-place --allow "+string(o.Name)))
+			found = append(found, warning("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+"; after that, its service could repeat effects that are missing from the log", "to accept that risk: effectd ledger confirm-place --allow "+string(o.Name)))
 		}
 	}
 	return found
@@ -92,19 +92,20 @@ func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 // checkLoaded compares the configuration files with the rules in the log.
 func checkLoaded(h *home.Home, s *wire.Status) Diagnosis {
 	if node, err := connect.Node(h); err == nil && node.Refused != "" {
-		return fault("law", "the node has not loaded the owner's files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "correct them, then: effectd policy apply")
+		return fault("law", "the node rejected the configuration files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "fix the files, then run effectd policy apply")
 	}
 	if older := datadir.OutdatedFiles(h, s); len(older) > 0 {
-		return warning("law", strings.Join(older, "; "), "have the log's in the files: effectd policy fetch")
+		return warning("law", strings.Join(older, "; "), "update the files from the log: effectd policy fetch")
 	}
-	return ok("law", "what the owner's files say is in the log")
+	return ok("law", "the configuration files match the log")
 }
 
 // checkStopped checks a directory whose node does not serve. A process may still have locked it.
-func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, says string) []Diagnosis {
+func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, message string) []Diagnosis {
 	err := home.Unlocked(h.Dir())
 	if errors.Is(err, home.ErrLocked) {
-		return []Diagnosis{warning("node", "a process holds the directory but does not serve: "+err.Error(), "it may be starting; else end that process")}
+		return []Diagnosis{warning("node", "a process has locked the directory but is not serving: "+err.Error(), "wait if the node is still starting; "+
+			"otherwise stop that process")}
 	}
 	if err != nil {
 		return []Diagnosis{fault("node", err.Error(), "")}
@@ -116,7 +117,7 @@ func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*op
 	if h.Elsewhere() {
 		serve += " --nats URL --nkey FILE"
 	}
-	found := []Diagnosis{warning("node", says, serve)}
+	found := []Diagnosis{warning("node", message, serve)}
 	if len(contracts) == 0 || h.Elsewhere() {
 		return found
 	}
@@ -145,14 +146,14 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 		return true, fault("node", err.Error(), "")
 	}
 	if moved != nil && apart == "" && is.Confirmed == nil {
-		return true, fault("node", "none may run here: "+moved.Error(), "start the node there, and have the doctor look there")
+		return true, fault("node", "cannot run in this directory: "+moved.Error(), "start the node and run this check in the new location")
 	}
 	store, err := h.StoreMoved()
 	if err != nil {
 		return true, fault("node", err.Error(), "")
 	}
 	if store != nil && !h.Elsewhere() {
-		return true, warning("node", "none runs; the log was moved to "+store.To, "effectd serve --data "+display.ShellWord(h.Dir())+" --nats "+store.To+" --nkey FILE")
+		return true, warning("node", "not running; the log was moved to "+store.To, "effectd serve --data "+display.ShellWord(h.Dir())+" --nats "+store.To+" --nkey FILE")
 	}
 	return false, Diagnosis{}
 }
@@ -174,17 +175,18 @@ func checkVersions(h *home.Home, contracts []*operation.Contract, registered map
 	logged := func(v embedded.OperationVersion) events.Digest { return registered[v] }
 	err := embedded.SameVersions(contracts, logged)
 	if _, unknown := embedded.LoadRetired(h, contracts, logged); unknown != nil {
-		return fault("versions", strings.ReplaceAll(errors.Join(err, unknown).Error(), "\n", "; "), "serve refuses it: correct "+h.RetiredFile())
+		return fault("versions", strings.ReplaceAll(errors.Join(err, unknown).Error(), "\n", "; "), "the node will not start until you fix "+h.RetiredFile())
 	}
 	if err != nil {
-		return fault("versions", strings.ReplaceAll(err.Error(), "\n", "; "), "serve refuses it: give what changed a new version, or undo the change")
+		return fault("versions", strings.ReplaceAll(err.Error(), "\n", "; "), "the node will not start until you give the "+
+			"changed operation a new version, or undo the change")
 	}
 	return ok("versions", "no registered contract was changed")
 }
 
 // unresponsive returns the diagnosis for a node that runs but does not reply.
 func unresponsive(cause error) Diagnosis {
-	d := fault("node", "it runs but does not answer: "+cause.Error(), "see its log")
+	d := fault("node", "running, but not responding: "+cause.Error(), "check the node's log")
 	d.Unavailable = true
 	return d
 }
@@ -194,7 +196,8 @@ func checkClock(ledger events.Instant, now time.Time) Diagnosis {
 	const tolerated = 5 * time.Second
 	off := ledger.Time().Sub(now)
 	if off.Abs() > tolerated {
-		return warning("clock", "ledger time is "+words.Duration(off.Abs())+" off this machine's clock", "synchronise the clocks; after a step: effectd ledger confirm-clock")
+		return warning("clock", "ledger time differs from this machine's clock by "+words.Duration(off.Abs()), "synchronize the clocks; after a clock jump, "+
+			"run effectd ledger confirm-clock")
 	}
 	return ok("clock", "ledger time agrees with this machine's clock")
 }
@@ -203,25 +206,26 @@ func checkClock(ledger events.Instant, now time.Time) Diagnosis {
 func checkTrust(s *wire.Status) Diagnosis {
 	switch {
 	case s.Newer:
-		d := fault("ledger", "read only: "+s.Reason, "nothing is lost, and nothing is written or sent: "+clierr.StartNewer)
+		d := fault("ledger", "read only: "+s.Reason, "no data is lost, but nothing is written or sent; "+clierr.StartNewer)
 		d.Unavailable = true
 		return d
 	case !s.Trusted:
-		next := "nothing is written or sent: effectd verify says where; repair the store from a replica, backup or export"
+		next := "nothing is written or sent; locate the damage with effectd verify; then restore the store from a replica, " +
+			"backup or export"
 		if strings.Contains(s.Reason, "confirm-place") {
-			next = "if no other copy of this ledger goes on: effectd ledger confirm-place"
+			next = "make sure that no other copy of this ledger is in use, then run effectd ledger confirm-place"
 		}
 		d := fault("ledger", "NOT TRUSTED: "+s.Reason, next)
 		d.Unavailable = true
 		return d
 	case !s.ClockTrusted:
-		d := fault("ledger", "the clock stepped: nothing is written", "check the machine's clock, then: effectd ledger confirm-clock")
+		d := fault("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run effectd ledger confirm-clock")
 		d.Unavailable = true
 		return d
 	case !s.Dispatching && len(s.Troubles) > 0:
-		return warning("ledger", "trusted, but it dispatches nothing", "see below")
+		return warning("ledger", "trusted, but not dispatching", "see the faults below")
 	case !s.Dispatching:
-		return warning("ledger", "trusted, but it dispatches nothing", "see the node's log")
+		return warning("ledger", "trusted, but not dispatching", "check the node's log")
 	}
 	return ok("ledger", "trusted, dispatching, at position "+s.Position.String())
 }
@@ -231,7 +235,8 @@ func checkHeads(s *wire.Status) Diagnosis {
 	if s.Heads.Signing || s.Heads.Key != "" && (s.Standby || !s.Trusted) {
 		return ok("heads", display.Heads(&s.Heads))
 	}
-	return warning("heads", display.Heads(&s.Heads), "until then nothing new is proven to auditors; the ledger goes on")
+	return warning("heads", display.Heads(&s.Heads), "the ledger keeps working, but auditors cannot get proofs of new events "+
+		"until signing resumes")
 }
 
 // checkIntake checks that the request queue is served.
@@ -240,15 +245,15 @@ func checkIntake(i *wire.Intake, trusted bool) Diagnosis {
 	case i.Serving:
 		return ok("intake", display.Intake(i))
 	case !trusted:
-		return warning("intake", display.Intake(i), "what waits there waits until the ledger is trusted again")
+		return warning("intake", display.Intake(i), "queued requests are processed once the ledger is trusted again")
 	}
-	return warning("intake", display.Intake(i), "effects can be asked for by request and reply; a queue needs a ledger made by this program's init")
+	return warning("intake", display.Intake(i), "submit effects without --queue; the queue requires a ledger created by effectd init")
 }
 
 // checkFeed checks that the feed is not blocked. Lag is not a problem.
 func checkFeed(f *wire.Feed) Diagnosis {
 	if f.Reason != "" {
-		return warning("feed", display.Feed(f), "the log is complete without it; it goes on by itself once that is mended")
+		return warning("feed", display.Feed(f), "the log is not affected; the feed catches up automatically once the cause is fixed")
 	}
 	return ok("feed", display.Feed(f))
 }

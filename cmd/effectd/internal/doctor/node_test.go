@@ -7,8 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// TestDoctorOnQueue checks that a queue which is off because the ledger is untrusted does not lead
-// to effectd init.
+// A queue that is off because the ledger is untrusted does not lead to a hint about effectd init.
 func TestDoctorOnQueue(t *testing.T) {
 	t.Parallel()
 	off := wire.Intake{Reason: "why"}
@@ -20,7 +19,7 @@ func TestDoctorOnQueue(t *testing.T) {
 	}
 }
 
-// TestDoctorOnFeed checks that a blocked feed is a warning with its reason, and that lag is not.
+// A blocked feed is a warning with its reason. Lag is not a warning.
 func TestDoctorOnFeed(t *testing.T) {
 	t.Parallel()
 	if d := checkFeed(&wire.Feed{Behind: 5, Reason: "why"}); d.Verdict != "warning" || !strings.Contains(d.Says, "5 events behind: why") {

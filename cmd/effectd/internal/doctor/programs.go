@@ -14,11 +14,11 @@ func checkPrograms(contracts []*operation.Contract) []Diagnosis {
 		}
 		about := c.Exec.Argv[0] + " of " + string(c.Name)
 		if err := execcall.Check(execcall.Call{Argv: c.Exec.Argv, SHA256: c.Exec.SHA256}); err != nil {
-			out = append(out, warning("program", about+": "+err.Error()+"; its effects end as no_effect",
-				"put back the pinned program, or raise the contract's version with the new sha256"))
+			out = append(out, warning("program", about+": "+err.Error()+"; the operation's effects settle as no_effect",
+				"restore the pinned program, or register a new version of the operation with the new sha256"))
 			continue
 		}
-		out = append(out, ok("program", about+": as pinned"))
+		out = append(out, ok("program", about+": matches the pinned digest"))
 	}
 	if len(out) > 0 {
 		out = append(out, checkContainment())
@@ -32,10 +32,11 @@ func checkContainment() Diagnosis {
 	by, err := execcall.Holder()
 	switch {
 	case err != nil:
-		return warning("program", "no program can be held together with what it starts: "+err.Error()+"; its effects end as no_effect",
-			"run the node on Linux, from a file that it may execute")
+		return warning("program", "cannot contain a program's child processes: "+err.Error()+"; effects that run programs settle as no_effect",
+			"run the node on Linux, from a binary that it has permission to execute")
 	case by == execcall.HeldByCgroup:
-		return ok("program", "a control group holds a program and all that it starts")
+		return ok("program", "programs and their child processes are contained by a cgroup")
 	}
-	return ok("program", "a second process holds a program and all that it starts, since no control group may be made here")
+	return ok("program", "programs and their child processes are contained by a supervisor process, because a cgroup cannot "+
+		"be created here")
 }

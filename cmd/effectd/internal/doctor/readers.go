@@ -30,8 +30,8 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 			continue
 		}
 		if unseen := unobservable(p, u, contracts); len(unseen) > 0 {
-			out = append(out, warning("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" reads every plain payload in the log, also of what the policy does not let it observe: "+strings.Join(unseen, ", "),
-				"write log: false into its row of "+h.UsersFile()+", then effectd policy apply; or permit observe"))
+			out = append(out, warning("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" can read every unprotected payload in the log, including operations that the policy does not let this user observe: "+strings.Join(unseen, ", "),
+				"set log: false for this user in "+h.UsersFile()+" and run effectd policy apply; or permit observe in the policy"))
 		}
 	}
 	return out

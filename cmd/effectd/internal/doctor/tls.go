@@ -16,25 +16,25 @@ func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 	if t.Cert == "" {
 		node, err := connect.Node(h)
 		if err == nil && !node.External && embedded.Exposed(node.NATSURL) {
-			return []Diagnosis{warning("tls", "the node listens on "+node.NATSURL+" without TLS: what users of other machines send can be read and changed",
-				"set tls in "+h.ConfigFile()+" and start the node again")}
+			return []Diagnosis{warning("tls", "the node listens on "+node.NATSURL+" without TLS, so traffic from other machines can be read and modified",
+				"set tls in "+h.ConfigFile()+" and restart the node")}
 		}
 		return nil
 	}
 	if open, err := isAccessibleToOthers(t.Key); err == nil && open {
-		return []Diagnosis{fault("tls", t.Key+" can be read by others", "chmod 600 "+t.Key+"; if somebody may have read it, make a new key")}
+		return []Diagnosis{fault("tls", t.Key+" is readable by other users", "chmod 600 "+t.Key+"; if the key may have been exposed, replace it")}
 	}
 	c, err := t.LoadCertificate()
 	if err != nil {
-		return []Diagnosis{fault("tls", err.Error(), "correct tls in "+h.ConfigFile())}
+		return []Diagnosis{fault("tls", err.Error(), "fix the tls section in "+h.ConfigFile())}
 	}
-	says := "the certificate is for " + c.Name + ", until " + c.NotAfter.UTC().Format(time.RFC3339)
-	const renew = "renew it, then: effectd policy apply"
+	message := "the certificate is for " + c.Name + ", until " + c.NotAfter.UTC().Format(time.RFC3339)
+	const renew = "renew the certificate, then run effectd policy apply"
 	switch left := c.NotAfter.Sub(now); {
 	case left <= 0:
-		return []Diagnosis{fault("tls", says+": it has expired", renew)}
+		return []Diagnosis{fault("tls", message+": it has expired", renew)}
 	case left < renewalPeriod:
-		return []Diagnosis{warning("tls", says, renew)}
+		return []Diagnosis{warning("tls", message, renew)}
 	}
-	return []Diagnosis{ok("tls", says)}
+	return []Diagnosis{ok("tls", message)}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// ErrEnough stops [Entries.Each] early, without an error.
-var ErrEnough = errors.New("enough")
+// ErrStop stops [Entries.Each] early, without an error.
+var ErrStop = errors.New("enough")
 
 // A Source specifies where to read entries: in a backup, in an export, or else in a ledger.
 type Source struct {
@@ -32,7 +32,8 @@ type Entries struct {
 
 	reopen func() (*archive.Reader, error)
 	close  func()
-	// checkSeen fails if the log lacks entries that its anchor has seen. It is nil without an anchor.
+	// checkSeen fails if the log lacks entries that its anchor has seen. It is nil without an
+	// anchor.
 	checkSeen func(context.Context) error
 }
 
@@ -44,7 +45,7 @@ func (s Source) Open(ctx context.Context) (*Entries, error) {
 	if s.Backup != "" || s.Export != "" {
 		file, err := s.openFile()
 		if err != nil {
-			return nil, clierr.Hint(err, "name the file or directory as it was written, whole")
+			return nil, clierr.Hint(err, "specify a complete, unmodified export file or backup directory")
 		}
 		return &Entries{File: file, reopen: s.openFile, close: file.Close}, nil
 	}
@@ -92,7 +93,7 @@ func (s *Entries) Each(ctx context.Context, from uint64, step func(done, total u
 	if s.File != nil {
 		read = s.eachInFile
 	}
-	if err := read(ctx, from, step, use); !errors.Is(err, ErrEnough) {
+	if err := read(ctx, from, step, use); !errors.Is(err, ErrStop) {
 		return err
 	}
 	return nil
@@ -104,7 +105,7 @@ func (s *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) e
 		if found.Seq == seq || seq == 0 {
 			use(found)
 		}
-		return ErrEnough
+		return ErrStop
 	})
 }
 
@@ -145,7 +146,7 @@ func (s *Entries) eachInFile(ctx context.Context, from uint64, step func(done, t
 		stored, err := s.File.Entry()
 		switch {
 		case errors.Is(err, io.EOF) && first:
-			return &eventlog.Distrust{Reason: "there is no entry in it"}
+			return &eventlog.Distrust{Reason: "the file contains no entries"}
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// An attempt is one request, and what the contract's outcomes conclude from its response.
+// An attempt is one request, its response, and the contract's verdict on that response.
 type attempt struct {
 	in       operation.Input
 	err      error // If not nil, there is no response.

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// NewInput validates a payload as the ledger would, and returns it with its resource. references has
-// the values of the effects that the payload names. The result has no key and no secrets yet.
+// NewInput validates a payload as the ledger would, and returns it with its resource. references
+// has the values of the effects that the payload names. The result has no key and no secrets yet.
 func NewInput(c *operation.Contract, raw events.Raw, references events.References) (in operation.Input, err error) {
 	if c.Kind != operation.KindHTTP {
 		return in, fmt.Errorf("operation %s has adapter kind %s; only kind http is supported", c.Name, c.Kind)
@@ -38,7 +38,8 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	return in, err
 }
 
-// referencesTemplate returns a value of --references with a placeholder for each value that c reads.
+// referencesTemplate returns a value of --references with a placeholder for each value that c
+// reads.
 func referencesTemplate(c *operation.Contract) string {
 	var fields []string
 	for _, field := range c.ReferenceFields() {

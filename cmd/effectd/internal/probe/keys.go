@@ -13,7 +13,7 @@ const concurrentSends = 4
 func (p *prober) doubtAboutRefs() string {
 	first := p.first()
 	if first.ref() == "" {
-		return "the rule for a success has no provider_ref, so one action and two look the same"
+		return "the success rule has no provider_ref, so a duplicate action cannot be detected"
 	}
 	switch control := p.control(); control.ref() {
 	case "":

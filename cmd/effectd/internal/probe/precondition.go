@@ -80,8 +80,8 @@ func alterAll(raw events.Raw) events.Raw {
 	return altered
 }
 
-// alter changes one character of s and keeps its form. It lowers the last digit that is not zero, if
-// there is one, so that a version or a time becomes an earlier one.
+// alter changes one character of s and keeps its form. It lowers the last digit that is not zero,
+// if there is one, so that a version or a time becomes an earlier one.
 func alter(s string) string {
 	replace := func(i int, c byte) string { return s[:i] + string(c) + s[i+1:] }
 	if i := strings.LastIndexAny(s, "123456789"); i >= 0 {

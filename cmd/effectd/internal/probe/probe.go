@@ -31,7 +31,8 @@ type Result struct {
 type Report struct {
 	Operation string   `json:"operation"`
 	Promises  []Result `json:"promises"`
-	Sends     int      `json:"sends"` // requests that may have had an effect; queries are not counted
+	// requests that may have had an effect; queries are not counted
+	Sends int `json:"sends"`
 }
 
 // IsBroken reports whether a promise does not hold.
@@ -60,11 +61,13 @@ const MaxSends = 6 + concurrentSends
 // Options configure [Run].
 type Options struct {
 	Contract *operation.Contract
-	// Input is the effect to try. Its precondition, if any, must be one that the service accepts now.
+	// Input is the effect to try. Its precondition, if any, must be one that the service accepts
+	// now.
 	Input operation.Input
 	// Other is an effect with another payload. If nil, a mismatch is not tested.
 	Other *operation.Input
-	// Wait is how long a query may take to find an effect. It is not extended by the settling window.
+	// Wait is how long a query may take to find an effect. It is not extended by the settling
+	// window.
 	Wait time.Duration
 	// Do sends one request. It is called concurrently.
 	Do func(context.Context, operation.Call) (operation.Response, error)
@@ -89,9 +92,9 @@ type check struct {
 	run      func(*prober) (Verdict, string)
 }
 
-// checks returns the promises in the order in which they must be tested. The stale precondition comes
-// first, because a success changes the target. The queries come before any repeat, so that a service
-// that ignores keys has only one record to find.
+// checks returns the promises in the order in which they must be tested. The stale precondition
+// comes first, because a success changes the target. The queries come before any repeat, so that a
+// service that ignores keys has only one record to find.
 func checks(c *operation.Contract) []check {
 	key := c.Idempotency
 	if key == nil {

@@ -69,7 +69,7 @@ func (p *prober) queryFindsEffect() (Verdict, string) {
 }
 
 // queryIgnoresOthers queries for a key that was never sent, while an effect with the same payload
-// exists. A query that does not compare keys takes that effect for this one.
+// exists. A query that ignores keys would wrongly match the existing effect.
 func (p *prober) queryIgnoresOthers() (Verdict, string) {
 	first := p.first()
 	f, byRef, err := p.query(WithNewKey(p.Input), alter(first.ref()))

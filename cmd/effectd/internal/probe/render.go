@@ -12,11 +12,12 @@ import (
 
 // A Request is the HTTP request of an effect, with a placeholder for each secret.
 type Request struct {
-	Method   string            `json:"method"`
-	URL      string            `json:"url"`
-	Headers  map[string]string `json:"headers"`
-	Body     string            `json:"body,omitzero"`
-	Encoding string            `json:"encoding,omitzero"` // "base64" if the body is not printable text
+	Method  string            `json:"method"`
+	URL     string            `json:"url"`
+	Headers map[string]string `json:"headers"`
+	Body    string            `json:"body,omitzero"`
+	// "base64" if the body is not printable text
+	Encoding string `json:"encoding,omitzero"`
 
 	order []string // the names in Headers, in the contract's order
 }

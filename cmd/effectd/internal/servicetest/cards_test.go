@@ -16,8 +16,8 @@ const (
 )
 
 // cards is the payment service behind nginx, tinyproxy and OAuth, in the shape of the card-payment
-// contract. It ignores idempotency keys, so a second request would be a second charge. It also ignores
-// the query's filter, and lists all charges.
+// contract. It ignores idempotency keys, so a second request would be a second charge. It also
+// ignores the query's filter, and lists all charges.
 type cards struct {
 	mu      sync.Mutex
 	charges []charge

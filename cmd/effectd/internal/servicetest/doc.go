@@ -1,5 +1,5 @@
-// Package servicetest tests effectd's contracts against the services that they describe. It contains
-// only tests.
+// Package servicetest tests effectd's contracts against the services that they describe. It
+// contains only tests.
 //
 // The default tier compares rendered requests with the providers' documents, and checks what the
 // shipped contracts conclude from responses. The system tier starts the third-party servers that

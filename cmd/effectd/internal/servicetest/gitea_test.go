@@ -46,8 +46,8 @@ ENABLED = false
 LEVEL = Warn
 `
 
-// startGitea starts Gitea with the repository erin/shop. It returns access to that repository, a relay
-// in front of the server, and a token.
+// startGitea starts Gitea with the repository erin/shop. It returns access to that repository, a
+// relay in front of the server, and a token.
 func startGitea(t *testing.T) (repo api, r *relay, token string) {
 	installedProgram := installed(t, "conda/bin/gitea")
 	address := freeAddress()
@@ -111,7 +111,8 @@ func TestGitea(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	repo, relay, token := startGitea(t)
-	// Gitea's API differs from GitHub's in the method, the member names and the response of a merge.
+	// Gitea's API differs from GitHub's in the method, the member names and the response of a
+	// merge.
 	merge := edit(t, manual(shipped(t, "github-merge")), "https://api.github.com", relay.url+"/api/v1",
 		"method: PUT", "method: POST", "timeout: 30s", "timeout: 2m",
 		`"sha":`, `"head_commit_id":`, `"merge_method":`, `"Do":`, `"commit_message":`, `"MergeMessageField":`,
@@ -121,8 +122,9 @@ func TestGitea(t *testing.T) {
 	n := startNode(t, map[string]string{"GITHUB_TOKEN": token}, merge, issue,
 		regexp.MustCompile(`(?m)^    next:.*\n`).ReplaceAllString(edit(t, issue, "name: gitea-issue", "name: unpaged"), ""))
 
-	// After a push or an attempt to merge, Gitea checks that branch's pull requests again, and refuses
-	// to merge them until it is done. So all pushes come first, and each attempt has its own base.
+	// After a push or an attempt to merge, Gitea checks that branch's pull requests again, and
+	// refuses to merge them until it is done. So all pushes come first, and each attempt has its
+	// own base.
 	for _, name := range []string{"stale", "first", "second", "third"} {
 		repo.call(t, 201, "POST", "/branches", fmt.Sprintf(`{"new_branch_name": "%s-base"}`, name))
 		repo.call(t, 201, "POST", "/contents/"+name, fmt.Sprintf(`{"content": "eA==", "new_branch": %q}`, name))

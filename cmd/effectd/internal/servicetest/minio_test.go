@@ -111,8 +111,8 @@ func TestMinIO(t *testing.T) {
 			"--payload", `{"key":"queried","content":"x"}`)
 	})
 
-	// nginx repeats a PUT whose response was lost. The repeat gets 412 for the object that the first
-	// request created, which must not be recorded as no_effect.
+	// nginx repeats a PUT whose response was lost. The repeat gets 412 for the object that the
+	// first request created, which must not be recorded as no_effect.
 	t.Run("repeated by nginx", func(t *testing.T) {
 		address := freeAddress()
 		startNginx(t, t.TempDir(), address, fmt.Sprintf(`

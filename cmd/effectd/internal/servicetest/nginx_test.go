@@ -72,8 +72,8 @@ func (g *gateway) secrets() map[string]string {
 	return map[string]string{"PAYMENTS_KEY": cardsKey, "CA": g.pki.ca.certPEM, "CERT": g.pki.client.certPEM, "KEY": g.pki.client.keyPEM}
 }
 
-// startCable forwards TCP connections to target. cut closes all that are open, which is how a response
-// is lost on a TLS connection that the test cannot read.
+// startTCPProxy forwards TCP connections to target. cut closes all open connections, to drop a
+// response on a TLS connection that the test cannot read.
 func startCable(t *testing.T, target string) (address string, cut func()) {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	var mu sync.Mutex

@@ -75,8 +75,8 @@ type node struct {
 	steps atomic.Int32
 }
 
-// newNode creates a ledger with the given secrets and operation files. When the test ends, it checks
-// that no secret has leaked into the data directory.
+// newNode creates a ledger with the given secrets and operation files. When the test ends, it
+// checks that no secret has leaked into the data directory.
 func newNode(t *testing.T, secrets map[string]string, contracts ...string) *node {
 	t.Helper()
 	n := &node{t: t, dir: filepath.Join(t.TempDir(), "data")}
@@ -206,8 +206,8 @@ type effect struct {
 	text string
 }
 
-// summary returns the outcome, or the state if there is none. A success is "completed" or "accepted",
-// and an accepted job's completion follows after a comma.
+// summary returns the outcome, or the state if there is none. A success is "completed" or
+// "accepted", and an accepted job's completion follows after a comma.
 func (e effect) summary() string {
 	switch {
 	case e.Completion != nil:
@@ -245,8 +245,8 @@ func (e effect) wantRef(ref string) effect {
 	return e
 }
 
-// wantProbe probes the node's first operation file, and checks the exit code and the verdicts of the
-// given promises.
+// wantProbe probes the node's first operation file, and checks the exit code and the verdicts of
+// the given promises.
 func (n *node) wantProbe(code int, verdicts map[string]string, flags ...string) {
 	n.t.Helper()
 	r := n.run(append([]string{"operation", "probe", filepath.Join(n.dir, "operations", "0.yaml"), "--yes", "--json"}, flags...)...)

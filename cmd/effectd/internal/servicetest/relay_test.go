@@ -21,8 +21,8 @@ const (
 	loseResponse      // The connection is closed after the server has responded.
 )
 
-// A relay stands directly in front of a server. It counts the write requests for each idempotency
-// key, and loses requests or responses on demand.
+// A relay is a proxy directly in front of a server. It counts the write requests for each
+// idempotency key, and drops requests or responses on demand.
 type relay struct {
 	url     string
 	handler http.Handler
@@ -83,7 +83,7 @@ func (r *relay) counts() (writes, reads int) {
 	return writes, r.reads
 }
 
-// forget drops the count for a key that a test has had repeated on purpose.
+// forget resets the count for a key that a test repeated on purpose.
 func (r *relay) forget(key string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

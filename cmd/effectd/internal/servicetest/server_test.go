@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// patience bounds every wait. It is reached only if a test fails.
+// waitTimeout bounds every wait. It is reached only if a test fails.
 const patience = 3 * time.Minute
 
 // installed returns the absolute path of a file below bin/services, or skips the test.

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// startStripe starts stripe-mock, which validates every request against Stripe's OpenAPI document and
-// responds with a fixture. It keeps no state.
+// startStripe starts stripe-mock, which validates every request against Stripe's OpenAPI document
+// and responds with a fixture. It keeps no state.
 func startStripe(t *testing.T, args ...string) *relay {
 	address := freeAddress()
 	args = append(args, "-http-addr", address, "-https-addr", freeAddress(), "-strict-version-check")

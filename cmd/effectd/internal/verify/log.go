@@ -86,7 +86,7 @@ func (s *run) begin() (*audit.Audit, *projector.Scratch) {
 // storeError returns the error of the audit's scratch store, if any, with a hint.
 func (s *run) storeError(a *audit.Audit) error {
 	if err := a.Unread(); err != nil && s.Resume != nil {
-		return clierr.Hint(err, "make room on the disk of %s, or delete that directory to have the log checked from its beginning", s.Resume.dir)
+		return clierr.Hint(err, "free up disk space for %s, or delete that directory to verify the log from the beginning", s.Resume.dir)
 	}
 	return HintScratchSpace(a.Unread())
 }
@@ -95,7 +95,7 @@ func (s *run) storeError(a *audit.Audit) error {
 // nil.
 func HintScratchSpace(err error) error {
 	if err != nil {
-		return clierr.Hint(err, "have TMPDIR name a directory with more room: at most as much as the log takes")
+		return clierr.Hint(err, "set TMPDIR to a directory with more free space; the size of the log is always enough")
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (s *run) auditFile(ctx context.Context, a *audit.Audit) (audit.Report, erro
 		if errors.Is(err, io.EOF) {
 			r := a.Report()
 			if r.Entries == 0 {
-				return r, &eventlog.Distrust{Reason: "there is no entry in it"}
+				return r, &eventlog.Distrust{Reason: "the file contains no entries"}
 			}
 			return r, nil
 		}

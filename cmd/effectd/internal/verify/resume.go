@@ -38,14 +38,14 @@ const (
 // resumes only from its own state. The caller must close the result.
 func OpenResumeDir(dir, program string) (*ResumeDir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, clierr.Hint(fmt.Errorf("--verified: %w", err), "name a directory that can be made there")
+		return nil, clierr.Hint(fmt.Errorf("--verified: %w", err), "specify a directory that you can create and write to")
 	}
 	if other := foreignFile(dir); other != "" { // never delete files that effectd did not create
-		return nil, clierr.Usage("--verified: "+filepath.Join(dir, other)+" was not made by effectd verify", "name a directory of its own, which need not be there yet")
+		return nil, clierr.Usage("--verified: "+filepath.Join(dir, other)+" was not created by effectd verify", "specify a new or empty directory")
 	}
 	lock, err := home.Acquire(dir)
 	if err != nil {
-		return nil, clierr.Hint(err, "wait until the other effectd verify has ended, or name another directory")
+		return nil, clierr.Hint(err, "wait for the other verification to finish, or specify another directory")
 	}
 	v := &ResumeDir{dir: dir, program: program, lock: lock}
 	return v, v.next().Remove()
@@ -129,7 +129,7 @@ func (v *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit,
 	*previous = state.Head()
 	by, err := scratch.Get(programKey)
 	if err == nil && string(by) != v.program {
-		err = errors.New("another version of effectd has verified it")
+		err = errors.New("the state was saved by another version of effectd")
 	}
 	if err != nil {
 		return nil, scratch, err

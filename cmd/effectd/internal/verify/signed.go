@@ -29,7 +29,7 @@ import (
 // Keys returns the ledger's public keys, oldest first: key if it is not empty, or else the keys in
 // the target's data directory.
 func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
-	const next = "effectd keys --ledger, where the ledger is"
+	const next = "get the key by running this on the ledger's machine: effectd keys --ledger"
 	if key != "" {
 		parsed, err := checkpoint.ParseVerifier(key)
 		if err != nil {
@@ -42,7 +42,7 @@ func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
 			return keys, nil
 		}
 	}
-	return nil, clierr.Usage("--key is needed: the ledger's public key", next)
+	return nil, clierr.Usage("the ledger's public key is required: --key KEY", next)
 }
 
 // IsPassport reports whether a file begins like a passport or receipt. It returns false if the
@@ -132,7 +132,7 @@ func readBounded(file string, limit int64) ([]byte, error) {
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err == nil && int64(len(text)) > limit {
-		err = fmt.Errorf("%s: it has more than %d bytes", file, limit)
+		err = fmt.Errorf("%s is larger than %d bytes", file, limit)
 	}
 	if err == nil {
 		if text, err = events.PlainText(text); err != nil {
@@ -154,7 +154,7 @@ func LatestHead(ctx context.Context, t connect.Target, anchorDir string) (signed
 		signed.Head, err = anchor.LoadHead(vfs.Default, cmp.Or(anchorDir, h.AnchorDir()))
 	}
 	if err == nil && signed.Head == "" {
-		err = errors.New("no head was signed here")
+		err = errors.New("no signed head exists in this directory")
 	}
 	return signed, err
 }

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestEveryCausalIDFlagHasStepAlias(t *testing.T) {
+	t.Parallel()
+	parser, err := newParser(&cli{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := 0
+	for _, command := range parser.Model.Leaves(true) {
+		for _, flag := range command.Flags {
+			if flag.Name != "causal-id" {
+				continue
+			}
+			found++
+			if !slices.Contains(flag.Aliases, "step") {
+				t.Errorf("%s does not accept --step", command.Path())
+			}
+			effectd(t, append(strings.Fields(command.Path()), "--help")...).want(t, 0).prints(t, "--step")
+		}
+	}
+	if found == 0 {
+		t.Error("no command has --causal-id")
+	}
+	if got := completions(parser.Model.Node, []string{"get", "--step", "c", "--caus"}); len(got) > 0 {
+		t.Errorf("completion offers %v after --step", got)
+	}
+}
+
+func TestStepAndCausalIDReferToSameEffect(t *testing.T) {
+	t.Parallel()
+	dir := exampleDir(t)
+	serve(t, dir)
+	do := func(args ...string) ran {
+		t.Helper()
+		return effectd(t, append(args, "--json", "--data", dir)...).want(t, 0)
+	}
+	do("task", "open", "press", "-b", "notes=3", "--holder", "main/producer")
+	submit := []string{"submit", "-t", "press", "-o", "note", `{"name":"a","text":"b"}`, "--run-id", "r"}
+	first := object[wire.Effect](t, do(append(submit, "--step", "c")...))
+	for _, args := range [][]string{append(submit, "--causal-id", "c"), {"get", "--run-id", "r", "--step=c"}} {
+		if got := object[wire.Effect](t, do(args...)); got.EffectID != first.EffectID || got.CausalID != "c" {
+			t.Errorf("%v: got effect %s with step %s, want %s with step c", args, got.EffectID, got.CausalID, first.EffectID)
+		}
+	}
+}
