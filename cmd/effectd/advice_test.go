@@ -34,36 +34,36 @@ func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 }
 
 // A not-found error names the missing object, and its hint can be run as printed.
-func TestHintsNameWhatTheyAreAbout(t *testing.T) {
+func TestHintsIncludeCommandArguments(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	const payload = `{"account":"alice","amount":10}`
-	do("submit", "-t", "shpo", "-o", "charge", payload).want(t, 1).says(t, "no such task: shpo", "effectd task open shpo --holder main/producer")
-	do("task", "open", "shop", "-b", "usd_cent=1000", "--holder", "main/producer").want(t, 0).says(t, "no operation uses the unit usd_cent; the "+
+	do("submit", "-t", "shpo", "-o", "charge", payload).want(t, 1).wantStderr(t, "no such task: shpo", "effectd task open shpo --holder main/producer")
+	do("task", "open", "shop", "-b", "usd_cent=1000", "--holder", "main/producer").want(t, 0).wantStderr(t, "no operation uses the unit usd_cent; the "+
 		"units in use are: effects, usd_cents")
-	do("task", "open", "idle", "-b", "usd_cents=1000").want(t, 0).says(t, "no holder of this task is a producer", "--holder")
-	do("task", "open", "lost", "-b", "usd_cents=1000", "--holder", "main/prodcuer").want(t, 0).says(t, "no holder of this task is a producer")
+	do("task", "open", "idle", "-b", "usd_cents=1000").want(t, 0).wantStderr(t, "no holder of this task is a producer", "--holder")
+	do("task", "open", "lost", "-b", "usd_cents=1000", "--holder", "main/prodcuer").want(t, 0).wantStderr(t, "no holder of this task is a producer")
 	if r := do("task", "open", "used", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0); strings.Contains(r.err, "warning") {
 		t.Error(r.err)
 	}
-	do("task", "open", "shop", "-b", "usd_cents=1000").want(t, 1).says(t, "task_exists", "effectd task get shop;")
-	do("submit", "-t", "shop", "-o", "chrage", payload).want(t, 1).says(t, "no such operation or version is registered: chrage")
-	do("submit", "-t", "shop", "-o", "charge", "--version", "7", payload).want(t, 1).says(t, "is registered: charge v7")
-	do("task", "open", "child", "--parent", "shpo").want(t, 1).says(t, "no such task: shpo", "effectd task open shpo")
-	do("submit", "-t", "shop", "-o", "charge", payload).want(t, 1).says(t, "budget_exceeded", "effectd task get shop")
-	do("get", "01MACRQ6YRCKG007VVH39X6ZKA").want(t, 1).says(t, "no such effect: 01MACRQ6YRCKG007VVH39X6ZKA")
-	do("get", "--run-id", "r 1", "--causal-id", "c").want(t, 1).says(t, "no such effect: --run-id 'r 1' --causal-id c")
-	do("task", "get", "nothing").want(t, 1).says(t, "no such task: nothing")
-	do("run", "get", "never").want(t, 1).says(t, "no such run: never")
-	do("get", "01MACRQ6YRCKG007VVH39X6ZKA", "--min-position", "last").want(t, 1).says(t, "effectd get --help")
+	do("task", "open", "shop", "-b", "usd_cents=1000").want(t, 1).wantStderr(t, "task_exists", "effectd task get shop;")
+	do("submit", "-t", "shop", "-o", "chrage", payload).want(t, 1).wantStderr(t, "no such operation or version is registered: chrage")
+	do("submit", "-t", "shop", "-o", "charge", "--version", "7", payload).want(t, 1).wantStderr(t, "is registered: charge v7")
+	do("task", "open", "child", "--parent", "shpo").want(t, 1).wantStderr(t, "no such task: shpo", "effectd task open shpo")
+	do("submit", "-t", "shop", "-o", "charge", payload).want(t, 1).wantStderr(t, "budget_exceeded", "effectd task get shop")
+	do("get", "01MACRQ6YRCKG007VVH39X6ZKA").want(t, 1).wantStderr(t, "no such effect: 01MACRQ6YRCKG007VVH39X6ZKA")
+	do("get", "--run-id", "r 1", "--causal-id", "c").want(t, 1).wantStderr(t, "no such effect: --run-id 'r 1' --causal-id c")
+	do("task", "get", "nothing").want(t, 1).wantStderr(t, "no such task: nothing")
+	do("run", "get", "never").want(t, 1).wantStderr(t, "no such run: never")
+	do("get", "01MACRQ6YRCKG007VVH39X6ZKA", "--min-position", "last").want(t, 1).wantStderr(t, "effectd get --help")
 }
 
 // After its run is canceled or its task is closed, hints still point to the unknown effect. A
 // changed repeat of a request gets a hint to inspect the existing object.
-func TestAdviceAfterTheEndOfAuthority(t *testing.T) {
+func TestHintsAfterAuthorityEnds(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
@@ -72,8 +72,8 @@ func TestAdviceAfterTheEndOfAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	submit := func(run string) ran {
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	submit := func(run string) cmdResult {
 		t.Helper()
 		return do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", run, "--causal-id", "1", "--expires", "5m", "--wait", "terminal", `{"account":"alice","amount":10}`)
 	}
@@ -81,20 +81,20 @@ func TestAdviceAfterTheEndOfAuthority(t *testing.T) {
 	lost := map[string]string{}
 	for _, run := range []string{"a", "b"} {
 		service.LoseNext()
-		lost[run] = string(object[wire.Effect](t, submit(run).want(t, 3)).EffectID)
+		lost[run] = string(decodeJSON[wire.Effect](t, submit(run).want(t, 3)).EffectID)
 	}
 	// Repeating a command repeats the request, even if its expiry is a duration.
-	if e := object[wire.Effect](t, submit("a").want(t, 3)); string(e.EffectID) != lost["a"] || !e.Repeat {
+	if e := decodeJSON[wire.Effect](t, submit("a").want(t, 3)); string(e.EffectID) != lost["a"] || !e.Repeat {
 		t.Errorf("the repeated command created another effect: %+v", e)
 	}
 	open := []string{"task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer"}
-	if again := object[wire.Task](t, do(append(open, "--json")...).want(t, 0)); !again.Repeat {
+	if again := decodeJSON[wire.Task](t, do(append(open, "--json")...).want(t, 0)); !again.Repeat {
 		t.Error("the repeated command is not marked as a repeat")
 	}
-	do(append(open, "--expires", "8h")...).want(t, 1).says(t, "task_exists", "effectd task get")
-	do("submit", "-t", "shop", "-o", "charge", "--run-id", "a", "--causal-id", "1", `{"account":"alice","amount":10}`).want(t, 1).says(t, "binding_mismatch", "effectd get --run-id")
+	do(append(open, "--expires", "8h")...).want(t, 1).wantStderr(t, "task_exists", "effectd task get")
+	do("submit", "-t", "shop", "-o", "charge", "--run-id", "a", "--causal-id", "1", `{"account":"alice","amount":10}`).want(t, 1).wantStderr(t, "binding_mismatch", "effectd get --run-id")
 	do("run", "cancel", "a").want(t, 0)
-	do("reconcile", "--method", "resubmit_same_key", lost["a"]).want(t, 3).says(t, "run_cancelled", "do not submit it as a new request", "effectd reconcile "+lost["a"])
+	do("reconcile", "--method", "resubmit_same_key", lost["a"]).want(t, 3).wantStderr(t, "run_cancelled", "do not submit it as a new request", "effectd reconcile "+lost["a"])
 	do("task", "close", "shop").want(t, 0)
-	do("reconcile", "--method", "resubmit_same_key", lost["b"]).want(t, 3).says(t, "task_closed", "do not submit it as a new request", "effectd reconcile "+lost["b"])
+	do("reconcile", "--method", "resubmit_same_key", lost["b"]).want(t, 3).wantStderr(t, "task_closed", "do not submit it as a new request", "effectd reconcile "+lost["b"])
 }

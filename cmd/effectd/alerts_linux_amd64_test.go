@@ -20,7 +20,7 @@ import (
 // A node's clock jumps by two hours, and the clock alert fires. After the clock is confirmed, the
 // alerts for old unknown and pending effects fire. Status, doctor and /readyz agree with the
 // alerts.
-func TestAlertsOfTime(t *testing.T) {
+func TestClockAndAgeAlerts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -51,7 +51,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	if tiertest.Pick(false, false, true) { // Prometheus takes part in the soak tier only
 		fires = alerttest.Watch(t, string(rules), ready.MetricsURL).Fires
 	}
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	says := func(code, readiness int, words ...string) {
 		t.Helper()
 		for _, command := range [][]string{{"ledger", "status"}, {"doctor"}} {
@@ -74,7 +74,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	ask := func(id, payload, wait string) wire.Effect {
 		t.Helper()
 		r := do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", wait, "--timeout", "50s", payload)
-		return object[wire.Effect](t, r)
+		return decodeJSON[wire.Effect](t, r)
 	}
 	service.LoseNext()
 	lost := ask("lost", `{"account":"alice","amount":1}`, "terminal")

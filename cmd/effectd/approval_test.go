@@ -30,15 +30,15 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 		t.Fatal(err)
 	}
 	node := serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer").want(t, 0)
 	ask := func(id, payload string) wire.Effect {
 		t.Helper()
-		return object[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "none", payload).want(t, 0))
+		return decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "none", payload).want(t, 0))
 	}
 	pending := func() []wire.Pending {
 		t.Helper()
-		return object[wire.PendingList](t, do("pending", "--json").want(t, 0)).Pending
+		return decodeJSON[wire.PendingList](t, do("pending", "--json").want(t, 0)).Pending
 	}
 
 	first := ask("1", `{"account":"alice","amount":1500}`)
@@ -48,46 +48,46 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	if l := pending(); len(l) != 1 || l[0].EffectID != first.EffectID || l[0].Statement == "" {
 		t.Fatalf("%+v", l)
 	}
-	do("get", string(first.EffectID), "--wait", "terminal", "--timeout", "10ms").want(t, 3).says(t, "wait_timeout", "effectd pending, then effectd approve "+string(first.EffectID))
+	do("get", string(first.EffectID), "--wait", "terminal", "--timeout", "10ms").want(t, 3).wantStderr(t, "wait_timeout", "effectd pending, then effectd approve "+string(first.EffectID))
 
 	// Nothing is signed unless the user answers yes.
 	for _, answer := range []string{"\n", "no\n", "yesterday\n"} {
-		r := effectdWith(t, answer, "approve", string(first.EffectID), "--data", dir).want(t, 1).says(t, "alice", "maximum cost", "usd_cents 1500", "signed by", "Sign this?", "nothing was signed", "--yes")
+		r := effectdWith(t, answer, "approve", string(first.EffectID), "--data", dir).want(t, 1).wantStderr(t, "alice", "maximum cost", "usd_cents 1500", "signed by", "Sign this?", "nothing was signed", "--yes")
 		if r.out != "" {
 			t.Error(r.out)
 		}
 	}
-	do("approve", string(first.EffectID), "--yes", "--as", "producer").want(t, 1).says(t, "forbidden", "--as approver")
+	do("approve", string(first.EffectID), "--yes", "--as", "producer").want(t, 1).wantStderr(t, "forbidden", "--as approver")
 	if len(pending()) != 1 {
 		t.Fatal("the effect is no longer pending")
 	}
-	r := effectdWith(t, "y\n", "approve", string(first.EffectID), "--data", dir).want(t, 0).says(t, "approve", "reason", "more than 10.00")
+	r := effectdWith(t, "y\n", "approve", string(first.EffectID), "--data", dir).want(t, 0).wantStderr(t, "approve", "reason", "more than 10.00")
 	if !inOrder(r.out, "permit", "by main/approver", "receipt") {
 		t.Error(r.out)
 	}
 	do("get", string(first.EffectID), "--wait", "terminal", "--timeout", "20s").want(t, 0)
-	if again := object[wire.Effect](t, do("approve", "--json", "--yes", string(first.EffectID)).want(t, 0)); !again.Repeat || again.Permit.Approver != "main/approver" {
+	if again := decodeJSON[wire.Effect](t, do("approve", "--json", "--yes", string(first.EffectID)).want(t, 0)); !again.Repeat || again.Permit.Approver != "main/approver" {
 		t.Errorf("again: %+v", again)
 	}
-	if r := object[wire.ErrorReply](t, do("deny", "--json", "--yes", string(first.EffectID)).want(t, 1)); r.Error.Code != wire.IllegalTransition {
+	if r := decodeJSON[wire.ErrorReply](t, do("deny", "--json", "--yes", string(first.EffectID)).want(t, 1)); r.Error.Code != wire.IllegalTransition {
 		t.Errorf("%+v", r.Error)
 	}
 
 	second := ask("2", `{"account":"bob","amount":2000}`)
-	if r := effectdWith(t, "no\n", "deny", string(second.EffectID), "--data", dir).want(t, 1).says(t, "deny", "maximum cost"); strings.Contains(r.err, "budget") {
+	if r := effectdWith(t, "no\n", "deny", string(second.EffectID), "--data", dir).want(t, 1).wantStderr(t, "deny", "maximum cost"); strings.Contains(r.err, "budget") {
 		t.Errorf("the prompt for a denial shows the budget: %s", r.err)
 	}
-	if e := object[wire.Effect](t, do("deny", "--json", "-y", "--run-id", "r", "--causal-id", "2", "--reason", "the wrong account").want(t, 0)); e.Detail != "the wrong account" || e.EffectID != second.EffectID || e.State != wire.StateRefused || e.Reason != events.ReasonApprovalDenied {
+	if e := decodeJSON[wire.Effect](t, do("deny", "--json", "-y", "--run-id", "r", "--causal-id", "2", "--reason", "the wrong account").want(t, 0)); e.Detail != "the wrong account" || e.EffectID != second.EffectID || e.State != wire.StateRefused || e.Reason != events.ReasonApprovalDenied {
 		t.Errorf("%+v", e)
 	}
 	do("deny", "--yes", string(second.EffectID)).want(t, 0)
-	do("approve", "--yes", string(second.EffectID)).want(t, 1).says(t, "policy_denied")
-	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", `{"account":"bob","amount":2000}`).want(t, 1).says(t, "policy_denied")
+	do("approve", "--yes", string(second.EffectID)).want(t, 1).wantStderr(t, "policy_denied")
+	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", `{"account":"bob","amount":2000}`).want(t, 1).wantStderr(t, "policy_denied")
 
 	// Several effects share one prompt. An effect that is not pending does not block the others.
 	several := []string{string(ask("6", `{"account":"frank","amount":1100}`).EffectID), string(first.EffectID), string(ask("7", `{"account":"grace","amount":1200}`).EffectID)}
 	deny := append([]string{"deny", "--data", dir, "--reason", "closed"}, several...)
-	if r := effectdWith(t, "y\n", deny...).want(t, 1).says(t, "frank", "grace", "illegal_transition"); strings.Count(r.err, "Sign this?") != 1 || strings.Count(r.out, "closed") != 2 {
+	if r := effectdWith(t, "y\n", deny...).want(t, 1).wantStderr(t, "frank", "grace", "illegal_transition"); strings.Count(r.err, "Sign this?") != 1 || strings.Count(r.out, "closed") != 2 {
 		t.Errorf("%s\n%s", r.out, r.err)
 	}
 	if r := do(append(deny, "--yes", "--json")...).want(t, 1); strings.Count(r.out, `"repeat":true`) != 2 {
@@ -101,14 +101,14 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	effectd(t, "approve", "--yes", string(third.EffectID), "--nats", url, "--nkey", filepath.Join(dir, "keys", "approver.nk")).want(t, 0)
 
 	// A waiting submit resumes automatically after the approval.
-	done := make(chan ran, 1)
+	done := make(chan cmdResult, 1)
 	go func() {
 		done <- effectd(t, "submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "4", "--wait", "terminal", "--timeout", "50s", `{"account":"dave","amount":1001}`, "--data", dir)
 	}()
 	eventually(t, "an effect waits for approval", func() bool { return len(pending()) > 0 })
 	// as from a script
-	do("approve", string(pending()[0].EffectID)).want(t, 0).says(t, "dave", "no terminal and no input")
-	if e := object[wire.Effect](t, (<-done).want(t, 0)); e.Outcome != events.OutcomeSucceeded {
+	do("approve", string(pending()[0].EffectID)).want(t, 0).wantStderr(t, "dave", "no terminal and no input")
+	if e := decodeJSON[wire.Effect](t, (<-done).want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", e)
 	}
 

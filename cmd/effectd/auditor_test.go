@@ -20,10 +20,10 @@ func exampleDir(t *testing.T) string {
 func TestAuditorWithoutLog(t *testing.T) {
 	t.Parallel()
 	dir := exampleDir(t)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	serve(t, dir)
-	do("user", "add", "--role", "producer", "--no-log", "wrong").want(t, 1).says(t, "only for an auditor")
-	do("user", "add", "--role", "auditor", "--no-log", "blind").want(t, 0).prints(t, "has loaded the user")
+	do("user", "add", "--role", "producer", "--no-log", "wrong").want(t, 1).wantStderr(t, "only for an auditor")
+	do("user", "add", "--role", "auditor", "--no-log", "blind").want(t, 0).wantStdout(t, "has loaded the user")
 	do("task", "open", "press", "-b", "notes=3", "--holder", "main/producer").want(t, 0)
 	do("submit", "-t", "press", "-o", "note", "--run-id", "r", "--causal-id", "c", "--wait", "terminal", `{"name":"a","text":"needle"}`).want(t, 0)
 	effect := []string{"--run-id", "r", "--causal-id", "c"}
@@ -60,14 +60,14 @@ func TestAuditorWithoutLog(t *testing.T) {
 	effectd(t, "witness", "--once", "--state", filepath.Join(t.TempDir(), "head"), "--key", key, "--data", dir, "--as", "blind").want(t, 0)
 }
 
-func field(t *testing.T, r ran, name string) string {
+func field(t *testing.T, r cmdResult, name string) string {
 	t.Helper()
-	text, _ := object[map[string]any](t, r)[name].(string)
+	text, _ := decodeJSON[map[string]any](t, r)[name].(string)
 	return text
 }
 
 // doctor warns about auditors who can read payloads in the log that the policy hides from them.
-func TestDoctorOnReaders(t *testing.T) {
+func TestDoctorWarnsAboutAuditorLogAccess(t *testing.T) {
 	t.Parallel()
 	dir := exampleDir(t)
 	effectd(t, "user", "add", "--role", "auditor", "--no-log", "blind", "--data", dir).want(t, 0)
@@ -82,7 +82,7 @@ func TestDoctorOnReaders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := effectd(t, "doctor", "--data", dir).want(t, 0).prints(t, "main/auditor can read every unprotected payload", "observe: note"); strings.Contains(r.out, "main/blind") {
+	if r := effectd(t, "doctor", "--data", dir).want(t, 0).wantStdout(t, "main/auditor can read every unprotected payload", "observe: note"); strings.Contains(r.out, "main/blind") {
 		t.Errorf("doctor warns about an auditor without log access:\n%s", r.out)
 	}
 }

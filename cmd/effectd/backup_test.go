@@ -15,7 +15,7 @@ import (
 
 // After a machine is lost, its backup, keys and configuration files restore everything, including
 // sealed payloads and queued requests. A queued request is executed once.
-func TestBackupOfAll(t *testing.T) {
+func TestBackupRestoresPayloadsAndQueue(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir, kept, notes := ledgerDir(t), t.TempDir(), t.TempDir()
@@ -36,11 +36,11 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		}
 	}
 	node := serveProcess(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	do("prepare", "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", "held", `{"name":"a","text":"b"}`).want(t, 0)
 	do("submit", "--queue", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "queued", `{"account":"alice","amount":5}`).want(t, 0)
-	for deadline := time.Now().Add(longest); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		log, _ := os.ReadFile(filepath.Join(kept, "log.jsonl"))
 		payloads, _ := os.ReadFile(filepath.Join(kept, "payloads.jsonl"))
 		requests, _ := os.ReadFile(filepath.Join(kept, "requests.jsonl"))
@@ -70,22 +70,22 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	do("ledger", "confirm-place").want(t, 0)
 	node = serve(t, dir)
 	var queued wire.Effect
-	for deadline := time.Now().Add(longest); queued.EffectID == ""; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); queued.EffectID == ""; time.Sleep(20 * time.Millisecond) {
 		if r := do("get", "--json", "--run-id", "r", "--causal-id", "queued"); r.code == 0 {
-			queued = object[wire.Effect](t, r)
+			queued = decodeJSON[wire.Effect](t, r)
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("the queued request is lost\n%s\n%s", node.errs, do("denials").out)
 		}
 	}
 	do("approve", "--yes", string(queued.EffectID)).want(t, 0)
-	if e := object[wire.Effect](t, do("get", "--json", string(queued.EffectID), "--wait", "terminal").want(t, 0)); e.Outcome != events.OutcomeSucceeded {
+	if e := decodeJSON[wire.Effect](t, do("get", "--json", string(queued.EffectID), "--wait", "terminal").want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", e)
 	}
 	if n, _ := service.Charged("alice"); n != 1 {
 		t.Errorf("alice is charged %d times", n)
 	}
-	if s := object[wire.UsageReply](t, do("ledger", "usage", "--json").want(t, 0)); s.Payloads.Count != 1 {
+	if s := decodeJSON[wire.UsageReply](t, do("ledger", "usage", "--json").want(t, 0)); s.Payloads.Count != 1 {
 		t.Errorf("%+v", s.Payloads)
 	}
 	do("verify").want(t, 0)

@@ -12,7 +12,7 @@ import (
 func TestBenchGrowth(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--effects", "40", "--in-flight", "4", "--compression", "s2", "--dir", t.TempDir(), "--json").want(t, 0)
-	g := object[bench.Growth](t, r)
+	g := decodeJSON[bench.Growth](t, r)
 	if len(g.Tenths) != 10 || g.Tenths[9].Effects != 40 || g.Tenths[9].ResidentBytes == 0 || g.Tenths[9].DiskBytes == 0 || g.StartMS <= 0 || g.BareStartMS <= 0 || g.VerifyMS <= 0 {
 		t.Errorf("%+v", g)
 	}
@@ -24,16 +24,16 @@ func TestBenchGrowth(t *testing.T) {
 func TestBenchService(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--service", "https", "--keep-alive", "--in-flight", "2", "--duration", "10ms", "--dir", t.TempDir(), "--json").want(t, 0)
-	if got := object[bench.TransportResult](t, r); got.Service != "https" || !got.KeepAlive || len(got.Rows) != 1 || got.Rows[0].Ratio <= 0 {
+	if got := decodeJSON[bench.TransportResult](t, r); got.Service != "https" || !got.KeepAlive || len(got.Rows) != 1 || got.Rows[0].Ratio <= 0 {
 		t.Errorf("%+v", got)
 	}
 }
 
 func TestBenchUsage(t *testing.T) {
 	t.Parallel()
-	effectd(t, "bench", "--service", "ftp").want(t, 2).says(t, "http or https")
-	effectd(t, "bench", "--keep-alive").want(t, 2).says(t, "--service")
-	effectd(t, "bench", "--service", "http", "--effects", "10").want(t, 2).says(t, "cannot be used together")
-	effectd(t, "bench", "--compression", "s2").want(t, 2).says(t, "--effects")
-	effectd(t, "bench", "--effects", "3").want(t, 2).says(t, "at least 10")
+	effectd(t, "bench", "--service", "ftp").want(t, 2).wantStderr(t, "http or https")
+	effectd(t, "bench", "--keep-alive").want(t, 2).wantStderr(t, "--service")
+	effectd(t, "bench", "--service", "http", "--effects", "10").want(t, 2).wantStderr(t, "cannot be used together")
+	effectd(t, "bench", "--compression", "s2").want(t, 2).wantStderr(t, "--effects")
+	effectd(t, "bench", "--effects", "3").want(t, 2).wantStderr(t, "at least 10")
 }

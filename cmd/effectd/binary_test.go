@@ -51,14 +51,14 @@ func binary(t *testing.T) string {
 }
 
 // spawn runs the binary to completion.
-func spawn(t *testing.T, args ...string) ran {
+func spawn(t *testing.T, args ...string) cmdResult {
 	t.Helper()
 	return spawnProgram(t, binary(t), args...)
 }
 
-func spawnProgram(t *testing.T, program string, args ...string) ran {
+func spawnProgram(t *testing.T, program string, args ...string) cmdResult {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), longest)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var out, errs bytes.Buffer
 	c := exec.CommandContext(ctx, program, args...)
@@ -68,31 +68,31 @@ func spawnProgram(t *testing.T, program string, args ...string) ran {
 	if err != nil && !errors.As(err, &exited) || ctx.Err() != nil {
 		t.Fatalf("%s %s: %v\n%s", program, strings.Join(args, " "), err, &errs)
 	}
-	return ran{c.ProcessState.ExitCode(), out.String(), errs.String()}
+	return cmdResult{c.ProcessState.ExitCode(), out.String(), errs.String()}
 }
 
 // serveProcess is like [serve], but the node is a child process, so a test can kill it.
-func serveProcess(t *testing.T, dir string, args ...string) *served {
+func serveProcess(t *testing.T, dir string, args ...string) *backgroundCmd {
 	t.Helper()
 	return start(t, exec.Command(binary(t), serveArgs(dir, args)...)).wantReady(t)
 }
 
 // start starts a process and waits for its first line on standard output.
-func start(t *testing.T, cmd *exec.Cmd) *served {
+func start(t *testing.T, cmd *exec.Cmd) *backgroundCmd {
 	t.Helper()
 	return startUntil(t, cmd, "")
 }
 
 // startUntil starts a process and waits until it prints a line that contains words.
-func startUntil(t *testing.T, cmd *exec.Cmd, words string) *served {
+func startUntil(t *testing.T, cmd *exec.Cmd, words string) *backgroundCmd {
 	t.Helper()
 	return startBy(t, cmd, words, (*exec.Cmd).Start)
 }
 
 // startBy is like [startUntil], but calls begin to start the process.
-func startBy(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) error) *served {
+func startBy(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) error) *backgroundCmd {
 	t.Helper()
-	s := &served{cmd: cmd, errs: &syncBuffer{}, done: make(chan struct{})}
+	s := &backgroundCmd{cmd: cmd, errs: &syncBuffer{}, done: make(chan struct{})}
 	if cmd.Stderr == nil {
 		cmd.Stderr = s.errs
 	}

@@ -35,7 +35,7 @@ func wantSurvived(t *testing.T, signed chaos.Signed) chaos.Report {
 }
 
 // A report prints every total that the documentation lists, even if it is zero.
-func TestTotalsOfAReport(t *testing.T) {
+func TestChaosReportPrintsAllTotals(t *testing.T) {
 	t.Parallel()
 	manual, err := os.ReadFile("../../docs/reference/operation-files.md")
 	if err != nil {
@@ -59,7 +59,7 @@ func TestTotalsOfAReport(t *testing.T) {
 }
 
 // With a custom contract and service, the service's records agree with the report for each effect.
-func TestChaosOwnContract(t *testing.T) {
+func TestChaosWithCustomContract(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	service, err := payments.Open("tell nobody")
@@ -75,7 +75,7 @@ func TestChaosOwnContract(t *testing.T) {
 	file, report := writeTo(t, dir, "charge.yaml", payments.Contract(service.URL)), filepath.Join(dir, "report.json")
 	writeTo(t, dir, payments.Token, "tell nobody")
 	made := spawn(t, "chaos", "--json", "--contract", file, "--payload", `{"account":"erin","amount":7}`, "--secrets", dir, "--out", report).want(t, 0)
-	r := wantSurvived(t, object[chaos.Signed](t, made))
+	r := wantSurvived(t, decodeJSON[chaos.Signed](t, made))
 	if !strings.HasPrefix(service.URL, r.Service) || r.Service == "" {
 		t.Errorf("service: %s, want the origin of %s", r.Service, service.URL)
 	}
@@ -100,11 +100,11 @@ func TestChaosOwnContract(t *testing.T) {
 		t.Errorf("shown: %s", shown.out)
 	}
 	forged := writeTo(t, dir, "forged.json", strings.Replace(string(text), `\"sent_twice\":0`, `\"sent_twice\":1`, 1))
-	effectd(t, "chaos", "--check", forged).want(t, 1).says(t, "signature: does not match the report")
+	effectd(t, "chaos", "--check", forged).want(t, 1).wantStderr(t, "signature: does not match the report")
 }
 
 // An invalid contract or payload is rejected before anything is sent.
-func TestChaosRefuses(t *testing.T) {
+func TestChaosRejectsInvalidInput(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	good := payments.Contract("http://127.0.0.1:1/charges")
@@ -113,8 +113,8 @@ func TestChaosRefuses(t *testing.T) {
 		"invalid payload":            {good, `{"account":"a"}`, "payload: "},
 		"payload without a contract": {"", `{"account":"a","amount":1}`, "payload: "},
 		"invalid contract":           {"name: charge\n", `{}`, "contract: "},
-		"custom idempotency key":     {ownKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
-		"unsupported adapter":        {oneFile, `{}`, "its adapter is file"},
+		"custom idempotency key":     {withCustomKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
+		"unsupported adapter":        {fileContract, `{}`, "its adapter is file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"chaos"}
@@ -124,15 +124,15 @@ func TestChaosRefuses(t *testing.T) {
 			if c.payload != "" {
 				args = append(args, "--payload", c.payload)
 			}
-			effectd(t, args...).want(t, 2).says(t, c.says)
+			effectd(t, args...).want(t, 2).wantStderr(t, c.says)
 		})
 	}
 }
 
-const oneFile = "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a, content: \"'x'\"}\n"
+const fileContract = "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a, content: \"'x'\"}\n"
 
 // withCustomKey returns a contract that sets the idempotency header explicitly.
-func ownKey(contract string) string {
+func withCustomKey(contract string) string {
 	var kept []string
 	for _, line := range strings.Split(contract, "\n") {
 		if !strings.HasPrefix(line, "idempotency:") {

@@ -23,11 +23,11 @@ import (
 type gate struct {
 	hold    chan struct{} // send to block the next request
 	arrived chan struct{} // signals that the request is blocked
-	let     chan struct{} // send to release the request
+	release chan struct{} // send to release the request
 }
 
 // newGate puts a gate in front of the service in the contract that withCharge wrote.
-func gated(t *testing.T, dir, service string) *gate {
+func newGate(t *testing.T, dir, service string) *gate {
 	t.Helper()
 	g := &gate{make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
 	service = strings.TrimSuffix(service, "/charges")
@@ -40,7 +40,7 @@ func gated(t *testing.T, dir, service string) *gate {
 		select {
 		case <-g.hold:
 			g.arrived <- struct{}{}
-			<-g.let
+			<-g.release
 		default:
 		}
 		forward.ServeHTTP(w, r)
@@ -63,7 +63,7 @@ func gated(t *testing.T, dir, service string) *gate {
 // A running node's wall clock jumps by a day, returns, and then jumps permanently. The node writes
 // nothing on an unconfirmed clock, sends nothing twice and loses no result. No terminal effect
 // becomes live again.
-func TestClockIsSet(t *testing.T) {
+func TestWallClockJump(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const day = 24 * time.Hour
@@ -72,9 +72,9 @@ func TestClockIsSet(t *testing.T) {
 			t.Parallel()
 			dir := ledgerDir(t)
 			service := withCharge(t, dir)
-			gate := gated(t, dir, service.URL)
+			gate := newGate(t, dir, service.URL)
 			var clock *wallClock
-			serveOn := func() *served {
+			serveOn := func() *backgroundCmd {
 				return startBy(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
 					if clock, err = startWithClock(c); errors.Is(err, errNoClock) {
 						t.Skip(err)
@@ -89,43 +89,46 @@ func TestClockIsSet(t *testing.T) {
 				}
 			}
 			node := serveOn()
-			do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir, "--json")...) }
+			do := func(args ...string) cmdResult {
+				t.Helper()
+				return effectd(t, append(args, "--data", dir, "--json")...)
+			}
 			charge := func(id string) []string {
 				return []string{"-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, `{"account":"alice","amount":1}`}
 			}
-			submit := func(id string) ran {
+			submit := func(id string) cmdResult {
 				t.Helper()
 				return do(append([]string{"submit", "--wait", "terminal", "--timeout", "50s"}, charge(id)...)...)
 			}
 			get := func(id events.EffectID, more ...string) wire.Effect {
 				t.Helper()
-				return object[wire.Effect](t, do(append([]string{"get", string(id)}, more...)...))
+				return decodeJSON[wire.Effect](t, do(append([]string{"get", string(id)}, more...)...))
 			}
 			distrusted := func() {
 				t.Helper()
 				for range 2 { // the second request comes after the node has detected the jump
-					if r := object[wire.ErrorReply](t, submit("later").want(t, int(exitUnreachable))); r.Error.Code != wire.ClockUntrusted {
+					if r := decodeJSON[wire.ErrorReply](t, submit("later").want(t, int(exitUnreachable))); r.Error.Code != wire.ClockUntrusted {
 						t.Fatalf("%+v", r.Error)
 					}
 				}
-				if s := object[wire.Status](t, do("ledger", "status").want(t, int(exitUnreachable))); s.ClockTrusted || !s.Trusted {
+				if s := decodeJSON[wire.Status](t, do("ledger", "status").want(t, int(exitUnreachable))); s.ClockTrusted || !s.Trusted {
 					t.Fatalf("%+v", s)
 				}
 			}
 			do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--expires", "72h").want(t, 0)
-			first := object[wire.Effect](t, submit("first").want(t, 0))
-			held := object[wire.Effect](t, do(append([]string{"prepare"}, charge("held")...)...).want(t, 0))
+			first := decodeJSON[wire.Effect](t, submit("first").want(t, 0))
+			held := decodeJSON[wire.Effect](t, do(append([]string{"prepare"}, charge("held")...)...).want(t, 0))
 
 			// The clock jumps while an effect is in flight.
 			gate.hold <- struct{}{}
-			sent := object[wire.Effect](t, do(append([]string{"submit"}, charge("sent")...)...).want(t, 0))
+			sent := decodeJSON[wire.Effect](t, do(append([]string{"submit"}, charge("sent")...)...).want(t, 0))
 			<-gate.arrived
 			set(step)
 			distrusted()
 			if e := get(held.EffectID); e.State != wire.StatePermitted {
 				t.Errorf("the effect expired on an untrusted clock: %+v", e)
 			}
-			gate.let <- struct{}{}
+			gate.release <- struct{}{}
 			distrusted()
 			set(0)
 			if e := get(sent.EffectID, "--wait", "terminal", "--timeout", "50s"); e.Outcome != events.OutcomeSucceeded {
@@ -139,7 +142,7 @@ func TestClockIsSet(t *testing.T) {
 			set(step)
 			distrusted()
 			do("ledger", "confirm-clock").want(t, 0)
-			second := object[wire.Effect](t, submit("second").want(t, 0))
+			second := decodeJSON[wire.Effect](t, submit("second").want(t, 0))
 			if second.CreatedAt < first.CreatedAt {
 				t.Errorf("ledger time went back from %s to %s", first.CreatedAt, second.CreatedAt)
 			}

@@ -25,7 +25,7 @@ func TestConsole(t *testing.T) {
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || !strings.HasPrefix(ready.ConsoleURL, "http://localhost:") {
 		t.Fatalf("%s, %v", node.first, err)
 	}
-	link := object[consoleLink](t, effectd(t, "console", "--as", "auditor", "--json", "--data", dir).want(t, 0))
+	link := decodeJSON[consoleLink](t, effectd(t, "console", "--as", "auditor", "--json", "--data", dir).want(t, 0))
 	if !strings.HasPrefix(link.URL, ready.ConsoleURL+"/sign-in/") || link.User != "main/auditor" {
 		t.Fatalf("%+v", link)
 	}
@@ -37,26 +37,26 @@ func TestConsole(t *testing.T) {
 	if text, err := io.ReadAll(answer.Body); err != nil || answer.StatusCode != http.StatusOK || !strings.Contains(string(text), "Sign in as main/auditor") {
 		t.Errorf("%d, %v: %s", answer.StatusCode, err, text)
 	}
-	provesEffect(t, dir, object[consoleLink](t, effectd(t, "console", "--json", "--data", dir).want(t, 0)).URL)
-	far := object[consoleLink](t, effectd(t, "console", "--url", ready.ConsoleURL, "--nkey", filepath.Join(dir, "keys", "approver.nk"), "--json").want(t, 0))
+	checkDownloadedProof(t, dir, decodeJSON[consoleLink](t, effectd(t, "console", "--json", "--data", dir).want(t, 0)).URL)
+	far := decodeJSON[consoleLink](t, effectd(t, "console", "--url", ready.ConsoleURL, "--nkey", filepath.Join(dir, "keys", "approver.nk"), "--json").want(t, 0))
 	if !strings.HasPrefix(far.URL, ready.ConsoleURL+"/sign-in/") || far.User != "main/approver" {
 		t.Errorf("%+v", far)
 	}
-	effectd(t, "console", "--url", ready.ConsoleURL).want(t, 2).says(t, "--nkey")
-	effectd(t, "console", "--as", "nobody", "--data", dir).want(t, 2).says(t, "user list")
+	effectd(t, "console", "--url", ready.ConsoleURL).want(t, 2).wantStderr(t, "--nkey")
+	effectd(t, "console", "--as", "nobody", "--data", dir).want(t, 2).wantStderr(t, "user list")
 
 	other := ledgerDir(t)
-	effectd(t, "console", "--data", other).want(t, 4).says(t, "effectd serve")
+	effectd(t, "console", "--data", other).want(t, 4).wantStderr(t, "effectd serve")
 	serve(t, other, "--console", "off")
-	effectd(t, "console", "--data", other).want(t, 1).says(t, "console is disabled", "--console 127.0.0.1:8222")
+	effectd(t, "console", "--data", other).want(t, 1).wantStderr(t, "console is disabled", "--console 127.0.0.1:8222")
 }
 
 // checkDownloadedProof downloads an effect's proof from the console, and checks that verify accepts
 // it.
-func provesEffect(t *testing.T, dir, link string) {
+func checkDownloadedProof(t *testing.T, dir, link string) {
 	t.Helper()
 	effectd(t, "task", "open", "press", "-b", "notes=3", "--holder", "main/producer", "--data", dir).want(t, 0)
-	x := object[wire.Effect](t, effectd(t, "submit", "--json", "-t", "press", "-o", "note", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", "--data", dir, `{"name":"a","text":"b"}`).want(t, 0))
+	x := decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "-t", "press", "-o", "note", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", "--data", dir, `{"name":"a","text":"b"}`).want(t, 0))
 	at, _, _ := strings.Cut(link, "/sign-in/")
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -86,8 +86,8 @@ func provesEffect(t *testing.T, dir, link string) {
 	if err != nil || answer.StatusCode != http.StatusOK {
 		t.Fatalf("%d, %v: %s", answer.StatusCode, err, text)
 	}
-	heads := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 0))
-	effectd(t, "verify", "--passport", file, "--key", heads.Heads.Key).want(t, 0).prints(t, string(x.EffectID))
+	heads := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 0))
+	effectd(t, "verify", "--passport", file, "--key", heads.Heads.Key).want(t, 0).wantStdout(t, string(x.EffectID))
 }
 
 // Links use the configured console URL. An invalid URL is rejected at startup.
@@ -98,14 +98,14 @@ func TestPublicConsole(t *testing.T) {
 	if err := os.WriteFile(config, []byte("console: {url: 'http://ledger.example.org'}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0").want(t, 1).says(t, "console.url: must use https://")
+	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0").want(t, 1).wantStderr(t, "console.url: must use https://")
 	if err := os.WriteFile(config, []byte("console: {url: 'https://ledger.example.org/'}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	serve(t, dir, "--console", "127.0.0.1:0")
 	for _, command := range [][]string{{"console"}, {"user", "invite", "approver"}} {
 		r := effectd(t, append(command, "--json", "--data", dir)...).want(t, 0)
-		if link := object[struct {
+		if link := decodeJSON[struct {
 			URL string `json:"url"`
 		}](t, r); !strings.HasPrefix(link.URL, "https://ledger.example.org/") {
 			t.Errorf("%s: %s", command, link.URL)

@@ -35,11 +35,11 @@ func contractText(t *testing.T, name string) string {
 }
 
 // init prints the path of each secret, and creates the secrets directory.
-func TestContractNamesItsSecret(t *testing.T) {
+func TestInitPrintsSecretPaths(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	file := filepath.Join(dir, "secrets", "PAYMENTS_KEY")
-	effectd(t, "init", "--example", "card-payment", "--data", dir).want(t, 0).prints(t, file)
+	effectd(t, "init", "--example", "card-payment", "--data", dir).want(t, 0).wantStdout(t, file)
 	if err := os.WriteFile(file, []byte("key"), 0o600); err != nil {
 		t.Error(err)
 	}
@@ -59,7 +59,7 @@ func TestInitHelpListsContracts(t *testing.T) {
 var responseRow = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(.*)`)? \\| ([a-z_]+(?:, accepted|, retryable)?)")
 
 // Each contract classifies responses as docs/contracts.md describes.
-func TestContractsReadAnswers(t *testing.T) {
+func TestContractsClassifyDocumentedResponses(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/contracts.md")
 	if err != nil {
@@ -105,7 +105,7 @@ func TestContractsReadAnswers(t *testing.T) {
 
 // The templates survive a fault at every boundary, against a service that keeps their promises. The
 // system tier tries only card-payment.
-func TestContractsSurvive(t *testing.T) {
+func TestContractsSurviveChaos(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	for name, asked := range map[string][]string{
@@ -120,7 +120,7 @@ func TestContractsSurvive(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			service := &faithful{answers: map[string]answered{}, object: `"1"`}
+			service := &idempotentService{responses: map[string]storedResponse{}, object: `"1"`}
 			server := httptest.NewServer(service)
 			defer server.Close()
 			text := regexp.MustCompile(`https://[a-z]+\.example`).ReplaceAllString(contractText(t, name), server.URL)
@@ -134,7 +134,7 @@ func TestContractsSurvive(t *testing.T) {
 			if len(asked) > 1 {
 				args = append(args, "--precondition", asked[1])
 			}
-			signed := object[chaos.Signed](t, effectd(t, args...).want(t, 0))
+			signed := decodeJSON[chaos.Signed](t, effectd(t, args...).want(t, 0))
 			r, err := signed.Open()
 			if err != nil || !r.Passed() || r.NotReached > 0 || r.Struck < 30 {
 				t.Errorf("%v %s", err, signed.Report)
@@ -146,29 +146,29 @@ func TestContractsSurvive(t *testing.T) {
 
 // An idempotentService acts once per key, repeats its first response, and rejects a known key with
 // different parameters.
-type faithful struct {
-	mu      sync.Mutex
-	answers map[string]answered // by idempotency key
-	again   int                 // the number of requests with a known key
-	object  string              // ETag of the only stored object
+type idempotentService struct {
+	mu        sync.Mutex
+	responses map[string]storedResponse // by idempotency key
+	repeats   int                       // the number of requests with a known key
+	object    string                    // ETag of the only stored object
 }
 
-type answered struct {
+type storedResponse struct {
 	request []byte
 	status  int
 	body    map[string]any
 }
 
-func (f *faithful) check(t *testing.T) {
+func (f *idempotentService) check(t *testing.T) {
 	t.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.again > 0 || len(f.answers) == 0 {
-		t.Errorf("%d repeated requests for %d keys", f.again, len(f.answers))
+	if f.repeats > 0 || len(f.responses) == 0 {
+		t.Errorf("%d repeated requests for %d keys", f.repeats, len(f.responses))
 	}
 }
 
-func (f *faithful) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *idempotentService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
@@ -180,9 +180,9 @@ func (f *faithful) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Header.Get("Authorization") != "Bearer secret":
 	case isRead:
-		status, answer = f.found(r)
+		status, answer = f.query(r)
 	default:
-		status, answer = f.once(r, body)
+		status, answer = f.executeOnce(r, body)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if isRead {
@@ -195,30 +195,30 @@ func (f *faithful) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // executeOnce performs a request unless its key is known.
-func (f *faithful) once(r *http.Request, body []byte) (int, map[string]any) {
+func (f *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[string]any) {
 	key := r.Header.Get("Idempotency-Key")
-	if known, ok := f.answers[key]; ok {
-		f.again++
+	if known, ok := f.responses[key]; ok {
+		f.repeats++
 		if !bytes.Equal(known.request, body) {
 			return http.StatusBadRequest, map[string]any{"error": "the key came with other parameters"}
 		}
 		return known.status, known.body
 	}
-	id := fmt.Sprintf("id_%d", len(f.answers)+1)
-	a := answered{request: body, status: http.StatusOK, body: map[string]any{"id": id, "status": "succeeded", "amount": 7, "metadata": map[string]any{"effect": key}}}
+	id := fmt.Sprintf("id_%d", len(f.responses)+1)
+	a := storedResponse{request: body, status: http.StatusOK, body: map[string]any{"id": id, "status": "succeeded", "amount": 7, "metadata": map[string]any{"effect": key}}}
 	switch {
 	case r.Method == http.MethodDelete:
 		a.status = f.remove(r)
 	case r.URL.Path == "/settle":
 		a.body = map[string]any{"success": true, "transaction": "0x" + id}
 	}
-	f.answers[key] = a
+	f.responses[key] = a
 	return a.status, a.body
 }
 
 // remove deletes the object, and another client at once stores the same bytes again. The chaos
 // report counts it as misjudged if a query then concludes that nothing was deleted.
-func (f *faithful) remove(r *http.Request) int {
+func (f *idempotentService) remove(r *http.Request) int {
 	if r.Header.Get("If-Match") != f.object {
 		return http.StatusPreconditionFailed
 	}
@@ -226,13 +226,13 @@ func (f *faithful) remove(r *http.Request) int {
 }
 
 // query responds to a query.
-func (f *faithful) found(r *http.Request) (int, map[string]any) {
+func (f *idempotentService) query(r *http.Request) (int, map[string]any) {
 	key := r.URL.Query().Get("effect")
 	if strings.HasPrefix(r.URL.Path, "/bucket/") {
 		return http.StatusOK, map[string]any{}
 	}
 	data := []any{}
-	if a, known := f.answers[key]; known {
+	if a, known := f.responses[key]; known {
 		data = append(data, a.body)
 	}
 	return http.StatusOK, map[string]any{"data": data}

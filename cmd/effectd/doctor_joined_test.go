@@ -10,21 +10,21 @@ import (
 
 // doctor does not require users, policy or operations on a joined node. It reports why such a node
 // is not ready.
-func TestDoctorOfJoinedNode(t *testing.T) {
+func TestDoctorOnJoinedNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	needNATSServer(t)
-	dir, url, own := onOwnServer(t)
+	dir, url, own := ledgerOnExternalServer(t)
 	on := []string{"--nats", url, "--nkey", own}
 	serve(t, dir, on...)
 	second := filepath.Join(t.TempDir(), "second")
 	effectd(t, append([]string{"join", "--data", second}, on...)...).want(t, 0)
 	doctor := func(code int, words ...string) {
 		t.Helper()
-		effectd(t, "doctor", "--data", second).want(t, code).prints(t, words...)
+		effectd(t, "doctor", "--data", second).want(t, code).wantStdout(t, words...)
 	}
 	doctor(0, "heads.key is missing", "not running", "effectd serve --data "+second+" --nats URL --nkey FILE")
-	effectd(t, "ledger", "status", "--data", second).want(t, 2).says(t, "in another node's data directory")
+	effectd(t, "ledger", "status", "--data", second).want(t, 2).wantStderr(t, "in another node's data directory")
 
 	key, err := os.ReadFile(filepath.Join(dir, "keys", "heads.key"))
 	if err != nil {
@@ -33,7 +33,7 @@ func TestDoctorOfJoinedNode(t *testing.T) {
 	writeTo(t, second, "keys/heads.key", string(key))
 	node := serve(t, second, on...)
 	doctor(0, "the signing key is present", "ready, on "+url)
-	end(t, node)
+	stopNode(t, node)
 
 	writeTo(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")
 	serve(t, second, on...)

@@ -12,7 +12,7 @@ import (
 )
 
 // doctor warns about files in operations/ that do not end in .yaml or .yml, and still exits with 0.
-func TestDoctorNamesStrayFiles(t *testing.T) {
+func TestDoctorWarnsAboutIgnoredFiles(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
@@ -88,7 +88,7 @@ func TestDoctorFindsChangedVersion(t *testing.T) {
 }
 
 // doctor reports a program that does not match its pinned digest, together with its operation.
-func TestDoctorLooksAtPrograms(t *testing.T) {
+func TestDoctorChecksPinnedPrograms(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	program := filepath.Join(t.TempDir(), "grant")
@@ -96,7 +96,7 @@ func TestDoctorLooksAtPrograms(t *testing.T) {
 	if err := os.WriteFile(program, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	contract := fencedAs(docPage(t, "adapters.md"), "yaml")[1]
+	contract := codeBlocks(docPage(t, "adapters.md"), "yaml")[1]
 	contract = strings.ReplaceAll(contract, "/usr/local/libexec/grant", program)
 	sum := regexp.MustCompile(`[0-9a-f]{64}`).FindString(contract)
 	contract = strings.ReplaceAll(contract, sum, string(events.DigestBytes([]byte(text))))
@@ -128,7 +128,7 @@ func TestDoctorLooksAtPrograms(t *testing.T) {
 }
 
 // makeWorldReadable lets all users read a file and enter its parent directories.
-func openUp(t *testing.T, file string) {
+func makeWorldReadable(t *testing.T, file string) {
 	t.Helper()
 	if err := os.Chmod(file, 0o644); err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func openUp(t *testing.T, file string) {
 }
 
 // A world-readable secret is a fault only if other users can enter its parent directories.
-func TestDoctorSaysWhatOthersRead(t *testing.T) {
+func TestDoctorReportsExposedSecrets(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	writeTo(t, dir, "operations/pay.yaml", "name: pay\nversion: 1\ninput: {type: object}\nresource: x\nsecrets: [TOKEN]\n"+
@@ -161,10 +161,10 @@ func TestDoctorSaysWhatOthersRead(t *testing.T) {
 	}
 	doctor := func(code int, says string) {
 		t.Helper()
-		effectd(t, "doctor", "--data", dir).want(t, code).prints(t, "TOKEN of pay: "+says)
+		effectd(t, "doctor", "--data", dir).want(t, code).wantStdout(t, "TOKEN of pay: "+says)
 	}
 	doctor(0, "in a file")
-	openUp(t, secret)
+	makeWorldReadable(t, secret)
 	doctor(1, secret+" is readable by other users")
 	if err := os.Chmod(secret, 0o600); err != nil {
 		t.Fatal(err)

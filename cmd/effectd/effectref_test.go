@@ -8,7 +8,7 @@ import (
 )
 
 // An argument is recognized as an id, an idempotency key or a digest by its format.
-func TestNamesOfAnEffect(t *testing.T) {
+func TestEffectRefFormats(t *testing.T) {
 	t.Parallel()
 	const uuid, short = "01234567-89ab-8def-8123-456789abcdef", "0123456789abcdef0123456789abcdef"
 	for name, want := range map[string]wire.GetRequest{

@@ -19,7 +19,7 @@ import (
 var cliExecutor = regexp.MustCompile(`(?m)^nats (.* reply .*)$`)
 
 // The documented executors work: the Go program, and the nats CLI with its script.
-func TestExecutorsOfTheDocuments(t *testing.T) {
+func TestDocumentedExecutors(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	page := docPage(t, "adapters.md")
@@ -27,11 +27,11 @@ func TestExecutorsOfTheDocuments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if shown := fencedAs(page, "go"); len(shown) != 1 || !strings.Contains(string(text), shown[0]) {
+	if shown := codeBlocks(page, "go"); len(shown) != 1 || !strings.Contains(string(text), shown[0]) {
 		t.Error("the page's executor differs from the program")
 	}
 	dir := ledgerDir(t)
-	if err := os.WriteFile(filepath.Join(dir, "operations", "ship.yaml"), []byte(fencedAs(page, "yaml")[0]), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "operations", "ship.yaml"), []byte(codeBlocks(page, "yaml")[0]), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	serve(t, dir)
@@ -44,7 +44,7 @@ func TestExecutorsOfTheDocuments(t *testing.T) {
 		if out, err := exec.Command("go", "build", "-o", program, "../../docs/executor").CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		ships(t, dir, exec.Command(program, node.NATSURL, filepath.Join(dir, "keys", "executor.nk")))
+		runExecutor(t, dir, exec.Command(program, node.NATSURL, filepath.Join(dir, "keys", "executor.nk")))
 	})
 	t.Run("cli", func(t *testing.T) {
 		cli, err := exec.LookPath("nats")
@@ -59,18 +59,18 @@ func TestExecutorsOfTheDocuments(t *testing.T) {
 			t.Fatal("the page has no nats CLI command")
 		}
 		work := t.TempDir()
-		if err := os.WriteFile(filepath.Join(work, "ship.sh"), []byte(fencedAs(page, "bash")[0]), 0o700); err != nil {
+		if err := os.WriteFile(filepath.Join(work, "ship.sh"), []byte(codeBlocks(page, "bash")[0]), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		args := strings.NewReplacer("nats://127.0.0.1:4222", node.NATSURL, "effectd-data", dir).Replace(line[1])
 		cmd := exec.Command(cli, strings.Fields(args)...)
 		cmd.Dir, cmd.Env = work, append(os.Environ(), "HOME="+work)
-		ships(t, dir, cmd)
+		runExecutor(t, dir, cmd)
 	})
 }
 
 // runExecutor runs an executor until it has shipped an order.
-func ships(t *testing.T, dir string, cmd *exec.Cmd) {
+func runExecutor(t *testing.T, dir string, cmd *exec.Cmd) {
 	t.Helper()
 	var log strings.Builder
 	cmd.Stdout, cmd.Stderr = &log, &log
@@ -83,8 +83,8 @@ func ships(t *testing.T, dir string, cmd *exec.Cmd) {
 		_ = cmd.Wait()
 		t.Log(log.String())
 	}()
-	for deadline := time.Now().Add(longest); ; {
-		x := object[wire.Effect](t, effectd(t, "submit", "-t", "shop", "-o", "ship", "--wait", "terminal", "--json", "--data", dir, `{"order":"o-1"}`))
+	for deadline := time.Now().Add(waitTimeout); ; {
+		x := decodeJSON[wire.Effect](t, effectd(t, "submit", "-t", "shop", "-o", "ship", "--wait", "terminal", "--json", "--data", dir, `{"order":"o-1"}`))
 		switch {
 		case x.Outcome == events.OutcomeSucceeded && x.ProviderRef == "p-"+string(x.EffectID):
 			return

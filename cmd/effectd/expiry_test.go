@@ -12,13 +12,13 @@ import (
 )
 
 // An expired user is rejected, even on a connection that was opened before the expiry.
-func TestUserForATime(t *testing.T) {
+func TestExpiredUserIsRejected(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
 	node := serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	do("user", "add", "--role", "auditor", "--expires", "yesterday", "guest").want(t, 2).says(t, "--expires")
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do("user", "add", "--role", "auditor", "--expires", "yesterday", "guest").want(t, 2).wantStderr(t, "--expires")
 	do("user", "add", "--role", "auditor", "--expires", "4s", "guest").want(t, 0)
 	before, err := client.Dial(readyOf(t, node).NATSURL, filepath.Join(dir, "keys", "guest.nk"), "main", "guest")
 	if err != nil {
@@ -26,14 +26,14 @@ func TestUserForATime(t *testing.T) {
 	}
 	defer before.Close()
 	ended := before.Conn().StatusChanged(nats.RECONNECTING, nats.CLOSED)
-	do("user", "list").want(t, 0).prints(t, "EXPIRES")
+	do("user", "list").want(t, 0).wantStdout(t, "EXPIRES")
 	eventually(t, "the user is refused", func() bool { return do("list", "--as", "guest").code != 0 })
 	if before.Conn().IsConnected() {
 		select {
 		case <-ended:
-		case <-time.After(longest):
+		case <-time.After(waitTimeout):
 			t.Error("the existing connection stayed open")
 		}
 	}
-	end(t, node)
+	stopNode(t, node)
 }

@@ -21,20 +21,20 @@ import (
 )
 
 // ledgerWithCharges returns a stopped ledger that contains the given number of charges.
-func busyLedger(t *testing.T, effects int) string {
+func ledgerWithCharges(t *testing.T, effects int) string {
 	t.Helper()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
-	charges(t, dir, "r", effects)
+	submitCharges(t, dir, "r", effects)
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	return dir
 }
 
-func charges(t *testing.T, dir, run string, effects int) {
+func submitCharges(t *testing.T, dir, run string, effects int) {
 	t.Helper()
 	for i := range effects {
 		effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", run, "--causal-id", fmt.Sprint(i), "--wait", "terminal", "--timeout", "30s",
@@ -63,9 +63,9 @@ func writeFile(t *testing.T, name, text string) string {
 }
 
 // runVerify runs verify, checks its exit code, and returns its report.
-func verified(t *testing.T, code int, args ...string) audit.Report {
+func runVerify(t *testing.T, code int, args ...string) audit.Report {
 	t.Helper()
-	return object[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
+	return decodeJSON[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
 }
 
 // A running node and a stopped node export identical lines in every format, and the export can be
@@ -75,16 +75,19 @@ func TestExport(t *testing.T) {
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...).want(t, 0) }
+	do := func(args ...string) cmdResult {
+		t.Helper()
+		return effectd(t, append(args, "--data", dir)...).want(t, 0)
+	}
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer")
-	charges(t, dir, "first", 1)
+	submitCharges(t, dir, "first", 1)
 	files := map[string]string{}
 	for _, name := range []string{"log.jsonl", "log.jsonl.gz", "log.jsonl.zst"} {
 		files[name] = filepath.Join(t.TempDir(), name)
 		do("export", "--out", files[name])
 	}
 	begun := readFile(t, files["log.jsonl"])
-	charges(t, dir, "second", 1)
+	submitCharges(t, dir, "second", 1)
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatal(code)
 	}
@@ -97,14 +100,14 @@ func TestExport(t *testing.T) {
 		}
 		prev = events.DigestBytes([]byte(strings.TrimSuffix(line, "\n")))
 	}
-	want := verified(t, 0, "--data", dir)
+	want := runVerify(t, 0, "--data", dir)
 	for name, file := range files {
 		do("export", "--out", file) // appends the new entries
 		do("export", "--out", file)
 		if got := effectd(t, "export", "--export", file).want(t, 0).out; got != all {
 			t.Errorf("%s has %d lines, want %d", name, len(linesOf(got)), len(linesOf(all)))
 		}
-		if got := verified(t, 0, "--export", file); got.Digest != want.Digest || got.Entries != want.Entries {
+		if got := runVerify(t, 0, "--export", file); got.Digest != want.Digest || got.Entries != want.Entries {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
 		}
 	}
@@ -134,16 +137,16 @@ func TestExport(t *testing.T) {
 	}
 
 	other := ledgerDir(t)
-	effectd(t, "export", "--data", other, "--out", files["log.jsonl"]).want(t, 1).says(t, "another ledger")
-	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--until", "yesterday").want(t, 2).says(t, "--until", "RFC 3339")
-	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--tenant", "nobody").want(t, 0).prints(t, "No entries match")
+	effectd(t, "export", "--data", other, "--out", files["log.jsonl"]).want(t, 1).wantStderr(t, "another ledger")
+	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--until", "yesterday").want(t, 2).wantStderr(t, "--until", "RFC 3339")
+	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--tenant", "nobody").want(t, 0).wantStdout(t, "No entries match")
 	short := writeFile(t, "short", begun)
-	effectd(t, "export", "--data", dir, "--from", fmt.Sprint(len(linesOf(begun))+2), "--out", short).want(t, 2).says(t, "would leave a gap")
-	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).says(t, "the source ends earlier", "a newer copy")
+	effectd(t, "export", "--data", dir, "--from", fmt.Sprint(len(linesOf(begun))+2), "--out", short).want(t, 2).wantStderr(t, "would leave a gap")
+	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).wantStderr(t, "the source ends earlier", "a newer copy")
 }
 
 // A command that is interrupted while it opens the log does not report an outage.
-func TestInterruptedIsNoOutage(t *testing.T) {
+func TestInterruptIsNotReportedAsOutage(t *testing.T) {
 	t.Parallel()
 	if said, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.Canceled)); said.Message != "interrupted" || code != exitRefused {
 		t.Errorf("%v, exit code %d", said, code)
@@ -157,7 +160,7 @@ func TestInterruptedIsNoOutage(t *testing.T) {
 // that it cannot check (SPEC 17).
 func TestVerifyExport(t *testing.T) {
 	t.Parallel()
-	dir := busyLedger(t, 2)
+	dir := ledgerWithCharges(t, 2)
 	zipped := filepath.Join(t.TempDir(), "log.gz")
 	effectd(t, "export", "--data", dir, "--out", zipped).want(t, 0)
 	all := effectd(t, "export", "--data", dir).want(t, 0).out
@@ -183,7 +186,7 @@ func TestVerifyExport(t *testing.T) {
 		"partial, entry removed":   {strings.Join(slices.Delete(slices.Clone(l[2:]), 2, 3), ""), 1, 6, audit.SequenceGap},
 		"partial, amount altered":  {strings.Replace(strings.Join(l[2:], ""), `"amount":1`, `"amount":2`, 1), 1, 0, ""},
 	} {
-		r := verified(t, c.code, "--export", writeFile(t, "log", c.text))
+		r := runVerify(t, c.code, "--export", writeFile(t, "log", c.text))
 		if r.First == nil || c.at > 0 && r.First.Position.Seq != c.at || c.says != "" && r.First.Code != c.says {
 			t.Errorf("%s: %+v", what, r.First)
 		}
@@ -192,14 +195,14 @@ func TestVerifyExport(t *testing.T) {
 		}
 	}
 	part := writeFile(t, "part", strings.Join(l[2:], ""))
-	r := verified(t, 0, "--export", part)
+	r := runVerify(t, 0, "--export", part)
 	if r.Begins != 3 || r.Digest != "" || r.Entries != int64(n-2) {
 		t.Errorf("%+v", r)
 	}
 	if out := effectd(t, "verify", "--export", part).want(t, 0).out; !strings.Contains(out, "nothing to check") || strings.Contains(out, "Every rule holds") {
 		t.Error(out)
 	}
-	effectd(t, "verify", "--export", filepath.Join(t.TempDir(), "none")).want(t, 4).says(t, "no such file")
+	effectd(t, "verify", "--export", filepath.Join(t.TempDir(), "none")).want(t, 4).wantStderr(t, "no such file")
 }
 
 // natsClient returns the path of the nats CLI, or skips the test.
@@ -218,7 +221,7 @@ func natsClient(t *testing.T) string {
 
 // startExternalServer starts a NATS server on a store. It returns the server's URL and the seed
 // file of an extra user, in addition to the ledger's users.
-func ownServer(t *testing.T, dir, store string) (url, keeper string) {
+func startExternalServer(t *testing.T, dir, store string) (url, keeper string) {
 	t.Helper()
 	key, err := nkeys.CreateUser()
 	if err != nil {
@@ -240,7 +243,7 @@ func ownServer(t *testing.T, dir, store string) (url, keeper string) {
 }
 
 // runNATSCLI runs the nats CLI.
-func stock(t *testing.T, url, key string, args ...string) {
+func runNATSCLI(t *testing.T, url, key string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), natsClient(t), append([]string{"--server", url, "--nkey", key, "--timeout", "30s"}, args...)...)
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+t.TempDir())
@@ -262,11 +265,11 @@ func storeCopy(t *testing.T, dir string) string {
 }
 
 // createBackup backs up the log of a stopped node with the nats CLI.
-func backedUp(t *testing.T, dir string) string {
+func createBackup(t *testing.T, dir string) string {
 	t.Helper()
-	url, key := ownServer(t, dir, storeCopy(t, dir))
+	url, key := startExternalServer(t, dir, storeCopy(t, dir))
 	backup := filepath.Join(t.TempDir(), "backup")
-	stock(t, url, key, "backup", "stream", "--no-progress", "EFFECTS", backup)
+	runNATSCLI(t, url, key, "backup", "stream", "--no-progress", "EFFECTS", backup)
 	return backup
 }
 
@@ -276,15 +279,15 @@ func TestBackup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	needNATSServer(t)
-	dir := busyLedger(t, 2)
-	backup := backedUp(t, dir)
-	want := verified(t, 0, "--data", dir)
-	if got := verified(t, 0, "--backup", backup); got.Digest != want.Digest {
+	dir := ledgerWithCharges(t, 2)
+	backup := createBackup(t, dir)
+	want := runVerify(t, 0, "--data", dir)
+	if got := runVerify(t, 0, "--backup", backup); got.Digest != want.Digest {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	url, key := ownServer(t, dir, filepath.Join(t.TempDir(), "other"))
-	stock(t, url, key, "backup", "restore", "stream", "--no-progress", backup)
-	if got := verified(t, 0, "--nats", url, "--nkey", filepath.Join(dir, "keys", "auditor.nk")); got.Digest != want.Digest {
+	url, key := startExternalServer(t, dir, filepath.Join(t.TempDir(), "other"))
+	runNATSCLI(t, url, key, "backup", "restore", "stream", "--no-progress", backup)
+	if got := runVerify(t, 0, "--nats", url, "--nkey", filepath.Join(dir, "keys", "auditor.nk")); got.Digest != want.Digest {
 		t.Errorf("restored: %+v, want %+v", got, want)
 	}
 	data := filepath.Join(backup, "stream.arc.s2")
@@ -292,12 +295,12 @@ func TestBackup(t *testing.T) {
 	if err := os.WriteFile(data, text[:len(text)-40], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	verified(t, 4, "--backup", backup)
+	runVerify(t, 4, "--backup", backup)
 	text[len(text)/2] ^= 1
 	if err := os.WriteFile(data, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	verified(t, 4, "--backup", backup)
+	runVerify(t, 4, "--backup", backup)
 	if bytes.Equal(text, nil) {
 		t.Error("nothing was backed up")
 	}

@@ -39,7 +39,7 @@ func needNATSServer(t *testing.T) string {
 
 // startNATS runs a standalone server with a configuration from nats-config, and returns its
 // address.
-func startNATS(t *testing.T, config string) (*served, string) {
+func startNATS(t *testing.T, config string) (*backgroundCmd, string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "effectd.conf")
 	// under load, a client may need more than two seconds to authenticate
@@ -55,22 +55,22 @@ func startNATS(t *testing.T, config string) (*served, string) {
 
 // A ledger is set up on an external server from scratch, and each step prints the next one (SPEC 2,
 // 12, 20).
-func TestExternal(t *testing.T) {
+func TestSetupOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	needNATSServer(t)
 	dir := filepath.Join(t.TempDir(), "data")
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 
 	// First there is no server, and then a server that is configured for another ledger.
-	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).says(t, "effectd nats-config --data "+dir, "effectd init --data "+dir+" --nats nats://127.0.0.1:1", "replicas: 1 in "+dir)
+	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "effectd nats-config --data "+dir, "effectd init --data "+dir+" --nats nats://127.0.0.1:1", "replicas: 1 in "+dir)
 	config := do("nats-config", "--store", t.TempDir()).want(t, 0).out
 	_, foreign := startNATS(t, effectd(t, "nats-config", "--data", ledgerDir(t), "--store", t.TempDir()).want(t, 0).out)
-	do("init", "--nats", foreign).want(t, 1).says(t, "Authorization Violation", "effectd nats-config")
-	do("serve", "--listen", "127.0.0.1:0").want(t, 1).says(t, "effectd init")
+	do("init", "--nats", foreign).want(t, 1).wantStderr(t, "Authorization Violation", "effectd nats-config")
+	do("serve", "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "effectd init")
 
 	server, url := startNATS(t, config)
-	do("init", "--nats", url).want(t, 1).says(t, "configured number of log replicas", "replicas: 1 in "+dir)
+	do("init", "--nats", url).want(t, 1).wantStderr(t, "configured number of log replicas", "replicas: 1 in "+dir)
 	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -81,13 +81,13 @@ func TestExternal(t *testing.T) {
 	if again := do("nats-config").want(t, 0).out; !strings.Contains(config, again[strings.Index(again, "accounts {"):]) {
 		t.Error("the keys from the unfinished init were not reused")
 	}
-	do("init", "--nats", url).want(t, 1).says(t, "already exists")
+	do("init", "--nats", url).want(t, 1).wantStderr(t, "already exists")
 
 	service := withCharge(t, dir)
 	node := serve(t, dir, "--nats", url, "--nkey", key)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	submitted := do("submit", "--json", "-t", "shop", "-o", "charge", "--wait", "terminal", "--timeout", "20s", `{"account":"alice","amount":100}`)
-	if e := object[wire.Effect](t, submitted.want(t, 0)); e.State != wire.StateSettled || e.Outcome != events.OutcomeSucceeded {
+	if e := decodeJSON[wire.Effect](t, submitted.want(t, 0)); e.State != wire.StateSettled || e.Outcome != events.OutcomeSucceeded {
 		t.Fatalf("%+v", e)
 	}
 	if n, _ := service.Charged("alice"); n != 1 {
@@ -97,31 +97,31 @@ func TestExternal(t *testing.T) {
 	if r := do("doctor").want(t, 0); strings.Contains(r.out, "fault") || !strings.Contains(r.out, "trusted, dispatching") {
 		t.Error(r.out)
 	}
-	do("user", "add", "second", "--role", "operator").want(t, 1).says(t, "effectd nats-config --data "+dir)
+	do("user", "add", "second", "--role", "operator").want(t, 1).wantStderr(t, "effectd nats-config --data "+dir)
 	if r := do("nats-config").want(t, 0); !strings.Contains(r.out, "main/second") {
 		t.Error(r.out)
 	}
-	do("user", "remove", "second").want(t, 0).says(t, "effectd nats-config --data "+dir)
+	do("user", "remove", "second").want(t, 0).wantStderr(t, "effectd nats-config --data "+dir)
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 
 	auditor := []string{"verify", "--json", "--nats", url, "--nkey", filepath.Join(dir, "keys", "auditor.nk")}
 	before := effectd(t, auditor...).want(t, 0).out
-	do("verify").want(t, 1).says(t, "external NATS server", "--nats")
+	do("verify").want(t, 1).wantStderr(t, "external NATS server", "--nats")
 	do("doctor").want(t, 0)
 	do("rebuild", "--nats", url, "--nkey", key).want(t, 0)
 
 	// Creating a second ledger on the server fails, even with the key, and changes nothing.
 	other := filepath.Join(t.TempDir(), "other")
 	for range 2 {
-		effectd(t, "init", "--data", other, "--nats", url, "--nkey", key).want(t, 1).says(t, "stream exists", "another ledger")
+		effectd(t, "init", "--data", other, "--nats", url, "--nkey", key).want(t, 1).wantStderr(t, "stream exists", "another ledger")
 	}
 	if after := effectd(t, auditor...).want(t, 0).out; after != before {
 		t.Errorf("the log was\n%s\nand is\n%s", before, after)
 	}
 	server.signal(t, syscall.SIGTERM)
-	do("serve", "--nats", url, "--nkey", key).want(t, 1).says(t, "cannot use the NATS server for this ledger")
+	do("serve", "--nats", url, "--nkey", key).want(t, 1).wantStderr(t, "cannot use the NATS server for this ledger")
 }
 
 // awaitLeader waits until a dispatching leader reports the ledger's status. flags specify how to
@@ -130,7 +130,7 @@ func awaitLeader(t *testing.T, flags ...string) {
 	t.Helper()
 	eventually(t, "a node is the leader", func() bool {
 		r := effectd(t, append([]string{"ledger", "status", "--json"}, flags...)...)
-		status := object[wire.Status](t, r)
+		status := decodeJSON[wire.Status](t, r)
 		return r.code == 0 && !status.Standby && status.Dispatching
 	})
 }

@@ -22,7 +22,7 @@ import (
 
 // A killed node leaves node.json behind. Commands report the kill, verify reads the stopped
 // directory, and the next node starts normally.
-func TestKilled(t *testing.T) {
+func TestCommandsAfterNodeIsKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -32,7 +32,7 @@ func TestKilled(t *testing.T) {
 	if !exists(filepath.Join(dir, "node.json")) {
 		t.Fatal("node.json is missing, so this test proves nothing")
 	}
-	effectd(t, "list", "--data", dir).want(t, 4).says(t, "killed", "effectd serve")
+	effectd(t, "list", "--data", dir).want(t, 4).wantStderr(t, "killed", "effectd serve")
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, "killed") {
 		t.Error(r.out)
 	}
@@ -45,7 +45,7 @@ func TestKilled(t *testing.T) {
 }
 
 // A node keeps running if the reader of its log output stalls or exits.
-func TestNobodyReadsTheLog(t *testing.T) {
+func TestNodeSurvivesBlockedLogOutput(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	for name, gone := range map[string]bool{"reader stalls": false, "reader exits": true} {
@@ -57,7 +57,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 			}
 			defer read.Close()
 			if !gone {
-				stuff(t, write)
+				fillPipe(t, write)
 			}
 			cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 			cmd.Stderr = write
@@ -79,7 +79,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 }
 
 // fillPipe writes to a pipe until it is full.
-func stuff(t *testing.T, pipe *os.File) {
+func fillPipe(t *testing.T, pipe *os.File) {
 	t.Helper()
 	err := pipe.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 	for err == nil {
@@ -91,7 +91,7 @@ func stuff(t *testing.T, pipe *os.File) {
 }
 
 // An untrusted ledger serves reads and reports the reason, and its status has exit code 4.
-func TestUntrusted(t *testing.T) {
+func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	if err := os.RemoveAll(filepath.Join(dir, "anchor")); err != nil {
@@ -102,12 +102,12 @@ func TestUntrusted(t *testing.T) {
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || !ready.Ready || ready.Trusted || ready.Reason == "" {
 		t.Fatalf("ready line %s: %v", node.first, err)
 	}
-	s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 4))
+	s := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 4))
 	if s.Trusted || s.Reason == "" {
 		t.Errorf("status: %+v", s)
 	}
 	effectd(t, "list", "--data", dir).want(t, 0)
-	effectd(t, "task", "open", "x", "--data", dir).want(t, 4).says(t, "ledger_untrusted", "effectd doctor")
+	effectd(t, "task", "open", "x", "--data", dir).want(t, 4).wantStderr(t, "ledger_untrusted", "effectd doctor")
 	if r := effectd(t, "doctor", "--data", dir).want(t, 4); !strings.Contains(r.out, "NOT TRUSTED") {
 		t.Error(r.out)
 	}
@@ -117,7 +117,7 @@ func TestUntrusted(t *testing.T) {
 }
 
 // logBlock returns the only message block of a stopped node's log.
-func theBlock(t *testing.T, dir string) string {
+func logBlock(t *testing.T, dir string) string {
 	blocks, err := filepath.Glob(filepath.Join(dir, "nats", "jetstream", "*", "streams", "EFFECTS", "msgs", "*.blk"))
 	if err != nil || len(blocks) != 1 {
 		t.Fatalf("blocks %v: %v", blocks, err)
@@ -126,7 +126,7 @@ func theBlock(t *testing.T, dir string) string {
 }
 
 // flipBit flips one bit in the entry that contains text.
-func flip(t *testing.T, block, text string) {
+func flipBit(t *testing.T, block, text string) {
 	body, err := os.ReadFile(block)
 	if err != nil {
 		t.Fatal(err)
@@ -143,12 +143,12 @@ func flip(t *testing.T, block, text string) {
 
 // The NATS server would truncate this damaged log. verify reports that the anchor is ahead and
 // leaves the store unchanged, and rebuild refuses to discard the projection.
-func TestCutLog(t *testing.T) {
+func TestTruncatedLogIsDetected(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
-	block := theBlock(t, dir)
-	flip(t, block, "access-changed")
+	block := logBlock(t, dir)
+	flipBit(t, block, "access-changed")
 	if err := os.Remove(filepath.Join(filepath.Dir(block), "index.db")); err != nil {
 		t.Fatal(err)
 	}
@@ -157,10 +157,10 @@ func TestCutLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := effectd(t, "verify", "--json", "--data", dir).want(t, 4)
-	if report := object[audit.Report](t, r); report.First == nil || !strings.Contains(report.First.Message, "the anchor has seen") {
+	if report := decodeJSON[audit.Report](t, r); report.First == nil || !strings.Contains(report.First.Message, "the anchor has seen") {
 		t.Errorf("report: %s", r.out)
 	}
-	effectd(t, "rebuild", "--data", dir).want(t, 4).says(t, "the anchor has seen")
+	effectd(t, "rebuild", "--data", dir).want(t, 4).wantStderr(t, "the anchor has seen")
 	if after, err := os.ReadFile(block); err != nil || !bytes.Equal(before, after) {
 		t.Errorf("the store was changed: %v", err)
 	}
@@ -172,21 +172,21 @@ func TestCutLog(t *testing.T) {
 }
 
 // verify fails on a flipped bit in the store, and reports its position.
-func TestDamaged(t *testing.T) {
+func TestVerifyDetectsFlippedBit(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	flip(t, theBlock(t, dir), "access-changed")
+	flipBit(t, logBlock(t, dir), "access-changed")
 	r := effectd(t, "verify", "--json", "--data", dir)
 	if r.code == 0 {
 		t.Fatalf("verified: %s", r.out)
 	}
-	if report := object[audit.Report](t, r); report.First == nil || report.First.Position.Seq != 2 {
+	if report := decodeJSON[audit.Report](t, r); report.First == nil || report.First.Position.Seq != 2 {
 		t.Errorf("report: %s", r.out)
 	}
 }
 
 // A node's first line contains the address of its health endpoints, even if it picked the port.
-func TestServeSaysWhereHealthIs(t *testing.T) {
+func TestServePrintsHealthAddress(t *testing.T) {
 	t.Parallel()
 	node := invocation{}.start(t, "serve", "--data", ledgerDir(t), "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0")
 	_, at, _ := strings.Cut(node.first, "health and metrics on ")

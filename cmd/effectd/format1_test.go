@@ -19,31 +19,31 @@ import (
 // and tasks.
 func TestFirstFormat(t *testing.T) {
 	t.Parallel()
-	t.Run("with its projection", func(t *testing.T) { saysTheSame(t, firstLedger(t)) })
+	t.Run("with its projection", func(t *testing.T) { checkFirstLedger(t, firstLedger(t)) })
 	t.Run("rebuilt", func(t *testing.T) {
 		dir := firstLedger(t)
 		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
-		saysTheSame(t, dir)
+		checkFirstLedger(t, dir)
 	})
 }
 
 // checkFirstLedger compares a ledger of version 0.1.0 with the replies of that version.
-func saysTheSame(t *testing.T, dir string) {
+func checkFirstLedger(t *testing.T, dir string) {
 	ledger, file := filepath.Join(dir, "ledger"), func(name string) string { return filepath.Join(dir, name) }
 	const digest = "031e7f0a731b6cfde01647e20a57b2982e317e1a60b6f1d9f71a36ffcfcf87a7"
-	effectd(t, "verify", "--data", ledger).want(t, 0).prints(t, digest, "Every rule holds.")
-	effectd(t, "verify", "--export", file("log.jsonl")).want(t, 0).prints(t, digest, "Every rule holds.")
+	effectd(t, "verify", "--data", ledger).want(t, 0).wantStdout(t, digest, "Every rule holds.")
+	effectd(t, "verify", "--export", file("log.jsonl")).want(t, 0).wantStdout(t, digest, "Every rule holds.")
 	effectd(t, "verify", "--passport", file("passport.json"), "--key",
 		"effectd/01MACRQ6YRCKG007VVH39X6ZKA+eb31d175+AWlxHfEDM8I7uM76TUEF3dXE1/qoST/QXug18Q2Cl/ao").want(t, 0)
 
 	node := serve(t, ledger)
-	if s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", ledger).want(t, 0)); s.Format != events.NewestLogFormat {
+	if s := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", ledger).want(t, 0)); s.Format != events.NewestLogFormat {
 		t.Errorf("a single embedded node must upgrade its log at startup, but the format is %d", s.Format)
 	}
 	// A repeated request finds its effect. Nothing serves the operation's address, so a second send
 	// could not succeed.
 	effectd(t, "submit", "--data", ledger, "--task", "office", "--operation", "charge", "--run-id", "monday", "--causal-id", "paid",
-		"--wait", "terminal", `{"account":"acct-1","amount":700}`).want(t, 0).prints(t, "succeeded", "repeat")
+		"--wait", "terminal", `{"account":"acct-1","amount":700}`).want(t, 0).wantStdout(t, "succeeded", "repeat")
 
 	var listed struct {
 		Items []map[string]any `json:"items"`
@@ -54,15 +54,15 @@ func saysTheSame(t *testing.T, dir string) {
 	}
 	for _, was := range listed.Items {
 		id := was["effect_id"].(string)
-		keeps(t, "effect "+id, was, decoded(t, effectd(t, "get", "--json", "--data", ledger, id)))
+		wantSubset(t, "effect "+id, was, decodeMap(t, effectd(t, "get", "--json", "--data", ledger, id)))
 	}
 	for _, task := range []string{"office", "desk"} {
 		var was map[string]any
 		readJSON(t, file(task+".json"), &was)
-		keeps(t, "task "+task, was, decoded(t, effectd(t, "task", "get", "--json", "--data", ledger, task)))
+		wantSubset(t, "task "+task, was, decodeMap(t, effectd(t, "task", "get", "--json", "--data", ledger, task)))
 	}
 	node.signal(t, syscall.SIGTERM)
-	effectd(t, "verify", "--data", ledger).want(t, 0).prints(t, "Every rule holds.")
+	effectd(t, "verify", "--data", ledger).want(t, 0).wantStdout(t, "Every rule holds.")
 }
 
 // A ledger of version 0.1.0 can be recovered with --accept-loss. The gap is recorded in the newest
@@ -70,32 +70,32 @@ func saysTheSame(t *testing.T, dir string) {
 func TestFirstFormatAfterLoss(t *testing.T) {
 	t.Parallel()
 	dir := firstLedger(t)
-	fresh := restored(t, filepath.Join(dir, "ledger"))
-	effectd(t, "recover", "--data", fresh, "--export", filepath.Join(dir, "log.jsonl"), "--accept-loss").want(t, 0).prints(t, "confirm-place")
+	fresh := copyKeysAndConfig(t, filepath.Join(dir, "ledger"))
+	effectd(t, "recover", "--data", fresh, "--export", filepath.Join(dir, "log.jsonl"), "--accept-loss").want(t, 0).wantStdout(t, "confirm-place")
 	node := serve(t, fresh)
 	if r := readyOf(t, node); r.Trusted {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0)
-	if s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", fresh).want(t, 0)); s.Format != events.NewestLogFormat {
+	if s := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", fresh).want(t, 0)); s.Format != events.NewestLogFormat {
 		t.Errorf("format %d", s.Format)
 	}
-	for _, x := range object[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", fresh).want(t, 0)).Items {
+	for _, x := range decodeJSON[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", fresh).want(t, 0)).Items {
 		if !x.State.Terminal() && x.State != wire.StateUnknown {
 			t.Errorf("%s is %s, want unknown because it may have been sent after the export", x.EffectID, x.State)
 		}
 	}
-	end(t, node)
-	verified(t, 0, "--data", fresh)
+	stopNode(t, node)
+	runVerify(t, 0, "--data", fresh)
 }
 
 func firstLedger(t *testing.T) string {
 	t.Helper()
-	return unpacked(t, "format1.tgz")
+	return unpackFixture(t, "format1.tgz")
 }
 
 // unpackFixture extracts an archive in testdata into a new directory.
-func unpacked(t *testing.T, name string) string {
+func unpackFixture(t *testing.T, name string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join("testdata", name), "-C", dir).CombinedOutput(); err != nil {
@@ -109,27 +109,27 @@ func unpacked(t *testing.T, name string) string {
 func TestUsersOfFirstFormat(t *testing.T) {
 	t.Parallel()
 	ledger := filepath.Join(firstLedger(t), "ledger")
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", ledger)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", ledger)...) }
 	repeat := []string{"submit", "--task", "office", "--operation", "charge", "--run-id", "monday", "--causal-id", "paid", `{"account":"acct-1","amount":700}`}
 	do("user", "rotate", "producer").want(t, 0)
 	if text, err := os.ReadFile(filepath.Join(ledger, "users.yaml")); err != nil || strings.Contains(string(text), "user_id") {
 		t.Errorf("version 0.1.0 could no longer read users.yaml: %v\n%s", err, text)
 	}
 	node := serve(t, ledger)
-	do("task", "get", "office", "--as", "producer").want(t, 0).prints(t, "main/producer")
+	do("task", "get", "office", "--as", "producer").want(t, 0).wantStdout(t, "main/producer")
 	do("get", "--run-id", "monday", "--causal-id", "paid", "--as", "producer").want(t, 0)
-	do(repeat...).want(t, 0).prints(t, "succeeded")
+	do(repeat...).want(t, 0).wantStdout(t, "succeeded")
 	node.signal(t, syscall.SIGTERM)
 	do("user", "remove", "producer").want(t, 0)
 	do("user", "add", "--role", "producer", "producer").want(t, 0)
 	serve(t, ledger)
-	do("task", "get", "office", "--as", "producer").want(t, 1).says(t, "unknown_task")
-	do("get", "--run-id", "monday", "--causal-id", "paid", "--as", "producer").want(t, 1).says(t, "unknown_effect")
-	do(repeat...).want(t, 0).prints(t, "succeeded")
+	do("task", "get", "office", "--as", "producer").want(t, 1).wantStderr(t, "unknown_task")
+	do("get", "--run-id", "monday", "--causal-id", "paid", "--as", "producer").want(t, 1).wantStderr(t, "unknown_effect")
+	do(repeat...).want(t, 0).wantStdout(t, "succeeded")
 	do("verify").want(t, 0)
 }
 
-func decoded(t *testing.T, r ran) (is map[string]any) {
+func decodeMap(t *testing.T, r cmdResult) (is map[string]any) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(r.out), &is); err != nil {
 		t.Fatalf("%v: %s %s", err, r.out, r.err)
@@ -138,12 +138,12 @@ func decoded(t *testing.T, r ran) (is map[string]any) {
 }
 
 // wantSubset checks that every member of was has the same value in is. New members are allowed.
-func keeps(t *testing.T, what string, was, is any) {
+func wantSubset(t *testing.T, what string, was, is any) {
 	t.Helper()
 	if members, ok := was.(map[string]any); ok {
 		now, _ := is.(map[string]any)
 		for name, value := range members {
-			keeps(t, what+"."+name, value, now[name])
+			wantSubset(t, what+"."+name, value, now[name])
 		}
 		return
 	}

@@ -24,16 +24,16 @@ import (
 // A ledger of version 0.2.0 opens, and reports everything that it reported before.
 func TestSecondFormat(t *testing.T) {
 	t.Parallel()
-	t.Run("with its projection", func(t *testing.T) { checkSecondLedger(t, unpacked(t, "format2.tgz")) })
+	t.Run("with its projection", func(t *testing.T) { checkSecondLedger(t, unpackFixture(t, "format2.tgz")) })
 	t.Run("rebuilt", func(t *testing.T) {
-		dir := unpacked(t, "format2.tgz")
+		dir := unpackFixture(t, "format2.tgz")
 		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
 		checkSecondLedger(t, dir)
 	})
 }
 
 func checkSecondLedger(t *testing.T, dir string) {
-	do := func(args ...string) ran {
+	do := func(args ...string) cmdResult {
 		t.Helper()
 		return invocation{dir: dir}.run(t, append(args, "--data", "ledger")...)
 	}
@@ -42,12 +42,12 @@ func checkSecondLedger(t *testing.T, dir string) {
 	var keys publicKeys
 	readJSON(t, filepath.Join(dir, "keys.json"), &keys)
 	for _, source := range [][]string{nil, {"--export", "log.jsonl.zst"}, {"--export", "backup/log.jsonl"}, {"--head", "witness"}} {
-		do(append([]string{"verify"}, source...)...).want(t, 0).prints(t, string(report.Digest), "Every rule holds.")
+		do(append([]string{"verify"}, source...)...).want(t, 0).wantStdout(t, string(report.Digest), "Every rule holds.")
 	}
 	do("verify", "--passport", "passport.json", "--key", keys.Former[0]).want(t, 0)
 
 	node := serve(t, filepath.Join(dir, "ledger"))
-	if s := object[wire.Status](t, do("ledger", "status", "--json").want(t, 0)); s.Format != events.NewestLogFormat {
+	if s := decodeJSON[wire.Status](t, do("ledger", "status", "--json").want(t, 0)); s.Format != events.NewestLogFormat {
 		t.Errorf("a single embedded node upgrades its log at the start, but the format is %d", s.Format)
 	}
 	var listed struct {
@@ -59,47 +59,50 @@ func checkSecondLedger(t *testing.T, dir string) {
 	}
 	for _, was := range listed.Items {
 		id := was["effect_id"].(string)
-		keeps(t, "effect "+id, was, decoded(t, do("get", "--json", id)))
+		wantSubset(t, "effect "+id, was, decodeMap(t, do("get", "--json", id)))
 	}
 	for file, command := range map[string][]string{"office.json": {"task", "get", "office"}, "keys.json": {"keys"}} {
 		var was map[string]any
 		readJSON(t, filepath.Join(dir, file), &was)
-		keeps(t, file, was, decoded(t, do(append(command, "--json")...)))
+		wantSubset(t, file, was, decodeMap(t, do(append(command, "--json")...)))
 	}
 	var operations wire.List[wire.Operation]
 	readJSON(t, filepath.Join(dir, "operations.json"), &operations)
 	for _, o := range operations.Items {
-		do("operation", "list", "--json").prints(t, string(o.Digest))
+		do("operation", "list", "--json").wantStdout(t, string(o.Digest))
 	}
-	do("user", "remove-passkey", "approver").want(t, 0).prints(t, rehearsal.NewDevice("phone", "").ID)
+	do("user", "remove-passkey", "approver").want(t, 0).wantStdout(t, rehearsal.NewDevice("phone", "").ID)
 	do("witness", "--once", "--state", "witness", "--key", keys.Former[0]).want(t, 0)
 
 	// A repeated request finds its effect, even if the payload is sealed with a former key. Nothing
 	// serves the operations' address, so a second send could not succeed.
-	step := func(operation, id string, more ...string) ran {
+	step := func(operation, id string, more ...string) cmdResult {
 		return do(append([]string{"submit", "-t", "office", "-o", operation, "--run-id", "monday", "--causal-id", id, "--wait", "terminal", `{"account":"acct-1","amount":700}`}, more...)...)
 	}
-	step("charge", "paid").want(t, 0).prints(t, "succeeded", "repeat")
-	step("sealed", "sealed").want(t, 0).prints(t, "succeeded", "repeat")
+	step("charge", "paid").want(t, 0).wantStdout(t, "succeeded", "repeat")
+	step("sealed", "sealed").want(t, 0).wantStdout(t, "succeeded", "repeat")
 	// An effect that was prepared in format 2 is never retryable.
-	if x := object[wire.Effect](t, step("charge", "unsent", "--retry", "--json").want(t, 1)); x.Outcome != events.OutcomeNoEffect || !x.Repeat || x.Retryable {
+	if x := decodeJSON[wire.Effect](t, step("charge", "unsent", "--retry", "--json").want(t, 1)); x.Outcome != events.OutcomeNoEffect || !x.Repeat || x.Retryable {
 		t.Errorf("%+v", x)
 	}
-	end(t, node)
+	stopNode(t, node)
 	do("verify").want(t, 0)
 }
 
 // The backup of version 0.2.0 restores the log and the sealed payloads after a total loss.
 func TestSecondFormatBackup(t *testing.T) {
 	t.Parallel()
-	dir := unpacked(t, "format2.tgz")
-	fresh := restored(t, filepath.Join(dir, "ledger"))
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", fresh)...).want(t, 0) }
+	dir := unpackFixture(t, "format2.tgz")
+	fresh := copyKeysAndConfig(t, filepath.Join(dir, "ledger"))
+	do := func(args ...string) cmdResult {
+		t.Helper()
+		return effectd(t, append(args, "--data", fresh)...).want(t, 0)
+	}
 	do("recover", "--export", filepath.Join(dir, "backup", "log.jsonl"), "--accept-loss")
 	do("ledger", "confirm-place")
 	serve(t, fresh)
-	do("get", "--run-id", "monday", "--causal-id", "paid").prints(t, "succeeded")
-	if usage := object[wire.UsageReply](t, do("ledger", "usage", "--json")); usage.Payloads.Count != 1 {
+	do("get", "--run-id", "monday", "--causal-id", "paid").wantStdout(t, "succeeded")
+	if usage := decodeJSON[wire.UsageReply](t, do("ledger", "usage", "--json")); usage.Payloads.Count != 1 {
 		t.Errorf("%+v", usage.Payloads)
 	}
 	do("verify")

@@ -72,7 +72,7 @@ func TestGuarantees(t *testing.T) {
 	}
 }
 
-func TestTierOfATest(t *testing.T) {
+func TestTierDetection(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	writeTo(t, dir, "a_test.go", `package a

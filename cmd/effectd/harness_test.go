@@ -41,12 +41,12 @@ func TestMain(m *testing.M) {
 }
 
 // waitTimeout bounds every wait in these tests. It detects hangs, and does not measure speed.
-const longest = 5 * time.Minute
+const waitTimeout = 5 * time.Minute
 
 // eventually polls until ok returns true, and fails the test after [waitTimeout].
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(longest); !ok(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting until %s", what)
 		}
@@ -107,22 +107,22 @@ func (i invocation) call(ctx context.Context, in io.Reader, out, errs io.Writer,
 }
 
 // run runs a command to completion.
-func (i invocation) run(t *testing.T, args ...string) ran {
+func (i invocation) run(t *testing.T, args ...string) cmdResult {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), longest)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var out, errs syncBuffer
 	code := i.call(ctx, strings.NewReader(i.stdin), &out, &errs, args)
 	if ctx.Err() != nil {
 		t.Fatalf("effectd %s: %v\n%s", strings.Join(args, " "), ctx.Err(), &errs)
 	}
-	return ran{code, out.String(), errs.String()}
+	return cmdResult{code, out.String(), errs.String()}
 }
 
 // background starts a command. The command is interrupted when the test ends.
-func (i invocation) background(t *testing.T, in io.Reader, out io.WriteCloser, args ...string) *served {
+func (i invocation) background(t *testing.T, in io.Reader, out io.WriteCloser, args ...string) *backgroundCmd {
 	ctx, interrupt := context.WithCancel(context.Background())
-	s := &served{errs: &syncBuffer{}, done: make(chan struct{}), interrupt: interrupt}
+	s := &backgroundCmd{errs: &syncBuffer{}, done: make(chan struct{}), interrupt: interrupt}
 	go func() {
 		defer close(s.done)
 		s.code = i.call(ctx, in, out, s.errs, args)
@@ -133,7 +133,7 @@ func (i invocation) background(t *testing.T, in io.Reader, out io.WriteCloser, a
 }
 
 // start starts a command and waits for its first line on standard output.
-func (i invocation) start(t *testing.T, args ...string) *served {
+func (i invocation) start(t *testing.T, args ...string) *backgroundCmd {
 	t.Helper()
 	out, in := io.Pipe()
 	s := i.background(t, strings.NewReader(i.stdin), in, args...)
@@ -142,19 +142,19 @@ func (i invocation) start(t *testing.T, args ...string) *served {
 }
 
 // effectd runs a command in process, to completion.
-func effectd(t *testing.T, args ...string) ran {
+func effectd(t *testing.T, args ...string) cmdResult {
 	t.Helper()
 	return invocation{}.run(t, args...)
 }
 
 // effectdWith is like [effectd], with text on standard input.
-func effectdWith(t *testing.T, stdin string, args ...string) ran {
+func effectdWith(t *testing.T, stdin string, args ...string) cmdResult {
 	t.Helper()
 	return invocation{stdin: stdin}.run(t, args...)
 }
 
 // serve starts a node in process, on free ports, and waits until it is ready.
-func serve(t *testing.T, dir string, args ...string) *served {
+func serve(t *testing.T, dir string, args ...string) *backgroundCmd {
 	t.Helper()
 	return invocation{}.start(t, serveArgs(dir, args)...).wantReady(t)
 }
@@ -164,7 +164,7 @@ func serveArgs(dir string, more []string) []string {
 }
 
 // A backgroundCmd is a command that runs in the background, in process or as a child process.
-type served struct {
+type backgroundCmd struct {
 	cmd       *exec.Cmd          // nil in process
 	interrupt context.CancelFunc // nil for a child process
 	first     string             // the line on standard output that announced readiness
@@ -191,7 +191,7 @@ func firstLineWith(out io.Reader, words string, atEOF func()) <-chan string {
 	return line
 }
 
-func (s *served) awaitLine(t *testing.T, line <-chan string) {
+func (s *backgroundCmd) awaitLine(t *testing.T, line <-chan string) {
 	t.Helper()
 	select {
 	case text, ok := <-line:
@@ -199,12 +199,12 @@ func (s *served) awaitLine(t *testing.T, line <-chan string) {
 			t.Fatalf("the command exited with code %d before it was ready\n%s", s.wait(t), s.errs)
 		}
 		s.first = text
-	case <-time.After(longest):
+	case <-time.After(waitTimeout):
 		t.Fatalf("the command did not become ready\n%s", s.errs)
 	}
 }
 
-func (s *served) wantReady(t *testing.T) *served {
+func (s *backgroundCmd) wantReady(t *testing.T) *backgroundCmd {
 	t.Helper()
 	if !strings.Contains(s.first, `"ready":true`) {
 		t.Fatalf("the node is not ready: %s\n%s", s.first, s.errs)
@@ -213,18 +213,18 @@ func (s *served) wantReady(t *testing.T) *served {
 }
 
 // wait waits for the command to exit, and returns its exit code.
-func (s *served) wait(t *testing.T) int {
+func (s *backgroundCmd) wait(t *testing.T) int {
 	t.Helper()
 	select {
 	case <-s.done:
-	case <-time.After(longest):
+	case <-time.After(waitTimeout):
 		t.Fatalf("the command did not exit\n%s", s.errs)
 	}
 	return s.code
 }
 
 // signal sends a signal, waits for the command to exit, and returns its exit code.
-func (s *served) signal(t *testing.T, sig syscall.Signal) int {
+func (s *backgroundCmd) signal(t *testing.T, sig syscall.Signal) int {
 	t.Helper()
 	switch {
 	case s.cmd != nil:

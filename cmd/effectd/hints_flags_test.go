@@ -10,7 +10,7 @@ import (
 )
 
 // Commands in a hint inherit the connection flags that they accept.
-func TestNextNamesTheLedger(t *testing.T) {
+func TestHintsInheritConnectionFlags(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
@@ -52,7 +52,7 @@ func TestNextNamesTheLedger(t *testing.T) {
 }
 
 // The documentation and the hints agree on which commands belong to a single role.
-func TestWhoUsesACommand(t *testing.T) {
+func TestCommandRolesMatchDocs(t *testing.T) {
 	t.Parallel()
 	rows := regexp.MustCompile("(?m)^\\| `([a-z -]+)` \\| [^|]* \\| ([^|;]*[^|; ])").FindAllStringSubmatch(docPage(t, "commands.md"), -1)
 	if len(rows) < 60 {

@@ -15,7 +15,7 @@ import (
 var hintedCommand = regexp.MustCompile(`effectd [a-z][^;,\n]*`)
 
 // The commands in hints work as printed, from any directory.
-func TestHintsAreCommands(t *testing.T) {
+func TestHintsRunAsPrinted(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -30,10 +30,10 @@ func TestHintsAreCommands(t *testing.T) {
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	submit := []string{"submit", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"alice","amount":10}`}
 	service.LoseNext()
-	unknown := effectd(t, append(submit, "--data", dir)...).want(t, 3).says(t, "may have happened, so do not submit it as a new request")
-	id := string(object[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", dir).want(t, 0)).Items[0].EffectID)
+	unknown := effectd(t, append(submit, "--data", dir)...).want(t, 3).wantStderr(t, "may have happened, so do not submit it as a new request")
+	id := string(decodeJSON[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", dir).want(t, 0)).Items[0].EffectID)
 	for name, c := range map[string]struct {
-		said     ran
+		said     cmdResult
 		commands int
 	}{
 		"submit, unknown":      {unknown, 2},

@@ -37,29 +37,29 @@ func TestRotateKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "press", "--holder", "main/producer").want(t, 0)
-	note := func(command, id, text string) ran {
+	note := func(command, id, text string) cmdResult {
 		t.Helper()
 		return do(command, "--json", "-t", "press", "-o", "hush", "--run-id", "r", "--causal-id", id, `{"name":"`+id+`","text":"`+text+`"}`)
 	}
-	first := object[wire.Effect](t, note("submit", "first", "one").want(t, 0))
-	held := object[wire.Effect](t, note("prepare", "held", "two").want(t, 0))
+	first := decodeJSON[wire.Effect](t, note("submit", "first", "one").want(t, 0))
+	held := decodeJSON[wire.Effect](t, note("prepare", "held", "two").want(t, 0))
 	do("get", string(first.EffectID), "--wait", "terminal").want(t, 0)
 
 	key := func() string { return strings.TrimSpace(do("keys", "--ledger").want(t, 0).out) }
 	former, state := key(), filepath.Join(away, "witness")
 	receipt, passport := filepath.Join(away, "receipt"), filepath.Join(away, "passport")
-	watch := func() ran { t.Helper(); return do("witness", "--key", former, "--state", state, "--once") }
-	watch().want(t, 0).prints(t, "accepted as the first head")
+	watch := func() cmdResult { t.Helper(); return do("witness", "--key", former, "--state", state, "--once") }
+	watch().want(t, 0).wantStdout(t, "accepted as the first head")
 	do("receipt", string(first.EffectID), "--out", receipt).want(t, 0)
 
 	do("keys", "rotate", "heads").want(t, 0)
 	if key() == former {
 		t.Fatal("the key did not change")
 	}
-	do("keys").want(t, 0).prints(t, former, key())
-	watch().want(t, 0).says(t, key())
+	do("keys").want(t, 0).wantStdout(t, former, key())
+	watch().want(t, 0).wantStderr(t, key())
 	watch().want(t, 0)
 	do("export", "--effect", string(first.EffectID), "--out", passport).want(t, 0)
 	for _, vouched := range [][]string{{"--passport", receipt, "--key", former}, {"--passport", receipt}, {"--passport", passport, "--key", former}, {"--passport", passport, "--key", key()},
@@ -70,14 +70,14 @@ func TestRotateKeys(t *testing.T) {
 	do("verify", "--passport", receipt, "--key", key()).want(t, 1)
 
 	do("keys", "rotate", "payloads").want(t, 0)
-	if again := object[wire.Effect](t, note("submit", "first", "one").want(t, 0)); !again.Repeat || again.EffectID != first.EffectID {
+	if again := decodeJSON[wire.Effect](t, note("submit", "first", "one").want(t, 0)); !again.Repeat || again.EffectID != first.EffectID {
 		t.Errorf("%+v", again)
 	}
-	note("submit", "first", "other").want(t, 1).prints(t, "binding_mismatch")
+	note("submit", "first", "other").want(t, 1).wantStdout(t, "binding_mismatch")
 	do("admit", string(held.EffectID)).want(t, 0)
-	last := object[wire.Effect](t, note("submit", "last", "three").want(t, 0))
+	last := decodeJSON[wire.Effect](t, note("submit", "last", "three").want(t, 0))
 	for _, e := range []wire.Effect{held, last} {
-		if e = object[wire.Effect](t, do("get", "--json", string(e.EffectID), "--wait", "terminal").want(t, 0)); e.Outcome != events.OutcomeSucceeded {
+		if e = decodeJSON[wire.Effect](t, do("get", "--json", string(e.EffectID), "--wait", "terminal").want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%+v", e)
 		}
 	}
@@ -89,7 +89,7 @@ func TestRotateKeys(t *testing.T) {
 	node = serve(t, dir)
 	note("submit", "after", "four").want(t, 0)
 	watch().want(t, 0)
-	for deadline := time.Now().Add(longest); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		r := do("watch", "--from", "1", "--type", "key-changed", "--count", "3", "--json").want(t, 0)
 		if strings.Count(r.out, "\n") == 3 && inOrder(r.out, `"heads"`, `"payloads"`, `"ledger"`) {
 			break
@@ -122,11 +122,11 @@ func TestRotateWithGrace(t *testing.T) {
 		}
 		return filepath.Join(away, name)
 	}
-	asks := func(key string) ran {
+	asks := func(key string) cmdResult {
 		return effectd(t, "ledger", "status", "--as", "main/operator", "--nats", url, "--nkey", key)
 	}
 	first := kept("first")
-	effectd(t, "user", "rotate", "operator", "--grace", "1h", "--data", dir).want(t, 0).prints(t, "both keys until")
+	effectd(t, "user", "rotate", "operator", "--grace", "1h", "--data", dir).want(t, 0).wantStdout(t, "both keys until")
 	asks(first).want(t, 0)
 	asks(own).want(t, 0)
 	second := kept("second")
@@ -145,12 +145,12 @@ func TestRotateWithGrace(t *testing.T) {
 
 // On an external server, the ledger key's rotation finishes only once the server accepts the new
 // key. This also applies if the log was moved there manually.
-func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
+func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	needNATSServer(t)
 	dir, streams := ledgerDir(t), filepath.Join(t.TempDir(), "streams")
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	if err := errors.Join(os.Rename(filepath.Join(dir, "nats"), streams), os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -169,9 +169,9 @@ func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
 	node := serve(t, dir, "--nats", url, "--nkey", key)
 	do("doctor").want(t, 0)
 
-	do("keys", "rotate", "ledger", "--finish").want(t, 1).says(t, "no key rotation is in progress", "effectd keys rotate ledger")
-	do("keys", "rotate", "ledger").want(t, 0).prints(t, "effectd nats-config", "--finish")
-	do("keys", "rotate", "ledger", "--finish").want(t, 1).says(t, "Authorization Violation", "first reload the NATS servers")
+	do("keys", "rotate", "ledger", "--finish").want(t, 1).wantStderr(t, "no key rotation is in progress", "effectd keys rotate ledger")
+	do("keys", "rotate", "ledger").want(t, 0).wantStdout(t, "effectd nats-config", "--finish")
+	do("keys", "rotate", "ledger", "--finish").want(t, 1).wantStderr(t, "Authorization Violation", "first reload the NATS servers")
 	loads(config())
 	eventually(t, "the server accepts the next key", func() bool { return do("keys", "rotate", "ledger", "--finish").code == 0 })
 	if readFile(t, key) == readFile(t, former) {
@@ -181,9 +181,9 @@ func TestRotateLedgerKeyOnOwnServer(t *testing.T) {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	node = serve(t, dir, "--nats", url, "--nkey", key)
-	do("watch", "--from", "1", "--type", "key-changed", "--count", "1", "--json").want(t, 0).prints(t, `"ledger"`)
+	do("watch", "--from", "1", "--type", "key-changed", "--count", "1", "--json").want(t, 0).wantStdout(t, `"ledger"`)
 	loads(config())
-	for deadline := time.Now().Add(longest); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		err := embedded.LetsIn(t.Context(), embedded.Options{Data: dir, NATSURL: url, NKeyFile: former, Logger: slog.New(slog.DiscardHandler)})
 		if errors.Is(err, embedded.ErrServer) {
 			break

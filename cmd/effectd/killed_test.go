@@ -18,7 +18,7 @@ import (
 )
 
 // A killed node counts as stopped once its lock is released, even while its process is a zombie.
-func TestKilledNodeIsAtRest(t *testing.T) {
+func TestZombieNodeCountsAsStopped(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -41,7 +41,7 @@ func TestKilledNodeIsAtRest(t *testing.T) {
 	if err := syscall.Kill(cmd.Process.Pid, 0); err != nil {
 		t.Fatalf("not a zombie: %v", err)
 	}
-	effectd(t, "ledger", "status", "--data", dir).want(t, int(exitUnreachable)).says(t, "killed")
+	effectd(t, "ledger", "status", "--data", dir).want(t, int(exitUnreachable)).wantStderr(t, "killed")
 	if r := effectd(t, "doctor", "--data", dir); !strings.Contains(r.out, "the last node was killed") {
 		t.Error(r.out)
 	}
@@ -65,7 +65,7 @@ func TestKilledCopyIsRemoved(t *testing.T) {
 		return all
 	}
 	for begun := time.Now(); len(copies()) == 0; {
-		if time.Since(begun) > longest {
+		if time.Since(begun) > waitTimeout {
 			t.Fatal("no command was killed while it had a copy")
 		}
 		cmd := exec.Command(program, "verify", "--data", dir)

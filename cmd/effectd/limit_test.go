@@ -30,13 +30,13 @@ forbid (principal, action == Action::"commit", resource) when { context.payload.
 
 // A fraction, an absent field or another Unicode form cannot bypass a forbid rule. The rule does
 // not apply to operations without that field, and approvers see every character (SPEC 11).
-func TestNothingPassesALimit(t *testing.T) {
+func TestPolicyLimitCannotBeBypassed(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	writeTo(t, dir, "operations/pay.yaml", payContract)
 	writeTo(t, dir, "operations/note.yaml", plainNote)
 	writeTo(t, dir, "policy.cedar", payPolicy)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "memo has no value for pay without memo") {
 		t.Error(r.out)
 	}
@@ -44,7 +44,7 @@ func TestNothingPassesALimit(t *testing.T) {
 	do("task", "open", "shop", "-b", "usd_cents=100000000", "--holder", "main/producer").want(t, 0)
 	submit := func(operation, payload string) wire.Effect {
 		t.Helper()
-		return object[wire.Effect](t, do("prepare", "-t", "shop", "-o", operation, "--json", payload).want(t, 0))
+		return decodeJSON[wire.Effect](t, do("prepare", "-t", "shop", "-o", operation, "--json", payload).want(t, 0))
 	}
 	for payload, state := range map[string]wire.State{
 		`{"to":"a","memo":"m","amount":5}`: wire.StatePermitted, `{"to":"a","memo":"m","amount":10000}`: wire.StatePermitted, `{"to":"a","memo":"m","amount":9999.99}`: wire.StatePermitted,

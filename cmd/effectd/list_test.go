@@ -8,35 +8,35 @@ import (
 )
 
 // The list filters give the same results from a node and from a replay of its log.
-func TestListNarrows(t *testing.T) {
+func TestListFilters(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	for run, account := range map[string]string{"r1": "alice", "r2": "bob"} {
 		do("submit", "-t", "shop", "-o", "charge", "--run-id", run, "--causal-id", "1", "--subject", "customer "+account, "--wait", "terminal", "--timeout", "20s",
 			`{"account":"`+account+`","amount":1}`).want(t, 0)
 	}
-	at := object[wire.List[wire.Effect]](t, do("list", "--json").want(t, 0)).Position.String()
+	at := decodeJSON[wire.List[wire.Effect]](t, do("list", "--json").want(t, 0)).Position.String()
 	look := func(more ...string) {
 		t.Helper()
 		for _, narrow := range [][]string{{"--run-id", "r1"}, {"--resource", "account/alice"}, {"--subject", "customer alice"}, {"--run-id", "r1", "--outcome", "succeeded", "--user", "producer"}} {
-			list := object[wire.List[wire.Effect]](t, do(append(append([]string{"list", "--json"}, narrow...), more...)...).want(t, 0))
+			list := decodeJSON[wire.List[wire.Effect]](t, do(append(append([]string{"list", "--json"}, narrow...), more...)...).want(t, 0))
 			if len(list.Items) != 1 || list.Items[0].RunID != "r1" || list.Items[0].Subject != "customer alice" {
 				t.Errorf("%v: %+v", narrow, list.Items)
 			}
 		}
 		for _, none := range [][]string{{"--outcome", "failed"}, {"--reason", "timeout"}, {"--user", "operator"}} {
-			if list := object[wire.List[wire.Effect]](t, do(append(append([]string{"list", "--json"}, none...), more...)...).want(t, 0)); len(list.Items) != 0 {
+			if list := decodeJSON[wire.List[wire.Effect]](t, do(append(append([]string{"list", "--json"}, none...), more...)...).want(t, 0)); len(list.Items) != 0 {
 				t.Errorf("%v: %+v", none, list.Items)
 			}
 		}
 	}
 	look()
 	look("--as-of", at)
-	do("list", "--reason", "Time Out").want(t, 1).says(t, "reason")
+	do("list", "--reason", "Time Out").want(t, 1).wantStderr(t, "reason")
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}

@@ -89,7 +89,7 @@ func TestCompletions(t *testing.T) {
 }
 
 // Each shell's script calls the program and offers its candidates.
-func TestShells(t *testing.T) {
+func TestShellCompletionScripts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -135,7 +135,7 @@ func TestVersion(t *testing.T) {
 			t.Errorf("%s, want %s", b, want)
 		}
 	}
-	said := object[buildInfo](t, effectd(t, "--version", "--json").want(t, 0))
+	said := decodeJSON[buildInfo](t, effectd(t, "--version", "--json").want(t, 0))
 	if said.Version == "" || said.Go == "" || said.Platform == "" {
 		t.Errorf("%+v", said)
 	}

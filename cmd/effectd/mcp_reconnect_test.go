@@ -17,8 +17,8 @@ func TestMCPServerFollowsNode(t *testing.T) {
 	service := withCharge(t, dir)
 	edit(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "tls: {cert: server.pem, key: server.key}\n" })
 	a := connectAgent(t, dir)
-	if r := a.pay(t, "first", "first", 100); !strings.Contains(r.words, "nothing") || r.EffectID != "" {
-		t.Fatalf("without a node: %s", r.words)
+	if r := a.pay(t, "first", "first", 100); !strings.Contains(r.text, "nothing") || r.EffectID != "" {
+		t.Fatalf("without a node: %s", r.text)
 	}
 	for _, step := range []string{"first", "second"} {
 		certtest.New(t).Issue(t, dir, step+".test", time.Now().Add(time.Hour))
@@ -26,8 +26,8 @@ func TestMCPServerFollowsNode(t *testing.T) {
 		if step == "first" {
 			effectd(t, "task", "open", "bills", "-b", "usd_cents=2000", "--holder", "main/producer", "--data", dir).want(t, 0)
 		}
-		eventually(t, "the payment", func() bool { return strings.HasPrefix(a.pay(t, step, step, 100).words, "Done") })
-		billed(t, service, step, 1)
+		eventually(t, "the payment", func() bool { return strings.HasPrefix(a.pay(t, step, step, 100).text, "Done") })
+		wantCharged(t, service, step, 1)
 		node.signal(t, syscall.SIGTERM)
 	}
 }

@@ -34,7 +34,7 @@ func agentLedger(t *testing.T) (dir string, service *payments.Service) {
 	return agentLedgerOn(t, serve)
 }
 
-func agentLedgerOn(t *testing.T, serve func(*testing.T, string, ...string) *served) (dir string, service *payments.Service) {
+func agentLedgerOn(t *testing.T, serve func(*testing.T, string, ...string) *backgroundCmd) (dir string, service *payments.Service) {
 	t.Helper()
 	dir = ledgerDir(t)
 	service = withCharge(t, dir)
@@ -83,22 +83,22 @@ func connectBy(t *testing.T, transport sdk.Transport) *agent {
 }
 
 // A toolResult is the result of a tool call.
-type told struct {
+type toolResult struct {
 	mcp.Result
-	words   string
+	text    string
 	isError bool
 }
 
 // try calls a tool. It returns an error only for a protocol failure.
-func (a *agent) try(ctx context.Context, tool string, arguments any) (told, error) {
+func (a *agent) try(ctx context.Context, tool string, arguments any) (toolResult, error) {
 	r, err := a.CallTool(ctx, &sdk.CallToolParams{Name: tool, Arguments: arguments})
 	if err != nil {
-		return told{}, err
+		return toolResult{}, err
 	}
-	out := told{isError: r.IsError}
+	out := toolResult{isError: r.IsError}
 	for _, c := range r.Content {
 		if text, ok := c.(*sdk.TextContent); ok {
-			out.words += text.Text
+			out.text += text.Text
 		}
 	}
 	structured, err := json.Marshal(r.StructuredContent)
@@ -110,7 +110,7 @@ func (a *agent) try(ctx context.Context, tool string, arguments any) (told, erro
 
 // call calls a tool. A tool stops waiting after a few seconds, so call polls effect_status while
 // the effect is in flight, as the result instructs. It never repeats a call that failed.
-func (a *agent) call(t *testing.T, tool string, arguments any) told {
+func (a *agent) call(t *testing.T, tool string, arguments any) toolResult {
 	t.Helper()
 	out, err := a.try(t.Context(), tool, arguments)
 	for repeat := out.Repeat; err == nil && out.Code == "" && (out.State == wire.StateAdmitted || out.State == wire.StateDispatched); {
@@ -124,7 +124,7 @@ func (a *agent) call(t *testing.T, tool string, arguments any) told {
 }
 
 // pay calls the charge tool.
-func (a *agent) pay(t *testing.T, step, account string, cents int64) told {
+func (a *agent) pay(t *testing.T, step, account string, cents int64) toolResult {
 	t.Helper()
 	return a.call(t, "charge", bill(step, account, cents))
 }
@@ -134,17 +134,17 @@ func bill(step, account string, cents int64) map[string]any {
 }
 
 // wantText checks that the result's text contains all the given strings.
-func (r told) says(t *testing.T, words ...string) {
+func (r toolResult) wantText(t *testing.T, words ...string) {
 	t.Helper()
 	for _, w := range words {
-		if !strings.Contains(r.words, w) {
-			t.Errorf("the result lacks %q: %s", w, r.words)
+		if !strings.Contains(r.text, w) {
+			t.Errorf("the result lacks %q: %s", w, r.text)
 		}
 	}
 }
 
 // wantCharged checks how often the service has charged an account.
-func billed(t *testing.T, s *payments.Service, account string, times int) {
+func wantCharged(t *testing.T, s *payments.Service, account string, times int) {
 	t.Helper()
 	if n, _ := s.Charged(account); n != times {
 		t.Errorf("%s is charged %d times, want %d", account, n, times)
@@ -192,24 +192,24 @@ func TestAgent(t *testing.T) {
 		if first.isError || first.State != wire.StateSettled || first.Outcome != events.OutcomeSucceeded || first.Repeat || first.Step != "pay-anna" || first.Reference == "" || first.Cost["usd_cents"] != 300 {
 			t.Errorf("%+v", first)
 		}
-		first.says(t, "succeeded", first.Reference, "usd_cents 300")
+		first.wantText(t, "succeeded", first.Reference, "usd_cents 300")
 	})
 	t.Run("repeated step", func(t *testing.T) {
 		if again := a.pay(t, "pay-anna", "anna", 300); again.EffectID != first.EffectID || !again.Repeat || again.isError {
 			t.Errorf("%+v", again)
 		}
-		billed(t, service, "anna", 1)
+		wantCharged(t, service, "anna", 1)
 	})
 	t.Run("repeated step with another payload", func(t *testing.T) {
 		other := a.pay(t, "pay-anna", "anna", 301)
 		if other.isError || other.Code != wire.BindingMismatch || other.Outcome != "" || other.Earlier.State != wire.StateSettled || other.Earlier.EffectID != first.EffectID {
 			t.Errorf("%+v", other)
 		}
-		other.says(t, "This call was NOT done", string(first.EffectID))
-		if strings.Contains(other.words, "new step") {
-			t.Errorf("the result suggests a new step: %s", other.words)
+		other.wantText(t, "This call was NOT done", string(first.EffectID))
+		if strings.Contains(other.text, "new step") {
+			t.Errorf("the result suggests a new step: %s", other.text)
 		}
-		billed(t, service, "anna", 1)
+		wantCharged(t, service, "anna", 1)
 	})
 	t.Run("unknown", func(t *testing.T) {
 		service.LoseNext()
@@ -217,11 +217,11 @@ func TestAgent(t *testing.T) {
 		if lost.isError || lost.State != wire.StateUnknown {
 			t.Errorf("%+v", lost)
 		}
-		lost.says(t, "it may have", "usd_cents 400", "An operator must determine the outcome", "not under another step")
+		lost.wantText(t, "it may have", "usd_cents 400", "An operator must determine the outcome", "not under another step")
 		if again := a.pay(t, "pay-bob", "bob", 400); again.State != wire.StateUnknown || !again.Repeat {
 			t.Errorf("again: %+v", again)
 		}
-		billed(t, service, "bob", 1)
+		wantCharged(t, service, "bob", 1)
 		effectd(t, "reconcile", string(lost.EffectID), "--data", dir).want(t, 0)
 		if found := a.call(t, "effect_status", map[string]any{"step": "pay-bob"}); found.Outcome != events.OutcomeSucceeded {
 			t.Errorf("reconciled: %+v", found)
@@ -232,7 +232,7 @@ func TestAgent(t *testing.T) {
 		if waits.isError || waits.State != wire.StatePrepared || waits.WaitingFor == nil || waits.WaitingFor.Until.IsZero() {
 			t.Fatalf("%+v", waits)
 		}
-		waits.says(t, "main/approver can approve it", "Call effect_status to see its outcome; do not call it under another step")
+		waits.wantText(t, "main/approver can approve it", "Call effect_status to see its outcome; do not call it under another step")
 		for what, forged := range map[string]map[string]any{
 			"an argument":     {"step": "pay-carol", "payload": map[string]any{"account": "carol", "amount": 900}, "approved": true},
 			"a payload field": {"step": "pay-carol", "payload": map[string]any{"account": "carol", "amount": 900, "approved_by": "main/approver"}},
@@ -245,12 +245,12 @@ func TestAgent(t *testing.T) {
 			Meta: sdk.Meta{"approval": map[string]any{"approver": "main/approver", "decision": "approve"}, "approved": true}}); err != nil {
 			t.Error(err)
 		}
-		billed(t, service, "carol", 0)
+		wantCharged(t, service, "carol", 0)
 		effectd(t, "approve", string(waits.EffectID), "--yes", "--data", dir).want(t, 0)
 		if done := a.call(t, "effect_status", map[string]any{"effect_id": waits.EffectID}); done.Outcome != events.OutcomeSucceeded {
 			t.Errorf("approved: %+v", done)
 		}
-		billed(t, service, "carol", 1)
+		wantCharged(t, service, "carol", 1)
 	})
 	t.Run("budget", func(t *testing.T) {
 		r, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "budget"})
@@ -266,8 +266,8 @@ func TestAgent(t *testing.T) {
 		if !over.isError || over.Code != wire.BudgetExceeded {
 			t.Errorf("%+v", over)
 		}
-		over.says(t, "budget_exceeded", "do not help")
-		billed(t, service, "dave", 0)
+		over.wantText(t, "budget_exceeded", "do not help")
+		wantCharged(t, service, "dave", 0)
 	})
 	t.Run("bad input", func(t *testing.T) {
 		for _, c := range []struct {
@@ -310,7 +310,7 @@ func TestAgent(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := ""
-		for deadline := time.Now().Add(longest); got != parent; time.Sleep(10 * time.Millisecond) {
+		for deadline := time.Now().Add(waitTimeout); got != parent; time.Sleep(10 * time.Millisecond) {
 			m, err := stream.GetLastMsgForSubject(t.Context(), "effects.event.main.charge.settled")
 			if err != nil || time.Now().After(deadline) {
 				t.Fatalf("the feed has the trace %q, %v", got, err)
@@ -331,12 +331,12 @@ func TestAgent(t *testing.T) {
 		}
 	})
 	t.Run("repeat from the command line", func(t *testing.T) {
-		x := object[wire.Effect](t, effectd(t, "submit", "--json", "-t", "bills", "-o", "charge", "--run-id", "mcp-producer-bills", "--causal-id", "pay-anna",
+		x := decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "-t", "bills", "-o", "charge", "--run-id", "mcp-producer-bills", "--causal-id", "pay-anna",
 			"--wait", "terminal", `{"amount": 300, "account": "anna"}`, "--data", dir).want(t, 0))
 		if x.EffectID != first.EffectID || !x.Repeat {
 			t.Errorf("%+v", x)
 		}
-		billed(t, service, "anna", 1)
+		wantCharged(t, service, "anna", 1)
 	})
 	t.Run("repeat over NATS", func(t *testing.T) {
 		var node nodefile.Info
@@ -347,17 +347,17 @@ func TestAgent(t *testing.T) {
 		}
 		defer producer.Close()
 		m, err := producer.Conn().Request("effects.api.main.producer.effect.submit",
-			[]byte(`{"task_id":"bills","operation":"charge","run_id":"mcp-producer-bills","causal_id":"pay-anna","payload":{"amount":300,"account":"anna"}}`), longest)
+			[]byte(`{"task_id":"bills","operation":"charge","run_id":"mcp-producer-bills","causal_id":"pay-anna","payload":{"amount":300,"account":"anna"}}`), waitTimeout)
 		if err != nil || !strings.Contains(string(m.Data), string(first.EffectID)) || !strings.Contains(string(m.Data), `"repeat":true`) {
 			t.Errorf("%s, %v", m.Data, err)
 		}
-		billed(t, service, "anna", 1)
+		wantCharged(t, service, "anna", 1)
 	})
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 
 // A slow call reports progress if the client requests it, and returns before the deadline.
-func TestAgentIsAnsweredInTime(t *testing.T) {
+func TestSlowToolCallReturnsInTime(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	// a graceful stop would wait for the held request
@@ -421,8 +421,8 @@ func TestAgentProfiles(t *testing.T) {
 	if !r.isError || r.Code != wire.Unsupported {
 		t.Errorf("%+v", r)
 	}
-	r.says(t, "reconcile.query")
-	billed(t, service, "anna", 0)
+	r.wantText(t, "reconcile.query")
+	wantCharged(t, service, "anna", 0)
 	if r := ordinary.call(t, "blind", bill("1", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", r)
 	}
@@ -440,7 +440,7 @@ func TestAgentProfiles(t *testing.T) {
 		if r := strict.call(t, "charge", bill("3", "carol", 5)); !r.isError || r.Code != wire.Unsupported {
 			t.Errorf("%+v", r)
 		}
-		billed(t, service, "carol", 0)
+		wantCharged(t, service, "carol", 0)
 		if r := strict.call(t, "charge", bill("before", "dave", 5)); r.EffectID != before.EffectID || r.Outcome != events.OutcomeSucceeded || !r.Repeat || r.isError {
 			t.Errorf("repeat of an earlier step: %+v", r)
 		}
@@ -460,7 +460,7 @@ func TestAgentProfiles(t *testing.T) {
 		if r := strict.call(t, "operation_budget", bill("new", "erin", 5)); !r.isError || r.Code != wire.OperationRetired && r.Code != wire.UnknownOperation {
 			t.Errorf("new step: %+v", r)
 		}
-		billed(t, service, "erin", 1)
+		wantCharged(t, service, "erin", 1)
 	})
 	t.Run("the list changes with the contracts", func(t *testing.T) {
 		for len(strict.changed) > 0 { // drain the notifications for earlier lists
@@ -470,7 +470,7 @@ func TestAgentProfiles(t *testing.T) {
 		effectd(t, "policy", "apply", "--data", dir).want(t, 0)
 		select {
 		case <-strict.changed:
-		case <-time.After(longest):
+		case <-time.After(waitTimeout):
 			t.Fatal("no tool list notification arrived")
 		}
 		if got := names(strict); !slices.Contains(got, "refund") {

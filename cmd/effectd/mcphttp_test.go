@@ -38,20 +38,20 @@ func serveAgents(t *testing.T, dir string, args ...string) (url string) {
 }
 
 // A bearerTransport adds a bearer token to each request.
-type bearer struct {
+type bearerTransport struct {
 	token string
-	way   http.RoundTripper
+	next  http.RoundTripper
 }
 
-func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", "Bearer "+b.token)
-	return b.way.RoundTrip(r)
+	return b.next.RoundTrip(r)
 }
 
 // The HTTP transport accepts a client with the token. It rejects other clients and foreign web
 // origins.
-func TestAgentByHTTP(t *testing.T) {
+func TestAgentOverHTTP(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
 	file := filepath.Join(t.TempDir(), "token")
@@ -64,13 +64,13 @@ func TestAgentByHTTP(t *testing.T) {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	shown := strings.TrimSpace(string(token))
-	a := connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearer{shown, http.DefaultTransport}}})
+	a := connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{shown, http.DefaultTransport}}})
 	for range 2 {
 		if r := a.pay(t, "pay-anna", "anna", 100); r.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%+v", r)
 		}
 	}
-	billed(t, service, "anna", 1)
+	wantCharged(t, service, "anna", 1)
 
 	for name, c := range map[string]struct {
 		change func(*http.Request)
@@ -107,7 +107,7 @@ func TestAgentByHTTP(t *testing.T) {
 
 // loopbackAlias returns a host name other than localhost that resolves to loopback, so effectd
 // treats it as remote.
-func ownName(t *testing.T) string {
+func loopbackAlias(t *testing.T) string {
 	t.Helper()
 	hosts, err := os.ReadFile("/etc/hosts")
 	if err != nil {
@@ -133,7 +133,7 @@ func TestAgentByTLS(t *testing.T) {
 	serve(t, dir)
 	effectd(t, "task", "open", "bills", "-b", "usd_cents=2000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	file := filepath.Join(t.TempDir(), "token")
-	url := serveAgents(t, dir, "--http", net.JoinHostPort(ownName(t), "0"), "--token-file", file)
+	url := serveAgents(t, dir, "--http", net.JoinHostPort(loopbackAlias(t), "0"), "--token-file", file)
 	_, port, found := strings.Cut(url, "https://ledger.test:")
 	if !found {
 		t.Fatal(url)
@@ -147,14 +147,14 @@ func TestAgentByTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	here := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(ownName(t), strings.TrimSuffix(port, mcp.Path)))
+		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(loopbackAlias(t), strings.TrimSuffix(port, mcp.Path)))
 	}
-	way := bearer{strings.TrimSpace(string(token)), &http.Transport{TLSClientConfig: trust, DialContext: here}}
+	way := bearerTransport{strings.TrimSpace(string(token)), &http.Transport{TLSClientConfig: trust, DialContext: here}}
 	a := connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: way}})
 	if r := a.pay(t, "pay-anna", "anna", 100); r.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", r)
 	}
-	billed(t, service, "anna", 1)
+	wantCharged(t, service, "anna", 1)
 }
 
 // The configurations on the agents page serve the tools that the page describes.
@@ -185,7 +185,7 @@ func TestAgentsPage(t *testing.T) {
 			Args    []string `json:"args"`
 		} `json:"mcpServers"`
 	}
-	text := strings.ReplaceAll(fencedAs(page, "json")[0], "/path/to/effectd-data", dir)
+	text := strings.ReplaceAll(codeBlocks(page, "json")[0], "/path/to/effectd-data", dir)
 	if err := json.Unmarshal([]byte(text), &config); err != nil || config.Servers["effectd"].Command != "effectd" {
 		t.Fatalf("%v: %s", err, text)
 	}
@@ -202,11 +202,11 @@ func TestAgentsPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shows(connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearer{strings.TrimSpace(string(token)), http.DefaultTransport}}}))
+	shows(connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{strings.TrimSpace(string(token)), http.DefaultTransport}}}))
 }
 
 // An open HTTP stream is notified of new tools.
-func TestAgentByHTTPHearsOfTools(t *testing.T) {
+func TestHTTPAgentIsNotifiedOfNewTools(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
 	a := connectBy(t, &sdk.StreamableClientTransport{Endpoint: serveAgents(t, dir, "--open-loopback")})
@@ -223,7 +223,7 @@ func TestAgentByHTTPHearsOfTools(t *testing.T) {
 	effectd(t, "policy", "apply", "--data", dir).want(t, 0)
 	select {
 	case <-a.changed:
-	case <-time.After(longest):
+	case <-time.After(waitTimeout):
 		t.Fatal("no tool list notification arrived")
 	}
 }
@@ -239,9 +239,9 @@ func TestAgentFlags(t *testing.T) {
 		"--open-loopback":                   "--http",
 		"--profile none":                    "strict",
 	} {
-		effectd(t, append([]string{"mcp", "--data", dir, "--task", "bills"}, strings.Fields(flags)...)...).want(t, 2).says(t, says)
+		effectd(t, append([]string{"mcp", "--data", dir, "--task", "bills"}, strings.Fields(flags)...)...).want(t, 2).wantStderr(t, says)
 	}
-	effectd(t, "mcp", "--data", dir, "--task", "bills").want(t, 0).says(t, "effectd serve")
+	effectd(t, "mcp", "--data", dir, "--task", "bills").want(t, 0).wantStderr(t, "effectd serve")
 	serve(t, dir)
-	effectd(t, "mcp", "--data", dir, "--task", "bills", "--http", "0.0.0.0:0", "--token-file", filepath.Join(dir, "token")).want(t, 1).says(t, "TLS")
+	effectd(t, "mcp", "--data", dir, "--task", "bills", "--http", "0.0.0.0:0", "--token-file", filepath.Join(dir, "token")).want(t, 1).wantStderr(t, "TLS")
 }

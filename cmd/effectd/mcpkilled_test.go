@@ -68,7 +68,7 @@ func payBills(dir string) error {
 				continue
 			}
 			if r.isError {
-				return fmt.Errorf("bill %s: %s", n, r.words)
+				return fmt.Errorf("bill %s: %s", n, r.text)
 			}
 			if over = r.State == wire.StateSettled || r.State == wire.StateUnknown; over {
 				tell("paid %s %s", n, r.State)
@@ -81,12 +81,12 @@ func payBills(dir string) error {
 // A killProxy is a proxy for the payment service that kills a process during a charge, before the
 // service receives the request or before the response returns. It forwards every request that it
 // has received, even if the sender has died.
-type gateway struct {
-	next   atomic.Pointer[func()] // runs before the request is forwarded
-	answer atomic.Pointer[func()] // runs before the response is returned
+type killProxy struct {
+	beforeRequest  atomic.Pointer[func()] // runs before the request is forwarded
+	beforeResponse atomic.Pointer[func()] // runs before the response is returned
 }
 
-func (g *gateway) open(t *testing.T, service string) string {
+func (g *killProxy) open(t *testing.T, service string) string {
 	t.Helper()
 	at, err := url.Parse(service)
 	if err != nil {
@@ -100,13 +100,13 @@ func (g *gateway) open(t *testing.T, service string) string {
 		}
 	}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: at.Scheme, Host: at.Host})
-	proxy.ModifyResponse = func(r *http.Response) error { strike(r.Request, &g.answer); return nil }
+	proxy.ModifyResponse = func(r *http.Response) error { strike(r.Request, &g.beforeResponse); return nil }
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			t.Error(err)
 		}
-		strike(r, &g.next)
+		strike(r, &g.beforeRequest)
 		// without a cancelable context, the proxy would watch for a disconnect
 		alive, done := context.WithCancel(context.WithoutCancel(r.Context()))
 		defer done()
@@ -125,7 +125,7 @@ func TestAgentPaysOnce(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
-	var g gateway
+	var g killProxy
 	contract := payments.Contract(g.open(t, service.URL))
 	if err := os.WriteFile(filepath.Join(dir, "operations", "charge.yaml"), []byte(contract), 0o600); err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestAgentPaysOnce(t *testing.T) {
 	for n := range manyBills {
 		if n%4 != 0 { // most bills are paid without a kill
 			a.pay(t, n)
-			a.paid(t, n)
+			a.awaitPaid(t, n)
 			continue
 		}
 		victim, moment := who[n/4%3], n/12%3
@@ -158,10 +158,10 @@ func TestAgentPaysOnce(t *testing.T) {
 		case 0: // before the request
 			strike()
 		case 1: // before the service receives the request
-			g.next.Store(&strike)
+			g.beforeRequest.Store(&strike)
 			a.pay(t, n)
 		case 2: // before the response returns
-			g.answer.Store(&strike)
+			g.beforeResponse.Store(&strike)
 			a.pay(t, n)
 		}
 		<-killed
@@ -169,7 +169,7 @@ func TestAgentPaysOnce(t *testing.T) {
 		if moment == 0 || victim == "agent" { // a restarted agent resumes its plan
 			a.pay(t, n)
 		}
-		a.paid(t, n)
+		a.awaitPaid(t, n)
 	}
 	charges, again := service.Charges()
 	if charges != manyBills || again != 0 {
@@ -226,7 +226,7 @@ func (p *payer) killServer(t *testing.T) {
 	for more := true; more; {
 		select {
 		case line := <-p.lines:
-			p.heard(line)
+			p.handleLine(line)
 		default:
 			more = false
 		}
@@ -236,7 +236,7 @@ func (p *payer) killServer(t *testing.T) {
 	}
 }
 
-func (p *payer) heard(line string) {
+func (p *payer) handleLine(line string) {
 	if pid, ok := strings.CutPrefix(line, "server "); ok {
 		p.server, _ = strconv.Atoi(pid)
 	}
@@ -253,15 +253,15 @@ func (p *payer) pay(t *testing.T, n int) {
 }
 
 // awaitPaid waits until the agent reports the result for a bill.
-func (p *payer) paid(t *testing.T, n int) {
+func (p *payer) awaitPaid(t *testing.T, n int) {
 	t.Helper()
-	for late := time.After(longest); ; {
+	for late := time.After(waitTimeout); ; {
 		select {
 		case line, running := <-p.lines:
 			if !running {
 				t.Fatalf("the agent exited before it paid bill %d", n)
 			}
-			if p.heard(line); strings.HasPrefix(line, fmt.Sprintf("paid %d ", n)) {
+			if p.handleLine(line); strings.HasPrefix(line, fmt.Sprintf("paid %d ", n)) {
 				return
 			}
 		case <-late:

@@ -17,7 +17,7 @@ import (
 )
 
 // appendNewerEntry appends an entry in a future format to the log of a stopped node.
-func addNewer(t *testing.T, dir string) (seq uint64) {
+func appendNewerEntry(t *testing.T, dir string) (seq uint64) {
 	t.Helper()
 	server, err := natsserver.Start(t.Context(), natsserver.Options{StoreDir: filepath.Join(dir, "nats"), MaxStore: 64 << 30, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -59,10 +59,10 @@ func addNewer(t *testing.T, dir string) (seq uint64) {
 // writes nothing, and every command prints the next step.
 func TestNewerLog(t *testing.T) {
 	t.Parallel()
-	dir := busyLedger(t, 2)
+	dir := ledgerWithCharges(t, 2)
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(dir, "before.jsonl")).want(t, 0)
 	anchor := readFile(t, filepath.Join(dir, "anchor", "anchor"))
-	addNewer(t, dir)
+	appendNewerEntry(t, dir)
 	says := func(what, text string) {
 		t.Helper()
 		if !strings.Contains(text, "newer version") || !strings.Contains(text, clierr.StartNewer) {

@@ -65,12 +65,12 @@ func TestServe(t *testing.T) {
 		t.Fatalf("ready line %s: %v", node.first, err)
 	}
 	t.Run("second node is refused", func(t *testing.T) {
-		effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, "another effectd process")
-		effectd(t, "rebuild", "--data", dir).want(t, 1).says(t, "another effectd process")
+		effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "another effectd process")
+		effectd(t, "rebuild", "--data", dir).want(t, 1).wantStderr(t, "another effectd process")
 	})
 	t.Run("doctor finds nothing wrong", func(t *testing.T) {
 		dispatching := func() bool {
-			return object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 0)).Dispatching
+			return decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 0)).Dispatching
 		}
 		eventually(t, "the node dispatches", dispatching)
 		if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, "trusted, dispatching") || strings.Contains(r.out, "fault") {
@@ -84,10 +84,10 @@ func TestServe(t *testing.T) {
 		effectd(t, "ledger", "status", "--nats", ready.NATSURL, "--nkey", filepath.Join(dir, "keys", "second.nk")).want(t, 0)
 	})
 	t.Run("roles are enforced", func(t *testing.T) {
-		effectd(t, "task", "open", "x", "--as", "auditor", "--data", dir).want(t, 1).says(t, "forbidden", "--as operator")
-		effectd(t, "pending", "--as", "producer", "--data", dir).want(t, 1).says(t, "forbidden", "--as approver")
-		effectd(t, "approve", "01X", "--as", "producer", "--data", dir).want(t, 1).says(t, "forbidden", "--as approver")
-		effectd(t, "task", "open", "x", "--as", "nobody", "--data", dir).want(t, 2).says(t, "user list")
+		effectd(t, "task", "open", "x", "--as", "auditor", "--data", dir).want(t, 1).wantStderr(t, "forbidden", "--as operator")
+		effectd(t, "pending", "--as", "producer", "--data", dir).want(t, 1).wantStderr(t, "forbidden", "--as approver")
+		effectd(t, "approve", "01X", "--as", "producer", "--data", dir).want(t, 1).wantStderr(t, "forbidden", "--as approver")
+		effectd(t, "task", "open", "x", "--as", "nobody", "--data", dir).want(t, 2).wantStderr(t, "user list")
 	})
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
@@ -110,7 +110,7 @@ func TestReload(t *testing.T) {
 	node := serve(t, dir)
 	withCharge(t, dir)
 	known := func() int {
-		return len(object[wire.List[wire.Operation]](t, effectd(t, "operation", "list", "--data", dir, "--json").want(t, 0)).Items)
+		return len(decodeJSON[wire.List[wire.Operation]](t, effectd(t, "operation", "list", "--data", dir, "--json").want(t, 0)).Items)
 	}
 	if known() != 0 {
 		t.Fatal("the operation was registered before the reload")
@@ -132,7 +132,7 @@ func TestReload(t *testing.T) {
 	if err := os.WriteFile(file, []byte(strings.Replace(string(text), "timeout: 30s", "timeout: 40s", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, "charge", "version")
+	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "charge", "version")
 }
 
 // A charge passes through every command, and each kind of result has the right exit code.
@@ -141,61 +141,61 @@ func TestEffects(t *testing.T) {
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	node := serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	submit := func(id, payload string) ran {
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	submit := func(id, payload string) cmdResult {
 		t.Helper()
 		return do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal", "--timeout", "20s", payload)
 	}
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 
-	first := object[wire.Effect](t, submit("1", `{"account":"alice","amount":100}`).want(t, 0))
+	first := decodeJSON[wire.Effect](t, submit("1", `{"account":"alice","amount":100}`).want(t, 0))
 	if first.State != wire.StateSettled || first.Outcome != events.OutcomeSucceeded || first.Repeat {
 		t.Fatalf("settled: %+v", first)
 	}
-	if again := object[wire.Effect](t, submit("1", `{"amount":100,"account":"alice"}`).want(t, 0)); again.EffectID != first.EffectID || !again.Repeat {
+	if again := decodeJSON[wire.Effect](t, submit("1", `{"amount":100,"account":"alice"}`).want(t, 0)); again.EffectID != first.EffectID || !again.Repeat {
 		t.Errorf("repeat: %+v", again)
 	}
-	if r := object[wire.ErrorReply](t, submit("1", `{"account":"alice","amount":101}`).want(t, 1)); r.Error.Code != wire.BindingMismatch {
+	if r := decodeJSON[wire.ErrorReply](t, submit("1", `{"account":"alice","amount":101}`).want(t, 1)); r.Error.Code != wire.BindingMismatch {
 		t.Errorf("changed: %+v", r.Error)
 	}
-	if r := object[wire.ErrorReply](t, submit("2", `{"account":"alice","amount":901}`).want(t, 1)); r.Error.Code != wire.BudgetExceeded {
+	if r := decodeJSON[wire.ErrorReply](t, submit("2", `{"account":"alice","amount":901}`).want(t, 1)); r.Error.Code != wire.BudgetExceeded {
 		t.Errorf("too much: %+v", r.Error)
 	}
-	do("submit", "-t", "shop", "-o", "charge", `{"account":"alice"}`).want(t, 1).says(t, "input_schema_violation", "--run-id")
+	do("submit", "-t", "shop", "-o", "charge", `{"account":"alice"}`).want(t, 1).wantStderr(t, "input_schema_violation", "--run-id")
 
 	service.LoseNext()
-	lost := object[wire.Effect](t, submit("3", `{"account":"bob","amount":300}`).want(t, 3))
+	lost := decodeJSON[wire.Effect](t, submit("3", `{"account":"bob","amount":300}`).want(t, 3))
 	if lost.State != wire.StateUnknown {
 		t.Fatalf("lost: %+v", lost)
 	}
 	do("get", string(lost.EffectID)).want(t, 3)
 	do("get", string(lost.EffectID), "--wait", "terminal").want(t, 3)
-	if l := object[wire.List[wire.Effect]](t, do("list", "--json", "--state", "unknown").want(t, 0)); len(l.Items) != 1 || l.Items[0].EffectID != lost.EffectID {
+	if l := decodeJSON[wire.List[wire.Effect]](t, do("list", "--json", "--state", "unknown").want(t, 0)); len(l.Items) != 1 || l.Items[0].EffectID != lost.EffectID {
 		t.Errorf("unknown: %+v", l.Items)
 	}
-	if found := object[wire.Effect](t, do("reconcile", "--json", string(lost.EffectID)).want(t, 0)); found.Outcome != events.OutcomeSucceeded {
+	if found := decodeJSON[wire.Effect](t, do("reconcile", "--json", string(lost.EffectID)).want(t, 0)); found.Outcome != events.OutcomeSucceeded {
 		t.Errorf("reconciled: %+v", found)
 	}
 	if n, _ := service.Charged("bob"); n != 1 || service.Sent(string(lost.IdempotencyKey)) != 1 {
 		t.Errorf("bob is charged %d times", n)
 	}
 
-	one := do("list", "--json", "--limit", "1").want(t, 0).says(t, "use --cursor ", "--all")
-	cursor := object[wire.List[wire.Effect]](t, one).Cursor
-	if rest := object[wire.List[wire.Effect]](t, do("list", "--json", "--cursor", cursor).want(t, 0)); len(rest.Items) != 2 || rest.Items[1].EffectID != first.EffectID {
+	one := do("list", "--json", "--limit", "1").want(t, 0).wantStderr(t, "use --cursor ", "--all")
+	cursor := decodeJSON[wire.List[wire.Effect]](t, one).Cursor
+	if rest := decodeJSON[wire.List[wire.Effect]](t, do("list", "--json", "--cursor", cursor).want(t, 0)); len(rest.Items) != 2 || rest.Items[1].EffectID != first.EffectID {
 		t.Errorf("the second page: %+v", rest.Items)
 	}
 	if all := do("list", "--json", "--limit", "1", "--all").want(t, 0); strings.Count(all.out, "\n") != 3 || !inOrder(all.out, string(lost.EffectID), string(first.EffectID)) {
 		t.Error(all.out)
 	}
 
-	held := object[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
-	do("admit", string(held.EffectID)).want(t, 1).says(t, "effect_context_mismatch")
-	held = object[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
+	held := decodeJSON[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
+	do("admit", string(held.EffectID)).want(t, 1).wantStderr(t, "effect_context_mismatch")
+	held = decodeJSON[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
 	do("admit", string(held.EffectID), "--service", "till").want(t, 0)
-	held = object[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "-", "--data", dir).want(t, 0))
+	held = decodeJSON[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "-", "--data", dir).want(t, 0))
 	do("withdraw", string(held.EffectID)).want(t, 0)
-	do("revoke", string(first.EffectID)).want(t, 1).says(t, "too_late")
+	do("revoke", string(first.EffectID)).want(t, 1).wantStderr(t, "too_late")
 
 	if h := do("history", string(lost.EffectID)).want(t, 0); !inOrder(h.out, "prepared", "admitted", "dispatched", "unknown", "reconcile-started", "settled") {
 		t.Error(h.out)
@@ -203,11 +203,11 @@ func TestEffects(t *testing.T) {
 	if w := do("watch", "--from", "1", "--type", "settled", "--count", "2").want(t, 0); strings.Count(w.out, "\n") != 2 {
 		t.Error(w.out)
 	}
-	if r := do("watch", "--from", "1", "--json", "--count", "1").want(t, 0); object[wire.HistoryItem](t, r).Position != (events.Position{Seq: 1}) {
+	if r := do("watch", "--from", "1", "--json", "--count", "1").want(t, 0); decodeJSON[wire.HistoryItem](t, r).Position != (events.Position{Seq: 1}) {
 		t.Error(r.out)
 	}
 	do("task", "close", "shop").want(t, 0)
-	if r := object[wire.ErrorReply](t, submit("4", `{"account":"alice","amount":1}`).want(t, 1)); r.Error.Code != wire.TaskClosed {
+	if r := decodeJSON[wire.ErrorReply](t, submit("4", `{"account":"alice","amount":1}`).want(t, 1)); r.Error.Code != wire.TaskClosed {
 		t.Errorf("closed: %+v", r.Error)
 	}
 	do("verify").want(t, 0)

@@ -17,28 +17,28 @@ func TestRetire(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	file := filepath.Join(dir, "retired.yaml")
-	do("operation", "retire", "charge", "9").want(t, 1).says(t, "no node is running")
+	do("operation", "retire", "charge", "9").want(t, 1).wantStderr(t, "no node is running")
 	node := serve(t, dir)
-	do("operation", "retire", "chrage", "1").want(t, 1).says(t, "no operation chrage version 1 is registered")
+	do("operation", "retire", "chrage", "1").want(t, 1).wantStderr(t, "no operation chrage version 1 is registered")
 	if exists(file) {
 		t.Error("the rejected retirement was left in the file")
 	}
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
-	held := object[wire.Effect](t, do("prepare", "-t", "shop", "-o", "charge", "--json", `{"account":"a","amount":100}`).want(t, 0))
+	held := decodeJSON[wire.Effect](t, do("prepare", "-t", "shop", "-o", "charge", "--json", `{"account":"a","amount":100}`).want(t, 0))
 	for range 2 { // the second call changes nothing
 		if r := do("operation", "retire", "charge", "1").want(t, 0); !strings.Contains(r.out, "the running node refuses new effects for this version") {
 			t.Error(r.out)
 		}
 	}
-	if e := object[wire.Effect](t, do("get", string(held.EffectID), "--json").want(t, 0)); e.State != wire.StateRefused || e.Reason != events.ReasonOperationRetired {
+	if e := decodeJSON[wire.Effect](t, do("get", string(held.EffectID), "--json").want(t, 0)); e.State != wire.StateRefused || e.Reason != events.ReasonOperationRetired {
 		t.Errorf("%s %s", e.State, e.Reason)
 	}
 	retired := func() {
 		t.Helper()
-		do("submit", "-t", "shop", "-o", "charge", `{"account":"a","amount":100}`).want(t, 1).says(t, "operation_retired")
-		if ops := object[wire.List[wire.Operation]](t, do("operation", "list", "--json").want(t, 0)); len(ops.Items) != 1 || !ops.Items[0].Retired {
+		do("submit", "-t", "shop", "-o", "charge", `{"account":"a","amount":100}`).want(t, 1).wantStderr(t, "operation_retired")
+		if ops := decodeJSON[wire.List[wire.Operation]](t, do("operation", "list", "--json").want(t, 0)); len(ops.Items) != 1 || !ops.Items[0].Retired {
 			t.Errorf("%+v", ops.Items)
 		}
 	}

@@ -29,7 +29,7 @@ func TestOperationCheck(t *testing.T) {
 	if r := effectd(t, "operation", "check", filepath.Join(dir, "bad.yaml"), filepath.Join(dir, "good.yaml")).want(t, 1); !inOrder(r.out, "bad.yaml:3:", "minLength: checks nothing of type number", "pay v1") {
 		t.Error(r.out)
 	}
-	k := object[checkResult](t, effectd(t, "operation", "check", file, "--json").want(t, 1))
+	k := decodeJSON[checkResult](t, effectd(t, "operation", "check", file, "--json").want(t, 1))
 	if k.Good || len(k.Promises)+len(k.Lacks) != len(events.Guarantees()) || len(k.Found) != 2 || !k.Found[0].Warning || k.Found[1].Key != "cost.usd_cents" || k.Found[1].Line != 6 {
 		t.Errorf("%+v", k)
 	}

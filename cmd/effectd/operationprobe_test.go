@@ -35,12 +35,12 @@ func TestOperationRender(t *testing.T) {
 		strings.Contains(r.out, "sk_test_real") {
 		t.Error(r.out)
 	}
-	request := object[probe.Request](t, effectd(t, append(args, "--json", "--references", `{"payment":{"provider_ref":"pi_7"}}`)...).want(t, 0))
+	request := decodeJSON[probe.Request](t, effectd(t, append(args, "--json", "--references", `{"payment":{"provider_ref":"pi_7"}}`)...).want(t, 0))
 	if !strings.HasSuffix(request.Body, "payment_intent=pi_7") || request.Headers["Content-Type"] != "application/x-www-form-urlencoded" {
 		t.Errorf("%+v", request)
 	}
-	effectd(t, "operation", "render", file, "--payload", `{"amount":5}`).want(t, 1).says(t, "--payload", "payment")
-	effectd(t, "operation", "render", "contracts/s3-delete.yaml", "--payload", `{"key":"a"}`).want(t, 0).prints(t, "If-Match: PRECONDITION")
+	effectd(t, "operation", "render", file, "--payload", `{"amount":5}`).want(t, 1).wantStderr(t, "--payload", "payment")
+	effectd(t, "operation", "render", "contracts/s3-delete.yaml", "--payload", `{"key":"a"}`).want(t, 0).wantStdout(t, "If-Match: PRECONDITION")
 	effectd(t, "operation", "render", "contracts/s3-delete.yaml", "--payload", `{"key":"a/../b"}`).want(t, 1)
 }
 
@@ -49,16 +49,16 @@ func TestOperationProbe(t *testing.T) {
 	var sent atomic.Int32
 	ignoresKeys := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"id": "m%d"}`, sent.Add(1)) }))
 	defer ignoresKeys.Close()
-	keepsKeys := httptest.NewServer(&faithful{answers: map[string]answered{}})
+	keepsKeys := httptest.NewServer(&idempotentService{responses: map[string]storedResponse{}})
 	defer keepsKeys.Close()
-	probeOf := func(url string, flags ...string) ran {
+	probeOf := func(url string, flags ...string) cmdResult {
 		_, file := contractDir(t, strings.ReplaceAll(contractText(t, "email"), "https://mail.example", url), "MAIL_KEY", "secret")
 		const payload = `{"to":"erin@example.com","subject":"Hello","text":%q}`
 		return effectd(t, append([]string{"operation", "probe", file, "--payload", fmt.Sprintf(payload, "one"), "--other-payload", fmt.Sprintf(payload, "two")}, flags...)...)
 	}
 
-	probeOf(ignoresKeys.URL).want(t, 2).says(t, "--yes", "nothing was sent")
-	probeOf(ignoresKeys.URL, "--yes", "--secrets", t.TempDir()).want(t, 1).says(t, "MAIL_KEY", "nothing was sent")
+	probeOf(ignoresKeys.URL).want(t, 2).wantStderr(t, "--yes", "nothing was sent")
+	probeOf(ignoresKeys.URL, "--yes", "--secrets", t.TempDir()).want(t, 1).wantStderr(t, "MAIL_KEY", "nothing was sent")
 	if sent.Load() != 0 {
 		t.Fatalf("%d requests were sent", sent.Load())
 	}
@@ -71,7 +71,7 @@ func TestOperationProbe(t *testing.T) {
 
 	unauthorized := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	defer unauthorized.Close()
-	probeOf(unauthorized.URL, "--yes").want(t, 0).says(t, "no promise could be tested")
+	probeOf(unauthorized.URL, "--yes").want(t, 0).wantStderr(t, "no promise could be tested")
 }
 
 func TestOperationProbeNeedsReferences(t *testing.T) {
@@ -81,8 +81,8 @@ func TestOperationProbeNeedsReferences(t *testing.T) {
 	_, file := contractDir(t, strings.ReplaceAll(contractText(t, "stripe-refund"), "https://api.stripe.com", service.URL), "STRIPE_KEY", "sk_test_1")
 	args := []string{"operation", "probe", file, "--yes", "--payload", `{"payment":"01JZ8M6B7C8D9E0F1G2H3J4K5M","amount":5}`}
 	const remedy = `--references '{"payment": {"provider_ref": "…"}}'`
-	effectd(t, args...).want(t, 1).says(t, "does not look them up", remedy)
-	effectd(t, append(args, "--references", `{"charge":{"provider_ref":"pi_7"}}`)...).want(t, 1).says(t, remedy)
+	effectd(t, args...).want(t, 1).wantStderr(t, "does not look them up", remedy)
+	effectd(t, append(args, "--references", `{"charge":{"provider_ref":"pi_7"}}`)...).want(t, 1).wantStderr(t, remedy)
 }
 
 func TestOperationCheckReadsCertificates(t *testing.T) {
@@ -90,6 +90,6 @@ func TestOperationCheckReadsCertificates(t *testing.T) {
 	text := contractText(t, "kubernetes-delete")
 	dir, file := contractDir(t, text, "KUBE_CA", "not a certificate")
 	line := strings.Count(text[:strings.Index(text, "\n  tls: ")], "\n") + 2
-	effectd(t, "operation", "check", file).want(t, 1).prints(t, fmt.Sprintf("%s:%d:", file, line), "adapter.tls.ca", "KUBE_CA")
-	effectd(t, "operation", "check", "contracts/kubernetes-delete.yaml", "--data", dir).want(t, 1).prints(t, "adapter.tls.ca")
+	effectd(t, "operation", "check", file).want(t, 1).wantStdout(t, fmt.Sprintf("%s:%d:", file, line), "adapter.tls.ca", "KUBE_CA")
+	effectd(t, "operation", "check", "contracts/kubernetes-delete.yaml", "--data", dir).want(t, 1).wantStdout(t, "adapter.tls.ca")
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // A cmdResult is the exit code and output of a command.
-type ran struct {
+type cmdResult struct {
 	code     int
 	out, err string
 }
@@ -17,7 +17,7 @@ type ran struct {
 var ledgerFlags = regexp.MustCompile(` --(?:data|config|as|nats|nkey|tls-ca) [^ ;,\n]+`)
 
 // want checks the exit code.
-func (r ran) want(t *testing.T, code int) ran {
+func (r cmdResult) want(t *testing.T, code int) cmdResult {
 	t.Helper()
 	if r.code != code {
 		t.Fatalf("exit code %d, want %d\nstdout: %s\nstderr: %s", r.code, code, r.out, r.err)
@@ -26,7 +26,7 @@ func (r ran) want(t *testing.T, code int) ran {
 }
 
 // wantStderr checks that standard error contains all the strings, with or without connection flags.
-func (r ran) says(t *testing.T, words ...string) ran {
+func (r cmdResult) wantStderr(t *testing.T, words ...string) cmdResult {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(r.err, w) && !strings.Contains(ledgerFlags.ReplaceAllString(r.err, ""), w) {
@@ -37,7 +37,7 @@ func (r ran) says(t *testing.T, words ...string) ran {
 }
 
 // wantStdout checks that standard output contains all the strings.
-func (r ran) prints(t *testing.T, words ...string) ran {
+func (r cmdResult) wantStdout(t *testing.T, words ...string) cmdResult {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(r.out, w) {
@@ -48,7 +48,7 @@ func (r ran) prints(t *testing.T, words ...string) ran {
 }
 
 // decodeJSON decodes the single line of JSON on standard output.
-func object[T any](t *testing.T, r ran) T {
+func decodeJSON[T any](t *testing.T, r cmdResult) T {
 	t.Helper()
 	var v T
 	if strings.Count(r.out, "\n") != 1 {

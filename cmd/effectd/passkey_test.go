@@ -14,11 +14,11 @@ import (
 func TestInvite(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	effectd(t, "user", "invite", "approver", "--data", dir).want(t, 4).says(t, "effectd serve")
+	effectd(t, "user", "invite", "approver", "--data", dir).want(t, 4).wantStderr(t, "effectd serve")
 	serve(t, dir, "--console", "127.0.0.1:0")
-	effectd(t, "user", "invite", "nobody", "--data", dir).want(t, 1).says(t, "user list")
-	effectd(t, "user", "invite", "producer", "--data", dir).want(t, 1).says(t, "cannot sign decisions")
-	made := object[struct {
+	effectd(t, "user", "invite", "nobody", "--data", dir).want(t, 1).wantStderr(t, "user list")
+	effectd(t, "user", "invite", "producer", "--data", dir).want(t, 1).wantStderr(t, "cannot sign decisions")
+	made := decodeJSON[struct {
 		URL   string         `json:"url"`
 		User  events.Actor   `json:"user"`
 		Until events.Instant `json:"until"`
@@ -31,9 +31,9 @@ func TestInvite(t *testing.T) {
 	if r := effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0); !strings.Contains(r.out, phone.ID) || !strings.Contains(r.out, at) {
 		t.Errorf("the list of passkeys: %s", r.out)
 	}
-	effectd(t, "user", "remove-passkey", "approver", "another", "--data", dir).want(t, 1).says(t, "0 passkeys")
+	effectd(t, "user", "remove-passkey", "approver", "another", "--data", dir).want(t, 1).wantStderr(t, "0 passkeys")
 	effectd(t, "user", "remove-passkey", "approver", phone.ID[:8], "--data", dir).want(t, 0)
-	effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0).says(t, "no passkey")
+	effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0).wantStderr(t, "no passkey")
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 

@@ -24,13 +24,13 @@ func TestPayloadShred(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	do := func(args ...string) ran { return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
 	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "key for the protected payloads of charge") {
 		t.Error(r.out)
 	}
 	node := serve(t, dir)
 	do("task", "open", "shop", "--budget", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
-	e := object[wire.Effect](t, do("submit", "-t", "shop", "-o", "charge", `{"account":"alice","amount":5}`, "--wait", "terminal", "--json").want(t, 0))
+	e := decodeJSON[wire.Effect](t, do("submit", "-t", "shop", "-o", "charge", `{"account":"alice","amount":5}`, "--wait", "terminal", "--json").want(t, 0))
 	for _, says := range []string{"Shredded the data", "already erased"} {
 		if r := do("payload", "shred", string(e.EffectID), "--reason", "test").want(t, 0); !strings.Contains(r.out, says) {
 			t.Errorf("%s, want %q", r.out, says)

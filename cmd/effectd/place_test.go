@@ -19,7 +19,7 @@ import (
 
 // forgetPlace deletes a directory's recorded location, so that unrelated tests can use a copy
 // without confirming it.
-func neverPlaced(t *testing.T, dir string) {
+func forgetPlace(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.RemoveAll(filepath.Join(dir, "place.json")); err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func neverPlaced(t *testing.T, dir string) {
 
 // copyWithCP copies a directory with cp -a. It retries if a running node renames a file during the
 // copy.
-func duplicate(t *testing.T, dir string) string {
+func copyWithCP(t *testing.T, dir string) string {
 	t.Helper()
 	for tries := 1; ; tries++ {
 		to := filepath.Join(t.TempDir(), "copy")
@@ -45,11 +45,11 @@ func duplicate(t *testing.T, dir string) string {
 // pay submits a fixed payment under the given causal id.
 func pay(t *testing.T, dir, causal string) wire.Effect {
 	t.Helper()
-	return object[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
+	return decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
 		"--wait", "terminal", "--timeout", "30s", `{"account":"alice","amount":1}`).want(t, 0))
 }
 
-func readyOf(t *testing.T, node *served) (r embedded.Ready) {
+func readyOf(t *testing.T, node *backgroundCmd) (r embedded.Ready) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(node.first), &r); err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func readyOf(t *testing.T, node *served) (r embedded.Ready) {
 }
 
 // verifyReceipt fetches and verifies an effect's receipt, and returns the key that signed it.
-func proves(t *testing.T, dir string, id events.EffectID) string {
+func verifyReceipt(t *testing.T, dir string, id events.EffectID) string {
 	t.Helper()
 	key := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", dir).want(t, 0).out)
 	receipt := filepath.Join(t.TempDir(), "receipt")
@@ -67,7 +67,7 @@ func proves(t *testing.T, dir string, id events.EffectID) string {
 	return key
 }
 
-func end(t *testing.T, node *served) {
+func stopNode(t *testing.T, node *backgroundCmd) {
 	t.Helper()
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
@@ -81,12 +81,12 @@ func openShop(t *testing.T) (string, *payments.Service) {
 	service := withCharge(t, dir)
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
-	end(t, node)
+	stopNode(t, node)
 	return dir, service
 }
 
 // wantAliceCharged checks the total number of charges, across all copies of a ledger.
-func once(t *testing.T, s *payments.Service, want int) {
+func wantAliceCharged(t *testing.T, s *payments.Service, want int) {
 	t.Helper()
 	if n, _ := s.Charged("alice"); n != want {
 		t.Errorf("charged %d times, want %d", n, want)
@@ -95,54 +95,54 @@ func once(t *testing.T, s *payments.Service, want int) {
 
 // A copied ledger writes and sends nothing until it is confirmed. Its open effects become unknown
 // and are never sent. A resubmitted step gets the same idempotency key as in the original.
-func TestCopyAsks(t *testing.T) {
+func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
-	held := object[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
+	held := decodeJSON[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
 		`{"account":"alice","amount":1}`).want(t, 0))
-	running := duplicate(t, dir) // includes node.json
-	effectd(t, "ledger", "confirm-place", "--show", "--json", "--data", running).want(t, 0).prints(t, `"unknown":1`)
-	end(t, node)
-	copied := duplicate(t, dir)
+	running := copyWithCP(t, dir) // includes node.json
+	effectd(t, "ledger", "confirm-place", "--show", "--json", "--data", running).want(t, 0).wantStdout(t, `"unknown":1`)
+	stopNode(t, node)
+	copied := copyWithCP(t, dir)
 	node = serve(t, dir)
 	paid := pay(t, dir, "1")
-	once(t, service, 1)
+	wantAliceCharged(t, service, 1)
 
 	second := serve(t, copied)
 	if r := readyOf(t, second); r.Trusted || !strings.Contains(r.Reason, "confirm-place") || !strings.Contains(r.Reason, dir) {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "submit", "--data", copied, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", copied).want(t, 0).prints(t, "main/producer", "usd_cents", "permit", "unknown")
+	effectd(t, "ledger", "confirm-place", "--data", copied).want(t, 0).wantStdout(t, "main/producer", "usd_cents", "permit", "unknown")
 	effectd(t, "ledger", "status", "--data", copied).want(t, 0)
 	again := pay(t, copied, "1")
 	if again.EffectID == paid.EffectID || again.IdempotencyKey != paid.IdempotencyKey {
 		t.Errorf("the copy used the key %s, but the original used %s", again.IdempotencyKey, paid.IdempotencyKey)
 	}
-	once(t, service, 1)
-	lost := object[wire.Effect](t, effectd(t, "get", "--json", "--data", copied, string(held.EffectID)).want(t, 3))
+	wantAliceCharged(t, service, 1)
+	lost := decodeJSON[wire.Effect](t, effectd(t, "get", "--json", "--data", copied, string(held.EffectID)).want(t, 3))
 	if lost.State != wire.StateUnknown || lost.Unknown.Reason != events.ReasonHistoryMissing || len(lost.Reservation) == 0 {
 		t.Errorf("the open effect is %+v", lost)
 	}
 	if service.Sent(string(held.IdempotencyKey)) > 0 {
 		t.Error("the copy sent an open effect")
 	}
-	if proves(t, dir, paid.EffectID) == proves(t, copied, again.EffectID) {
+	if verifyReceipt(t, dir, paid.EffectID) == verifyReceipt(t, copied, again.EffectID) {
 		t.Error("one key signs two histories")
 	}
-	end(t, second)
-	end(t, node)
-	verified(t, 0, "--data", copied)
+	stopNode(t, second)
+	stopNode(t, node)
+	runVerify(t, 0, "--data", copied)
 	second = serve(t, copied) // the location stays confirmed
 	if r := readyOf(t, second); !r.Trusted {
 		t.Errorf("%+v", r)
 	}
-	end(t, second)
+	stopNode(t, second)
 }
 
 // A renamed directory and a restored backup require confirmation. A symbolic link does not.
-func TestPlaces(t *testing.T) {
+func TestLocationChangeDetection(t *testing.T) {
 	t.Parallel()
 	dir, _ := openShop(t)
 	trusted := func(dir string, want bool) {
@@ -151,7 +151,7 @@ func TestPlaces(t *testing.T) {
 		if r := readyOf(t, node); r.Trusted != want {
 			t.Errorf("%s: %+v", dir, r)
 		}
-		end(t, node)
+		stopNode(t, node)
 	}
 	link := filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink(dir, link); err != nil {
@@ -167,13 +167,13 @@ func TestPlaces(t *testing.T) {
 	if r := readyOf(t, node); !strings.Contains(r.Reason, "place: NAME") {
 		t.Errorf("%+v", r)
 	}
-	end(t, node)
+	stopNode(t, node)
 	if err := os.Rename(moved, dir); err != nil {
 		t.Fatal(err)
 	}
 	trusted(dir, true)
 
-	backup := duplicate(t, dir)
+	backup := copyWithCP(t, dir)
 	trusted(dir, true)
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
@@ -200,13 +200,13 @@ func TestPlaces(t *testing.T) {
 	if err := os.Rename(dir, moved); err != nil {
 		t.Fatal(err)
 	}
-	neverPlaced(t, moved)
+	forgetPlace(t, moved)
 	trusted(moved, true) // as written by a version without place.json
 }
 
 // syncBack restores a backup over a directory as rsync -a --delete does. It skips files whose size
 // and modification time match.
-func mirrorBack(t *testing.T, backup, dir string) {
+func syncBack(t *testing.T, backup, dir string) {
 	t.Helper()
 	script := `cd "$1" && find . -type f | while read -r f; do
 	[ -e "$0/$f" ] || rm "$f"; done
@@ -221,18 +221,18 @@ cd "$0" && find . -type f | while read -r f; do
 func TestBackupOverDirectory(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
-	backup := duplicate(t, dir)
+	backup := copyWithCP(t, dir)
 	node := serve(t, dir)
 	pay(t, dir, "1")
-	end(t, node)
-	mirrorBack(t, backup, dir)
+	stopNode(t, node)
+	syncBack(t, backup, dir)
 	node = serve(t, dir)
 	if r := readyOf(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
 		t.Errorf("%+v", r)
 	}
 	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
-	end(t, node)
-	once(t, service, 1)
+	stopNode(t, node)
+	wantAliceCharged(t, service, 1)
 }
 
 // A copy taken from a running node has the same location files as the directory. Restoring it over
@@ -241,9 +241,9 @@ func TestCopyOverDirectory(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
-	copied := duplicate(t, dir)
+	copied := copyWithCP(t, dir)
 	pay(t, dir, "1")
-	end(t, node)
+	stopNode(t, node)
 	if out, err := exec.Command("cp", "-a", copied+"/.", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -252,9 +252,9 @@ func TestCopyOverDirectory(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).prints(t, "The log has no record of effects after")
-	end(t, node)
-	once(t, service, 1)
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "The log has no record of effects after")
+	stopNode(t, node)
+	wantAliceCharged(t, service, 1)
 }
 
 // A moved ledger continues in its new location with all its state, and the old directory reports
@@ -264,18 +264,18 @@ func TestMove(t *testing.T) {
 	dir, service := openShop(t)
 	node := serve(t, dir)
 	paid := pay(t, dir, "1")
-	held := object[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
+	held := decodeJSON[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
 		`{"account":"alice","amount":1}`).want(t, 0))
-	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 1).says(t, "another effectd process")
-	end(t, node)
+	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 1).wantStderr(t, "another effectd process")
+	stopNode(t, node)
 
-	effectd(t, "move", "--data", dir, "--to", dir+"/nats/new").want(t, 1).says(t, "inside the directory to be moved")
+	effectd(t, "move", "--data", dir, "--to", dir+"/nats/new").want(t, 1).wantStderr(t, "inside the directory to be moved")
 
-	far := duplicate(t, dir)
+	far := copyWithCP(t, dir)
 	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 0)
-	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, dir+"-new")
-	effectd(t, "move", "--data", dir, "--to", "elsewhere:/data").want(t, 1).says(t, dir+"-new")
-	if r := effectd(t, "doctor", "--data", dir).want(t, 1).prints(t, "was moved to "+dir+"-new"); strings.Contains(r.out, "effectd serve --data "+dir) {
+	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, dir+"-new")
+	effectd(t, "move", "--data", dir, "--to", "elsewhere:/data").want(t, 1).wantStderr(t, dir+"-new")
+	if r := effectd(t, "doctor", "--data", dir).want(t, 1).wantStdout(t, "was moved to "+dir+"-new"); strings.Contains(r.out, "effectd serve --data "+dir) {
 		t.Errorf("doctor suggests serving the old directory:\n%s", r.out)
 	}
 	node = serve(t, dir+"-new")
@@ -286,31 +286,31 @@ func TestMove(t *testing.T) {
 		t.Errorf("%+v", again)
 	}
 	effectd(t, "admit", "--data", dir+"-new", string(held.EffectID)).want(t, 0)
-	end(t, node)
-	verified(t, 0, "--data", dir+"-new")
+	stopNode(t, node)
+	runVerify(t, 0, "--data", dir+"-new")
 
 	// For a move to another machine, the owner copies the directory, and the tombstone proves that
 	// the copy is complete.
-	neverPlaced(t, far)
-	effectd(t, "move", "--data", far, "--to", "host:/data").want(t, 0).prints(t, "confirm-place")
-	effectd(t, "serve", "--data", far, "--listen", "127.0.0.1:0").want(t, 1).says(t, "host:/data")
-	arrived := duplicate(t, far)
+	forgetPlace(t, far)
+	effectd(t, "move", "--data", far, "--to", "host:/data").want(t, 0).wantStdout(t, "confirm-place")
+	effectd(t, "serve", "--data", far, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "host:/data")
+	arrived := copyWithCP(t, far)
 	node = serve(t, arrived)
 	if r := readyOf(t, node); r.Trusted {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", arrived).want(t, 0)
-	if got := object[wire.Effect](t, effectd(t, "get", "--json", "--data", arrived, string(held.EffectID)).want(t, 0)); got.State != wire.StatePermitted {
+	if got := decodeJSON[wire.Effect](t, effectd(t, "get", "--json", "--data", arrived, string(held.EffectID)).want(t, 0)); got.State != wire.StatePermitted {
 		t.Errorf("the open effect is %s", got.State)
 	}
-	end(t, node)
+	stopNode(t, node)
 	if n := service.Sent(string(paid.IdempotencyKey)); n != 1 {
 		t.Errorf("sent %d times", n)
 	}
 }
 
 // copyKeysAndConfig returns a new directory with only the keys and configuration files of a ledger.
-func restored(t *testing.T, dir string) string {
+func copyKeysAndConfig(t *testing.T, dir string) string {
 	t.Helper()
 	fresh := filepath.Join(t.TempDir(), "data")
 	if err := os.Mkdir(fresh, 0o700); err != nil {
@@ -334,26 +334,26 @@ func TestTotalLoss(t *testing.T) {
 	export := filepath.Join(t.TempDir(), "log.zst")
 	effectd(t, "export", "--data", dir, "--out", export).want(t, 0)
 	forgotten := pay(t, dir, "forgotten")
-	end(t, node)
+	stopNode(t, node)
 
-	fresh := restored(t, dir)
-	effectd(t, "recover", "--data", fresh, "--export", export).want(t, 1).says(t, "--accept-loss")
-	effectd(t, "recover", "--data", fresh, "--export", export, "--accept-loss").want(t, 0).prints(t, "confirm-place")
+	fresh := copyKeysAndConfig(t, dir)
+	effectd(t, "recover", "--data", fresh, "--export", export).want(t, 1).wantStderr(t, "--accept-loss")
+	effectd(t, "recover", "--data", fresh, "--export", export, "--accept-loss").want(t, 0).wantStdout(t, "confirm-place")
 	node = serve(t, fresh)
 	if r := readyOf(t, node); r.Trusted {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "task", "open", "x", "--data", fresh).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0).prints(t, "Check the services")
+	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0).wantStdout(t, "Check the services")
 	if again := pay(t, fresh, "known"); !again.Repeat || again.EffectID != known.EffectID {
 		t.Errorf("%+v", again)
 	}
 	if again := pay(t, fresh, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey || again.EffectID == forgotten.EffectID {
 		t.Errorf("%+v", again)
 	}
-	once(t, service, 2)
-	end(t, node)
-	verified(t, 0, "--data", fresh)
+	wantAliceCharged(t, service, 2)
+	stopNode(t, node)
+	runVerify(t, 0, "--data", fresh)
 }
 
 // On an external server, every node can continue from an incomplete restored log with
@@ -363,56 +363,56 @@ func TestAcceptLossOnServer(t *testing.T) {
 	t.Parallel()
 	needNATSServer(t)
 	natsClient(t)
-	dir, url, own := onOwnServer(t)
+	dir, url, own := ledgerOnExternalServer(t)
 	service := withCharge(t, dir)
 	node := serve(t, dir, "--nats", url, "--nkey", own)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	backup := filepath.Join(t.TempDir(), "backup")
-	stock(t, url, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "stream", "--no-progress", "EFFECTS", backup)
+	runNATSCLI(t, url, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "stream", "--no-progress", "EFFECTS", backup)
 	forgotten := pay(t, dir, "forgotten")
-	former := proves(t, dir, forgotten.EffectID)
+	former := verifyReceipt(t, dir, forgotten.EffectID)
 	other := filepath.Join(t.TempDir(), "other")
 	effectd(t, "join", "--data", other, "--nats", url, "--nkey", own).want(t, 0)
 	standby := serve(t, other, "--nats", url, "--nkey", own)
-	end(t, standby)
-	end(t, node)
+	stopNode(t, standby)
+	stopNode(t, node)
 
-	restored, _ := ownServer(t, dir, t.TempDir())
-	stock(t, restored, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "restore", "stream", "--no-progress", backup)
+	restored, _ := startExternalServer(t, dir, t.TempDir())
+	runNATSCLI(t, restored, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "restore", "stream", "--no-progress", backup)
 	on := []string{"--nats", restored, "--nkey", own}
-	effectd(t, append([]string{"recover", "--data", dir}, on...)...).want(t, 4).says(t, "--accept-loss")
-	effectd(t, append([]string{"recover", "--data", dir, "--accept-loss"}, on...)...).want(t, 0).prints(t, "confirm-place")
+	effectd(t, append([]string{"recover", "--data", dir}, on...)...).want(t, 4).wantStderr(t, "--accept-loss")
+	effectd(t, append([]string{"recover", "--data", dir, "--accept-loss"}, on...)...).want(t, 0).wantStdout(t, "confirm-place")
 	node = serve(t, dir, on...)
 	if r := readyOf(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
 		t.Fatalf("%+v", r)
 	}
-	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).prints(t, "Check the services")
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "Check the services")
 	if again := pay(t, dir, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey {
 		t.Errorf("the key is %s, but was %s before the loss", again.IdempotencyKey, forgotten.IdempotencyKey)
-	} else if proves(t, dir, again.EffectID) == former {
+	} else if verifyReceipt(t, dir, again.EffectID) == former {
 		t.Error("one key signs two histories")
 	}
-	once(t, service, 1)
+	wantAliceCharged(t, service, 1)
 
 	// The other node adopts the restored log, and becomes the leader when the first node stops.
 	standby = serve(t, other, on...)
 	if r := readyOf(t, standby); r.Trusted {
 		t.Errorf("%+v", r)
 	}
-	end(t, standby)
+	stopNode(t, standby)
 	effectd(t, append([]string{"recover", "--data", other, "--accept-loss"}, on...)...).want(t, 0)
 	standby = serve(t, other, on...)
 	if r := readyOf(t, standby); !r.Trusted {
 		t.Fatalf("%+v", r)
 	}
-	end(t, node)
+	stopNode(t, node)
 	next := []string{"submit", "--json", "--nats", restored, "--nkey", filepath.Join(dir, "keys", "producer.nk"), "-t", "shop", "-o", "charge",
 		"--run-id", "r", "--causal-id", "next", "--wait", "admitted", "--timeout", "30s", `{"account":"alice","amount":1}`}
 	awaitLeader(t, "--nats", restored, "--nkey", filepath.Join(dir, "keys", "operator.nk"))
-	if e := object[wire.Effect](t, effectd(t, next...).want(t, 0)); e.Receipt == nil {
+	if e := decodeJSON[wire.Effect](t, effectd(t, next...).want(t, 0)); e.Receipt == nil {
 		t.Errorf("%+v", e)
 	}
-	end(t, standby)
+	stopNode(t, standby)
 }
 
 // Without a copy, --accept-loss continues from the entries in the store.
@@ -421,24 +421,24 @@ func TestAcceptLossWithoutCopy(t *testing.T) {
 	dir, _ := openShop(t)
 	node := serve(t, dir)
 	known := pay(t, dir, "known")
-	end(t, node)
+	stopNode(t, node)
 	if err := os.RemoveAll(filepath.Join(dir, "anchor")); err != nil {
 		t.Fatal(err)
 	}
 	effectd(t, "recover", "--data", dir).want(t, 2)
-	effectd(t, "recover", "--data", dir, "--accept-loss").want(t, 0).prints(t, "confirm-place")
+	effectd(t, "recover", "--data", dir, "--accept-loss").want(t, 0).wantStdout(t, "confirm-place")
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
 	node = serve(t, dir)
 	if again := pay(t, dir, "known"); !again.Repeat || again.EffectID != known.EffectID {
 		t.Errorf("%+v", again)
 	}
-	end(t, node)
-	verified(t, 0, "--data", dir)
+	stopNode(t, node)
+	runVerify(t, 0, "--data", dir)
 }
 
 // On a copied directory, the node's first line has its address, then the reason for read-only mode,
 // then the next step.
-func TestServeSaysThatItIsACopy(t *testing.T) {
+func TestServeReportsCopiedDirectory(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)

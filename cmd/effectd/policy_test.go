@@ -55,25 +55,25 @@ func TestPolicy(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("policy", "check").want(t, 0)
-	if a := object[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0)); a.Known || a.Changed {
+	if a := decodeJSON[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0)); a.Known || a.Changed {
 		t.Errorf("without a node: %+v", a)
 	}
-	if p := object[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 1 || p.Policy != policy.Default {
+	if p := decodeJSON[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 1 || p.Policy != policy.Default {
 		t.Errorf("stopped: %+v", p)
 	}
 
 	node := serve(t, dir)
 	writeTo(t, dir, "policy.cedar", largeNeedApproval)
-	a := object[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0))
+	a := decodeJSON[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0))
 	if a.Revision != 2 || !a.Changed || !a.Known || a.PolicySHA256 != events.DigestBytes([]byte(largeNeedApproval)) {
 		t.Errorf("applied: %+v", a)
 	}
-	if a := object[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || a.Changed || !a.Known {
+	if a := decodeJSON[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || a.Changed || !a.Known {
 		t.Errorf("applied again: %+v", a)
 	}
-	if p := object[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 || p.Policy != largeNeedApproval || p.PolicySHA256 != a.PolicySHA256 {
+	if p := decodeJSON[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 || p.Policy != largeNeedApproval || p.PolicySHA256 != a.PolicySHA256 {
 		t.Errorf("shown: %+v", p)
 	}
 	if r := do("policy", "show").want(t, 0); !strings.Contains(r.out, "when { context.payload.amount > 100 };\n") || !strings.Contains(r.out, string(a.PolicySHA256)) {
@@ -83,9 +83,9 @@ func TestPolicy(t *testing.T) {
 	bad := strings.Replace(largeNeedApproval, "payload.amount", "payload.amuont", 1)
 	writeTo(t, dir, "policy.cedar", bad)
 	for _, verb := range []string{"check", "apply"} {
-		do("policy", verb).want(t, 1).says(t, "policy.cedar:5: unknown attribute amuont of context.payload")
+		do("policy", verb).want(t, 1).wantStderr(t, "policy.cedar:5: unknown attribute amuont of context.payload")
 	}
-	if p := object[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 {
+	if p := decodeJSON[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 {
 		t.Errorf("after a rejected policy, the revision is %d", p.Revision)
 	}
 	do("policy", "check", writeTo(t, t.TempDir(), "other.cedar", largeNeedApproval)).want(t, 0)
@@ -94,7 +94,7 @@ func TestPolicy(t *testing.T) {
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
-	do("policy", "apply").want(t, 1).says(t, "policy.cedar:5")
+	do("policy", "apply").want(t, 1).wantStderr(t, "policy.cedar:5")
 	do("verify").want(t, 0)
 }
 
@@ -150,8 +150,8 @@ func TestPolicyExamples(t *testing.T) {
 			t.Errorf("%s: %s", text, r.out)
 		}
 	}
-	effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", "- {name: x, expct: deny}")).want(t, 1).says(t, "bad.yaml:1")
-	effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", "[]")).want(t, 1).says(t, "no examples")
+	effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", "- {name: x, expct: deny}")).want(t, 1).wantStderr(t, "bad.yaml:1")
+	effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", "[]")).want(t, 1).wantStderr(t, "no examples")
 }
 
 // A removed user is disconnected and cannot reconnect, but their effects remain. The last operator
@@ -163,7 +163,7 @@ func TestUserRemove(t *testing.T) {
 	node := serve(t, dir)
 	var here nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &here)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("user", "add", "second", "--role", "producer").want(t, 0)
 	seed, err := os.ReadFile(filepath.Join(dir, "keys", "second.nk"))
 	if err != nil {
@@ -171,8 +171,8 @@ func TestUserRemove(t *testing.T) {
 	}
 	kept := writeTo(t, t.TempDir(), "second.nk", string(seed))
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/second").want(t, 0)
-	done := object[wire.Effect](t, do("submit", "--json", "--as", "second", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"a","amount":1}`).want(t, 0))
-	held := object[wire.Effect](t, do("prepare", "--json", "--as", "second", "-t", "shop", "-o", "charge", `{"account":"a","amount":2}`).want(t, 0))
+	done := decodeJSON[wire.Effect](t, do("submit", "--json", "--as", "second", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"a","amount":1}`).want(t, 0))
+	held := decodeJSON[wire.Effect](t, do("prepare", "--json", "--as", "second", "-t", "shop", "-o", "charge", `{"account":"a","amount":2}`).want(t, 0))
 
 	c, err := client.Dial(here.NATSURL, kept, "main", "second")
 	if err != nil {
@@ -192,12 +192,12 @@ func TestUserRemove(t *testing.T) {
 		t.Error("the key file was not removed")
 	}
 	for range 3 {
-		effectd(t, "ledger", "status", "--nats", here.NATSURL, "--nkey", kept).want(t, 1).says(t, "forbidden")
+		effectd(t, "ledger", "status", "--nats", here.NATSURL, "--nkey", kept).want(t, 1).wantStderr(t, "forbidden")
 	}
-	if e := object[wire.Effect](t, do("get", "--json", string(done.EffectID)).want(t, 0)); e.State != wire.StateSettled {
+	if e := decodeJSON[wire.Effect](t, do("get", "--json", string(done.EffectID)).want(t, 0)); e.State != wire.StateSettled {
 		t.Errorf("the settled effect: %+v", e)
 	}
-	if e := object[wire.Effect](t, do("get", "--json", string(held.EffectID), "--wait", "terminal").want(t, 1)); e.State != wire.StateRefused || e.Reason != events.ReasonPolicyDenied {
+	if e := decodeJSON[wire.Effect](t, do("get", "--json", string(held.EffectID), "--wait", "terminal").want(t, 1)); e.State != wire.StateRefused || e.Reason != events.ReasonPolicyDenied {
 		t.Errorf("the prepared effect: %+v", e)
 	}
 	if r := do("user", "list").want(t, 0); strings.Contains(r.out, "second") {
@@ -206,8 +206,8 @@ func TestUserRemove(t *testing.T) {
 	if r := do("watch", "--from", "1", "--type", "access-changed", "--count", "3").want(t, 0); strings.Count(r.out, "\n") != 3 {
 		t.Error(r.out)
 	}
-	do("user", "remove", "second").want(t, 1).says(t, "unknown user", "user list")
-	do("user", "remove", "operator").want(t, 1).says(t, "main/operator is the last operator", "user add --role operator")
+	do("user", "remove", "second").want(t, 1).wantStderr(t, "unknown user", "user list")
+	do("user", "remove", "operator").want(t, 1).wantStderr(t, "main/operator is the last operator", "user add --role operator")
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
@@ -218,22 +218,25 @@ func TestUserRemove(t *testing.T) {
 }
 
 // Applied settings take effect immediately, except for those that need a restart.
-func TestSettingsThatWaitForAStart(t *testing.T) {
+func TestSettingsThatNeedRestart(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	node := serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...).want(t, 0) }
+	do := func(args ...string) cmdResult {
+		t.Helper()
+		return effectd(t, append(args, "--data", dir)...).want(t, 0)
+	}
 	before, err := os.ReadFile(filepath.Join(dir, "effectd.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	const waiting = "feed_age, checkpoint_every changed in "
 	writeTo(t, dir, "effectd.yaml", string(before)+"\nfeed_age: 48h\ncheckpoint_every: 20s\npermit_ttl: 60s\n")
-	do("policy", "apply").prints(t, waiting+filepath.Join(dir, "effectd.yaml"), "when the node restarts")
-	do("doctor").prints(t, waiting)
+	do("policy", "apply").wantStdout(t, waiting+filepath.Join(dir, "effectd.yaml"), "when the node restarts")
+	do("doctor").wantStdout(t, waiting)
 	node.signal(t, syscall.SIGTERM)
 	serve(t, dir)
-	for _, r := range []ran{do("policy", "apply"), do("doctor")} {
+	for _, r := range []cmdResult{do("policy", "apply"), do("doctor")} {
 		if strings.Contains(r.out, "feed_age") {
 			t.Errorf("the setting is still reported after the restart: %s", r.out)
 		}

@@ -16,11 +16,11 @@ import (
 // Two nodes have configuration files. A change that either node applies is in force regardless of
 // the leader. The other node reports its files as outdated, and can fetch or replace the log's
 // revision.
-func TestFilesOfTwoNodes(t *testing.T) {
+func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "first")
-	first := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	first := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	first("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
 	server, url := startNATS(t, first("nats-config", "--store", t.TempDir()).want(t, 0).out)
 	writeTo(t, dir, "effectd.yaml", singleReplica)
@@ -31,7 +31,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	first("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 
 	other := filepath.Join(t.TempDir(), "second")
-	second := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", other)...) }
+	second := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", other)...) }
 	second("join", "--nats", url, "--nkey", key).want(t, 0)
 	for _, name := range []string{"users.yaml", "policy.cedar", "operations", "keys"} {
 		if out, err := exec.Command("cp", "-a", filepath.Join(dir, name), other+"/").CombinedOutput(); err != nil {
@@ -41,10 +41,10 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	writeTo(t, other, "effectd.yaml", singleReplica)
 	standby := serve(t, other, "--nats", url, "--nkey", key)
 	writeTo(t, other, "policy.cedar", "@id(\"none\")\nforbid (principal, action, resource);\n")
-	if a := object[appliedPolicy](t, second("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || !a.Changed {
+	if a := decodeJSON[appliedPolicy](t, second("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || !a.Changed {
 		t.Errorf("applied by a standby: %+v", a)
 	}
-	first("policy", "apply").want(t, 1).says(t, "revision 1", "revision 2", "effectd policy fetch", "--replace")
+	first("policy", "apply").want(t, 1).wantStderr(t, "revision 1", "revision 2", "effectd policy fetch", "--replace")
 	if r := first("ledger", "status").want(t, 0); !strings.Contains(r.out, "policy.cedar is based on revision 1") {
 		t.Error(r.out)
 	}
@@ -52,7 +52,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 		t.Error(r.out)
 	}
 	writeTo(t, dir, "policy.cedar", "permit (principal, action, resource); // mine\n")
-	first("policy", "apply").want(t, 1).says(t, "+ permit (principal, action, resource); // mine\n", "- forbid (principal, action, resource);\n", "effectd policy fetch")
+	first("policy", "apply").want(t, 1).wantStderr(t, "+ permit (principal, action, resource); // mine\n", "- forbid (principal, action, resource);\n", "effectd policy fetch")
 	first("policy", "fetch").want(t, 0)
 	if text, err := os.ReadFile(filepath.Join(dir, "policy.cedar")); err != nil || !strings.Contains(string(text), `@id("none")`) {
 		t.Errorf("%s %v", text, err)
@@ -63,7 +63,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	first("policy", "apply").want(t, 0)
 
 	second("user", "remove", "executor").want(t, 0)
-	first("user", "remove", "approver").want(t, 1).says(t, "nothing was changed", "effectd policy fetch")
+	first("user", "remove", "approver").want(t, 1).wantStderr(t, "nothing was changed", "effectd policy fetch")
 	if _, err := os.Stat(filepath.Join(dir, "keys", "approver.nk")); err != nil {
 		t.Error("the key was deleted although the user was not removed")
 	}
@@ -85,7 +85,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	first("policy", "apply").want(t, 1)
 	first("policy", "apply", "--replace").want(t, 0)
 	denied()
-	for _, node := range []*served{leader, standby} {
+	for _, node := range []*backgroundCmd{leader, standby} {
 		if code := node.signal(t, syscall.SIGTERM); code != 0 {
 			t.Error(node.errs)
 		}

@@ -17,8 +17,8 @@ func TestInitProfiles(t *testing.T) {
 	limits := func(flags ...string) (records, bytes int64) {
 		dir := filepath.Join(t.TempDir(), "data")
 		effectd(t, append([]string{"init", "--data", dir}, flags...)...).want(t, 0)
-		defer end(t, serve(t, dir))
-		l := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 0)).Limits
+		defer stopNode(t, serve(t, dir))
+		l := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir).want(t, 0)).Limits
 		return l.EffectRecords, l.LiveBytes
 	}
 	if records, bytes := limits("--profile", "local"); records != 10_000 || bytes != 64<<20 {
@@ -30,10 +30,13 @@ func TestInitProfiles(t *testing.T) {
 }
 
 // policy apply reports changed limits and users once, even if the policy is unchanged.
-func TestApplySaysWhatElseChanged(t *testing.T) {
+func TestApplyReportsOtherChanges(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...).want(t, 0) }
+	do := func(args ...string) cmdResult {
+		t.Helper()
+		return effectd(t, append(args, "--data", dir)...).want(t, 0)
+	}
 	says := func(line string, args ...string) {
 		t.Helper()
 		if out := do(args...).out; !regexp.MustCompile("(?m)^" + line + "$").MatchString(out) {
@@ -61,5 +64,5 @@ func TestApplySaysWhatElseChanged(t *testing.T) {
 		t.Errorf("nothing changed: %s", out)
 	}
 	says("profile +service", "ledger", "status")
-	end(t, node)
+	stopNode(t, node)
 }

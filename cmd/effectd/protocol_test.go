@@ -24,10 +24,10 @@ import (
 
 // The raw request on the protocol page works byte for byte, and the reply has the documented
 // members.
-func TestBytesOfTheProtocol(t *testing.T) {
+func TestDocumentedRawRequest(t *testing.T) {
 	t.Parallel()
 	_, section, _ := strings.Cut(docPage(t, "protocol.md"), "## Writing a client")
-	blocks := fencedAs(section, "text")
+	blocks := codeBlocks(section, "text")
 	if len(blocks) != 2 {
 		t.Fatalf("%d blocks", len(blocks))
 	}
@@ -41,21 +41,21 @@ func TestBytesOfTheProtocol(t *testing.T) {
 	effectd(t, "init", "--example", "--data", dir).want(t, 0)
 	node := serve(t, dir)
 	effectd(t, "task", "open", "press", "--budget", "notes=10", "--holder", "main/producer", "--data", dir).want(t, 0)
-	server := dialAsText(t, node, filepath.Join(dir, "keys", "producer.nk"))
+	server := dialRaw(t, node, filepath.Join(dir, "keys", "producer.nk"))
 
-	server.say(blocks[0])
-	subject, reply := server.hear()
+	server.send(blocks[0])
+	subject, reply := server.receive()
 	var done wire.Effect
 	if err := json.Unmarshal(reply, &done); err != nil || subject != "_INBOX.main.producer.c1.1" || done.State != wire.StateSettled || done.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%v: %s %s", err, subject, reply)
 	}
-	if diff := cmp.Diff(members(t, []byte(fencedAs(section, "json")[0])), members(t, reply)); diff != "" {
+	if diff := cmp.Diff(memberNames(t, []byte(codeBlocks(section, "json")[0])), memberNames(t, reply)); diff != "" {
 		t.Errorf("members of the reply (-page +node):\n%s", diff)
 	}
 
 	// Send another payload under the same ids.
-	server.say(strings.NewReplacer("Hello, world.", "HELLO, WORLD!", ".c1.* 1", ".c2.* 2", "c1.1", "c2.1").Replace(blocks[0]))
-	headers, reply := server.hear()
+	server.send(strings.NewReplacer("Hello, world.", "HELLO, WORLD!", ".c1.* 1", ".c2.* 2", "c1.1", "c2.1").Replace(blocks[0]))
+	headers, reply := server.receive()
 	var refusal wire.ErrorReply
 	if err := json.Unmarshal(reply, &refusal); err != nil || refusal.Error.Code != wire.BindingMismatch {
 		t.Errorf("%v: %s", err, reply)
@@ -68,7 +68,7 @@ func TestBytesOfTheProtocol(t *testing.T) {
 }
 
 // memberNames returns the member names of a JSON object and of the objects directly in it.
-func members(t *testing.T, text []byte) (names []string) {
+func memberNames(t *testing.T, text []byte) (names []string) {
 	t.Helper()
 	var object map[string]any
 	if err := json.Unmarshal(text, &object); err != nil {
@@ -87,13 +87,13 @@ func members(t *testing.T, text []byte) (names []string) {
 }
 
 // A rawConn speaks the NATS protocol without a client library.
-type spoken struct {
+type rawConn struct {
 	t    *testing.T
 	conn net.Conn
 	in   *bufio.Reader
 }
 
-func dialAsText(t *testing.T, node *served, seedFile string) *spoken {
+func dialRaw(t *testing.T, node *backgroundCmd, seedFile string) *rawConn {
 	t.Helper()
 	var ready struct {
 		URL string `json:"nats_url"`
@@ -106,10 +106,10 @@ func dialAsText(t *testing.T, node *served, seedFile string) *spoken {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(longest)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
-	s := &spoken{t, conn, bufio.NewReader(conn)}
+	s := &rawConn{t, conn, bufio.NewReader(conn)}
 	var info struct{ Nonce string }
 	if err := json.Unmarshal([]byte(strings.TrimPrefix(s.line(), "INFO ")), &info, json.MatchCaseInsensitiveNames(true)); err != nil {
 		t.Fatal(err)
@@ -130,19 +130,19 @@ func dialAsText(t *testing.T, node *served, seedFile string) *spoken {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.say(fmt.Sprintf("CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true,\"nkey\":%q,\"sig\":%q}\n", public, base64.RawURLEncoding.EncodeToString(signature)))
+	s.send(fmt.Sprintf("CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true,\"nkey\":%q,\"sig\":%q}\n", public, base64.RawURLEncoding.EncodeToString(signature)))
 	return s
 }
 
 // send writes lines, terminated with CR LF.
-func (s *spoken) say(lines string) {
+func (s *rawConn) send(lines string) {
 	s.t.Helper()
 	if _, err := io.WriteString(s.conn, strings.ReplaceAll(lines, "\n", "\r\n")); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *spoken) line() string {
+func (s *rawConn) line() string {
 	s.t.Helper()
 	text, err := s.in.ReadString('\n')
 	if err != nil {
@@ -152,7 +152,7 @@ func (s *spoken) line() string {
 }
 
 // receive returns the next message's subject, or its headers if it has any, and its body.
-func (s *spoken) hear() (about string, body []byte) {
+func (s *rawConn) receive() (about string, body []byte) {
 	s.t.Helper()
 	for {
 		text := s.line()
@@ -160,7 +160,7 @@ func (s *spoken) hear() (about string, body []byte) {
 		var headers, all int
 		switch {
 		case text == "PING":
-			s.say("PONG\n")
+			s.send("PONG\n")
 			continue
 		case strings.HasPrefix(text, "MSG "):
 			if _, err := fmt.Sscanf(text, "MSG %s %d %d", &subject, new(int), &all); err != nil {

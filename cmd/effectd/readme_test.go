@@ -84,7 +84,7 @@ func TestDocuments(t *testing.T) {
 				heard()
 			}
 			if filepath.Base(file) == "quickstart.md" {
-				stockClient(t, dir, string(text))
+				checkNATSCLIRequest(t, dir, string(text))
 			}
 		})
 	}
@@ -108,7 +108,7 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	path := filepath.Dir(binary(t)) + ":" + os.Getenv("PATH")
 	kind, words, merged := strings.Cut(b.mark, " until: ")
 	kind, client := strings.CutSuffix(" "+kind, " with nats")
-	found := stockCommand()
+	found := findNATSCLI()
 	skipUnless(t, found != "" || !client, "the nats command")
 	if found != "" {
 		path += ":" + filepath.Dir(found)
@@ -127,13 +127,13 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	if client {
 		var node nodefile.Info
 		readJSON(t, filepath.Join(dir, "effectd-data", "node.json"), &node)
-		cmd.Env = append(cmd.Env, "NATS_URL="+node.NATSURL, "NATS_TIMEOUT="+longest.String(), "XDG_CONFIG_HOME="+dir)
-		fed(t, dir)
+		cmd.Env = append(cmd.Env, "NATS_URL="+node.NATSURL, "NATS_TIMEOUT="+waitTimeout.String(), "XDG_CONFIG_HOME="+dir)
+		awaitFeed(t, dir)
 	}
 	if background {
 		s := startUntil(t, cmd, words)
 		if client {
-			return func() { s.hears(t, dir) }
+			return func() { s.awaitSubscriber(t, dir) }
 		}
 		t.Cleanup(func() {
 			if code := s.signal(t, syscall.SIGTERM); code != 0 && !helper {
@@ -142,7 +142,7 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 		})
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), longest)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	stopped := context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })
 	defer stopped()
@@ -160,10 +160,10 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 
 // awaitFeed waits until the feed has caught up, because the test runs commands faster than a reader
 // would.
-func fed(t *testing.T, dir string) {
+func awaitFeed(t *testing.T, dir string) {
 	t.Helper()
-	for deadline := time.Now().Add(longest); ; time.Sleep(20 * time.Millisecond) {
-		s := object[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0))
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
+		s := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0))
 		if s.Feed.Last > 0 && s.Feed.Behind == 0 {
 			return
 		}
@@ -175,9 +175,9 @@ func fed(t *testing.T, dir string) {
 
 // awaitSubscriber waits for a subscriber to exit. It keeps generating events, because the nats CLI
 // reports that it is listening just before it subscribes.
-func (s *served) hears(t *testing.T, dir string) {
+func (s *backgroundCmd) awaitSubscriber(t *testing.T, dir string) {
 	t.Helper()
-	for n, late := 0, time.After(longest); ; n++ {
+	for n, late := 0, time.After(waitTimeout); ; n++ {
 		select {
 		case <-s.done:
 			if s.code != 0 {
@@ -194,7 +194,7 @@ func (s *served) hears(t *testing.T, dir string) {
 }
 
 // findNATSCLI returns the path of the nats CLI, or "" if it is not installed.
-func stockCommand() string {
+func findNATSCLI() string {
 	if path, err := exec.LookPath("nats"); err == nil {
 		return path
 	}
@@ -204,12 +204,12 @@ func stockCommand() string {
 	return ""
 }
 
-var stockLine = regexp.MustCompile(`(?m)^nats --nkey (\S+) --inbox-prefix (\S+) req (\S+) '(.*)'$`)
+var natsCLIRequest = regexp.MustCompile(`(?m)^nats --nkey (\S+) --inbox-prefix (\S+) req (\S+) '(.*)'$`)
 
 // checkNATSCLIRequest sends the request from the documented nats CLI command through the Go client.
-func stockClient(t *testing.T, dir, text string) {
+func checkNATSCLIRequest(t *testing.T, dir, text string) {
 	t.Helper()
-	m := stockLine.FindStringSubmatch(text)
+	m := natsCLIRequest.FindStringSubmatch(text)
 	if m == nil {
 		t.Fatal("no line for the stock client")
 	}
@@ -219,12 +219,12 @@ func stockClient(t *testing.T, dir, text string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nc, err := nats.Connect(node.NATSURL, key, nats.CustomInboxPrefix(m[2]), nats.Timeout(longest))
+	nc, err := nats.Connect(node.NATSURL, key, nats.CustomInboxPrefix(m[2]), nats.Timeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	reply, err := nc.Request(m[3], []byte(m[4]), longest)
+	reply, err := nc.Request(m[3], []byte(m[4]), waitTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,11 +238,11 @@ func stockClient(t *testing.T, dir, text string) {
 func TestOperationFiles(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "operation-files.md")
-	contracts := fencedAs(page, "yaml")
+	contracts := codeBlocks(page, "yaml")
 	if len(contracts) < 2 {
 		t.Fatalf("%d contracts", len(contracts))
 	}
-	for i, text := range append(contracts, fencedAs(docPage(t, "adapters.md"), "yaml")...) {
+	for i, text := range append(contracts, codeBlocks(docPage(t, "adapters.md"), "yaml")...) {
 		if _, err := operation.Compile("contract.yaml", []byte(text)); err != nil {
 			t.Errorf("contract %d: %v", i, err)
 		}
@@ -278,13 +278,13 @@ func TestOperationFiles(t *testing.T) {
 }
 
 // The clients page shows the same program that its test runs.
-func TestProgramOfClients(t *testing.T) {
+func TestClientsPageShowsTestedProgram(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../docs/payroll/main.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Contains(fencedAs(docPage(t, "clients.md"), "go"), string(text)) {
+	if !slices.Contains(codeBlocks(docPage(t, "clients.md"), "go"), string(text)) {
 		t.Error("docs/clients.md shows another program than docs/payroll is")
 	}
 }
@@ -293,7 +293,7 @@ func TestProgramOfClients(t *testing.T) {
 func TestExampleInReadme(t *testing.T) {
 	t.Parallel()
 	text := docPage(t, "quickstart.md")
-	if want := strings.Replace(noteContract, "ROOT", "/…/effectd-data/notes", 1); !slices.Contains(fencedAs(text, "yaml"), want) {
+	if want := strings.Replace(noteContract, "ROOT", "/…/effectd-data/notes", 1); !slices.Contains(codeBlocks(text, "yaml"), want) {
 		t.Errorf("the quick start does not show\n%s", want)
 	}
 }
@@ -354,7 +354,7 @@ func docPage(t *testing.T, name string) string {
 }
 
 // codeBlocks returns the fenced code blocks in the given language.
-func fencedAs(text, language string) (out []string) {
+func codeBlocks(text, language string) (out []string) {
 	for _, m := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
 		out = append(out, m[1])
 	}

@@ -24,7 +24,7 @@ func TestReconcileAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	do("reconcile", "--all").want(t, 0)
 	for i, operation := range []string{"charge", "charge", "charge", "mute"} {
@@ -32,7 +32,7 @@ func TestReconcileAll(t *testing.T) {
 		do("submit", "--json", "-t", "shop", "-o", operation, "--run-id", "r", "--causal-id", strconv.Itoa(i), "--wait", "terminal",
 			`{"account":"alice","amount":10}`).want(t, 3)
 	}
-	all := object[reconcileSummary](t, do("reconcile", "--all", "-o", "charge", "--json").want(t, 0))
+	all := decodeJSON[reconcileSummary](t, do("reconcile", "--all", "-o", "charge", "--json").want(t, 0))
 	if all.Settled != 3 || all.Unknown != 0 || all.Refused != 0 || len(all.Items) != 3 || service.Questions() != 3 {
 		t.Fatalf("%+v, %d queries", all, service.Questions())
 	}
@@ -41,7 +41,7 @@ func TestReconcileAll(t *testing.T) {
 			t.Errorf("%+v", x)
 		}
 	}
-	left := object[reconcileSummary](t, do("reconcile", "--all", "--json").want(t, 3))
+	left := decodeJSON[reconcileSummary](t, do("reconcile", "--all", "--json").want(t, 3))
 	if left.Refused != 1 || len(left.Items) != 1 || left.Items[0].Error.Code != wire.ReconciliationUnsupported {
 		t.Fatalf("%+v", left)
 	}

@@ -22,9 +22,9 @@ import (
 )
 
 // startMirror starts a server with a mirror of a ledger's log, and returns the flags for recover.
-func mirrorOf(t *testing.T, dir string) []string {
+func startMirror(t *testing.T, dir string) []string {
 	t.Helper()
-	url, key := ownServer(t, dir, storeCopy(t, dir))
+	url, key := startExternalServer(t, dir, storeCopy(t, dir))
 	login, err := nats.NkeyOptionFromSeed(key)
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func mirrorOf(t *testing.T, dir string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(longest); mirror.CachedInfo().State.LastSeq < log.CachedInfo().State.LastSeq; {
+	for deadline := time.Now().Add(waitTimeout); mirror.CachedInfo().State.LastSeq < log.CachedInfo().State.LastSeq; {
 		if _, err := mirror.Info(t.Context()); err != nil || time.Now().After(deadline) {
 			t.Fatal("the mirror does not catch up: ", err)
 		}
@@ -55,45 +55,45 @@ func mirrorOf(t *testing.T, dir string) []string {
 }
 
 // copyDataDir copies the data directory of a stopped node.
-func copyOf(t *testing.T, dir string) string {
+func copyDataDir(t *testing.T, dir string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "data")
 	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	neverPlaced(t, to)
+	forgetPlace(t, to)
 	return to
 }
 
 // checkRecovered checks that a recovered ledger is trusted, does not repeat a known effect, accepts
 // new effects, and verifies.
-func goesOn(t *testing.T, dir string, known wire.Effect) {
+func checkRecovered(t *testing.T, dir string, known wire.Effect) {
 	t.Helper()
 	node := serve(t, dir)
 	var ready embedded.Ready
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || !ready.Trusted {
 		t.Fatalf("%s: %v", node.first, err)
 	}
-	got := object[wire.Effect](t, effectd(t, "get", "--json", "--data", dir, string(known.EffectID)).want(t, 0))
+	got := decodeJSON[wire.Effect](t, effectd(t, "get", "--json", "--data", dir, string(known.EffectID)).want(t, 0))
 	if got.Receipt == nil || *got.Receipt != *known.Receipt || got.Outcome != known.Outcome {
 		t.Errorf("%+v, was %+v", got, known)
 	}
-	again := object[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"alice","amount":1}`).want(t, 0))
+	again := decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"alice","amount":1}`).want(t, 0))
 	if !again.Repeat || again.EffectID != known.EffectID {
 		t.Errorf("%+v", again)
 	}
-	charges(t, dir, "later", 1)
+	submitCharges(t, dir, "later", 1)
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
-	verified(t, 0, "--data", dir)
+	runVerify(t, 0, "--data", dir)
 }
 
 // checkDamaged checks that serve and verify both detect the damage, that reads still work, and that
 // the intact entries can be exported.
-func distrusted(t *testing.T, dir, all string, known wire.Effect) {
+func checkDamaged(t *testing.T, dir, all string, known wire.Effect) {
 	t.Helper()
-	r := verified(t, 4, "--data", dir)
+	r := runVerify(t, 4, "--data", dir)
 	left := effectd(t, "export", "--data", dir).want(t, 4)
 	if !strings.HasPrefix(all, left.out) || left.out == all {
 		t.Errorf("%d lines are left", len(linesOf(left.out)))
@@ -101,7 +101,7 @@ func distrusted(t *testing.T, dir, all string, known wire.Effect) {
 	if at := uint64(len(linesOf(left.out))) + 1; r.First == nil || at > 1 && r.First.Position.Seq != at {
 		t.Errorf("verify reports %+v, but the first missing entry is %d", r.First, at)
 	}
-	looked := copyOf(t, dir) // the server may truncate a damaged store
+	looked := copyDataDir(t, dir) // the server may truncate a damaged store
 	node := serve(t, looked)
 	var ready embedded.Ready
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || ready.Trusted || ready.Reason == "" {
@@ -116,12 +116,12 @@ func distrusted(t *testing.T, dir, all string, known wire.Effect) {
 // covers the cases that recover from an export.
 func TestRecover(t *testing.T) {
 	t.Parallel()
-	sound := busyLedger(t, 2)
+	sound := ledgerWithCharges(t, 2)
 	var known wire.Effect
 	{
 		node := serve(t, sound)
-		list := object[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", sound).want(t, 0))
-		known = object[wire.Effect](t, effectd(t, "get", "--json", "--data", sound, string(list.Items[len(list.Items)-1].EffectID)).want(t, 0))
+		list := decodeJSON[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", sound).want(t, 0))
+		known = decodeJSON[wire.Effect](t, effectd(t, "get", "--json", "--data", sound, string(list.Items[len(list.Items)-1].EffectID)).want(t, 0))
 		node.signal(t, syscall.SIGTERM)
 	}
 	export := filepath.Join(t.TempDir(), "log.zst")
@@ -133,26 +133,29 @@ func TestRecover(t *testing.T) {
 	}
 	sources := map[string][]string{"export": {"--export", export}}
 	if tiertest.Pick(false, true, true) {
-		sources["nats"] = mirrorOf(t, sound)
-		if stockCommand() != "" {
-			sources["backup"] = []string{"--backup", backedUp(t, sound)}
+		sources["nats"] = startMirror(t, sound)
+		if findNATSCLI() != "" {
+			sources["backup"] = []string{"--backup", createBackup(t, sound)}
 		}
 	}
 	index := func(t *testing.T, dir string) string {
-		return filepath.Join(filepath.Dir(theBlock(t, dir)), "index.db")
+		return filepath.Join(filepath.Dir(logBlock(t, dir)), "index.db")
 	}
 	for name, c := range map[string]struct {
 		from   string
 		damage func(t *testing.T, dir string) error
 	}{
-		"a flipped bit at the end": {"export", func(t *testing.T, dir string) error { flip(t, theBlock(t, dir), string(last.Events[0].ID)); return nil }},
+		"a flipped bit at the end": {"export", func(t *testing.T, dir string) error {
+			flipBit(t, logBlock(t, dir), string(last.Events[0].ID))
+			return nil
+		}},
 		"a flipped bit, no index": {"nats", func(t *testing.T, dir string) error {
-			flip(t, theBlock(t, dir), "policy-changed")
+			flipBit(t, logBlock(t, dir), "policy-changed")
 			return os.Remove(index(t, dir))
 		}},
-		"a torn tail":                    {"backup", func(t *testing.T, dir string) error { return tear(theBlock(t, dir), string(last.Events[0].ID)) }},
-		"a missing block":                {"export", func(t *testing.T, dir string) error { return os.Remove(theBlock(t, dir)) }},
-		"a missing block, missing index": {"backup", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Dir(theBlock(t, dir))) }},
+		"a torn tail":                    {"backup", func(t *testing.T, dir string) error { return truncateAt(logBlock(t, dir), string(last.Events[0].ID)) }},
+		"a missing block":                {"export", func(t *testing.T, dir string) error { return os.Remove(logBlock(t, dir)) }},
+		"a missing block, missing index": {"backup", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Dir(logBlock(t, dir))) }},
 		"no store at all":                {"nats", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Join(dir, "nats")) }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -163,19 +166,19 @@ func TestRecover(t *testing.T) {
 			if sources[c.from] == nil {
 				t.Skip("the nats command is not installed")
 			}
-			dir := copyOf(t, sound)
+			dir := copyDataDir(t, sound)
 			if err := c.damage(t, dir); err != nil {
 				t.Fatal(err)
 			}
-			distrusted(t, dir, all, known)
-			r := object[embedded.Recovered](t, effectd(t, append([]string{"recover", "--json", "--data", dir}, sources[c.from]...)...).want(t, 0))
+			checkDamaged(t, dir, all, known)
+			r := decodeJSON[embedded.Recovered](t, effectd(t, append([]string{"recover", "--json", "--data", dir}, sources[c.from]...)...).want(t, 0))
 			if r.From != c.from || r.LastGood.Seq != last.Seq || (r.Damaged == "") != (name == "no store at all") || r.Damaged != "" && !exists(r.Damaged) {
 				t.Errorf("%+v", r)
 			}
 			if gone := name == "no store at all"; gone != (len(r.Fresh) > 0) {
 				t.Errorf("recreated streams: %v", r.Fresh)
 			}
-			goesOn(t, dir, known)
+			checkRecovered(t, dir, known)
 		})
 	}
 }
@@ -186,7 +189,7 @@ func lastLine(text string) string {
 }
 
 // truncateAt truncates a block inside the entry that contains text.
-func tear(block, text string) error {
+func truncateAt(block, text string) error {
 	body, err := os.ReadFile(block)
 	if err != nil {
 		return err
@@ -196,15 +199,15 @@ func tear(block, text string) error {
 
 // A copy that is not this ledger's complete log is rejected and changes nothing. Entries that the
 // copy lacks are recovered from the damaged store if possible.
-func TestRecoverFromLess(t *testing.T) {
+func TestRecoverFromIncompleteCopy(t *testing.T) {
 	t.Parallel()
-	sound := busyLedger(t, 2)
+	sound := ledgerWithCharges(t, 2)
 	all := effectd(t, "export", "--data", sound).want(t, 0).out
 	lines := linesOf(all)
-	broken := copyOf(t, sound)
-	flip(t, theBlock(t, broken), "policy-changed")
-	torn := copyOf(t, sound)
-	if err := tear(theBlock(t, torn), "policy-changed"); err != nil {
+	broken := copyDataDir(t, sound)
+	flipBit(t, logBlock(t, broken), "policy-changed")
+	torn := copyDataDir(t, sound)
+	if err := truncateAt(logBlock(t, torn), "policy-changed"); err != nil {
 		t.Fatal(err)
 	}
 	other := effectd(t, "export", "--data", ledgerDir(t)).want(t, 0).out
@@ -217,9 +220,9 @@ func TestRecoverFromLess(t *testing.T) {
 		"cut":            {all[:len(all)-30], "truncated"},
 		"nothing":        {"", "no entries"},
 	} {
-		before := readFile(t, theBlock(t, torn))
-		effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", c.text)).want(t, 4).says(t, c.says, "nothing was changed")
-		if readFile(t, theBlock(t, torn)) != before || exists(filepath.Join(torn, "nats.new")) {
+		before := readFile(t, logBlock(t, torn))
+		effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", c.text)).want(t, 4).wantStderr(t, c.says, "nothing was changed")
+		if readFile(t, logBlock(t, torn)) != before || exists(filepath.Join(torn, "nats.new")) {
 			t.Errorf("%s: the store was changed", what)
 		}
 	}
@@ -233,16 +236,16 @@ func TestRecoverFromLess(t *testing.T) {
 		last = "1"
 	}
 	forged.Events[0].ID = id[:25] + events.EventID(last)
-	effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", all+string(events.Seal(forged.Entry).Body)+"\n")).want(t, 4).says(t, fmt.Sprint("entry ", forged.Seq))
+	effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", all+string(events.Seal(forged.Entry).Body)+"\n")).want(t, 4).wantStderr(t, fmt.Sprint("entry ", forged.Seq))
 
-	r := object[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", broken, "--export", writeFile(t, "log", older)).want(t, 0))
+	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", broken, "--export", writeFile(t, "log", older)).want(t, 0))
 	if r.Own != 3 || r.LastGood.Seq != uint64(len(lines)) {
 		t.Errorf("%+v", r)
 	}
-	verified(t, 0, "--data", broken)
+	runVerify(t, 0, "--data", broken)
 
 	node := serve(t, torn)
-	effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", all)).want(t, 1).says(t, "another effectd process")
+	effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", all)).want(t, 1).wantStderr(t, "another effectd process")
 	node.signal(t, syscall.SIGTERM)
 }
 
@@ -250,13 +253,13 @@ func TestRecoverFromLess(t *testing.T) {
 func TestRecoverKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := busyLedger(t, 2)
+	dir := ledgerWithCharges(t, 2)
 	export := filepath.Join(t.TempDir(), "log")
 	effectd(t, "export", "--data", dir, "--out", export).want(t, 0)
-	if err := tear(theBlock(t, dir), "policy-changed"); err != nil {
+	if err := truncateAt(logBlock(t, dir), "policy-changed"); err != nil {
 		t.Fatal(err)
 	}
-	damaged := readFile(t, theBlock(t, dir))
+	damaged := readFile(t, logBlock(t, dir))
 	for after := 5 * time.Millisecond; after < 400*time.Millisecond; after *= 2 {
 		cmd := exec.Command(binary(t), "recover", "--data", dir, "--export", export)
 		if err := cmd.Start(); err != nil {
@@ -268,7 +271,7 @@ func TestRecoverKilled(t *testing.T) {
 		t.Logf("killed after %s: %v", after, err)
 	}
 	effectd(t, "recover", "--data", dir, "--export", export).want(t, 0)
-	verified(t, 0, "--data", dir)
+	runVerify(t, 0, "--data", dir)
 	found := false
 	blocks, err := filepath.Glob(filepath.Join(dir, "nats.damaged-*", "jetstream", "*", "streams", "EFFECTS", "msgs", "*.blk"))
 	for _, block := range blocks {
@@ -280,7 +283,7 @@ func TestRecoverKilled(t *testing.T) {
 }
 
 // ledgerOnExternalServer creates a ledger on an external server. own is the ledger's seed file.
-func onOwnServer(t *testing.T) (dir, url, own string) {
+func ledgerOnExternalServer(t *testing.T) (dir, url, own string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
 	// generates the keys for the server's configuration
@@ -288,7 +291,7 @@ func onOwnServer(t *testing.T) (dir, url, own string) {
 	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	url, _ = ownServer(t, dir, t.TempDir())
+	url, _ = startExternalServer(t, dir, t.TempDir())
 	effectd(t, "init", "--data", dir, "--nats", url).want(t, 0)
 	return dir, url, filepath.Join(dir, "keys", "ledger.nk")
 }
@@ -300,28 +303,28 @@ func TestRecoverRestoredStream(t *testing.T) {
 	t.Parallel()
 	needNATSServer(t)
 	natsClient(t)
-	dir, url, own := onOwnServer(t)
+	dir, url, own := ledgerOnExternalServer(t)
 	on := func(url string) []string {
 		return []string{"--data", dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk")}
 	}
 	withCharge(t, dir)
 	backup := func() string {
 		to := filepath.Join(t.TempDir(), "backup")
-		stock(t, url, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "stream", "--no-progress", "EFFECTS", to)
+		runNATSCLI(t, url, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "stream", "--no-progress", "EFFECTS", to)
 		return to
 	}
 	early := backup()
 	node := serve(t, dir, on(url)[2:]...)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
-	charges(t, dir, "r", 1)
-	known := object[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", dir).want(t, 0)).Items[0]
+	submitCharges(t, dir, "r", 1)
+	known := decodeJSON[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", dir).want(t, 0)).Items[0]
 	node.signal(t, syscall.SIGTERM)
 	for _, c := range []struct {
 		backup string
 		code   int
 	}{{early, 4}, {backup(), 0}} {
-		restored, _ := ownServer(t, dir, t.TempDir())
-		stock(t, restored, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "restore", "stream", "--no-progress", c.backup)
+		restored, _ := startExternalServer(t, dir, t.TempDir())
+		runNATSCLI(t, restored, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "restore", "stream", "--no-progress", c.backup)
 		node := serve(t, dir, on(restored)[2:]...)
 		if !strings.Contains(node.first, `"trusted":false`) {
 			t.Errorf("trusted before it is recovered: %s", node.first)
@@ -334,11 +337,11 @@ func TestRecoverRestoredStream(t *testing.T) {
 		// as another node would
 		effectd(t, append([]string{"recover"}, on(restored)...)...).want(t, 0)
 		node = serve(t, dir, on(restored)[2:]...)
-		again := object[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"alice","amount":1}`).want(t, 0))
+		again := decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"alice","amount":1}`).want(t, 0))
 		if !again.Repeat || again.EffectID != known.EffectID {
 			t.Errorf("%+v", again)
 		}
-		charges(t, dir, "later", 1)
+		submitCharges(t, dir, "later", 1)
 		effectd(t, "verify", "--data", dir).want(t, 0)
 		node.signal(t, syscall.SIGTERM)
 	}

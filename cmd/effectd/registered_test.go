@@ -11,12 +11,12 @@ import (
 // A registered version keeps working even if it would be rejected as a new one. The node starts,
 // and the checks print a warning with the next step. testdata/preview1.tgz contains a ledger
 // written by commit 4532134, with a preview that uses POST.
-func TestRegisteredGoesOn(t *testing.T) {
+func TestLegacyContractKeepsWorking(t *testing.T) {
 	t.Parallel()
-	ledger := filepath.Join(unpacked(t, "preview1.tgz"), "ledger")
+	ledger := filepath.Join(unpackFixture(t, "preview1.tgz"), "ledger")
 	look := func(t *testing.T) {
-		effectd(t, "policy", "check", "--data", ledger).want(t, 0).prints(t, "warning: ", "transfer.yaml:14:19: preview.query.method", "new version", "valid for 1 contract")
-		effectd(t, "doctor", "--data", ledger).want(t, 0).prints(t, "warning", "preview.query.method", "new version")
+		effectd(t, "policy", "check", "--data", ledger).want(t, 0).wantStdout(t, "warning: ", "transfer.yaml:14:19: preview.query.method", "new version", "valid for 1 contract")
+		effectd(t, "doctor", "--data", ledger).want(t, 0).wantStdout(t, "warning", "preview.query.method", "new version")
 	}
 	t.Run("stopped", look)
 	node := serve(t, ledger)
@@ -29,6 +29,6 @@ func TestRegisteredGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeTo(t, filepath.Dir(file), "transfer.yaml", strings.Replace(string(text), "version: 1", "version: 2", 1))
-	effectd(t, "policy", "check", "--data", ledger).want(t, 1).says(t, "transfer.yaml:14:19: preview.query.method")
-	effectd(t, "doctor", "--data", ledger).want(t, 1).prints(t, "fault")
+	effectd(t, "policy", "check", "--data", ledger).want(t, 1).wantStderr(t, "transfer.yaml:14:19: preview.query.method")
+	effectd(t, "doctor", "--data", ledger).want(t, 1).wantStdout(t, "fault")
 }

@@ -18,12 +18,12 @@ func TestLimitOnRenamedField(t *testing.T) {
 permit (principal in Role::"operator", action == Action::"observe", resource);
 @id("large") forbid (principal, action == Action::"commit", resource) when { context.payload.amount > 10000 };
 `)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	node := serve(t, dir)
 	do("task", "open", "shop", "-b", "usd_cents=100000000", "--holder", "main/producer").want(t, 0)
 	asks := func(payload string) wire.Effect {
 		t.Helper()
-		return object[wire.Effect](t, do("prepare", "-t", "shop", "-o", "pay", "--json", payload).want(t, 0))
+		return decodeJSON[wire.Effect](t, do("prepare", "-t", "shop", "-o", "pay", "--json", payload).want(t, 0))
 	}
 	if e := asks(`{"to":"a","amount":5}`); e.State != wire.StatePermitted {
 		t.Errorf("the small payment is %s", e.State)
@@ -38,5 +38,5 @@ permit (principal in Role::"operator", action == Action::"observe", resource);
 		t.Errorf("the large payment is %s", e.State)
 	}
 	do("verify").want(t, 0)
-	end(t, node)
+	stopNode(t, node)
 }

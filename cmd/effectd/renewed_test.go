@@ -8,55 +8,55 @@ import (
 )
 
 // A producerFixture is a producer with a task and an effect that is permitted but not admitted.
-type shopping struct {
+type producerFixture struct {
 	t    *testing.T
 	dir  string
-	node *served
+	node *backgroundCmd
 	held wire.Effect
 }
 
-func goShopping(t *testing.T, dir string) *shopping {
+func newProducerFixture(t *testing.T, dir string) *producerFixture {
 	t.Helper()
-	s := &shopping{t: t, dir: dir, node: serve(t, dir)}
+	s := &producerFixture{t: t, dir: dir, node: serve(t, dir)}
 	s.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
-	s.held = object[wire.Effect](t, s.ask("prepare").want(t, 0))
+	s.held = decodeJSON[wire.Effect](t, s.request("prepare").want(t, 0))
 	return s
 }
 
-func (s *shopping) do(args ...string) ran {
+func (s *producerFixture) do(args ...string) cmdResult {
 	s.t.Helper()
 	return effectd(s.t, append(args, "--data", s.dir)...)
 }
 
 // request sends the same request each time.
-func (s *shopping) ask(args ...string) ran {
+func (s *producerFixture) request(args ...string) cmdResult {
 	s.t.Helper()
 	return s.do(append(args, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--json", `{"account":"a","amount":5}`)...)
 }
 
 // whileStopped stops the node, calls f, and restarts the node.
-func (s *shopping) restarted(meanwhile func()) {
+func (s *producerFixture) whileStopped(f func()) {
 	s.t.Helper()
 	s.node.signal(s.t, syscall.SIGTERM)
-	meanwhile()
+	f()
 	s.node = serve(s.t, s.dir)
 }
 
 // wantSameUser checks that the producer still owns its task and its effect.
-func (s *shopping) keeps() {
+func (s *producerFixture) wantSameUser() {
 	s.t.Helper()
-	s.do("task", "get", "shop", "--as", "producer").want(s.t, 0).prints(s.t, "main/producer")
+	s.do("task", "get", "shop", "--as", "producer").want(s.t, 0).wantStdout(s.t, "main/producer")
 	s.do("admit", string(s.held.EffectID)).want(s.t, 0)
 	s.do("prepare", "-t", "shop", "-o", "charge", "--run-id", "r", `{"account":"a","amount":6}`).want(s.t, 0)
 	s.do("verify").want(s.t, 0)
 }
 
 // wantNewUser checks that the producer is a new user who inherits nothing.
-func (s *shopping) lost() {
+func (s *producerFixture) wantNewUser() {
 	s.t.Helper()
 	// refused once the ledger has recorded the old user's removal
-	again := s.ask("submit", "--wait", "none")
-	if e := object[wire.Effect](s.t, again); e.EffectID != s.held.EffectID || e.State != wire.StatePermitted && e.State != wire.StateRefused {
+	again := s.request("submit", "--wait", "none")
+	if e := decodeJSON[wire.Effect](s.t, again); e.EffectID != s.held.EffectID || e.State != wire.StatePermitted && e.State != wire.StateRefused {
 		s.t.Errorf("a repeat by the new user: %+v", e)
 	}
 	for what, args := range map[string][]string{
@@ -74,16 +74,16 @@ func (s *shopping) lost() {
 }
 
 // A user that is removed and added again while the node is stopped is another user.
-func TestRenewedUser(t *testing.T) {
+func TestRecreatedUserInheritsNothing(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
-	s := goShopping(t, dir)
-	s.restarted(func() {
+	s := newProducerFixture(t, dir)
+	s.whileStopped(func() {
 		s.do("user", "remove", "producer").want(t, 0)
 		s.do("user", "add", "--role", "producer", "producer").want(t, 0)
 	})
-	s.lost()
+	s.wantNewUser()
 }
 
 // A user keeps their identity after a key rotation, whether or not the node is running. The
@@ -92,11 +92,11 @@ func TestRotatedUser(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
-	s := goShopping(t, dir)
-	s.restarted(func() {
+	s := newProducerFixture(t, dir)
+	s.whileStopped(func() {
 		s.do("user", "rotate", "producer").want(t, 0)
 		s.do("user", "rotate", "producer").want(t, 0)
 	})
-	s.do("user", "rotate", "producer").want(t, 0).prints(t, "rejects the previous key")
-	s.keeps()
+	s.do("user", "rotate", "producer").want(t, 0).wantStdout(t, "rejects the previous key")
+	s.wantSameUser()
 }

@@ -19,52 +19,52 @@ import (
 
 // A replay up to a position matches the node's replies at that position, whether or not the node is
 // running.
-func TestPast(t *testing.T) {
+func TestAsOfMatchesLiveReplies(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	node := serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	submit := func(id, payload string) wire.Effect {
 		t.Helper()
-		return object[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal", "--timeout", "20s", payload).want(t, 0))
+		return decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal", "--timeout", "20s", payload).want(t, 0))
 	}
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	first := submit("1", `{"account":"alice","amount":100}`)
-	then := object[wire.List[wire.Effect]](t, do("list", "--json").want(t, 0))
+	then := decodeJSON[wire.List[wire.Effect]](t, do("list", "--json").want(t, 0))
 	at := then.Position.String()
-	shop := object[wire.Task](t, do("task", "get", "shop", "--json").want(t, 0))
-	tree := object[wire.List[wire.Task]](t, do("task", "tree", "--json").want(t, 0))
+	shop := decodeJSON[wire.Task](t, do("task", "get", "shop", "--json").want(t, 0))
+	tree := decodeJSON[wire.List[wire.Task]](t, do("task", "tree", "--json").want(t, 0))
 	second := submit("2", `{"account":"bob","amount":200}`)
 	for _, name := range []string{string(second.IdempotencyKey), string(second.IntentSHA256)} {
-		if x := object[wire.Effect](t, do("get", name, "--json").want(t, 0)); x.EffectID != second.EffectID {
+		if x := decodeJSON[wire.Effect](t, do("get", name, "--json").want(t, 0)); x.EffectID != second.EffectID {
 			t.Errorf("%s is %+v", name, x)
 		}
 		do("get", name, "--as", "producer").want(t, 0)
 	}
-	do("get", "ek_none").want(t, 1).says(t, "unknown_effect")
+	do("get", "ek_none").want(t, 1).wantStderr(t, "unknown_effect")
 	do("task", "close", "shop").want(t, 0)
 
 	look := func(t *testing.T) {
-		if l := object[wire.List[wire.Effect]](t, do("list", "--json", "--as-of", at).want(t, 0)); !cmp.Equal(l, then) {
+		if l := decodeJSON[wire.List[wire.Effect]](t, do("list", "--json", "--as-of", at).want(t, 0)); !cmp.Equal(l, then) {
 			t.Error(cmp.Diff(then, l))
 		}
-		if x := object[wire.Effect](t, do("get", string(first.EffectID), "--json", "--as-of", at).want(t, 0)); !cmp.Equal(x, then.Items[0]) {
+		if x := decodeJSON[wire.Effect](t, do("get", string(first.EffectID), "--json", "--as-of", at).want(t, 0)); !cmp.Equal(x, then.Items[0]) {
 			t.Error(cmp.Diff(then.Items[0], x))
 		}
-		if x := object[wire.Task](t, do("task", "get", "shop", "--json", "--as-of", at).want(t, 0)); !cmp.Equal(x, shop) {
+		if x := decodeJSON[wire.Task](t, do("task", "get", "shop", "--json", "--as-of", at).want(t, 0)); !cmp.Equal(x, shop) {
 			t.Error(cmp.Diff(shop, x))
 		}
-		if l := object[wire.List[wire.Task]](t, do("task", "tree", "--json", "--as-of", at).want(t, 0)); !cmp.Equal(l, tree) {
+		if l := decodeJSON[wire.List[wire.Task]](t, do("task", "tree", "--json", "--as-of", at).want(t, 0)); !cmp.Equal(l, tree) {
 			t.Error(cmp.Diff(tree, l))
 		}
-		do("task", "tree", "none", "--as-of", at).want(t, 1).says(t, "unknown_task")
-		do("get", "--run-id", "r", "--causal-id", "2", "--as-of", at).want(t, 1).says(t, "unknown_effect")
-		r := object[wire.Replay](t, do("replay", "--json", "--until", at).want(t, 0))
+		do("task", "tree", "none", "--as-of", at).want(t, 1).wantStderr(t, "unknown_task")
+		do("get", "--run-id", "r", "--causal-id", "2", "--as-of", at).want(t, 1).wantStderr(t, "unknown_effect")
+		r := decodeJSON[wire.Replay](t, do("replay", "--json", "--until", at).want(t, 0))
 		if r.Position != then.Position || len(r.Effects) != 1 || r.States[wire.StateSettled] != 1 || r.Policy.Revision != 1 || len(r.Users) != 5 || len(r.Operations) != 1 {
 			t.Errorf("%+v", r)
 		}
-		d := object[wire.Difference](t, do("diff", at, "--json").want(t, 0))
+		d := decodeJSON[wire.Difference](t, do("diff", at, "--json").want(t, 0))
 		if len(d.Effects) != 1 || d.Effects[0].Was != nil || d.Effects[0].Is.EffectID != second.EffectID || len(d.Tasks) != 1 || d.Tasks[0].Is.Closed == nil {
 			t.Errorf("%+v", d)
 		}
@@ -74,16 +74,16 @@ func TestPast(t *testing.T) {
 		}
 		// the identifiers that services and receipts use
 		for _, name := range []string{string(first.IdempotencyKey), string(first.IntentSHA256)} {
-			if x := object[wire.Effect](t, do("get", name, "--json", "--as-of", at).want(t, 0)); !cmp.Equal(x, then.Items[0]) {
+			if x := decodeJSON[wire.Effect](t, do("get", name, "--json", "--as-of", at).want(t, 0)); !cmp.Equal(x, then.Items[0]) {
 				t.Error(name, cmp.Diff(then.Items[0], x))
 			}
 			if h := do("history", name).want(t, 0); h.out != history.out {
 				t.Errorf("%s:\n%s", name, h.out)
 			}
 		}
-		do("replay", "--until", "9999").want(t, 1).says(t, "the log ends at")
+		do("replay", "--until", "9999").want(t, 1).wantStderr(t, "the log ends at")
 		do("replay", "--until", "soon").want(t, 2)
-		do("diff", "5", "3").want(t, 2).says(t, "earlier")
+		do("diff", "5", "3").want(t, 2).wantStderr(t, "earlier")
 		if r := do("replay", "--until", "2001-01-01T00:00:00Z").want(t, 0); !strings.Contains(r.out, "no entries before that point") {
 			t.Error(r.out)
 		}
@@ -93,7 +93,7 @@ func TestPast(t *testing.T) {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	t.Run("stopped", look)
-	do("history", "none").want(t, 1).says(t, "unknown_effect")
+	do("history", "none").want(t, 1).wantStderr(t, "unknown_effect")
 
 	policy := func(text string) string {
 		file := filepath.Join(t.TempDir(), "other.cedar")
@@ -102,7 +102,7 @@ func TestPast(t *testing.T) {
 		}
 		return file
 	}
-	r := object[wire.Retrial](t, do("replay", "--json", "--policy", policy(`
+	r := decodeJSON[wire.Retrial](t, do("replay", "--json", "--policy", policy(`
 		permit (principal, action == Action::"commit", resource) when { context.payload.amount < 200 };
 		@id("ask") permit (principal, action == Action::"request_approval", resource);`)).want(t, 0))
 	if r.Judged != 2 || len(r.Otherwise) != 1 || r.Otherwise[0].Effect.EffectID != second.EffectID || !slices.Equal(r.Otherwise[0].Other.Determining, []string{"ask"}) {
@@ -110,27 +110,27 @@ func TestPast(t *testing.T) {
 	}
 	failing := policy(`permit (principal, action, resource);
 		@id("huge") forbid (principal, action, resource) when { context.payload.amount * 9223372036854775807 > 5 };`)
-	if r := object[wire.Retrial](t, do("replay", "--json", "--policy", failing).want(t, 0)); len(r.Errors) != 1 || r.Errors[0].Policy != "huge" || r.Errors[0].Says == "" {
+	if r := decodeJSON[wire.Retrial](t, do("replay", "--json", "--policy", failing).want(t, 0)); len(r.Errors) != 1 || r.Errors[0].Policy != "huge" || r.Errors[0].Says == "" {
 		t.Errorf("evaluation errors: %+v", r.Errors)
 	}
-	do("replay", "--policy", failing).want(t, 0).prints(t, "warning: huge cannot be evaluated: ")
-	do("replay", "--policy", policy(`permit (`)).want(t, 1).says(t, "other.cedar")
-	do("replay", "--policy", policy(`permit (principal, action, resource) when { context.payload.price == 1 };`)).want(t, 1).says(t, "price", "account, amount")
+	do("replay", "--policy", failing).want(t, 0).wantStdout(t, "warning: huge cannot be evaluated: ")
+	do("replay", "--policy", policy(`permit (`)).want(t, 1).wantStderr(t, "other.cedar")
+	do("replay", "--policy", policy(`permit (principal, action, resource) when { context.payload.price == 1 };`)).want(t, 1).wantStderr(t, "price", "account, amount")
 }
 
 // replay shows the state before the damage, and reports the damage. A replay that stops earlier
 // succeeds.
-func TestPastOfDamagedLog(t *testing.T) {
+func TestReplayOfDamagedLog(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
-	flip(t, theBlock(t, dir), "policy-changed")
-	r := effectd(t, "replay", "--json", "--data", dir).want(t, 4).says(t, "ledger_untrusted", "effectd verify")
-	whole := object[wire.Replay](t, r)
+	flipBit(t, logBlock(t, dir), "policy-changed")
+	r := effectd(t, "replay", "--json", "--data", dir).want(t, 4).wantStderr(t, "ledger_untrusted", "effectd verify")
+	whole := decodeJSON[wire.Replay](t, r)
 	if whole.Damage == nil || whole.Damage.Seq != whole.Position.Seq+1 || len(whole.Users) != 5 || whole.Policy.Revision != 0 {
 		t.Errorf("%s", r.out)
 	}
-	before := object[wire.Replay](t, effectd(t, "replay", "--json", "--until", whole.Position.String(), "--data", dir).want(t, 0))
+	before := decodeJSON[wire.Replay](t, effectd(t, "replay", "--json", "--until", whole.Position.String(), "--data", dir).want(t, 0))
 	if before.Damage != nil || before.Digest != whole.Digest || before.Position == (events.Position{}) {
 		t.Errorf("%+v", before)
 	}
@@ -150,7 +150,7 @@ func TestDamagedProjection(t *testing.T) {
 	if err := os.CopyFS(whole, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	wrong := rich(t, dir, "b")
+	wrong := corruptProjection(t, dir, "b")
 	effectd(t, "diff", "--projection", "--data", whole).want(t, 0)
 	effectd(t, "doctor", "--bisect", "--data", whole).want(t, 0)
 	if r := effectd(t, "diff", "--projection", "--data", dir).want(t, 1); !strings.Contains(r.out, "main/b") || strings.Contains(r.out, "main/a") {
@@ -169,7 +169,7 @@ func TestDamagedProjection(t *testing.T) {
 
 // corruptProjection rebuilds a stopped node's projection with one task's budget doubled, and
 // returns the entry that opened the task.
-func rich(t *testing.T, dir string, task events.TaskID) (seq uint64) {
+func corruptProjection(t *testing.T, dir string, task events.TaskID) (seq uint64) {
 	t.Helper()
 	log, closeLog, err := embedded.OpenLog(t.Context(), embedded.Options{Data: dir})
 	if err != nil {

@@ -16,9 +16,9 @@ func TestRequire(t *testing.T) {
 	withCharge(t, dir)
 	writeTo(t, dir, "operations/note.yaml", plainNote)
 	serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	ops := map[events.OperationName]wire.Operation{}
-	for _, o := range object[wire.List[wire.Operation]](t, do("operation", "list", "--json").want(t, 0)).Items {
+	for _, o := range decodeJSON[wire.List[wire.Operation]](t, do("operation", "list", "--json").want(t, 0)).Items {
 		ops[o.Name] = o
 	}
 	for _, g := range events.Guarantees() {
@@ -33,7 +33,7 @@ func TestRequire(t *testing.T) {
 		t.Error(r.out)
 	}
 
-	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--require", "quest").want(t, 1).says(t, "want one of", "query")
+	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--require", "quest").want(t, 1).wantStderr(t, "want one of", "query")
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--require", "query").want(t, 0)
 	do("task", "open", "part", "--parent", "shop", "--as", "producer", "-b", "usd_cents=100").want(t, 0)
 	if r := do("task", "get", "shop").want(t, 0); !inOrder(r.out, "requires", "query") {
@@ -42,9 +42,9 @@ func TestRequire(t *testing.T) {
 	if r := do("task", "tree").want(t, 0); !strings.Contains(r.out, "shop (requires query)") {
 		t.Error(r.out)
 	}
-	do("submit", "-t", "part", "-o", "note", `{"text":"x"}`).want(t, 1).says(t, "unsupported", "note v1 does not guarantee query (required by task shop)")
-	do("submit", "-t", "part", "-o", "charge", "--require", "preview", "--require", "audit", `{"account":"a","amount":5}`).want(t, 1).says(t, "audit, preview")
-	e := object[wire.Effect](t, do("prepare", "-t", "part", "-o", "charge", "--require", "finite_cost", "--json", `{"account":"a","amount":5}`).want(t, 0))
+	do("submit", "-t", "part", "-o", "note", `{"text":"x"}`).want(t, 1).wantStderr(t, "unsupported", "note v1 does not guarantee query (required by task shop)")
+	do("submit", "-t", "part", "-o", "charge", "--require", "preview", "--require", "audit", `{"account":"a","amount":5}`).want(t, 1).wantStderr(t, "audit, preview")
+	e := decodeJSON[wire.Effect](t, do("prepare", "-t", "part", "-o", "charge", "--require", "finite_cost", "--json", `{"account":"a","amount":5}`).want(t, 0))
 	if len(e.Require) != 2 {
 		t.Errorf("%v", e.Require)
 	}
@@ -56,7 +56,7 @@ func TestRequire(t *testing.T) {
 	writeTo(t, dir, "policy.cedar", `permit (principal, action, resource) when { context.supports.contains("query") };`)
 	do("policy", "apply").want(t, 0)
 	do("task", "open", "free", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
-	do("submit", "-t", "free", "-o", "note", `{"text":"x"}`).want(t, 1).says(t, "policy_denied")
+	do("submit", "-t", "free", "-o", "note", `{"text":"x"}`).want(t, 1).wantStderr(t, "policy_denied")
 	do("submit", "-t", "free", "-o", "charge", `{"account":"a","amount":5}`).want(t, 0)
 	do("verify").want(t, 0)
 }

@@ -28,7 +28,7 @@ outcomes:
 
 // scriptedLedger serves a ledger with the task "shop" and the operation "charge", whose service
 // responds with the given statuses in order. keys receives the idempotency key of each request.
-func scriptedLedger(t *testing.T, contract string, statuses ...int) (do func(...string) ran, keys <-chan string) {
+func scriptedLedger(t *testing.T, contract string, statuses ...int) (do func(...string) cmdResult, keys <-chan string) {
 	t.Helper()
 	received := make(chan string, 2*len(statuses))
 	var requests atomic.Int64
@@ -47,7 +47,7 @@ func scriptedLedger(t *testing.T, contract string, statuses ...int) (do func(...
 	dir := ledgerDir(t)
 	writeTo(t, dir, "operations/charge.yaml", strings.ReplaceAll(contract, "URL", service.URL))
 	serve(t, dir)
-	do = func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do = func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
 	return do, received
 }
@@ -61,18 +61,18 @@ func TestSubmitRetry(t *testing.T) {
 	t.Parallel()
 	do, keys := scriptedLedger(t, retriedCharge, 429, 429, 200)
 	for _, args := range [][]string{submitStep(), submitStep(), submitStep("--retry")} {
-		r := do(args...).want(t, 1).prints(t, "no_effect", "retryable").says(t, "--retry --run-id r --causal-id c\n")
+		r := do(args...).want(t, 1).wantStdout(t, "no_effect", "retryable").wantStderr(t, "--retry --run-id r --causal-id c\n")
 		if strings.Contains(r.err, "new --causal-id") {
 			t.Errorf("the hint suggests a new step: %s", r.err)
 		}
 	}
-	third := object[wire.Effect](t, do(submitStep("--retry", "--json")...).want(t, 0))
+	third := decodeJSON[wire.Effect](t, do(submitStep("--retry", "--json")...).want(t, 0))
 	if third.RetryNumber != 3 || third.CausalID != "c#3" || third.Repeat || string(third.Result) != `{"request":3}` {
 		t.Errorf("third attempt: %+v", third)
 	}
-	do(submitStep("--retry")...).want(t, 0).prints(t, string(third.EffectID), "retry number", `{"request":3}`, "repeat")
-	first := do("get", "--run-id", "r", "--causal-id", "c").want(t, 0).prints(t, "latest attempt", string(third.EffectID))
-	if first.says(t, "effectd get "+string(third.EffectID)); strings.Contains(first.err, "--retry") {
+	do(submitStep("--retry")...).want(t, 0).wantStdout(t, string(third.EffectID), "retry number", `{"request":3}`, "repeat")
+	first := do("get", "--run-id", "r", "--causal-id", "c").want(t, 0).wantStdout(t, "latest attempt", string(third.EffectID))
+	if first.wantStderr(t, "effectd get "+string(third.EffectID)); strings.Contains(first.err, "--retry") {
 		t.Errorf("the hint suggests retrying a step that succeeded: %s", first.err)
 	}
 	if a, b, c := <-keys, <-keys, <-keys; a != b || b != c {
@@ -80,8 +80,8 @@ func TestSubmitRetry(t *testing.T) {
 	}
 	do("verify").want(t, 0)
 
-	do(submitStep("--retry", "--queue")...).want(t, 2).says(t, "--queue")
-	do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "{}").want(t, 2).says(t, "--causal-id")
+	do(submitStep("--retry", "--queue")...).want(t, 2).wantStderr(t, "--queue")
+	do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "{}").want(t, 2).wantStderr(t, "--causal-id")
 }
 
 func TestHintsAfterAnAttempt(t *testing.T) {
@@ -103,23 +103,23 @@ func TestHintsAfterAnAttempt(t *testing.T) {
 }
 
 // The hint for an unknown effect lists exactly the methods that its contract declares.
-func TestHintNamesResubmission(t *testing.T) {
+func TestHintListsDeclaredMethods(t *testing.T) {
 	t.Parallel()
 	const method = "--method resubmit_same_key"
 	do, _ := scriptedLedger(t, retriedCharge+"reconcile: {resubmit_same_key: true}\n", 500, 200)
 	step := []string{"--run-id", "r", "--causal-id", "c"}
-	if r := do(submitStep()...).want(t, 3).says(t, method); strings.Contains(r.err, "query the service") {
+	if r := do(submitStep()...).want(t, 3).wantStderr(t, method); strings.Contains(r.err, "query the service") {
 		t.Errorf("the hint suggests a query that the contract lacks: %s", r.err)
 	}
 	for _, command := range []string{"get", "history", "reconcile"} {
-		do(append([]string{command}, step...)...).says(t, method)
+		do(append([]string{command}, step...)...).wantStderr(t, method)
 	}
-	do("list").says(t, method)
-	do("reconcile", "--all").says(t, method)
+	do("list").wantStderr(t, method)
+	do("reconcile", "--all").wantStderr(t, method)
 	do(append([]string{"reconcile", "--method", "resubmit_same_key"}, step...)...).want(t, 0)
 
 	do, _ = scriptedLedger(t, retriedCharge, 500)
-	if r := do(submitStep()...).want(t, 3).says(t, "effectd settle"); strings.Contains(r.err, "effectd reconcile") {
+	if r := do(submitStep()...).want(t, 3).wantStderr(t, "effectd settle"); strings.Contains(r.err, "effectd reconcile") {
 		t.Errorf("the hint suggests a method that the contract lacks: %s", r.err)
 	}
 }
@@ -127,20 +127,20 @@ func TestHintNamesResubmission(t *testing.T) {
 func TestResponse(t *testing.T) {
 	t.Parallel()
 	do, _ := scriptedLedger(t, retriedCharge, 400)
-	id := string(object[wire.Effect](t, do(submitStep("--json")...).want(t, 1)).EffectID)
-	do("get", id).want(t, 0).says(t, "effectd response "+id)
-	var r ran
+	id := string(decodeJSON[wire.Effect](t, do(submitStep("--json")...).want(t, 1)).EffectID)
+	do("get", id).want(t, 0).wantStderr(t, "effectd response "+id)
+	var r cmdResult
 	eventually(t, "the response is stored", func() bool { // storing it never delays the outcome
 		r = do("response", "--json", id)
 		return !strings.Contains(r.out, string(wire.NoResponse))
 	})
-	if kept := object[wire.Response](t, r.want(t, 0)); kept.Status != 400 || kept.Body != `{"request":1}` || kept.Truncated {
+	if kept := decodeJSON[wire.Response](t, r.want(t, 0)); kept.Status != 400 || kept.Body != `{"request":1}` || kept.Truncated {
 		t.Errorf("%+v", kept)
 	}
-	do("response", "--run-id", "r", "--causal-id", "c").want(t, 0).prints(t, "400", "application/json", "\n\n{\"request\":1}\n")
+	do("response", "--run-id", "r", "--causal-id", "c").want(t, 0).wantStdout(t, "400", "application/json", "\n\n{\"request\":1}\n")
 	do("response", id, "--as", "producer").want(t, 1)
 	do("payload", "shred", id).want(t, 0)
-	do("response", id).want(t, 1).says(t, "no_response", "response_keep")
+	do("response", id).want(t, 1).wantStderr(t, "no_response", "response_keep")
 }
 
 // Commands that load operation files show their warnings.
@@ -151,12 +151,12 @@ func TestOperationWarnings(t *testing.T) {
 		`url: "http://127.0.0.1:1/", headers: {Content-Type: text/plain}, body: payload`, 1))
 	const warning = "charge.yaml:7:"
 	for _, command := range [][]string{{"policy", "check"}, {"doctor"}} {
-		effectd(t, append(command, "--data", dir)...).want(t, 0).prints(t, warning, "encoding")
+		effectd(t, append(command, "--data", dir)...).want(t, 0).wantStdout(t, warning, "encoding")
 	}
-	effectd(t, "policy", "apply", "--data", dir).want(t, 0).says(t, warning)
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, warning)
 	node := serve(t, dir)
-	effectd(t, "policy", "apply", "--data", dir).want(t, 0).says(t, warning)
-	if end(t, node); !strings.Contains(node.errs.String(), warning) {
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, warning)
+	if stopNode(t, node); !strings.Contains(node.errs.String(), warning) {
 		t.Errorf("the node's log lacks the warning:\n%s", node.errs)
 	}
 }
@@ -166,7 +166,7 @@ func TestHintAfterFinalNoEffect(t *testing.T) {
 	t.Parallel()
 	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, ", retry: true", "", 1), 429)
 	for _, args := range [][]string{submitStep(), submitStep("--retry")} {
-		if r := do(args...).want(t, 1).says(t, "new --causal-id"); strings.Contains(r.err, "--retry") {
+		if r := do(args...).want(t, 1).wantStderr(t, "new --causal-id"); strings.Contains(r.err, "--retry") {
 			t.Errorf("the hint suggests a retry that would change nothing: %s", r.err)
 		}
 	}

@@ -26,7 +26,7 @@ func TestToACluster(t *testing.T) {
 	}
 	dir := t.TempDir()
 	data := filepath.Join(dir, "effectd-data")
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", data)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", data)...) }
 	do("init").want(t, 0)
 	edit(t, filepath.Join(data, "effectd.yaml"), func(text string) string { return text + noFailover })
 	service := withCharge(t, data)
@@ -34,7 +34,7 @@ func TestToACluster(t *testing.T) {
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	paid := func(causal string) wire.Effect {
 		t.Helper()
-		return object[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal, "--wait", "terminal", "--timeout", "20s",
+		return decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal, "--wait", "terminal", "--timeout", "20s",
 			`{"account":"alice","amount":10}`).want(t, 0))
 	}
 	before := paid("1")

@@ -26,7 +26,7 @@ type runbookCluster struct {
 	*testing.T
 	dir, data string
 	blocks    []block
-	servers   [3]*served
+	servers   [3]*backgroundCmd
 	url       string
 }
 
@@ -79,7 +79,7 @@ func (c *runbookCluster) flags() []string {
 	return []string{"--nats", c.url, "--nkey", filepath.Join(c.data, "keys", "ledger.nk")}
 }
 
-func (c *runbookCluster) do(args ...string) ran {
+func (c *runbookCluster) do(args ...string) cmdResult {
 	c.Helper()
 	return effectd(c.T, append(args, "--data", c.data)...)
 }
@@ -91,7 +91,7 @@ func (c *runbookCluster) submit(operation, causal, payload string) (e wire.Effec
 	eventually(c.T, "the effect settles", func() bool {
 		r := c.do("submit", "--json", "-t", "shop", "-o", operation, "--run-id", "r", "--causal-id", causal, "--wait", "terminal", payload)
 		if r.code == 0 {
-			e = object[wire.Effect](c.T, r)
+			e = decodeJSON[wire.Effect](c.T, r)
 		}
 		return e.Outcome == events.OutcomeSucceeded
 	})
@@ -203,7 +203,7 @@ func TestRestoreToCluster(t *testing.T) {
 				c.do("ledger", "confirm-place", "--allow", "hush").want(t, 0)
 				awaitLeader(t, "--data", c.data)
 			}
-			if s := object[wire.UsageReply](t, c.do("ledger", "usage", "--json").want(t, 0)); s.Payloads.Count != 3 {
+			if s := decodeJSON[wire.UsageReply](t, c.do("ledger", "usage", "--json").want(t, 0)); s.Payloads.Count != 3 {
 				t.Errorf("payloads: %+v", s.Payloads)
 			}
 			if loss == "stores" {
@@ -221,7 +221,7 @@ func TestRecoverToServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	writeTo(t, dir, "effectd.yaml", singleReplica)
 	export := filepath.Join(t.TempDir(), "log.jsonl")
 	do("export", "--out", export).want(t, 0)
@@ -231,14 +231,14 @@ func TestRecoverToServer(t *testing.T) {
 	}
 	_, url := startNATS(t, do("nats-config", "--store", t.TempDir()).want(t, 0).out)
 	server := []string{"--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk")}
-	restore := func(args ...string) ran {
+	restore := func(args ...string) cmdResult {
 		t.Helper()
 		return do(append(append([]string{"recover"}, server...), args...)...)
 	}
 
 	first, _, _ := strings.Cut(string(whole), "\n")
-	restore("--export", writeFile(t, "short", first+"\n")).want(t, 4).says(t, "nothing was changed", "--accept-loss")
-	if r := restore("--accept-loss").want(t, 4).says(t, "is missing", "add --export"); strings.Contains(r.err, "--accept-loss") {
+	restore("--export", writeFile(t, "short", first+"\n")).want(t, 4).wantStderr(t, "nothing was changed", "--accept-loss")
+	if r := restore("--accept-loss").want(t, 4).wantStderr(t, "is missing", "add --export"); strings.Contains(r.err, "--accept-loss") {
 		t.Error(r.err)
 	}
 	restore("--export", export).want(t, 0)
@@ -255,7 +255,7 @@ func TestAccountLimits(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
 	writeTo(t, dir, "effectd.yaml", singleReplica)
 	limited := func(limits string) string {
@@ -263,7 +263,7 @@ func TestAccountLimits(t *testing.T) {
 		return url
 	}
 	do("init", "--nats", limited("max_file: 3GB, max_streams: 4, max_ack_pending: 100")).want(t, 1).
-		says(t, "max_file", "max_streams is 4, and the ledger needs 7", "max_ack_pending is 100, and the ledger needs 1024")
+		wantStderr(t, "max_file", "max_streams is 4, and the ledger needs 7", "max_ack_pending is 100, and the ledger needs 1024")
 	url := limited("max_file: 4GB, max_streams: 7, max_ack_pending: 1024")
 	do("init", "--nats", url).want(t, 0)
 	do("doctor", "--nats", url).want(t, 0)
@@ -292,7 +292,7 @@ func TestOldestServer(t *testing.T) {
 				}
 			}))
 			t.Cleanup(receiver.Close)
-			do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+			do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 			url := "nats://127.0.0.1:" + strconv.Itoa(porttest.Free(t))
 			monitoring := "http://127.0.0.1:" + strconv.Itoa(porttest.Free(t))
 			do("init", "--nats", url).want(t, 1)
@@ -308,7 +308,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 @id("looked-at") forbid (principal, action == Action::"commit", resource);`
 			})
 			node := serve(t, dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk"))
-			status := func() wire.Status { return object[wire.Status](t, do("ledger", "status", "--json")) }
+			status := func() wire.Status { return decodeJSON[wire.Status](t, do("ledger", "status", "--json")) }
 			fed := func() bool { s := status(); return s.Feed.Behind == 0 && s.Feed.Reason == "" }
 			eventually(t, "the feed has caught up", fed)
 			do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
@@ -323,9 +323,9 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			})
 			do("submit", "--queue", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", `{"account":"alice","amount":5}`).want(t, 0)
 			eventually(t, "the approver is notified", notified.Load)
-			id := string(object[wire.Effect](t, do("get", "--json", "--run-id", "r", "--causal-id", "c").want(t, 0)).EffectID)
+			id := string(decodeJSON[wire.Effect](t, do("get", "--json", "--run-id", "r", "--causal-id", "c").want(t, 0)).EffectID)
 			do("approve", "--yes", id).want(t, 0)
-			if e := object[wire.Effect](t, do("get", "--json", id, "--wait", "terminal").want(t, 0)); e.Outcome != events.OutcomeSucceeded {
+			if e := decodeJSON[wire.Effect](t, do("get", "--json", id, "--wait", "terminal").want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 				t.Errorf("%+v", e)
 			}
 			eventually(t, "the feed has every event", fed)

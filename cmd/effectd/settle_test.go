@@ -16,12 +16,12 @@ func TestSettleAndRuns(t *testing.T) {
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer").want(t, 0)
 	lose := func(id string) wire.Effect {
 		t.Helper()
 		service.LoseNext()
-		return object[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal",
+		return decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal",
 			`{"account":"alice","amount":500}`).want(t, 3))
 	}
 	first, second := lose("1"), lose("2")
@@ -30,15 +30,15 @@ func TestSettleAndRuns(t *testing.T) {
 		return append([]string{"settle", string(id), "--data", dir, "--outcome", outcome}, known...)
 	}
 
-	do("run", "finish", "r", "succeeded").want(t, 1).says(t, "run_unresolved", "effectd list")
+	do("run", "finish", "r", "succeeded").want(t, 1).wantStderr(t, "run_unresolved", "effectd list")
 	do("acknowledge", string(first.EffectID), "--reason", "small").want(t, 0)
-	if x := object[wire.Effect](t, do("get", "--json", string(first.EffectID)).want(t, 3)); x.State != wire.StateUnknown || x.Acknowledged == nil {
+	if x := decodeJSON[wire.Effect](t, do("get", "--json", string(first.EffectID)).want(t, 3)); x.State != wire.StateUnknown || x.Acknowledged == nil {
 		t.Fatalf("%+v", x)
 	}
 	// A no_effect settlement is signed, and only after confirmation.
-	effectdWith(t, "no\n", settle(first.EffectID, "no_effect")...).want(t, 1).says(t, "had no effect", "frees", "the bank's statement", "Sign this?", "nothing was signed")
+	effectdWith(t, "no\n", settle(first.EffectID, "no_effect")...).want(t, 1).wantStderr(t, "had no effect", "frees", "the bank's statement", "Sign this?", "nothing was signed")
 	effectdWith(t, "yes\n", settle(first.EffectID, "no_effect")...).want(t, 0)
-	if x := object[wire.Effect](t, effectd(t, append(settle(second.EffectID, "succeeded"), "--json")...).want(t, 0)); x.Outcome != events.OutcomeSucceeded ||
+	if x := decodeJSON[wire.Effect](t, effectd(t, append(settle(second.EffectID, "succeeded"), "--json")...).want(t, 0)); x.Outcome != events.OutcomeSucceeded ||
 		x.Reason != events.ReasonOperatorEstablished || x.Evidence.Reference != "2026-03/17" {
 		t.Fatalf("%+v", x)
 	}
@@ -47,7 +47,7 @@ func TestSettleAndRuns(t *testing.T) {
 			t.Errorf("%s: %s", show, r.out)
 		}
 	}
-	effectd(t, append(settle(second.EffectID, "failed"), "--json")...).want(t, 1).says(t, "illegal_transition")
+	effectd(t, append(settle(second.EffectID, "failed"), "--json")...).want(t, 1).wantStderr(t, "illegal_transition")
 	effectd(t, append(settle(second.EffectID, "perhaps"), "--json")...).want(t, 2)
 
 	// An evidence document may have extra members. Other outcomes are signed with --sign.
@@ -57,25 +57,25 @@ func TestSettleAndRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	partial := []string{"settle", string(third.EffectID), "--data", dir, "--outcome", "partial", "--sign", "--evidence", "@" + file}
-	effectdWith(t, "no\n", partial...).want(t, 1).says(t, "partially succeeded", "charges", "usd_cents 500", `said ["half","of it"]`, "Sign this?")
-	x := object[wire.Effect](t, effectd(t, append(partial, "--yes", "--json")...).want(t, 0))
+	effectdWith(t, "no\n", partial...).want(t, 1).wantStderr(t, "partially succeeded", "charges", "usd_cents 500", `said ["half","of it"]`, "Sign this?")
+	x := decodeJSON[wire.Effect](t, effectd(t, append(partial, "--yes", "--json")...).want(t, 0))
 	if x.Outcome != events.OutcomePartial || string(x.Evidence.Named) != `{"reference":"ticket 12","said":["half","of it"],"source":"a call","who":"Anna"}` {
 		t.Fatalf("%+v", x)
 	}
 	if r := effectd(t, append(partial, "--source", "me")...).want(t, 2); !strings.Contains(r.err, "--evidence") {
 		t.Error(r.err)
 	}
-	effectdWith(t, `{"a":1,"a":2}`, "settle", string(third.EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).says(t, "invalid_payload", "evidence")
-	effectdWith(t, `{"said":"trust me"}`, "settle", string(lose("4").EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).says(t, "invalid_request", "evidence")
+	effectdWith(t, `{"a":1,"a":2}`, "settle", string(third.EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).wantStderr(t, "invalid_payload", "evidence")
+	effectdWith(t, `{"said":"trust me"}`, "settle", string(lose("4").EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).wantStderr(t, "invalid_request", "evidence")
 	effectd(t, "settle", "--run-id", "r", "--causal-id", "4", "--data", dir, "--outcome", "failed", "--source", "the books", "--reference", "4").want(t, 0)
 
 	if r := do("run", "finish", "r", "succeeded").want(t, 0); !inOrder(r.out, "outcome", "succeeded", "settled", "4") {
 		t.Error(r.out)
 	}
-	do("run", "cancel", "r").want(t, 1).says(t, "run_finished")
+	do("run", "cancel", "r").want(t, 1).wantStderr(t, "run_finished")
 	do("submit", "-t", "shop", "-o", "charge", "--run-id", "s", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 0)
 	do("run", "cancel", "s", "--reason", "enough").want(t, 0)
-	do("submit", "-t", "shop", "-o", "charge", "--run-id", "s", "--causal-id", "2", `{"account":"alice","amount":1}`).want(t, 1).says(t, "run_cancelled")
+	do("submit", "-t", "shop", "-o", "charge", "--run-id", "s", "--causal-id", "2", `{"account":"alice","amount":1}`).want(t, 1).wantStderr(t, "run_cancelled")
 	do("verify").want(t, 0)
 }
 
@@ -86,20 +86,20 @@ func TestLongEvidence(t *testing.T) {
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer").want(t, 0)
 	service.LoseNext()
 	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", `{"account":"alice","amount":500}`).want(t, 3)
-	settle := func(size int) ran {
+	settle := func(size int) cmdResult {
 		text := `{"source":"a call","reference":"ticket 12","who":"Anna","said":""}`
 		text = strings.Replace(text, `"said":"`, `"said":"`+strings.Repeat("x", size-len(text)), 1)
 		return do("settle", "--run-id", "r", "--causal-id", "1", "--outcome", "failed", "--evidence", text)
 	}
-	settle(8193).want(t, 1).says(t, "record_too_large", "8193", "8192")
+	settle(8193).want(t, 1).wantStderr(t, "record_too_large", "8193", "8192")
 	settle(8192).want(t, 0)
 	do("verify").want(t, 0)
 	for _, who := range []string{"producer", "operator", "auditor"} {
-		do("run", "get", "r", "--as", who).want(t, 0).prints(t, "failed: 1")
+		do("run", "get", "r", "--as", who).want(t, 0).wantStdout(t, "failed: 1")
 	}
-	do("run", "get", "none", "--as", "operator").want(t, 1).says(t, "unknown_run")
+	do("run", "get", "none", "--as", "operator").want(t, 1).wantStderr(t, "unknown_run")
 }

@@ -24,7 +24,7 @@ func TestEveryCausalIDFlagHasStepAlias(t *testing.T) {
 			if !slices.Contains(flag.Aliases, "step") {
 				t.Errorf("%s does not accept --step", command.Path())
 			}
-			effectd(t, append(strings.Fields(command.Path()), "--help")...).want(t, 0).prints(t, "--step")
+			effectd(t, append(strings.Fields(command.Path()), "--help")...).want(t, 0).wantStdout(t, "--step")
 		}
 	}
 	if found == 0 {
@@ -39,15 +39,15 @@ func TestStepAndCausalIDReferToSameEffect(t *testing.T) {
 	t.Parallel()
 	dir := exampleDir(t)
 	serve(t, dir)
-	do := func(args ...string) ran {
+	do := func(args ...string) cmdResult {
 		t.Helper()
 		return effectd(t, append(args, "--json", "--data", dir)...).want(t, 0)
 	}
 	do("task", "open", "press", "-b", "notes=3", "--holder", "main/producer")
 	submit := []string{"submit", "-t", "press", "-o", "note", `{"name":"a","text":"b"}`, "--run-id", "r"}
-	first := object[wire.Effect](t, do(append(submit, "--step", "c")...))
+	first := decodeJSON[wire.Effect](t, do(append(submit, "--step", "c")...))
 	for _, args := range [][]string{append(submit, "--causal-id", "c"), {"get", "--run-id", "r", "--step=c"}} {
-		if got := object[wire.Effect](t, do(args...)); got.EffectID != first.EffectID || got.CausalID != "c" {
+		if got := decodeJSON[wire.Effect](t, do(args...)); got.EffectID != first.EffectID || got.CausalID != "c" {
 			t.Errorf("%v: got effect %s with step %s, want %s with step c", args, got.EffectID, got.CausalID, first.EffectID)
 		}
 	}

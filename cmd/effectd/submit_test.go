@@ -13,16 +13,16 @@ import (
 
 // submit reports immediately that an effect is waiting for approval. If the effect did not happen,
 // it explains how to retry.
-func TestSubmitSaysWhatToDo(t *testing.T) {
+func TestSubmitPrintsNextStep(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)
 	writeTo(t, dir, "policy.cedar", `permit (principal, action, resource); forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };`)
 	serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer").want(t, 0)
 	submit := func(id, payload string) []string {
-		return []string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal", "--timeout", longest.String(), "--data", dir, payload}
+		return []string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal", "--timeout", waitTimeout.String(), "--data", dir, payload}
 	}
 
 	asks := invocation{}.background(t, strings.NewReader(""), discardCloser{io.Discard}, submit("large", `{"account":"alice","amount":1500}`)...)
@@ -39,7 +39,7 @@ func TestSubmitSaysWhatToDo(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "secrets", payments.Token)); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, submit("small", `{"account":"alice","amount":15}`)...).want(t, 1).prints(t, "no_effect").says(t, "did not happen", "--retry --run-id r --causal-id small")
+	effectd(t, submit("small", `{"account":"alice","amount":15}`)...).want(t, 1).wantStdout(t, "no_effect").wantStderr(t, "did not happen", "--retry --run-id r --causal-id small")
 }
 
 type discardCloser struct{ io.Writer }

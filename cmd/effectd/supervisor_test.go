@@ -25,9 +25,9 @@ import (
 )
 
 // A notifySocket receives a service's sd_notify messages, as systemd does.
-type notifications struct{ socket *net.UnixConn }
+type notifySocket struct{ socket *net.UnixConn }
 
-func notified(t *testing.T) (notifications, string) {
+func newNotifySocket(t *testing.T) (notifySocket, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "notify")
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -35,13 +35,13 @@ func notified(t *testing.T) (notifications, string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { socket.Close() })
-	return notifications{socket}, path
+	return notifySocket{socket}, path
 }
 
 // next waits for a message with this line, and returns it.
-func (n notifications) next(t *testing.T, line string) string {
+func (n notifySocket) next(t *testing.T, line string) string {
 	t.Helper()
-	if err := n.socket.SetReadDeadline(time.Now().Add(longest)); err != nil {
+	if err := n.socket.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	for buffer := make([]byte, 4096); ; {
@@ -56,20 +56,20 @@ func (n notifications) next(t *testing.T, line string) string {
 }
 
 // A blockingService is a payment service that delays all responses until open is closed.
-type till struct {
+type blockingService struct {
 	*httptest.Server
-	open  chan struct{}
-	asked chan string // receives the idempotency key of each request
+	open chan struct{}
+	keys chan string // receives the idempotency key of each request
 }
 
-func newTill(t *testing.T, token string) *till {
-	s := &till{open: make(chan struct{}), asked: make(chan string, 100)}
+func newBlockingService(t *testing.T, token string) *blockingService {
+	s := &blockingService{open: make(chan struct{}), keys: make(chan string, 100)}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer "+token {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
-		s.asked <- r.Header.Get("Idempotency-Key")
+		s.keys <- r.Header.Get("Idempotency-Key")
 		<-s.open
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusCreated)
@@ -82,14 +82,14 @@ func newTill(t *testing.T, token string) *till {
 // The node notifies the service manager of readiness, liveness and shutdown. A shutdown under load
 // finishes the sends in flight, so nothing is lost or sent twice. The service's token comes from a
 // systemd credential.
-func TestStoppedAtWork(t *testing.T) {
+func TestGracefulShutdownUnderLoad(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir, credentials := ledgerDir(t), t.TempDir()
-	service := newTill(t, "a credential")
+	service := newBlockingService(t, "a credential")
 	writeTo(t, dir, "operations/charge.yaml", payments.Contract(service.URL))
 	writeTo(t, credentials, payments.Token, "a credential\n")
-	manager, socket := notified(t)
+	manager, socket := newNotifySocket(t)
 	serving := func() *exec.Cmd {
 		cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 		cmd.Env = append(os.Environ(), "CREDENTIALS_DIRECTORY="+credentials, "NOTIFY_SOCKET="+socket, "WATCHDOG_USEC=400000")
@@ -100,17 +100,17 @@ func TestStoppedAtWork(t *testing.T) {
 		t.Errorf("%q, and on standard output %q", said, node.first)
 	}
 	manager.next(t, "WATCHDOG=1")
-	effectd(t, "doctor", "--data", dir).prints(t, payments.Token+" of charge: provided as a systemd credential")
+	effectd(t, "doctor", "--data", dir).wantStdout(t, payments.Token+" of charge: provided as a systemd credential")
 
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
-	charge := func(n int, more ...string) ran {
+	charge := func(n int, more ...string) cmdResult {
 		return effectd(t, append([]string{"submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", fmt.Sprint(n), "--data", dir, `{"account":"a","amount":1}`}, more...)...)
 	}
 	const sent, late = 5, 10
 	keys := map[string]int{}
 	for n := range sent {
 		charge(n).want(t, 0)
-		keys[<-service.asked]++
+		keys[<-service.keys]++
 	}
 	var asking sync.WaitGroup
 	for n := range late {
@@ -128,16 +128,16 @@ func TestStoppedAtWork(t *testing.T) {
 
 	start(t, serving())
 	for n := range sent + late {
-		x := object[wire.Effect](t, charge(n, "--wait", "terminal").want(t, 0))
+		x := decodeJSON[wire.Effect](t, charge(n, "--wait", "terminal").want(t, 0))
 		if x.State != wire.StateSettled || x.Outcome != events.OutcomeSucceeded || n < sent && !x.Repeat {
 			t.Errorf("%d: %s, repeat %v", n, describeState(&x), x.Repeat)
 		}
 	}
 	for range late {
-		keys[<-service.asked]++
+		keys[<-service.keys]++
 	}
-	if len(service.asked) > 0 || len(keys) != sent+late {
-		t.Errorf("some effects were sent more than once: %v, and %d more requests", keys, len(service.asked))
+	if len(service.keys) > 0 || len(keys) != sent+late {
+		t.Errorf("some effects were sent more than once: %v, and %d more requests", keys, len(service.keys))
 	}
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }

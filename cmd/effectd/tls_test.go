@@ -19,7 +19,7 @@ func TestTLS(t *testing.T) {
 	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
 	withCharge(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(30*24*time.Hour))
 	writeTo(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	node := serve(t, dir, "--listen", "0.0.0.0:0")
@@ -32,17 +32,17 @@ func TestTLS(t *testing.T) {
 		t.Error(node.errs)
 	}
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
-	e := object[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"a","amount":1}`).want(t, 0))
+	e := decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"a","amount":1}`).want(t, 0))
 	if e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", e)
 	}
 	do("user", "add", "second", "--role", "producer").want(t, 0)
 	do("policy", "show").want(t, 0)
-	do("ledger", "status", "--tls-ca", certtest.New(t).File).want(t, 4).says(t, "certificate", "--tls-ca")
+	do("ledger", "status", "--tls-ca", certtest.New(t).File).want(t, 4).wantStderr(t, "certificate", "--tls-ca")
 	elsewhere := []string{"ledger", "status", "--nats", strings.Replace(here.NATSURL, "0.0.0.0", "127.0.0.1", 1), "--nkey", filepath.Join(dir, "keys", "operator.nk")}
-	effectd(t, elsewhere...).want(t, 4).says(t, "authority", "→ ", "--tls-ca")
+	effectd(t, elsewhere...).want(t, 4).wantStderr(t, "authority", "→ ", "--tls-ca")
 	effectd(t, append(elsewhere, "--tls-ca", ca.File)...).want(t, 0)
-	effectd(t, append(elsewhere, "--tls-ca", filepath.Join(dir, "server.key"))...).want(t, 1).says(t, "no PEM certificate found", "server.key")
+	effectd(t, append(elsewhere, "--tls-ca", filepath.Join(dir, "server.key"))...).want(t, 1).wantStderr(t, "no PEM certificate found", "server.key")
 
 	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "the certificate is for ledger.test, until ") || strings.Contains(r.out, "without TLS") {
 		t.Error(r.out)
@@ -61,14 +61,14 @@ func TestTLS(t *testing.T) {
 	ca.Issue(t, dir, "renewed.test", time.Now().Add(30*24*time.Hour))
 	do("policy", "apply").want(t, 0)
 	do("ledger", "status").want(t, 0) // the certificate has a new name
-	openUp(t, filepath.Join(dir, "server.key"))
+	makeWorldReadable(t, filepath.Join(dir, "server.key"))
 	do("doctor").want(t, 1)
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	do("verify").want(t, 0)
 	writeTo(t, dir, "server.pem", "damaged")
-	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, "tls")
+	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "tls")
 	do("verify").want(t, 0) // needs no listener
 }
 

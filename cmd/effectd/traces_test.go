@@ -69,9 +69,9 @@ func newReceiver(t *testing.T) *receiver {
 }
 
 // awaitSpans waits until a trace has spans with the given names.
-func (r *receiver) of(t *testing.T, trace string, names ...string) map[string]*otlp.Span {
+func (r *receiver) awaitSpans(t *testing.T, trace string, names ...string) map[string]*otlp.Span {
 	t.Helper()
-	for deadline := time.Now().Add(longest); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		found := map[string]*otlp.Span{}
 		r.mu.Lock()
 		for _, s := range r.spans {
@@ -152,13 +152,13 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			t.Fatal(err)
 		}
 	}
-	run := func() *served {
+	run := func() *backgroundCmd {
 		cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json")
 		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+collects.URL, "OTEL_BSP_SCHEDULE_DELAY=50")
 		return start(t, cmd)
 	}
 	node := run()
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
 
 	as := func(who string) *client.Client {
@@ -173,17 +173,17 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		t.Helper()
 		m := &nats.Msg{Subject: "effects.api.main.producer.effect.submit", Header: nats.Header{"Traceparent": {parent}, "Tracestate": {"vendor=1"}},
 			Data: fmt.Appendf(nil, `{"task_id":"shop","operation":%q,"run_id":"r","causal_id":%q,"payload":%s,"wait":"none"}`, operation, operation, payload)}
-		reply, err := as("producer").Conn().RequestMsg(m, longest)
+		reply, err := as("producer").Conn().RequestMsg(m, waitTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return object[wire.Effect](t, ran{out: string(reply.Data) + "\n"})
+		return decodeJSON[wire.Effect](t, cmdResult{out: string(reply.Data) + "\n"})
 	}
 	charge := submit("charge", `{"account":"alice"}`)
 	do("approve", "--yes", string(charge.EffectID)).want(t, 0)
 	do("get", string(charge.EffectID), "--wait", "terminal").want(t, 3)
 
-	spans := collects.of(t, trace, "effect.submit", "permit", "admit", "claim", "send", "unknown")
+	spans := collects.awaitSpans(t, trace, "effect.submit", "permit", "admit", "claim", "send", "unknown")
 	if got := hex.EncodeToString(spans["effect.submit"].ParentSpanId); got != "b7ad6b7169203331" {
 		t.Errorf("the request's parent span is %s", got)
 	}
@@ -201,7 +201,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	}
 	node = run()
 	do("reconcile", string(charge.EffectID)).want(t, 0)
-	spans = collects.of(t, trace, "reconcile", "settle")
+	spans = collects.awaitSpans(t, trace, "reconcile", "settle")
 	if got, want := <-asked, "00-"+trace+"-"+hex.EncodeToString(spans["reconcile"].SpanId)+"-01"; got != want {
 		t.Errorf("the query has the traceparent %s, want %s", got, want)
 	}
@@ -218,7 +218,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	defer func() { stop(); <-served }()
 	for n := 0; ; n++ { // retry until the executor has subscribed
 		payload := fmt.Sprintf(`{"n":%d}`, n)
-		x := object[wire.Effect](t, do("submit", "-t", "shop", "-o", "ship", "--wait", "terminal", "--json", payload))
+		x := decodeJSON[wire.Effect](t, do("submit", "-t", "shop", "-o", "ship", "--wait", "terminal", "--json", payload))
 		if x.Outcome == events.OutcomeSucceeded {
 			break
 		}
@@ -244,7 +244,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 }
 
 // An unsupported value of a variable is logged and ignored.
-func TestTracesElsewhere(t *testing.T) {
+func TestUnsupportedTraceSettingsAreIgnored(t *testing.T) {
 	t.Parallel()
 	const endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT"
 	collects := newReceiver(t)

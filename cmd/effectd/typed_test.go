@@ -10,11 +10,11 @@ import (
 )
 
 // Common spellings of help and version work, and malformed values get specific errors.
-func TestCommandsAsTyped(t *testing.T) {
+func TestMalformedFlagErrors(t *testing.T) {
 	t.Parallel()
-	effectd(t, "help").want(t, 0).prints(t, "Start here:")
-	effectd(t, "help", "task", "open").want(t, 0).prints(t, "--budget")
-	effectd(t, "--version").want(t, 0).prints(t, "effectd")
+	effectd(t, "help").want(t, 0).wantStdout(t, "Start here:")
+	effectd(t, "help", "task", "open").want(t, 0).wantStdout(t, "--budget")
+	effectd(t, "--version").want(t, 0).wantStdout(t, "effectd")
 	for typed, says := range map[string]string{
 		"list --limit 010":                    `"010" is not a valid integer`,
 		"task open t -b notes=010":            `notes: "010" is not a valid integer`,
@@ -32,7 +32,7 @@ func TestCommandsAsTyped(t *testing.T) {
 		"list —json":                          "— (U+2014) is used instead of --",
 		"watch --from 7d":                     "7d: days are not supported; write 168h",
 	} {
-		effectd(t, strings.Fields(typed)...).want(t, 2).says(t, says)
+		effectd(t, strings.Fields(typed)...).want(t, 2).wantStderr(t, says)
 	}
 	wrong := effectd(t, "list", "--json", "--colour").want(t, 2)
 	if text := wrong.out + wrong.err; !strings.HasPrefix(strings.TrimSpace(text), "{") {
@@ -42,12 +42,12 @@ func TestCommandsAsTyped(t *testing.T) {
 
 // Commands accept byte-order marks and CRLF line endings where that is safe, and otherwise report
 // the cause.
-func TestFilesAsSaved(t *testing.T) {
+func TestFileEncodings(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	serve(t, dir)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	const payload = `{"account":"alice","amount":10}`
 	save := func(text string) string {
@@ -60,7 +60,7 @@ func TestFilesAsSaved(t *testing.T) {
 	}
 	var first wire.Effect
 	for i, text := range []string{payload, "\ufeff" + payload, payload + "\r\n", "\r\n" + payload} {
-		e := object[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", save(text)).want(t, 0))
+		e := decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", save(text)).want(t, 0))
 		if i == 0 {
 			first = e
 		} else if e.EffectID != first.EffectID {
@@ -76,10 +76,10 @@ func TestFilesAsSaved(t *testing.T) {
 		t.Fatal(err)
 	}
 	do("get", string(first.EffectID), "--as", "producer").want(t, 0)
-	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", save(utf16LE(payload))).want(t, 1).says(t, "UTF-16")
-	do("submit", "-t", "shop", "-o", "charge", "{\"account\": \"alice\",\n \"amount\": ten}").want(t, 1).says(t, "a string needs double quotes at /amount (line 2, column 12)")
+	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", save(utf16LE(payload))).want(t, 1).wantStderr(t, "UTF-16")
+	do("submit", "-t", "shop", "-o", "charge", "{\"account\": \"alice\",\n \"amount\": ten}").want(t, 1).wantStderr(t, "a string needs double quotes at /amount (line 2, column 12)")
 	shown := strings.Fields(do("task", "get", "shop").want(t, 0).out[strings.Index(do("task", "get", "shop").out, "expires"):])
-	do("list", "--until", shown[1]+" "+shown[2]).want(t, 0).prints(t, string(first.EffectID))
+	do("list", "--until", shown[1]+" "+shown[2]).want(t, 0).wantStdout(t, string(first.EffectID))
 
 	export := filepath.Join(t.TempDir(), "log.jsonl")
 	do("export", "--out", export).want(t, 0)

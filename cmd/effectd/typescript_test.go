@@ -66,9 +66,9 @@ func clientCopy(t *testing.T) string {
 }
 
 // runNodeJS runs Node.js, and fails the test if it exits with an error.
-func nodeRuns(t *testing.T, dir string, env []string, args ...string) string {
+func runNodeJS(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), longest)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "node", args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
@@ -80,9 +80,9 @@ func nodeRuns(t *testing.T, dir string, env []string, args ...string) string {
 }
 
 // runNodeJSTests runs test files, and fails if any test fails or is skipped.
-func nodeTests(t *testing.T, client string, env []string, files ...string) {
+func runNodeJSTests(t *testing.T, client string, env []string, files ...string) {
 	t.Helper()
-	out := nodeRuns(t, client, env, append([]string{"--test", "--test-reporter=tap"}, files...)...)
+	out := runNodeJS(t, client, env, append([]string{"--test", "--test-reporter=tap"}, files...)...)
 	if strings.Contains(out, "# SKIP") || !strings.Contains(out, "\n# fail 0") || strings.Contains(out, "\n# pass 0") {
 		t.Errorf("not all tests were run:\n%s", out)
 	}
@@ -104,7 +104,7 @@ func TestTypeScriptVersion(t *testing.T) {
 	if err != nil || effectd(t, "schema", "--typescript").want(t, 0).out != string(declared) {
 		t.Errorf("%v: effectd schema --typescript > events/client/typescript/wire.d.ts", err)
 	}
-	effectd(t, "schema", "--typescript", "reply.effect").want(t, 2).says(t, "does not accept a schema name")
+	effectd(t, "schema", "--typescript", "reply.effect").want(t, 2).wantStderr(t, "does not accept a schema name")
 }
 
 // The TypeScript client and the documented examples pass the type checker.
@@ -114,18 +114,18 @@ func TestTypeScriptTypes(t *testing.T) {
 	client := nodeProject(t)
 	compiler := filepath.Join(filepath.Dir(client), "node_modules", "typescript", "bin", "tsc")
 	skipUnless(t, exists(compiler), "typescript in bin")
-	for i, program := range fencedAs(docPage(t, "clients.md"), "ts") {
+	for i, program := range codeBlocks(docPage(t, "clients.md"), "ts") {
 		if err := os.WriteFile(filepath.Join(client, "test", fmt.Sprintf("page%d.ts", i)), []byte(program), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	nodeRuns(t, client, nil, compiler)
+	runNodeJS(t, client, nil, compiler)
 	// They also pass in a project that sets only a target, without lib or types.
 	const plain = `{"compilerOptions": {"noEmit": true, "strict": true, "target": "es2022", "module": "nodenext", "types": []}, "files": ["test/page0.ts"]}`
 	if err := os.WriteFile(filepath.Join(client, "plain.json"), []byte(plain), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	nodeRuns(t, client, nil, compiler, "--project", "plain.json")
+	runNodeJS(t, client, nil, compiler, "--project", "plain.json")
 }
 
 // The TypeScript client passes the cases that all clients share.
@@ -139,14 +139,14 @@ func TestTypeScriptCases(t *testing.T) {
 	}
 	srv.Start()
 	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	if !srv.ReadyForConnections(longest) {
+	if !srv.ReadyForConnections(waitTimeout) {
 		t.Fatal("server not ready")
 	}
 	cases, err := filepath.Abs("../../events/client/testdata/cases/cases.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	nodeTests(t, client, []string{"EFFECTD_TEST_NATS=" + srv.ClientURL(), "EFFECTD_TEST_CASES=" + cases, fmt.Sprint("EFFECTD_TEST_NOBODY=nats://127.0.0.1:", porttest.Free(t))},
+	runNodeJSTests(t, client, []string{"EFFECTD_TEST_NATS=" + srv.ClientURL(), "EFFECTD_TEST_CASES=" + cases, fmt.Sprint("EFFECTD_TEST_NOBODY=nats://127.0.0.1:", porttest.Free(t))},
 		"test/cases.test.js", "test/client.test.js", "test/request.test.js")
 }
 
@@ -186,7 +186,7 @@ forbid (principal, action == Action::"commit", resource == Operation::"charge") 
 		t.Fatal(err)
 	}
 	serve(t, dir)
-	nodeTests(t, client, []string{"EFFECTD_TEST_DATA=" + dir}, "test/node.test.js")
+	runNodeJSTests(t, client, []string{"EFFECTD_TEST_DATA=" + dir}, "test/node.test.js")
 }
 
 // A client that opens a data directory trusts the node's certificate.
@@ -198,7 +198,7 @@ func TestTypeScriptClientWithTLS(t *testing.T) {
 	certtest.New(t).Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
 	writeTo(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	serve(t, dir)
-	out := nodeRuns(t, client, []string{"EFFECTD_TEST_DATA=" + dir}, "--input-type=module", "--eval", `
+	out := runNodeJS(t, client, []string{"EFFECTD_TEST_DATA=" + dir}, "--input-type=module", "--eval", `
 		import { open } from "@effectd/client";
 		const effectd = await open({ data: process.env.EFFECTD_TEST_DATA, user: "producer" });
 		console.log(effectd.nats.info.tls_required, (await effectd.call("ledger.status", {})).trusted);
@@ -211,7 +211,7 @@ func TestTypeScriptClientWithTLS(t *testing.T) {
 
 // A client reconnects after its user's key is rotated, and reports an error after the user is
 // removed.
-func TestTypeScriptClientWithAnotherKey(t *testing.T) {
+func TestTypeScriptClientFollowsKeyRotation(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	client := nodeProject(t)
@@ -260,7 +260,7 @@ func TestTypeScriptClientWithAnotherKey(t *testing.T) {
 }
 
 // Payments that are retried across a kill and restart of the node are sent at most once.
-func TestTypeScriptClientOutlivesTheNode(t *testing.T) {
+func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const payments = 200
@@ -268,7 +268,7 @@ func TestTypeScriptClientOutlivesTheNode(t *testing.T) {
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	address := fmt.Sprint("127.0.0.1:", porttest.Free(t))
-	begin := func() *served {
+	begin := func() *backgroundCmd {
 		return start(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", address, "--json"))
 	}
 	node := begin()
@@ -277,13 +277,13 @@ func TestTypeScriptClientOutlivesTheNode(t *testing.T) {
 	t.Cleanup(func() { <-ended })
 	go func() {
 		defer close(ended)
-		nodeTests(t, client, []string{"EFFECTD_TEST_KILLED=nats://" + address, "EFFECTD_TEST_KEY=" + filepath.Join(dir, "keys", "producer.nk"), fmt.Sprint("EFFECTD_TEST_PAYMENTS=", payments)},
+		runNodeJSTests(t, client, []string{"EFFECTD_TEST_KILLED=nats://" + address, "EFFECTD_TEST_KEY=" + filepath.Join(dir, "keys", "producer.nk"), fmt.Sprint("EFFECTD_TEST_PAYMENTS=", payments)},
 			"test/killed.test.js")
 	}()
 	for begun := time.Now(); ; time.Sleep(time.Millisecond) {
 		if n, _ := service.Charges(); n >= payments/10 {
 			break
-		} else if time.Since(begun) > longest {
+		} else if time.Since(begun) > waitTimeout {
 			t.Fatalf("%d charges", n)
 		}
 	}
@@ -292,7 +292,7 @@ func TestTypeScriptClientOutlivesTheNode(t *testing.T) {
 	begin()
 	<-ended
 
-	run := object[wire.Run](t, effectd(t, "run", "get", "killed", "--json", "--data", dir).want(t, 0))
+	run := decodeJSON[wire.Run](t, effectd(t, "run", "get", "killed", "--json", "--data", dir).want(t, 0))
 	charged, again := service.Charges()
 	done := int(run.Outcomes[events.OutcomeSucceeded])
 	if before == payments || charged == before {
@@ -317,7 +317,7 @@ func TestTypeScriptPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := strings.ReplaceAll(string(text), "/path/to/effectd/events/client/typescript", client)
-	for _, program := range fencedAs(page, "js") {
+	for _, program := range codeBlocks(page, "js") {
 		name, _, _ := strings.Cut(strings.TrimPrefix(program, "// "), "\n")
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(program), 0o600); err != nil {
 			t.Fatal(err)
@@ -326,7 +326,7 @@ func TestTypeScriptPage(t *testing.T) {
 	for _, b := range blocksOf(page) {
 		b.run(t, dir)
 	}
-	task := object[wire.Task](t, effectd(t, "task", "get", "march", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0))
+	task := decodeJSON[wire.Task](t, effectd(t, "task", "get", "march", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0))
 	if spent := task.Budgets["cents"].Spent; spent != 25000 {
 		t.Errorf("%d cents are spent", spent)
 	}

@@ -81,7 +81,7 @@ type customer struct {
 	phase atomic.Int64
 }
 
-func (c *customer) buys(ctx context.Context, l *client.Client) {
+func (c *customer) submitLoop(ctx context.Context, l *client.Client) {
 	often := time.NewTicker(20 * time.Millisecond) // stay below the ledger's record limit
 	defer often.Stop()
 	for n := 0; ctx.Err() == nil; n++ {
@@ -116,9 +116,9 @@ func (c *customer) buys(ctx context.Context, l *client.Client) {
 }
 
 // awaitProgress waits until 20 more charges are accepted.
-func (c *customer) goesOn(when string) {
+func (c *customer) awaitProgress(when string) {
 	c.Helper()
-	late := time.After(longest)
+	late := time.After(waitTimeout)
 	for range 20 {
 		select {
 		case _, isBuying := <-c.more:
@@ -168,17 +168,17 @@ func rollNodes(t *testing.T, before string) {
 		spawnProgram(t, before, args...).want(t, 0)
 	}
 	// no server exists yet; the first init only generates the keys
-	deaf, err := net.Listen("tcp", "127.0.0.1:0")
+	closing, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	go func() {
-		for conn, err := deaf.Accept(); err == nil; conn, err = deaf.Accept() {
+		for conn, err := closing.Accept(); err == nil; conn, err = closing.Accept() {
 			_ = conn.Close()
 		}
 	}()
-	_ = exec.Command(before, "init", "--data", dirs[0], "--nats", "nats://"+deaf.Addr().String()).Run()
-	_ = deaf.Close()
+	_ = exec.Command(before, "init", "--data", dirs[0], "--nats", "nats://"+closing.Addr().String()).Run()
+	_ = closing.Close()
 	config := effectd(t, "nats-config", "--data", dirs[0], "--store", t.TempDir()).want(t, 0)
 	_, url := startNATS(t, config.out)
 	for name, text := range map[string]string{"effectd.yaml": "replicas: 1\n", "operations/charge.yaml": strings.ReplaceAll(upgradedCharge, "URL", service.URL)} {
@@ -192,7 +192,7 @@ func rollNodes(t *testing.T, before string) {
 	key := filepath.Join(dirs[0], "keys", "ledger.nk")
 	old("init", "--data", dirs[0], "--nats", url)
 
-	var nodes [2]*served
+	var nodes [2]*backgroundCmd
 	run := func(i int, program string) {
 		t.Helper()
 		if nodes[i] != nil {
@@ -217,7 +217,7 @@ func rollNodes(t *testing.T, before string) {
 	run(0, before)
 	old("join", "--data", dirs[1], "--nats", url, "--nkey", key)
 	run(1, before)
-	do := func(args ...string) ran { t.Helper(); return effectd(t, append(args, "--data", dirs[0])...) }
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dirs[0])...) }
 	old("task", "open", "shop", "-b", "usd_cents=1000000", "-b", "effects=1000000", "--holder", "main/producer", "--data", dirs[0])
 
 	l, err := client.Dial(url, filepath.Join(dirs[0], "keys", "producer.nk"), "main", "producer")
@@ -226,11 +226,11 @@ func rollNodes(t *testing.T, before string) {
 	}
 	defer l.Close()
 	c := &customer{T: t, more: make(chan struct{}, 1)}
-	ctx, enough := context.WithCancel(t.Context())
-	over := make(chan struct{})
-	go func() { defer close(over); c.buys(ctx, l) }()
-	defer func() { enough(); <-over }()
-	c.goesOn("with the old version")
+	ctx, stopLoad := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() { defer close(done); c.submitLoop(ctx, l) }()
+	defer func() { stopLoad(); <-done }()
+	c.awaitProgress("with the old version")
 	for _, step := range []struct {
 		node    int
 		program string
@@ -239,19 +239,19 @@ func rollNodes(t *testing.T, before string) {
 		{0, binary(t), "with one new node again"}, {1, binary(t), "with new nodes again"}} {
 		c.phase.Add(1)
 		run(step.node, step.program)
-		c.goesOn(step.when)
+		c.awaitProgress(step.when)
 		c.phase.Add(1)
-		c.goesOn(step.when)
+		c.awaitProgress(step.when)
 	}
 	if before != binary(t) {
-		do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"a","amount":1}`).want(t, 1).says(t, "unsupported", "effectd ledger upgrade")
+		do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"a","amount":1}`).want(t, 1).wantStderr(t, "unsupported", "effectd ledger upgrade")
 	}
-	if reply := object[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.NewestLogFormat {
+	if reply := decodeJSON[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.NewestLogFormat {
 		t.Errorf("upgraded to log format %d", reply.Format)
 	}
-	c.goesOn("in the new format")
-	enough()
-	<-over
+	c.awaitProgress("in the new format")
+	stopLoad()
+	<-done
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -275,7 +275,7 @@ func rollNodes(t *testing.T, before string) {
 
 // A node keeps serving if its configuration files have a newer format, and logs a message about
 // them.
-func TestFilesOfLaterFormat(t *testing.T) {
+func TestConfigFilesInNewerFormat(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
@@ -290,7 +290,7 @@ func TestFilesOfLaterFormat(t *testing.T) {
 	}
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "--data", dir).want(t, 0)
-	effectd(t, "policy", "apply", "--data", dir).want(t, 1).says(t, "users.yaml", "newer version")
+	effectd(t, "policy", "apply", "--data", dir).want(t, 1).wantStderr(t, "users.yaml", "newer version")
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
@@ -302,5 +302,5 @@ func TestFilesOfLaterFormat(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte("format: 1\nfrobnicate: 1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).says(t, "frobnicate")
+	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "frobnicate")
 }

@@ -39,7 +39,7 @@ func TestUsage(t *testing.T) {
 		"init: key without url":  "init --nkey /dev/null",
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := effectd(t, strings.Fields(args)...).want(t, 2).says(t, "effectd: ", "→ ")
+			r := effectd(t, strings.Fields(args)...).want(t, 2).wantStderr(t, "effectd: ", "→ ")
 			if r.out != "" {
 				t.Errorf("stdout: %s", r.out)
 			}
@@ -48,7 +48,7 @@ func TestUsage(t *testing.T) {
 }
 
 // A command fails if it cannot write its output.
-func TestFullOutput(t *testing.T) {
+func TestOutputWriteErrorFailsCommand(t *testing.T) {
 	t.Parallel()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
@@ -102,7 +102,7 @@ func TestWithoutLedger(t *testing.T) {
 		if name == "doctor" { // doctor prints diagnoses instead of an error body
 			continue
 		}
-		if reply := object[wire.ErrorReply](t, r); reply.Error == nil || reply.Error.Message == "" {
+		if reply := decodeJSON[wire.ErrorReply](t, r); reply.Error == nil || reply.Error.Message == "" {
 			t.Errorf("%s: no error body", name)
 		}
 	}
@@ -116,19 +116,19 @@ func TestWithoutNode(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	for _, args := range [][]string{{"get", "x"}, {"list"}, {"watch"}, {"ledger", "status"}, {"task", "get", "x"}, {"submit", "-t", "x", "-o", "x", "{}"}} {
-		effectd(t, append(args, "--data", dir)...).want(t, 4).says(t, "effectd serve")
+		effectd(t, append(args, "--data", dir)...).want(t, 4).wantStderr(t, "effectd serve")
 	}
-	if r := object[wire.ErrorReply](t, effectd(t, "get", "x", "--data", dir, "--json").want(t, 4)); r.Error.Code != wire.LedgerUnavailable {
+	if r := decodeJSON[wire.ErrorReply](t, effectd(t, "get", "x", "--data", dir, "--json").want(t, 4)); r.Error.Code != wire.LedgerUnavailable {
 		t.Errorf("code %s", r.Error.Code)
 	}
 	effectd(t, "get", "x", "--nats", "nats://127.0.0.1:1", "--nkey", filepath.Join(dir, "keys", "operator.nk")).want(t, 4)
-	effectd(t, "submit", "-t", "x", "-o", "x", `{"a":1,"a":2}`, "--data", dir).want(t, 1).says(t, "invalid_payload", "payload")
+	effectd(t, "submit", "-t", "x", "-o", "x", `{"a":1,"a":2}`, "--data", dir).want(t, 1).wantStderr(t, "invalid_payload", "payload")
 }
 
 func TestInit(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
-	made := object[struct {
+	made := decodeJSON[struct {
 		LedgerID string   `json:"ledger_id"`
 		Data     string   `json:"data"`
 		Keys     []string `json:"keys"`
@@ -136,7 +136,7 @@ func TestInit(t *testing.T) {
 	if made.LedgerID == "" || made.Data != dir || len(made.Keys) != 5 {
 		t.Errorf("init returned %+v", made)
 	}
-	effectd(t, "init", "--data", dir).want(t, 1).says(t, "already exists")
+	effectd(t, "init", "--data", dir).want(t, 1).wantStderr(t, "already exists")
 	if r := effectd(t, "user", "list", "--data", dir).want(t, 0); strings.Count(r.out, "main/") != 5 {
 		t.Errorf("users: %s", r.out)
 	}
@@ -152,14 +152,14 @@ func TestInit(t *testing.T) {
 func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 	t.Parallel()
 	here := invocation{dir: t.TempDir()}
-	here.run(t, "init").want(t, 0).prints(t, filepath.Join(here.dir, defaultData))
+	here.run(t, "init").want(t, 0).wantStdout(t, filepath.Join(here.dir, defaultData))
 	writeTo(t, here.dir, "note.yaml", plainNote)
 	writeTo(t, here.dir, "twice.json", `{"a":1,"a":2}`)
-	here.run(t, "operation", "check", "note.yaml").prints(t, filepath.Join(here.dir, "note.yaml"))
-	here.run(t, "submit", "-t", "x", "-o", "x", "@twice.json").want(t, 1).says(t, "invalid_payload")
+	here.run(t, "operation", "check", "note.yaml").wantStdout(t, filepath.Join(here.dir, "note.yaml"))
+	here.run(t, "submit", "-t", "x", "-o", "x", "@twice.json").want(t, 1).wantStderr(t, "invalid_payload")
 
 	here.env = map[string]string{"EFFECTD_DATA": "other"}
-	here.run(t, "user", "list").want(t, 1).says(t, filepath.Join(here.dir, "other"))
+	here.run(t, "user", "list").want(t, 1).wantStderr(t, filepath.Join(here.dir, "other"))
 	here.run(t, "user", "list", "--data", defaultData).want(t, 0)
 }
 

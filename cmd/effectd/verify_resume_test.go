@@ -21,38 +21,38 @@ import (
 
 // verify skips previously verified entries, from a ledger or from a file. It detects a different or
 // damaged log, and then keeps the saved state unchanged.
-func TestVerified(t *testing.T) {
+func TestVerifyResumesFromSavedState(t *testing.T) {
 	t.Parallel()
-	dir, kept := busyLedger(t, 2), filepath.Join(t.TempDir(), "verified")
+	dir, kept := ledgerWithCharges(t, 2), filepath.Join(t.TempDir(), "verified")
 	all := linesOf(effectd(t, "export", "--data", dir).want(t, 0).out)
 	n := uint64(len(all))
 	file := func(lines ...string) string { return writeFile(t, "log.jsonl", strings.Join(lines, "")) }
 
-	if r := verified(t, 0, "--verified", kept, "--export", file(all[:4]...)); r.Before != 0 || r.Entries != 4 {
+	if r := runVerify(t, 0, "--verified", kept, "--export", file(all[:4]...)); r.Before != 0 || r.Entries != 4 {
 		t.Errorf("first run: %+v", r)
 	}
-	if r := verified(t, 0, "--verified", kept, "--data", dir, "--head", "latest"); r.Before != 4 || r.Entries != int64(n) {
+	if r := runVerify(t, 0, "--verified", kept, "--data", dir, "--head", "latest"); r.Before != 4 || r.Entries != int64(n) {
 		t.Errorf("second run: %+v", r)
 	}
 	for _, source := range [][]string{{"--data", dir}, {"--data", dir, "--head", "latest"}, {"--export", file(all...)}, {"--export", file(all[3:]...)}} {
-		if r := verified(t, 0, append(source, "--verified", kept)...); r.Before != n || r.Entries != int64(n) {
+		if r := runVerify(t, 0, append(source, "--verified", kept)...); r.Before != n || r.Entries != int64(n) {
 			t.Errorf("%s, nothing new: %+v", source, r)
 		}
 	}
 
 	past := slices.Clone(all)
 	past[2] = strings.Replace(past[2], `"writer":"`, `"writer":"x`, 1)
-	if r := verified(t, 1, "--verified", kept, "--export", file(past...)); r.First == nil || r.First.Code != audit.ChainBroken || r.First.Position.Seq != 4 {
+	if r := runVerify(t, 1, "--verified", kept, "--export", file(past...)); r.First == nil || r.First.Code != audit.ChainBroken || r.First.Position.Seq != 4 {
 		t.Errorf("altered earlier entry: %+v", r.First)
 	}
 	past[2] = "{}\n"
-	if r := verified(t, 1, "--verified", kept, "--export", file(past...)); r.First == nil || r.First.Position.Seq != 3 || r.Entries != int64(n) {
+	if r := runVerify(t, 1, "--verified", kept, "--export", file(past...)); r.First == nil || r.First.Position.Seq != 3 || r.Entries != int64(n) {
 		t.Errorf("damaged earlier entry: %+v, %d entries", r.First, r.Entries)
 	}
-	if r := verified(t, 0, "--verified", filepath.Join(t.TempDir(), "none"), "--export", file(all[3:]...)); r.Begins != 4 {
+	if r := runVerify(t, 0, "--verified", filepath.Join(t.TempDir(), "none"), "--export", file(all[3:]...)); r.Begins != 4 {
 		t.Errorf("partial log without saved state: %+v", r)
 	}
-	beganAnew(t, kept, all)
+	checkRestartByOtherVersion(t, kept, all)
 
 	other := slices.Clone(all)
 	other[n-1] = strings.Replace(other[n-1], `"actor":"`, `"actor":"x`, 1)
@@ -64,7 +64,7 @@ func TestVerified(t *testing.T) {
 		"altered last entry":    {other, audit.ChainBroken},
 		"altered earlier entry": {append(slices.Clone(all[:2]), "{}\n"), ""},
 	} {
-		r := verified(t, 1, "--verified", kept, "--export", file(c.lines...))
+		r := runVerify(t, 1, "--verified", kept, "--export", file(c.lines...))
 		if r.First == nil || c.code != "" && r.First.Code != c.code {
 			t.Errorf("%s: %+v", what, r.First)
 		}
@@ -72,12 +72,12 @@ func TestVerified(t *testing.T) {
 	if files, err := os.ReadDir(kept); err != nil || len(files) != 2 {
 		t.Errorf("%v, %v", files, err)
 	}
-	effectd(t, "verify", "--data", dir, "--verified", kept).want(t, 0).prints(t, "verified in an earlier run")
+	effectd(t, "verify", "--data", dir, "--verified", kept).want(t, 0).wantStdout(t, "verified in an earlier run")
 }
 
 // checkRestartByOtherVersion checks that another version verifies from the beginning, but still
 // requires the log to contain the last verified entry.
-func beganAnew(t *testing.T, kept string, all []string) {
+func checkRestartByOtherVersion(t *testing.T, kept string, all []string) {
 	t.Helper()
 	for _, lost := range []int{0, 1} {
 		dir := t.TempDir()
@@ -102,18 +102,18 @@ func beganAnew(t *testing.T, kept string, all []string) {
 }
 
 // verify refuses a --verified directory that contains other files, and leaves it unchanged.
-func TestVerifiedElsewhere(t *testing.T) {
+func TestVerifyRefusesForeignDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	mine := filepath.Join(dir, "next", "mine")
 	if err := errors.Join(os.Mkdir(filepath.Dir(mine), 0o700), os.WriteFile(mine, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, "verify", "--verified", dir, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 2).says(t, "specify a new or empty directory")
+	effectd(t, "verify", "--verified", dir, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 2).wantStderr(t, "specify a new or empty directory")
 	if _, err := os.Stat(mine); err != nil {
 		t.Error(err)
 	}
-	effectd(t, "verify", "--verified", mine, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 1).says(t, "--verified: ").says(t, "specify a directory")
+	effectd(t, "verify", "--verified", mine, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 1).wantStderr(t, "--verified: ").wantStderr(t, "specify a directory")
 }
 
 // With --from-head, each run checks only new entries, and still verifies the log against the head.
@@ -127,12 +127,12 @@ func TestVerifyFromHead(t *testing.T) {
 		}
 		return writeFile(t, "head", note)
 	}
-	dir, stranger := busyLedger(t, 1), busyLedger(t, 0)
+	dir, stranger := ledgerWithCharges(t, 1), ledgerWithCharges(t, 0)
 	cache := t.TempDir()
 	effectd := invocation{env: map[string]string{"XDG_CACHE_HOME": cache}}.run
 	verified := func(t *testing.T, code int, args ...string) audit.Report {
 		t.Helper()
-		return object[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
+		return decodeJSON[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
 	}
 	head := headOf(dir)
 	first := verified(t, 0, "--data", dir, "--from-head", head)
@@ -141,7 +141,7 @@ func TestVerifyFromHead(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	node := serve(t, dir)
-	charges(t, dir, "more", 1)
+	submitCharges(t, dir, "more", 1)
 	node.signal(t, syscall.SIGTERM)
 	// a failed run saves no progress
 	verified(t, 4, "--data", dir, "--from-head", head, "--anchor", filepath.Join(stranger, "anchor"))
@@ -151,7 +151,7 @@ func TestVerifyFromHead(t *testing.T) {
 		t.Errorf("verified before: %d of %d, %d of %d, %d of %d", first.Before, first.Entries, second.Before, second.Entries, third.Before, third.Entries)
 	}
 
-	effectd(t, "verify", "--data", earlier, "--from-head", head).want(t, 1).says(t, "use --head FILE").prints(t, fmt.Sprint("it ends with entry ", first.Entries))
+	effectd(t, "verify", "--data", earlier, "--from-head", head).want(t, 1).wantStderr(t, "use --head FILE").wantStdout(t, fmt.Sprint("it ends with entry ", first.Entries))
 
 	kept, err := filepath.Glob(filepath.Join(cache, "effectd", "*"))
 	if err != nil || len(kept) != 1 {
@@ -172,10 +172,10 @@ func TestVerifyFromHead(t *testing.T) {
 	if r.Before != third.Before || r.First == nil || r.First.Code != audit.HeadMismatch {
 		t.Errorf("the head of another log: %+v, %d verified before", r.First, r.Before)
 	}
-	effectd(t, "verify", "--data", dir, "--from-head", head, "--key", key).want(t, 1).says(t, "--from-head: ")
-	effectd(t, "verify", "--data", dir, "--from-head", head, "--head", "latest").want(t, 2).says(t, "use only one")
-	effectd(t, "verify", "--passport", head, "--from-head", head).want(t, 2).says(t, "apply only to a log")
+	effectd(t, "verify", "--data", dir, "--from-head", head, "--key", key).want(t, 1).wantStderr(t, "--from-head: ")
+	effectd(t, "verify", "--data", dir, "--from-head", head, "--head", "latest").want(t, 2).wantStderr(t, "use only one")
+	effectd(t, "verify", "--passport", head, "--from-head", head).want(t, 2).wantStderr(t, "apply only to a log")
 	// a file, not a directory
 	effectd = invocation{env: map[string]string{"XDG_CACHE_HOME": head}}.run
-	effectd(t, "verify", "--data", dir, "--from-head", head).want(t, 0).says(t, "Checking the whole log")
+	effectd(t, "verify", "--data", dir, "--from-head", head).want(t, 0).wantStderr(t, "Checking the whole log")
 }

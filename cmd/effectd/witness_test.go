@@ -13,13 +13,13 @@ import (
 )
 
 // submitCharge submits one charge and returns its effect id.
-func charged(t *testing.T, dir, causal string) string {
+func submitCharge(t *testing.T, dir, causal string) string {
 	t.Helper()
-	return string(object[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
+	return string(decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
 		"--wait", "terminal", "--timeout", "30s", `{"account":"alice","amount":1}`).want(t, 0)).EffectID)
 }
 
-func stopped(t *testing.T, s *served) {
+func stopGracefully(t *testing.T, s *backgroundCmd) {
 	t.Helper()
 	if code := s.signal(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, s.errs)
@@ -32,19 +32,19 @@ func TestWitness(t *testing.T) {
 	t.Parallel()
 	dir, elsewhere := ledgerDir(t), t.TempDir()
 	withCharge(t, dir)
-	effectd(t, "keys", "--ledger", "--data", dir).want(t, 1).says(t, "effectd serve")
+	effectd(t, "keys", "--ledger", "--data", dir).want(t, 1).wantStderr(t, "effectd serve")
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	key := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", dir).want(t, 0).out)
 	keys := effectd(t, "keys", "--json", "--data", dir).want(t, 0)
-	if all := object[publicKeys](t, keys); all.Ledger != key || len(all.Users) != 5 || strings.Contains(keys.out, "PRIVATE") || strings.Contains(keys.out, `"SU`) {
+	if all := decodeJSON[publicKeys](t, keys); all.Ledger != key || len(all.Users) != 5 || strings.Contains(keys.out, "PRIVATE") || strings.Contains(keys.out, `"SU`) {
 		t.Error(keys.out)
 	}
-	first := charged(t, dir, "1")
+	first := submitCharge(t, dir, "1")
 
 	file := filepath.Join(elsewhere, "receipt.json")
 	effectd(t, "receipt", first, "--data", dir, "--as", "producer", "-o", file).want(t, 0)
-	verify := func(name string) ran {
+	verify := func(name string) cmdResult {
 		t.Helper()
 		return effectd(t, "verify", "--passport", name, "--key", key, "--data", filepath.Join(elsewhere, "none"))
 	}
@@ -86,37 +86,37 @@ func TestWitness(t *testing.T) {
 	if r := verify(forged).want(t, 1); !strings.Contains(r.out, "First violation: digest_mismatch") {
 		t.Error(r.out)
 	}
-	effectd(t, "verify", "--passport", file, "--data", elsewhere).want(t, 2).says(t, "--key")
+	effectd(t, "verify", "--passport", file, "--data", elsewhere).want(t, 2).wantStderr(t, "--key")
 	// an endless file
-	effectd(t, "verify", "--head", "/dev/zero", "--key", key, "--data", dir).want(t, 1).says(t, "larger than")
+	effectd(t, "verify", "--head", "/dev/zero", "--key", key, "--data", dir).want(t, 1).wantStderr(t, "larger than")
 
 	state := filepath.Join(elsewhere, "witness")
 	looks := func(code int, verdict checkpoint.Verdict) {
 		t.Helper()
 		r := effectd(t, "witness", "--json", "--once", "--data", dir, "--key", key, "--state", state).want(t, code)
-		if w := object[witnessResult](t, r); w.Verdict != verdict {
+		if w := decodeJSON[witnessResult](t, r); w.Verdict != verdict {
 			t.Errorf("%s, want %s: %+v", w.Verdict, verdict, w)
 		}
 	}
 	looks(0, "first")
-	stopped(t, node)
+	stopGracefully(t, node)
 	backup := filepath.Join(elsewhere, "backup")
 	if err := os.CopyFS(backup, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
 	node = serve(t, dir)
-	effectd(t, "receipt", charged(t, dir, "2"), "--data", dir).want(t, 0)
+	effectd(t, "receipt", submitCharge(t, dir, "2"), "--data", dir).want(t, 0)
 	looks(0, "continues")
 	looks(0, "same")
 	effectd(t, "verify", "--data", dir, "--head", state).want(t, 0)
 	effectd(t, "verify", "--data", dir, "--head", asSaved(state)).want(t, 0)
 	effectd(t, "verify", "--data", dir, "--head", "latest", "--key", key).want(t, 0)
-	stopped(t, node)
+	stopGracefully(t, node)
 	effectd(t, "verify", "--data", dir, "--head", "latest").want(t, 0)
 
 	// Simulate a disk rollback. The ledger would detect a mere copy of the files, so remove its
 	// location.
-	neverPlaced(t, backup)
+	forgetPlace(t, backup)
 	for _, err := range []error{os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup))} {
 		if err != nil {
 			t.Fatal(err)
@@ -129,9 +129,9 @@ func TestWitness(t *testing.T) {
 		t.Error(r.out)
 	}
 	for _, causal := range []string{"3", "4", "5"} { // grow the log beyond its previous length
-		effectd(t, "receipt", charged(t, dir, causal), "--data", dir).want(t, 0)
+		effectd(t, "receipt", submitCharge(t, dir, causal), "--data", dir).want(t, 0)
 	}
-	effectd(t, "witness", "--once", "--data", dir, "--key", key, "--state", state).want(t, 1).says(t, "refused")
+	effectd(t, "witness", "--once", "--data", dir, "--key", key, "--state", state).want(t, 1).wantStderr(t, "refused")
 	if !exists(state + ".refused") {
 		t.Error("the contradicting head was not saved")
 	}

@@ -27,7 +27,7 @@ var outputs = []string{"effectd", "effectd.deb", "effectd.rpm", "effectd-image.t
 // Every release artifact builds, and works once it is installed.
 func TestRelease(t *testing.T) {
 	tiertest.Soak(t)
-	dist, again := scratch(t), scratch(t)
+	dist, again := writableDir(t), writableDir(t)
 	run(t, exec.Command("./build", dist))
 	t.Run("reproducible", func(t *testing.T) {
 		run(t, exec.Command("./build", again))
@@ -38,10 +38,10 @@ func TestRelease(t *testing.T) {
 		}
 	})
 	t.Run("deb", func(t *testing.T) {
-		root := scratch(t)
+		root := writableDir(t)
 		run(t, exec.Command("dpkg-deb", "-x", filepath.Join(dist, "effectd.deb"), root))
-		t.Run("unit", func(t *testing.T) { unit(t, root) })
-		t.Run("quick start", func(t *testing.T) { fiveMinutes(t, filepath.Join(root, "usr/bin")) })
+		t.Run("unit", func(t *testing.T) { checkUnit(t, root) })
+		t.Run("quick start", func(t *testing.T) { runQuickStart(t, filepath.Join(root, "usr/bin")) })
 		page := exec.Command("sh", "-c", "gzip -dc "+filepath.Join(root, "usr/share/man/man1/effectd.1.gz"))
 		if out := run(t, page); !strings.Contains(out, ".TH") {
 			t.Errorf("no manual page: %s", out)
@@ -55,11 +55,11 @@ func TestRelease(t *testing.T) {
 			}
 		}
 	})
-	t.Run("image", func(t *testing.T) { image(t, filepath.Join(dist, "effectd-image.tar")) })
+	t.Run("image", func(t *testing.T) { checkImage(t, filepath.Join(dist, "effectd-image.tar")) })
 }
 
 // checkUnit verifies the unit file in a root directory with systemd-analyze.
-func unit(t *testing.T, root string) {
+func checkUnit(t *testing.T, root string) {
 	units := "usr/lib/systemd/system"
 	// the units that the service refers to
 	if err := filepath.WalkDir("/"+units, func(path string, d os.DirEntry, err error) error {
@@ -88,7 +88,7 @@ func unit(t *testing.T, root string) {
 var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
 // runQuickStart runs the README's commands as an unprivileged user with effectd on the path.
-func fiveMinutes(t *testing.T, path string) {
+func runQuickStart(t *testing.T, path string) {
 	readme := string(read(t, "../../../docs/start", "quickstart.md"))
 	script := "set -eux\neffectd demo\n"
 	for _, m := range fenced.FindAllStringSubmatch(readme, -1) {
@@ -101,17 +101,17 @@ func fiveMinutes(t *testing.T, path string) {
 		}
 	}
 	script += "kill $node\nwait $node\n"
-	home := scratch(t)
+	home := writableDir(t)
 	cmd := exec.Command("sh", "-c", script)
 	cmd.Dir = home
 	cmd.Env = []string{"PATH=" + path + ":" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home, "EFFECTD_LISTEN=127.0.0.1:0"}
-	if out := run(t, ordinary(cmd)); !strings.Contains(out, "Hello, world.") || !strings.Contains(out, "refused, as it should be") {
+	if out := run(t, asUnprivileged(cmd)); !strings.Contains(out, "Hello, world.") || !strings.Contains(out, "refused, as it should be") {
 		t.Error(out)
 	}
 }
 
 // checkImage runs the image's contents in a chroot.
-func image(t *testing.T, file string) {
+func checkImage(t *testing.T, file string) {
 	packed, err := tarball.ImageFromPath(file, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func image(t *testing.T, file string) {
 	if os.Getuid() != 0 {
 		t.Skip("chroot requires root")
 	}
-	root := scratch(t)
+	root := writableDir(t)
 	unpack(t, mutate.Extract(packed), root)
 	inside := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(config.Config.Entrypoint[0], args...)
@@ -192,7 +192,7 @@ func unpack(t *testing.T, archive io.ReadCloser, root string) {
 func TestGoInstall(t *testing.T) {
 	tiertest.Soak(t)
 	git := func(args ...string) string { return strings.TrimSpace(run(t, exec.Command("git", args...))) }
-	commit, bin := git("rev-parse", "HEAD"), scratch(t)
+	commit, bin := git("rev-parse", "HEAD"), writableDir(t)
 	install := exec.Command("go", "install", "github.com/effectd/effectd/cmd/effectd@"+commit)
 	install.Dir = bin // not in the module
 	install.Env = append(os.Environ(), "GOBIN="+bin, "GOPRIVATE=github.com/effectd/effectd", "GIT_CONFIG_COUNT=1",
@@ -201,11 +201,11 @@ func TestGoInstall(t *testing.T) {
 	if out := run(t, exec.Command(filepath.Join(bin, "effectd"), "version")); !strings.Contains(out, commit[:12]) {
 		t.Errorf("%s does not contain %s", out, commit[:12])
 	}
-	fiveMinutes(t, bin)
+	runQuickStart(t, bin)
 }
 
 // writableDir creates a temporary directory that an unprivileged user can write to.
-func scratch(t *testing.T) string {
+func writableDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "effectd-release-")
 	if err != nil {
@@ -221,7 +221,7 @@ func scratch(t *testing.T) string {
 	return dir
 }
 
-func ordinary(cmd *exec.Cmd) *exec.Cmd {
+func asUnprivileged(cmd *exec.Cmd) *exec.Cmd {
 	if os.Getuid() == 0 {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	}

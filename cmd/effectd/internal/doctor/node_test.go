@@ -8,7 +8,7 @@ import (
 )
 
 // A queue that is off because the ledger is untrusted does not lead to a hint about effectd init.
-func TestDoctorOnQueue(t *testing.T) {
+func TestIntakeHintDependsOnTrust(t *testing.T) {
 	t.Parallel()
 	off := wire.Intake{Reason: "why"}
 	if d := checkIntake(&off, false); strings.Contains(d.Do, "init") || d.Verdict != "warning" {
@@ -20,7 +20,7 @@ func TestDoctorOnQueue(t *testing.T) {
 }
 
 // A blocked feed is a warning with its reason. Lag is not a warning.
-func TestDoctorOnFeed(t *testing.T) {
+func TestBlockedFeedIsWarning(t *testing.T) {
 	t.Parallel()
 	if d := checkFeed(&wire.Feed{Behind: 5, Reason: "why"}); d.Verdict != "warning" || !strings.Contains(d.Says, "5 events behind: why") {
 		t.Errorf("%+v", d)

@@ -74,7 +74,7 @@ func (g *gateway) secrets() map[string]string {
 
 // startTCPProxy forwards TCP connections to target. cut closes all open connections, to drop a
 // response on a TLS connection that the test cannot read.
-func startCable(t *testing.T, target string) (address string, cut func()) {
+func startTCPProxy(t *testing.T, target string) (address string, cut func()) {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	var mu sync.Mutex
 	var open []net.Conn
@@ -113,7 +113,7 @@ func TestNginxMutualTLS(t *testing.T) {
 	t.Parallel()
 	g := newGateway(t)
 	g.start(t, "")
-	address, cut := startCable(t, g.address)
+	address, cut := startTCPProxy(t, g.address)
 	g.relay.mu.Lock()
 	g.relay.onLoss = cut
 	g.relay.mu.Unlock()
@@ -136,7 +136,7 @@ func TestNginxRateLimit(t *testing.T) {
 	g := newGateway(t)
 	g.start(t, "5r/s")
 	n := startNode(t, g.secrets(), g.contract(t, g.address, "rate: 5/s\n"))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	producer := must(client.Open(ctx, client.Config{Data: n.dir, User: "producer"}))(t)
 	defer producer.Close()

@@ -140,7 +140,7 @@ type result struct {
 func (n *node) run(args ...string) result {
 	n.t.Helper()
 	program := must(buildProgram())(n.t)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := exec.CommandContext(ctx, program, args...)

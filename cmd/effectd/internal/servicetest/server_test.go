@@ -19,7 +19,7 @@ import (
 )
 
 // waitTimeout bounds every wait. It is reached only if a test fails.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // installed returns the absolute path of a file below bin/services, or skips the test.
 func installed(t *testing.T, name string) string {
@@ -56,7 +56,7 @@ func writeFile(t *testing.T, dir, name, text string) string {
 
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !done(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !done(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
@@ -161,7 +161,7 @@ type response struct {
 var plainClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 func (a api) try(method, path, body string, header ...string) (response, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, a.base+path, strings.NewReader(body))
 	if err != nil {
