@@ -4,9 +4,9 @@ import "testing"
 
 var sink Stored
 
-// One effect's five events: what the hot path encodes and decodes.
+// These benchmarks use the five events of a typical effect, as on the hot path.
 func BenchmarkSeal(b *testing.B) {
-	e := usualEntry()
+	e := typicalEntry()
 	b.SetBytes(int64(len(Seal(e).Body)))
 	b.ReportAllocs()
 	for b.Loop() {
@@ -15,7 +15,7 @@ func BenchmarkSeal(b *testing.B) {
 }
 
 func BenchmarkOpen(b *testing.B) {
-	body := Seal(usualEntry()).Body
+	body := Seal(typicalEntry()).Body
 	b.SetBytes(int64(len(body)))
 	b.ReportAllocs()
 	for b.Loop() {

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The examples of RFC 8785 and its corners, as far as SPEC 3 takes them.
+// Checks the examples and edge cases of RFC 8785 that SPEC 3 allows.
 func TestCanonicalize(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
 		{`{"numbers":[333333333.33333329,4.50,2e-3,0.000000000000000000000000001],"string":"\u20ac$\u000F\u000aA'\u0042\u0022\u005c\\\"\/","literals":[null,true,false]}`,
@@ -33,7 +33,7 @@ func TestCanonicalize(t *testing.T) {
 
 func nested(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 
-// SPEC 3: what input JSON is refused, and that the place is named.
+// SPEC 3: invalid input is rejected, and the error gives its location.
 func TestCanonicalizeRefuses(t *testing.T) {
 	for _, c := range []struct{ in, what, at string }{
 		{`{"a":{"b":1,"b":2}}`, "duplicate name", "/a/b"},
@@ -72,11 +72,11 @@ func TestCanonicalizeRefuses(t *testing.T) {
 	}
 }
 
-// Any valid input, however spelled, has the canonical form that an independent
-// implementation gives it, and that form is a fixed point.
+// For any valid input, the canonical form matches an independent implementation and is a fixed
+// point.
 func TestCanonicalizeAgreesWithIndependentImplementation(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		raw := []byte(spelledJSON(t, 4))
+		raw := []byte(randomJSON(t, 4))
 		want, err := jcs(raw)
 		if err != nil {
 			t.Fatalf("generator: %v", err)
@@ -91,8 +91,8 @@ func TestCanonicalizeAgreesWithIndependentImplementation(t *testing.T) {
 	})
 }
 
-// spelledJSON is JSON in any spelling: whitespace, escapes, number forms, order.
-func spelledJSON(t *rapid.T, depth int) string {
+// randomJSON generates JSON with varied white space, escapes, number formats and member order.
+func randomJSON(t *rapid.T, depth int) string {
 	space := func() string { return rapid.SampledFrom([]string{"", "", " ", "\n\t"}).Draw(t, "space") }
 	kind := rapid.IntRange(0, 6).Draw(t, "kind")
 	if depth == 0 {
@@ -107,22 +107,22 @@ func spelledJSON(t *rapid.T, depth int) string {
 		f := rapid.Float64Range(-float64(MaxAmount), float64(MaxAmount)).Draw(t, "float")
 		return strconv.FormatFloat(f, rapid.SampledFrom([]byte("eEfg")).Draw(t, "form"), -1, 64)
 	case 3, 4:
-		return spelledString(t, rapid.String().Draw(t, "string"))
+		return randomlyEscaped(t, rapid.String().Draw(t, "string"))
 	case 5:
 		var parts []string
 		for range rapid.IntRange(0, 4).Draw(t, "elements") {
-			parts = append(parts, space()+spelledJSON(t, depth-1)+space())
+			parts = append(parts, space()+randomJSON(t, depth-1)+space())
 		}
 		return "[" + strings.Join(parts, ",") + "]"
 	}
 	var parts []string
 	for _, name := range rapid.SliceOfNDistinct(rapid.String(), 0, 5, rapid.ID[string]).Draw(t, "names") {
-		parts = append(parts, space()+spelledString(t, name)+space()+":"+space()+spelledJSON(t, depth-1)+space())
+		parts = append(parts, space()+randomlyEscaped(t, name)+space()+":"+space()+randomJSON(t, depth-1)+space())
 	}
 	return "{" + strings.Join(parts, ",") + "}"
 }
 
-func spelledString(t *rapid.T, s string) string {
+func randomlyEscaped(t *rapid.T, s string) string {
 	var b strings.Builder
 	escapeAll := rapid.Bool().Draw(t, "escape")
 	b.WriteByte('"')
@@ -145,29 +145,29 @@ func hex4(r rune) string {
 	return strings.Repeat("0", 4-len(s)) + s
 }
 
-// Invalid UTF-8 in a string of ours must not stop the writer.
+// Invalid UTF-8 in a trusted value must not block the writer.
 func TestCanonicalOfReplacesInvalidUTF8(t *testing.T) {
 	if got := CanonicalOf(Evidence{Source: "a\xffb"}); string(got) != `{"source":"a`+"\ufffd"+`b"}` {
 		t.Errorf("%s", got)
 	}
 }
 
-// What is taken as it stands is what the library would have made of it.
-func TestPlain(t *testing.T) {
+// Input that passes the fast path is unchanged by the JSON library's canonicalization.
+func TestIsPlainJSON(t *testing.T) {
 	for _, text := range []string{`{}`, `[]`, `""`, `0`, `-1`, `999999999999999`, `true`, `null`, `{"":0,"a":[1,"~ ",{"b":false}],"aa":{}}`, "\"\x7f\"",
 		strings.Repeat("[", MaxDepth) + strings.Repeat("]", MaxDepth)} {
 		if !isPlainJSON([]byte(text)) {
-			t.Errorf("%s is plain", text)
+			t.Errorf("%s should be plain", text)
 		}
 	}
 	for _, text := range []string{``, ` 1`, `1 `, `1,`, `-`, `-0`, `00`, `01`, `1.0`, `1e3`, `1E3`, `9007199254740993`, `"\u0061"`, `"ä"`, "\"\n\"", `"`, `{`, `{"a"}`, `{"a":1,}`,
 		`{"b":1,"a":2}`, `{"a":1,"a":2}`, `{a:1}`, `[1,]`, `[,1]`, `[1`, `nul`, `nullx`, `truefalse`, `{"a":1}{`, nested(MaxDepth + 1)} {
 		if isPlainJSON([]byte(text)) {
-			t.Errorf("%s is not plain", text)
+			t.Errorf("%s should not be plain", text)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		raw := []byte(spelledJSON(t, 4))
+		raw := []byte(randomJSON(t, 4))
 		if len(raw) > 0 && rapid.Bool().Draw(t, "damage") {
 			raw[rapid.IntRange(0, len(raw)-1).Draw(t, "at")] = rapid.Byte().Draw(t, "byte")
 		}
@@ -204,7 +204,7 @@ func FuzzCanonicalize(f *testing.F) {
 		got, err := Canonicalize(raw)
 		if err != nil {
 			if !errors.Is(err, ErrInvalidJSON) {
-				t.Fatalf("class of %v", err)
+				t.Fatalf("unexpected error type: %v", err)
 			}
 			return
 		}

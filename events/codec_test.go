@@ -18,7 +18,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files of the current format version")
 
-// sealRaw is a body around events that are encoded already, valid or not.
+// sealRaw returns an entry body that contains the given encoded events, which may be invalid.
 func sealRaw(encoded ...string) []byte {
 	raw := make([][]byte, len(encoded))
 	for i, e := range encoded {
@@ -27,8 +27,7 @@ func sealRaw(encoded ...string) []byte {
 	return SealEncoded(sampleEntry(), raw).Body
 }
 
-// E2: the closed set of types is complete: every type is in Types, has its own
-// decoder and a sample.
+// E2: every event type is listed in Types and has a decoder and a sample.
 func TestTypes(t *testing.T) {
 	listed := map[Type]bool{}
 	for _, d := range Types() {
@@ -51,7 +50,7 @@ func TestTypes(t *testing.T) {
 		}
 		v := reflect.ValueOf(d)
 		for f := range v.NumField() {
-			if name := v.Type().Field(f).Name; v.Field(f).IsZero() && !slices.ContainsFunc(slices.Collect(maps.Values(grownData)), func(g Data) bool {
+			if name := v.Type().Field(f).Name; v.Field(f).IsZero() && !slices.ContainsFunc(slices.Collect(maps.Values(extendedData)), func(g Data) bool {
 				return g.Type() == d.Type() && !reflect.ValueOf(g).FieldByName(name).IsZero()
 			}) {
 				t.Errorf("sample of %s leaves %s empty", d.Type(), v.Type().Field(f).Name)
@@ -78,8 +77,8 @@ func TestSealOpenIsIdentity(t *testing.T) {
 	}
 }
 
-// Every event of every format version ever written is still opened, to the
-// same digest; today's code writes the golden files of today's version.
+// Every golden event of every format still decodes to the same digest, and the current code
+// reproduces the current golden files.
 func TestGolden(t *testing.T) {
 	zero := sampleEntry()
 	for i, d := range Types()[:len(sampleData)] {
@@ -90,7 +89,7 @@ func TestGolden(t *testing.T) {
 		e := sampleEvent(d)
 		written[string(d.Type())] = CanonicalOf(&e)
 	}
-	for name, d := range grownData {
+	for name, d := range extendedData {
 		e := sampleEvent(d)
 		written[name] = CanonicalOf(&e)
 	}
@@ -131,7 +130,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// E2: what a reader does not know is an error; so is every other spelling.
+// E2: unknown content and non-canonical encodings are errors.
 func TestOpenRefuses(t *testing.T) {
 	event := string(CanonicalOf(sampleEvent(TaskClosed{Reason: "x"})))
 	good := string(sealRaw(event))
@@ -176,8 +175,8 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// E1: decode(encode(x)) == x for events of any content, and the bytes are
-// canonical by the independent implementation.
+// E1: decode(encode(x)) == x for arbitrary events, and the independent implementation agrees that
+// the bytes are canonical.
 func TestSealOpenRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := Entry{V: Format, LedgerID: LedgerID(rapid.String().Draw(t, "ledger")), Seq: rapid.Uint64Range(0, uint64(MaxAmount)).Draw(t, "seq"),
@@ -205,11 +204,11 @@ func TestSealOpenRoundTrip(t *testing.T) {
 	})
 }
 
-// fill draws any value that the rules let stand in a field.
+// fill sets v to a random valid value.
 func fill(t *rapid.T, v reflect.Value) {
 	switch v.Type() {
 	case rawType:
-		raw, err := Canonicalize([]byte(spelledJSON(t, 2)))
+		raw, err := Canonicalize([]byte(randomJSON(t, 2)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -278,11 +277,11 @@ func FuzzOpen(f *testing.F) {
 		f.Add(sealRaw(string(CanonicalOf(&e))))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		agree(t, body)
+		decodersAgree(t, body)
 		s, err := Open(body)
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrNewer) {
-				t.Fatalf("class of %v", err)
+				t.Fatalf("unexpected error type: %v", err)
 			}
 			return
 		}

@@ -2,32 +2,32 @@ package events
 
 import "testing"
 
-// What could be compared with == in version 0.1.0, or be a key of a map, still can: else code
-// that was written against it does not compile.
+// Types that were comparable in version 0.1.0 must stay comparable, or code written against it
+// would not compile.
 func TestDataStaysComparable(t *testing.T) {
-	same[Acknowledged](t)
-	same[Context](t)
-	same[Dispatched](t)
-	same[LedgerOpened](t)
-	same[LedgerRecovered](t)
-	same[OperationRegistered](t)
-	same[OperationRetired](t)
-	same[PolicyChanged](t)
-	same[Previewed](t)
-	same[Receipt](t)
-	same[ReconcileEnded](t)
-	same[ReconcileStarted](t)
-	same[Refused](t)
-	same[RunCancelled](t)
-	same[RunFinished](t)
-	same[TaskClosed](t)
-	same[Unknown](t)
+	checkComparable[Acknowledged](t)
+	checkComparable[Context](t)
+	checkComparable[Dispatched](t)
+	checkComparable[LedgerOpened](t)
+	checkComparable[LedgerRecovered](t)
+	checkComparable[OperationRegistered](t)
+	checkComparable[OperationRetired](t)
+	checkComparable[PolicyChanged](t)
+	checkComparable[Previewed](t)
+	checkComparable[Receipt](t)
+	checkComparable[ReconcileEnded](t)
+	checkComparable[ReconcileStarted](t)
+	checkComparable[Refused](t)
+	checkComparable[RunCancelled](t)
+	checkComparable[RunFinished](t)
+	checkComparable[TaskClosed](t)
+	checkComparable[Unknown](t)
 }
 
-func same[T comparable](t *testing.T) {
+func checkComparable[T comparable](t *testing.T) {
 	t.Helper()
 	var a, b T
 	if a != b {
-		t.Errorf("%T: two that are empty differ", a)
+		t.Errorf("%T: zero values are not equal", a)
 	}
 }

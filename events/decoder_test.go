@@ -15,8 +15,9 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// agree compares the two decoders: what the own one takes, the library reads as the same.
-func agree(t rapid.TB, body []byte) (taken bool) {
+// decodersAgree checks that the JSON library decodes body like the fast decoder. It reports whether
+// the fast decoder accepted body.
+func decodersAgree(t rapid.TB, body []byte) (taken bool) {
 	t.Helper()
 	own, taken := openFast(body, DigestBytes(body))
 	if !taken {
@@ -24,7 +25,7 @@ func agree(t rapid.TB, body []byte) (taken bool) {
 	}
 	byLibrary, err := openGeneric(body)
 	if err != nil {
-		t.Fatalf("taken, though %v:\n%s", err, body)
+		t.Fatalf("the fast decoder accepted input that the library rejects with %v:\n%s", err, body)
 	}
 	if !reflect.DeepEqual(own, byLibrary) {
 		t.Fatalf("%s\n own %+v\nwant %+v", body, own.Entry, byLibrary.Entry)
@@ -32,8 +33,8 @@ func agree(t rapid.TB, body []byte) (taken bool) {
 	return true
 }
 
-// E6: every entry that was ever written is read in one pass.
-func TestDecoderTakesWhatIsWritten(t *testing.T) {
+// E6: the fast decoder accepts every golden entry.
+func TestFastDecoderAcceptsGoldenEntries(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("testdata", "golden", "*.json"))
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
@@ -46,12 +47,12 @@ func TestDecoderTakesWhatIsWritten(t *testing.T) {
 		if !strings.HasPrefix(filepath.Base(file), "entry.") {
 			body = sealRaw(string(body))
 		}
-		if !agree(t, body) {
-			t.Errorf("%s is left to the library", file)
+		if !decodersAgree(t, body) {
+			t.Errorf("%s falls back to the library", file)
 		}
 	}
-	if !agree(t, Seal(usualEntry()).Body) {
-		t.Error("the usual entry is left to the library")
+	if !decodersAgree(t, Seal(typicalEntry()).Body) {
+		t.Error("the typical entry falls back to the library")
 	}
 }
 
@@ -68,12 +69,12 @@ func TestDecoderAgreesWithLibrary(t *testing.T) {
 			ev.Type = ev.Data.Type()
 			e.Events = append(e.Events, ev)
 		}
-		agree(t, Seal(e).Body)
+		decodersAgree(t, Seal(e).Body)
 	})
 }
 
-// What is nearly an entry is where two decoders would differ.
-func TestDecoderOfDamagedEntries(t *testing.T) {
+// Slightly damaged entries are the most likely input on which the decoders could disagree.
+func TestDecodersAgreeOnDamagedEntries(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pieces := []string{"", " ", `"`, `\`, `\u00e4`, `\n`, "\xff", "ä", "0", "-0", "-", "1", "00", ".0", "e1", "9007199254740992", "null", "true", "false", "{}", "[]", `""`,
 		"{", "}", "[", "]", ",", ":", `,"v":1`, `"1.0"`, `"1970-01-01T00:00:00Z"`, `{"a":1,"a":2}`, `{"b":1,"a":2}`, "0.0"}
@@ -82,21 +83,21 @@ func TestDecoderOfDamagedEntries(t *testing.T) {
 		e := sampleEvent(d)
 		whole = append(whole, string(sealRaw(string(CanonicalOf(&e)))))
 	}
-	whole = append(whole, string(Seal(usualEntry()).Body))
+	whole = append(whole, string(Seal(typicalEntry()).Body))
 	for range tiertest.Pick(5_000, 100_000, 100_000) {
 		body := whole[random.IntN(len(whole))]
 		from := random.IntN(len(body))
 		to := min(len(body), from+random.IntN(4))
-		if random.IntN(2) == 0 { // a whole value, or several
+		if random.IntN(2) == 0 { // replace a whole value
 			from += strings.IndexAny(body[from:], ":}") + 1
 			to = from + valueLen([]byte(body[from:]))
 		}
-		agree(t, []byte(body[:from]+pieces[random.IntN(len(pieces))]+body[to:]))
+		decodersAgree(t, []byte(body[:from]+pieces[random.IntN(len(pieces))]+body[to:]))
 	}
 }
 
-// What is read stays as it is when more is read, and shares no memory with the bytes.
-func TestDecodedIsKept(t *testing.T) {
+// A decoded entry is unaffected by later decoding, and does not alias its input.
+func TestDecodedEntryDoesNotAlias(t *testing.T) {
 	body := Seal(sampleEntry()).Body
 	s, err := Open(bytes.Clone(body))
 	if err != nil {
@@ -113,10 +114,10 @@ func TestDecodedIsKept(t *testing.T) {
 	}
 }
 
-// The first time that is read is compared with none.
-func TestDecoderOfNoTime(t *testing.T) {
+// An empty string must not match an empty slot of the timestamp cache.
+func TestDecoderRejectsEmptyTime(t *testing.T) {
 	r := reader{rest: []byte(`""`)}
 	if at := Instant(7); r.instant(&at) {
-		t.Errorf("no text is the time %v", at)
+		t.Errorf("an empty string decoded as the time %v", at)
 	}
 }

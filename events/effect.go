@@ -49,9 +49,10 @@ type Binding struct {
 	Precondition     Raw            `json:"precondition,omitzero"`
 	References       References     `json:"references,omitempty"` // log format 3
 	Resource         string         `json:"resource"`
-	Retry            *Retry         `json:"retry,omitzero"` // nil in a step's first attempt; log format 3
-	TaskID           TaskID         `json:"task_id"`
-	V                int            `json:"v"`
+	// nil in a step's first attempt; log format 3
+	Retry  *Retry `json:"retry,omitzero"`
+	TaskID TaskID `json:"task_id"`
+	V      int    `json:"v"`
 }
 
 // Retry links an effect to the earlier attempts of its step. Each of them provably had no effect.

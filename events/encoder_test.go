@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// byLibrary is the canonical form as the JSON library writes it, in two passes.
+// byLibrary returns the canonical form that the JSON library writes in two passes.
 func byLibrary(t rapid.TB, v any) string {
 	b, err := json.Marshal(v, canonicalValues)
 	if err == nil {
@@ -22,10 +22,10 @@ func byLibrary(t rapid.TB, v any) string {
 	return string(b)
 }
 
-// All that an encoder can meet, in an order that is not the canonical one.
+// assorted has every kind of field that the encoder supports, in non-canonical order.
 type assorted struct {
 	Z     string           `json:"z"`
-	Inner                  // its members are members here
+	Inner                  // its fields are promoted
 	A     *Inner           `json:"a,omitzero"`
 	B     *Inner           `json:"b"`
 	C     []Inner          `json:"c"`
@@ -47,7 +47,7 @@ type Inner struct {
 	At   Position `json:"at"`
 }
 
-// Every type of the log has an encoder, and it writes what the library does.
+// Every log type has a specialized encoder whose output matches the library's.
 func TestEncoderAgreesWithLibrary(t *testing.T) {
 	types := []reflect.Type{reflect.TypeFor[Event](), reflect.TypeFor[Binding](), reflect.TypeFor[Receipt]()}
 	for _, d := range Types() {
@@ -76,7 +76,7 @@ func TestEncoderAgreesWithLibrary(t *testing.T) {
 	})
 }
 
-func TestEncoderOfAnyShape(t *testing.T) {
+func TestEncoderHandlesAllFieldKinds(t *testing.T) {
 	inner := Inner{Y: true, X: -1 << 40, When: 1, At: Position{Seq: 1 << 50, Index: 7}}
 	for _, v := range []assorted{
 		{},
@@ -95,12 +95,12 @@ func TestEncoderOfAnyShape(t *testing.T) {
 	if _, err := appendCanonical(nil, struct {
 		R Raw `json:"r"`
 	}{Raw("{")}); err == nil {
-		t.Error("a raw value that is none was encoded")
+		t.Error("an invalid raw value was encoded")
 	}
 }
 
-// Values of any type are written as the library writes them, whatever is in them.
-func TestEncoderOfAny(t *testing.T) {
+// Dynamically typed values are encoded like the library encodes them.
+func TestEncoderHandlesDynamicValues(t *testing.T) {
 	v := map[string]any{"\ufb33": 1.5, "😀": Raw(`{"b":1,"a":2}`), "nothing": nil, "no list": []any(nil), "int": 7, "largest": MaxAmount,
 		"list": []any{int64(-1), true, "\x01\xff", map[string]any{"b": "", "a": 1e21}, map[string]any(nil), Inner{}}}
 	if encoderOf(reflect.TypeOf(v)) == nil {
@@ -111,8 +111,8 @@ func TestEncoderOfAny(t *testing.T) {
 	}
 }
 
-// What the encoders do not know is the library's.
-func TestLeftToLibrary(t *testing.T) {
+// Unsupported types fall back to the library.
+func TestUnsupportedTypesUseLibrary(t *testing.T) {
 	type cycle struct {
 		Next *cycle `json:"next,omitzero"`
 	}
@@ -128,7 +128,7 @@ func TestLeftToLibrary(t *testing.T) {
 		}{"s"},
 		struct {
 			Inner
-			X int64 `json:"x"` // hides that of Inner
+			X int64 `json:"x"` // shadows Inner.X
 		}{X: 5},
 		cycle{&cycle{}},
 		any(nil),
@@ -142,7 +142,7 @@ func TestLeftToLibrary(t *testing.T) {
 	}
 }
 
-// The order of names is that of the independent implementation.
+// Names sort in the same order as in the independent implementation.
 func TestCompareNames(t *testing.T) {
 	names := []string{"", "a", "aa", "b", "\u007f", "\u0080", "ä", "\u07ff", "\u0800", "\ud7ff", "😀", "\U0010ffff", "\ue000", "\uf8ff", "\uffff", "a😀", "a\ue000"}
 	for _, a := range names {
@@ -153,6 +153,6 @@ func TestCompareNames(t *testing.T) {
 		}
 	}
 	if !slices.IsSortedFunc([]string{"\ud7ff", "😀", "\ue000"}, compareNames) {
-		t.Error("surrogates stand before what is above them")
+		t.Error("surrogate pairs must sort before U+E000")
 	}
 }

@@ -1,7 +1,7 @@
 package events
 
-// Fill gives a value random contents, for tests of types that other packages have.
+// Fill sets a value to random contents. It is exported for tests of types from other packages.
 var Fill = fill
 
-// ReadsItself reports whether the codec takes a text without the library.
+// ReadsItself reports whether the codec decodes text without falling back to the library.
 func (c Codec[T]) ReadsItself(text []byte) bool { return readWhole(c.decode, text, new(T)) }

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// sameReading holds a decoder to the library, with a text and with one byte of it changed.
-func sameReading[T any](t *rapid.T, text []byte, read func([]byte, *T) error, options ...json.Options) {
+// checkDecoding compares a decoder with the library, on text and on a copy with one byte changed.
+func checkDecoding[T any](t *rapid.T, text []byte, read func([]byte, *T) error, options ...json.Options) {
 	damaged := slices.Clone(text)
 	damaged[rapid.IntRange(0, len(text)-1).Draw(t, "at")] = rapid.SampledFrom([]byte(`x0 "{}[],:-\`)).Draw(t, "byte")
 	for _, text := range [][]byte{text, damaged} {
@@ -28,7 +28,7 @@ func sameReading[T any](t *rapid.T, text []byte, read func([]byte, *T) error, op
 	}
 }
 
-// A reply has the very bytes that the library writes.
+// The codec writes a reply with exactly the same bytes as the library.
 func TestCodecAgreesWithLibrary(t *testing.T) {
 	codec := events.NewCodec[wire.Effect]()
 	rapid.Check(t, func(t *rapid.T) {
@@ -40,9 +40,9 @@ func TestCodecAgreesWithLibrary(t *testing.T) {
 			t.Fatalf("%v\n got %s\nwant %s", err, got, want)
 		}
 		if !codec.ReadsItself(got) {
-			t.Fatalf("left to the library: %s", got)
+			t.Fatalf("fell back to the library: %s", got)
 		}
-		sameReading(t, got, codec.Read)
+		checkDecoding(t, got, codec.Read)
 	})
 }
 
@@ -50,11 +50,11 @@ func TestReadCanonicalAgreesWithLibrary(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var e aggregate.Effect
 		events.Fill(t, reflect.ValueOf(&e).Elem())
-		sameReading(t, events.CanonicalOf(&e), events.ReadCanonical[aggregate.Effect], json.RejectUnknownMembers(true))
+		checkDecoding(t, events.CanonicalOf(&e), events.ReadCanonical[aggregate.Effect], json.RejectUnknownMembers(true))
 	})
 }
 
-func TestInstantIsWrittenAsTimeWritesIt(t *testing.T) {
+func TestInstantFormatMatchesTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.Int64().Draw(t, "instant")
 		for unit := int64(1); unit < 1e13; unit *= 10 {

@@ -10,8 +10,9 @@ const (
 	// a completed success implies that the required cleanup has finished
 	GuaranteeCleanup Guarantee = "cleanup"
 	// a response can prove completion, not only acceptance
-	GuaranteeCompletion        Guarantee = "completion"
-	GuaranteeConclusiveAbsence Guarantee = "conclusive_absence" // "not found" proves that nothing happened
+	GuaranteeCompletion Guarantee = "completion"
+	// "not found" proves that nothing happened
+	GuaranteeConclusiveAbsence Guarantee = "conclusive_absence"
 	// the service acts only if the observed state is unchanged
 	GuaranteeConditionalWrite Guarantee = "conditional_write"
 	// the contract specifies a maximum cost

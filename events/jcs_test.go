@@ -9,8 +9,8 @@ import (
 	"unicode/utf16"
 )
 
-// jcs is RFC 8785 written a second time, from its text and on encoding/json,
-// to compare [Canonicalize] with. It takes valid input only.
+// jcs is an independent implementation of RFC 8785, built on encoding/json, to compare with
+// [Canonicalize]. It requires valid input.
 func jcs(raw []byte) (string, error) {
 	var v any
 	if err := json.Unmarshal(raw, &v); err != nil {
@@ -59,7 +59,7 @@ func writeJCS(b *strings.Builder, v any) {
 	}
 }
 
-// lessUTF16 is the order of section 3.2.3.
+// lessUTF16 implements the order of section 3.2.3.
 func lessUTF16(s, t string) bool {
 	a, b := utf16.Encode([]rune(s)), utf16.Encode([]rune(t))
 	for i := 0; i < len(a) && i < len(b); i++ {
@@ -70,7 +70,7 @@ func lessUTF16(s, t string) bool {
 	return len(a) < len(b)
 }
 
-// writeJCSString is section 3.2.2.2.
+// writeJCSString implements section 3.2.2.2.
 func writeJCSString(b *strings.Builder, s string) {
 	short := map[rune]string{'\b': `\b`, '\t': `\t`, '\n': `\n`, '\f': `\f`, '\r': `\r`, '"': `\"`, '\\': `\\`}
 	b.WriteByte('"')
@@ -89,8 +89,8 @@ func writeJCSString(b *strings.Builder, s string) {
 	b.WriteByte('"')
 }
 
-// es6Number is Number::toString of ECMA-262 (section 3.2.2.3): with value =
-// 0.d1…dk × 10^n it chooses among five layouts by k and n.
+// es6Number implements Number::toString of ECMA-262 (section 3.2.2.3). For the value 0.d1…dk ×
+// 10^n, it chooses among five layouts by k and n.
 func es6Number(f float64) string {
 	if f == 0 {
 		return "0"

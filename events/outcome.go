@@ -101,11 +101,13 @@ type Evidence struct {
 	// ResultSealed replaces Result if the payload is protected. It is the encrypted result in
 	// base64, at most [MaxSealedResult] bytes. Shredding the payload destroys its key.
 	ResultSealed string `json:"result_sealed,omitzero"`
-	Rule         string `json:"rule,omitzero"`   // the contract's rule that matched, such as "outcomes[0]"
-	SHA256       Digest `json:"sha256,omitzero"` // digest of the response body
-	Source       string `json:"source"`          // "adapter", "query", "resubmission", "operator", "ledger"
-	Status       int64  `json:"status,omitzero"` // the service's status: HTTP code, exit code
-	Who          Actor  `json:"who,omitzero"`
+	// the contract's rule that matched, such as "outcomes[0]"
+	Rule   string `json:"rule,omitzero"`
+	SHA256 Digest `json:"sha256,omitzero"` // digest of the response body
+	// "adapter", "query", "resubmission", "operator", "ledger"
+	Source string `json:"source"`
+	Status int64  `json:"status,omitzero"` // the service's status: HTTP code, exit code
+	Who    Actor  `json:"who,omitzero"`
 }
 
 // The size limits of [Evidence.Result] and [Evidence.ResultSealed], in bytes.

@@ -2,8 +2,8 @@ package events
 
 import "strings"
 
-// Realistic values of every event: the golden files, the benchmarks and the
-// seeds of the fuzz targets are made of them.
+// This file contains realistic values of every event, for the golden files, benchmarks and fuzz
+// seeds.
 
 func digest(of string) Digest { return DigestBytes([]byte(of)) }
 
@@ -68,7 +68,7 @@ var (
 	sampleDispatcher = Dispatcher{Node: "node-a", Incarnation: sampleWriter}
 )
 
-// sampleData holds one full value of every event type.
+// sampleData contains a fully populated value of every event type of format 1.
 var sampleData = []Data{
 	LedgerOpened{
 		LedgerID: sampleLedger, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digest("store"),
@@ -119,8 +119,8 @@ var sampleData = []Data{
 	Collected{Effects: []EffectID{sampleEffect, "01JZ8M6B7C8D9E0F1G2H3J4K5N"}, Horizon: at("2026-03-13T00:00:00Z")},
 }
 
-// laterData holds one full value of every event type that came after the first format.
-// The golden files of an entry hold the types before them.
+// laterData contains a fully populated value of every event type added after format 1. The golden
+// entries do not include these types.
 var laterData = []Data{
 	AdmissionRefused{Code: "budget_exceeded", Field: "usd_cents", Message: "task invoices-march has 7 left and the effect may cost 1999"},
 	Completed{Outcome: OutcomeFailed, Reason: ReasonOperatorEstablished, Evidence: sampleEvidence, Cost: Amounts{"usd_cents": 101}, CostInvalid: true,
@@ -135,9 +135,9 @@ var laterData = []Data{
 
 var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30", CredentialID: "Y3JlZGVudGlhbA", Signature: "c2ln"}
 
-// grownData holds, by the name of its golden file, what event types have learned to
-// say since the golden files of sampleData were written. Those stay as they are.
-var grownData = map[string]Data{
+// extendedData contains samples of members that were added to existing event types, keyed by golden
+// file name. The golden files of sampleData never change.
+var extendedData = map[string]Data{
 	"settled.cleanup": Settled{Outcome: OutcomeSucceeded, Means: MeansAccepted, Reason: ReasonClassified, Cost: Amounts{},
 		Evidence: Evidence{Source: "adapter", Cleanup: &Cleanup{By: "cgroup", Killed: 2, Over: true}}},
 	"unknown.cleanup": Unknown{Reason: ReasonAdapterError, Evidence: &Evidence{Source: "adapter", Cleanup: &Cleanup{By: "subreaper"}}},
@@ -208,7 +208,7 @@ var grownData = map[string]Data{
 	"unknown.history-missing": Unknown{Reason: ReasonHistoryMissing, Evidence: &sampleEvidence,
 		Reservation: &Reservation{ReservationID: sampleReserve, Lines: sampleReservation}},
 	"prepared.subject": Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: onBehalf(sampleContext, "customer-17"),
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: withSubject(sampleContext, "customer-17"),
 		Payload: Raw(`{"account":"a-1"}`), OnPermit: OnPermitAdmit,
 	},
 	"access-changed.identity": AccessChanged{Revision: 3, Users: []User{
@@ -258,7 +258,7 @@ func sampleEvent(d Data) Event {
 	}
 }
 
-// sampleEntry holds one event of every type.
+// sampleEntry returns an entry with one event for each value in sampleData.
 func sampleEntry() Entry {
 	e := Entry{V: Format, LedgerID: sampleLedger, Seq: 1042, Prev: digest("previous"), Time: at("2026-03-14T09:26:53.589793238Z"), Writer: sampleWriter}
 	for _, d := range sampleData {
@@ -267,8 +267,8 @@ func sampleEntry() Entry {
 	return e
 }
 
-// usualEntry holds the life of one effect as the hot path writes it.
-func usualEntry() Entry {
+// typicalEntry returns an entry with the events of one effect, as the hot path writes them.
+func typicalEntry() Entry {
 	e := sampleEntry()
 	e.Events = nil
 	authorization := sampleAuthorization
@@ -287,7 +287,7 @@ func usualEntry() Entry {
 	return e
 }
 
-func onBehalf(c Context, subject string) Context {
+func withSubject(c Context, subject string) Context {
 	c.Subject = subject
 	return c
 }

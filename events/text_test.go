@@ -8,9 +8,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Every byte, at every place of a text, is written as the library writes it, and the plain
-// beginning of the text ends before it exactly if it cannot stand as it is.
-func TestText(t *testing.T) {
+// For every byte value at every offset, appendText matches the library, and plainLen stops at that
+// byte exactly if it needs special handling.
+func TestAppendTextMatchesLibrary(t *testing.T) {
 	for length := range 20 {
 		for at := range length {
 			for c := range 256 {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A text is what its author typed, or the message says how it was saved.
+// PlainText returns the text as typed, or an error that identifies the encoding.
 func TestPlainText(t *testing.T) {
 	for saved, want := range map[string]string{"a: ä": "a: ä", "\ufeffa: 1": "a: 1", "": "", "ab\x00\x00": "ab\x00\x00"} {
 		if got, err := PlainText([]byte(saved)); string(got) != want || err != nil {
@@ -20,12 +20,12 @@ func TestPlainText(t *testing.T) {
 	}
 	var letter *NotUTF8Error
 	if _, err := PlainText([]byte("a\n\nb: \xfc\n")); !errors.As(err, &letter) || letter.Line != 3 {
-		t.Errorf("a letter of a code page: %v", err)
+		t.Errorf("invalid UTF-8: %v", err)
 	}
 }
 
-// What people and their programs make of JSON is named where it breaks the text.
-func TestMalformed(t *testing.T) {
+// Common editing mistakes in JSON get a specific message and location.
+func TestSyntaxErrorMessages(t *testing.T) {
 	for text, says := range map[string]string{
 		"":                 "the input is empty",
 		"{\"a\": 1,\n}":    "trailing comma (line 2, column 1)",

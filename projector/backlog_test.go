@@ -13,8 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A record that changed many times is written once, and nothing is written before
-// somebody reads rows.
+// A record that changed many times is written once, and nothing is written until rows are read.
 func TestStoredOnce(t *testing.T) {
 	w := newWorld(t).grown(60, 3)
 	p := fresh(t)
@@ -57,9 +56,8 @@ func TestStoredOnce(t *testing.T) {
 	}
 }
 
-// P8: who waits for an effect is answered when it is folded: no row is written or
-// read for that.
-func TestAnswersBeforeStored(t *testing.T) {
+// P8: a waiter is woken as soon as the entry is folded, without reading or writing rows.
+func TestAwaitDoesNotNeedStore(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
 	apply(t, p, w.entries...)
@@ -67,7 +65,7 @@ func TestAnswersBeforeStored(t *testing.T) {
 	id := w.settled()
 	p.storing.Lock()
 	defer p.storing.Unlock()
-	got := awaited(context.Background(), p, seenAt(id, before+1), terminal)
+	got := startAwait(context.Background(), p, seenAt(id, before+1), terminal)
 	for waits := false; !waits; runtime.Gosched() {
 		p.waiters.mu.Lock()
 		waits = len(p.waiters.effects) > 0
@@ -81,7 +79,7 @@ func TestAnswersBeforeStored(t *testing.T) {
 	}
 }
 
-// P4: a state and its rows are of one position, whatever is applied meanwhile.
+// P4: a snapshot's state and rows are at the same position, even while entries are applied.
 func TestStateAndRowsAgree(t *testing.T) {
 	w := newWorld(t)
 	opened := len(w.entries)
@@ -112,30 +110,29 @@ func TestStateAndRowsAgree(t *testing.T) {
 		}
 	}
 	var reading sync.WaitGroup
-	reading.Go(func() { read(snapshot.agrees) })
-	read(func(s snapshot) error { return s.agree(recordName{Kind: aggregate.KindHead}) })
+	reading.Go(func() { read(snapshot.checkAll) })
+	read(func(s snapshot) error { return s.checkRecord(recordName{Kind: aggregate.KindHead}) })
 	reading.Wait()
 	<-done
 }
 
-// agree compares a record of the state with its row.
-func (s snapshot) agree(k recordName) error {
+// checkRecord compares a record of the state with its row.
+func (s snapshot) checkRecord(k recordName) error {
 	want, _ := s.state.Record(k)
 	got, err := newDictionaries().get(s.rows, recordKey(k))
 	if err == nil && string(got) != string(want) {
-		err = fmt.Errorf("record %c%s is another one in the rows", k.Kind, k.ID)
+		err = fmt.Errorf("record %c%s differs in the rows", k.Kind, k.ID)
 	}
 	return err
 }
 
-// agrees compares every record of the state with the rows, and these with the
-// list rows.
-func (s snapshot) agrees() error {
+// checkAll compares every record with its row, and checks the indexes.
+func (s snapshot) checkAll() error {
 	var faults []error
 	records := 0
 	s.state.EachRecord(func(k recordName, _ []byte) {
 		records++
-		faults = append(faults, s.agree(k))
+		faults = append(faults, s.checkRecord(k))
 	})
 	for _, kind := range aggregate.Kinds() {
 		faults = append(faults, scan(s.rows, []byte{byte(kind)}, func(_, _ []byte) error { records--; return nil }))
@@ -146,7 +143,7 @@ func (s snapshot) agrees() error {
 	return errors.Join(append(faults, check(s.rows, s.state))...)
 }
 
-// P1: what was folded and not stored is gone after a crash, all of it.
+// P1: a crash loses the whole backlog, never part of it.
 func TestCrashBeforeStored(t *testing.T) {
 	w := newWorld(t).grown(30, 5)
 	for n := 0; n < len(w.entries); n += 7 {
@@ -158,21 +155,20 @@ func TestCrashBeforeStored(t *testing.T) {
 				t.Fatal(err)
 			}
 			apply(t, p, w.entries[n:]...)
-			if at := survives(t, w, crashed(disk, unsynced, 1)); at != uint64(n) {
+			if at := checkRecovery(t, w, crashed(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("stored at entry %d, after the crash at %d", n, at)
 			}
-			// So it is with what is stored, but not durable yet.
+			// The same applies to entries that are stored but not flushed.
 			digest(t, p)
-			if at := survives(t, w, crashed(disk, unsynced, 1)); at != uint64(n) {
+			if at := checkRecovery(t, w, crashed(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("durable at entry %d, after the crash at %d", n, at)
 			}
-			shut(t, p)
+			mustClose(t, p)
 		}
 	}
 }
 
-// P9: what is not stored stays bounded, with nobody to store it in time, and with
-// no store at all.
+// P9: the backlog stays bounded without a background store loop, and after the store has failed.
 func TestBacklogIsBounded(t *testing.T) {
 	w := newWorld(t)
 	w.fill(190, 33)
@@ -192,19 +188,19 @@ func TestBacklogIsBounded(t *testing.T) {
 	if p.stored.Seq() == 0 || !(most >= storeEvents) {
 		t.Errorf("stored at entry %d, with a backlog of %d events at most", p.stored.Seq(), most)
 	}
-	p.monitor.set(errors.New("no more"))
+	p.monitor.set(errors.New("injected failure"))
 	bounded()
 	if p.State().Seq() < 180 {
 		t.Errorf("stopped at entry %d", p.State().Seq())
 	}
 }
 
-// While it runs, what is due is stored though nobody asks and nothing is full.
-func TestRunStoresWhatIsDue(t *testing.T) {
+// Run stores a large backlog even if no read needs it and it is not full.
+func TestRunStoresLargeBacklog(t *testing.T) {
 	w := newWorld(t)
 	w.fill(60, 33)
 	p := fresh(t)
-	stop := runs(p, w.log)
+	stop := startRun(p, w.log)
 	for stored := false; !stored; runtime.Gosched() {
 		p.storing.Lock()
 		stored = p.stored.Seq() > 0

@@ -23,7 +23,7 @@ func BenchmarkApply(b *testing.B) {
 		apply(b, p, w.entries[setup:]...)
 		p.drain()
 		b.StopTimer()
-		shut(b, p)
+		mustClose(b, p)
 		events += 64 * 99
 		b.StartTimer()
 	}
@@ -46,14 +46,14 @@ func BenchmarkList(b *testing.B) {
 	w := newWorld(b)
 	w.fill(20, 100)
 	p := open(b, b.TempDir(), nil)
-	defer shut(b, p)
+	defer mustClose(b, p)
 	apply(b, p, w.entries...)
 	q := queries(p, w)
 	for _, who := range []aggregate.Caller{producer, operator} {
 		b.Run(string(who.Principal), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				ask[*wire.List[*wire.Effect]](b, q, who, wire.EffectList, `{"state":"admitted"}`)
+				mustCall[*wire.List[*wire.Effect]](b, q, who, wire.EffectList, `{"state":"admitted"}`)
 			}
 		})
 	}
@@ -66,8 +66,8 @@ func BenchmarkOpen(b *testing.B) {
 	dir := b.TempDir()
 	p := open(b, dir, nil)
 	apply(b, p, w.entries...)
-	shut(b, p)
+	mustClose(b, p)
 	for b.Loop() {
-		shut(b, open(b, dir, nil))
+		mustClose(b, open(b, dir, nil))
 	}
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// windows are what is gathered before it is stored: nothing, as when a log is followed, or
-// a few entries, which then go into tables, as when a long one is caught up with.
+// windows are the batch sizes to test: none, as when following a log, and a few entries, which are
+// ingested as tables during catch-up.
 var windows = []int{0, 4 << 10}
 
-// story applies the log, with flushes and restarts in between. Whatever becomes of
-// the files while it is open, a projection goes on; the error is of closing it.
-func story(t *testing.T, w *world, window int, files vfs.FS, opening func(bool)) error {
+// runScenario applies the log with flushes and restarts in between. The projection must survive any
+// file error while it is open. The returned error is from closing it.
+func runScenario(t *testing.T, w *world, window int, files vfs.FS, opening func(bool)) error {
 	t.Helper()
 	opened := func() *Projection {
 		opening(true)
@@ -40,7 +40,7 @@ func story(t *testing.T, w *world, window int, files vfs.FS, opening func(bool))
 			p.drain()
 		}
 		if i%7 == 3 && p.flush() != nil && p.Fault() == nil {
-			t.Fatal("a flush failed and nothing is said about it")
+			t.Fatal("a flush failed, but Fault is nil")
 		}
 		if i%11 == 5 && p.Fault() == nil {
 			if err := p.Close(); err != nil {
@@ -57,35 +57,35 @@ func story(t *testing.T, w *world, window int, files vfs.FS, opening func(bool))
 	return p.Close()
 }
 
-// survives checks what a crash left: the fold of a prefix, from which catching up
-// leads to what a rebuild leads to (P1, P2).
-func survives(t *testing.T, w *world, files vfs.FS) uint64 {
+// checkRecovery verifies that a crash left the fold of a prefix, and that catching up from there
+// matches a rebuild (P1, P2).
+func checkRecovery(t *testing.T, w *world, files vfs.FS) uint64 {
 	t.Helper()
 	p := open(t, "p", files)
-	defer shut(t, p)
+	defer mustClose(t, p)
 	at := p.State().Seq()
 	if got, want := p.State().Digest(), w.fold(at).Digest(); got != want {
 		t.Fatalf("at entry %d the state is not the fold", at)
 	}
 	if got, want := digest(t, p), rebuilt(t, w, at); got != want {
-		t.Fatalf("at entry %d the rows are not those of a rebuilt projection", at)
+		t.Fatalf("at entry %d the rows differ from a rebuilt projection", at)
 	}
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := digest(t, p), rebuilt(t, w, uint64(len(w.entries))); got != want {
-		t.Fatal("after catching up the rows are not those of a rebuilt projection")
+		t.Fatal("after catching up, the rows differ from a rebuilt projection")
 	}
 	return at
 }
 
-// reset removes a projection that says that it must be rebuilt.
+// reset deletes the projection if opening it returns ErrRebuild.
 func reset(t *testing.T, files vfs.FS) {
 	t.Helper()
 	p, err := Open("p", Options{FS: files})
 	switch {
 	case err == nil:
-		shut(t, p)
+		mustClose(t, p)
 	case !errors.Is(err, ErrRebuild):
 		t.Fatal(err)
 	default:
@@ -95,22 +95,22 @@ func reset(t *testing.T, files vfs.FS) {
 	}
 }
 
-// crossing calls f at the k-th operation that changes files and every one behind
-// it; nothing counts while a projection is being opened.
-type crossing struct {
+// writeInjector calls f for the k-th and every later file write. It ignores writes while a
+// projection is being opened.
+type writeInjector struct {
 	k       int64
 	f       func(n int64) error
 	n       atomic.Int64
 	opening atomic.Bool
 }
 
-func (c *crossing) wrap(files vfs.FS) vfs.FS { return errorfs.Wrap(files, c) }
+func (c *writeInjector) wrap(files vfs.FS) vfs.FS { return errorfs.Wrap(files, c) }
 
-func (c *crossing) String() string { return "" }
+func (c *writeInjector) String() string { return "" }
 
-// MaybeError implements [errorfs.Injector]. A directory that cannot be synced is
-// left out: Pebble ends the process then, knowing nothing any more.
-func (c *crossing) MaybeError(op errorfs.Op) error {
+// MaybeError implements [errorfs.Injector]. It never fails a directory sync, because Pebble exits
+// the process on that error.
+func (c *writeInjector) MaybeError(op errorfs.Op) error {
 	if op.Kind.ReadOrWrite() != errorfs.OpIsWrite || op.Path == "p" || c.opening.Load() {
 		return nil
 	}
@@ -120,8 +120,7 @@ func (c *crossing) MaybeError(op errorfs.Op) error {
 	return nil
 }
 
-// P1: power loss at every change of a file, with nothing, some and all of what
-// was not synced.
+// P1: simulates a power loss at every file write, keeping none, some or all of the unsynced data.
 func TestCrashAnywhere(t *testing.T) {
 	w := newWorld(t).grown(25, 1)
 	for _, window := range windows {
@@ -134,7 +133,7 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 	for k, reached := int64(1), true; reached; k += step {
 		disk := newDisk()
 		var left [3]*vfs.MemFS
-		c := &crossing{k: k, f: func(n int64) error {
+		c := &writeInjector{k: k, f: func(n int64) error {
 			for i := range left {
 				if n == k {
 					left[i] = crashed(disk, 50*i, uint64(k))
@@ -142,15 +141,15 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 			}
 			return nil
 		}}
-		if err := story(t, w, window, c.wrap(disk), func(bool) {}); err != nil {
+		if err := runScenario(t, w, window, c.wrap(disk), func(bool) {}); err != nil {
 			t.Fatal(err)
 		}
 		if reached = left[0] != nil; reached {
 			for i, files := range left {
-				if i == 1 { // names survived that the store made in another order
+				if i == 1 { // directory entries may have survived out of order
 					reset(t, files)
 				}
-				seen[survives(t, w, files)] = true
+				seen[checkRecovery(t, w, files)] = true
 			}
 		}
 	}
@@ -159,8 +158,8 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 	}
 }
 
-// disk is one that can crash. [vfs.MemFS] would wait for itself for ever if it crashed
-// within a link.
+// disk is a file system that can simulate a crash. It adds a lock because [vfs.MemFS] deadlocks if
+// it crashes during a link.
 type disk struct {
 	*vfs.MemFS
 	linking sync.Mutex
@@ -180,13 +179,13 @@ func crashed(d *disk, unsynced int, seed uint64) *vfs.MemFS {
 	return d.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(seed, uint64(unsynced)))})
 }
 
-// step thins out the crossings: a prime, so that repeated patterns are met at
-// different places.
+// step is the distance between tested injection points. It is prime so that it does not align with
+// repeating write patterns.
 var step = tiertest.Pick[int64](23, 5, 5)
 
-// P6: a file operation that fails, once or from then on, is reported; the
-// projection goes on, and what is stored is the fold of a prefix.
-func TestFilesFail(t *testing.T) {
+// P6: a transient or permanent file error is reported. The projection continues, and the store
+// contains the fold of a prefix.
+func TestFileErrors(t *testing.T) {
 	w := newWorld(t).grown(25, 1)
 	for _, window := range windows {
 		for _, lasting := range []bool{false, true} {
@@ -198,16 +197,16 @@ func TestFilesFail(t *testing.T) {
 func filesFail(t *testing.T, w *world, window int, lasting bool) {
 	for k, reached := int64(1), true; reached; k += step {
 		disk := newDisk()
-		c := &crossing{k: k, f: func(n int64) error {
+		c := &writeInjector{k: k, f: func(n int64) error {
 			if lasting || n == k {
 				return errorfs.ErrInjected
 			}
 			return nil
 		}}
-		_ = story(t, w, window, c.wrap(disk), c.opening.Store)
+		_ = runScenario(t, w, window, c.wrap(disk), c.opening.Store)
 		reached = c.n.Load() >= k
 		for _, unsynced := range []int{0, 100} {
-			survives(t, w, crashed(disk, unsynced, 1))
+			checkRecovery(t, w, crashed(disk, unsynced, 1))
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// rebuilds says that the directory is refused, removes it and rebuilds it.
-func rebuilds(t *testing.T, w *world, dir string) {
+// checkRebuild verifies that opening dir returns ErrRebuild, and that a rebuild succeeds.
+func checkRebuild(t *testing.T, w *world, dir string) {
 	t.Helper()
 	if _, err := Open(dir, Options{}); !errors.Is(err, ErrRebuild) {
 		t.Errorf("opened: %v", err)
@@ -26,16 +26,16 @@ func rebuilds(t *testing.T, w *world, dir string) {
 		t.Fatal(err)
 	}
 	p := open(t, dir, nil)
-	defer shut(t, p)
+	defer mustClose(t, p)
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
 	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Error("not the rows of a rebuilt projection")
+		t.Error("the rows differ from a rebuilt projection")
 	}
 }
 
-// P6: rows that are missing or do not agree are found when it is opened.
+// P6: Open detects missing and inconsistent rows.
 func TestOpenFindsMissingRows(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
@@ -81,8 +81,8 @@ func TestOpenFindsMissingRows(t *testing.T) {
 			if err := errors.Join(change(b), b.Commit(pebble.NoSync), b.Close()); err != nil {
 				t.Fatal(err)
 			}
-			shut(t, p)
-			rebuilds(t, w, dir)
+			mustClose(t, p)
+			checkRebuild(t, w, dir)
 		})
 	}
 }
@@ -98,8 +98,7 @@ func recordRow(t *testing.T, w *world, kind byte, id string) (key []byte, ok boo
 	return append([]byte{kind}, id...), ok
 }
 
-// P6: whatever byte of whatever file is flipped, and whatever file is lost, it is
-// reported, or it makes no difference.
+// P6: a flipped byte or a lost file is either reported or harmless.
 func TestDamagedFiles(t *testing.T) {
 	w := newWorld(t).grown(40, 2)
 	whole := t.TempDir()
@@ -110,7 +109,7 @@ func TestDamagedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply(t, p, w.entries[half:]...)
-	shut(t, p)
+	mustClose(t, p)
 	files, err := os.ReadDir(whole)
 	if err != nil {
 		t.Fatal(err)
@@ -125,8 +124,8 @@ func TestDamagedFiles(t *testing.T) {
 		if kind == "" {
 			kind, _, _ = strings.Cut(f.Name(), "-")
 		}
-		for _, at := range places(info.Size()) {
-			if !harmless(t, w, damaged(t, whole, f.Name(), at)) {
+		for _, at := range damageOffsets(info.Size()) {
+			if !isHarmless(t, w, damaged(t, whole, f.Name(), at)) {
 				found[kind]++
 			}
 		}
@@ -136,8 +135,8 @@ func TestDamagedFiles(t *testing.T) {
 	}
 }
 
-// places are the bytes to flip, and -1 for the loss of the file.
-func places(size int64) []int64 {
+// damageOffsets returns the offsets to flip, and -1 for deleting the file.
+func damageOffsets(size int64) []int64 {
 	out := []int64{-1}
 	for at := int64(0); at < size; at += 1 + size/tiertest.Pick[int64](2, 12, 12) {
 		out = append(out, at)
@@ -145,7 +144,7 @@ func places(size int64) []int64 {
 	return out
 }
 
-// damaged is a copy of a directory with one byte flipped.
+// damaged returns a copy of dir with one byte flipped or one file deleted.
 func damaged(t *testing.T, dir, name string, at int64) string {
 	t.Helper()
 	to := t.TempDir()
@@ -170,9 +169,9 @@ func damaged(t *testing.T, dir, name string, at int64) string {
 	return to
 }
 
-// harmless opens what was damaged: what opens is the fold of a prefix, and
-// catches up to the rows of a rebuilt projection.
-func harmless(t *testing.T, w *world, dir string) bool {
+// isHarmless reports whether a damaged store opens. If it does, it must contain the fold of a
+// prefix and catch up to the same rows as a rebuild.
+func isHarmless(t *testing.T, w *world, dir string) bool {
 	t.Helper()
 	p, err := Open(dir, Options{})
 	if errors.Is(err, ErrRebuild) {
@@ -181,7 +180,7 @@ func harmless(t *testing.T, w *world, dir string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer shut(t, p)
+	defer mustClose(t, p)
 	at := p.State().Seq()
 	if p.State().Digest() != w.fold(at).Digest() {
 		t.Fatalf("at entry %d the state is not the fold", at)
@@ -190,12 +189,12 @@ func harmless(t *testing.T, w *world, dir string) bool {
 		t.Fatal(err)
 	}
 	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Fatal("not the rows of a rebuilt projection")
+		t.Fatal("the rows differ from a rebuilt projection")
 	}
 	return true
 }
 
-// P6: a block that is damaged while the store is open is not answered from.
+// P6: once corruption is detected in an open store, no reads are served from it.
 func TestDamageWhileOpen(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
@@ -204,9 +203,9 @@ func TestDamageWhileOpen(t *testing.T) {
 	apply(t, p, w.entries...)
 	p.monitor.onCorruption(pebble.DataCorruptionInfo{Details: errors.New("block")})
 	if _, err := p.Positions(id, events.Position{}); err == nil {
-		t.Error("positions of a damaged store")
+		t.Error("Positions succeeded on a damaged store")
 	}
 	if p.Fault() == nil {
-		t.Error("nothing is said about it")
+		t.Error("Fault is nil")
 	}
 }

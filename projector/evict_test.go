@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// small opens a projection that keeps next to nothing in memory that is over.
-func small(t *testing.T, files vfs.FS) *Projection {
+// openEvicting opens a projection that keeps almost no terminal records in memory.
+func openEvicting(t *testing.T, files vfs.FS) *Projection {
 	t.Helper()
 	p, err := Open("p", Options{FS: files, Resident: 1})
 	if err != nil {
@@ -28,23 +28,23 @@ func small(t *testing.T, files vfs.FS) *Projection {
 	return p
 }
 
-// P2: what is in memory and what is not makes no difference: rows, state and answers are the
-// same, while entries come, after a restart and after a repair.
-func TestEvictedIsTheFold(t *testing.T) {
+// P2: eviction does not change rows, state or replies, while entries are applied, after a restart
+// or after a repair.
+func TestEvictionPreservesState(t *testing.T) {
 	w := newWorld(t).grown(400, 6)
 	files := vfs.NewMem()
-	p := small(t, files)
+	p := openEvicting(t, files)
 	defer func() { _ = p.Close() }()
 	for n, e := range w.entries {
 		apply(t, p, e)
 		if n%5 == 0 {
-			if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+			if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if n%101 == 100 {
-			shut(t, p)
-			p = small(t, files)
+			mustClose(t, p)
+			p = openEvicting(t, files)
 			if !p.State().Evicted() {
 				t.Fatal("everything is in memory")
 			}
@@ -54,14 +54,14 @@ func TestEvictedIsTheFold(t *testing.T) {
 		t.Error("the state is not the fold")
 	}
 	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Error("not the rows of a rebuilt projection")
+		t.Error("the rows differ from a rebuilt projection")
 	}
 	whole := fresh(t)
 	apply(t, whole, w.entries...)
 	a, b := queries(p, w), queries(whole, w)
 	same := func(who aggregate.Caller, verb wire.Verb, request string) {
 		t.Helper()
-		evicted, all := string(events.CanonicalOf(ask[any](t, a, who, verb, request))), string(events.CanonicalOf(ask[any](t, b, who, verb, request)))
+		evicted, all := string(events.CanonicalOf(mustCall[any](t, a, who, verb, request))), string(events.CanonicalOf(mustCall[any](t, b, who, verb, request)))
 		if evicted != all || !strings.Contains(all, `"main"`) && !strings.Contains(all, "main/") {
 			t.Errorf("%s %s: %s\nwant %s", verb, request, evicted, all)
 		}
@@ -74,30 +74,30 @@ func TestEvictedIsTheFold(t *testing.T) {
 	}
 }
 
-// P6: while the store is gone, what is over is not said to have never been; it is there again
-// when the store is mended, and so is what came meanwhile.
+// P6: while the store is down, evicted records are reported as unavailable, not as missing. After a
+// repair, they and all newer records are readable.
 func TestEvictedWithoutStore(t *testing.T) {
 	w := newWorld(t).grown(100, 7)
 	id := w.settled()
-	p := small(t, vfs.NewMem())
+	p := openEvicting(t, vfs.NewMem())
 	apply(t, p, w.entries...)
-	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
 		t.Fatal(err)
 	}
 	w.settled()
 	apply(t, p, w.entries[len(w.entries)-3:]...)
 	q := queries(p, w)
 	get := `{"effect_id":"` + string(id) + `"}`
-	if v := ask[*wire.Effect](t, q, producer, wire.EffectGet, get); v.State != wire.StateSettled {
+	if v := mustCall[*wire.Effect](t, q, producer, wire.EffectGet, get); v.State != wire.StateSettled {
 		t.Fatal(v.State)
 	}
 	p.monitor.set(errors.New("the disk is gone"))
 	p.abandon()
-	if refusal := refused(t, q, producer, wire.EffectGet, get); refusal.Code != wire.LedgerUnavailable {
+	if refusal := mustRefuse(t, q, producer, wire.EffectGet, get); refusal.Code != wire.LedgerUnavailable {
 		t.Error(refusal)
 	}
 	next := w.settled()
-	stop := runs(p, w.log)
+	stop := startRun(p, w.log)
 	if v, err := p.Await(context.Background(), seenAt(next, len(w.entries)), terminal); err != nil || v.State != wire.StateSettled {
 		t.Fatal(v, err)
 	}
@@ -105,27 +105,26 @@ func TestEvictedWithoutStore(t *testing.T) {
 		select {
 		case <-look:
 		case <-end:
-			t.Fatal("the store is not mended:", p.Fault())
+			t.Fatal("the store was not reopened:", p.Fault())
 		}
 	}
-	if v := ask[*wire.Effect](t, q, producer, wire.EffectGet, get); v.State != wire.StateSettled {
+	if v := mustCall[*wire.Effect](t, q, producer, wire.EffectGet, get); v.State != wire.StateSettled {
 		t.Error(v.State)
 	}
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
-	shut(t, p)
+	mustClose(t, p)
 }
 
-// P6: rows that lead to what is gone are not left behind because what they were made of cannot
-// be read.
+// P6: if an old record is unreadable, the store fails instead of keeping stale index rows.
 func TestStoreWithoutView(t *testing.T) {
 	w := newWorld(t)
-	p := small(t, vfs.NewMem())
+	p := openEvicting(t, vfs.NewMem())
 	for range 3 {
 		w.settled()
 		apply(t, p, w.entries[p.State().Seq():]...)
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -141,25 +140,25 @@ func TestStoreWithoutView(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := p.read(p.store); !errors.Is(err, ErrUnread) || p.Fault() == nil {
-		t.Fatal("rows were stored without what they replace", err)
+		t.Fatal("rows were stored although the old records were unreadable", err)
 	}
 	if err := p.reopenStore(t.Context(), w.log); err != nil {
 		t.Fatal(err)
 	}
 	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Error("not the rows of a rebuilt projection")
+		t.Error("the rows differ from a rebuilt projection")
 	}
-	shut(t, p)
+	mustClose(t, p)
 }
 
-// A view that nobody has any more is given back to the store.
-func TestViewsEnd(t *testing.T) {
+// Unreachable views are released.
+func TestUnreachableViewsAreReleased(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
 	for range 20 {
 		w.settled()
 		apply(t, p, w.entries[p.State().Seq():]...)
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -168,7 +167,7 @@ func TestViewsEnd(t *testing.T) {
 			t.Fatalf("%d views are open", len(p.views.open))
 		}
 		runtime.GC()
-		if err := p.read(func(db *pebble.DB) error { return p.look(db) }); err != nil {
+		if err := p.read(func(db *pebble.DB) error { return p.forceView(db) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -176,15 +175,15 @@ func TestViewsEnd(t *testing.T) {
 
 var _ aggregate.Snapshot = (*view)(nil)
 
-// look shows states what is stored, however little that is.
-func (p *Projection) look(db *pebble.DB) error {
+// forceView publishes a view of the store, however little has been stored.
+func (p *Projection) forceView(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
 	p.publishView(db)
 	return nil
 }
 
-// The records of effects have files of their own, so that a compaction of digests leaves them alone.
+// Effect records are kept in separate files, so compacting digests does not rewrite them.
 func TestRecordsHaveOwnFiles(t *testing.T) {
 	p := fresh(t)
 	apply(t, p, newWorld(t).grown(50, 2).entries...)

@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// P2, P10: a projection that takes over the states of a writer, which is evicted to its views, is the
-// fold of the log behind every entry: also of those that were decided before its store failed.
-func TestFoldedIsTheFold(t *testing.T) {
+// P2, P10: a projection that reuses the writer's states, which are evicted to its views, matches
+// the fold after every entry. That includes entries decided before its store failed.
+func TestReusedWriterStatesMatchFold(t *testing.T) {
 	w, files := newWorld(t), vfs.NewMem()
 	w.folded = map[events.Digest]*aggregate.State{}
 	taken, entries := 0, tiertest.Pick(120, 300, 300)
@@ -42,7 +42,7 @@ func TestFoldedIsTheFold(t *testing.T) {
 		}
 	}
 	look := func() {
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 		w.snapshot = func() aggregate.Snapshot { return p.Snapshot() }
@@ -64,7 +64,7 @@ func TestFoldedIsTheFold(t *testing.T) {
 				}
 			}
 			if n%101 == 0 {
-				shut(t, p)
+				mustClose(t, p)
 				p = begin()
 			}
 			if n%5 == 0 || n%37 == 0 || n%101 == 0 {
@@ -75,19 +75,19 @@ func TestFoldedIsTheFold(t *testing.T) {
 		return 0
 	}).Example(6)
 	if taken < entries/2 || !p.State().Evicted() {
-		t.Errorf("%d states were taken", taken)
+		t.Errorf("%d states were reused", taken)
 	}
 	if p.State().Digest() != plain.Digest() || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Error("not the rows of a rebuilt projection")
+		t.Error("the rows differ from a rebuilt projection")
 	}
 }
 
-// P6: a store that is written again needs no state that reads from the one before.
-func TestMendedWithoutFolded(t *testing.T) {
+// P6: reopening the store does not use states that read from the failed store.
+func TestReopenIgnoresWriterStates(t *testing.T) {
 	w, writes := newWorld(t), false
 	w.folded = map[events.Digest]*aggregate.State{}
 	p, err := Open("p", Options{FS: vfs.NewMem(), Resident: 1, Folded: func(sum events.Digest) *aggregate.State {
-		if !writes { // as long as the node has not taken over
+		if !writes { // until the node becomes the leader
 			return nil
 		}
 		return w.folded[sum]
@@ -95,12 +95,12 @@ func TestMendedWithoutFolded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer shut(t, p)
+	defer mustClose(t, p)
 	w.snapshot = func() aggregate.Snapshot { return p.Snapshot() }
 	for range 4 {
 		w.settled()
 		apply(t, p, w.entries[p.State().Seq():]...)
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -110,6 +110,6 @@ func TestMendedWithoutFolded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Error("not the rows of a rebuilt projection")
+		t.Error("the rows differ from a rebuilt projection")
 	}
 }

@@ -28,12 +28,12 @@ func TestCatchUpShowsProgress(t *testing.T) {
 		t.Errorf("%d of %d, at %d", last, total, p.State().Seq())
 	}
 	if digest(t, p) != rebuilt(t, w, last) {
-		t.Error("not the rows of a rebuilt projection")
+		t.Error("the rows differ from a rebuilt projection")
 	}
 }
 
-// runs starts Run; stop ends it and returns what it said.
-func runs(p *Projection, l log) (stop func() error) {
+// startRun starts Run. stop cancels it and returns its error.
+func startRun(p *Projection, l log) (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- p.Run(ctx, l) }()
@@ -43,12 +43,12 @@ func runs(p *Projection, l log) (stop func() error) {
 	}
 }
 
-// Run applies what comes, ends with its context, and goes on from there.
+// Run applies new entries, stops when its context is canceled, and can be resumed.
 func TestRunFollows(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
 	for range 2 {
-		stop := runs(p, w.log)
+		stop := startRun(p, w.log)
 		w.settled()
 		at := events.Position{Seq: uint64(len(w.entries))}
 		if err := p.AwaitPosition(context.Background(), at); err != nil {
@@ -63,13 +63,12 @@ func TestRunFollows(t *testing.T) {
 	}
 }
 
-// P5: what is wrong with the log stops the projection where it is, and it is read
-// all the same.
+// P5: damage in the log stops the projection at that entry, and reads keep working.
 func TestDistrust(t *testing.T) {
 	for name, damage := range map[string]func(*world){
 		"missing":   func(w *world) { w.log.Damage(7, nil) },
 		"corrupt":   func(w *world) { w.log.Damage(7, append([]byte(" "), w.entries[6].Body...)) },
-		"unchained": func(w *world) { w.log.Damage(7, other(w.entries[6]).Body) },
+		"unchained": func(w *world) { w.log.Damage(7, withBrokenChain(w.entries[6]).Body) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -92,8 +91,7 @@ func TestDistrust(t *testing.T) {
 	}
 }
 
-// P5: a log that is behind the projection, or holds another entry where it
-// stands, is not caught up with.
+// P5: CatchUp rejects a log that is shorter than the projection or differs at its position.
 func TestLogBehindTheProjection(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
@@ -104,7 +102,7 @@ func TestLogBehindTheProjection(t *testing.T) {
 	twin.Writer = "01OTHER"
 	for _, damage := range []func(){
 		func() { w.log.Damage(last, events.Seal(twin).Body) },
-		func() { w.log.Damage(last, other(w.entries[last-1]).Body) },
+		func() { w.log.Damage(last, withBrokenChain(w.entries[last-1]).Body) },
 		func() { w.log.Truncate(last - 1) },
 		func() { w.log.Truncate(0) },
 	} {
@@ -114,21 +112,21 @@ func TestLogBehindTheProjection(t *testing.T) {
 		}
 	}
 	if p.State().Seq() != last {
-		t.Error("it went back")
+		t.Error("the position moved backward")
 	}
 }
 
-// P6: a store that fails while it is in use leaves the state, the lists and the
-// waits; what only the rows know is refused.
+// P6: after the store fails, the state, lists and waits keep working, but reads that need rows are
+// refused.
 func TestStoreFails(t *testing.T) {
 	w := newWorld(t)
 	files := vfs.NewMem()
 	p := open(t, "p", files)
 	apply(t, p, w.entries...)
 	p.reopenDelay = time.Hour
-	stop := runs(p, w.log)
+	stop := startRun(p, w.log)
 	q := queries(p, w)
-	p.monitor.set(errors.New("no more"))
+	p.monitor.set(errors.New("injected failure"))
 	id := w.settled()
 	v, err := p.Await(context.Background(), seenAt(id, len(w.entries)), terminal)
 	if err != nil || v.State != wire.StateSettled {
@@ -137,29 +135,29 @@ func TestStoreFails(t *testing.T) {
 	if p.State().Digest() != w.state.Digest() || p.Fault() == nil {
 		t.Error("the state is not the fold")
 	}
-	if list := ask[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, `{}`); len(list.Items) != 1 || list.Items[0].EffectID != id {
+	if list := mustCall[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, `{}`); len(list.Items) != 1 || list.Items[0].EffectID != id {
 		t.Errorf("%+v", list)
 	}
-	if refusal := refused(t, q, producer, wire.EffectHistory, `{"effect_id":"`+string(id)+`"}`); refusal.Code != wire.LedgerUnavailable {
+	if refusal := mustRefuse(t, q, producer, wire.EffectHistory, `{"effect_id":"`+string(id)+`"}`); refusal.Code != wire.LedgerUnavailable {
 		t.Error(refusal)
 	}
 	if _, err := p.Digest(); err == nil {
-		t.Error("a digest of what is not there")
+		t.Error("Digest succeeded on a failed store")
 	}
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
 	_ = p.Close()
 	p = open(t, "p", files)
-	defer shut(t, p)
+	defer mustClose(t, p)
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
 		t.Error("it does not resume", err)
 	}
 }
 
-// P6: with room again, a store that could not be written goes on in the same process, and
-// holds what came meanwhile. One that is damaged is made again.
-func TestStoreIsMended(t *testing.T) {
+// P6: once space is available, a store that could not be written resumes in the same process and
+// catches up. A damaged store is rebuilt.
+func TestFailedStoreIsReopened(t *testing.T) {
 	for _, c := range []struct {
 		what  string
 		fails func(p *Projection, full *atomic.Bool) error
@@ -185,7 +183,7 @@ func TestStoreIsMended(t *testing.T) {
 			if err := c.fails(p, full); err == nil || p.Fault() == nil {
 				t.Fatal("nothing failed", err)
 			}
-			stop := runs(p, w.log)
+			stop := startRun(p, w.log)
 			id := w.settled()
 			if v, err := p.Await(context.Background(), seenAt(id, len(w.entries)), terminal); err != nil || v.State != wire.StateSettled {
 				t.Fatal(v, err)
@@ -195,14 +193,14 @@ func TestStoreIsMended(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			if at, err := p.Positions(id, events.Position{}); err != nil || len(at) == 0 {
-				t.Error("its rows are not there", err)
+				t.Error("the effect's rows are missing", err)
 			}
 			if err := stop(); err != nil {
 				t.Error(err)
 			}
-			shut(t, p)
+			mustClose(t, p)
 			p = open(t, "p", disk)
-			defer shut(t, p)
+			defer mustClose(t, p)
 			if p.State().Seq() != uint64(len(w.entries)) || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
 				t.Error("it was not stored")
 			}

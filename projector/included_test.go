@@ -9,21 +9,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What is to be proven of an effect are its own events, with its receipt, also when it
-// has left the live state together with others.
+// Included returns only the effect's own events and its receipt, even after it was collected
+// together with others.
 func TestIncluded(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	w.settled()
 	receipt := w.state.Effect(id).Admission.Receipt
-	_, q := shown(t, w)
+	_, q := projectWorld(t, w)
 	live, refusal := q.Included(t.Context(), producer, wire.InclusionRequest{EffectID: id})
 	if refusal != nil || live.Receipt == nil || *live.Receipt != receipt || len(live.Events) < 4 {
 		t.Fatalf("%+v, %v", live, refusal)
 	}
 	w.at = w.at.Add(200 * time.Hour)
 	w.must(aggregate.Collect{Limit: 10})
-	p, q := shown(t, w)
+	p, q := projectWorld(t, w)
 	if p.State().Effect(id) != nil {
 		t.Fatal("not collected")
 	}
@@ -35,7 +35,7 @@ func TestIncluded(t *testing.T) {
 		alone.Events[0].Position != receipt.DurablePosition {
 		t.Errorf("%+v, %v", alone, refusal)
 	}
-	if _, refusal := q.Included(t.Context(), rival, wire.InclusionRequest{EffectID: id}); refusal == nil || refusal.Code != wire.UnknownEffect {
+	if _, refusal := q.Included(t.Context(), otherProducer, wire.InclusionRequest{EffectID: id}); refusal == nil || refusal.Code != wire.UnknownEffect {
 		t.Errorf("a stranger: %v", refusal)
 	}
 }

@@ -25,7 +25,7 @@ func pages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest, betwee
 		if err != nil {
 			t.Fatal(err)
 		}
-		page := ask[*wire.List[*wire.Effect]](t, q, c, wire.EffectList, string(body))
+		page := mustCall[*wire.List[*wire.Effect]](t, q, c, wire.EffectList, string(body))
 		all = append(all, page.Items...)
 		if page.Cursor == "" {
 			return all
@@ -38,8 +38,8 @@ func pages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest, betwee
 	}
 }
 
-// A list is complete, without duplicates and newest first, however it is paged
-// and whatever is prepared meanwhile; with and without a store.
+// A list is complete, free of duplicates and newest first for any page size, with concurrent
+// changes, and with or without a store.
 func TestListPages(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t)
@@ -58,10 +58,10 @@ func TestListPages(t *testing.T) {
 				*bound = at.Add(time.Duration(rapid.SampledFrom([]int{0, 1, 500_000}).Draw(rt, "ns"))).String()
 			}
 		}
-		c := rapid.SampledFrom([]aggregate.Caller{producer, rival, operator, auditor}).Draw(rt, "who")
+		c := rapid.SampledFrom([]aggregate.Caller{producer, otherProducer, operator, auditor}).Draw(rt, "who")
 		want := expected(w.state, c, r, w.at)
 		if rapid.Bool().Draw(rt, "without a store") {
-			p.monitor.set(errors.New("no more"))
+			p.monitor.set(errors.New("injected failure"))
 		}
 		now := w.at
 		p.opts.Now = func() events.Instant { return now }
@@ -89,7 +89,7 @@ func stateNames() []string {
 	return out
 }
 
-// expected is a list without indexes.
+// expected computes a list by scanning the state, without indexes.
 func expected(s *aggregate.State, c aggregate.Caller, r wire.ListRequest, at events.Instant) []events.EffectID {
 	var out []events.EffectID
 	since, _ := events.ParseInstant(r.Since)
@@ -106,7 +106,7 @@ func expected(s *aggregate.State, c aggregate.Caller, r wire.ListRequest, at eve
 	return out
 }
 
-// Bounds of time are exact within the millisecond that ids tell.
+// Time bounds are exact, although ids have only millisecond precision.
 func TestListBounds(t *testing.T) {
 	w := newWorld(t)
 	start := w.at
@@ -115,7 +115,7 @@ func TestListBounds(t *testing.T) {
 		w.at = start.Add(time.Duration(µs) * time.Microsecond)
 		ids = append(ids, w.admitted())
 	}
-	_, q := shown(t, w)
+	_, q := projectWorld(t, w)
 	for _, c := range []struct {
 		since, until int // µs; 0: none
 		want         []events.EffectID
@@ -140,29 +140,28 @@ func TestListBounds(t *testing.T) {
 	}
 }
 
-// A cursor goes on with its own question, of its own caller.
+// A cursor is valid only for the same query and caller.
 func TestCursorIsBound(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
 	w.settled()
-	_, q := shown(t, w)
-	first := ask[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, `{"limit":1,"state":"settled"}`)
+	_, q := projectWorld(t, w)
+	first := mustCall[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, `{"limit":1,"state":"settled"}`)
 	if first.Cursor == "" {
 		t.Fatal("no cursor")
 	}
 	for who, body := range map[aggregate.Caller]string{producer: `{"limit":1,"cursor":%q}`, operator: `{"limit":1,"state":"settled","cursor":%q}`} {
-		if refusal := refused(t, q, who, wire.EffectList, fmt.Sprintf(body, first.Cursor)); refusal.Field != "cursor" {
+		if refusal := mustRefuse(t, q, who, wire.EffectList, fmt.Sprintf(body, first.Cursor)); refusal.Field != "cursor" {
 			t.Error(refusal)
 		}
 	}
-	second := ask[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, fmt.Sprintf(`{"limit":7,"state":"settled","cursor":%q}`, first.Cursor))
+	second := mustCall[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, fmt.Sprintf(`{"limit":7,"state":"settled","cursor":%q}`, first.Cursor))
 	if len(second.Items) != 1 || second.Cursor != "" || second.Items[0].EffectID == first.Items[0].EffectID {
 		t.Errorf("%+v", second)
 	}
 }
 
-// What time has ended is listed as ended before the log says so, among what the
-// log says.
+// Expired effects are listed as refused before the log records it, merged with the logged refusals.
 func TestListShowsExpiry(t *testing.T) {
 	w := newWorld(t)
 	var ids []events.EffectID
@@ -202,7 +201,7 @@ func TestListShowsExpiry(t *testing.T) {
 	}
 }
 
-// A page is bounded by what a message holds, not only by the limit.
+// A page is limited by the message size as well as by the item limit.
 func TestPageBytes(t *testing.T) {
 	w := newWorld(t)
 	var commands []aggregate.Command
@@ -213,7 +212,7 @@ func TestPageBytes(t *testing.T) {
 		commands = append(commands, c)
 	}
 	w.must(commands...)
-	_, q := shown(t, w)
+	_, q := projectWorld(t, w)
 	for _, size := range []int64{1, 20_000} {
 		p := newPage(w.state, &filter{caller: producer}, 500, func(e *aggregate.Effect) (*wire.Effect, int64) { return w.state.View(e, w.at), e.Size })
 		p.bytes = pageBytes - size
@@ -227,7 +226,7 @@ func TestPageBytes(t *testing.T) {
 	}
 }
 
-// P4: a list is of one position, also while entries are applied.
+// P4: a list is consistent with one position, even while entries are applied.
 func TestListWhileApplying(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
@@ -253,13 +252,13 @@ func TestListWhileApplying(t *testing.T) {
 	}()
 	check := func() {
 		for _, state := range []wire.State{wire.StateAdmitted, wire.StateDispatched} {
-			got := ask[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, fmt.Sprintf(`{"state":%q,"limit":500}`, state))
+			got := mustCall[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, fmt.Sprintf(`{"state":%q,"limit":500}`, state))
 			want := expected(folds[got.Position.Seq], producer, wire.ListRequest{State: string(state)}, folds[got.Position.Seq].Head().Time)
 			var ids []events.EffectID
 			for _, v := range got.Items {
 				ids = append(ids, v.EffectID)
 				if v.Position != got.Position {
-					t.Error("an effect of another position")
+					t.Error("an item has a different position than the list")
 				}
 			}
 			if !slices.Equal(ids, want) {

@@ -10,8 +10,7 @@ import (
 
 type recordName = aggregate.Key
 
-// Every name of an effect leads to it, and so it stays when it has left the live
-// state.
+// Every identifier of an effect resolves to it, even after it is collected.
 func TestLookups(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
@@ -51,8 +50,8 @@ func TestLookups(t *testing.T) {
 	}
 }
 
-// Names of any bytes do not run into each other.
-func TestNamesAreApart(t *testing.T) {
+// Keys built from different names never collide.
+func TestKeysDoNotCollide(t *testing.T) {
 	seen := map[string]bool{}
 	for _, names := range [][]string{{"a", "b"}, {"ab", ""}, {"", "ab"}, {"a\x00b"}, {"a", "\x00b"}, {"a\x01b", ""}, {"a", "b", ""}, {"a"}} {
 		key := string(keyOf('X', names...))
@@ -67,7 +66,7 @@ func TestNamesAreApart(t *testing.T) {
 	}
 	for _, bad := range []string{"", "\x02a", "\x01a\x01b", "\x01a\x01b\x01cx", "\xff"} {
 		if _, err := readName([]byte(bad)); err == nil {
-			t.Errorf("%q is a name", bad)
+			t.Errorf("%q was accepted as a name", bad)
 		}
 	}
 }

@@ -43,8 +43,9 @@ func (f *storeMonitor) set(err error) {
 	}
 }
 
-// readFailed records that a read failed. Unless the process merely lacked resources, the store counts
-// as damaged and is rebuilt, because Pebble does not report a truncated or missing file as corruption.
+// readFailed records that a read failed. Unless the process merely lacked resources, the store
+// counts as damaged and is rebuilt, because Pebble does not report a truncated or missing file as
+// corruption.
 func (f *storeMonitor) readFailed(err error) {
 	if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) && !pebble.IsCorruptionError(err) {
 		err = fmt.Errorf("%w: %w", pebble.ErrCorruption, err)
@@ -52,7 +53,8 @@ func (f *storeMonitor) readFailed(err error) {
 	f.set(err)
 }
 
-// isStoreError reports whether err comes from the store's files, and not from the code that used it.
+// isStoreError reports whether err comes from the store's files, and not from the code that used
+// it.
 func isStoreError(err error) bool {
 	var errno syscall.Errno
 	return pebble.IsCorruptionError(err) || errors.As(err, &errno) ||

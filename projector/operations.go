@@ -14,7 +14,8 @@ import (
 // list that fits into one.
 const maxOperationPage = 2<<20 - 16<<10
 
-// operationCursor identifies the last item of a page. Versions are never removed, so it stays valid.
+// operationCursor identifies the last item of a page. Versions are never removed, so it stays
+// valid.
 func operationCursor(o *aggregate.Operation) string {
 	return string(o.Contract.Name) + "/" + strconv.FormatInt(o.Contract.Version, 10)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A list that exceeds a message comes in pages, which have every operation once.
+// A list that exceeds the message size is paged, and contains every operation once.
 func TestOperationPages(t *testing.T) {
 	w := newWorld(t)
 	for i := range 50 {
@@ -22,11 +22,11 @@ func TestOperationPages(t *testing.T) {
 		}
 		w.must(aggregate.RegisterOperation{Contract: c})
 	}
-	_, q := shown(t, w)
+	_, q := projectWorld(t, w)
 	for limit, wantPages := range map[int]int{0: 2, 13: 4} {
 		seen, items, pages := map[events.Digest]bool{}, 0, 0
 		for cursor := ""; pages == 0 || cursor != ""; pages++ {
-			page := ask[*wire.List[wire.Operation]](t, q, producer, wire.OperationList, fmt.Sprintf(`{"limit":%d,"cursor":%q}`, limit, cursor))
+			page := mustCall[*wire.List[wire.Operation]](t, q, producer, wire.OperationList, fmt.Sprintf(`{"limit":%d,"cursor":%q}`, limit, cursor))
 			if size := len(events.CanonicalOf(page)); size > 2<<20 {
 				t.Fatalf("a page has %d bytes", size)
 			}
@@ -39,7 +39,7 @@ func TestOperationPages(t *testing.T) {
 			t.Errorf("limit %d: %d items, %d distinct, in %d pages", limit, items, len(seen), pages)
 		}
 	}
-	if refusal := refused(t, q, producer, wire.OperationList, `{"cursor":"x"}`); refusal.Field != "cursor" {
+	if refusal := mustRefuse(t, q, producer, wire.OperationList, `{"cursor":"x"}`); refusal.Field != "cursor" {
 		t.Error(refusal)
 	}
 }

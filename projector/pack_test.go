@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// sizes are the bytes of the records of effects, as they are stored and as they are.
+// sizes returns the stored and uncompressed size of all effect records, and the number of
+// dictionaries.
 func sizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) {
 	t.Helper()
 	err := p.snapshot(func(s snapshot) error {
@@ -31,9 +32,9 @@ func sizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) {
 	return stored, whole, dictionaries
 }
 
-// P2: records take a part of their length, however they are stored, and say the same: after
-// a restart, too, with the dictionaries of the life before.
-func TestPacked(t *testing.T) {
+// P2: compression shrinks records without changing their contents, and dictionaries are reused
+// after a restart.
+func TestRecordsAreCompressed(t *testing.T) {
 	w, dir := newWorld(t), t.TempDir()
 	for range 40 {
 		w.settled()
@@ -47,24 +48,24 @@ func TestPacked(t *testing.T) {
 	if dictionaries != 1 || stored*2 > whole {
 		t.Errorf("%d bytes of records take %d, with %d dictionaries", whole, stored, dictionaries)
 	}
-	shut(t, p)
+	mustClose(t, p)
 	p = open(t, dir, nil)
-	defer shut(t, p)
+	defer mustClose(t, p)
 	for range 40 {
 		w.settled()
 	}
 	apply(t, p, w.entries[p.State().Seq():]...)
 	if stored, whole, dictionaries = sizes(t, p); dictionaries != 1 || stored*2 > whole {
-		t.Errorf("behind a restart %d bytes of records take %d, with %d dictionaries", whole, stored, dictionaries)
+		t.Errorf("after a restart, %d bytes of records take %d, with %d dictionaries", whole, stored, dictionaries)
 	}
 	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Error("not the rows of a rebuilt projection")
+		t.Error("the rows differ from a rebuilt projection")
 	}
 }
 
-// What an earlier version has stored is read as it is, and goes on; only then is its format
-// that of this version.
-func TestUnpacked(t *testing.T) {
+// A store in the previous, uncompressed format is opened without a rebuild and upgraded to the
+// current format.
+func TestUncompressedStoreIsUpgraded(t *testing.T) {
 	w, dir := newWorld(t), t.TempDir()
 	w.settled()
 	waits := w.admitted()
@@ -90,9 +91,9 @@ func TestUnpacked(t *testing.T) {
 	if err := errors.Join(err, b.Commit(pebble.NoSync), b.Close()); err != nil {
 		t.Fatal(err)
 	}
-	shut(t, p)
+	mustClose(t, p)
 	p = open(t, dir, nil)
-	defer shut(t, p)
+	defer mustClose(t, p)
 	if found, err := get(p.db, formatKey()); digest(t, p) != before || string(found) != format || err != nil {
 		t.Errorf("format %q, %v", found, err)
 	}
@@ -102,16 +103,16 @@ func TestUnpacked(t *testing.T) {
 	}
 	apply(t, p, w.entries[p.State().Seq():]...)
 	if _, _, dictionaries := sizes(t, p); dictionaries != 1 || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Errorf("%d dictionaries, or not the rows of a rebuilt projection", dictionaries)
+		t.Errorf("%d dictionaries, or the rows differ from a rebuilt projection", dictionaries)
 	}
 }
 
-// A packed record that is damaged, or whose dictionary is lost, is damage.
+// A damaged compressed record, or a missing dictionary, is reported as corruption.
 func TestPackedDamage(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	p := open(t, t.TempDir(), nil)
-	defer shut(t, p)
+	defer mustClose(t, p)
 	apply(t, p, w.entries...)
 	if err := p.flush(); err != nil {
 		t.Fatal(err)
@@ -128,12 +129,12 @@ func TestPackedDamage(t *testing.T) {
 	}
 }
 
-// P6: a record whose dictionary is lost is damaged, and never taken for one that is not there.
+// P6: a record whose dictionary is lost is reported as damaged, never as missing.
 func TestDictionaryLost(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	p := open(t, t.TempDir(), nil)
-	defer func() { _ = p.Close() }() // it says what is wrong
+	defer func() { _ = p.Close() }() // Close returns the store's failure
 	apply(t, p, w.entries...)
 	if err := p.flush(); err != nil {
 		t.Fatal(err)

@@ -12,10 +12,10 @@ import (
 )
 
 func pendingFor(t fataler, q *Queries, c aggregate.Caller, body string) *wire.PendingList {
-	return ask[*wire.PendingList](t, q, c, wire.PermitPending, body)
+	return mustCall[*wire.PendingList](t, q, c, wire.PermitPending, body)
 }
 
-// An approver is shown what waits in its tenant, and nobody else anything.
+// Only approvers can list pending effects, and only those of their tenant.
 func TestPendingScope(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.openTask("later", 1000*time.Hour))
@@ -25,8 +25,8 @@ func TestPendingScope(t *testing.T) {
 		ids = append(ids, w.must(w.prepare(producer, "pay", "root", "r1", true))[0].EffectID)
 	}
 	w.must(aggregate.Withdraw{Caller: producer, EffectID: ids[0]})
-	p, q := shown(t, w)
-	for who, want := range map[aggregate.Caller]int{approver: 4, second: 4, judge: 0} {
+	p, q := projectWorld(t, w)
+	for who, want := range map[aggregate.Caller]int{approver: 4, secondApprover: 4, foreignApprover: 0} {
 		got := pendingFor(t, q, who, ``)
 		if len(got.Pending) != want || got.Position != p.State().Head().Last || got.Cursor != "" {
 			t.Errorf("%s: %d pending at %s", who.Actor(), len(got.Pending), got.Position)
@@ -35,8 +35,8 @@ func TestPendingScope(t *testing.T) {
 			t.Errorf("%s: %d of one", who.Actor(), len(got.Pending))
 		}
 	}
-	for _, who := range []aggregate.Caller{producer, rival, operator, auditor, executor, stranger, foreign} {
-		if refusal := refused(t, q, who, wire.PermitPending, byID(ids[1])); refusal.Code != wire.Forbidden {
+	for _, who := range []aggregate.Caller{producer, otherProducer, operator, auditor, executor, stranger, foreign} {
+		if refusal := mustRefuse(t, q, who, wire.PermitPending, byID(ids[1])); refusal.Code != wire.Forbidden {
 			t.Errorf("%s: %v", who.Actor(), refusal)
 		}
 	}
@@ -45,17 +45,17 @@ func TestPendingScope(t *testing.T) {
 	}
 	for _, id := range []events.EffectID{ids[0], "01NONE"} {
 		if got := pendingFor(t, q, approver, byID(id)); len(got.Pending) != 0 {
-			t.Errorf("%s does not wait", id)
+			t.Errorf("%s is listed but is not pending", id)
 		}
 	}
-	w.at = w.at.Add(11 * time.Minute) // expired: shown at once, before the log says so
+	w.at = w.at.Add(11 * time.Minute) // expiry is visible before the log records it
 	if got := pendingFor(t, q, approver, ``); len(got.Pending) != 0 {
-		t.Errorf("%d pending after their time", len(got.Pending))
+		t.Errorf("%d pending after expiry", len(got.Pending))
 	}
 }
 
-// Who became an approver is not shown what it asked for itself.
-func TestPendingOwn(t *testing.T) {
+// A producer who becomes an approver does not see its own requests.
+func TestPendingOmitsOwnRequests(t *testing.T) {
 	w := newWorld(t)
 	w.must(aggregate.ChangePolicy{Text: `permit (principal, action == Action::"request_approval", resource);`})
 	w.must(w.prepare(producer, "pay", "root", "r1", true))
@@ -66,15 +66,15 @@ func TestPendingOwn(t *testing.T) {
 		}
 		users = append(users, u)
 	}
-	w.must(w.prepare(rival, "pay", "root", "r2", true), aggregate.ChangeAccess{Users: users})
-	_, q := shown(t, w)
+	w.must(w.prepare(otherProducer, "pay", "root", "r2", true), aggregate.ChangeAccess{Users: users})
+	_, q := projectWorld(t, w)
 	if got := pendingFor(t, q, producer, ``).Pending; len(got) != 1 {
 		t.Errorf("%d pending for a former producer", len(got))
 	}
 }
 
-// An item says what is asked, why, what it does to the budget, and has both
-// statements for the approver who asks.
+// An item contains the request, the reason, the budget change and both statements for the calling
+// approver.
 func TestPendingItem(t *testing.T) {
 	w := newWorld(t)
 	w.must(aggregate.OpenTask{Caller: operator, ExpiresAt: w.at.Add(time.Hour), Request: wire.TaskOpenRequest{TaskID: "small", Parent: "root",
@@ -83,8 +83,8 @@ func TestPendingItem(t *testing.T) {
 		Budgets: events.Amounts{"usd_cents": 12, "effects": 2}, Holders: []events.Actor{producer.Actor()}}})
 	w.must(w.prepare(producer, "charge", "small", "r1", true)) // takes 5 of the parent's 12
 	id := w.must(w.prepare(producer, "pay", "wide", "r1", true))[0].EffectID
-	_, q := shown(t, w)
-	got := pendingFor(t, q, second, ``).Pending[0]
+	_, q := projectWorld(t, w)
+	got := pendingFor(t, q, secondApprover, ``).Pending[0]
 	b := w.state.Effect(id).Prepared
 	if got.EffectID != id || got.Operation != "pay" || got.Resource != "account/a1" || string(got.Exposed) != `{"account":"a1","amount":5}` || got.ExpiresAt != b.Binding.ExpiresAt {
 		t.Errorf("%+v", got)
@@ -95,14 +95,14 @@ func TestPendingItem(t *testing.T) {
 	for text, decision := range map[string]string{got.Statement: policy.DecisionApprove, got.DenyStatement: policy.DecisionDeny} {
 		s, err := policy.ParseStatement(text)
 		want := policy.Statement{V: 1, LedgerID: "01LEDGER", EffectID: id, BindingDigest: b.BindingDigest, Operation: "pay", Resource: "account/a1",
-			MaxCost: events.Amounts{"usd_cents": 5}, ExpiresAt: b.Binding.ExpiresAt, Decision: decision, Approver: second.Actor(), IssuedAt: w.at}
+			MaxCost: events.Amounts{"usd_cents": 5}, ExpiresAt: b.Binding.ExpiresAt, Decision: decision, Approver: secondApprover.Actor(), IssuedAt: w.at}
 		if err != nil || s.Check(want, w.at) != nil || s.IssuedAt != w.at {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
 }
 
-// The reason is that of the policies which decide, or their names.
+// The reason comes from the deciding policies' annotations, or from their names.
 func TestPendingReason(t *testing.T) {
 	const asks = `@id("ask") %s permit (principal in Role::"producer", action == Action::"request_approval", resource == Operation::"pay");`
 	const forbid = `@id("small") permit (principal, action == Action::"commit", resource); @id("big") %s forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 4 };`
@@ -116,7 +116,7 @@ func TestPendingReason(t *testing.T) {
 	} {
 		w := newWorld(t)
 		w.must(aggregate.ChangePolicy{Text: c.text}, w.prepare(producer, "pay", "root", "r1", true))
-		_, q := shown(t, w)
+		_, q := projectWorld(t, w)
 		if got := pendingFor(t, q, approver, ``).Pending; len(got) != 1 || got[0].Reason != c.want {
 			t.Errorf("%s: %+v", c.text, got)
 		}
@@ -124,18 +124,18 @@ func TestPendingReason(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.prepare(producer, "pay", "root", "r1", true))
 	w.must(aggregate.ChangePolicy{Text: `permit (principal, action == Action::"commit", resource);`})
-	_, q := shown(t, w)
+	_, q := projectWorld(t, w)
 	if got := pendingFor(t, q, approver, ``).Pending; len(got) != 1 || got[0].Reason != "by now the policy allows it without an approval" {
 		t.Errorf("%+v", got)
 	}
 	w.must(aggregate.ChangePolicy{Text: ``})
-	_, q = shown(t, w)
+	_, q = projectWorld(t, w)
 	if got := pendingFor(t, q, approver, ``).Pending; len(got) != 0 {
-		t.Errorf("nobody may approve it any more: %+v", got)
+		t.Errorf("listed although it can no longer be approved: %+v", got)
 	}
 }
 
-// Thousands are read page by page, each once; a page fits a message.
+// Paging returns each of many pending effects once, and every page fits in a message.
 func TestPendingPages(t *testing.T) {
 	w := newWorld(t)
 	const waiting = 1200
@@ -146,7 +146,7 @@ func TestPendingPages(t *testing.T) {
 		}
 		w.must(commands...)
 	}
-	_, q := shown(t, w)
+	_, q := projectWorld(t, w)
 	for _, limit := range []int{0, 7, 500} {
 		seen, cursor, most := map[events.EffectID]bool{}, "", 0
 		for n := 0; n == 0 || cursor != ""; n++ {
@@ -163,11 +163,11 @@ func TestPendingPages(t *testing.T) {
 			t.Errorf("limit %d: %d seen, %d on a page", limit, len(seen), most)
 		}
 	}
-	if refusal := refused(t, q, approver, wire.PermitPending, `{"limit":501}`); refusal.Code != wire.InvalidRequest {
+	if refusal := mustRefuse(t, q, approver, wire.PermitPending, `{"limit":501}`); refusal.Code != wire.InvalidRequest {
 		t.Error(refusal)
 	}
 	first := pendingFor(t, q, approver, `{"limit":7}`)
-	if refusal := refused(t, q, second, wire.PermitPending, fmt.Sprintf(`{"cursor":%q}`, first.Cursor)); refusal.Code != wire.InvalidRequest || refusal.Field != "cursor" {
+	if refusal := mustRefuse(t, q, secondApprover, wire.PermitPending, fmt.Sprintf(`{"cursor":%q}`, first.Cursor)); refusal.Code != wire.InvalidRequest || refusal.Field != "cursor" {
 		t.Error(refusal)
 	}
 }

@@ -20,23 +20,23 @@ func open(tb fataler, dir string, files vfs.FS) *Projection {
 	return p
 }
 
-// fataler is what a test and a rapid test have in common.
+// fataler is the subset of methods shared by testing.T and rapid.T.
 type fataler interface {
 	Fatal(...any)
 	Fatalf(string, ...any)
 }
 
-// fresh is an open projection in memory that is closed with the test, and then
-// nothing of it runs any more.
+// fresh opens an in-memory projection. At the end of the test, it closes it and checks for leaked
+// goroutines.
 func fresh(tb testing.TB) *Projection {
 	running := goleak.IgnoreCurrent()
 	tb.Cleanup(func() { goleak.VerifyNone(tb, running) })
 	p := open(tb, "p", vfs.NewMem())
-	tb.Cleanup(func() { shut(tb, p) })
+	tb.Cleanup(func() { mustClose(tb, p) })
 	return p
 }
 
-func shut(tb fataler, p *Projection) {
+func mustClose(tb fataler, p *Projection) {
 	if err := p.Close(); err != nil {
 		tb.Fatal(err)
 	}
@@ -58,16 +58,16 @@ func digest(tb fataler, p *Projection) events.Digest {
 	return d
 }
 
-// rebuilt is the digest of the first n entries applied one by one to nothing.
+// rebuilt returns the digest of a new projection after applying the first n entries one by one.
 func rebuilt(tb fataler, w *world, n uint64) events.Digest {
 	p := open(tb, "p", vfs.NewMem())
-	defer shut(tb, p)
+	defer mustClose(tb, p)
 	apply(tb, p, w.entries[:n]...)
 	return digest(tb, p)
 }
 
-// P2: however entries are grouped and the projection restarted, it is the fold.
-func TestProjectionIsTheFold(t *testing.T) {
+// P2: the projection equals the fold for any grouping of entries and any restarts.
+func TestProjectionMatchesFold(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t)
 		w.grow(rt, 40-rapid.IntRange(0, 39).Draw(rt, "fewer"))
@@ -85,7 +85,7 @@ func TestProjectionIsTheFold(t *testing.T) {
 				}
 			}
 			if rapid.Bool().Draw(rt, "restart") {
-				shut(rt, p)
+				mustClose(rt, p)
 				p = open(rt, "p", files)
 			}
 			if got, want := p.State().Digest(), w.fold(p.State().Seq()).Digest(); got != want {
@@ -93,22 +93,22 @@ func TestProjectionIsTheFold(t *testing.T) {
 			}
 		}
 		got := digest(rt, p)
-		shut(rt, p)
+		mustClose(rt, p)
 		if want := rebuilt(rt, w, uint64(len(w.entries))); got != want {
-			rt.Fatal("the rows are not those of a rebuilt projection")
+			rt.Fatal("the rows differ from a rebuilt projection")
 		}
 	})
 }
 
-// The random world reaches what the tests are about.
-func TestWorldReaches(t *testing.T) {
+// The random generator produces every event type that the tests rely on.
+func TestGeneratorCoversEventTypes(t *testing.T) {
 	missing := map[events.Type]bool{}
 	for _, want := range []events.Type{events.TypePrepared, events.TypePermitted, events.TypeRefused, events.TypeAdmitted, events.TypeDispatched,
 		events.TypeSettled, events.TypeUnknown, events.TypeReconcileStarted, events.TypeReconcileEnded, events.TypeAcknowledged, events.TypeContradicted,
 		events.TypeCollected, events.TypeTaskClosed, events.TypeRunCancelled, events.TypeRunFinished} {
 		missing[want] = true
 	}
-	for range 10 { // the rarest come in a quarter of the worlds
+	for range 10 { // the rarest types occur in a quarter of the runs
 		rapid.Check(t, func(rt *rapid.T) {
 			w := newWorld(t)
 			w.grow(rt, 60)
@@ -128,14 +128,14 @@ func TestWorldReaches(t *testing.T) {
 	t.Errorf("never seen: %v", missing)
 }
 
-// P5: nothing that does not follow is applied.
-func TestApplyRefusesWhatDoesNotFollow(t *testing.T) {
+// P5: an entry that does not follow the state is not applied.
+func TestApplyRejectsOutOfOrderEntries(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
 	p := fresh(t)
 	apply(t, p, w.entries[:2]...)
 	before := digest(t, p)
-	for name, e := range map[string]events.Stored{"again": w.entries[1], "gap": w.entries[3], "other chain": other(w.entries[2])} {
+	for name, e := range map[string]events.Stored{"again": w.entries[1], "gap": w.entries[3], "other chain": withBrokenChain(w.entries[2])} {
 		var d *eventlog.Distrust
 		if err := p.Apply(context.Background(), e); !errors.As(err, &d) || d.Seq != e.Seq {
 			t.Errorf("%s: %v", name, err)
@@ -144,8 +144,8 @@ func TestApplyRefusesWhatDoesNotFollow(t *testing.T) {
 	if p.State().Seq() != 2 || digest(t, p) != before {
 		t.Error("something was applied")
 	}
-	// In a group, those before it are.
-	if err := p.ApplyMany(context.Background(), []events.Stored{w.entries[2], other(w.entries[3])}); !errors.Is(err, eventlog.ErrUntrusted) {
+	// In a group, the entries before the bad one are applied.
+	if err := p.ApplyMany(context.Background(), []events.Stored{w.entries[2], withBrokenChain(w.entries[3])}); !errors.Is(err, eventlog.ErrUntrusted) {
 		t.Error(err)
 	}
 	if p.State().Seq() != 3 || digest(t, p) != rebuilt(t, w, 3) {
@@ -153,18 +153,18 @@ func TestApplyRefusesWhatDoesNotFollow(t *testing.T) {
 	}
 }
 
-// other is an entry at the same sequence that does not chain.
-func other(e events.Stored) events.Stored {
+// withBrokenChain returns an entry with the same sequence as e but a wrong prev.
+func withBrokenChain(e events.Stored) events.Stored {
 	entry := e.Entry
 	entry.Prev = events.DigestBytes([]byte("other"))
 	return events.Seal(entry)
 }
 
-// One directory has one projection.
+// A directory can be opened by only one projection.
 func TestOpenInUse(t *testing.T) {
 	dir := t.TempDir()
 	p := open(t, dir, nil)
-	defer shut(t, p)
+	defer mustClose(t, p)
 	if _, err := Open(dir, Options{}); !errors.Is(err, ErrInUse) {
 		t.Error(err)
 	}
@@ -184,11 +184,11 @@ func TestClose(t *testing.T) {
 	go func() {
 		waited <- p.AwaitPosition(context.Background(), events.Position{Seq: 1000})
 	}()
-	shut(t, p)
+	mustClose(t, p)
 	if err := <-waited; !errors.Is(err, ErrClosed) {
 		t.Error(err)
 	}
-	if err := p.Apply(context.Background(), other(w.entries[0])); err == nil {
+	if err := p.Apply(context.Background(), withBrokenChain(w.entries[0])); err == nil {
 		t.Error("applied")
 	}
 	w.admitted()
@@ -198,5 +198,5 @@ func TestClose(t *testing.T) {
 	if _, err := p.Digest(); !errors.Is(err, ErrClosed) {
 		t.Error(err)
 	}
-	shut(t, p)
+	mustClose(t, p)
 }

@@ -16,24 +16,24 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// standing is a node that has acknowledged an entry, and else never changes.
-type standing uint64
+// fakeNode is a healthy node that has acknowledged the given entry.
+type fakeNode uint64
 
-func (standing) Distrust(string) {}
+func (fakeNode) Distrust(string) {}
 
-func (s standing) Acknowledged() uint64 { return uint64(s) }
+func (s fakeNode) Acknowledged() uint64 { return uint64(s) }
 
-func (standing) Standing() Standing {
+func (fakeNode) Standing() Standing {
 	return Standing{Trusted: true, ClockTrusted: true, Dispatching: true, Node: "n1", Program: "test", LogBytes: 7}
 }
 
-func queries(p *Projection, w *world) *Queries { return NewQueries(p, w.log, standing(0)) }
+func queries(p *Projection, w *world) *Queries { return NewQueries(p, w.log, fakeNode(0)) }
 
 func call(q *Queries, c aggregate.Caller, v wire.Verb, body string) (any, *wire.Error) {
 	return q.Serve()[v](context.Background(), endpoint.Request{Caller: endpoint.Caller{Tenant: c.Tenant, Principal: c.Principal}, Verb: v, Body: []byte(body)})
 }
 
-func ask[T any](t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body string) T {
+func mustCall[T any](t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body string) T {
 	reply, refusal := call(q, c, v, body)
 	if refusal != nil {
 		t.Fatalf("%s %s: %v", v, body, refusal)
@@ -41,7 +41,7 @@ func ask[T any](t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body str
 	return reply.(T)
 }
 
-func refused(t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body string) *wire.Error {
+func mustRefuse(t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body string) *wire.Error {
 	reply, refusal := call(q, c, v, body)
 	if refusal == nil {
 		t.Fatalf("%s %s: %+v", v, body, reply)
@@ -49,8 +49,8 @@ func refused(t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body string
 	return refusal
 }
 
-// shown is a projection with queries at the end of a world's log.
-func shown(t *testing.T, w *world) (*Projection, *Queries) {
+// projectWorld returns a projection of the world's whole log, and its queries.
+func projectWorld(t *testing.T, w *world) (*Projection, *Queries) {
 	p := fresh(t)
 	p.opts.Now = func() events.Instant { return w.at }
 	apply(t, p, w.entries...)
@@ -59,17 +59,17 @@ func shown(t *testing.T, w *world) (*Projection, *Queries) {
 
 func byID(id events.EffectID) string { return fmt.Sprintf(`{"effect_id":%q}`, id) }
 
-// P7: what one may not see answers exactly like what does not exist.
+// P7: an object that the caller may not see is indistinguishable from one that does not exist.
 func TestScope(t *testing.T) {
 	w := newWorld(t)
 	charge, pay := w.settled(), w.must(w.prepare(producer, "pay", "root", "r1", false))[0].EffectID
 	gone := w.settled()
 	w.must(w.openTask("later", 1000*time.Hour))
 	w.at = w.at.Add(30 * time.Minute)
-	_, q := shown(t, w)
+	_, q := projectWorld(t, w)
 
 	sealed := w.state.Effect(charge).Prepared.Context
-	everyone := []aggregate.Caller{producer, rival, operator, auditor, executor, stranger, foreign, overseer}
+	everyone := []aggregate.Caller{producer, otherProducer, operator, auditor, executor, stranger, foreign, foreignOperator}
 	none := map[wire.Verb]string{wire.EffectGet: byID("01NONE"), wire.EffectHistory: byID("01NONE"), wire.TaskGet: `{"task_id":"none"}`, wire.RunGet: `{"run_id":"none"}`}
 	for _, c := range []struct {
 		verb wire.Verb
@@ -82,7 +82,7 @@ func TestScope(t *testing.T) {
 		{wire.EffectGet, byID(pay), []aggregate.Caller{producer, operator}},
 		{wire.EffectHistory, byID(pay), []aggregate.Caller{producer, operator}},
 		{wire.EffectGet, byID(gone), []aggregate.Caller{producer, operator, auditor}},
-		{wire.TaskGet, `{"task_id":"later"}`, []aggregate.Caller{producer, rival, operator, auditor}},
+		{wire.TaskGet, `{"task_id":"later"}`, []aggregate.Caller{producer, otherProducer, operator, auditor}},
 		{wire.RunGet, `{"run_id":"r1"}`, []aggregate.Caller{producer, operator, auditor}},
 	} {
 		for _, who := range everyone {
@@ -95,55 +95,56 @@ func TestScope(t *testing.T) {
 				t.Errorf("%s: %s %s: %v", who.Actor(), c.verb, c.body, refusal)
 			}
 			if _, missing := call(q, who, c.verb, none[c.verb]); refusal != nil && !reflect.DeepEqual(refusal, missing) {
-				t.Errorf("%s: %s %s: %v, but what is not there is %v", who.Actor(), c.verb, c.body, refusal, missing)
+				t.Errorf("%s: %s %s: %v, but a missing object gives %v", who.Actor(), c.verb, c.body, refusal, missing)
 			}
 			if refusal != nil && reply != nil {
 				t.Error("a reply with a refusal")
 			}
 		}
 	}
-	for who, want := range map[aggregate.Caller]int{producer: 3, rival: 0, operator: 3, auditor: 2, executor: 0, foreign: 0, overseer: 0} {
-		if got := ask[*wire.List[*wire.Effect]](t, q, who, wire.EffectList, ``); len(got.Items) != want {
+	for who, want := range map[aggregate.Caller]int{producer: 3, otherProducer: 0, operator: 3, auditor: 2, executor: 0, foreign: 0, foreignOperator: 0} {
+		if got := mustCall[*wire.List[*wire.Effect]](t, q, who, wire.EffectList, ``); len(got.Items) != want {
 			t.Errorf("%s lists %d, not %d", who.Actor(), len(got.Items), want)
 		}
 	}
 	for _, v := range []wire.Verb{wire.EffectList, wire.OperationList, wire.LedgerStatus} {
-		if refusal := refused(t, q, stranger, v, ``); refusal.Code != wire.Forbidden {
+		if refusal := mustRefuse(t, q, stranger, v, ``); refusal.Code != wire.Forbidden {
 			t.Errorf("%s: %v", v, refusal)
 		}
 	}
 }
 
-// After collection the same principals see what remains; the history is the log's.
+// After collection, the same principals can see the tombstone, and the history comes from the log.
 func TestCollectedScope(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	name := w.state.Effect(id).Prepared.Context
 	w.at = w.at.Add(200 * time.Hour)
 	w.must(aggregate.Collect{Limit: 10})
-	p, q := shown(t, w)
+	p, q := projectWorld(t, w)
 	if p.State().Effect(id) != nil {
 		t.Fatal("not collected")
 	}
 	named := fmt.Sprintf(`{"run_id":%q,"causal_id":%q}`, name.RunID, name.CausalID)
 	for _, body := range []string{byID(id), named} {
 		for _, who := range []aggregate.Caller{producer, operator, auditor} {
-			v := ask[*wire.Effect](t, q, who, wire.EffectGet, body)
+			v := mustCall[*wire.Effect](t, q, who, wire.EffectGet, body)
 			if v.EffectID != id || v.State != wire.StateSettled || v.Outcome != events.OutcomeSucceeded {
 				t.Errorf("%+v", v)
 			}
 		}
-		for _, who := range []aggregate.Caller{rival, executor, stranger, foreign, overseer} {
-			if refusal := refused(t, q, who, wire.EffectGet, body); refusal.Code != wire.UnknownEffect {
+		for _, who := range []aggregate.Caller{otherProducer, executor, stranger, foreign, foreignOperator} {
+			if refusal := mustRefuse(t, q, who, wire.EffectGet, body); refusal.Code != wire.UnknownEffect {
 				t.Errorf("%s: %v", who.Actor(), refusal)
 			}
 		}
 	}
-	h := ask[*wire.History](t, q, auditor, wire.EffectHistory, byID(id))
-	if n := len(h.Items); n != 6 || h.Items[n-1].Position != p.State().Head().Last { // prepared, permitted, admitted, dispatched, settled, collected
+	h := mustCall[*wire.History](t, q, auditor, wire.EffectHistory, byID(id))
+	// prepared, permitted, admitted, dispatched, settled, collected
+	if n := len(h.Items); n != 6 || h.Items[n-1].Position != p.State().Head().Last {
 		t.Errorf("%d events", n)
 	}
-	if list := ask[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, `{}`); len(list.Items) != 0 {
+	if list := mustCall[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, `{}`); len(list.Items) != 0 {
 		t.Errorf("%+v", list)
 	}
 }
@@ -153,7 +154,7 @@ func TestHistory(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	w.settled()
-	p, q := shown(t, w)
+	p, q := projectWorld(t, w)
 	var want []string
 	for _, e := range w.entries {
 		for i := range e.Events {
@@ -162,7 +163,7 @@ func TestHistory(t *testing.T) {
 			}
 		}
 	}
-	h := ask[*wire.History](t, q, producer, wire.EffectHistory, byID(id))
+	h := mustCall[*wire.History](t, q, producer, wire.EffectHistory, byID(id))
 	var got []string
 	for _, item := range h.Items {
 		got = append(got, item.Position.String()+string(item.Event))
@@ -170,17 +171,17 @@ func TestHistory(t *testing.T) {
 	if !reflect.DeepEqual(got, want) || h.Position != p.State().Head().Last || h.Cursor != "" {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
-	rest := ask[*wire.History](t, q, producer, wire.EffectHistory, fmt.Sprintf(`{"effect_id":%q,"cursor":%q}`, id, h.Items[1].Position))
+	rest := mustCall[*wire.History](t, q, producer, wire.EffectHistory, fmt.Sprintf(`{"effect_id":%q,"cursor":%q}`, id, h.Items[1].Position))
 	if !reflect.DeepEqual(rest.Items, h.Items[2:]) {
 		t.Errorf("%+v", rest)
 	}
 }
 
-// Waiting reads: for a position, for a state, and what a wait in vain says.
+// Reads can wait for a position or a state, and a timeout reports the current state.
 func TestGetWaits(t *testing.T) {
 	w := newWorld(t)
 	id := w.admitted()
-	p, q := shown(t, w)
+	p, q := projectWorld(t, w)
 	next := len(w.entries)
 	w.must(w.claim(id))
 	w.must(w.report(id, events.OutcomeUnknown))
@@ -201,20 +202,20 @@ func TestGetWaits(t *testing.T) {
 			t.Errorf("%+v", v)
 		}
 	}
-	refusal := refused(t, q, producer, wire.EffectGet, `{"effect_id":"`+string(w.admittedShown(p))+`","wait":"terminal","timeout_ms":1}`)
+	refusal := mustRefuse(t, q, producer, wire.EffectGet, `{"effect_id":"`+string(w.admitAndApply(p))+`","wait":"terminal","timeout_ms":1}`)
 	if refusal.Code != wire.WaitTimeout || refusal.Effect == nil || refusal.Effect.State != wire.StateAdmitted {
 		t.Errorf("%+v", refusal)
 	}
-	if refusal := refused(t, q, producer, wire.EffectGet, `{"effect_id":"`+string(id)+`","min_position":"1000.0","timeout_ms":1}`); refusal.Code != wire.WaitTimeout {
+	if refusal := mustRefuse(t, q, producer, wire.EffectGet, `{"effect_id":"`+string(id)+`","min_position":"1000.0","timeout_ms":1}`); refusal.Code != wire.WaitTimeout {
 		t.Errorf("%+v", refusal)
 	}
-	if refusal := refused(t, q, producer, wire.EffectGet, `{"effect_id":"01NONE","wait":"terminal"}`); refusal.Code != wire.UnknownEffect {
+	if refusal := mustRefuse(t, q, producer, wire.EffectGet, `{"effect_id":"01NONE","wait":"terminal"}`); refusal.Code != wire.UnknownEffect {
 		t.Errorf("%+v", refusal)
 	}
 }
 
-// Who got a reply reads its own write, even before it is applied; nothing is
-// waited for when nothing more is applied.
+// A caller reads its own writes even if they are not applied yet. Reads do not wait once the
+// projection has stopped.
 func TestReadsOwnWrites(t *testing.T) { synctest.Test(t, readsOwnWrites) }
 
 func readsOwnWrites(t *testing.T) {
@@ -222,7 +223,7 @@ func readsOwnWrites(t *testing.T) {
 	p := fresh(t)
 	apply(t, p, w.entries...)
 	id := w.admitted()
-	q := NewQueries(p, w.log, standing(len(w.entries)))
+	q := NewQueries(p, w.log, fakeNode(len(w.entries)))
 	reads := map[wire.Verb]string{wire.EffectGet: byID(id), wire.EffectHistory: byID(id), wire.EffectList: "{}", wire.PermitPending: "{}", wire.TaskGet: `{"task_id":"root"}`,
 		wire.TaskList: "{}", wire.RunGet: `{"run_id":"r1"}`, wire.OperationList: "{}", wire.LedgerStatus: "{}"}
 	answered := make(chan wire.Verb, len(reads))
@@ -240,16 +241,16 @@ func readsOwnWrites(t *testing.T) {
 	}
 	synctest.Wait()
 	if len(answered) > 0 {
-		t.Errorf("%s is answered from before the write", <-answered)
+		t.Errorf("%s replied before the write was applied", <-answered)
 	}
 	apply(t, p, w.entries[len(w.entries)-1])
 	if synctest.Wait(); len(answered) != len(reads) {
 		t.Errorf("%d of %d reads are answered", len(answered), len(reads))
 	}
 
-	// The status is told also where the projection does not get there.
+	// The status request replies even if the projection does not catch up.
 	began := time.Now()
-	ask[*wire.Status](t, NewQueries(p, w.log, standing(len(w.entries)+1)), producer, wire.LedgerStatus, "{}")
+	mustCall[*wire.Status](t, NewQueries(p, w.log, fakeNode(len(w.entries)+1)), producer, wire.LedgerStatus, "{}")
 	if waited := time.Since(began); waited != statusTimeout {
 		t.Errorf("the status takes %s", waited)
 	}
@@ -258,38 +259,38 @@ func readsOwnWrites(t *testing.T) {
 	if err := p.Run(context.Background(), w.log); !errors.Is(err, eventlog.ErrUntrusted) {
 		t.Fatal(err)
 	}
-	ask[*wire.Effect](t, NewQueries(p, w.log, unasked{t}), producer, wire.EffectGet, byID(id))
+	mustCall[*wire.Effect](t, NewQueries(p, w.log, noWaitNode{t}), producer, wire.EffectGet, byID(id))
 }
 
-// A read that is ended while it waits for what was acknowledged is not answered from
-// before that.
-func TestStoppedRead(t *testing.T) {
+// A read that is canceled while it waits for an acknowledged entry fails instead of returning stale
+// data.
+func TestCanceledReadIsNotStale(t *testing.T) {
 	w := newWorld(t)
 	id := w.admitted()
-	p, _ := shown(t, w)
+	p, _ := projectWorld(t, w)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	q := NewQueries(p, w.log, standing(len(w.entries)+1))
+	q := NewQueries(p, w.log, fakeNode(len(w.entries)+1))
 	request := endpoint.Request{Caller: endpoint.Caller{Tenant: producer.Tenant, Principal: producer.Principal}, Body: []byte(byID(id))}
 	if v, refusal := q.Serve()[wire.EffectGet](ctx, request); refusal == nil || refusal.Code != wire.LedgerUnavailable {
 		t.Fatalf("%+v %v", v, refusal)
 	}
 }
 
-// unasked is a node that must not be asked what to wait for.
-type unasked struct{ t *testing.T }
+// noWaitNode fails the test if a read queries its acknowledged entry.
+type noWaitNode struct{ t *testing.T }
 
-func (unasked) Standing() Standing { return Standing{} }
+func (noWaitNode) Standing() Standing { return Standing{} }
 
-func (unasked) Distrust(string) {}
+func (noWaitNode) Distrust(string) {}
 
-func (u unasked) Acknowledged() uint64 {
-	u.t.Error("it would wait")
+func (u noWaitNode) Acknowledged() uint64 {
+	u.t.Error("the read would wait for the projection")
 	return 0
 }
 
-// admittedShown is an admitted effect that a projection shows.
-func (w *world) admittedShown(p *Projection) events.EffectID {
+// admitAndApply admits an effect and applies that entry to p.
+func (w *world) admitAndApply(p *Projection) events.EffectID {
 	id := w.admitted()
 	apply(w.tb, p, w.entries[len(w.entries)-1])
 	return id
@@ -299,40 +300,40 @@ func TestTaskRunAndStatus(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
 	w.admitted()
-	p, q := shown(t, w)
+	p, q := projectWorld(t, w)
 	last := p.State().Head().Last
-	task := ask[*wire.Task](t, q, rival, wire.TaskGet, `{"task_id":"root","min_position":"1.0"}`)
+	task := mustCall[*wire.Task](t, q, otherProducer, wire.TaskGet, `{"task_id":"root","min_position":"1.0"}`)
 	if task.Budgets["usd_cents"] != (wire.Budget{Max: 100_000, Reserved: 5, Spent: 5, Available: 99_990}) || task.Position != last {
 		t.Errorf("%+v", task)
 	}
-	run := ask[*wire.Run](t, q, producer, wire.RunGet, `{"run_id":"r1"}`)
+	run := mustCall[*wire.Run](t, q, producer, wire.RunGet, `{"run_id":"r1"}`)
 	if run.Effects[wire.StateSettled] != 1 || run.Effects[wire.StateAdmitted] != 1 || run.Position != last {
 		t.Errorf("%+v", run)
 	}
-	ops := ask[*wire.List[wire.Operation]](t, q, executor, wire.OperationList, `{}`)
+	ops := mustCall[*wire.List[wire.Operation]](t, q, executor, wire.OperationList, `{}`)
 	if len(ops.Items) != 2 || ops.Items[0].Name != "charge" || ops.Items[0].Adapter != "http" || !ops.Items[0].Supports["query"] || ops.Position != last {
 		t.Errorf("%+v", ops)
 	}
-	s := ask[*wire.Status](t, q, auditor, wire.LedgerStatus, `{}`)
+	s := mustCall[*wire.Status](t, q, auditor, wire.LedgerStatus, `{}`)
 	if !s.Trusted || s.Seq != p.State().Seq() || s.Position != last || s.Usage.EffectRecords != 2 || s.Usage.LogBytes != 7 || s.PolicyRevision != 1 ||
 		s.Effects[wire.StateSettled] != 1 || s.Effects[wire.StateAdmitted] != 1 || s.Time != w.at || s.LedgerID != "01LEDGER" {
 		t.Errorf("%+v", s)
 	}
-	if foreigners := ask[*wire.Status](t, q, foreign, wire.LedgerStatus, `{}`); len(foreigners.Effects) != 0 {
+	if foreigners := mustCall[*wire.Status](t, q, foreign, wire.LedgerStatus, `{}`); len(foreigners.Effects) != 0 {
 		t.Errorf("%+v", foreigners.Effects)
 	}
 }
 
-// Every verb reads its request strictly.
+// Every verb decodes its request strictly.
 func TestStrictRequests(t *testing.T) {
-	_, q := shown(t, newWorld(t))
+	_, q := projectWorld(t, newWorld(t))
 	for verb := range q.Serve() {
-		if refusal := refused(t, q, producer, verb, `{"more":1}`); refusal.Code != wire.InvalidRequest {
+		if refusal := mustRefuse(t, q, producer, verb, `{"more":1}`); refusal.Code != wire.InvalidRequest {
 			t.Errorf("%s: %v", verb, refusal)
 		}
 	}
 	for _, body := range []string{`{"limit":501}`, `{"limit":-1}`, `{"cursor":"x"}`, `{"cursor":"AAAA"}`, `{"since":"yesterday"}`, `{"state":"lost"}`} {
-		if refusal := refused(t, q, producer, wire.EffectList, body); refusal.Code != wire.InvalidRequest {
+		if refusal := mustRefuse(t, q, producer, wire.EffectList, body); refusal.Code != wire.InvalidRequest {
 			t.Errorf("%s: %v", body, refusal)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// grow appends n entries of random commands, allowed and refused ones.
+// grow runs n batches of random commands, some of which are refused.
 func (w *world) grow(t *rapid.T, n int) {
 	for range n {
 		w.at = w.at.Add(time.Duration(rapid.SampledFrom([]int{0, 0, 0, 1, 1, 20, 20, 90_000, 7_200_000}).Draw(t, "pause")) * time.Millisecond)
@@ -22,7 +22,7 @@ func (w *world) grow(t *rapid.T, n int) {
 	}
 }
 
-// grown is a world with at least n entries, the same for the same seed.
+// grown extends the world to at least n entries, deterministically for a seed.
 func (w *world) grown(n, seed int) *world {
 	rapid.Custom(func(t *rapid.T) int {
 		for len(w.entries) < n {
@@ -40,7 +40,7 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 	switch rapid.SampledFrom([]string{"prepare", "prepare", "prepare", "task", "withdraw", "claim", "claim", "report", "report", "report",
 		"attempt", "attempted", "settle", "acknowledge", "revoke", "sweep", "collect", "collect", "close", "cancel", "finish", "law"}).Draw(t, "command") {
 	case "prepare":
-		c := rapid.SampledFrom([]aggregate.Caller{producer, producer, rival}).Draw(t, "who")
+		c := rapid.SampledFrom([]aggregate.Caller{producer, producer, otherProducer}).Draw(t, "who")
 		op := rapid.SampledFrom([]events.OperationName{"charge", "charge", "pay"}).Draw(t, "operation")
 		return w.prepare(c, op, task, run, rapid.Bool().Draw(t, "admit"))
 	case "task":
@@ -57,9 +57,9 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 	case "close":
 		return aggregate.CloseTask{Caller: operator, TaskID: w.otherThanRoot(task)}
 	case "cancel":
-		return aggregate.CancelRun{Caller: rival, RunID: run}
+		return aggregate.CancelRun{Caller: otherProducer, RunID: run}
 	case "finish":
-		return aggregate.FinishRun{Caller: rival, RunID: run, Outcome: events.RunApplicationFailed}
+		return aggregate.FinishRun{Caller: otherProducer, RunID: run, Outcome: events.RunApplicationFailed}
 	case "law":
 		w.ids++
 		return aggregate.ChangePolicy{Text: policyText + fmt.Sprintf("// %d\n", w.ids)}
@@ -67,7 +67,7 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 	return w.randomEnding(t, id)
 }
 
-// randomEnding drives an admitted effect on.
+// randomEnding returns a command that advances an admitted effect.
 func (w *world) randomEnding(t *rapid.T, id events.EffectID) aggregate.Command {
 	e := w.state.Effect(id)
 	outcome := rapid.SampledFrom([]events.Outcome{events.OutcomeUnknown, events.OutcomeSucceeded, events.OutcomeNoEffect}).Draw(t, "outcome")
@@ -87,7 +87,7 @@ func (w *world) randomEnding(t *rapid.T, id events.EffectID) aggregate.Command {
 	return w.report(id, outcome)
 }
 
-// someEffect is any live effect; empty if there is none.
+// someEffect returns a random live effect, or "" if there is none.
 func (w *world) someEffect(t *rapid.T) events.EffectID {
 	var ids []events.EffectID
 	w.state.EachEffect(func(e *aggregate.Effect) bool {
@@ -100,7 +100,7 @@ func (w *world) someEffect(t *rapid.T) events.EffectID {
 	return rapid.SampledFrom(ids).Draw(t, "effect")
 }
 
-// otherThanRoot spares the root, without which little happens any more.
+// otherThanRoot avoids the root task, because closing it would stop most activity.
 func (w *world) otherThanRoot(id events.TaskID) events.TaskID {
 	if id == "root" {
 		return "none"
@@ -108,7 +108,7 @@ func (w *world) otherThanRoot(id events.TaskID) events.TaskID {
 	return id
 }
 
-// someTask is a task that is open, the root rather than another.
+// someTask returns a random open task, biased toward the root.
 func (w *world) someTask(t *rapid.T) events.TaskID {
 	ids := []events.TaskID{"root", "root"}
 	w.state.EachTask(func(task *aggregate.Task) bool {

@@ -30,9 +30,9 @@ func TestReadErrorLeadsToRepair(t *testing.T) {
 	} {
 		w := newWorld(t)
 		id := w.settled()
-		p := small(t, vfs.NewMem())
+		p := openEvicting(t, vfs.NewMem())
 		apply(t, p, w.entries...)
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 		e := p.State().Reading().Effect(id)
@@ -45,8 +45,8 @@ func TestReadErrorLeadsToRepair(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := p.latest.Load().Record(named); string(got) != string(id) || err != nil {
-			t.Errorf("%s: after the repair the name leads to %q, %v", name, got, err)
+			t.Errorf("%s: after the repair the name resolves to %q, %v", name, got, err)
 		}
-		shut(t, p)
+		mustClose(t, p)
 	}
 }

@@ -24,16 +24,16 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// BenchmarkRebuild folds a projection from nothing, from the log on a real embedded
-// server, and measures beside it, in turns, what bounds it:
+// BenchmarkRebuild rebuilds a projection from the log on an embedded server, and measures three
+// baselines in the same loop:
 //
-//	consumed   an ordered consumer with the defaults of the library, which looks at no message
-//	checked    a read that decodes every entry and checks its form and chain
-//	published  a message for each event, as large as one, into a stream like that of the feed
+//	consumed   an ordered consumer with default settings that ignores the messages
+//	checked    a read that decodes every entry and verifies its encoding and chain
+//	published  one event-sized message per event, into a stream configured like the feed
 //
-// For each it reports events/s and the processor time of an event; then the ratios of the
-// speed of the rebuild to the first two, and the most that the heap holds, the server's
-// part in it. EFFECTD_REBUILD_EVENTS is the size of the log: 200,000 by default.
+// For each it reports events/s and CPU time per event. It also reports the rebuild's speed relative
+// to the first two, and the peak heap size including the server. EFFECTD_REBUILD_EVENTS sets the
+// size of the log (default 200,000).
 func BenchmarkRebuild(b *testing.B) {
 	size, err := strconv.Atoi(os.Getenv("EFFECTD_REBUILD_EVENTS"))
 	if err != nil {
@@ -51,7 +51,7 @@ func BenchmarkRebuild(b *testing.B) {
 		consumed.add(func() { consume(b, js, written) })
 		checked.add(func() { readAll(b, js, written) })
 		published.add(func() { publish(b, js, size, of.Bytes/uint64(size)) })
-		heap = max(heap, heapOf(func() { rebuilt.add(func() { rebuild(b, js, written) }) }))
+		heap = max(heap, peakHeap(func() { rebuilt.add(func() { rebuild(b, js, written) }) }))
 	}
 	for name, c := range map[string]cost{"consumed": consumed, "checked": checked, "published": published, "rebuilt": rebuilt} {
 		b.ReportMetric(float64(size*b.N)/c.time.Seconds(), name+"/s")
@@ -62,15 +62,14 @@ func BenchmarkRebuild(b *testing.B) {
 	b.ReportMetric(float64(heap)/(1<<20), "heap-MiB")
 }
 
-// cost is what something took: time, and that of the processor, which other programs on
-// the machine change less.
+// cost is elapsed time and CPU time. CPU time is less affected by other programs on the machine.
 type cost struct{ time, busy time.Duration }
 
 func (c *cost) add(f func()) {
-	began, used := time.Now(), processor()
+	began, used := time.Now(), cpuTime()
 	f()
 	c.time += time.Since(began)
-	c.busy += processor() - used
+	c.busy += cpuTime() - used
 }
 
 func rebuild(tb testing.TB, js jetstream.JetStream, last uint64) {
@@ -78,14 +77,14 @@ func rebuild(tb testing.TB, js jetstream.JetStream, last uint64) {
 	if err := p.CatchUp(tb.Context(), attach(tb, js), nil); err != nil {
 		tb.Fatal(err)
 	}
-	shut(tb, p)
+	mustClose(tb, p)
 	if p.State().Seq() != last {
 		tb.Fatalf("at entry %d of %d", p.State().Seq(), last)
 	}
 }
 
-// P2: rebuilt from the log of a real server, read ahead and in groups, the rows are
-// those of a projection that followed entry by entry, whatever was collected.
+// P2: a batched rebuild from a real server yields the same rows as applying entries one by one,
+// even with collected effects.
 func TestRebuildIsIdentical(t *testing.T) {
 	js := jetStream(t)
 	written := busyLog(t, js, 3000, 250)
@@ -104,7 +103,7 @@ func TestRebuildIsIdentical(t *testing.T) {
 	if rebuilt.State().Seq() != written || digest(t, rebuilt) != digest(t, followed) {
 		t.Errorf("entry %d of %d: the rows differ", rebuilt.State().Seq(), written)
 	}
-	// So they are when a log is long, and its rows go to the store in tables.
+	// The same applies when rows are ingested as tables, as for a long log.
 	gathered.catchingUp.Store(true)
 	gathered.window = 32 << 10
 	for next := uint64(1); next <= written; next = gathered.State().Seq() + 1 {
@@ -118,14 +117,14 @@ func TestRebuildIsIdentical(t *testing.T) {
 		gathered.drain()
 	}
 	if digest(t, gathered) != digest(t, followed) {
-		t.Error("the rows differ when they were gathered")
+		t.Error("the rows differ when they are ingested as tables")
 	}
 	if tables := gathered.db.Metrics().Ingest.Count; tables < 4 {
-		t.Errorf("the store took tables %d times", tables)
+		t.Errorf("the store ingested tables %d times", tables)
 	}
 }
 
-// jetStream is a server in this process, with a store of its own.
+// jetStream starts an in-process server with a temporary store.
 func jetStream(tb testing.TB) jetstream.JetStream {
 	srv, err := server.NewServer(&server.Options{ServerName: "test", DontListen: true, JetStream: true, StoreDir: tb.TempDir(),
 		NoSigs: true, NoLog: true, JetStreamMaxStore: 8 << 30, JetStreamMaxMemory: 64 << 20})
@@ -149,8 +148,8 @@ func jetStream(tb testing.TB) jetstream.JetStream {
 	return js
 }
 
-// busyLog writes a log of at least so many events, as a busy ledger does that
-// collects what is over once so many effects are live, and returns its last sequence.
+// busyLog writes a log of at least size events, collecting terminal effects whenever more than live
+// effects exist. It returns the last sequence.
 func busyLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
 	log, err := eventlog.Create(tb.Context(), js, eventlog.Config{LedgerID: rehearsal.LedgerID, MaxBytes: 4 << 30})
 	if err != nil {
@@ -176,7 +175,7 @@ func busyLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
 	}
 	do()
 	const together, pause = 32, 30 * time.Second
-	rounds := live / together // until so many effects are live
+	rounds := live / together // rounds needed to reach live effects
 	shared := max(rounds/15, 1)
 	for round := 0; written < size; round++ {
 		if round%shared == 0 {
@@ -209,8 +208,8 @@ func busyLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
 	return w.State.Seq()
 }
 
-// processor is the processor time that this process has used.
-func processor() time.Duration {
+// cpuTime returns the CPU time that this process has used.
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0
@@ -238,7 +237,7 @@ func readAll(tb testing.TB, js jetstream.JetStream, last uint64) {
 	}
 }
 
-// consume hands out every message of the log in order, and looks at none.
+// consume receives every message of the log in order, and ignores its contents.
 func consume(tb testing.TB, js jetstream.JetStream, last uint64) {
 	c, err := js.OrderedConsumer(tb.Context(), wire.LogStream, jetstream.OrderedConsumerConfig{})
 	if err != nil {
@@ -256,8 +255,8 @@ func consume(tb testing.TB, js jetstream.JetStream, last uint64) {
 	}
 }
 
-// publish writes so many messages of a size into a new stream like that of the feed. Only
-// every 512th is acknowledged, and the next ones are under way meanwhile.
+// publish writes count messages of the given size to a new stream configured like the feed. Only
+// every 512th is acknowledged, and publishing continues in the meantime.
 func publish(tb testing.TB, js jetstream.JetStream, count int, bytes uint64) {
 	cfg := feed.Config{LedgerID: rehearsal.LedgerID}.StreamConfig("measured")
 	if _, err := js.CreateStream(tb.Context(), cfg); err != nil {
@@ -297,14 +296,13 @@ func stored(tb testing.TB, asked jetstream.PubAckFuture) uint64 {
 	case err := <-asked.Err():
 		tb.Fatal(err)
 	case <-time.After(time.Minute):
-		tb.Fatal("the stream acknowledges nothing")
+		tb.Fatal("timed out waiting for an acknowledgement")
 	}
 	return 0
 }
 
-// heapOf is the most that the heap held while f ran, collected as `effectd rebuild`
-// has it.
-func heapOf(f func()) uint64 {
+// peakHeap returns the peak heap size while f runs, with the GC settings of `effectd rebuild`.
+func peakHeap(f func()) uint64 {
 	defer debug.SetGCPercent(debug.SetGCPercent(200))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(192 << 20))
 	runtime.GC()

@@ -13,21 +13,21 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// nightly is an audit that ends now and then, and goes on from its files.
-type nightly struct {
+// resumableAudit is an audit that is repeatedly saved and resumed from disk.
+type resumableAudit struct {
 	*testing.T
 	*audit.Audit
 	store *Scratch
 	pick  func(int) int
 }
 
-func (n *nightly) in() (Directory, error) {
+func (n *resumableAudit) in() (Directory, error) {
 	dir := temp(n.TempDir() + "/store")
 	return dir, os.MkdirAll(dir.Dir(), 0o700)
 }
 
-// again saves the audit, and goes on with a copy of what it has left.
-func (n *nightly) again() {
+// saveAndResume saves the audit and resumes it from a copy of its files.
+func (n *resumableAudit) saveAndResume() {
 	n.Helper()
 	text, err := n.Save()
 	if err = errors.Join(err, n.store.Put("audit", text), n.store.Leave(n.State())); err != nil {
@@ -51,14 +51,14 @@ func (n *nightly) again() {
 	}
 }
 
-// An audit that ends again and again folds the same state of a good log, and finds nothing in it:
-// also behind gaps in its history.
-func TestAuditFromItsFiles(t *testing.T) {
+// A repeatedly resumed audit of a valid log reaches the same state and reports no findings, even
+// after gaps in the history.
+func TestAuditResumesFromScratchStore(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](2, 12, 50) {
 		pick := rand.New(rand.NewPCG(seed, 77)).IntN
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%4 > 0}
 		w.Pick = pick
-		n := &nightly{T: t, Audit: audit.New(), pick: pick}
+		n := &resumableAudit{T: t, Audit: audit.New(), pick: pick}
 		n.store = NewScratch(n.in)
 		n.store.writeThreshold, n.store.resident = 1+pick(30), pick(8)
 		n.Keep(n.store, pick(8))
@@ -74,7 +74,7 @@ func TestAuditFromItsFiles(t *testing.T) {
 			}
 			for ; read < len(w.Entries); read++ {
 				if n.Entry(w.Entries[read]); pick(25) == 0 {
-					n.again()
+					n.saveAndResume()
 					n.Entry(w.Entries[read])
 				}
 			}

@@ -33,23 +33,23 @@ func TestGetAttempts(t *testing.T) {
 		w.must(report)
 	}
 	step, key := *submit.Request.CausalID, w.state.Effect(ids[0]).Prepared.Binding.IdempotencyKey
-	p, q := shown(t, w)
+	p, q := projectWorld(t, w)
 	check := func(retryable bool) {
 		t.Helper()
 		for i, name := range []events.CausalID{step, step + "#2", step + "#3"} {
-			v := ask[*wire.Effect](t, q, producer, wire.EffectGet, fmt.Sprintf(`{"run_id":"r1","causal_id":%q}`, name))
+			v := mustCall[*wire.Effect](t, q, producer, wire.EffectGet, fmt.Sprintf(`{"run_id":"r1","causal_id":%q}`, name))
 			latest := []events.EffectID{ids[2], ids[2], ""}[i]
 			if v.EffectID != ids[i] || v.LatestAttempt != latest || v.RetryNumber != []int{0, 2, 3}[i] || v.Retryable != (retryable && i == 2) {
 				t.Errorf("%s: %+v", name, v)
 			}
 		}
-		if v := ask[*wire.Effect](t, q, producer, wire.EffectGet, fmt.Sprintf(`{"idempotency_key":%q}`, key)); v.EffectID != ids[1] {
+		if v := mustCall[*wire.Effect](t, q, producer, wire.EffectGet, fmt.Sprintf(`{"idempotency_key":%q}`, key)); v.EffectID != ids[1] {
 			t.Errorf("the key identifies %s", v.CausalID)
 		}
 	}
 	check(true)
 
-	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.look(db)) }); err != nil {
+	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
 		t.Fatal(err)
 	}
 	evicted := p.State().Branch()

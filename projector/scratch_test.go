@@ -23,8 +23,8 @@ func inTemp() (Directory, error) {
 	return temp(dir), err
 }
 
-// An audit finds the same in a log, and folds the same state of it, wherever that has what is
-// over.
+// An audit gives the same findings and state whether or not terminal records are evicted to a
+// scratch store.
 func TestScratch(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	for seed := range tiertest.Pick[uint64](3, 8, 8) {
@@ -50,17 +50,17 @@ func TestScratch(t *testing.T) {
 			}
 		}
 		if !relieved.State().Evicted() {
-			t.Error("nothing left memory")
+			t.Error("nothing was evicted")
 		}
-		left(t, s, relieved.State())
+		checkReopen(t, s, relieved.State())
 	}
 	if rest, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(rest) > 0 {
 		t.Errorf("%v is left, %v", rest, err)
 	}
 }
 
-// left goes on with a copy of what a fold has left behind.
-func left(t *testing.T, s *Scratch, state *aggregate.State) {
+// checkReopen saves a scratch store and verifies that a copy of it can be reopened.
+func checkReopen(t *testing.T, s *Scratch, state *aggregate.State) {
 	t.Helper()
 	want, dir, again := state.Digest(), s.dir, temp(t.TempDir()+"/again")
 	if err := errors.Join(s.Put("a", []byte("b")), s.Leave(state)); err != nil {
@@ -81,8 +81,8 @@ func left(t *testing.T, s *Scratch, state *aggregate.State) {
 	}
 }
 
-// What cannot be stored or read is an error, and no finding counts.
-func TestScratchWithoutRoom(t *testing.T) {
+// A scratch store that cannot be written makes the audit fail.
+func TestScratchWithoutDirectory(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir()+"/not-there")
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
@@ -96,15 +96,14 @@ func TestScratchWithoutRoom(t *testing.T) {
 		a.Entry(e)
 	}
 	if a.Unread() == nil {
-		t.Error("nothing is said of the directory that is not there")
+		t.Error("no error for the missing directory")
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 }
 
-// Whoever closes a scratch store may do so while a log is folded with it: the fold ends with an
-// error.
+// Closing a scratch store during a fold is safe, and makes the fold fail with ErrClosed.
 func TestScratchClosedInUse(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
@@ -135,7 +134,7 @@ func TestScratchClosedInUse(t *testing.T) {
 			t.Error(err)
 		}
 		if err := s.Put("a", nil); !errors.Is(err, ErrClosed) {
-			t.Errorf("it is written to a store that is closed: %v", err)
+			t.Errorf("Put on a closed store: %v", err)
 		}
 	}
 }

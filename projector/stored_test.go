@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// each hands out the log of a world.
+// each calls use for every entry of the world's log.
 func (w *world) each(use func(*events.Stored) (bool, error)) error {
 	for i := range w.entries {
 		if more, err := use(&w.entries[i]); err != nil || !more {
@@ -19,8 +19,8 @@ func (w *world) each(use func(*events.Stored) (bool, error)) error {
 	return nil
 }
 
-// forged is an entry that a fold with a fault might have taken for the one that is
-// stored: its first settled effect cost nothing.
+// forged simulates a bug in the fold. It returns e with the cost of its first settled effect
+// removed.
 func forged(t *testing.T, e events.Stored) events.Stored {
 	t.Helper()
 	e.Events = slices.Clone(e.Events)
@@ -35,7 +35,7 @@ func forged(t *testing.T, e events.Stored) events.Stored {
 	return e
 }
 
-func look(t *testing.T, dir string) *Stored {
+func mustReadStored(t *testing.T, dir string) *Stored {
 	t.Helper()
 	s, err := ReadStored(dir)
 	if err != nil {
@@ -49,9 +49,9 @@ func look(t *testing.T, dir string) *Stored {
 	return s
 }
 
-// P10: the entry at which a fold went wrong is found, from the log and from another
-// projection, whatever followed; and the rows that are wrong now are named.
-func TestPartingIsFound(t *testing.T) {
+// P10: the first diverging entry is found by replaying the log or by comparing with another
+// projection, and the differing rows are reported.
+func TestDivergenceIsFound(t *testing.T) {
 	w := newWorld(t)
 	for range 5 {
 		w.settled()
@@ -62,9 +62,9 @@ func TestPartingIsFound(t *testing.T) {
 	}
 	good, bad := t.TempDir(), t.TempDir()
 	p, q := open(t, good, nil), open(t, bad, nil)
-	defer shut(t, p)
+	defer mustClose(t, p)
 	apply(t, p, w.entries...)
-	if err := p.flush(); err != nil { // it stays open, as that of a running node
+	if err := p.flush(); err != nil { // left open, as in a running node
 		t.Fatal(err)
 	}
 	for _, e := range w.entries {
@@ -73,8 +73,8 @@ func TestPartingIsFound(t *testing.T) {
 		}
 		apply(t, q, e)
 	}
-	shut(t, q)
-	a, b := look(t, good), look(t, bad)
+	mustClose(t, q)
+	a, b := mustReadStored(t, good), mustReadStored(t, bad)
 	for name, c := range map[string]struct {
 		find func() (uint64, error)
 		want uint64
@@ -85,7 +85,7 @@ func TestPartingIsFound(t *testing.T) {
 		"beside itself":  {func() (uint64, error) { return a.Beside(a) }, 0},
 	} {
 		if got, err := c.find(); err != nil || got != c.want {
-			t.Errorf("%s: they part at %d, want %d (%v)", name, got, c.want, err)
+			t.Errorf("%s: diverged at %d, want %d (%v)", name, got, c.want, err)
 		}
 	}
 	tables := map[string]int{}
@@ -106,10 +106,10 @@ func TestPartingIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if digest(t, q) != digest(t, p) {
-		t.Error("rebuilt, the rows are not the same")
+		t.Error("the rows differ after a rebuild")
 	}
-	shut(t, q)
+	mustClose(t, q)
 	if _, err := ReadStored(filepath.Join(bad, "none")); err == nil {
-		t.Error("read what is not there")
+		t.Error("ReadStored succeeded for a missing directory")
 	}
 }

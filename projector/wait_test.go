@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// awaited starts a wait and gives what becomes of it.
-func awaited(ctx context.Context, p *Projection, seen *wire.Effect, done func(*wire.Effect) bool) <-chan *wire.Effect {
+// startAwait runs Await in a goroutine and returns a channel for its result.
+func startAwait(ctx context.Context, p *Projection, seen *wire.Effect, done func(*wire.Effect) bool) <-chan *wire.Effect {
 	out := make(chan *wire.Effect, 1)
 	go func() {
 		v, _ := p.Await(ctx, seen, done)
@@ -23,13 +23,12 @@ func awaited(ctx context.Context, p *Projection, seen *wire.Effect, done func(*w
 
 func terminal(v *wire.Effect) bool { return v.State.Terminal() }
 
-// seenAt is an effect as the writer showed it when an entry was acknowledged.
+// seenAt returns the writer's view of an effect at the given entry.
 func seenAt(id events.EffectID, seq int) *wire.Effect {
 	return &wire.Effect{EffectID: id, State: wire.StatePrepared, Position: events.Position{Seq: uint64(seq)}}
 }
 
-// A wait may begin before the effect is known, passes every state by that does not
-// satisfy it, and ends with the one that does.
+// A wait may start before the effect is applied, and returns the first state that satisfies it.
 func TestAwaitWakes(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
@@ -37,8 +36,8 @@ func TestAwaitWakes(t *testing.T) {
 	before := len(w.entries)
 	id := w.settled()
 	seen := seenAt(id, before+1)
-	got := awaited(context.Background(), p, seen, terminal)
-	claimed := awaited(context.Background(), p, seen, func(v *wire.Effect) bool { return v.State == wire.StateDispatched })
+	got := startAwait(context.Background(), p, seen, terminal)
+	claimed := startAwait(context.Background(), p, seen, func(v *wire.Effect) bool { return v.State == wire.StateDispatched })
 	apply(t, p, w.entries[before:before+2]...)
 	if v := <-claimed; v == nil || v.State != wire.StateDispatched {
 		t.Fatalf("%+v", v)
@@ -49,7 +48,7 @@ func TestAwaitWakes(t *testing.T) {
 	}
 }
 
-// When time is up the answer is the state as it then is.
+// When its context is done, Await returns the current state.
 func TestAwaitEndsWithContext(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
@@ -62,7 +61,7 @@ func TestAwaitEndsWithContext(t *testing.T) {
 	if !errors.Is(err, context.Canceled) || v.State != wire.StateAdmitted {
 		t.Error(v, err)
 	}
-	// What the writer knows and the projection does not is not taken back.
+	// Await never returns an older view than the one from the writer.
 	for _, seen := range []*wire.Effect{seenAt(id, last+1), seenAt("01LATER", last+1)} {
 		if v, err := p.Await(ctx, seen, terminal); !errors.Is(err, context.Canceled) || v != seen {
 			t.Error(v, err)
@@ -72,12 +71,12 @@ func TestAwaitEndsWithContext(t *testing.T) {
 		t.Error(err)
 	}
 	if len(p.waiters.effects) != 0 || len(p.waiters.positions) != 0 {
-		t.Error("somebody still waits")
+		t.Error("a waiter is still registered")
 	}
 }
 
-// P8: an entry wakes those who wait for what it names, nobody else.
-func TestWakesNobodyElse(t *testing.T) {
+// P8: an entry wakes only the waiters for its effects and its position.
+func TestWakesOnlyAffectedWaiters(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.admitted(), w.admitted()
 	p := fresh(t)
@@ -94,15 +93,15 @@ func TestWakesNobodyElse(t *testing.T) {
 	}
 }
 
-// An effect that leaves the live state while somebody waits for it.
+// An effect can be collected while a caller waits for it.
 func TestAwaitCollected(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	p := fresh(t)
 	apply(t, p, w.entries...)
-	// Judged by what is shown alone: the live state may have moved on since.
+	// Check only the view, because the live state may have advanced.
 	collected := func(v *wire.Effect) bool { return v.Operation == "" }
-	got := awaited(context.Background(), p, seenAt(id, len(w.entries)), collected)
+	got := startAwait(context.Background(), p, seenAt(id, len(w.entries)), collected)
 	w.at = w.at.Add(200 * time.Hour)
 	w.must(aggregate.Collect{Limit: 10})
 	apply(t, p, w.entries[len(w.entries)-1])

@@ -47,22 +47,23 @@ permit (principal in Role::"auditor", action == Action::"observe", resource == O
 `
 
 var (
-	producer = aggregate.Caller{Tenant: "main", Principal: "producer"}
-	rival    = aggregate.Caller{Tenant: "main", Principal: "rival"}
-	operator = aggregate.Caller{Tenant: "main", Principal: "operator"}
-	auditor  = aggregate.Caller{Tenant: "main", Principal: "auditor"}
-	approver = aggregate.Caller{Tenant: "main", Principal: "approver"}
-	second   = aggregate.Caller{Tenant: "main", Principal: "second"} // another approver
-	executor = aggregate.Caller{Tenant: "main", Principal: "executor"}
-	stranger = aggregate.Caller{Tenant: "main", Principal: "stranger"} // in no table
-	foreign  = aggregate.Caller{Tenant: "other", Principal: "producer"}
-	overseer = aggregate.Caller{Tenant: "other", Principal: "operator"}
-	judge    = aggregate.Caller{Tenant: "other", Principal: "approver"}
+	producer       = aggregate.Caller{Tenant: "main", Principal: "producer"}
+	otherProducer  = aggregate.Caller{Tenant: "main", Principal: "rival"}
+	operator       = aggregate.Caller{Tenant: "main", Principal: "operator"}
+	auditor        = aggregate.Caller{Tenant: "main", Principal: "auditor"}
+	approver       = aggregate.Caller{Tenant: "main", Principal: "approver"}
+	secondApprover = aggregate.Caller{Tenant: "main", Principal: "second"} // another approver
+	executor       = aggregate.Caller{Tenant: "main", Principal: "executor"}
+	// not in the user list
+	stranger        = aggregate.Caller{Tenant: "main", Principal: "stranger"}
+	foreign         = aggregate.Caller{Tenant: "other", Principal: "producer"}
+	foreignOperator = aggregate.Caller{Tenant: "other", Principal: "operator"}
+	foreignApprover = aggregate.Caller{Tenant: "other", Principal: "approver"}
 )
 
 var dispatcher = events.Dispatcher{Node: "n1", Incarnation: "01WRITER"}
 
-// world is a ledger without a clock: it decides, and keeps the log.
+// world is a simulated ledger with a manual clock. It decides commands and records the log.
 type world struct {
 	tb      testing.TB
 	state   *aggregate.State
@@ -71,7 +72,8 @@ type world struct {
 	at      events.Instant
 	ids     uint64
 
-	snapshot func() aggregate.Snapshot // what the state is evicted to before it decides; nil: nothing
+	// if set, the state is evicted to this snapshot before each decision
+	snapshot func() aggregate.Snapshot
 	folded   map[events.Digest]*aggregate.State
 }
 
@@ -83,14 +85,14 @@ func newWorld(tb testing.TB) *world {
 	for _, u := range []struct {
 		c aggregate.Caller
 		r events.Role
-	}{{producer, events.RoleProducer}, {rival, events.RoleProducer}, {operator, events.RoleOperator}, {auditor, events.RoleAuditor},
-		{executor, events.RoleExecutor}, {approver, events.RoleApprover}, {second, events.RoleApprover}, {judge, events.RoleApprover}, {foreign, events.RoleProducer}, {overseer, events.RoleOperator}} {
+	}{{producer, events.RoleProducer}, {otherProducer, events.RoleProducer}, {operator, events.RoleOperator}, {auditor, events.RoleAuditor},
+		{executor, events.RoleExecutor}, {approver, events.RoleApprover}, {secondApprover, events.RoleApprover}, {foreignApprover, events.RoleApprover}, {foreign, events.RoleProducer}, {foreignOperator, events.RoleOperator}} {
 		users = append(users, events.User{Tenant: u.c.Tenant, Principal: u.c.Principal, PublicKey: "U" + string(u.c.Actor()), Role: u.r})
 	}
 	w.must(aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "01WRITER", Node: "n1", Program: "test", Fingerprint: events.ZeroDigest,
 		Limits: events.Limits{EffectRecords: 100_000, LiveBytes: 1 << 30, RecordBytes: 64 << 10, PermitTTLMS: 300_000, PreparedPerPrincipal: 100_000}})
 	w.must(aggregate.ChangeAccess{Users: users}, aggregate.ChangePolicy{Text: policyText}, w.register("charge"), w.register("pay"))
-	w.must(w.openTask("root", 100*time.Hour), aggregate.OpenTask{Caller: overseer, ExpiresAt: w.at.Add(time.Hour),
+	w.must(w.openTask("root", 100*time.Hour), aggregate.OpenTask{Caller: foreignOperator, ExpiresAt: w.at.Add(time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: "root", Budgets: events.Amounts{"usd_cents": 1000}, Holders: []events.Actor{foreign.Actor()}}})
 	return w
 }
@@ -105,10 +107,10 @@ func (w *world) register(name string) aggregate.Command {
 
 func (w *world) openTask(id events.TaskID, life time.Duration) aggregate.Command {
 	return aggregate.OpenTask{Caller: operator, ExpiresAt: w.at.Add(life), Request: wire.TaskOpenRequest{TaskID: id,
-		Budgets: events.Amounts{"usd_cents": 100_000, "effects": 100_000}, Holders: []events.Actor{producer.Actor(), rival.Actor()}}}
+		Budgets: events.Amounts{"usd_cents": 100_000, "effects": 100_000}, Holders: []events.Actor{producer.Actor(), otherProducer.Actor()}}}
 }
 
-// prepare asks for a fresh effect.
+// prepare returns a command that prepares a new effect.
 func (w *world) prepare(c aggregate.Caller, op events.OperationName, task events.TaskID, run events.RunID, admit bool) aggregate.Command {
 	w.ids++
 	causal := events.CausalID(fmt.Sprintf("c%d", w.ids))
@@ -131,7 +133,7 @@ func (w *world) report(id events.EffectID, o events.Outcome) aggregate.Command {
 		Result: aggregate.Result{Outcome: o, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Detail: string(o), At: w.at}}}
 }
 
-// do decides commands and appends what they lead to as one entry.
+// do decides commands and appends the resulting events as one entry.
 func (w *world) do(commands ...aggregate.Command) []aggregate.Decision {
 	w.tb.Helper()
 	branch := w.state.Branch()
@@ -164,7 +166,7 @@ func (w *world) do(commands ...aggregate.Command) []aggregate.Decision {
 	return out
 }
 
-// id is where the ids of one decision start: in order, and the same every time.
+// id returns the next deterministic, increasing base id for a decision.
 func (w *world) id() ulid.ULID {
 	w.ids++
 	var id ulid.ULID
@@ -175,7 +177,7 @@ func (w *world) id() ulid.ULID {
 	return id
 }
 
-// must is [world.do] for commands that are not refused.
+// must is like [world.do], but fails the test if a command is refused.
 func (w *world) must(commands ...aggregate.Command) []aggregate.Decision {
 	w.tb.Helper()
 	out := w.do(commands...)
@@ -187,13 +189,13 @@ func (w *world) must(commands ...aggregate.Command) []aggregate.Decision {
 	return out
 }
 
-// admitted makes an effect that is admitted.
+// admitted creates an admitted effect.
 func (w *world) admitted() events.EffectID {
 	w.tb.Helper()
 	return w.must(w.prepare(producer, "charge", "root", "r1", true))[0].EffectID
 }
 
-// settled makes an effect that has succeeded.
+// settled creates a succeeded effect.
 func (w *world) settled() events.EffectID {
 	w.tb.Helper()
 	id := w.admitted()
@@ -202,7 +204,7 @@ func (w *world) settled() events.EffectID {
 	return id
 }
 
-// fold is the state after the first n entries, from nothing.
+// fold returns the state after folding the first n entries.
 func (w *world) fold(n uint64) *aggregate.State {
 	s := aggregate.New()
 	for i := range w.entries[:n] {

@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// logOf is a chain of n entries of a ledger, each of some size.
+// logOf returns a chain of n entries of about the given size.
 func logOf(ledger events.LedgerID, n, size int) (log []events.Stored) {
 	prev := events.ZeroDigest
 	for i := range n {
@@ -34,7 +34,7 @@ func logOf(ledger events.LedgerID, n, size int) (log []events.Stored) {
 	return log
 }
 
-// smallMembers is how much text the members of these tests hold.
+// smallMembers is the uncompressed member size in these tests.
 const smallMembers = 64 << 10
 
 func export(t *testing.T, file string, entries ...events.Stored) {
@@ -54,7 +54,7 @@ func export(t *testing.T, file string, entries ...events.Stored) {
 	}
 }
 
-// read reads to the end, or to what ends it.
+// read returns all entries of an export, up to the first error.
 func read(t *testing.T, file string) (out []events.Stored, err error) {
 	t.Helper()
 	r, err := Open(file)
@@ -78,7 +78,7 @@ func drain(r *Reader) (out []events.Stored, err error) {
 	}
 }
 
-func same(t *testing.T, got, want []events.Stored) {
+func checkEntries(t *testing.T, got, want []events.Stored) {
 	t.Helper()
 	if len(got) != len(want) {
 		t.Fatalf("%d entries, want %d", len(got), len(want))
@@ -90,12 +90,12 @@ func same(t *testing.T, got, want []events.Stored) {
 	}
 }
 
-var forms = []string{"log.jsonl", "log.jsonl.gz", "log.jsonl.zst"}
+var fileNames = []string{"log.jsonl", "log.jsonl.gz", "log.jsonl.zst"}
 
-// R1: what was written is read, in every form, also when it was written in parts.
+// R1: an export round-trips in every compression format, even if it was written in parts.
 func TestRoundTrip(t *testing.T) {
 	log := logOf("L", 50, 300)
-	for _, name := range forms {
+	for _, name := range fileNames {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), name)
 			export(t, file, log[:20]...)
@@ -105,20 +105,20 @@ func TestRoundTrip(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			same(t, got, log)
+			checkEntries(t, got, log)
 		})
 	}
 }
 
-// R3, R4: a file that is cut anywhere is never taken for a shorter log, and is gone on
-// with to what it would have been.
-func TestCutAnywhere(t *testing.T) {
+// R3, R4: a file truncated at any offset is never mistaken for a shorter log, and resuming it
+// restores the full export.
+func TestResumeAfterTruncation(t *testing.T) {
 	log := logOf("L", 3, 4)
-	for _, name := range forms {
+	for _, name := range fileNames {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			whole := filepath.Join(dir, name)
-			ends := map[int]int{} // of the file, after so many entries
+			ends := map[int]int{} // number of entries by file size
 			for i := range log {
 				export(t, whole, log[i])
 				info, err := os.Stat(whole)
@@ -126,7 +126,7 @@ func TestCutAnywhere(t *testing.T) {
 					t.Fatal(err)
 				}
 				ends[int(info.Size())] = i + 1
-				if name == forms[0] { // the last newline may be missing
+				if name == fileNames[0] { // the last newline may be missing
 					ends[int(info.Size())-1] = i + 1
 				}
 			}
@@ -156,18 +156,18 @@ func TestCutAnywhere(t *testing.T) {
 				export(t, file, log[next-1:]...)
 				got, err := read(t, file)
 				if err != nil {
-					t.Fatalf("cut at %d of %d, gone on with at %d: %v", cut, len(text), next, err)
+					t.Fatalf("cut at %d of %d, resumed at %d: %v", cut, len(text), next, err)
 				}
-				same(t, got, log)
+				checkEntries(t, got, log)
 			}
 		})
 	}
 }
 
-// A long export is written in members, so that little is lost with the last one.
-func TestMembers(t *testing.T) {
+// A long export is split into members, so a torn last member loses little.
+func TestTornMemberLosesLittle(t *testing.T) {
 	log := logOf("L", 40, smallMembers/16)
-	for _, name := range forms[1:] {
+	for _, name := range fileNames[1:] {
 		file := filepath.Join(t.TempDir(), name)
 		export(t, file, log...)
 		info, err := os.Stat(file)
@@ -182,7 +182,7 @@ func TestMembers(t *testing.T) {
 			t.Fatal(err)
 		}
 		if next := w.Next(); next < 20 || next > 40 || w.Last().Seq < next-1 {
-			t.Errorf("%s goes on at %d, has %d", name, next, w.Last().Seq)
+			t.Errorf("%s resumes at %d, last entry %d", name, next, w.Last().Seq)
 		}
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
@@ -190,8 +190,8 @@ func TestMembers(t *testing.T) {
 	}
 }
 
-// What does not follow is named by its position; the entries before it are good.
-func TestDistrusted(t *testing.T) {
+// A broken chain is reported with its position, and the entries before it are returned.
+func TestBrokenExportIsDistrusted(t *testing.T) {
 	log, other := logOf("L", 5, 20), logOf("M", 5, 20)
 	fork := logOf("L", 5, 22)
 	lines := func(s ...events.Stored) string {
@@ -208,18 +208,18 @@ func TestDistrusted(t *testing.T) {
 		good int
 		says string
 	}{
-		"reordered":      {lines(log[0], log[2], log[1]), 1, "entry 2"},
-		"twice":          {lines(log[0], log[1], log[1]), 2, "entry 3"},
-		"one left out":   {lines(log[0], log[1], log[3]), 2, "entry 3"},
-		"another ledger": {lines(log[0], other[1]), 1, "another ledger"},
-		"a fork":         {lines(log[0], fork[1]), 1, "chain"},
-		"altered":        {strings.Replace(all, `"t2"`, `"x2"`, 1), 3, "entry 4"},
-		"not canonical":  {strings.Replace(all, `"t2"`, ` "t2"`, 1), 2, "entry 3"},
-		"nonsense":       {lines(log[0]) + "nonsense\n", 1, "entry 2"},
-		"a mark":         {"\ufeff" + all, 0, "this copy was converted: it begins with a byte-order mark"},
-		"UTF-16":         {"\xff\xfe{\x00\"\x00\n\x00", 0, "this copy was converted to UTF-16"},
-		"an empty line":  {lines(log[0]) + "\n" + lines(log[1]), 1, "entry 2"},
-		"cut":            {all[:len(all)-9], 4, "entry 5: cannot be read: the last line is truncated"},
+		"reordered":       {lines(log[0], log[2], log[1]), 1, "entry 2"},
+		"twice":           {lines(log[0], log[1], log[1]), 2, "entry 3"},
+		"gap":             {lines(log[0], log[1], log[3]), 2, "entry 3"},
+		"another ledger":  {lines(log[0], other[1]), 1, "another ledger"},
+		"a fork":          {lines(log[0], fork[1]), 1, "chain"},
+		"altered":         {strings.Replace(all, `"t2"`, `"x2"`, 1), 3, "entry 4"},
+		"not canonical":   {strings.Replace(all, `"t2"`, ` "t2"`, 1), 2, "entry 3"},
+		"nonsense":        {lines(log[0]) + "nonsense\n", 1, "entry 2"},
+		"byte-order mark": {"\ufeff" + all, 0, "this copy was converted: it begins with a byte-order mark"},
+		"UTF-16":          {"\xff\xfe{\x00\"\x00\n\x00", 0, "this copy was converted to UTF-16"},
+		"an empty line":   {lines(log[0]) + "\n" + lines(log[1]), 1, "entry 2"},
+		"cut":             {all[:len(all)-9], 4, "entry 5: cannot be read: the last line is truncated"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "log")
@@ -241,8 +241,8 @@ func TestDistrusted(t *testing.T) {
 	}
 }
 
-// Nothing that is no export is written to, nor a file that somebody else writes.
-func TestNotOurs(t *testing.T) {
+// Append rejects a file that is not an export, and a file that another writer has open.
+func TestAppendRejectsForeignFiles(t *testing.T) {
 	dir := t.TempDir()
 	log := logOf("L", 2, 10)
 	var member bytes.Buffer
@@ -255,7 +255,7 @@ func TestNotOurs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Append(file); err == nil {
-			t.Errorf("%s is written to", name)
+			t.Errorf("%s was opened for writing", name)
 		}
 		if kept, err := os.ReadFile(file); err != nil || string(kept) != text {
 			t.Errorf("%s was changed: %v", name, err)
@@ -271,13 +271,14 @@ func TestNotOurs(t *testing.T) {
 	}
 }
 
-// backupOf writes a backup as a server sends it; last is what the server had counted.
+// backupOf writes a backup in the server's format. last is the last sequence that the server
+// reports.
 func backupOf(t *testing.T, log []events.Stored, last int, ended bool) string {
 	t.Helper()
 	return backupWith(t, fmt.Sprintf(`{"messages":%d,"first_seq":1,"last_seq":%d}`, len(log), last), log, ended)
 }
 
-// backupWith is a backup with this text as the state of its stream.
+// backupWith writes a backup with the given stream state.
 func backupWith(t *testing.T, state string, log []events.Stored, ended bool) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -289,7 +290,7 @@ func backupWith(t *testing.T, state string, log []events.Stored, ended bool) str
 	a := natsarchive.NewWriter(z)
 	put := func(name string, seq uint64, header, body []byte) {
 		h := natsarchive.Header{Name: name, Sequence: seq, HeaderSize: int64(len(header)), PayloadSize: int64(len(body))}
-		if err := errors.Join(a.WriteHeader(&h), second(a.Write(append(header, body...)))); err != nil {
+		if err := errors.Join(a.WriteHeader(&h), errOf(a.Write(append(header, body...)))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -307,9 +308,9 @@ func backupWith(t *testing.T, state string, log []events.Stored, ended bool) str
 	return dir
 }
 
-func second(_ int, err error) error { return err }
+func errOf(_ int, err error) error { return err }
 
-// R3 for backups: the end mark and the server's count both have to be there.
+// R3 for backups: the end marker must be present, and the messages must match the server's count.
 func TestBackup(t *testing.T) {
 	log := logOf("L", 5, 50)
 	for name, c := range map[string]struct {
@@ -317,11 +318,11 @@ func TestBackup(t *testing.T) {
 		good int
 		says string
 	}{
-		"whole":                  {backupOf(t, log, 5, true), 5, ""},
-		"without its end":        {backupOf(t, log, 5, false), 5, "entry 6: cannot be read"},
-		"shorter than was":       {backupOf(t, log[:3], 5, true), 3, "entry 4: missing"},
-		"a state that is a bomb": {backupWith(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLine)+`"}`, log, true), 0, "entry 1: cannot be read"},
-		"with a hole":            {backupOf(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: missing"},
+		"whole":                {backupOf(t, log, 5, true), 5, ""},
+		"no end marker":        {backupOf(t, log, 5, false), 5, "entry 6: cannot be read"},
+		"missing last entries": {backupOf(t, log[:3], 5, true), 3, "entry 4: missing"},
+		"oversized state":      {backupWith(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLine)+`"}`, log, true), 0, "entry 1: cannot be read"},
+		"gap":                  {backupOf(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, err := OpenBackup(c.dir)
@@ -340,11 +341,11 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// R5: what stands between the beginning and the last member is not read. If it were, this
-// nonsense would be refused, or be given up with all that stands behind it.
-func TestGoesOnWithoutReadingTheMiddle(t *testing.T) {
+// R5: resuming does not read the middle of the file. Otherwise the garbage there would be rejected,
+// or truncated with everything after it.
+func TestResumeSkipsMiddleOfFile(t *testing.T) {
 	log := logOf("L", 5, 2000)
-	for _, name := range forms {
+	for _, name := range fileNames {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), name)
 			export(t, file, log[0])
@@ -357,20 +358,20 @@ func TestGoesOnWithoutReadingTheMiddle(t *testing.T) {
 				t.Fatal(err)
 			}
 			if next := nextOf(t, file); next != 5 {
-				t.Fatalf("it goes on with entry %d", next)
+				t.Fatalf("resumed at entry %d", next)
 			}
 			export(t, file, log[4])
 			if !bytes.HasPrefix(contentOf(t, file), before) || nextOf(t, file) != 6 {
-				t.Error("what was there is changed, or the new entry is missing")
+				t.Error("existing data changed, or the new entry is missing")
 			}
 		})
 	}
 }
 
-// R4: bytes of a torn member that look like the beginning of another one are given up with it.
+// R4: a magic number inside a torn member is discarded with that member.
 func TestTornMemberWithMagicInside(t *testing.T) {
 	log := logOf("L", 3, 2000)
-	for name, magic := range map[string][]byte{forms[1]: gzipMagic, forms[2]: zstdMagic} {
+	for name, magic := range map[string][]byte{fileNames[1]: gzipMagic, fileNames[2]: zstdMagic} {
 		file := filepath.Join(t.TempDir(), name)
 		export(t, file, log[0])
 		export(t, file, log[1])
@@ -385,21 +386,21 @@ func TestTornMemberWithMagicInside(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		same(t, got, log)
+		checkEntries(t, got, log)
 	}
 }
 
-// R1: members that are compressed at the same time stand in the order of the log.
+// R1: concurrently compressed members are written in log order.
 func TestMembersKeepTheirOrder(t *testing.T) {
 	log := logOf("L", 100, smallMembers/8)
-	for _, name := range forms[1:] {
+	for _, name := range fileNames[1:] {
 		file := filepath.Join(t.TempDir(), name)
 		export(t, file, log...)
 		got, err := read(t, file)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		same(t, got, log)
+		checkEntries(t, got, log)
 	}
 }
 
@@ -425,7 +426,7 @@ func contentOf(t *testing.T, file string) []byte {
 	return text
 }
 
-// nextOf is the entry that an export lacks.
+// nextOf returns the first entry that an export lacks.
 func nextOf(t *testing.T, file string) uint64 {
 	t.Helper()
 	w, err := Append(file)
@@ -436,7 +437,7 @@ func nextOf(t *testing.T, file string) uint64 {
 	return w.Next()
 }
 
-// failsOnce is a disk that is full for one write.
+// failsOnce simulates a disk that is full for one write.
 type failsOnce struct {
 	io.Writer
 	failed bool
@@ -451,10 +452,10 @@ func (f *failsOnce) Write(p []byte) (int, error) {
 	return n, syscall.ENOSPC
 }
 
-// R4: nothing is written behind a member that failed, and the next export goes on before it.
+// R4: nothing is written after a failed member, and the next export resumes before it.
 func TestFullDisk(t *testing.T) {
 	log := logOf("L", 40, smallMembers/8)
-	for _, name := range forms {
+	for _, name := range fileNames {
 		file := filepath.Join(t.TempDir(), name)
 		export(t, file, log[0])
 		w, err := Append(file)
@@ -467,7 +468,7 @@ func TestFullDisk(t *testing.T) {
 		w.memberBytes = smallMembers
 		w.out.Reset(&failsOnce{Writer: w.file})
 		for _, s := range log[1:] {
-			_, _ = w.Write(s.Body) // Close says it, too
+			_, _ = w.Write(s.Body) // Close returns the error too
 		}
 		if err := w.Close(); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("%s: %v", name, err)
@@ -477,6 +478,6 @@ func TestFullDisk(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		same(t, got, log)
+		checkEntries(t, got, log)
 	}
 }

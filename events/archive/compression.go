@@ -8,7 +8,8 @@ import (
 	"io"
 	"path/filepath"
 
-	fastgzip "github.com/klauspost/compress/gzip" // for writing; its reader gives less of a file that is cut
+	// for writing; its reader gives less of a file that is cut
+	fastgzip "github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 )
 

@@ -30,8 +30,7 @@ func headOf(f *Frontier) Head {
 	return Head{LedgerID: ledger, Size: f.Size(), Root: f.Root(), Position: events.Position{Seq: 7, Index: 2}, Entry: events.ZeroDigest, Time: 1e18}
 }
 
-// T1, T2: only what the key signed about its own ledger is a head, whatever is
-// changed.
+// T1, T2: a head is valid only if it is unmodified, signed by the key, and for the key's ledger.
 func TestHead(t *testing.T) {
 	k := newKey(t, ledger)
 	var f Frontier
@@ -52,7 +51,7 @@ func TestHead(t *testing.T) {
 		changed := []byte(signed)
 		changed[i] ^= 1
 		if _, err := v.Open(string(changed)); !errors.Is(err, ErrInvalid) {
-			t.Fatalf("byte %d may be changed: %v", i, err)
+			t.Fatalf("a change to byte %d was not detected: %v", i, err)
 		}
 	}
 	document, err := k.SignDocument("passport", events.ZeroDigest)
@@ -68,9 +67,9 @@ func TestHead(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, err := range map[string]error{
-		"another key":        second(other.Verifier.Open(signed)),
-		"another ledger":     second(v.Open(stranger)),
-		"a document":         second(v.Open(document)),
+		"another key":        errOf(other.Verifier.Open(signed)),
+		"another ledger":     errOf(v.Open(stranger)),
+		"a document":         errOf(v.Open(document)),
 		"a head as document": v.CheckDocument(signed, "passport", events.ZeroDigest),
 		"another kind":       v.CheckDocument(document, "receipt", events.ZeroDigest),
 		"another digest":     v.CheckDocument(document, "passport", events.DigestBytes(nil)),
@@ -84,9 +83,9 @@ func TestHead(t *testing.T) {
 	}
 }
 
-func second[T any](_ T, err error) error { return err }
+func errOf[T any](_ T, err error) error { return err }
 
-// T1: a head has one spelling.
+// T1: a head has exactly one encoding.
 func TestHeadText(t *testing.T) {
 	var f Frontier
 	f.Add([]byte("a"))
@@ -103,7 +102,7 @@ func TestHeadText(t *testing.T) {
 	}
 }
 
-// T3: roots and stored hashes are those of package tlog, and its proofs hold.
+// T3: roots and stored hashes match package tlog, and its proofs verify.
 func TestFrontier(t *testing.T) {
 	var f Frontier
 	var stored []tlog.Hash

@@ -25,8 +25,8 @@ import (
 //go:embed testdata/cases/cases.json
 var casesFile []byte
 
-// asked is what a program gives a client of any language.
-type asked struct {
+// caseArgs contains the arguments that a case passes to a client.
+type caseArgs struct {
 	Task, Run, Step, Operation string
 	Payload                    events.Raw
 	Version                    int64
@@ -39,7 +39,7 @@ type asked struct {
 	HostBinding                string `json:"host_binding"`
 }
 
-func (a *asked) request() Request {
+func (a *caseArgs) request() Request {
 	r := Request{Task: a.Task, Run: a.Run, Step: a.Step, Operation: a.Operation, Payload: a.Payload, Version: a.Version, MaxCost: a.MaxCost, Require: a.Require,
 		Subject: a.Subject, ExpiresAt: a.ExpiresAt, Service: a.Service, Session: a.Session, Process: a.Process, HostBinding: a.HostBinding}
 	if a.Precondition != nil {
@@ -48,10 +48,10 @@ func (a *asked) request() Request {
 	return r
 }
 
-// clientCase is one of the list.
+// A clientCase is one case of cases.json.
 type clientCase struct {
 	Name        string
-	Ask         *asked
+	Ask         *caseArgs
 	Request     events.Raw
 	WithinMS    int64 `json:"within_ms"`
 	NobodyForMS int64 `json:"nobody_for_ms"`
@@ -66,8 +66,8 @@ type clientCase struct {
 	Result map[string]any
 }
 
-// The cases that the clients of every language pass, in fake time.
-func TestCases(t *testing.T) {
+// Runs the conformance cases shared by all clients, with a fake clock.
+func TestConformanceCases(t *testing.T) {
 	for _, c := range clientCases(t) {
 		t.Run(c.Name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -78,13 +78,13 @@ func TestCases(t *testing.T) {
 	}
 }
 
-// The same cases on a NATS server.
-func TestCasesOnNATS(t *testing.T) {
+// Runs the same cases on a NATS server.
+func TestConformanceCasesOnNATS(t *testing.T) {
 	tiertest.System(t)
 	for _, c := range clientCases(t) {
 		t.Run(c.Name, func(t *testing.T) {
 			if c.WithinMS <= 1000 {
-				tiertest.Soak(t) // a stall of 250 ms changes the right result
+				tiertest.Soak(t) // a stall of 250 ms would change the expected result
 			}
 			t.Parallel()
 			s := &script{t: t, of: &c}
@@ -95,7 +95,7 @@ func TestCasesOnNATS(t *testing.T) {
 
 func clientCases(t *testing.T) []clientCase {
 	var list struct {
-		Ask     asked
+		Ask     caseArgs
 		Request events.Raw
 		Cases   []clientCase
 	}
@@ -160,32 +160,32 @@ func (c clientCase) run(t *testing.T, s *script, program *Client) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(c.WithinMS)*time.Millisecond)
 	defer cancel()
 	got, err := program.Do(ctx, c.Ask.request())
-	if diff := cmp.Diff(c.Result, told(got, err, c.Result)); diff != "" {
+	if diff := cmp.Diff(c.Result, summarize(got, err, c.Result)); diff != "" {
 		t.Errorf("result (-want +got):\n%s\n%v, %v", diff, got, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n := len(c.Ledger); s.heard != n && (n == 0 || !c.Ledger[n-1].Always || s.heard < n-1) {
-		t.Errorf("%d requests, want %d", s.heard, n)
+	if n := len(c.Ledger); s.requests != n && (n == 0 || !c.Ledger[n-1].Always || s.requests < n-1) {
+		t.Errorf("%d requests, want %d", s.requests, n)
 	}
 }
 
-// script is a ledger that answers as the case says.
+// script is a fake ledger that replies as a case specifies.
 type script struct {
-	t     *testing.T
-	of    *clientCase
-	mu    sync.Mutex
-	heard int
+	t        *testing.T
+	of       *clientCase
+	mu       sync.Mutex
+	requests int
 }
 
 func (s *script) replies(m *nats.Msg) []*nats.Msg {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.heard++
+	s.requests++
 	s.check(m.Data)
-	n := min(s.heard, len(s.of.Ledger))
-	if n == 0 || s.heard > n && !s.of.Ledger[n-1].Always {
-		return nil // the number of requests is wrong
+	n := min(s.requests, len(s.of.Ledger))
+	if n == 0 || s.requests > n && !s.of.Ledger[n-1].Always {
+		return nil // run reports the unexpected request
 	}
 	switch a := s.of.Ledger[n-1]; {
 	case a.Silence:
@@ -205,7 +205,7 @@ func (s *script) replies(m *nats.Msg) []*nats.Msg {
 	}
 }
 
-// check wants the request of the case, whatever it says of waiting.
+// check verifies that body matches the case's request, apart from the wait and timeout.
 func (s *script) check(body []byte) {
 	var members map[string]events.Raw
 	if err := json.Unmarshal(body, &members); err != nil {
@@ -224,8 +224,9 @@ func (s *script) check(body []byte) {
 	}
 }
 
-// told is a result in the words of the list, as far as the case asks for it.
-func told(r Result, err error, asked map[string]any) map[string]any {
+// summarize converts a result to the format of cases.json, limited to the members that the case
+// checks.
+func summarize(r Result, err error, asked map[string]any) map[string]any {
 	all := map[string]any{}
 	var fault *wire.Error
 	switch {

@@ -17,8 +17,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// ledger is a real server with the users main/producer, who may ask for
-// effects only, and the service.
+// ledger is a NATS server with a fake service and the user main/producer, who may send only effect
+// and status requests.
 type ledger struct {
 	url, seedFile string
 	server        *server.Server
@@ -58,7 +58,7 @@ func start(t *testing.T) ledger {
 	}
 	for _, v := range wire.Verbs() {
 		if v == wire.EffectList {
-			continue // served by nobody
+			continue // left without a responder
 		}
 		if err := s.Add(v, serve); err != nil {
 			t.Fatal(err)
@@ -81,7 +81,7 @@ func serve(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	case wire.EffectWithdraw:
 		return nil, &wire.Error{Code: wire.TooLate, Message: "it is admitted", Effect: &wire.Effect{EffectID: "E", State: wire.StateAdmitted}}
 	case wire.EffectSubmit:
-		<-ctx.Done() // never answers in time
+		<-ctx.Done() // never replies in time
 	}
 	return struct{}{}, nil
 }
@@ -147,8 +147,8 @@ func TestReplyAndRefusal(t *testing.T) {
 	}
 }
 
-// A denied publish is silence on the connection; the caller is told at once.
-func TestDenied(t *testing.T) {
+// A denied publish gets no reply, but the call fails immediately instead of timing out.
+func TestDeniedPublishFailsImmediately(t *testing.T) {
 	l := start(t)
 	c := dial(t, l)
 	if _, err := c.TaskOpen(t.Context(), wire.TaskOpenRequest{TaskID: "t"}); !errors.Is(err, ErrDenied) || errors.Is(err, ErrUnreachable) {
@@ -157,7 +157,8 @@ func TestDenied(t *testing.T) {
 	if _, err := c.Get(t.Context(), wire.GetRequest{EffectID: "E"}); err != nil {
 		t.Errorf("after a denial: %v", err)
 	}
-	other, err := Dial(l.url, l.seedFile, "main", "operator") // the producer's key under another name
+	// the producer's key with another user's name
+	other, err := Dial(l.url, l.seedFile, "main", "operator")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +197,7 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
-func TestPatience(t *testing.T) {
+func TestDefaultTimeout(t *testing.T) {
 	for req, want := range map[any]time.Duration{
 		wire.GetRequest{TimeoutMS: 60_000}:       Patience + time.Minute,
 		wire.ReconcileRequest{DeadlineMS: 1000}:  Patience + time.Second,

@@ -23,7 +23,7 @@ func pay(step string, amount int64) client.Request {
 	return client.Request{Task: "march", Run: "tests", Step: step, Operation: "charge", Payload: Charge{Account: step, Amount: amount}}
 }
 
-// as is a result of a kind, or the end of the test.
+// as returns r as an R, or fails the test.
 func as[R client.Result](t *testing.T, r client.Result, err error) R {
 	t.Helper()
 	of, ok := r.(R)
@@ -33,8 +33,8 @@ func as[R client.Result](t *testing.T, r client.Result, err error) R {
 	return of
 }
 
-// One call, the same call again, and another call under the same name.
-func TestDoOnce(t *testing.T) {
+// Repeating a call charges once, and reusing its step for another request is refused.
+func TestDoIsIdempotent(t *testing.T) {
 	c, ctx := open(t, "producer"), testContext(t)
 	for range 3 {
 		r, err := c.Do(ctx, pay("once", 5))
@@ -53,7 +53,7 @@ func TestDoOnce(t *testing.T) {
 	as[client.Settled](t, r, err)
 }
 
-// A service that does its work and loses the answer: nobody knows, and it is not sent again.
+// If the service's response is lost, the effect is unknown and is not resent.
 func TestDoUnknown(t *testing.T) {
 	c, ctx := open(t, "producer"), testContext(t)
 	service.LoseNext()
@@ -68,7 +68,7 @@ func TestDoUnknown(t *testing.T) {
 	}
 }
 
-// What waits for a person is told soon, and goes on after the approval.
+// Do returns promptly when an approval is needed, and the effect continues once it is approved.
 func TestDoWaitsForApproval(t *testing.T) {
 	c, approver, ctx := open(t, "producer"), open(t, "approver"), testContext(t)
 	r, err := c.Do(ctx, pay("large", 2_000_000))
@@ -106,16 +106,17 @@ func TestDoWaitsForApproval(t *testing.T) {
 	as[client.Settled](t, r, err)
 }
 
-// The time is over while the service is at work: that is said, and the same call goes on.
+// Do returns Underway if ctx is canceled while the service works, and repeating the call resumes
+// the wait.
 func TestDoUnderway(t *testing.T) {
 	tiertest.System(t)
 	c, ship := open(t, "producer"), parcel("slow")
 	may := make(chan struct{})
-	executes(t, func(context.Context, client.Job) (any, error) {
+	startExecutor(t, func(context.Context, client.Job) (any, error) {
 		<-may
 		return map[string]string{"parcel": "p-1"}, nil
 	})
-	// The context ends only after the ledger has reported the effect, however slow the machine is.
+	// Cancel only after the ledger has reported the effect, however slow the machine is.
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
 	var timeouts atomic.Int64
@@ -137,8 +138,8 @@ func TestDoUnderway(t *testing.T) {
 	}
 }
 
-// A call whose time is over before it begins sends nothing, and says so.
-func TestDoTooLate(t *testing.T) {
+// A call with a canceled context sends nothing, and its error reports that.
+func TestDoWithCanceledContext(t *testing.T) {
 	c := open(t, "producer")
 	over, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -15,7 +15,7 @@ type Charge struct {
 	Amount  int64  `json:"amount"` // cents
 }
 
-// A salary is paid once, whatever happens to the answer, to this program or to the ledger.
+// The salary is paid at most once, even if a reply is lost or a process crashes.
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -25,30 +25,30 @@ func Example() {
 	}
 	defer c.Close()
 
-	// Run and Step are the name of this payment: asked for again, it is the same one.
+	// Run and Step identify this payment, so submitting it again does not pay twice.
 	result, err := c.Do(ctx, client.Request{
 		Task: "march", Run: "salaries-3", Step: "pay-anna",
 		Operation: "charge", Payload: Charge{Account: "anna", Amount: 250000},
 	})
 	if err != nil {
-		log.Fatal(err) // no answer: it says what to conclude from that
+		log.Fatal(err) // the error explains whether the payment may have happened
 	}
 	switch r := result.(type) {
 	case client.Settled:
 		fmt.Println(r.Outcome, r.Cost["usd_cents"])
 	case client.Waiting:
-		fmt.Println("ask again after the approval by", r.Who)
+		fmt.Println("waiting for approval by", r.Who)
 	case client.Unknown:
-		fmt.Println("possibly paid: an operator finds out; never pay it in another way")
+		fmt.Println("possibly paid: an operator must resolve it; never pay it in another way")
 	case client.Refused:
 		fmt.Println(r.Code, r.Field, r.Message, r.Next)
 	case client.Underway:
-		fmt.Println("ask again with the same names")
+		fmt.Println("retry with the same run and step")
 	}
 	// Output: succeeded 250000
 }
 
-// How a step stands can be asked by its name, also by another process.
+// Any process can read the state of a step by its run and step.
 func ExampleClient_Step() {
 	ctx := context.Background()
 	c, err := client.Open(ctx, client.Config{Data: "effectd-data", User: "producer"})
@@ -64,7 +64,7 @@ func ExampleClient_Step() {
 	// Output: refused: unknown_effect: effect_id: no such effect
 }
 
-// An executor does what a ledger asks, each effect once.
+// An executor performs each effect that the ledger sends to it.
 func ExampleClient_Serve() {
 	ctx := context.Background()
 	c, err := client.Open(ctx, client.Config{URL: "nats://127.0.0.1:4222", KeyFile: "effectd-data/keys/executor.nk"})
@@ -80,7 +80,7 @@ func ExampleClient_Serve() {
 		if order.Order == "" {
 			return nil, fmt.Errorf("%w: the order has no number", client.ErrNothingDone)
 		}
-		// job.Key goes to whoever packs the parcel: with the same key it is the same parcel.
+		// Pass job.Key to the shipping service as an idempotency key.
 		return map[string]string{"parcel": "p-" + order.Order}, nil
 	})
 	if err != nil {

@@ -61,7 +61,8 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 	sub.SetClosedHandler(func(string) { close(drained) })
 	unsubscribe := sub.Drain
 	if !c.conn.IsConnected() {
-		unsubscribe = sub.Unsubscribe // draining needs the server, and no more requests can arrive anyway
+		// draining needs the server, and no more requests can arrive anyway
+		unsubscribe = sub.Unsubscribe
 	}
 	if err := unsubscribe(); err != nil {
 		return fmt.Errorf("execute %s: %w", o, classify(err))

@@ -33,8 +33,8 @@ type nodeDialer struct {
 	dir      string
 	firstURL string
 	attempts int
-	// tls is nil if the caller has its own configuration. nats.go locks the connection while it dials,
-	// and then clones tls for the handshake, so Dial may change it.
+	// tls is nil if the caller has its own configuration. nats.go locks the connection while it
+	// dials, and then clones tls for the handshake, so Dial may change it.
 	tls *tls.Config
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The node is killed between a request and its answer, again and again, while a hundred payments
-// are asked for. Each is made once.
+// The node is repeatedly killed with requests in flight during a hundred payments. Each payment is
+// made exactly once.
 func TestDoWhileTheNodeIsKilled(t *testing.T) {
 	tiertest.System(t)
 	const payees, kills = 100, 5
@@ -69,7 +69,7 @@ func TestDoWhileTheNodeIsKilled(t *testing.T) {
 	for range 10 {
 		all.Go(func() error {
 			for to := range queue {
-				if err := paid(ctx, producer, operator, to); err != nil {
+				if err := payUntilSettled(ctx, producer, operator, to); err != nil {
 					return fmt.Errorf("%s: %w", to, err)
 				}
 			}
@@ -77,7 +77,7 @@ func TestDoWhileTheNodeIsKilled(t *testing.T) {
 		})
 	}
 	for range kills {
-		held := s.HoldNext() // the service does its work, and nobody hears of it
+		held := s.HoldNext() // the service charges, but withholds its response
 		for range payees / kills {
 			names = append(names, fmt.Sprintf("payee-%d", len(names)))
 			queue <- names[len(names)-1]
@@ -96,7 +96,7 @@ func TestDoWhileTheNodeIsKilled(t *testing.T) {
 	}
 	for _, to := range names {
 		if n, sum := s.Charged(to); n != 1 || sum != 7 {
-			t.Errorf("%s: charged %d times, %d in all", to, n, sum)
+			t.Errorf("%s: charged %d times, %d in total", to, n, sum)
 		}
 	}
 	if n, _ := s.Charges(); n != payees {
@@ -104,8 +104,8 @@ func TestDoWhileTheNodeIsKilled(t *testing.T) {
 	}
 }
 
-// paid asks until a payment is made. What nobody can prove an operator finds out.
-func paid(ctx context.Context, producer, operator *client.Client, to string) error {
+// payUntilSettled retries a payment until it succeeds. The operator reconciles unknown outcomes.
+func payUntilSettled(ctx context.Context, producer, operator *client.Client, to string) error {
 	request := client.Request{Task: "march", Run: "salaries", Step: to, Operation: "charge", Payload: Charge{Account: to, Amount: 7}}
 	for {
 		result, err := producer.Do(ctx, request)
@@ -119,7 +119,7 @@ func paid(ctx context.Context, producer, operator *client.Client, to string) err
 			}
 			return fmt.Errorf("%v", r)
 		case client.Unknown:
-			// An answer that is lost here too is found by the next Do.
+			// If this reply is lost too, the next Do finds the outcome.
 			attempt, done := context.WithTimeout(ctx, 5*time.Second)
 			_, _ = operator.Reconcile(attempt, wire.ReconcileRequest{EffectID: r.EffectID, Method: events.MethodResubmitSameKey})
 			done()

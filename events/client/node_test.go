@@ -16,15 +16,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// patience is what any wait may take before it is a failure.
-const patience = 3 * time.Minute
+// testTimeout limits every wait in these tests.
+const testTimeout = 3 * time.Minute
 
-// data is the directory of the node that examples and tests share, below the directory that they
-// run in, as it is for a reader of the documents.
+// data is the data directory of the node shared by examples and tests. It is relative, as in the
+// documentation.
 const data = "effectd-data"
 
 var (
-	service *payments.Service // that "charge" asks
+	service *payments.Service // the service behind the operation "charge"
 	source  string            // the directory of this package
 )
 
@@ -93,7 +93,7 @@ func withNode(f func() int) (code int, err error) {
 	return f(), nil
 }
 
-// prepare makes a ledger with the operations "charge", of a payment service, and "ship".
+// prepare creates a ledger with the operations "charge", backed by a payment service, and "ship".
 func prepare(ctx context.Context, dir string, s *payments.Service) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: dir}); err != nil {
 		return err
@@ -139,9 +139,9 @@ func open(t *testing.T, user string) *client.Client {
 	return c
 }
 
-// testContext is a context that ends a test which waits for ever.
+// testContext returns a context that times out if the test hangs.
 func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What cannot be opened says why, and what to do.
-func TestOpenRefused(t *testing.T) {
+// Errors from Open give the cause and the next step.
+func TestOpenErrors(t *testing.T) {
 	nobody := fmt.Sprintf("nats://127.0.0.1:%d", porttest.Free(t))
 	key := filepath.Join(data, "keys", "producer.nk")
 	stopped := filepath.Join(t.TempDir(), "data")
@@ -32,17 +32,17 @@ func TestOpenRefused(t *testing.T) {
 		is     error
 		says   string
 	}{
-		"nothing":           {client.Config{}, nil, "set User"},
-		"no ledger":         {client.Config{User: "agent"}, nil, "set URL and KeyFile, or Data"},
-		"nobody listens":    {client.Config{URL: nobody, KeyFile: key}, client.ErrUnreachable, "effectd serve"},
-		"no key file":       {client.Config{URL: nobody, KeyFile: key + "x"}, nil, "producer.nkx"},
-		"no node":           {client.Config{Data: stopped, User: "producer"}, client.ErrUnreachable, "effectd serve"},
-		"no directory":      {client.Config{Data: stopped + "x", User: "producer"}, client.ErrUnreachable, "effectd serve"},
-		"no such user":      {client.Config{Data: data, User: "nobody"}, nil, "effectd user list"},
-		"no such tenant":    {client.Config{Data: data, User: "other/producer"}, nil, "other/producer"},
-		"no name":           {client.Config{Data: data, User: "Pro Ducer"}, nil, "a-z"},
-		"somebody's else":   {client.Config{Data: data, User: "producer", KeyFile: filepath.Join(stopped, "keys/producer.nk")}, client.ErrDenied, ""},
-		"another one's key": {client.Config{Data: data, User: "producer", KeyFile: filepath.Join(data, "policy.cedar")}, nil, ""},
+		"nothing":               {client.Config{}, nil, "set User"},
+		"no ledger":             {client.Config{User: "agent"}, nil, "set URL and KeyFile, or Data"},
+		"no server":             {client.Config{URL: nobody, KeyFile: key}, client.ErrUnreachable, "effectd serve"},
+		"no key file":           {client.Config{URL: nobody, KeyFile: key + "x"}, nil, "producer.nkx"},
+		"no node":               {client.Config{Data: stopped, User: "producer"}, client.ErrUnreachable, "effectd serve"},
+		"no directory":          {client.Config{Data: stopped + "x", User: "producer"}, client.ErrUnreachable, "effectd serve"},
+		"no such user":          {client.Config{Data: data, User: "nobody"}, nil, "effectd user list"},
+		"no such tenant":        {client.Config{Data: data, User: "other/producer"}, nil, "other/producer"},
+		"invalid user name":     {client.Config{Data: data, User: "Pro Ducer"}, nil, "a-z"},
+		"key of another ledger": {client.Config{Data: data, User: "producer", KeyFile: filepath.Join(stopped, "keys/producer.nk")}, client.ErrDenied, ""},
+		"not a key file":        {client.Config{Data: data, User: "producer", KeyFile: filepath.Join(data, "policy.cedar")}, nil, ""},
 	} {
 		got, err := client.Open(t.Context(), c.config)
 		if err == nil {
@@ -54,7 +54,7 @@ func TestOpenRefused(t *testing.T) {
 	}
 }
 
-// The data directory of a node with TLS tells where it is, how to trust it, and which key is whose.
+// The data directory of a TLS node provides its URL, its certificate and each user's key.
 func TestOpenByDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := prepare(t.Context(), dir, service); err != nil {
@@ -74,7 +74,8 @@ func TestOpenByDirectory(t *testing.T) {
 		}
 	}
 	copied := filepath.Join(t.TempDir(), "copy")
-	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil { // at rest: a node that runs makes and removes files
+	// copy before starting, because a running node creates and removes files
+	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
 	node, err := embedded.Start(t.Context(), embedded.Options{Data: dir, Listen: "127.0.0.1:0"})
@@ -93,7 +94,7 @@ func TestOpenByDirectory(t *testing.T) {
 			continue
 		}
 		defer c.Close()
-		r, err := c.Do(testContext(t), pay("x", 1)) // of a task that is not there
+		r, err := c.Do(testContext(t), pay("x", 1)) // the task does not exist in this ledger
 		if s := as[client.Refused](t, r, err); s.Code != wire.UnknownTask || !s.Again {
 			t.Errorf("%s: %v", user, s)
 		}
@@ -110,7 +111,7 @@ func TestOpenByDirectory(t *testing.T) {
 	}
 }
 
-// A producer's key under the name of another user, and a role that may not ask.
+// Do is denied for a producer's key under another user's name, and for a role that may not submit.
 func TestDoDenied(t *testing.T) {
 	for name, config := range map[string]client.Config{
 		"another name": {Data: data, User: "operator", KeyFile: filepath.Join(data, "keys", "producer.nk")},
@@ -127,7 +128,7 @@ func TestDoDenied(t *testing.T) {
 	}
 }
 
-// A node that is gone is no riddle, and what the error says to conclude is so.
+// If the node is gone, the error gives the cause and correctly reports that the call had no effect.
 func TestDoWithoutNode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := prepare(t.Context(), dir, service); err != nil {
@@ -146,7 +147,8 @@ func TestDoWithoutNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	patient := testContext(t)
-	for c.Conn().IsConnected() { // what is sent before it notices may have been done
+	// a request sent before the disconnect is noticed would count as possibly processed
+	for c.Conn().IsConnected() {
 		select {
 		case <-time.After(time.Millisecond):
 		case <-patient.Done():
@@ -161,7 +163,7 @@ func TestDoWithoutNode(t *testing.T) {
 	}
 	for _, words := range []string{"not connected to the NATS server", "had no effect", `step "gone"`} {
 		if !strings.Contains(err.Error(), words) {
-			t.Errorf("it does not say %q: %v", words, err)
+			t.Errorf("the error does not contain %q: %v", words, err)
 		}
 	}
 	if _, err := c.Status(t.Context()); strings.Contains(err.Error(), "buffer") {

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// No refusal leads to another step for what may have been done, or may yet be.
+// No refusal suggests a new step for an effect that may have happened or may still happen.
 func TestRefusedNeverRepeatsAnEffect(t *testing.T) {
 	for code := range wire.Codes() {
 		for _, e := range []*wire.Effect{
@@ -27,7 +27,7 @@ func TestRefusedNeverRepeatsAnEffect(t *testing.T) {
 			t.Errorf("%s: again %v: %s", code, r.Again, r.Next)
 		}
 		if beforeLookup[code] && code != wire.CapacityExhausted && !strings.Contains(r.Next, "may still have taken effect") {
-			t.Errorf("%s says nothing of an earlier request: %s", code, r.Next)
+			t.Errorf("%s does not mention earlier requests: %s", code, r.Next)
 		}
 	}
 	if r := refused(&wire.Error{Code: wire.PolicyDenied, Effect: &wire.Effect{State: wire.StateRefused}}); r.Again || !strings.Contains(r.Next, "new step") {

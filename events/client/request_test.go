@@ -20,8 +20,8 @@ type money struct {
 	hidden   int
 }
 
-// A payload is written as encoding/json writes it, in canonical form.
-func TestPayloadAsWritten(t *testing.T) {
+// A payload is encoded like encoding/json would encode it, in canonical form.
+func TestPayloadMatchesEncodingJSON(t *testing.T) {
 	for _, v := range []any{
 		money{Cents: 5, hidden: 1}, &money{Currency: "usd"}, map[string]any{"b": 1, "a": []any{1.5, nil, true, "x<y>&\u2028"}}, []string(nil), map[string]int(nil),
 		stdjson.Number("12"), struct{ N stdjson.Number }{"7"}, stdjson.RawMessage(`{"b":1,"a":2}`), time.Unix(0, 0).UTC(), 3 * time.Second, []byte("abc"), [3]byte{1, 2, 3},
@@ -44,24 +44,24 @@ func TestPayloadAsWritten(t *testing.T) {
 	}
 }
 
-// What JSON would change on its way is refused before anything is sent, and the field is named.
+// Values that JSON would alter are rejected before sending, and the error identifies the field.
 func TestPayloadRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		payload any
 		field   string
 		says    string
 	}{
-		"integer":        {map[string]any{"bill": money{Cents: events.MaxAmount + 1}}, "payload.bill.cents", "2^53"},
-		"negative":       {money{Cents: -events.MaxAmount - 1}, "payload.cents", "2^53"},
-		"unsigned":       {[]uint64{1, math.MaxUint64}, "payload.1", "2^53"},
-		"big":            {map[string]*big.Int{"n": new(big.Int).Lsh(big.NewInt(1), 80)}, "payload.n", "2^53"},
-		"not a number":   {map[string]float64{"rate": math.NaN()}, "payload.rate", "NaN"},
-		"infinite":       {struct{ Rate float64 }{math.Inf(1)}, "payload.Rate", "Inf"},
-		"doubled name":   {stdjson.RawMessage(`{"bill":{"cents":1,"cents":2}}`), "payload.bill.cents", "duplicate"},
-		"doubled raw":    {map[string]any{"x": events.Raw(`{"a":1,"a":2}`)}, "payload.x.a", "duplicate"},
-		"no UTF-8":       {map[string]string{"name": "a\xffb"}, "payload.name", "UTF-8"},
-		"no JSON":        {map[string]any{"f": func() {}}, "payload.f", ""},
-		"malformed text": {events.Raw(`{"a":`), "payload.a", ""},
+		"integer":          {map[string]any{"bill": money{Cents: events.MaxAmount + 1}}, "payload.bill.cents", "2^53"},
+		"negative":         {money{Cents: -events.MaxAmount - 1}, "payload.cents", "2^53"},
+		"unsigned":         {[]uint64{1, math.MaxUint64}, "payload.1", "2^53"},
+		"big":              {map[string]*big.Int{"n": new(big.Int).Lsh(big.NewInt(1), 80)}, "payload.n", "2^53"},
+		"not a number":     {map[string]float64{"rate": math.NaN()}, "payload.rate", "NaN"},
+		"infinite":         {struct{ Rate float64 }{math.Inf(1)}, "payload.Rate", "Inf"},
+		"duplicate name":   {stdjson.RawMessage(`{"bill":{"cents":1,"cents":2}}`), "payload.bill.cents", "duplicate"},
+		"duplicate in raw": {map[string]any{"x": events.Raw(`{"a":1,"a":2}`)}, "payload.x.a", "duplicate"},
+		"invalid UTF-8":    {map[string]string{"name": "a\xffb"}, "payload.name", "UTF-8"},
+		"not encodable":    {map[string]any{"f": func() {}}, "payload.f", ""},
+		"malformed JSON":   {events.Raw(`{"a":`), "payload.a", ""},
 	} {
 		_, err := (&Request{Task: "t", Run: "r", Step: "s", Operation: "o", Payload: c.payload}).toWire()
 		var fault *wire.Error

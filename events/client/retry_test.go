@@ -28,7 +28,7 @@ func refusalReply(code, effect string) string {
 	return fmt.Sprintf(`{"error":{"code":%q,"message":"m","effect":%s}}`, code, effect)
 }
 
-// C4, C5: which requests Do sends for the replies of a ledger, and when.
+// C4, C5: checks the sequence and timing of the requests that Do sends for given replies.
 func TestRetry(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -72,7 +72,7 @@ func TestRetry(t *testing.T) {
 				})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				request, start := wish("s"), time.Now()
+				request, start := testRequest("s"), time.Now()
 				request.Retry, request.MaxAttempts = c.retry, c.maxAttempts
 				r, err := client.Do(ctx, request)
 				if err != nil || r.Snapshot().EffectID != c.result || !slices.Equal(verbs, strings.Fields(c.verbs)) {

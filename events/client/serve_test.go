@@ -17,13 +17,13 @@ func parcel(step string) client.Request {
 	return client.Request{Task: "march", Run: "tests", Step: step, Operation: "ship", Payload: map[string]string{"order": step}}
 }
 
-// executes serves the operation "ship" until the test ends.
-func executes(t *testing.T, do func(context.Context, client.Job) (any, error)) {
+// startExecutor serves the operation "ship" until the test ends.
+func startExecutor(t *testing.T, do func(context.Context, client.Job) (any, error)) {
 	t.Helper()
-	serves(t, open(t, "executor"), do)
+	startExecutorOn(t, open(t, "executor"), do)
 }
 
-func serves(t *testing.T, c *client.Client, do func(context.Context, client.Job) (any, error)) {
+func startExecutorOn(t *testing.T, c *client.Client, do func(context.Context, client.Job) (any, error)) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended, before := make(chan error, 1), c.Conn().NumSubscriptions()
@@ -34,11 +34,11 @@ func serves(t *testing.T, c *client.Client, do func(context.Context, client.Job)
 			t.Error(err)
 		}
 	})
-	subscribed(t, c, before, ended)
+	awaitSubscribed(t, c, before, ended)
 }
 
-// subscribed waits until the server knows of an executor, whose connection had some subscriptions before.
-func subscribed(t *testing.T, c *client.Client, before int, ended <-chan error) {
+// awaitSubscribed waits until the server has registered a new subscription of c.
+func awaitSubscribed(t *testing.T, c *client.Client, before int, ended <-chan error) {
 	t.Helper()
 	for c.Conn().NumSubscriptions() == before {
 		select {
@@ -52,8 +52,8 @@ func subscribed(t *testing.T, c *client.Client, before int, ended <-chan error) 
 	}
 }
 
-// Each end of a job is what the ledger makes of it. The contract takes any status but 0 and 1 for
-// no_effect: an error that does not know is unknown all the same.
+// Each kind of job result leads to the right outcome. The contract maps every status except 0 and 1
+// to no_effect, but an unclassified error must still be unknown.
 func TestServe(t *testing.T) {
 	type ended struct {
 		result any
@@ -66,7 +66,7 @@ func TestServe(t *testing.T) {
 		"who-knows":   {nil, errors.New("connection reset")},
 		"unspeakable": {map[string]any{"parcel": func() {}}, nil},
 	}
-	executes(t, func(ctx context.Context, job client.Job) (any, error) {
+	startExecutor(t, func(ctx context.Context, job client.Job) (any, error) {
 		var order struct{ Order string }
 		if err := job.Payload(&order); err != nil {
 			return nil, err
@@ -95,9 +95,9 @@ func TestServe(t *testing.T) {
 	}
 }
 
-// A job whose payload is not what its program reads has done nothing.
-func TestServeOtherPayload(t *testing.T) {
-	executes(t, func(_ context.Context, job client.Job) (any, error) {
+// A job whose payload cannot be decoded has no effect.
+func TestServeUndecodablePayload(t *testing.T) {
+	startExecutor(t, func(_ context.Context, job client.Job) (any, error) {
 		var order struct{ Order int }
 		return nil, job.Payload(&order)
 	})
@@ -107,14 +107,14 @@ func TestServeOtherPayload(t *testing.T) {
 	}
 }
 
-// An executor serves on when the node was stopped and comes back.
+// An executor keeps serving after the node restarts.
 func TestServeAfterRestart(t *testing.T) {
 	options := embedded.Options{Data: filepath.Join(t.TempDir(), "data"), Listen: fmt.Sprintf("127.0.0.1:%d", porttest.Free(t))}
 	if err := prepare(t.Context(), options.Data, service); err != nil {
 		t.Fatal(err)
 	}
-	node := started(t, options)
-	t.Cleanup(func() { // after the executor has ended
+	node := startNode(t, options)
+	t.Cleanup(func() { // runs after the executor has stopped
 		if err := node.Stop(context.Background()); err != nil {
 			t.Error(err)
 		}
@@ -131,11 +131,11 @@ func TestServeAfterRestart(t *testing.T) {
 		return c
 	}
 	executor, producer := user("executor"), user("producer")
-	serves(t, executor, func(context.Context, client.Job) (any, error) { return map[string]string{"parcel": "p-1"}, nil })
+	startExecutorOn(t, executor, func(context.Context, client.Job) (any, error) { return map[string]string{"parcel": "p-1"}, nil })
 	away, leave := context.WithCancel(t.Context())
 	other, left := user("executor"), make(chan error, 1)
 	go func() { left <- other.Serve(away, "ship", nil) }()
-	subscribed(t, other, 0, left)
+	awaitSubscribed(t, other, 0, left)
 	if err := node.Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -143,9 +143,9 @@ func TestServeAfterRestart(t *testing.T) {
 	if err := <-left; err != nil {
 		t.Error(err)
 	}
-	node = started(t, options)
+	node = startNode(t, options)
 	ctx := testContext(t)
-	for n := 0; ; n++ { // no_effect: the executor is not back yet
+	for n := 0; ; n++ { // no_effect means that the executor has not reconnected yet
 		r, err := producer.Do(ctx, parcel(fmt.Sprint("again-", n)))
 		if s := as[client.Settled](t, r, err); s.Outcome == events.OutcomeSucceeded {
 			return
@@ -155,7 +155,7 @@ func TestServeAfterRestart(t *testing.T) {
 	}
 }
 
-func started(t *testing.T, options embedded.Options) *embedded.Node {
+func startNode(t *testing.T, options embedded.Options) *embedded.Node {
 	t.Helper()
 	node, err := embedded.Start(t.Context(), options)
 	if err != nil {
@@ -164,7 +164,8 @@ func started(t *testing.T, options embedded.Options) *embedded.Node {
 	return node
 }
 
-// Who is no executor is told so, and who was denied something else before still is one.
+// Serve is denied to a non-executor, and an earlier unrelated denial does not block a real
+// executor.
 func TestServeDenied(t *testing.T) {
 	if err := open(t, "producer").Serve(testContext(t), "ship", nil); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)
@@ -173,7 +174,7 @@ func TestServeDenied(t *testing.T) {
 	if _, err := c.Do(testContext(t), pay("executor", 1)); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)
 	}
-	serves(t, c, func(context.Context, client.Job) (any, error) { return nil, client.ErrNothingDone })
+	startExecutorOn(t, c, func(context.Context, client.Job) (any, error) { return nil, client.ErrNothingDone })
 	r, err := open(t, "producer").Do(testContext(t), parcel("after-denial"))
 	if s := as[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect || s.Reason == events.ReasonNotSent {
 		t.Errorf("%+v", s)

@@ -21,8 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// scripted is a client, and a ledger that answers its submits as answer does, one after the other.
-func scripted(t *testing.T, answer func(*nats.Msg)) *Client {
+// newScriptedClient returns a client whose submit requests are handled sequentially by answer.
+func newScriptedClient(t *testing.T, answer func(*nats.Msg)) *Client {
 	t.Helper()
 	url := bareServer(t)
 	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
@@ -41,25 +41,25 @@ func scripted(t *testing.T, answer func(*nats.Msg)) *Client {
 	return c
 }
 
-func settled(m *nats.Msg) {
+func replySettled(m *nats.Msg) {
 	_ = m.Respond([]byte(`{"effect_id":"E","state":"settled","outcome":"succeeded","position":"7.0"}`))
 }
 
-func wish(step string) Request {
+func testRequest(step string) Request {
 	return Request{Task: "t", Run: "r", Step: step, Operation: "o", Payload: struct{}{}}
 }
 
-// fakeLink is a connection for tests in fake time.
-type fakeLink struct {
+// fakeTransport is a connection for tests in fake time.
+type fakeTransport struct {
 	servedFrom time.Time
 	replies    func(*nats.Msg) []*nats.Msg
 }
 
-func (fakeLink) IsClosed() bool    { return false }
-func (fakeLink) IsConnected() bool { return true }
-func (fakeLink) LastError() error  { return nil }
+func (fakeTransport) IsClosed() bool    { return false }
+func (fakeTransport) IsConnected() bool { return true }
+func (fakeTransport) LastError() error  { return nil }
 
-func (l fakeLink) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
+func (l fakeTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
 	if time.Now().Before(l.servedFrom) {
 		return nil, nats.ErrNoResponders
 	}
@@ -73,7 +73,7 @@ func (l fakeLink) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats
 // fakeClient returns a client whose requests have no responder at first, and then go to replies.
 func fakeClient(noResponderFor time.Duration, replies func(*nats.Msg) []*nats.Msg) *Client {
 	return &Client{tenant: "main", principal: "agent", calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight),
-		link: fakeLink{time.Now().Add(noResponderFor), replies}}
+		link: fakeTransport{time.Now().Add(noResponderFor), replies}}
 }
 
 // replyWith returns a reply, or a refusal if body is an error.
@@ -86,7 +86,7 @@ func replyWith(body string) []*nats.Msg {
 }
 
 // A request is not repeated when its reply could no longer arrive in time.
-func TestNoRepetitionAtTheLastMoment(t *testing.T) {
+func TestNoResendNearDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const patience = 2 * time.Second
 		requests := 0
@@ -98,7 +98,7 @@ func TestNoRepetitionAtTheLastMoment(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		if _, err := c.Do(ctx, wish("s")); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoAnswer) || requests != 1 {
+		if _, err := c.Do(ctx, testRequest("s")); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoAnswer) || requests != 1 {
 			t.Errorf("%v, after %d requests", err, requests)
 		}
 	})
@@ -123,7 +123,7 @@ func TestWaitFromContext(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		if r, err := c.Do(ctx, wish("s")); err != nil {
+		if r, err := c.Do(ctx, testRequest("s")); err != nil {
 			t.Fatal(r, err)
 		}
 		if waits[0] != 2000 || waits[1] != 4000 || waits[2] != 8000 || waits[5] <= 13_500 || waits[5] > 14_500 {
@@ -132,17 +132,17 @@ func TestWaitFromContext(t *testing.T) {
 	})
 }
 
-// More callers than the ledger serves at a time take their turn.
-func TestManyAsk(t *testing.T) {
+// Callers beyond the concurrency limit are queued.
+func TestConcurrentCallsAreLimited(t *testing.T) {
 	const callers = 3 * maxInFlight
 	var (
-		mu       sync.Mutex // of all that follows
+		mu       sync.Mutex // guards the variables below
 		open     []*nats.Msg
 		answered int
 		c        *Client
 	)
 	mu.Lock()
-	c = scripted(t, func(m *nats.Msg) {
+	c = newScriptedClient(t, func(m *nats.Msg) {
 		mu.Lock()
 		defer mu.Unlock()
 		if open = append(open, m); len(open) < maxInFlight {
@@ -150,11 +150,11 @@ func TestManyAsk(t *testing.T) {
 		}
 		c.mu.Lock()
 		if n := len(c.calls); n > maxInFlight {
-			t.Errorf("%d requests at a time", n)
+			t.Errorf("%d concurrent requests", n)
 		}
 		c.mu.Unlock()
-		for _, m := range open { // all that may be asked at a time
-			settled(m)
+		for _, m := range open { // the limit is reached, so reply to all
+			replySettled(m)
 		}
 		answered, open = answered+len(open), nil
 	})
@@ -164,7 +164,7 @@ func TestManyAsk(t *testing.T) {
 	var all errgroup.Group
 	for i := range callers {
 		all.Go(func() error {
-			r, err := c.Do(ctx, wish(fmt.Sprint(i)))
+			r, err := c.Do(ctx, testRequest(fmt.Sprint(i)))
 			if _, ok := r.(Settled); !ok {
 				return fmt.Errorf("%v, %w", r, err)
 			}
@@ -179,8 +179,8 @@ func TestManyAsk(t *testing.T) {
 	}
 }
 
-// A user whose key is taken away while its client is connected is told so, in time.
-func TestKeyTakenAway(t *testing.T) {
+// A client whose key is revoked while it is connected gets ErrDenied before its deadline.
+func TestKeyRevokedWhileConnected(t *testing.T) {
 	port, mine, other := porttest.Free(t), newKey(t), newKey(t)
 	serve := func(known string) *server.Server {
 		srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: port, NoLog: true, NoSigs: true, AuthTimeout: 60, Nkeys: []*server.NkeyUser{{Nkey: known}}})
@@ -205,10 +205,10 @@ func TestKeyTakenAway(t *testing.T) {
 	defer func() { second.Shutdown(); second.WaitForShutdown() }()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if r, err := c.Do(ctx, wish("s")); !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), "key") || ctx.Err() != nil {
+	if r, err := c.Do(ctx, testRequest("s")); !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), "key") || ctx.Err() != nil {
 		t.Errorf("%v, %v", r, err)
 	}
-	// A request that had left before may have been served all the same.
+	// A request sent before the revocation may still have been processed.
 	q := stepCall{client: c, verb: wire.EffectSubmit}
 	if _, err := q.interpret(nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)); err != nil || !q.maybeProcessed {
 		t.Errorf("served: %v, %v", q.maybeProcessed, err)

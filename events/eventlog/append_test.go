@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// proxied attaches through a proxy; direct is a log on a connection of its own.
+// proxied returns a log that connects through a proxy, the proxy, and a log that connects directly.
 func proxied(t *testing.T, cfg Config) (s *Stream, p *proxy, direct *Stream) {
 	srv := startServer(t, t.TempDir())
 	direct = create(t, srv.ClientURL(), Config{LedgerID: ledger})
@@ -39,12 +39,12 @@ func awaitEntry(t *testing.T, l Log, seq uint64) {
 	wantError(t, err, errEnough)
 }
 
-// L2: the entry is stored and its acknowledgement lost, with the connection.
+// L2: the entry is stored, but the connection drops before its acknowledgement arrives.
 func TestAppendWhoseAckIsLostWithTheConnection(t *testing.T) {
 	s, p, direct := proxied(t, Config{AckWait: time.Hour})
 	list := entries(4, "a", 0)
 	appendAll(t, s, list[:2])
-	p.arm(answers)
+	p.arm(dropReplies)
 	done := make(chan error, 1)
 	go func() { done <- s.Append(testContext(t), list[2]) }()
 	<-p.passed
@@ -57,13 +57,13 @@ func TestAppendWhoseAckIsLostWithTheConnection(t *testing.T) {
 	sameEntries(t, mustReadAll(t, direct), list)
 }
 
-// L2, L4: the acknowledgement is lost and the server stays silent; the append
-// is unknown, nothing else may be published, the same entry may.
+// L2, L4: if the acknowledgement is lost and the server stays silent, the append is unknown. Only
+// the same entry may be published next.
 func TestAppendWhoseAckIsLostIsUnknown(t *testing.T) {
 	s, p, direct := proxied(t, Config{AckWait: 20 * time.Millisecond})
 	list := entries(4, "a", 0)
 	appendAll(t, s, list[:2])
-	p.arm(answers)
+	p.arm(dropReplies)
 	ctx, cancel := context.WithCancel(testContext(t))
 	done := make(chan error, 1)
 	go func() { done <- s.Append(ctx, list[2]) }()
@@ -74,7 +74,7 @@ func TestAppendWhoseAckIsLostIsUnknown(t *testing.T) {
 	wantError(t, err, ErrAppendUnknown)
 	for _, proven := range []error{ErrUnavailable, ErrFull, ErrConflict, ErrClosed, ErrUntrusted} {
 		if errors.Is(err, proven) {
-			t.Fatalf("%v passes for %v", err, proven)
+			t.Fatalf("%v matches %v", err, proven)
 		}
 	}
 
@@ -86,13 +86,12 @@ func TestAppendWhoseAckIsLostIsUnknown(t *testing.T) {
 	sameEntries(t, mustReadAll(t, direct), list)
 }
 
-// L4: the entry is lost on the way. Nothing else may be published until the
-// same entry is.
+// L4: if the entry is lost in transit, no other entry may be published until it has been resent.
 func TestAppendThatIsLostIsUnknown(t *testing.T) {
 	s, p, direct := proxied(t, Config{AckWait: 20 * time.Millisecond})
 	list := entries(3, "a", 0)
 	appendAll(t, s, list[:2])
-	p.arm(requests)
+	p.arm(dropRequests)
 	ctx, cancel := context.WithCancel(testContext(t))
 	done := make(chan error, 1)
 	go func() { done <- s.Append(ctx, list[2]) }()
@@ -107,7 +106,7 @@ func TestAppendThatIsLostIsUnknown(t *testing.T) {
 	sameEntries(t, mustReadAll(t, direct), list)
 }
 
-// L3: after a lost answer another writer's entry is found: a conflict.
+// L3: finding another writer's entry after a lost reply is a conflict.
 func TestAppendUnresolvedThenAnotherEntry(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	direct := create(t, srv.ClientURL(), Config{LedgerID: ledger})
@@ -128,8 +127,8 @@ func TestAppendUnresolvedThenAnotherEntry(t *testing.T) {
 	}
 }
 
-// L4: what was left unresolved is let go once its sequence is taken.
-func TestAppendLetsGoOfTheUnresolved(t *testing.T) {
+// L4: an unresolved append is dropped once its sequence is occupied.
+func TestAppendDropsSupersededPendingEntry(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	list := entries(3, "a", 0)
@@ -150,7 +149,7 @@ func connected(t *testing.T, url string) *Stream {
 	return s
 }
 
-// L1, L3: of writers that race, exactly one wins each sequence.
+// L1, L3: exactly one of several racing writers wins each sequence.
 func TestWritersRace(t *testing.T) {
 	const writers, last = 4, 120
 	srv := startServer(t, t.TempDir())
@@ -191,7 +190,8 @@ func race(ctx context.Context, s *Stream, by string, last uint64, won *[121]atom
 			if err != nil && !errors.Is(err, ErrUnavailable) {
 				return err
 			}
-			if n := len(behind); n > 0 { // else a replica is behind or moving
+			// otherwise a replica is lagging or an election is in progress
+			if n := len(behind); n > 0 {
 				tip = &behind[n-1]
 			}
 		default:
@@ -200,8 +200,8 @@ func race(ctx context.Context, s *Stream, by string, last uint64, won *[121]atom
 	}
 }
 
-// L1, L2: the server is killed at any point while entries are appended, tailed
-// and delivered: what was acknowledged is there, once, and readers go on.
+// L1, L2: the server is killed while entries are appended, tailed and delivered. Every acknowledged
+// entry is stored once, and readers resume.
 func TestServerIsKilled(t *testing.T) {
 	t.Parallel()
 	const last = 400
@@ -248,7 +248,7 @@ func TestServerIsKilled(t *testing.T) {
 	sameEntries(t, tailed, list)
 }
 
-// deliverUpTo takes deliveries until each entry came at least once.
+// deliverUpTo consumes deliveries until it has seen each entry at least once.
 func deliverUpTo(ctx context.Context, l Log, last int) error {
 	d, err := l.Deliveries(ctx, "dispatcher", 1)
 	if err != nil {
@@ -261,12 +261,12 @@ func deliverUpTo(ctx context.Context, l Log, last int) error {
 			return err
 		}
 		seen[got.Seq] = true
-		_ = got.Ack() // lost when the connection is
+		_ = got.Ack() // fails if the connection is lost
 	}
 	return nil
 }
 
-// L3: a full log says so, keeps what it has, and takes nothing more.
+// L3: a full log returns ErrFull and keeps its existing entries.
 func TestAppendToAFullLog(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger, MaxBytes: 20_000})
@@ -280,13 +280,14 @@ func TestAppendToAFullLog(t *testing.T) {
 	sameEntries(t, mustReadAll(t, s), list[:n-1])
 }
 
-// L3: proven not stored, for other reasons.
+// L3: other cases in which the entry is provably not stored.
 func TestAppendUnavailable(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	list := entries(2, "a", 0)
 	appendAll(t, s, list[:1])
-	wantError(t, s.Append(testContext(t), entry(&list[0], "a", 2<<20)), ErrUnavailable) // above the payload limit of the server
+	// above the payload limit of the server
+	wantError(t, s.Append(testContext(t), entry(&list[0], "a", 2<<20)), ErrUnavailable)
 	wantError(t, s.Append(testContext(t), events.Stored{}), ErrUnavailable)
 	broken := list[1].Entry
 	broken.Prev = events.ZeroDigest
@@ -306,7 +307,7 @@ func TestAppendUnavailable(t *testing.T) {
 	wantError(t, err, ErrClosed)
 }
 
-// L3: an entry whose first event is in the log elsewhere is not taken for stored.
+// L3: a duplicate acknowledgement for another sequence does not count as stored.
 func TestAppendOfAKnownEventID(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
@@ -318,7 +319,7 @@ func TestAppendOfAKnownEventID(t *testing.T) {
 	sameEntries(t, mustReadAll(t, s), list)
 }
 
-// Another stream that takes the subject does not pass for the log.
+// Another stream that captures the subject is not mistaken for the log.
 func TestAppendIsAcknowledgedByAnotherStream(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
@@ -334,7 +335,7 @@ func TestAppendIsAcknowledgedByAnotherStream(t *testing.T) {
 	wantError(t, s.Append(testContext(t), entries(1, "a", 0)[0]), ErrUntrusted)
 }
 
-// What is no acknowledgement proves nothing.
+// A malformed acknowledgement proves nothing.
 func TestMalformedAcknowledgement(t *testing.T) {
 	for _, body := range []string{"", "not json", `{"stream":7}`, `{"error":{"err_code":99999,"description":"new"}}`,
 		`{"stream":"EFFECTS","seq":1,"duplicate":true}`} {

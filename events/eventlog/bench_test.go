@@ -14,8 +14,8 @@ import (
 
 var sizes = map[string]int{"1KB": 700, "200KB": 200 << 10}
 
-// BenchmarkAppend appends one entry after the other, fsynced; BenchmarkPublish
-// is what a bare publish with an expectation costs.
+// BenchmarkAppend appends entries sequentially with fsync. BenchmarkPublish measures a bare publish
+// for comparison.
 func BenchmarkAppend(b *testing.B) {
 	for name, pad := range sizes {
 		b.Run(name, func(b *testing.B) {
@@ -50,8 +50,7 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// BenchmarkTail is from the call of Append to the entry in the hands of another
-// reader in the same process, one at a time.
+// BenchmarkTail measures the latency from Append to delivery to a reader in the same process.
 func BenchmarkTail(b *testing.B) {
 	for name, pad := range sizes {
 		b.Run(name, func(b *testing.B) {

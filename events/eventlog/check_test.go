@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// L6: what is not there is distrusted and not made.
+// L6: a missing stream is distrusted, not created.
 func TestAttachNeverCreates(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	js := connect(t, srv.ClientURL())
@@ -89,12 +89,12 @@ func TestAttachRefusesAWeakStream(t *testing.T) {
 				}
 			}()
 			_, err := Attach(testContext(t), js, Config{})
-			wantNamed(t, err, says)
+			wantReason(t, err, says)
 		})
 	}
 }
 
-func wantNamed(t *testing.T, err error, says string) {
+func wantReason(t *testing.T, err error, says string) {
 	t.Helper()
 	var d *Distrust
 	if !errors.As(err, &d) || !strings.Contains(d.Reason, says) {
@@ -102,15 +102,15 @@ func wantNamed(t *testing.T, err error, says string) {
 	}
 }
 
-func TestAttachWantsReplicas(t *testing.T) {
+func TestAttachRequiresReplicas(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	create(t, srv.ClientURL(), Config{})
 	_, err := Attach(testContext(t), connect(t, srv.ClientURL()), Config{Replicas: 3})
-	wantNamed(t, err, "1 replicas, want 3")
+	wantReason(t, err, "1 replicas, want 3")
 }
 
-// A sealed stream cannot be written, and every fault is named.
-func TestAttachNamesEveryFault(t *testing.T) {
+// Attach lists every problem, and rejects a sealed stream.
+func TestAttachListsEveryProblem(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	js := connect(t, srv.ClientURL())
 	c := Config{}.StreamConfig()
@@ -120,14 +120,14 @@ func TestAttachNamesEveryFault(t *testing.T) {
 	}
 	_, err := Attach(testContext(t), js, Config{Replicas: 2})
 	for _, says := range []string{"1 replicas, want 2", "does not deny delete", "does not deny purge"} {
-		wantNamed(t, err, says)
+		wantReason(t, err, says)
 	}
 	c.Sealed = true
 	if _, err := js.UpdateStream(testContext(t), c); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Attach(testContext(t), js, Config{})
-	wantNamed(t, err, "is sealed")
+	wantReason(t, err, "is sealed")
 }
 
 func TestAttachRefusesDeletedMessages(t *testing.T) {
@@ -144,16 +144,16 @@ func TestAttachRefusesDeletedMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Attach(testContext(t), js, Config{})
-	wantNamed(t, err, "reports 1 deleted messages")
+	wantReason(t, err, "reports 1 deleted messages")
 	if err := stream.DeleteMsg(testContext(t), 1); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Attach(testContext(t), js, Config{})
-	wantNamed(t, err, "begins at entry 2")
+	wantReason(t, err, "begins at entry 2")
 }
 
-// What Attach checked can change while the log is open.
-func TestCheckSeesWhatChanged(t *testing.T) {
+// Check detects changes made after Attach.
+func TestCheckDetectsChanges(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	appendAll(t, s, entries(5, "a", 0))
@@ -166,28 +166,28 @@ func TestCheckSeesWhatChanged(t *testing.T) {
 	if _, err := admin.UpdateStream(testContext(t), c); err != nil {
 		t.Fatal(err)
 	}
-	wantNamed(t, s.Check(testContext(t)), "number of messages")
+	wantReason(t, s.Check(testContext(t)), "number of messages")
 
 	if err := admin.DeleteStream(testContext(t), wire.LogStream); err != nil {
 		t.Fatal(err)
 	}
-	wantNamed(t, s.Check(testContext(t)), "missing")
+	wantReason(t, s.Check(testContext(t)), "missing")
 	_, err := s.Read(testContext(t), 1, 0)
-	wantNamed(t, err, "missing")
-	wantNamed(t, s.Append(testContext(t), entries(6, "a", 0)[5]), "missing")
+	wantReason(t, err, "missing")
+	wantReason(t, s.Append(testContext(t), entries(6, "a", 0)[5]), "missing")
 
 	c.MaxMsgs = -1
 	if _, err := admin.CreateStream(testContext(t), c); err != nil {
 		t.Fatal(err)
 	}
-	wantNamed(t, s.Check(testContext(t)), "replaced")
+	wantReason(t, s.Check(testContext(t)), "replaced")
 }
 
-func TestConfigNamesEveryFault(t *testing.T) {
+func TestValidateListsEveryProblem(t *testing.T) {
 	err := Config{Replicas: 9, MaxBytes: -1, AckWait: -1, Poll: -1}.Validate()
 	for _, says := range []string{"replicas", "max bytes", "ack wait", "poll"} {
 		if err == nil || !strings.Contains(err.Error(), says) {
-			t.Fatalf("%v does not name %s", err, says)
+			t.Fatalf("%v does not mention %s", err, says)
 		}
 	}
 	if err := (Config{}).Validate(); err != nil {

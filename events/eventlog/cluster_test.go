@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// cluster is three servers in this process.
+// cluster is a three-server NATS cluster in this process.
 type cluster struct {
 	options []*server.Options
 	servers []*server.Server
@@ -77,7 +77,7 @@ func (c *cluster) urls() string {
 	return strings.Join(urls, ",")
 }
 
-// leader is the server that leads the log.
+// leader returns the index of the server that leads the log's stream.
 func (c *cluster) leader(t *testing.T) int {
 	found := -1
 	await(t, "a leader of the log", func() bool {
@@ -152,7 +152,7 @@ func TestClusterLosesItsLeader(t *testing.T) {
 			t.Fatalf("entry %d has %d winners", e.Seq, n)
 		}
 	}
-	await(t, "answer of the leader", func() bool {
+	await(t, "reply from the leader", func() bool {
 		_, there, err := writers[0].atLeader(testContext(t), last+1)
 		if err == nil {
 			_, err = Seen(testContext(t), writers[0], last)

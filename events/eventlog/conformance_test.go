@@ -14,30 +14,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// rig is a log under test and the hands of others on it.
-type rig struct {
+// A fixture is a log under test, with functions that tamper with it.
+type fixture struct {
 	log    Log
-	put    func(body []byte) // appends anything, as another writer could
-	remove func(seq uint64)  // takes a message away
+	put    func(body []byte) // appends arbitrary bytes, as a foreign writer could
+	remove func(seq uint64)  // deletes a message
 }
 
-func memoryRig(*testing.T) rig {
+func memoryFixture(*testing.T) fixture {
 	m := NewMemory(ledger, time.Unix(1, 0))
-	return rig{log: m, put: m.Put, remove: func(seq uint64) { m.Damage(seq, nil) }}
+	return fixture{log: m, put: m.Put, remove: func(seq uint64) { m.Damage(seq, nil) }}
 }
 
-func streamRig(cfg Config) func(t *testing.T) rig {
+func streamFixture(cfg Config) func(t *testing.T) fixture {
 	cfg.LedgerID = ledger
-	return func(t *testing.T) rig {
+	return func(t *testing.T) fixture {
 		srv := startServer(t, t.TempDir())
 		js, foreign := connect(t, srv.ClientURL()), connect(t, srv.ClientURL())
-		deletable := cfg.StreamConfig() // which Attach would refuse
+		deletable := cfg.StreamConfig() // a configuration that Attach would reject
 		deletable.DenyDelete = false
 		stream, err := js.CreateStream(testContext(t), deletable)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return rig{
+		return fixture{
 			log: newStream(js, stream, cfg),
 			put: func(body []byte) {
 				if _, err := foreign.PublishMsg(testContext(t), &nats.Msg{Subject: wire.LogSubject, Data: body}); err != nil {
@@ -53,17 +53,17 @@ func streamRig(cfg Config) func(t *testing.T) rig {
 	}
 }
 
-// Both logs, and the stream for a reader that polls, keep one contract.
+// All log implementations and configurations satisfy the same contract.
 func TestConformance(t *testing.T) {
-	for name, open := range map[string]func(*testing.T) rig{
-		"memory": memoryRig, "stream": streamRig(Config{}), "polling": streamRig(Config{Poll: time.Millisecond}),
-		"alone": streamRig(Config{Alone: true}),
+	for name, open := range map[string]func(*testing.T) fixture{
+		"memory": memoryFixture, "stream": streamFixture(Config{}), "polling": streamFixture(Config{Poll: time.Millisecond}),
+		"alone": streamFixture(Config{Alone: true}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for _, rule := range rules {
 				if name == "polling" && strings.HasPrefix(rule.name, "deliver") {
-					continue // the same consumer
+					continue // polling does not affect deliveries
 				}
 				t.Run(rule.name, func(t *testing.T) {
 					t.Parallel()
@@ -76,7 +76,7 @@ func TestConformance(t *testing.T) {
 
 var rules = []struct {
 	name  string
-	check func(t *testing.T, r rig)
+	check func(t *testing.T, r fixture)
 }{
 	{"empty", emptyLog},
 	{"append and read", appendAndRead},
@@ -86,7 +86,7 @@ var rules = []struct {
 	{"append on another entry", appendOnAnother},
 	{"read past the end", readPastEnd},
 	{"tail", tail},
-	{"tail of a writer at work", tailWhileAppending},
+	{"tail while appending", tailWhileAppending},
 	{"tail on another chain", tailOnAnotherChain},
 	{"gap", gap},
 	{"gap at the end", gapAtEnd},
@@ -100,7 +100,7 @@ var rules = []struct {
 	{"status", status},
 }
 
-func emptyLog(t *testing.T, r rig) {
+func emptyLog(t *testing.T, r fixture) {
 	if got := mustReadAll(t, r.log); len(got) != 0 {
 		t.Fatal(got)
 	}
@@ -110,7 +110,7 @@ func emptyLog(t *testing.T, r rig) {
 }
 
 // L1
-func appendAndRead(t *testing.T, r rig) {
+func appendAndRead(t *testing.T, r fixture) {
 	list := entries(20, "a", 10)
 	appendAll(t, r.log, list)
 	sameEntries(t, mustReadAll(t, r.log), list)
@@ -124,8 +124,8 @@ func appendAndRead(t *testing.T, r rig) {
 	sameEntries(t, part, list[4:7])
 }
 
-// L2: the same bytes at the same place are the same append.
-func appendAgain(t *testing.T, r rig) {
+// L2: appending the same bytes at the same sequence is idempotent.
+func appendAgain(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	for _, e := range list {
@@ -137,7 +137,7 @@ func appendAgain(t *testing.T, r rig) {
 }
 
 // L3
-func conflict(t *testing.T, r rig) {
+func conflict(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	wantError(t, r.log.Append(testContext(t), entry(&list[1], "b", 0)), ErrConflict)
@@ -145,14 +145,14 @@ func conflict(t *testing.T, r rig) {
 	sameEntries(t, mustReadAll(t, r.log), list)
 }
 
-func appendAfterGap(t *testing.T, r rig) {
+func appendAfterGap(t *testing.T, r fixture) {
 	list := entries(5, "a", 0)
 	appendAll(t, r.log, list[:3])
 	wantDistrust(t, r.log.Append(testContext(t), list[4]), 4)
 	sameEntries(t, mustReadAll(t, r.log), list[:3])
 }
 
-func appendOnAnother(t *testing.T, r rig) {
+func appendOnAnother(t *testing.T, r fixture) {
 	list, others := entries(3, "a", 0), entries(4, "b", 0)
 	for _, e := range list {
 		r.put(e.Body)
@@ -161,7 +161,7 @@ func appendOnAnother(t *testing.T, r rig) {
 	sameEntries(t, mustReadAll(t, r.log), list)
 }
 
-func readPastEnd(t *testing.T, r rig) {
+func readPastEnd(t *testing.T, r fixture) {
 	appendAll(t, r.log, entries(3, "a", 0))
 	if got, err := r.log.Read(testContext(t), 4, 0); err != nil || len(got) != 0 {
 		t.Fatal(got, err)
@@ -185,7 +185,7 @@ func collect(ctx context.Context, l Log, from uint64, prev events.Digest, last u
 	return got, err
 }
 
-func tail(t *testing.T, r rig) {
+func tail(t *testing.T, r fixture) {
 	list := entries(30, "a", 0)
 	appendAll(t, r.log, list)
 	got, err := collect(testContext(t), r.log, 1, events.ZeroDigest, 30)
@@ -203,7 +203,7 @@ func tail(t *testing.T, r rig) {
 	wantError(t, r.log.Tail(ctx, 30, "", func(events.Stored) error { cancel(); return nil }), context.Canceled)
 }
 
-func tailWhileAppending(t *testing.T, r rig) {
+func tailWhileAppending(t *testing.T, r fixture) {
 	list := entries(300, "a", 0)
 	ctx := testContext(t)
 	group, ctx := errgroup.WithContext(ctx)
@@ -233,8 +233,8 @@ func tailWhileAppending(t *testing.T, r rig) {
 	}
 }
 
-// L5, and so on to the end.
-func tailOnAnotherChain(t *testing.T, r rig) {
+// The remaining checks in this file mostly cover L5.
+func tailOnAnotherChain(t *testing.T, r fixture) {
 	list := entries(5, "a", 0)
 	appendAll(t, r.log, list)
 	got, err := collect(testContext(t), r.log, 3, list[0].SHA256, 5)
@@ -242,9 +242,9 @@ func tailOnAnotherChain(t *testing.T, r rig) {
 	sameEntries(t, got, nil)
 }
 
-// refuses checks that reading and tailing give the entries before seq, then
-// distrust of seq; also when reading starts right after it or at it.
-func refuses(t *testing.T, r rig, seq uint64, before []events.Stored) {
+// wantDistrustAt checks that Read and Tail return the entries before seq and then distrust seq. A
+// read that starts at seq must fail too.
+func wantDistrustAt(t *testing.T, r fixture, seq uint64, before []events.Stored) {
 	t.Helper()
 	got, err := readAll(testContext(t), r.log, 0)
 	wantDistrust(t, err, seq)
@@ -256,16 +256,16 @@ func refuses(t *testing.T, r rig, seq uint64, before []events.Stored) {
 	wantDistrust(t, err, seq)
 }
 
-func gap(t *testing.T, r rig) {
+func gap(t *testing.T, r fixture) {
 	list := entries(20, "a", 0)
 	appendAll(t, r.log, list)
 	r.remove(10)
-	refuses(t, r, 10, list[:9])
+	wantDistrustAt(t, r, 10, list[:9])
 	_, err := r.log.Read(testContext(t), 11, 0)
 	wantDistrust(t, err, 10)
 }
 
-func gapAtEnd(t *testing.T, r rig) {
+func gapAtEnd(t *testing.T, r fixture) {
 	list := entries(20, "a", 0)
 	appendAll(t, r.log, list)
 	r.remove(20)
@@ -273,47 +273,47 @@ func gapAtEnd(t *testing.T, r rig) {
 	wantDistrust(t, err, 20)
 }
 
-func gapAtBeginning(t *testing.T, r rig) {
+func gapAtBeginning(t *testing.T, r fixture) {
 	appendAll(t, r.log, entries(20, "a", 0))
 	r.remove(1)
-	refuses(t, r, 1, nil)
+	wantDistrustAt(t, r, 1, nil)
 }
 
-func brokenChain(t *testing.T, r rig) {
+func brokenChain(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	other := entries(4, "b", 0)
 	r.put(other[3].Body)
 	r.put(entry(&other[3], "b", 0).Body)
-	refuses(t, r, 4, list)
+	wantDistrustAt(t, r, 4, list)
 }
 
-func anotherSequence(t *testing.T, r rig) {
+func anotherSequence(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	e := entry(&list[2], "a", 0).Entry
 	e.Seq = 7
 	r.put(events.Seal(e).Body)
-	refuses(t, r, 4, list)
+	wantDistrustAt(t, r, 4, list)
 }
 
-func anotherLedger(t *testing.T, r rig) {
+func anotherLedger(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	e := entry(&list[2], "a", 0).Entry
 	e.LedgerID = "01OTHER"
 	r.put(events.Seal(e).Body)
-	refuses(t, r, 4, list)
+	wantDistrustAt(t, r, 4, list)
 }
 
-func notAnEntry(t *testing.T, r rig) {
+func notAnEntry(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	r.put([]byte(`{"v":1}`))
-	refuses(t, r, 4, list)
+	wantDistrustAt(t, r, 4, list)
 }
 
-func deliverAll(t *testing.T, r rig) {
+func deliverAll(t *testing.T, r fixture) {
 	list := entries(300, "a", 0)
 	appendAll(t, r.log, list[:200])
 	d, err := r.log.Deliveries(testContext(t), "dispatcher", 101)
@@ -324,7 +324,8 @@ func deliverAll(t *testing.T, r rig) {
 	appendAll(t, r.log, list[200:])
 	for _, want := range list[100:] {
 		got, err := d.Next(testContext(t))
-		for err == nil && got.Times > 1 && got.Seq < want.Seq { // redelivered because the ack was late
+		// redelivered because the ack was late
+		for err == nil && got.Times > 1 && got.Seq < want.Seq {
 			got, err = d.Next(testContext(t))
 		}
 		if err != nil {
@@ -344,13 +345,13 @@ func deliverAll(t *testing.T, r rig) {
 	wantError(t, err, ErrClosed)
 }
 
-func deliverAgain(t *testing.T, r rig) {
+func deliverAgain(t *testing.T, r fixture) {
 	appendAll(t, r.log, entries(3, "a", 0))
 	d, err := r.log.Deliveries(testContext(t), "dispatcher", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for seen := map[uint64]bool{}; len(seen) < 3; { // on a slow machine one may come again already
+	for seen := map[uint64]bool{}; len(seen) < 3; { // a slow machine may already see a redelivery
 		got, err := d.Next(testContext(t))
 		if err != nil {
 			t.Fatal(err)
@@ -373,7 +374,7 @@ func deliverAgain(t *testing.T, r rig) {
 	}
 }
 
-func status(t *testing.T, r rig) {
+func status(t *testing.T, r fixture) {
 	appendAll(t, r.log, entries(5, "a", 0))
 	before, err := r.log.Status(testContext(t))
 	if err != nil || before.FirstSeq != 1 || before.LastSeq != 5 || before.Messages != 5 || before.Bytes == 0 || before.Deleted != 0 {
@@ -385,6 +386,6 @@ func status(t *testing.T, r rig) {
 		t.Fatal(after, err)
 	}
 	if before.Fingerprint(ledger) != after.Fingerprint(ledger) || before.Fingerprint(ledger) == before.Fingerprint("01OTHER") {
-		t.Fatal("the fingerprint is not that of ledger and stream")
+		t.Fatal("the fingerprint must depend only on the ledger and the stream")
 	}
 }

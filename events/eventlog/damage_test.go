@@ -13,8 +13,7 @@ import (
 	"github.com/effectd/effectd/events/porttest"
 )
 
-// damaged makes a log of n entries, damages its files while the server is down,
-// and starts a server on them again.
+// damaged writes a log, damages its files while the server is down, and restarts the server.
 func damaged(t *testing.T, list []events.Stored, damage func(t *testing.T, dir string)) jetstream.JetStream {
 	t.Helper()
 	store := t.TempDir()
@@ -40,7 +39,7 @@ func flip(e events.Stored) func(t *testing.T, dir string) {
 	}
 }
 
-// tear cuts the files off in the middle of an entry.
+// tear truncates a block file in the middle of an entry.
 func tear(e events.Stored) func(t *testing.T, dir string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
@@ -92,7 +91,7 @@ func both(first, second func(t *testing.T, dir string)) func(t *testing.T, dir s
 	}
 }
 
-// L5: what the server leaves out without a word is named.
+// L5: an entry that the server silently skips is reported.
 func TestFlippedBit(t *testing.T) {
 	list := entries(20, "a", 100)
 	for name, at := range map[string]int{"first": 1, "middle": 10, "last": 20} {
@@ -100,9 +99,9 @@ func TestFlippedBit(t *testing.T) {
 			js := damaged(t, list, flip(list[at-1]))
 			s, err := Attach(testContext(t), js, Config{LedgerID: ledger})
 			if err != nil {
-				t.Fatal("this damage is not to be seen at attach: ", err)
+				t.Fatal("Attach should not detect this damage: ", err)
 			}
-			refuses(t, rig{log: s}, uint64(at), list[:at-1])
+			wantDistrustAt(t, fixture{log: s}, uint64(at), list[:at-1])
 			if at == 20 {
 				wantDistrust(t, s.Append(testContext(t), entry(&list[19], "a", 0)), 20)
 			}
@@ -115,17 +114,17 @@ func TestFlippedBitInTheOnlyEntry(t *testing.T) {
 	list := entries(1, "a", 100)
 	s, err := Attach(testContext(t), damaged(t, list, flip(list[0])), Config{LedgerID: ledger})
 	if err != nil {
-		t.Fatal("this damage is not to be seen at attach: ", err)
+		t.Fatal("Attach should not detect this damage: ", err)
 	}
-	refuses(t, rig{log: s}, 1, nil)
+	wantDistrustAt(t, fixture{log: s}, 1, nil)
 	wantDistrust(t, s.Append(testContext(t), list[0]), 1)
 }
 
-// Without its index the server cuts the log at the damage: the log is short,
-// which the anchor tells, and whoever knows an entry behind the cut.
+// Without its index, the server truncates the log at the damage. The anchor detects that, as does
+// any reader that knows a later entry.
 func TestFlippedBitWithoutIndex(t *testing.T) {
 	list := entries(20, "a", 100)
-	shortened(t, list, both(flip(list[9]), dropIndex))
+	checkTruncated(t, list, both(flip(list[9]), dropIndex))
 }
 
 func TestTornTail(t *testing.T) {
@@ -133,12 +132,12 @@ func TestTornTail(t *testing.T) {
 	for name, damage := range map[string]func(*testing.T, string){
 		"index": tear(list[14]), "no index": both(tear(list[14]), dropIndex),
 	} {
-		t.Run(name, func(t *testing.T) { shortened(t, list, damage) })
+		t.Run(name, func(t *testing.T) { checkTruncated(t, list, damage) })
 	}
 }
 
-// shortened checks that damage is seen at attach, or as a log that ends early.
-func shortened(t *testing.T, list []events.Stored, damage func(*testing.T, string)) {
+// checkTruncated checks that damage is detected by Attach, or as a log that ends early.
+func checkTruncated(t *testing.T, list []events.Stored, damage func(*testing.T, string)) {
 	t.Helper()
 	js := damaged(t, list, damage)
 	s, err := Attach(testContext(t), js, Config{LedgerID: ledger})
@@ -164,7 +163,7 @@ func shortened(t *testing.T, list []events.Stored, damage func(*testing.T, strin
 	wantDistrust(t, err, 20)
 	wantDistrust(t, s.Append(testContext(t), entry(&list[19], "a", 0)), 20)
 
-	// Somebody who knows no better goes on from there; the chain tells.
+	// A writer that is unaware of the loss continues from there, which breaks the chain.
 	before := mustReadAll(t, s)
 	for tip := &before[len(before)-1]; tip.Seq < 21; {
 		fork := entry(tip, "b", 0)
@@ -175,8 +174,8 @@ func shortened(t *testing.T, list []events.Stored, damage func(*testing.T, strin
 	wantDistrust(t, err, 21)
 }
 
-// A writer whose server restarts with a log cut short, which another writer
-// fills up again, does not append to that other log.
+// If the server restarts with a truncated log and another writer refills it, the first writer does
+// not append to the forked log.
 func TestLogIsReplacedWhileConnected(t *testing.T) {
 	store := t.TempDir()
 	port := porttest.Free(t)

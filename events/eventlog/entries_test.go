@@ -28,7 +28,7 @@ func entry(prev *events.Stored, by string, pad int) events.Stored {
 	})
 }
 
-// entries seals a chain of n.
+// entries returns a chain of n sealed entries.
 func entries(n int, by string, pad int) []events.Stored {
 	var out []events.Stored
 	var prev *events.Stored
@@ -48,8 +48,7 @@ func appendAll(t testing.TB, l Log, list []events.Stored) {
 	}
 }
 
-// readAll reads the whole log in steps and checks what it can without the log's
-// own checks.
+// readAll reads the whole log, at most step entries at a time.
 func readAll(ctx context.Context, l Log, step int) ([]events.Stored, error) {
 	var all []events.Stored
 	for {
@@ -84,7 +83,7 @@ func sameEntries(t testing.TB, got, want []events.Stored) {
 	}
 	for i := range got {
 		if string(got[i].Body) != string(want[i].Body) {
-			t.Fatalf("entry %d is not the one appended", got[i].Seq)
+			t.Fatalf("entry %d differs from the appended entry", got[i].Seq)
 		}
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// hollow makes a mirror that soon forgets the log and yet answers direct gets in its name,
-// as one that is behind does. It returns when such an answer came.
-func hollow(t *testing.T, js jetstream.JetStream) {
+// startEmptyMirror creates a mirror that expires its messages quickly but still serves direct gets,
+// like a lagging mirror. It returns once the mirror has served one.
+func startEmptyMirror(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
 	_, err := js.CreateStream(testContext(t), jetstream.StreamConfig{Name: "COPY", AllowDirect: true, MirrorDirect: true,
 		MaxAge: 100 * time.Millisecond, Mirror: &jetstream.StreamSource{Name: wire.LogStream}})
@@ -23,21 +23,21 @@ func hollow(t *testing.T, js jetstream.JetStream) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(t, "an answer of the mirror", func() bool {
+	await(t, "reply from the mirror", func() bool {
 		_, err := stream.GetMsg(testContext(t), 1)
 		return err != nil
 	})
 }
 
-// L3, L5: silence and emptiness of who may be behind prove nothing; the leader does.
+// L3, L5: an empty reply from a possibly lagging server proves nothing. Only the leader's does.
 func TestMirrorThatIsBehind(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	list := entries(60, "a", 0)
 	appendAll(t, s, list[:20])
-	hollow(t, connect(t, srv.ClientURL()))
+	startEmptyMirror(t, connect(t, srv.ClientURL()))
 	for i := 20; i < 60; i++ {
-		// A new writer looks where the log ends before it appends.
+		// A new writer checks the end of the log before it appends.
 		other, err := Attach(testContext(t), connect(t, srv.ClientURL()), Config{LedgerID: ledger})
 		if err != nil {
 			t.Fatal(err)

@@ -8,8 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// L5: entries that are opened on every processor are those that are opened one by one, up
-// to the same fault, and it is the first.
+// L5: parallel decoding returns the same entries and the same first error as sequential decoding.
 func TestOpenAll(t *testing.T) {
 	good := make([]message, 100)
 	for i, e := range entries(len(good), "a", 0) {
@@ -39,9 +38,9 @@ func TestOpenAll(t *testing.T) {
 	}
 }
 
-// A reader of the past does not push the newest entry out of the cache, though it reads only a
-// few large entries at a time.
-func TestPastIsNotCached(t *testing.T) {
+// Reading history does not evict the newest entry from the cache, even in small batches of large
+// entries.
+func TestBulkReadsAreNotCached(t *testing.T) {
 	var msgs []message
 	for _, e := range entries(2*cacheBytes/(bulkBytes/2), "a", bulkBytes/2) {
 		msgs = append(msgs, message{e.Seq, e.Body})
@@ -56,20 +55,20 @@ func TestPastIsNotCached(t *testing.T) {
 	}
 }
 
-// L5: the cache answers for the very bytes that it has seen, not for others with their sequence.
-func TestCacheTellsEntriesOfOneSequenceApart(t *testing.T) {
+// L5: the cache matches on the exact bytes, not just on the sequence.
+func TestCacheComparesBodies(t *testing.T) {
 	offered, stored := entry(nil, "a", 0), entry(nil, "b", 0)
 	o := newOpener("")
 	o.cache.put(offered)
 	damaged := slices.Clone(offered.Body)
 	damaged[0] = '['
 	if _, err := o.open(message{1, damaged}); err == nil {
-		t.Error("damaged bytes are taken for the entry that was offered")
+		t.Error("damaged bytes matched the cached entry")
 	}
 	for _, want := range []events.Stored{stored, offered, stored} {
 		got, err := o.open(message{1, slices.Clone(want.Body)})
 		if err != nil || got.SHA256 != want.SHA256 || got.Writer != want.Writer {
-			t.Errorf("the entry of %s, %v; want that of %s", got.Writer, err, want.Writer)
+			t.Errorf("got the entry by %s, %v; want the entry by %s", got.Writer, err, want.Writer)
 		}
 	}
 	for _, e := range entries(2*cacheEntries, "a", 0) {

@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// An auditor gets by with gets and stream info, and cannot write; it
-// learns why.
-func TestAuditor(t *testing.T) {
+// An auditor can read with only get and info permissions. Its append fails with an error that
+// mentions the permission.
+func TestAuditorCanReadButNotAppend(t *testing.T) {
 	srv := startServer(t, t.TempDir(),
 		&server.User{Username: "owner", Password: "p"},
 		&server.User{Username: "auditor", Password: "p", Permissions: &server.Permissions{

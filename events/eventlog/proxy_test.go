@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// proxy stands between a client and the server. Once it is armed, it swallows
-// everything from the next publish to the log on, until the connection is cut:
-// what the server answers, or, if so armed, what the client sends.
+// proxy forwards traffic between a client and the server. Once armed, it drops either all replies
+// or all requests, from the next publish to the log until the connection is cut.
 type proxy struct {
 	listener net.Listener
 	server   string
@@ -19,15 +18,15 @@ type proxy struct {
 	armed  loss
 	lost   loss
 	conns  []net.Conn
-	passed chan struct{} // a publish came while armed
+	passed chan struct{} // signaled when a publish triggers the armed loss
 }
 
 type loss int
 
 const (
-	nothing loss = iota
-	answers
-	requests
+	dropNothing loss = iota
+	dropReplies
+	dropRequests
 )
 
 func startProxy(t *testing.T, server string) *proxy {
@@ -54,14 +53,14 @@ func (p *proxy) arm(l loss) {
 	p.armed = l
 }
 
-// cut ends the connections; later ones lose nothing.
+// cut closes all connections and stops dropping traffic.
 func (p *proxy) cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
 		c.Close()
 	}
-	p.conns, p.armed, p.lost = nil, nothing, nothing
+	p.conns, p.armed, p.lost = nil, dropNothing, dropNothing
 }
 
 func (p *proxy) accept() {
@@ -103,20 +102,20 @@ func (p *proxy) pass(to, from net.Conn, filter func([]byte) []byte) {
 func (p *proxy) request(b []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.armed != nothing && bytes.Contains(b, []byte("HPUB effects.log ")) {
-		p.armed, p.lost = nothing, p.armed
+	if p.armed != dropNothing && bytes.Contains(b, []byte("HPUB effects.log ")) {
+		p.armed, p.lost = dropNothing, p.armed
 		p.passed <- struct{}{}
 	}
-	return p.unless(requests, b)
+	return p.dropIf(dropRequests, b)
 }
 
 func (p *proxy) answer(b []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.unless(answers, b)
+	return p.dropIf(dropReplies, b)
 }
 
-func (p *proxy) unless(l loss, b []byte) []byte {
+func (p *proxy) dropIf(l loss, b []byte) []byte {
 	if p.lost == l {
 		return nil
 	}

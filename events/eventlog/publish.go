@@ -18,12 +18,15 @@ import (
 type publishResult int
 
 const (
-	publishUnknown       publishResult = iota // the attempt proves nothing
-	publishStored                             // the entry is durable at its sequence
-	publishRejected                           // the attempt stored nothing, and an immediate retry would fail too
-	publishNotSent                            // this attempt reached no stream
-	publishWrongSequence                      // this attempt stored nothing, but an earlier attempt may have
-	publishMisplaced                          // the acknowledgement is for the wrong stream or sequence
+	publishUnknown publishResult = iota // the attempt proves nothing
+	publishStored                       // the entry is durable at its sequence
+	// the attempt stored nothing, and an immediate retry would fail too
+	publishRejected
+	publishNotSent // this attempt reached no stream
+	// this attempt stored nothing, but an earlier attempt may have
+	publishWrongSequence
+	// the acknowledgement is for the wrong stream or sequence
+	publishMisplaced
 )
 
 // publish publishes the entry once and waits for the acknowledgement.

@@ -7,14 +7,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// partly is a log of which the process has some entries at hand.
-type partly struct {
+// partlyCachedLog is a log with only some of its entries cached.
+type partlyCachedLog struct {
 	all   []events.Stored
 	known func(seq uint64) bool
 	read  int
 }
 
-func (p *partly) Read(_ context.Context, from uint64, most int) ([]events.Stored, error) {
+func (p *partlyCachedLog) Read(_ context.Context, from uint64, most int) ([]events.Stored, error) {
 	p.read++
 	end := len(p.all)
 	if most > 0 {
@@ -23,7 +23,7 @@ func (p *partly) Read(_ context.Context, from uint64, most int) ([]events.Stored
 	return p.all[from-1 : end], nil
 }
 
-func (p *partly) Recent(sum events.Digest) (events.Stored, bool) {
+func (p *partlyCachedLog) Recent(sum events.Digest) (events.Stored, bool) {
 	for _, e := range p.all {
 		if e.SHA256 == sum {
 			return e, p.known(e.Seq)
@@ -32,8 +32,7 @@ func (p *partly) Recent(sum events.Digest) (events.Stored, bool) {
 	return events.Stored{}, false
 }
 
-// Whatever of it is at hand, the log comes whole and in order, and what is at hand at its end is
-// not read.
+// Since returns all entries in order whichever are cached, and does not read a cached suffix.
 func TestSince(t *testing.T) {
 	log := entries(cacheEntries+40, "a", 0)
 	last := log[len(log)-1]
@@ -42,15 +41,15 @@ func TestSince(t *testing.T) {
 		known func(uint64) bool
 		reads int
 	}{
-		"all known":      {last.Seq - 20, func(uint64) bool { return true }, 0},
-		"none known":     {last.Seq - 20, func(uint64) bool { return false }, 3},
-		"the end known":  {last.Seq - 20, func(seq uint64) bool { return seq > last.Seq-15 }, 1},
-		"a gap":          {last.Seq - 20, func(seq uint64) bool { return seq != last.Seq-10 }, 2},
-		"far behind":     {1, func(uint64) bool { return true }, 5},
-		"the last alone": {last.Seq, func(uint64) bool { return true }, 0},
+		"all known":     {last.Seq - 20, func(uint64) bool { return true }, 0},
+		"none known":    {last.Seq - 20, func(uint64) bool { return false }, 3},
+		"suffix known":  {last.Seq - 20, func(seq uint64) bool { return seq > last.Seq-15 }, 1},
+		"a gap":         {last.Seq - 20, func(seq uint64) bool { return seq != last.Seq-10 }, 2},
+		"far behind":    {1, func(uint64) bool { return true }, 5},
+		"only the last": {last.Seq, func(uint64) bool { return true }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := &partly{all: log, known: c.known}
+			p := &partlyCachedLog{all: log, known: c.known}
 			var got []events.Stored
 			for next := c.from; next <= last.Seq; {
 				more, err := Since(t.Context(), p, next, Tip{last.Seq, last.SHA256}, 8)

@@ -155,7 +155,8 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 				return fmt.Sprintf("lacks entry %d", last+1), nil
 			case m.seq != last+1:
 				return fmt.Sprintf("lacks entries %d to %d", last+1, m.seq-1), nil
-			case !bytes.Contains(m.body, []byte(prev)): // an entry contains its predecessor's digest
+			case !bytes.Contains(m.body, []byte(prev)):
+				// an entry contains its predecessor's digest
 				return fmt.Sprintf("has a broken chain at entry %d", m.seq), nil
 			}
 			last, prev = m.seq, events.DigestBytes(m.body)
@@ -200,7 +201,8 @@ func (s *Stream) readFromReplicas(ctx context.Context, from uint64) (entries []e
 		return nil
 	}
 	first := max(from-1, 1)
-	_ = s.visitReplicas(ctx, currentServers(info), first, func(_ string, consumer jetstream.Consumer) bool { // the caller reports the gap
+	// the caller reports the gap
+	_ = s.visitReplicas(ctx, currentServers(info), first, func(_ string, consumer jetstream.Consumer) bool {
 		if msgs, err := s.pull(ctx, consumer, 0, info.State.LastSeq-first+1); err == nil {
 			entries, _, _ = s.opener.openChain(from, msgs, false)
 		}

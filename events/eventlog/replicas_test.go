@@ -82,7 +82,7 @@ func TestDamagedReplica(t *testing.T) {
 	})
 	readsAll()
 
-	await(t, "lead of the damaged server", func() bool {
+	await(t, "leadership of the damaged server", func() bool {
 		if c.servers[victim].JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, wire.LogStream) {
 			return true
 		}

@@ -33,8 +33,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// serveUntilKilled is a server in a process of its own, so that it can be
-// killed without a chance to clean up.
+// serveUntilKilled runs a server in a child process, so that it can be killed without cleaning up.
 func serveUntilKilled(store, port string) {
 	n, _ := strconv.Atoi(port)
 	srv, err := newServer(store, n)
@@ -77,7 +76,7 @@ func stopServer(srv *server.Server) {
 	srv.WaitForShutdown()
 }
 
-// connect opens a connection as the log wants it.
+// connect opens a connection with the options recommended for the log.
 func connect(t testing.TB, url string, options ...nats.Option) jetstream.JetStream {
 	t.Helper()
 	nc, err := nats.Connect(url, append(options, nats.Timeout(time.Minute), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1),
@@ -102,7 +101,7 @@ func create(t testing.TB, url string, cfg Config) *Stream {
 	return s
 }
 
-// testContext ends a test that would hang.
+// testContext returns a context that times out if the test hangs.
 func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
@@ -149,18 +148,18 @@ func (c *child) kill() {
 	_ = c.cmd.Wait()
 }
 
-// messageDir is where a server keeps the messages of the log.
+// messageDir returns the directory of the log's block files.
 func messageDir(store string) string {
 	return filepath.Join(store, "jetstream", "$G", "streams", wire.LogStream, "msgs")
 }
 
-// await polls, for what servers do not announce.
+// await polls until a condition holds, or fails the test.
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	ctx := testContext(t)
 	for !holds() {
 		if !wait.For(ctx, 10*time.Millisecond) {
-			t.Fatal("no ", what)
+			t.Fatal("timed out waiting for: ", what)
 		}
 	}
 }

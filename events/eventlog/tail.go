@@ -14,9 +14,11 @@ import (
 )
 
 const (
-	prefetch            = 128                    // number of messages that a consumer prefetches
-	heartbeat           = 500 * time.Millisecond // a consumer is dropped after two missed heartbeats
-	consumerIdleTimeout = 30 * time.Second       // the server deletes a consumer that is idle for this long
+	prefetch = 128 // number of messages that a consumer prefetches
+	// a consumer is dropped after two missed heartbeats
+	heartbeat = 500 * time.Millisecond
+	// the server deletes a consumer that is idle for this long
+	consumerIdleTimeout = 30 * time.Second
 )
 
 // Tail implements [Log].

@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// L5: a consumer leaves out what is missing; the sequences tell.
+// L5: a consumer silently skips a missing entry, and Tail detects the gap.
 func TestGapWhileFollowing(t *testing.T) {
-	r := streamRig(Config{})(t)
+	r := streamFixture(Config{})(t)
 	list := entries(1+3*prefetch, "a", 0)
 	var delivered []events.Stored
 	following, filled, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
@@ -32,15 +32,15 @@ func TestGapWhileFollowing(t *testing.T) {
 	appendAll(t, r.log, list[:1])
 	<-following
 	appendAll(t, r.log, list[1:])
-	r.remove(2 * prefetch) // not sent ahead yet
+	r.remove(2 * prefetch) // not prefetched yet
 	close(filled)
 	wantDistrust(t, <-done, 2*prefetch)
 	sameEntries(t, delivered, list[:2*prefetch-1])
 }
 
-// L5: who was busy while more was appended than it is told of sees the last entry as soon as it
-// looks again, and not when it looks for lost ones.
-func TestSlowWhileHearing(t *testing.T) {
+// L5: a subscriber whose buffer overflowed notices immediately, without waiting for the periodic
+// check.
+func TestLocalTailDetectsOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a appendNotifier
 		heard, leave := a.subscribe()
@@ -62,9 +62,9 @@ func TestSlowWhileHearing(t *testing.T) {
 	})
 }
 
-// L2, L5: who follows the log by its acknowledgements has every entry once: also one whose
-// acknowledgement was lost, one that somebody else has written all the same, and what comes behind.
-func TestHearingWhatWasNotAcknowledged(t *testing.T) {
+// L2, L5: a tail that follows local appends delivers every entry once, including an entry whose
+// acknowledgement was lost, an entry from another writer, and the entries after them.
+func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
 	s, p, direct := proxied(t, Config{AckWait: 20 * time.Millisecond, Alone: true})
 	list := entries(6, "a", 0)
 	got, done := make(chan events.Stored, len(list)), make(chan error, 1)
@@ -78,7 +78,7 @@ func TestHearingWhatWasNotAcknowledged(t *testing.T) {
 	}()
 	appendAll(t, s, list[:2])
 	sameEntries(t, []events.Stored{<-got, <-got}, list[:2])
-	p.arm(answers)
+	p.arm(dropReplies)
 	ctx, cancel := context.WithCancel(testContext(t))
 	unknown := make(chan error, 1)
 	go func() { unknown <- s.Append(ctx, list[2]) }()

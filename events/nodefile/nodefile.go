@@ -67,7 +67,8 @@ func (e *CopyError) Error() string { return "the directory is a copy of " + e.Or
 func (e *CopyError) Is(target error) bool { return target == os.ErrNotExist }
 
 // Read reads node.json in dir. The error matches [os.ErrNotExist] if no node has announced itself
-// there. A node that was killed leaves its file, so success does not prove that the node is running.
+// there. A node that was killed leaves its file, so success does not prove that the node is
+// running.
 func Read(dir string) (Info, error) {
 	text, err := os.ReadFile(filepath.Join(dir, Name))
 	if err != nil {

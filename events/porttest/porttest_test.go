@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// Nobody is given the port, who names it has it, again and again, and without him
-// connections are refused.
+// The port is never assigned to another socket, can be bound repeatedly, and refuses connections
+// while no server listens.
 func TestFree(t *testing.T) {
 	port := Free(t)
 	address := fmt.Sprintf("127.0.0.1:%d", port)
@@ -36,7 +36,7 @@ func TestFree(t *testing.T) {
 			t.Fatal(err)
 		}
 		if l.Addr().(*net.TCPAddr).Port == port {
-			t.Fatal("it was given away")
+			t.Fatal("the reserved port was assigned to another listener")
 		}
 		l.Close()
 	}

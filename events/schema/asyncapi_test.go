@@ -13,10 +13,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// official is the schema of AsyncAPI 3.0 as its authors publish it, which .ci/run installs.
+// official is the path of the published AsyncAPI 3.0 schema, which .ci/run installs.
 const official = "../../bin/node_modules/@asyncapi/specs/schemas/3.0.0.json"
 
-// The document is one of AsyncAPI 3.0.
+// The document is valid AsyncAPI 3.0.
 func TestAsyncAPIIsValid(t *testing.T) {
 	tiertest.System(t)
 	text, err := os.ReadFile(filepath.FromSlash(official))
@@ -40,12 +40,12 @@ func TestAsyncAPIIsValid(t *testing.T) {
 		t.Error(err)
 	}
 	if validate(t, s, strings.Replace(document, `"action":"receive"`, `"action":"absurd"`, 1)) == nil {
-		t.Error("an absurd document is valid: the schema says nothing")
+		t.Error("the schema accepts an invalid document")
 	}
 }
 
-// Every reference leads somewhere, and every verb is asked and answered.
-func TestAsyncAPIIsWhole(t *testing.T) {
+// Every reference resolves, and every verb has an operation and a reply.
+func TestAsyncAPIIsComplete(t *testing.T) {
 	var document map[string]any
 	if err := json.Unmarshal(AsyncAPI("1.0.0"), &document); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestAsyncAPIIsWhole(t *testing.T) {
 		case map[string]any:
 			if ref, is := v["$ref"].(string); is {
 				if refs++; at(ref) == nil {
-					t.Errorf("%s leads nowhere", ref)
+					t.Errorf("%s does not resolve", ref)
 				}
 			}
 			for _, inner := range v {
@@ -85,7 +85,7 @@ func TestAsyncAPIIsWhole(t *testing.T) {
 		answers, _ := at("channels/" + string(v) + ".reply/messages").(map[string]any)
 		for _, reply := range RepliesOf(v) {
 			if answers[reply] == nil {
-				t.Errorf("%s is not said to answer %s", reply, v)
+				t.Errorf("%s is not listed as a reply to %s", reply, v)
 			}
 		}
 		operation, _ := at("operations/" + string(v)).(map[string]any)

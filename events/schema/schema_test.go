@@ -47,7 +47,7 @@ func validate(t *testing.T, s *jsonschema.Schema, body string) error {
 	return s.Validate(v)
 }
 
-// Every schema is a valid schema, and there is one for everything.
+// Every schema compiles, and every message has one.
 func TestAllCompile(t *testing.T) {
 	all := All()
 	for name := range all {
@@ -63,7 +63,7 @@ func TestAllCompile(t *testing.T) {
 	}
 }
 
-// They are schemas of the version that they name.
+// All schemas are valid under the JSON Schema version that they declare.
 func TestMetaSchema(t *testing.T) {
 	meta, err := jsonschema.NewCompiler().Compile("https://json-schema.org/draft/2020-12/schema")
 	if err != nil {
@@ -145,7 +145,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// S1 for replies: zero values encode to what the schema takes, and replies may grow.
+// S1 for replies: encoded zero values are valid, and replies may gain members.
 func TestReplies(t *testing.T) {
 	effect := string(events.CanonicalOf(wire.Effect{EffectID: "E", State: wire.StateSettled, Outcome: events.OutcomeFailed, Cost: events.Amounts{"usd": 1},
 		Permit: &wire.Permit{State: wire.PermitConsumed}, Unknown: &wire.Unknown{Reason: events.ReasonTimeout, Since: 1}}))

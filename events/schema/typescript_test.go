@@ -9,10 +9,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "write the declarations of the TypeScript client anew")
+var update = flag.Bool("update", false, "regenerate the declarations of the TypeScript client")
 
-// The TypeScript client declares what is spoken today.
-func TestTypeScriptClientIsOfToday(t *testing.T) {
+// The TypeScript client's declarations match the current wire types.
+func TestTypeScriptDeclarationsAreCurrent(t *testing.T) {
 	file := filepath.FromSlash("../client/typescript/wire.d.ts")
 	if *update {
 		if err := os.WriteFile(file, []byte(TypeScript()), 0o644); err != nil {
@@ -24,6 +24,6 @@ func TestTypeScriptClientIsOfToday(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(text), TypeScript()); diff != "" {
-		t.Errorf("to write it anew: go test ./events/schema -run TypeScript -update\n(-client +today):\n%s", diff)
+		t.Errorf("to regenerate: go test ./events/schema -run TypeScript -update\n(-client +current):\n%s", diff)
 	}
 }

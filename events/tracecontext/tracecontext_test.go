@@ -6,7 +6,7 @@ import (
 	"github.com/effectd/effectd/events/tracecontext"
 )
 
-func TestCarried(t *testing.T) {
+func TestTraceparentRoundTrip(t *testing.T) {
 	for parent, want := range map[string]string{
 		"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 		"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00",

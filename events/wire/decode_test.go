@@ -29,8 +29,8 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// SPEC 21: a malformed or unknown field is named; JSON that SPEC 3 refuses has
-// its own code; no message repeats a value.
+// SPEC 21: errors identify the malformed or unknown field and never include a value. JSON that SPEC
+// 3 rejects has a separate code.
 func TestDecodeRefuses(t *testing.T) {
 	long := strings.Repeat("x", events.MaxID+1)
 	secret := "s3cr3t"
@@ -113,7 +113,7 @@ func refusal[T any](body []byte) *Error {
 	return r
 }
 
-// SPEC 3: request_sha256 is over exactly what was sent, absent = null.
+// SPEC 3: request_sha256 covers exactly the members that were sent, with null meaning absent.
 func TestRequestDigest(t *testing.T) {
 	digest := func(members string) events.Digest {
 		t.Helper()
@@ -135,7 +135,7 @@ func TestRequestDigest(t *testing.T) {
 		}
 	}
 	if digest(`,"require":["query","audit"]`) != digest(`,"require":["audit","query","audit"]`) {
-		t.Error("the order of what is required changes the digest")
+		t.Error("the order of the required guarantees changes the digest")
 	}
 	seen := map[events.Digest]string{base: "nothing"}
 	for _, other := range []string{`,"version":1`, `,"max_cost":{}`, `,"max_cost":{"usd":0}`, `,"precondition":{}`, `,"precondition":""`,
@@ -148,8 +148,7 @@ func TestRequestDigest(t *testing.T) {
 	}
 }
 
-// What the Go client sends has the digest of what it was given: nothing that
-// is present is dropped.
+// Re-encoding a request, as the Go client does, preserves its digest.
 func TestRequestDigestSurvivesEncoding(t *testing.T) {
 	r, refusal := Decode[PrepareRequest]([]byte(submit + `,"max_cost":{},"precondition":{"etag":"1"}}`))
 	if refusal != nil {
@@ -189,30 +188,29 @@ func TestCallerOf(t *testing.T) {
 	}
 }
 
-// Decoding never panics, and what it accepts it accepts again, with the same
-// digest, in the form that the Go client sends.
+// Decode never panics, and an accepted request is accepted with the same digest after re-encoding.
 func FuzzWireDecode(f *testing.F) {
 	f.Add([]byte(submit + `}`))
 	f.Add([]byte(submit + `,"version":1,"max_cost":{"usd":1},"expires_at":"2026-01-01T00:00:00Z","service":"s","wait":"terminal","timeout_ms":5}`))
 	f.Add([]byte(`{"effect_id":"E","outcome":"failed","evidence":{"who":"x"}}`))
 	f.Add([]byte(`{"task_id":"t","budgets":{"usd":1},"holders":["main/p"],"expires_at":"2026-01-01T00:00:00Z"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		again[TaskOpenRequest](t, body)
-		again[TaskCloseRequest](t, body)
-		again[AdmitRequest](t, body)
-		again[GetRequest](t, body)
-		again[ListRequest](t, body)
-		again[ApprovalRequest](t, body)
-		again[SettleRequest](t, body)
-		again[RunRequest](t, body)
-		first, second, ok := again[SubmitRequest](t, body)
+		decodeTwice[TaskOpenRequest](t, body)
+		decodeTwice[TaskCloseRequest](t, body)
+		decodeTwice[AdmitRequest](t, body)
+		decodeTwice[GetRequest](t, body)
+		decodeTwice[ListRequest](t, body)
+		decodeTwice[ApprovalRequest](t, body)
+		decodeTwice[SettleRequest](t, body)
+		decodeTwice[RunRequest](t, body)
+		first, second, ok := decodeTwice[SubmitRequest](t, body)
 		if ok && first.Digest() != second.Digest() {
 			t.Fatalf("%s: the digest changes", body)
 		}
 	})
 }
 
-func again[T any](t *testing.T, body []byte) (first, second T, ok bool) {
+func decodeTwice[T any](t *testing.T, body []byte) (first, second T, ok bool) {
 	first, refusal := Decode[T](body)
 	if refusal != nil {
 		if refusal.Code != InvalidRequest && refusal.Code != InvalidPayload {

@@ -14,8 +14,9 @@ type Denial struct {
 	Field     string           `json:"field,omitzero"`
 	Message   string           `json:"message"`
 	// set if the request refers to a known effect
-	EffectID   events.EffectID `json:"effect_id,omitzero"`
-	RequestSeq uint64          `json:"request_seq,omitzero"` // position in EFFECT_REQUESTS, if it came from there
+	EffectID events.EffectID `json:"effect_id,omitzero"`
+	// position in EFFECT_REQUESTS, if it came from there
+	RequestSeq uint64          `json:"request_seq,omitzero"`
 	RunID      events.RunID    `json:"run_id,omitzero"`
 	CausalID   events.CausalID `json:"causal_id,omitzero"`
 }

@@ -70,25 +70,31 @@ type Effect struct {
 	Means     events.Means      `json:"means,omitzero"`
 	Reason    events.Reason     `json:"reason,omitzero"`
 	// for a refused effect, the explanation given by the user who ended it
-	Detail          string           `json:"detail,omitzero"`
-	Evidence        *events.Evidence `json:"evidence,omitzero"`
-	ProviderRef     string           `json:"provider_ref,omitzero"`
-	Result          events.Raw       `json:"result,omitzero"`         // the value of the matched rule's result expression
-	Retryable       bool             `json:"retryable,omitzero"`      // a submit with retry creates the next attempt
-	RetryAfterMS    int64            `json:"retry_after_ms,omitzero"` // the delay that the service requested
-	RetryNumber     int              `json:"retry_number,omitzero"`   // 2, 3, …; absent in a step's first attempt
-	LatestAttempt   events.EffectID  `json:"latest_attempt,omitzero"` // if the step has a later attempt
-	HeldBy          HeldBy           `json:"held_by,omitzero"`        // why an admitted effect waits
-	HeldUntil       events.Instant   `json:"held_until,omitzero"`     // as in [Held]
-	HeldDetail      string           `json:"held_detail,omitzero"`    // as in [Held]
-	Cost            events.Amounts   `json:"cost,omitempty"`
-	Overrun         events.Amounts   `json:"overrun,omitempty"`
-	CostInvalid     bool             `json:"cost_invalid,omitzero"`
-	Late            bool             `json:"late,omitzero"`
-	AuditIncomplete bool             `json:"audit_incomplete,omitzero"`
-	Unknown         *Unknown         `json:"unknown,omitzero"`
-	Attempts        []Attempt        `json:"attempts"`
-	Acknowledged    *Acknowledged    `json:"acknowledged,omitzero"`
+	Detail      string           `json:"detail,omitzero"`
+	Evidence    *events.Evidence `json:"evidence,omitzero"`
+	ProviderRef string           `json:"provider_ref,omitzero"`
+	// the value of the matched rule's result expression
+	Result events.Raw `json:"result,omitzero"`
+	// a submit with retry creates the next attempt
+	Retryable bool `json:"retryable,omitzero"`
+	// the delay that the service requested
+	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
+	// 2, 3, …; absent in a step's first attempt
+	RetryNumber int `json:"retry_number,omitzero"`
+	// if the step has a later attempt
+	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
+	// why an admitted effect waits
+	HeldBy          HeldBy         `json:"held_by,omitzero"`
+	HeldUntil       events.Instant `json:"held_until,omitzero"`  // as in [Held]
+	HeldDetail      string         `json:"held_detail,omitzero"` // as in [Held]
+	Cost            events.Amounts `json:"cost,omitempty"`
+	Overrun         events.Amounts `json:"overrun,omitempty"`
+	CostInvalid     bool           `json:"cost_invalid,omitzero"`
+	Late            bool           `json:"late,omitzero"`
+	AuditIncomplete bool           `json:"audit_incomplete,omitzero"`
+	Unknown         *Unknown       `json:"unknown,omitzero"`
+	Attempts        []Attempt      `json:"attempts"`
+	Acknowledged    *Acknowledged  `json:"acknowledged,omitzero"`
 	// final result of a job that was only accepted
 	Completion       *Completion           `json:"completion,omitzero"`
 	Contradicted     []events.Contradicted `json:"contradicted,omitempty"`

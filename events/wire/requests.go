@@ -186,8 +186,8 @@ type (
 		Cursor      string          `json:"cursor,omitzero"`
 		MinPosition string          `json:"min_position,omitzero"`
 	}
-	// ApprovalRequest carries a signed statement: approve, deny. It is signed with the key of a user
-	// (Signature and PublicKey), or with a passkey (WebAuthn).
+	// ApprovalRequest carries a signed statement: approve, deny. It is signed with the key of a
+	// user (Signature and PublicKey), or with a passkey (WebAuthn).
 	ApprovalRequest struct {
 		EffectID  events.EffectID  `json:"effect_id,omitzero"`
 		Statement string           `json:"statement"`

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The first call ends only after the second one, so they must run at the same time.
+// The first call waits for the second, so they must run concurrently.
 func TestInOrderKeepsTheOrderOfConcurrentCalls(t *testing.T) {
 	second := make(chan struct{})
 	got := slices.Collect(InOrder(slices.Values([]int{0, 1, 2, 3}), func(n int) int {
@@ -23,7 +23,7 @@ func TestInOrderKeepsTheOrderOfConcurrentCalls(t *testing.T) {
 	}
 }
 
-func TestInOrderEndsWithItsCaller(t *testing.T) {
+func TestInOrderStopsWhenCallerBreaks(t *testing.T) {
 	var drawn, begun, ended atomic.Int64
 	var over atomic.Bool
 	endless := func(yield func(int64) bool) {
@@ -41,6 +41,6 @@ func TestInOrderEndsWithItsCaller(t *testing.T) {
 		t.Errorf("inputs ended: %v; %d of %d calls ended", over.Load(), ended.Load(), begun.Load())
 	}
 	if ahead := drawn.Load() - last; ahead > maxLookahead+1 {
-		t.Errorf("%d inputs were drawn ahead", ahead)
+		t.Errorf("%d inputs were read ahead", ahead)
 	}
 }

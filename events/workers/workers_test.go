@@ -13,8 +13,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// Every function is called once, whoever asks for it, and those that wait for each other run
-// beside each other.
+// Every function is called exactly once, and functions that wait for each other run concurrently.
 func TestGo(t *testing.T) {
 	var w Workers
 	var done atomic.Int64
@@ -34,20 +33,20 @@ func TestGo(t *testing.T) {
 		t.Errorf("%d functions were called", n)
 	}
 	late := make(chan struct{})
-	w.Go(func() { close(late) }) // who comes late is served, too
+	w.Go(func() { close(late) }) // Go still works after Close
 	<-late
 	w.Close()
 }
 
-// Who comes while it is closed is served once, and waited for by the next Close.
-func TestGoBesideClose(t *testing.T) {
+// A function submitted during Close runs once, and the next Close waits for it.
+func TestGoConcurrentWithClose(t *testing.T) {
 	for range tiertest.Pick(10_000, 200_000, 200_000) {
 		var w Workers
 		var done atomic.Int64
 		var asking sync.WaitGroup
 		w.Go(func() { done.Add(1) })
 		asking.Go(func() {
-			runtime.Gosched() // most times Close waits by then
+			runtime.Gosched() // usually lets Close start waiting first
 			w.Go(func() { done.Add(1) })
 		})
 		w.Close()
@@ -59,8 +58,8 @@ func TestGoBesideClose(t *testing.T) {
 	}
 }
 
-// A goroutine that has returned takes the next function, and no more stay than are allowed.
-func TestGoroutinesAreUsedAgain(t *testing.T) {
+// Idle goroutines are reused, and their number is limited.
+func TestGoroutinesAreReused(t *testing.T) {
 	var w Workers
 	defer w.Close()
 	hold := make(chan struct{})

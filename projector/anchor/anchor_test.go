@@ -52,8 +52,8 @@ func TestCreateAndOpen(t *testing.T) {
 	}
 }
 
-// K2: damage of one slot leaves the other, damage of both is named; never a
-// wrong mark.
+// K2: if one slot is damaged the other is used, and if both are damaged the error is ErrDamaged. A
+// wrong mark is never returned.
 func TestDamage(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, fileName)
@@ -74,19 +74,19 @@ func TestDamage(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		damage func(b []byte) []byte
-		want   uint64 // 0: damaged
+		want   uint64 // 0 means ErrDamaged
 	}{
-		"bit of the later":   {func(b []byte) []byte { b[later*slotSize+100] ^= 1; return b }, 2},
-		"bit of the earlier": {func(b []byte) []byte { b[(1-later)*slotSize+100] ^= 1; return b }, 3},
+		"bit in newer slot":  {func(b []byte) []byte { b[later*slotSize+100] ^= 1; return b }, 2},
+		"bit in older slot":  {func(b []byte) []byte { b[(1-later)*slotSize+100] ^= 1; return b }, 3},
 		"padding":            {func(b []byte) []byte { b[later*slotSize+slotSize-1] ^= 1; return b }, 2},
-		"bits of both":       {func(b []byte) []byte { b[40] ^= 1; b[slotSize+40] ^= 1; return b }, 0},
+		"bits in both slots": {func(b []byte) []byte { b[40] ^= 1; b[slotSize+40] ^= 1; return b }, 0},
 		"empty":              {func([]byte) []byte { return nil }, 0},
 		"zeros":              {func(b []byte) []byte { return make([]byte, len(b)) }, 0},
 		"half":               {func(b []byte) []byte { return b[:slotSize] }, map[bool]uint64{true: 3, false: 2}[later == 0]},
 		"less than a slot":   {func(b []byte) []byte { return b[:slotSize-1] }, 0},
 		"unknown member": {func(b []byte) []byte {
 			for i := range 2 {
-				copy(b[i*slotSize:], foreign(`{"v":1,"x":2}`))
+				copy(b[i*slotSize:], slotWith(`{"v":1,"x":2}`))
 			}
 			return b
 		}, 0},
@@ -104,14 +104,14 @@ func TestDamage(t *testing.T) {
 				t.Errorf("%s: opened, %v", name, err)
 			}
 			if err := Create(vfs.Default, dir, at(1)); !errors.Is(err, ErrExists) {
-				t.Errorf("%s: made anew: %v", name, err)
+				t.Errorf("%s: Create overwrote the anchor: %v", name, err)
 			}
 			continue
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		// It goes on from there, and heals the damaged slot.
+		// Later writes repair the damaged slot.
 		for seq := uint64(4); seq < 6; seq++ {
 			if err := a.Ensure(t.Context(), at(seq)); err != nil {
 				t.Fatal(err)
@@ -132,8 +132,8 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// foreign is an intact slot with any text.
-func foreign(text string) []byte {
+// slotWith returns a slot with a valid checksum and arbitrary contents.
+func slotWith(text string) []byte {
 	slot := make([]byte, slotSize)
 	for i := range slot {
 		slot[i] = ' '
@@ -144,7 +144,7 @@ func foreign(text string) []byte {
 	return slot
 }
 
-// An error of the disk is no damage: nothing may be concluded from it.
+// An I/O error is not reported as a damaged or missing anchor.
 func TestReadErrorIsNotDamage(t *testing.T) {
 	mem := vfs.NewMem()
 	if err := Create(mem, "anchor", at(1)); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// life creates an anchor and moves it on, reopening in between; it returns the
-// largest seq for which an Ensure, or Create, returned nil (0: none).
-func life(t *testing.T, fs vfs.FS) (promised uint64) {
+// runWorkload creates and advances an anchor, reopening it in between. It returns the highest
+// sequence for which Create or Ensure succeeded, or 0.
+func runWorkload(t *testing.T, fs vfs.FS) (promised uint64) {
 	if err := fs.MkdirAll("anchor", 0o755); err != nil {
 		return 0
 	}
@@ -36,8 +36,8 @@ func life(t *testing.T, fs vfs.FS) (promised uint64) {
 	return promised
 }
 
-// found is what is in the anchor after a crash.
-func found(fs vfs.FS) (uint64, error) {
+// recoveredSeq returns the anchor's sequence after a crash.
+func recoveredSeq(fs vfs.FS) (uint64, error) {
 	a, err := Open(fs, "anchor")
 	if err != nil {
 		return 0, err
@@ -46,20 +46,20 @@ func found(fs vfs.FS) (uint64, error) {
 	return a.Load().Seq, nil
 }
 
-func holds(fs vfs.FS, promised uint64) error {
-	got, err := found(fs)
+func checkDurable(fs vfs.FS, promised uint64) error {
+	got, err := recoveredSeq(fs)
 	switch {
 	case promised == 0 && (err == nil || errors.Is(err, ErrMissing)):
 		return nil
 	case err != nil:
 		return err
 	case got < promised:
-		return errors.New("the mark went back")
+		return errors.New("the mark moved backward")
 	}
 	return nil
 }
 
-// crashable is a memory file system whose root survives.
+// crashable returns an in-memory file system whose root directory survives a crash.
 func crashable(t *testing.T) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewCrashableMem()
@@ -76,8 +76,8 @@ func crashable(t *testing.T) *vfs.MemFS {
 	return fs
 }
 
-// K1, K2: power fails before the k-th operation; of what was not synced, any part
-// is on the disk.
+// K1, K2: the power fails before the k-th operation, and a random part of the unsynced data
+// survives.
 func TestCrashBeforeEveryOperation(t *testing.T) {
 	for k := 0; ; k++ {
 		var clones []*vfs.MemFS
@@ -89,23 +89,23 @@ func TestCrashBeforeEveryOperation(t *testing.T) {
 				}
 			}
 			if n++; n > k {
-				return errorfs.ErrInjected // nothing works any more
+				return errorfs.ErrInjected // every later operation fails
 			}
 			return nil
 		}))
-		promised := life(t, fs)
+		promised := runWorkload(t, fs)
 		for seed, clone := range clones {
-			if err := holds(clone, promised); err != nil {
+			if err := checkDurable(clone, promised); err != nil {
 				t.Errorf("crash before operation %d, seed %d: promised %d: %v", k, seed, promised, err)
 			}
 		}
 		if n <= k {
-			return // k is not reached any more
+			return // the workload has fewer than k operations
 		}
 	}
 }
 
-// K1, K2: the k-th operation alone fails, and power fails at the end.
+// K1, K2: only the k-th operation fails, and the power fails at the end.
 func TestEveryOperationFailsOnce(t *testing.T) {
 	for k := 0; ; k++ {
 		mem, n := crashable(t), 0
@@ -115,10 +115,10 @@ func TestEveryOperationFailsOnce(t *testing.T) {
 			}
 			return nil
 		}))
-		promised := life(t, fs)
+		promised := runWorkload(t, fs)
 		for seed := range uint64(5) {
 			clone := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: int(seed * 25), RNG: rand.New(rand.NewPCG(seed, uint64(k)))})
-			if err := holds(clone, promised); err != nil {
+			if err := checkDurable(clone, promised); err != nil {
 				t.Errorf("operation %d fails, seed %d: promised %d: %v", k, seed, promised, err)
 			}
 		}
@@ -128,15 +128,15 @@ func TestEveryOperationFailsOnce(t *testing.T) {
 	}
 }
 
-// lostSync is a disk whose sync number lose fails and drops what was written,
-// while the file goes on showing it: what Linux does after an error of writeback.
+// lostSync is a file system on which one sync fails and drops the written data, while reads still
+// return it. Linux behaves this way after a writeback error.
 type lostSync struct {
 	vfs.FS
 	state *lostState
 }
 
 type lostState struct {
-	disk  [2 * slotSize]byte // what is on the disk
+	disk  [2 * slotSize]byte // the durable contents
 	dirty map[int64][]byte
 	syncs int
 	lose  int
@@ -170,8 +170,8 @@ func (f lostFile) SyncData() error {
 	return nil
 }
 
-// K2 after a failed sync: within the process and over a restart, the write that
-// follows is torn, and what was durable is still there.
+// K2 after a failed sync: the durable mark survives a torn next write, with or without a restart in
+// between.
 func TestFailedSyncThenTornWrite(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		for lose := 1; lose < 8; lose++ {
@@ -206,13 +206,13 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 				if a == nil {
 					continue
 				}
-				// The write that follows reaches the disk in part.
+				// The next write reaches the disk only in part.
 				tear(t, a, st)
 				disk := vfs.NewMem()
 				if err := writeFrom(disk, st.disk[:]); err != nil {
 					t.Fatal(err)
 				}
-				if err := holds(disk, promised); err != nil {
+				if err := checkDurable(disk, promised); err != nil {
 					t.Errorf("restart %v, sync %d lost, write after %d torn: promised %d: %v", restart, lose, torn, promised, err)
 				}
 			}
@@ -220,7 +220,7 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 	}
 }
 
-// tear lets the next write of a end in the middle of its slot.
+// tear simulates a write that stops in the middle of its slot.
 func tear(t *testing.T, a *Anchor, st *lostState) {
 	a.mu.Lock()
 	seq := a.durable.Seq + 1
@@ -248,7 +248,7 @@ func writeFrom(fs vfs.FS, p []byte) error {
 	return writeAtomically(fs, "anchor", "anchor/anchor", append([]byte(nil), p...))
 }
 
-// K1 with many at once: whoever returned nil before the crash is held.
+// K1 with concurrent callers: every mark that was acknowledged before the crash survives it.
 func TestCrashUnderConcurrency(t *testing.T) {
 	for k := range 30 {
 		mem := crashable(t)
@@ -283,7 +283,7 @@ func TestCrashUnderConcurrency(t *testing.T) {
 		if clone == nil {
 			t.Fatal("no crash")
 		}
-		if err := holds(clone, atCrash); err != nil {
+		if err := checkDurable(clone, atCrash); err != nil {
 			t.Errorf("crash %d: promised %d: %v", k, atCrash, err)
 		}
 	}

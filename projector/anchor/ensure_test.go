@@ -16,7 +16,7 @@ type gated struct {
 	vfs.FS
 	gate  chan struct{}
 	syncs *int
-	open  *bool // the gate stands open
+	open  *bool // if true, syncs do not wait
 }
 
 type gatedFile struct {
@@ -52,7 +52,7 @@ func openGated(t *testing.T) (*Anchor, gated) {
 	return a, g
 }
 
-// Everybody who comes while a write runs is served by the one that follows.
+// All callers that arrive during a write share the next write.
 func TestOneSyncServesAllWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
@@ -81,8 +81,8 @@ func TestOneSyncServesAllWaiting(t *testing.T) {
 	})
 }
 
-// Whoever gives up leaves the others a writer, also the one whose turn it was.
-func TestGivingUpStopsNobody(t *testing.T) {
+// A caller that cancels does not block the others, even if it would have written next.
+func TestCancelDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
 		first, second, third := make(chan error, 1), make(chan error, 1), make(chan error, 1)
@@ -112,8 +112,8 @@ func TestGivingUpStopsNobody(t *testing.T) {
 	})
 }
 
-// K3: the mark never goes back and never becomes another log's.
-func TestNeverBackNorElsewhere(t *testing.T) {
+// K3: the mark never moves backward or to another log.
+func TestMarkIsMonotonic(t *testing.T) {
 	a, err := created(vfs.NewMem(), 5)
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestNeverBackNorElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := a.Ensure(t.Context(), at(7)); err != nil {
-		t.Errorf("an earlier mark is held by the later: %v", err)
+		t.Errorf("Ensure failed for an earlier mark: %v", err)
 	}
 	other, made, fork := at(10), at(10), at(9)
 	other.LedgerID, made.Fingerprint, fork.SHA256 = "other", events.ZeroDigest, events.ZeroDigest
@@ -137,7 +137,7 @@ func TestNeverBackNorElsewhere(t *testing.T) {
 	}
 }
 
-// Two marks of one entry that differ do not wait together.
+// Two different marks for the same entry cannot join the same round.
 func TestForkWithinARound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
@@ -160,8 +160,7 @@ func TestForkWithinARound(t *testing.T) {
 	})
 }
 
-// After a recovery the mark is the operator's, and who waits for the old log is
-// not answered by it.
+// Replace sets the operator's mark, and callers waiting for the old log get ErrOther.
 func TestReplace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
@@ -188,7 +187,7 @@ func TestReplace(t *testing.T) {
 		}
 		go func() { waiting <- a.Ensure(t.Context(), at(7)) }()
 		if err := <-waiting; !errors.Is(err, ErrOther) {
-			t.Errorf("came with the old log: %v", err)
+			t.Errorf("Ensure for the old log: %v", err)
 		}
 		if a.Load() != recovered {
 			t.Errorf("mark %+v", a.Load())
@@ -199,10 +198,10 @@ func TestReplace(t *testing.T) {
 	})
 }
 
-// Who waits in the round that Replace takes is not told that its mark is durable.
-func TestReplaceTakesTheTurnOfOthers(t *testing.T) {
+// A caller in the round that Replace takes over is not told that its mark is durable.
+func TestReplacePreemptsRound(t *testing.T) {
 	taken := false
-	for i := 0; i < 200 && !taken; i++ { // either may get the turn
+	for i := 0; i < 200 && !taken; i++ { // either may get the write token
 		synctest.Test(t, func(t *testing.T) {
 			a, g := openGated(t)
 			recovered := at(2)
@@ -227,6 +226,6 @@ func TestReplaceTakesTheTurnOfOthers(t *testing.T) {
 		})
 	}
 	if !taken {
-		t.Error("Replace never had the turn")
+		t.Error("Replace never got the write token")
 	}
 }

@@ -10,11 +10,11 @@ import (
 
 const ledger = events.LedgerID("01JZZZZZZZZZZZZZZZZZZZZZZZ")
 
-var print1 = events.DigestBytes([]byte("fingerprint"))
+var testFingerprint = events.DigestBytes([]byte("fingerprint"))
 
-// at is the mark of the entry at seq.
+// at returns the mark for entry seq.
 func at(seq uint64) Mark {
-	return Mark{LedgerID: ledger, Fingerprint: print1, Seq: seq, SHA256: events.DigestBytes([]byte(strconv.FormatUint(seq, 10))),
+	return Mark{LedgerID: ledger, Fingerprint: testFingerprint, Seq: seq, SHA256: events.DigestBytes([]byte(strconv.FormatUint(seq, 10))),
 		Time: events.Instant(1_700_000_000_000_000_000 + int64(seq))}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A mark of a later version may be the last one: the one before it is not taken instead.
+// A slot from a newer version may contain the latest mark, so the older slot is not used instead.
 func TestNewerMark(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := Create(fs, "anchor", at(5)); err != nil {

@@ -9,24 +9,24 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What an event costs that the process has at hand: to make its message, to have it
-// stored, and to hear so.
+// BenchmarkEvent measures the cost of building, storing and acknowledging the message for a cached
+// event.
 func BenchmarkEvent(b *testing.B) {
-	s := tellQuietly(b)
+	s := newParallelFixture(b)
 	end, shown := s.cfg.End, End{}
 	s.cfg.End = func() End {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return shown
 	}
-	f, stop := s.runs()
+	f, stop := s.startFeed()
 	defer stop()
 	spent := time.Duration(0)
 	b.ReportAllocs()
 	b.ResetTimer()
 	for fed := 0; fed < b.N; fed += 5000 {
 		b.StopTimer()
-		s.adds(slices.Repeat([]int{100}, 50)...)
+		s.appendEntries(slices.Repeat([]int{100}, 50)...)
 		now := end()
 		b.StartTimer()
 		began := processorTime(b)

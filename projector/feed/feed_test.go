@@ -9,87 +9,87 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// F5: what the process has at hand is not read again; what it has not is fed all the same.
-func TestReadsNothingAtHand(t *testing.T) {
-	s := tell(t)
-	s.cfg.Wait = patience // to find the place again takes a read
-	f, stop := s.runs()
+// F5: cached entries are not read again, and uncached entries are still published.
+func TestCachedEntriesAreNotRead(t *testing.T) {
+	s := newFixture(t)
+	s.cfg.Wait = testTimeout // a timeout would cause a resync, which reads the log
+	f, stop := s.startFeed()
 	for range 5 {
-		s.adds(1, 40, 1, 1, 100)
-		s.caught(f)
+		s.appendEntries(1, 40, 1, 1, 100)
+		s.awaitCaughtUp(f)
 	}
 	if n := s.read.Load(); n != 0 {
 		t.Errorf("the log was read %d times", n)
 	}
 	stop()
-	s.adds(slices.Repeat([]int{1}, 500)...)
-	f, _ = s.runs()
-	s.caught(f)
+	s.appendEntries(slices.Repeat([]int{1}, 500)...)
+	f, _ = s.startFeed()
+	s.awaitCaughtUp(f)
 }
 
-// F1: entries of all sizes, one life after the other, the second as with an external server.
+// F1: entries of all sizes are published once across a restart. The second run uses the client
+// library, as with an external server.
 func TestEveryEventOnce(t *testing.T) {
-	s := tell(t)
-	s.adds(1, 3, 256)
-	f, stop := s.runs()
-	first := s.caught(f)
-	s.adds(1, 1, 256, 256, 2)
-	s.caught(f)
+	s := newFixture(t)
+	s.appendEntries(1, 3, 256)
+	f, stop := s.startFeed()
+	first := s.awaitCaughtUp(f)
+	s.appendEntries(1, 1, 256, 256, 2)
+	s.awaitCaughtUp(f)
 	stop()
 	s.cfg.Frames = nil
-	s.adds(5, 300)
-	f, _ = s.runs()
-	s.caught(f)
-	s.adds(1, 256, 2)
-	if now := s.caught(f); now.Epoch != first.Epoch || now.First != 1 {
+	s.appendEntries(5, 300)
+	f, _ = s.startFeed()
+	s.awaitCaughtUp(f)
+	s.appendEntries(1, 256, 2)
+	if now := s.awaitCaughtUp(f); now.Epoch != first.Epoch || now.First != 1 {
 		t.Errorf("first %+v, then %+v", first, now)
 	}
 }
 
-// F2: the place is found again however few entries an answer of the log holds: it is cut at
-// a size.
+// F2: the feed finds its resume position even if each read returns only a few entries.
 func TestLargeEntries(t *testing.T) {
-	s := tell(t)
+	s := newFixture(t)
 	s.most = 3
-	s.adds(1, 3, 2)
-	f, stop := s.runs()
-	epoch := s.caught(f).Epoch
+	s.appendEntries(1, 3, 2)
+	f, stop := s.startFeed()
+	epoch := s.awaitCaughtUp(f).Epoch
 	stop()
-	s.adds(slices.Repeat([]int{2, 1}, readBatch)...)
-	f, _ = s.runs()
-	if now := s.caught(f); now.Epoch != epoch {
+	s.appendEntries(slices.Repeat([]int{2, 1}, readBatch)...)
+	f, _ = s.startFeed()
+	if now := s.awaitCaughtUp(f); now.Epoch != epoch {
 		t.Errorf("epoch %q, then %q", epoch, now.Epoch)
 	}
 }
 
-// F4: who has gone on since the last trouble tries again as soon as the first time.
-func TestTriesAgainSoon(t *testing.T) {
-	s := tell(t)
+// F4: the retry delay is reset whenever the feed makes progress.
+func TestBackoffResetsAfterProgress(t *testing.T) {
+	s := newFixture(t)
 	frames := s.cfg.Frames
 	opened := 0
 	s.cfg.Frames = func() (io.WriteCloser, error) {
 		opened++
 		w, err := frames()
-		return &mortal{WriteCloser: w}, err
+		return &oneShotConn{WriteCloser: w}, err
 	}
-	f, stop := s.runs()
-	for range 12 { // each second one ends a connection
-		s.adds(1)
-		s.caught(f)
+	f, stop := s.startFeed()
+	for range 12 { // every second write breaks the connection
+		s.appendEntries(1)
+		s.awaitCaughtUp(f)
 	}
 	stop()
 	if opened < 6 || f.backoff > 2*minBackoff {
-		t.Errorf("%d connections, and it waits %v", opened, f.backoff)
+		t.Errorf("%d connections, backoff %v", opened, f.backoff)
 	}
 }
 
-// mortal is a connection that takes one message.
-type mortal struct {
+// oneShotConn is a connection that fails after one write.
+type oneShotConn struct {
 	io.WriteCloser
 	written bool
 }
 
-func (m *mortal) Write(b []byte) (int, error) {
+func (m *oneShotConn) Write(b []byte) (int, error) {
 	if m.written {
 		return 0, io.ErrClosedPipe
 	}
@@ -97,23 +97,23 @@ func (m *mortal) Write(b []byte) (int, error) {
 	return m.WriteCloser.Write(b)
 }
 
-// The oldest are dropped, and nothing else changes.
-func TestBounded(t *testing.T) {
-	s := tell(t)
+// At the size limit, the oldest messages are dropped and the rest are unchanged.
+func TestSizeLimitDropsOldest(t *testing.T) {
+	s := newFixture(t)
 	s.cfg.MaxBytes = 1 << 20
-	f, stop := s.runs()
+	f, stop := s.startFeed()
 	for range 10 {
-		s.adds(256)
+		s.appendEntries(256)
 	}
-	if now := s.caught(f); now.First < 1000 {
+	if now := s.awaitCaughtUp(f); now.First < 1000 {
 		t.Errorf("%+v: want the oldest dropped", now)
 	}
 	stop()
 	s.cfg.MaxBytes = 256 << 10
-	s.adds(3)
-	f, _ = s.runs()
-	if now := s.caught(f); now.First < 2000 {
-		t.Errorf("%+v: want the bound of the configuration", now)
+	s.appendEntries(3)
+	f, _ = s.startFeed()
+	if now := s.awaitCaughtUp(f); now.First < 2000 {
+		t.Errorf("%+v: want the configured limit to apply", now)
 	}
 }
 
@@ -145,8 +145,8 @@ func TestTraces(t *testing.T) {
 	}
 }
 
-// The store is asked only for the trace of an effect whose beginning was not fed.
-func TestTracesAsked(t *testing.T) {
+// Asked is called only for effects whose prepared event the feed has not seen.
+func TestTraceLookupOnlyOnCacheMiss(t *testing.T) {
 	var asked []events.EffectID
 	known := Traces{Asked: func(id events.EffectID) string { asked = append(asked, id); return "" }}
 	known.parent(&events.Event{EffectID: "new", Type: events.TypePrepared, Data: events.Prepared{}})

@@ -22,40 +22,40 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const patience = 3 * time.Minute
+const testTimeout = 3 * time.Minute
 
-// story is a log in memory with a real stream beside it.
-type story struct {
+// A fixture is an in-memory log with a real feed stream.
+type fixture struct {
 	testing.TB
-	js   jetstream.JetStream
-	nc   *nats.Conn
-	log  *eventlog.Memory
-	cfg  Config
-	made int // epochs
-	read atomic.Int64
-	most int // entries in an answer of the log; 0: as many as asked for
+	js     jetstream.JetStream
+	nc     *nats.Conn
+	log    *eventlog.Memory
+	cfg    Config
+	epochs int // number of epochs created
+	read   atomic.Int64
+	most   int // maximum entries per read; 0 means no limit
 
 	mu   sync.Mutex
 	last events.Stored
 	end  End
 }
 
-func tell(t *testing.T) *story {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	running := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, running) })
-	return tellQuietly(t)
+	return newParallelFixture(t)
 }
 
-// tellQuietly is tell for tests that run beside others.
-func tellQuietly(t testing.TB) *story {
+// newParallelFixture is like newFixture without the goroutine leak check, for parallel tests.
+func newParallelFixture(t testing.TB) *fixture {
 	t.Helper()
 	server, err := natsserver.Start(t.Context(), natsserver.Options{StoreDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = server.Shutdown(context.Background()) })
-	s := &story{TB: t}
+	s := &fixture{TB: t}
 	if s.nc, err = server.Conn(t.Context(), natsserver.Ledger); err == nil {
 		t.Cleanup(s.nc.Close)
 		s.js, err = jetstream.New(s.nc)
@@ -64,7 +64,7 @@ func tellQuietly(t testing.TB) *story {
 		t.Fatal(err)
 	}
 	s.cfg = Config{LedgerID: "01LEDGER", MaxBytes: 64 << 20, Wait: 2 * time.Second, Opened: func(context.Context) error { return nil },
-		NewEpoch: func() string { s.made++; return fmt.Sprint("epoch ", s.made) },
+		NewEpoch: func() string { s.epochs++; return fmt.Sprint("epoch ", s.epochs) },
 		End: func() End {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -83,20 +83,20 @@ func tellQuietly(t testing.TB) *story {
 		return nil
 	}
 	s.cfg.Frames = func() (io.WriteCloser, error) { return server.Frames(natsserver.Ledger) }
-	s.begin("")
+	s.resetLog("")
 	return s
 }
 
-// begin is a log with another first event; what is told differs with it.
-func (s *story) begin(by events.Actor) {
+// resetLog starts an empty log. Different values of by give different histories.
+func (s *fixture) resetLog(by events.Actor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.log, s.last, s.end = eventlog.NewMemory("01LEDGER", time.Unix(0, 0)), events.Stored{SHA256: events.ZeroDigest}, End{}
 	s.last.Writer = events.Incarnation(by)
 }
 
-// adds appends entries with so many events each.
-func (s *story) adds(sizes ...int) {
+// appendEntries appends one entry for each size, with that many events.
+func (s *fixture) appendEntries(sizes ...int) {
 	s.Helper()
 	for _, size := range sizes {
 		e := events.Entry{V: events.Format, LedgerID: "01LEDGER", Seq: s.last.Seq + 1, Prev: s.last.SHA256, Time: 1, Writer: s.last.Writer}
@@ -114,15 +114,14 @@ func (s *story) adds(sizes ...int) {
 	}
 }
 
-// counted counts the reads of a log, and cuts what they give as a server does that has no
-// room for more.
-type counted struct {
+// countingLog counts reads and limits their size, like a server with a reply size limit.
+type countingLog struct {
 	*eventlog.Memory
 	read *atomic.Int64
 	most int
 }
 
-func (c counted) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
+func (c countingLog) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
 	c.read.Add(1)
 	if c.most > 0 {
 		most = min(most, c.most)
@@ -130,10 +129,10 @@ func (c counted) Read(ctx context.Context, from uint64, most int) ([]events.Stor
 	return c.Memory.Read(ctx, from, most)
 }
 
-// runs starts a feed; the returned function ends it.
-func (s *story) runs() (f *Feed, stop func()) {
+// startFeed starts a feed and returns a function that stops it.
+func (s *fixture) startFeed() (f *Feed, stop func()) {
 	s.Helper()
-	f, err := New(s.nc, counted{s.log, &s.read, s.most}, s.cfg)
+	f, err := New(s.nc, countingLog{s.log, &s.read, s.most}, s.cfg)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -145,10 +144,10 @@ func (s *story) runs() (f *Feed, stop func()) {
 	return f, stop
 }
 
-// until waits until the feed stands so.
-func (s *story) until(f *Feed, holds func(wire.Feed) bool) wire.Feed {
+// until waits until the feed's status satisfies a condition.
+func (s *fixture) until(f *Feed, holds func(wire.Feed) bool) wire.Feed {
 	s.Helper()
-	for over := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	for over := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {
 		now := f.Status(s.Context())
 		if holds(now) {
 			return now
@@ -159,8 +158,8 @@ func (s *story) until(f *Feed, holds func(wire.Feed) bool) wire.Feed {
 	}
 }
 
-// caught waits until a feed has every event, and compares what it keeps with the log.
-func (s *story) caught(f *Feed) wire.Feed {
+// awaitCaughtUp waits until the feed has every event, and compares its messages with the log.
+func (s *fixture) awaitCaughtUp(f *Feed) wire.Feed {
 	s.Helper()
 	now := s.until(f, func(now wire.Feed) bool { return now.Behind == 0 && now.Reason == "" && now.Last == s.end.Events })
 	stream, err := s.js.Stream(s.Context(), wire.FeedStream)

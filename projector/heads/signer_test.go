@@ -28,7 +28,7 @@ func (l entries) Read(_ context.Context, from uint64, _ int) ([]events.Stored, e
 
 func (l entries) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
 
-func written(run events.RunID) entries {
+func buildLog(run events.RunID) entries {
 	w := rehearsal.New()
 	for i := range 20 {
 		w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, run, events.CausalID(fmt.Sprint(i))))
@@ -64,10 +64,10 @@ func treeOf(t *testing.T, log entries) *tree.Tree {
 
 func seen(checkpoint.Head) error { return nil }
 
-// J1: whatever is signed contains what was, also after a restart, with another key,
-// and when another node signed it.
+// J1: every signed head extends the earlier ones, even after a restart, with another key, or if
+// another node signed them.
 func TestSigner(t *testing.T) {
-	key, log, other := keyOf(t), written("a"), written("b")
+	key, log, other := keyOf(t), buildLog("a"), buildLog("b")
 	dir := t.TempDir()
 	signer := func(k *checkpoint.Key) *heads.Signer {
 		t.Helper()
@@ -92,12 +92,12 @@ func TestSigner(t *testing.T) {
 			}
 		}
 		if err := s.Sign(treeOf(t, log[:5]), seen); err != nil || s.Last() != first {
-			t.Errorf("%s signer signs what is behind: %v", name, err)
+			t.Errorf("%s signer signs a shorter log: %v", name, err)
 		}
 	}
 	refused := errors.New("not seen")
 	if err := s.Sign(treeOf(t, log), func(checkpoint.Head) error { return refused }); !errors.Is(err, refused) || s.Last() != first {
-		t.Errorf("signed what is not in the anchor: %v", err)
+		t.Errorf("signed a head that is not in the anchor: %v", err)
 	}
 	if err := s.Sign(treeOf(t, log[:15]), seen); err != nil || s.Last().Size <= first.Size {
 		t.Errorf("%+v, %v", s.Last(), err)
@@ -125,7 +125,7 @@ func TestSigner(t *testing.T) {
 	}
 	before := s.Own()
 	if s.Renew(keyOf(t)); !before || s.Own() {
-		t.Errorf("the last head is its own: %v, and with a new key: %v", before, s.Own())
+		t.Errorf("Own is %v before and %v after the key change", before, s.Own())
 	}
 
 	file := filepath.Join(dir, "signed-head")
@@ -138,6 +138,6 @@ func TestSigner(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := heads.NewSigner(key, vfs.Default, dir); !errors.Is(err, anchor.ErrDamaged) {
-		t.Errorf("a damaged memory: %v", err)
+		t.Errorf("damaged head file: %v", err)
 	}
 }

@@ -9,18 +9,18 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// busy gives a whole log at once, as one does that is far ahead.
-type busy entries
+// wholeLog returns all remaining entries in one read, like a log that is far ahead.
+type wholeLog entries
 
-func (l busy) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
+func (l wholeLog) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
 	return l[from-1:], nil
 }
 
-func (l busy) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
+func (l wholeLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
 
-// BenchmarkFollow is what the tree costs an event, beside reading the log.
+// BenchmarkFollow measures the tree's cost per event, excluding reads of the log.
 func BenchmarkFollow(b *testing.B) {
-	log := busy(written(1000, "a"))
+	log := wholeLog(buildLog(1000, "a"))
 	leaves := 0
 	for i := range log {
 		leaves += len(log[i].Events)

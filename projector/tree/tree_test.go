@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// entries are a log, read in pages.
+// entries is a log that is read in pages.
 type entries []events.Stored
 
 func (l entries) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
@@ -27,7 +27,7 @@ func (l entries) Read(_ context.Context, from uint64, _ int) ([]events.Stored, e
 	return l[from-1 : min(int(from)+6, len(l))], nil
 }
 
-// Recent knows every third entry.
+// Recent treats every third entry as cached.
 func (l entries) Recent(sum events.Digest) (events.Stored, bool) {
 	for _, e := range l {
 		if e.SHA256 == sum {
@@ -37,8 +37,8 @@ func (l entries) Recent(sum events.Digest) (events.Stored, bool) {
 	return events.Stored{}, false
 }
 
-// written is a log of effects, some of them in shared entries.
-func written(effects int, run events.RunID) entries {
+// buildLog returns a log with the given number of effects.
+func buildLog(effects int, run events.RunID) entries {
 	w := rehearsal.New()
 	for i := range effects {
 		w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, run, events.CausalID(fmt.Sprint(i))))
@@ -56,8 +56,8 @@ func open(t *testing.T, dir string) *Tree {
 	return tree
 }
 
-// is checks head and proofs against the log itself.
-func (tree *Tree) is(t *testing.T, log entries) {
+// checkAgainst follows log, and verifies the head and all proofs against it.
+func (tree *Tree) checkAgainst(t *testing.T, log entries) {
 	t.Helper()
 	last := log[len(log)-1]
 	if err := tree.Follow(t.Context(), log, last.Seq, last.SHA256); err != nil {
@@ -108,16 +108,15 @@ func (tree *Tree) is(t *testing.T, log entries) {
 	}
 }
 
-// G1, G2: the tree is that of the log, however it was interrupted, and whatever is
-// found in its directory.
+// G1, G2: the tree matches the log after any interruption, whatever its directory contained.
 func TestTree(t *testing.T) {
-	log, other := written(150, "a"), written(60, "b")
+	log, other := buildLog(150, "a"), buildLog(60, "b")
 	dir := filepath.Join(t.TempDir(), "tree")
 	tree := open(t, dir)
 	if _, some, err := tree.Head("L"); some || err != nil {
 		t.Fatalf("an empty tree has a head: %v", err)
 	}
-	tree.is(t, log[:40])
+	tree.checkAgainst(t, log[:40])
 	older := filepath.Join(t.TempDir(), "older")
 	reopen := func() {
 		t.Helper()
@@ -134,21 +133,21 @@ func TestTree(t *testing.T) {
 	}
 	tree = open(t, dir)
 	if tree.Tip() != 40 {
-		t.Errorf("it begins again at %d", tree.Tip())
+		t.Errorf("resumed at entry %d", tree.Tip())
 	}
-	tree.is(t, log)
+	tree.checkAgainst(t, log)
 	reopen()
-	tree.is(t, log)
-	t.Run("of another log", func(t *testing.T) { tree.is(t, other) })
-	t.Run("of another log of the size", func(t *testing.T) { tree.is(t, log[:len(other)]) })
-	t.Run("of a longer log", func(t *testing.T) { tree.is(t, log[:20]) })
+	tree.checkAgainst(t, log)
+	t.Run("different log", func(t *testing.T) { tree.checkAgainst(t, other) })
+	t.Run("different log of the same size", func(t *testing.T) { tree.checkAgainst(t, log[:len(other)]) })
+	t.Run("shorter log", func(t *testing.T) { tree.checkAgainst(t, log[:20]) })
 	t.Run("older", func(t *testing.T) {
 		tree.Close()
 		if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(older))); err != nil {
 			t.Fatal(err)
 		}
 		tree = open(t, dir)
-		tree.is(t, log)
+		tree.checkAgainst(t, log)
 	})
 	t.Run("damaged", func(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
@@ -161,7 +160,7 @@ func TestTree(t *testing.T) {
 			}
 		}
 		tree = open(t, dir)
-		tree.is(t, log)
+		tree.checkAgainst(t, log)
 	})
 	t.Run("missing", func(t *testing.T) {
 		tree.Close()
@@ -169,17 +168,17 @@ func TestTree(t *testing.T) {
 			t.Fatal(err)
 		}
 		tree = open(t, dir)
-		tree.is(t, log)
+		tree.checkAgainst(t, log)
 	})
 	ahead := tree.Follow(t.Context(), log, log[len(log)-1].Seq+1, events.ZeroDigest)
 	if !errors.Is(ahead, eventlog.ErrUnavailable) || tree.Tip() != log[len(log)-1].Seq {
 		t.Errorf("a log that is behind: %v, at %d", ahead, tree.Tip())
 	}
 	for name, err := range map[string]error{
-		"root":        second(tree.Root(1 << 40)),
-		"inclusion":   second(tree.Inclusion(2, 2)),
-		"consistency": second(tree.Consistency(2, 3)),
-		"leaf":        second(tree.Leaf(events.Position{Seq: 1 << 40})),
+		"root":        errOf(tree.Root(1 << 40)),
+		"inclusion":   errOf(tree.Inclusion(2, 2)),
+		"consistency": errOf(tree.Consistency(2, 3)),
+		"leaf":        errOf(tree.Leaf(events.Position{Seq: 1 << 40})),
 	} {
 		if !errors.Is(err, ErrAbsent) {
 			t.Errorf("%s beyond the end: %v", name, err)
@@ -187,4 +186,4 @@ func TestTree(t *testing.T) {
 	}
 }
 
-func second[T any](_ T, err error) error { return err }
+func errOf[T any](_ T, err error) error { return err }

@@ -30,7 +30,8 @@ const sessionTimeout = 24 * time.Hour
 // must present it as a bearer token.
 func (s *Server) HTTP(token string, hosts ...string) http.Handler {
 	serve := func(*http.Request) *sdk.Server { return s.mcp }
-	options := sdk.StreamableHTTPOptions{Logger: s.sdkLogger, SessionTimeout: sessionTimeout, DisableLocalhostProtection: true} // Host is checked below
+	// Host is checked below
+	options := sdk.StreamableHTTPOptions{Logger: s.sdkLogger, SessionTimeout: sessionTimeout, DisableLocalhostProtection: true}
 	sessions := sdk.NewStreamableHTTPHandler(serve, &options)
 	options.Stateless = true
 	requests := sdk.NewStreamableHTTPHandler(serve, &options)

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// effects are one of every end and of every state on the way.
-func effects() (out []wire.Effect) {
+// sampleEffects returns an effect for every state and every kind of outcome.
+func sampleEffects() (out []wire.Effect) {
 	for _, s := range wire.States() {
 		out = append(out, wire.Effect{State: s})
 	}
@@ -38,9 +38,10 @@ func effects() (out []wire.Effect) {
 	return out
 }
 
-// T4: what may have happened is no error, and leaves no other way; a new step is named only where nothing happened.
-func TestWords(t *testing.T) {
-	schema := compiled(t, resultSchema)
+// T4: an effect that may have happened is not an error, and a new step is suggested only if nothing
+// happened.
+func TestMessagesAreTruthful(t *testing.T) {
+	schema := compileSchema(t, resultSchema)
 	check := func(r Result, x *wire.Effect) {
 		t.Helper()
 		answer, err := r.toolResult()
@@ -55,7 +56,7 @@ func TestWords(t *testing.T) {
 			t.Errorf("%s: %v", structured, schema.Validate(v))
 		}
 		if r.Next == "" || r.summary == "" {
-			t.Errorf("%+v says nothing", r)
+			t.Errorf("%+v has an empty message", r)
 		}
 		if x != nil && !strings.Contains(r.summary, "Effect id: E.") || x != nil && !strings.Contains(r.summary, "acct/anna") {
 			t.Errorf("%q does not identify the effect", r.summary)
@@ -65,7 +66,7 @@ func TestWords(t *testing.T) {
 			t.Errorf("%q, %q claims a success of %+v", r.summary, r.Next, x)
 		}
 		if onItsWay := x != nil && (x.State == wire.StateAdmitted || x.State == wire.StateDispatched); strings.Contains(r.summary, "being sent") && !onItsWay {
-			t.Errorf("%q is said of %+v", r.summary, x)
+			t.Errorf("%q is wrong for %+v", r.summary, x)
 		}
 		if r.Code == wire.BindingMismatch && (!strings.HasPrefix(r.summary, "This call was NOT done") || r.State != "" || r.Outcome != "" ||
 			r.EffectID != "" || x != nil && r.Earlier.State != x.State) { // T7
@@ -73,7 +74,7 @@ func TestWords(t *testing.T) {
 		}
 		over := x != nil && (x.State == wire.StateRefused || x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0)
 		if names := strings.Contains(r.summary+r.Next, "new step"); names && (!over || x.Retryable) {
-			t.Errorf("%+v names a new step", r)
+			t.Errorf("%+v suggests a new step", r)
 		}
 		if offers := strings.Contains(r.Next, "retry: true"); offers && (x == nil || !x.Retryable) {
 			t.Errorf("%+v offers a retry", r)
@@ -82,7 +83,7 @@ func TestWords(t *testing.T) {
 			t.Errorf("%+v is an error", r)
 		}
 	}
-	all := effects()
+	all := sampleEffects()
 	for i := range all {
 		check(describe(&all[i]), &all[i])
 		for code := range wire.Codes() {
@@ -108,7 +109,7 @@ func TestRetryableAttempt(t *testing.T) {
 	}
 }
 
-func compiled(t *testing.T, text string) *jsonschema.Schema {
+func compileSchema(t *testing.T, text string) *jsonschema.Schema {
 	t.Helper()
 	doc, err := jsonschema.UnmarshalJSON(strings.NewReader(text))
 	if err != nil {
@@ -125,7 +126,7 @@ func compiled(t *testing.T, text string) *jsonschema.Schema {
 	return s
 }
 
-// A contract's schema means in a tool what it meant alone.
+// A contract's schema accepts the same payloads when it is embedded in a tool schema.
 func TestInputSchema(t *testing.T) {
 	const payload = `{"type": "object", "required": ["to"], "properties": {"to": {"$ref": "#/$defs/person"}, "$ref": {"const": {"$ref": "#/x"}}},
 		"$defs": {"person": {"type": "object", "properties": {"name": {"type": "string", "x-mcp-header": "Name"}, "boss": {"$ref": "#/$defs/person"}}, "additionalProperties": false}}}`
@@ -136,7 +137,7 @@ func TestInputSchema(t *testing.T) {
 	if strings.Contains(string(text), "x-mcp-header") {
 		t.Errorf("an argument would go into a header: %s", text)
 	}
-	alone, tool := compiled(t, payload), compiled(t, string(text))
+	alone, tool := compileSchema(t, payload), compileSchema(t, string(text))
 	for _, c := range []string{`{"to": {"name": "a", "boss": {"name": "b"}}}`, `{"to": {"boss": {"name": 1}}}`, `{"to": {"nickname": "a"}}`, `{}`,
 		`{"to": {}, "$ref": {"$ref": "#/x"}}`, `{"to": {}, "$ref": {"$ref": "#/properties/payload/x"}}`} {
 		var verdicts []bool
@@ -148,20 +149,20 @@ func TestInputSchema(t *testing.T) {
 			verdicts = append(verdicts, schema.Validate(v) == nil)
 		}
 		if verdicts[0] != verdicts[1] {
-			t.Errorf("%s is judged in two ways", c)
+			t.Errorf("the two schemas disagree about %s", c)
 		}
 	}
 }
 
-// The default runs of two users can have one name: user shop with task eu-march, and user shop-eu with task march.
-// Who came second is not told to call again for ever.
-func TestRunOfAnother(t *testing.T) {
+// The default runs of two users can collide, such as user shop with task eu-march and user shop-eu
+// with task march. The second user must not be told to retry forever.
+func TestRunOwnedByAnotherUser(t *testing.T) {
 	if next := refused("pay-anna", wire.NoSuchRun()).Next; !strings.Contains(next, "--run-id") || strings.Contains(next, "again") {
 		t.Error(next)
 	}
 }
 
-// No two operations share a tool, and none has the name of one that reads.
+// Tool names are unique and never collide with a read-only tool.
 func TestToolNames(t *testing.T) {
 	var names []string
 	for _, o := range []events.OperationName{"charge", "budget", "effect_status", "operation_budget", "operation_charge", "operation_operation_budget"} {
@@ -195,7 +196,7 @@ func TestPortableSchema(t *testing.T) {
 		}
 		v, err := jsonschema.UnmarshalJSON(strings.NewReader(`{"step": "s", "payload": ` + valid + `}`))
 		if err == nil {
-			err = compiled(t, string(text)).Validate(v)
+			err = compileSchema(t, string(text)).Validate(v)
 		}
 		if err != nil {
 			t.Errorf("%.200s: %v", schema, err)

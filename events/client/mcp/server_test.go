@@ -25,15 +25,16 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// scripted is a ledger that answers on a real server as it is told to.
-type scripted struct {
+// fakeLedger is a scripted ledger on a real NATS server.
+type fakeLedger struct {
 	operations atomic.Pointer[[]wire.Operation]
 	submitted  sync.Map // by causal id
 	silent     atomic.Bool
-	delay      atomic.Pointer[func()] // of the next list of operations, once that is made
+	// called after the next operation list is built, before it is sent
+	delay atomic.Pointer[func()]
 }
 
-func (l *scripted) serve(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	switch r.Verb {
 	case wire.OperationList:
 		list := wire.List[wire.Operation]{Items: *l.operations.Load()}
@@ -62,14 +63,14 @@ func (l *scripted) serve(ctx context.Context, r endpoint.Request) (any, *wire.Er
 	return nil, wire.NoSuchEffect()
 }
 
-// promising is a contract that the strict profile serves.
-func promising(name events.OperationName, version int64) wire.Operation {
+// strictOperation returns an operation that the strict profile serves.
+func strictOperation(name events.OperationName, version int64) wire.Operation {
 	return wire.Operation{Name: name, Version: version, Outcomes: true, Units: []events.Unit{"usd_cents"}, Input: events.Raw(`{"type":"object"}`),
 		Supports: map[string]bool{"finite_cost": true, "key_enforced": true, "query": true}}
 }
 
-// bus is a NATS server that no ledger is served on yet.
-func bus(t *testing.T) (url string) {
+// startNATS starts a NATS server without a ledger.
+func startNATS(t *testing.T) (url string) {
 	t.Helper()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true})
 	if err != nil {
@@ -83,23 +84,23 @@ func bus(t *testing.T) (url string) {
 	return srv.ClientURL()
 }
 
-// connected is a session of a client with a server of its own, and the ledger behind it.
-func connected(t *testing.T) (*sdk.ClientSession, *scripted) {
+// connected returns a client session with a new MCP server, and the fake ledger behind it.
+func connected(t *testing.T) (*sdk.ClientSession, *fakeLedger) {
 	t.Helper()
-	url := bus(t)
-	ledger := scriptedOn(t, url)
+	url := startNATS(t)
+	ledger := startFakeLedger(t, url)
 	return session(t, url), ledger
 }
 
-func scriptedOn(t *testing.T, url string) *scripted {
+func startFakeLedger(t *testing.T, url string) *fakeLedger {
 	t.Helper()
 	nc, err := nats.Connect(url, nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	ledger := &scripted{}
-	ledger.operations.Store(&[]wire.Operation{promising("charge", 1)})
+	ledger := &fakeLedger{}
+	ledger.operations.Store(&[]wire.Operation{strictOperation("charge", 1)})
 	service, err := endpoint.New(t.Context(), nc, "0.0.0", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +130,7 @@ func serverOn(t *testing.T, url string) *Server {
 	return s
 }
 
-// session is that of a client with a server of its own.
+// session returns a client session with a new MCP server.
 func session(t *testing.T, url string) *sdk.ClientSession {
 	t.Helper()
 	s := serverOn(t, url)
@@ -153,14 +154,14 @@ func charge(step string) *sdk.CallToolParams {
 	return &sdk.CallToolParams{Name: "charge", Arguments: map[string]any{"step": step, "payload": map[string]any{}}}
 }
 
-// Calls and changes of the contracts at the same moment do not disturb each other.
+// Tool calls work while contracts change concurrently.
 func TestCallsWhileContractsChange(t *testing.T) {
 	session, ledger := connected(t)
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
 			for n := range 10 {
-				ledger.operations.Store(&[]wire.Operation{promising("charge", int64(n+1)), promising(events.OperationName(fmt.Sprint("other-", i)), 1)})
+				ledger.operations.Store(&[]wire.Operation{strictOperation("charge", int64(n+1)), strictOperation(events.OperationName(fmt.Sprint("other-", i)), 1)})
 				r, err := session.CallTool(t.Context(), charge(fmt.Sprint(i, "-", n)))
 				if err != nil || r.IsError {
 					t.Errorf("%+v, %v", r, err)
@@ -174,15 +175,15 @@ func TestCallsWhileContractsChange(t *testing.T) {
 	all.Wait()
 }
 
-// T5: an answer that comes late does not bring back a contract that promised more.
-func TestLateListIsDropped(t *testing.T) {
-	url := bus(t)
-	ledger, s := scriptedOn(t, url), serverOn(t, url)
+// T5: a stale reply does not restore an older contract with stronger guarantees.
+func TestStaleRefreshIsIgnored(t *testing.T) {
+	url := startNATS(t)
+	ledger, s := startFakeLedger(t, url), serverOn(t, url)
 	made, goOn, late := make(chan struct{}), make(chan struct{}), make(chan error)
 	ledger.delay.Store(new(func() { close(made); <-goOn }))
 	go func() { late <- s.refresh(t.Context()) }()
 	<-made
-	ledger.operations.Store(&[]wire.Operation{promising("charge", 2)})
+	ledger.operations.Store(&[]wire.Operation{strictOperation("charge", 2)})
 	err := s.refresh(t.Context())
 	close(goOn)
 	if err = errors.Join(err, <-late); err != nil || s.operations["charge"].Version != 2 {
@@ -204,7 +205,7 @@ func TestCallDeadline(t *testing.T) {
 }
 
 // T4: a ledger that does not reply is not reported as an error.
-func TestSilence(t *testing.T) {
+func TestLedgerTimeoutIsNotToolError(t *testing.T) {
 	t.Parallel()
 	session, ledger := connected(t)
 	ledger.silent.Store(true)
@@ -217,10 +218,11 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// T4: a server that was started anew while the ledger is away does not know its tools. The step may have been asked for before.
+// T4: a server that restarts while the ledger is down has no tools, but the step may have been
+// submitted before.
 func TestCallBeforeToolsAreKnown(t *testing.T) {
 	t.Parallel()
-	r, err := session(t, bus(t)).CallTool(t.Context(), charge("pay-anna"))
+	r, err := session(t, startNATS(t)).CallTool(t.Context(), charge("pay-anna"))
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -229,17 +231,18 @@ func TestCallBeforeToolsAreKnown(t *testing.T) {
 	}
 }
 
-// T4: a key that is taken away before the answer is no proof that nothing happened.
+// T4: a key revoked before the reply arrives does not prove that nothing happened.
 func TestLostThenDenied(t *testing.T) {
 	if r := resultFrom("pay-anna", nil, fmt.Errorf("%w: %w", client.ErrNoAnswer, client.ErrDenied)); r.failed || r.Next != unanswered("").Next {
 		t.Errorf("%+v", r)
 	}
 }
 
-// T5: under the strict profile nothing is asked for whose contract promises less, and T3: nor with arguments of one's own.
-func TestNothingIsAskedFor(t *testing.T) {
+// Nothing is submitted for a weak contract under the strict profile (T5), or with extra arguments
+// (T3).
+func TestRefusedCallsSubmitNothing(t *testing.T) {
 	session, ledger := connected(t)
-	weak := promising("charge", 2)
+	weak := strictOperation("charge", 2)
 	weak.Supports["query"] = false
 	ledger.operations.Store(&[]wire.Operation{weak})
 	forged := charge("forged")
@@ -250,13 +253,13 @@ func TestNothingIsAskedFor(t *testing.T) {
 		}
 	}
 	ledger.submitted.Range(func(step, _ any) bool {
-		t.Errorf("%v was asked for", step)
+		t.Errorf("%v was submitted", step)
 		return true
 	})
 }
 
-// A request that never left the process is not reported as possibly taken.
-func TestRequestThatNeverLeft(t *testing.T) {
+// A request that was never sent is not reported as possibly accepted.
+func TestUnsentRequestIsReportedAsUnsent(t *testing.T) {
 	t.Parallel()
 	session, _ := connected(t)
 	large := charge("large")
@@ -273,7 +276,7 @@ func TestRequestThatNeverLeft(t *testing.T) {
 func TestPrecondition(t *testing.T) {
 	t.Parallel()
 	session, ledger := connected(t)
-	o := promising("charge", 2)
+	o := strictOperation("charge", 2)
 	o.Supports["precondition"], o.Supports["precondition_required"] = true, true
 	ledger.operations.Store(&[]wire.Operation{o})
 	if required := inputSchema(&o)["required"].([]string); !slices.Contains(required, "precondition") {
@@ -306,8 +309,8 @@ func TestListOfSteps(t *testing.T) {
 // Malformed lines get an error each, and the session continues.
 func TestMalformedLines(t *testing.T) {
 	t.Parallel()
-	url := bus(t)
-	scriptedOn(t, url)
+	url := startNATS(t)
+	startFakeLedger(t, url)
 	bad := []string{`{"jsonrpc":`, `hello`, `42`, `{}`, `[]`, `[{"jsonrpc":"2.0","id":5,"method":"ping"}]`, strings.Repeat("x", sdk.DefaultMaxLineLength+1)}
 	keepOpen, closeInput := io.Pipe()
 	in := io.MultiReader(strings.NewReader(strings.Join(bad, "\n")+"\n\n"+`{"jsonrpc":"2.0","id":1,"method":"ping"}`+"\r\n"), keepOpen)

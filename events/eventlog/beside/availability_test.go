@@ -8,13 +8,12 @@ import (
 	"time"
 )
 
-// A stream without an answer is asked again, and no more often than that helps; any other
-// answer stands.
-func TestGate(t *testing.T) {
+// An unresponsive stream is rechecked at most once per interval. Any other result is final.
+func TestAvailabilityRetriesOnlyTimeouts(t *testing.T) {
 	away := fmt.Errorf("the stream %w", ErrAway)
 	for _, c := range []struct {
 		answers []error
-		says    []bool // whether it can be served, a while after each other
+		says    []bool // whether the stream is usable after each interval
 		asked   int
 	}{
 		{[]error{nil}, []bool{true, true}, 1},
@@ -30,12 +29,12 @@ func TestGate(t *testing.T) {
 				synctest.Wait()
 				for range 3 {
 					if off := g.Off(); (off == "") != want {
-						t.Errorf("%v: look %d says %q", c.answers, n, off)
+						t.Errorf("%v: check %d returned %q", c.answers, n, off)
 					}
 				}
 			}
 			if asked != c.asked {
-				t.Errorf("%v: asked %d times", c.answers, asked)
+				t.Errorf("%v: probed %d times", c.answers, asked)
 			}
 		})
 	}

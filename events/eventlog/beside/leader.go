@@ -53,7 +53,8 @@ func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Requ
 	}
 	m := &jetstream.RawStreamMsg{Subject: answer.Message.Subject, Sequence: answer.Message.Seq, Data: answer.Message.Data, Time: answer.Message.Time}
 	if len(answer.Message.Header) > 0 {
-		// The server stores malformed headers from producers. They must not block the queue or a backup.
+		// The server stores malformed headers from producers. They must not block the queue or a
+		// backup.
 		m.Header, _ = nats.DecodeHeadersMsg(answer.Message.Header)
 	}
 	return m, nil

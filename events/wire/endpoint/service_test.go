@@ -19,7 +19,7 @@ import (
 	"github.com/nats-io/nats.go/micro"
 )
 
-const patience = 3 * time.Minute
+const testTimeout = 3 * time.Minute
 
 // fixture is a service and a client on a real server.
 type fixture struct {
@@ -53,7 +53,7 @@ func start(t *testing.T) fixture {
 	}
 	srv.Start()
 	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	if !srv.ReadyForConnections(patience) {
+	if !srv.ReadyForConnections(testTimeout) {
 		t.Fatal("server not ready")
 	}
 	connect := func() *nats.Conn {
@@ -80,23 +80,23 @@ func (f fixture) add(t *testing.T, serve Serve) {
 	if err := f.Add(wire.EffectGet, serve); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.conn.Flush(); err != nil { // the server knows the subscription
+	if err := f.conn.Flush(); err != nil { // ensure that the server has the subscription
 		t.Fatal(err)
 	}
 }
 
 var getSubject = wire.APISubject("main", "producer", wire.EffectGet)
 
-func (f fixture) ask(t *testing.T, body string) *nats.Msg {
+func (f fixture) request(t *testing.T, body string) *nats.Msg {
 	t.Helper()
-	m, err := f.client.Request(getSubject, []byte(body), patience)
+	m, err := f.client.Request(getSubject, []byte(body), testTimeout)
 	if err != nil {
 		t.Fatalf("%s: %v", body, err)
 	}
 	return m
 }
 
-// N3: a reply is the object itself; N1: the caller is the subject's.
+// N3: the reply body is the returned value. N1: the caller comes from the subject.
 func TestReply(t *testing.T) {
 	f := start(t)
 	got := make(chan Request, 1)
@@ -104,7 +104,7 @@ func TestReply(t *testing.T) {
 		got <- r
 		return wire.Budget{Max: 3, Available: 2}, nil
 	})
-	m, err := f.client.RequestMsg(&nats.Msg{Subject: getSubject, Data: []byte(`{"effect_id":"E"}`), Header: nats.Header{"traceparent": {"00-1"}}}, patience)
+	m, err := f.client.RequestMsg(&nats.Msg{Subject: getSubject, Data: []byte(`{"effect_id":"E"}`), Header: nats.Header{"traceparent": {"00-1"}}}, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func TestRefusal(t *testing.T) {
 	f.add(t, func(context.Context, Request) (any, *wire.Error) {
 		return nil, &wire.Error{Code: wire.TooLate, Message: "it is admitted", Field: "effect_id", Effect: &wire.Effect{EffectID: "E", State: wire.StateAdmitted}}
 	})
-	body := check(t, f.ask(t, ""), wire.TooLate, "409")
+	body := check(t, f.request(t, ""), wire.TooLate, "409")
 	if body.Error.Effect.EffectID != "E" || body.Error.Field != "effect_id" {
 		t.Errorf("%+v", body.Error)
 	}
@@ -155,7 +155,7 @@ func TestForgedReplySubject(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f.ask(t, "") // comes after them, on the same subscription
+	f.request(t, "") // processed after the forged requests, on the same subscription
 	if n := served.Load(); n != 1 {
 		t.Errorf("%d requests served, want 1", n)
 	}
@@ -167,19 +167,18 @@ func TestForgedReplySubject(t *testing.T) {
 	}
 }
 
-// N1: the reserved tenant is no caller.
+// N1: the reserved tenant is not a valid caller.
 func TestReservedCaller(t *testing.T) {
 	f := start(t)
 	f.add(t, func(context.Context, Request) (any, *wire.Error) { return struct{}{}, nil })
-	m, err := f.client.Request("effects.api._.ledger.effect.get", nil, patience)
+	m, err := f.client.Request("effects.api._.ledger.effect.get", nil, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	check(t, m, wire.Forbidden, "403")
 }
 
-// A request that waits holds up no other, up to the bound; at the bound the
-// next is refused, and after it served again.
+// A blocked request does not delay others. At the limit, requests are refused until a slot is free.
 func TestInFlight(t *testing.T) {
 	f := start(t)
 	f.limit = 3
@@ -195,9 +194,9 @@ func TestInFlight(t *testing.T) {
 	full := func(m *nats.Msg) bool { return m.Header.Get(wire.HeaderError) == string(wire.QuotaExceeded) }
 	block := func() {
 		waiting.Go(func() {
-			m, err := f.client.Request(getSubject, []byte("wait"), patience)
-			for err == nil && full(m) { // an answer goes out before its slot is free
-				m, err = f.client.Request(getSubject, []byte("wait"), patience)
+			m, err := f.client.Request(getSubject, []byte("wait"), testTimeout)
+			for err == nil && full(m) { // a reply is sent before its slot is freed
+				m, err = f.client.Request(getSubject, []byte("wait"), testTimeout)
 			}
 			if err != nil || string(m.Data) != `"wait"` {
 				t.Errorf("%v %v", m, err)
@@ -207,23 +206,23 @@ func TestInFlight(t *testing.T) {
 	}
 	block()
 	block()
-	if m := f.ask(t, "quick"); string(m.Data) != `"quick"` {
+	if m := f.request(t, "quick"); string(m.Data) != `"quick"` {
 		t.Errorf("%s", m.Data)
 	}
 	block()
-	check(t, f.ask(t, "quick"), wire.QuotaExceeded, "429")
+	check(t, f.request(t, "quick"), wire.QuotaExceeded, "429")
 	close(release)
 	waiting.Wait()
-	m := f.ask(t, "quick")
+	m := f.request(t, "quick")
 	for full(m) {
-		m = f.ask(t, "quick")
+		m = f.request(t, "quick")
 	}
 	if string(m.Data) != `"quick"` {
 		t.Errorf("%s", m.Data)
 	}
 }
 
-// N3: a panic is answered and logged, without its value; the service lives on.
+// N3: a panic produces an error reply and is logged without its value. The service keeps running.
 func TestPanic(t *testing.T) {
 	f := start(t)
 	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
@@ -232,8 +231,8 @@ func TestPanic(t *testing.T) {
 		}
 		return struct{}{}, nil
 	})
-	check(t, f.ask(t, "x"), wire.LedgerUnavailable, "503")
-	if m := f.ask(t, ""); string(m.Data) != `{}` {
+	check(t, f.request(t, "x"), wire.LedgerUnavailable, "503")
+	if m := f.request(t, ""); string(m.Data) != `{}` {
 		t.Errorf("%s", m.Data)
 	}
 	if log := f.log.text(); !strings.Contains(log, "panic while serving") || strings.Contains(log, "s3cr3t") {
@@ -250,11 +249,11 @@ func TestReplyThatCannotBeSent(t *testing.T) {
 		}
 		return make(chan int), nil
 	})
-	check(t, f.ask(t, "large"), wire.RecordTooLarge, "413")
-	check(t, f.ask(t, ""), wire.LedgerUnavailable, "503")
+	check(t, f.request(t, "large"), wire.RecordTooLarge, "413")
+	check(t, f.request(t, ""), wire.LedgerUnavailable, "503")
 }
 
-// N4: Stop waits for what runs, which is answered, and starts nothing.
+// N4: Stop waits for running requests to be answered, and starts no new ones.
 func TestStop(t *testing.T) {
 	f := start(t)
 	entered, release := make(chan struct{}), make(chan struct{})
@@ -267,7 +266,7 @@ func TestStop(t *testing.T) {
 	})
 	answered := make(chan error, 1)
 	go func() {
-		_, err := f.client.Request(getSubject, nil, patience)
+		_, err := f.client.Request(getSubject, nil, testTimeout)
 		answered <- err
 	}()
 	<-entered
@@ -278,8 +277,8 @@ func TestStop(t *testing.T) {
 		stopping = f.stopped
 		f.mu.Unlock()
 	}
-	for { // until the server has lost the subscription
-		m, err := f.client.Request(getSubject, nil, patience)
+	for { // until the server has removed the subscription
+		m, err := f.client.Request(getSubject, nil, testTimeout)
 		if errors.Is(err, nats.ErrNoResponders) {
 			break
 		}
@@ -305,14 +304,14 @@ func TestStop(t *testing.T) {
 	}
 }
 
-// SPEC 6: the verbs show as one micro service.
+// SPEC 6: the verbs appear as one micro service.
 func TestMicroInfo(t *testing.T) {
 	f := start(t)
 	f.add(t, func(context.Context, Request) (any, *wire.Error) {
 		return nil, wire.NewError(wire.UnknownEffect, "no such effect")
 	})
-	f.ask(t, "")
-	m, err := f.client.Request("$SRV.INFO.effectd", nil, patience)
+	f.request(t, "")
+	m, err := f.client.Request("$SRV.INFO.effectd", nil, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -324,7 +323,7 @@ func TestMicroInfo(t *testing.T) {
 		info.Endpoints[0].Subject != "effects.api.*.*.effect.get" || info.Endpoints[0].QueueGroup != "effectd" {
 		t.Errorf("%s", m.Data)
 	}
-	if m, err = f.client.Request("$SRV.STATS.effectd", nil, patience); err != nil || !strings.Contains(string(m.Data), `"refused":1`) {
+	if m, err = f.client.Request("$SRV.STATS.effectd", nil, testTimeout); err != nil || !strings.Contains(string(m.Data), `"refused":1`) {
 		t.Errorf("%s %v", m.Data, err)
 	}
 }

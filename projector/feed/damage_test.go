@@ -12,30 +12,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// F1, F3: several that write at once disagree about nothing.
+// F1, F3: several feeds can write concurrently without conflict.
 func TestSeveralFeeds(t *testing.T) {
-	s := tell(t)
-	s.adds(100)
-	one, _ := s.runs()
-	epoch := s.caught(one).Epoch
-	two, _ := s.runs()
+	s := newFixture(t)
+	s.appendEntries(100)
+	one, _ := s.startFeed()
+	epoch := s.awaitCaughtUp(one).Epoch
+	two, _ := s.startFeed()
 	for range 20 {
-		s.adds(3, 40, 1)
+		s.appendEntries(3, 40, 1)
 	}
-	if s.caught(one).Epoch != epoch || s.caught(two).Epoch != epoch {
-		t.Error("the feed was made anew")
+	if s.awaitCaughtUp(one).Epoch != epoch || s.awaitCaughtUp(two).Epoch != epoch {
+		t.Error("the feed was rebuilt")
 	}
 }
 
-// F2, F3: whatever became of the stream, while the feed runs or between two lives.
-func TestHarm(t *testing.T) {
-	purged := func(s *story) error {
+// F2, F3: the feed recovers from any damage to the stream, while it runs or while it is stopped.
+func TestRecoversFromStreamDamage(t *testing.T) {
+	purged := func(s *fixture) error {
 		stream, err := s.js.Stream(s.Context(), wire.FeedStream)
 		if err != nil {
 			return err
 		}
 		cfg := stream.CachedInfo().Config
-		cfg.MaxAge = 100 * time.Millisecond // the server has no finer knife: it denies to purge
+		cfg.MaxAge = 100 * time.Millisecond // expire the messages, because the stream denies purges
 		if _, err := s.js.UpdateStream(s.Context(), cfg); err != nil {
 			return err
 		}
@@ -46,33 +46,33 @@ func TestHarm(t *testing.T) {
 			time.Sleep(5 * time.Millisecond)
 		}
 	}
-	foreign := func(s *story) error {
+	foreign := func(s *fixture) error {
 		_, err := s.js.Publish(s.Context(), "effects.event.main.charge.settled", []byte("{}"))
 		return err
 	}
 	for _, c := range []struct {
 		name  string
-		harm  func(*story) error
+		harm  func(*fixture) error
 		anew  bool
-		still bool // only between two lives
+		still bool // applies only while the feed is stopped
 	}{
-		{name: "nothing", harm: func(*story) error { return nil }},
-		{name: "deleted", anew: true, harm: func(s *story) error { return s.js.DeleteStream(s.Context(), wire.FeedStream) }},
+		{name: "nothing", harm: func(*fixture) error { return nil }},
+		{name: "deleted", anew: true, harm: func(s *fixture) error { return s.js.DeleteStream(s.Context(), wire.FeedStream) }},
 		{name: "empty", harm: purged, still: true},
 		{name: "a foreign message", anew: true, harm: foreign},
-		{name: "a foreign message long ago", anew: true, still: true, harm: func(s *story) error {
+		{name: "a foreign message long ago", anew: true, still: true, harm: func(s *fixture) error {
 			if err := foreign(s); err != nil {
 				return err
 			}
-			// What the next event would have been stands behind it.
-			s.adds(2)
+			// Follow it with the message that would have had the next number.
+			s.appendEntries(2)
 			m := newMessageBuilder().build(&s.last, 1)
 			_, err := s.js.PublishMsg(s.Context(), m)
 			return err
 		}},
-		{name: "another history", anew: true, still: true, harm: func(s *story) error { s.begin("other"); s.adds(1, 3, 256, 1); return nil }},
-		{name: "a shorter history", anew: true, still: true, harm: func(s *story) error { s.begin(""); s.adds(1); return nil }},
-		{name: "another ledger", anew: true, still: true, harm: func(s *story) error {
+		{name: "another history", anew: true, still: true, harm: func(s *fixture) error { s.resetLog("other"); s.appendEntries(1, 3, 256, 1); return nil }},
+		{name: "a shorter history", anew: true, still: true, harm: func(s *fixture) error { s.resetLog(""); s.appendEntries(1); return nil }},
+		{name: "another ledger", anew: true, still: true, harm: func(s *fixture) error {
 			cfg := s.cfg
 			cfg.LedgerID = "01OTHER"
 			if err := s.js.DeleteStream(s.Context(), wire.FeedStream); err != nil {
@@ -88,24 +88,24 @@ func TestHarm(t *testing.T) {
 			}
 			t.Run(fmt.Sprintf("%s, running %v", c.name, running), func(t *testing.T) {
 				t.Parallel()
-				s := tellQuietly(t)
-				s.adds(1, 3, 256, 2)
-				f, stop := s.runs()
-				epoch := s.caught(f).Epoch
+				s := newParallelFixture(t)
+				s.appendEntries(1, 3, 256, 2)
+				f, stop := s.startFeed()
+				epoch := s.awaitCaughtUp(f).Epoch
 				if !running {
 					stop()
 				}
 				if err := c.harm(s); err != nil {
 					t.Fatal(err)
 				}
-				s.adds(2, 1)
+				s.appendEntries(2, 1)
 				if !running {
-					f, _ = s.runs()
+					f, _ = s.startFeed()
 				}
 				if c.anew {
 					s.until(f, func(now wire.Feed) bool { return now.Epoch != "" && now.Epoch != epoch })
 				}
-				if now := s.caught(f); !c.anew && now.Epoch != epoch {
+				if now := s.awaitCaughtUp(f); !c.anew && now.Epoch != epoch {
 					t.Errorf("epoch %q, then %q", epoch, now.Epoch)
 				}
 			})
@@ -113,37 +113,37 @@ func TestHarm(t *testing.T) {
 	}
 }
 
-// F3: a stream that is deleted while nothing happens is made anew before something does.
-func TestDeletedInSilence(t *testing.T) {
+// F3: a stream that is deleted while the log is idle is rebuilt without waiting for the next event.
+func TestStreamDeletedWhileIdle(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	s := tellQuietly(t)
-	s.adds(1, 3)
-	f, _ := s.runs()
-	epoch := s.caught(f).Epoch
+	s := newParallelFixture(t)
+	s.appendEntries(1, 3)
+	f, _ := s.startFeed()
+	epoch := s.awaitCaughtUp(f).Epoch
 	if err := s.js.DeleteStream(t.Context(), wire.FeedStream); err != nil {
 		t.Fatal(err)
 	}
 	s.until(f, func(now wire.Feed) bool { return now.Epoch != "" && now.Epoch != epoch && now.Behind == 0 })
 }
 
-// F3: whoever publishes among the events, however often, ends an epoch and nothing else.
+// F3: foreign messages in the stream only cause a rebuild with a new epoch.
 func TestForeignMessagesAmongEvents(t *testing.T) {
-	s := tell(t)
-	f, stop := s.runs()
-	s.adds(1)
-	s.caught(f)
+	s := newFixture(t)
+	f, stop := s.startFeed()
+	s.appendEntries(1)
+	s.awaitCaughtUp(f)
 	for n := range 30 {
 		if err := s.nc.Publish("effects.event.main.charge.settled", []byte("{}")); err != nil {
 			t.Fatal(err)
 		}
-		s.adds(100, n+1)
+		s.appendEntries(100, n+1)
 		s.until(f, func(now wire.Feed) bool { return now.Last > 0 })
 	}
 	s.until(f, func(now wire.Feed) bool { return now.Behind == 0 })
 	stop()
-	f, _ = s.runs()
-	for { // a foreign message may be the last one, and not found yet
+	f, _ = s.startFeed()
+	for { // a trailing foreign message may not have been detected yet
 		stream, err := f.attach(t.Context())
 		if err == nil {
 			_, err = f.resume(t.Context(), stream)
@@ -152,21 +152,21 @@ func TestForeignMessagesAmongEvents(t *testing.T) {
 			break
 		}
 	}
-	if now := s.caught(f); now.Epoch == "epoch 1" {
+	if now := s.awaitCaughtUp(f); now.Epoch == "epoch 1" {
 		t.Error("the feed keeps its epoch")
 	}
 }
 
-// F3: a node that was paused, or cut off from the log, has seen less than others have fed.
-// That proves nothing about the feed.
-func TestBehindTheFeed(t *testing.T) {
-	s := tell(t)
+// F3: a paused or partitioned node may have seen fewer events than the stream contains. That is no
+// reason to rebuild the feed.
+func TestLaggingNodeKeepsFeed(t *testing.T) {
+	s := newFixture(t)
 	s.cfg.Wait = 500 * time.Millisecond
-	s.adds(1)
+	s.appendEntries(1)
 	early := s.end
-	s.adds(3, 256)
-	f, stop := s.runs()
-	epoch := s.caught(f).Epoch
+	s.appendEntries(3, 256)
+	f, stop := s.startFeed()
+	epoch := s.awaitCaughtUp(f).Epoch
 	stop()
 	shows := func(end End) {
 		s.mu.Lock()
@@ -175,30 +175,30 @@ func TestBehindTheFeed(t *testing.T) {
 	}
 	all := s.end
 	shows(early)
-	f, _ = s.runs()
+	f, _ = s.startFeed()
 	s.until(f, func(now wire.Feed) bool {
 		return strings.Contains(now.Reason, "the log has been read only up to entry 1 of 3")
 	})
 	shows(all)
-	if now := s.caught(f); now.Epoch != epoch {
+	if now := s.awaitCaughtUp(f); now.Epoch != epoch {
 		t.Errorf("epoch %q, then %q", epoch, now.Epoch)
 	}
 }
 
-// F4: a stream that is not ours is left alone; the feed says so, and goes on when it is
-// gone.
-func TestNotOurs(t *testing.T) {
-	s := tell(t)
-	s.adds(4)
+// F4: a stream that effectd did not create is left untouched. The feed reports it, and resumes once
+// the stream is deleted.
+func TestForeignStreamIsNotModified(t *testing.T) {
+	s := newFixture(t)
+	s.appendEntries(4)
 	if _, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: wire.FeedStream, Subjects: []string{"mine"}}); err != nil {
 		t.Fatal(err)
 	}
-	f, _ := s.runs()
+	f, _ := s.startFeed()
 	s.until(f, func(now wire.Feed) bool {
 		return strings.Contains(now.Reason, "was not created by effectd") && now.Behind == 4
 	})
 	if err := s.js.DeleteStream(t.Context(), wire.FeedStream); err != nil {
 		t.Fatal(err)
 	}
-	s.caught(f)
+	s.awaitCaughtUp(f)
 }
