@@ -164,7 +164,7 @@ func (c *capacity) isWritable() bool {
 // fullReason returns why new effects are refused, or "" while the disk has enough free space.
 // Admitted effects continue, using the reserve.
 func (c *capacity) fullReason() string {
-	if room := c.diskFree.Load(); 0 < room && room < int64(c.config.DiskReserve) {
+	if free := c.diskFree.Load(); 0 < free && free < int64(c.config.DiskReserve) {
 		return "the disk is below its reserve"
 	}
 	return ""
@@ -172,8 +172,8 @@ func (c *capacity) fullReason() string {
 
 // logCapacity returns the remaining capacity of the log.
 func (c *capacity) logCapacity() ledger.Capacity {
-	if room := c.logFree.Load(); room != nil {
-		return *room
+	if free := c.logFree.Load(); free != nil {
+		return *free
 	}
 	return ledger.Capacity{Free: math.MaxInt64 / 2}
 }

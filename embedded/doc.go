@@ -4,7 +4,7 @@
 //	requests ── quota, user, trace, denials, takeover ──▶ commands ──▶ local writer or the leader's
 //	    └──▶ reads ◀── store: log, anchor, projection ◀────────────────────────────────┘
 //	                       │  the ledger is trusted while the three agree
-//	                       ├──▶ sending: dispatcher, reconciler ──▶ services
+//	                       ├──▶ sender: dispatcher, reconciler ──▶ services
 //	                       ├──▶ checkpoints, feed
 //	                       └──▶ leadership: follow, take over, lead, step down ◀── rulesync
 //

@@ -28,9 +28,9 @@ func (c *capacity) limits() []monitor.Limit {
 		withReserve(limitOf("live_bytes", state.Held(), bounds.LiveBytes, refused), liveReserve(state)),
 		limitOf("prepared_per_principal", maxPrepared(state), bounds.PreparedPerPrincipal, "a user cannot prepare new effects"),
 	}
-	if room := c.diskFree.Load(); room > 0 {
-		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: room, PerNode: true, Consequence: refused,
-			Usage: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve is %d MiB", room>>20, c.config.DiskReserve>>20)})
+	if free := c.diskFree.Load(); free > 0 {
+		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: free, PerNode: true, Consequence: refused,
+			Usage: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve is %d MiB", free>>20, c.config.DiskReserve>>20)})
 	}
 	if size := c.logSize.Load(); size != nil {
 		all = append(all, withReserve(limitOf("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logPerEffect))

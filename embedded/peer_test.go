@@ -128,7 +128,7 @@ func newNodeAndRemote(t *testing.T, s *service) (*rig, *externalServer, *remoteD
 	r.start()
 	t.Cleanup(r.stop) // before the server stops
 	o := x.newRemoteDispatcher(r.home().LedgerID())
-	eventually(t, "the node answers peers", func() bool {
+	eventually(t, "the node serves peers", func() bool {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return err == nil
 	})
@@ -261,7 +261,7 @@ func TestDistrustedWriter(t *testing.T) {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return codeOf(err)
 	}
-	eventually(t, "the writer answers", func() bool { return ask() == "" })
+	eventually(t, "the writer replies", func() bool { return ask() == "" })
 	p.Distrust("distrusted by the test")
 	if code := ask(); code != wire.LedgerUntrusted {
 		t.Fatal(code)
@@ -288,7 +288,7 @@ func TestWriterComesBack(t *testing.T) {
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); r.stop() }()
 	log := x.log(r.home().LedgerID())
-	eventually(t, "the node answers no peer", func() bool {
+	eventually(t, "the node stops serving peers", func() bool {
 		// A probe that arrives while the node unsubscribes gets no reply. Do not wait for it.
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
@@ -329,7 +329,7 @@ func TestLyingWriter(t *testing.T) {
 					NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: 60_000}
 			}
 			do(t, p.Ledger, events.SystemActor, claim("another's"))
-			eventually(t, "the writer answers", func() bool {
+			eventually(t, "the writer replies", func() bool {
 				c, err := o.Do(t.Context(), events.SystemActor, claim("ours"))
 				if err == nil && (c.Claimed || !c.Repeat || c.State.Effect(e).Claim == nil) {
 					t.Fatalf("%+v", c)

@@ -67,7 +67,7 @@ func (r *rig) servedVerbs() (verbs []wire.Verb) {
 	for _, e := range about.Endpoints {
 		verb, ok := strings.CutPrefix(e.Subject, "effects.api.*.*.")
 		if !ok {
-			r.Errorf("the node answers on %s", e.Subject)
+			r.Errorf("the node serves the unexpected subject %s", e.Subject)
 		}
 		verbs = append(verbs, wire.Verb(verb))
 	}

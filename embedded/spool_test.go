@@ -141,7 +141,7 @@ func (b *spoolRig) submit(causal string) events.EffectID {
 // commit timeout can then expire on a slow machine.
 func (b *spoolRig) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 	b.Helper()
-	eventually(b, "the writer answers", func() bool {
+	eventually(b, "the writer replies", func() bool {
 		var err error
 		o, err = b.Do(b.Context(), who, c)
 		if code := codeOf(err); err != nil && (!b.shortTimeout || code != wire.LedgerUnavailable && code != wire.CommitUnknown) {

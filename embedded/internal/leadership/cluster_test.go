@@ -208,7 +208,7 @@ func (c *cluster) setFor(fault *bool, d time.Duration) {
 	time.AfterFunc(d, func() { c.net.update(func() { *fault = false }) })
 }
 
-// request sends a command or a read. It reports false if there is no reply within answerBound.
+// request sends a command or a read. It reports false if there is no reply within maxReplyTime.
 func (c *cluster) request(isCommand bool) (code wire.Code, answered bool) {
 	var id events.TaskID
 	if isCommand {
@@ -236,7 +236,7 @@ type expectation int
 
 const (
 	expectNothing expectation = iota
-	expectReply               // a reply within answerBound; reads succeed
+	expectReply               // a reply within maxReplyTime; reads succeed
 	expectSuccess
 )
 
