@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Send is all that an adapter learns of an effect: frozen payload, idempotency
-// key, context and binding. No request, no connection, no state.
+// A Send is an adapter's only input: the effect's immutable payload, idempotency key, context and
+// binding. An adapter has no access to the caller's request or connection, or to the ledger's
+// state.
 type Send struct {
 	EffectID       events.EffectID
 	IdempotencyKey events.IdempotencyKey
@@ -19,32 +20,32 @@ type Send struct {
 	Context        events.Context
 	Payload        operation.Payload
 	Contract       *operation.Contract
-	// Claim is the secret of the claim under which it is sent, for whoever does the
-	// work and may ask whether that still stands. Empty when it is sent again.
+	// Claim is the secret nonce of the claim. An executor can use it to check that the claim is
+	// still valid. It is empty for a resubmission.
 	Claim string
-	// Secret reads a secret that the contract names, at send time.
+	// Secret returns the value of a declared secret at send time.
 	Secret func(name string) (string, bool)
 }
 
-// Shot is one rendered send. It is fired at most once.
+// A Shot is a rendered request that is ready to be sent. It is fired at most once.
 type Shot interface {
-	// Fire sends and says what is proven. Deadline carries a monotonic reading and
-	// is checked immediately before the first byte. A cancelled context ends the
-	// wait for an answer, never the truth about what was sent.
+	// Fire sends the request and returns the proven result. The deadline has a monotonic clock
+	// reading and is checked immediately before the first byte. Canceling ctx stops the wait for a
+	// response, but the result still reports accurately whether anything may have been sent.
 	Fire(ctx context.Context, deadline time.Time) aggregate.Result
 }
 
-// Adapter is one way to reach the outside world.
+// An Adapter performs effects of one kind, such as HTTP requests or file writes.
 type Adapter interface {
-	// Render prepares the send without any I/O; an error means that it can never
-	// be sent, and names no value.
+	// Render prepares the send without any I/O. An error means that the effect can never be sent.
+	// Errors never include payload or secret values.
 	Render(s Send) (Shot, error)
 }
 
-// ErrShutdown is the cause of the context when a stop ends a running send.
+// ErrShutdown is the cancellation cause when a shutdown interrupts a send.
 var ErrShutdown = errors.New("dispatcher: shutdown")
 
-// firstID returns the id of the step's first attempt, which the service sees in every attempt.
+// firstID returns the ID of the step's first attempt, which the service sees in every attempt.
 func (s Send) firstID() events.EffectID {
 	if r := s.Binding.Retry; r != nil {
 		return r.FirstEffectID

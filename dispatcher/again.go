@@ -11,25 +11,25 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Again is not a dispatch: it asks once more what an effect has asked, under the
-// same key, for an attempt that the ledger has authorized (SPEC 9). An error means
-// that no complete answer came, which proves nothing about either request. The response
-// is then the part that was read, if any.
+// Again resubmits an effect's request with the same idempotency key, for a reconciliation attempt
+// that the ledger has authorized (SPEC 9). It needs no claim. An error means that no complete
+// response arrived, which proves nothing about the original request. The partial response, if any,
+// is returned with the error.
 func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
 	shot, err := a.Render(sendOf(e, p, c, secret))
 	if err != nil {
 		return operation.Response{}, aggregate.NotSent(err.Error())
 	}
-	asked, ok := shot.(exchangeShot)
+	exchanger, ok := shot.(exchangeShot)
 	if !ok {
-		return operation.Response{}, errors.New("the adapter gives no answer that rules could read")
+		return operation.Response{}, errors.New("the adapter returns no response for the rules to classify")
 	}
-	return asked.ask(ctx, deadline).answer()
+	return exchanger.roundTrip(ctx, deadline).response()
 }
 
-// answer returns the complete response. Otherwise it returns the partial response, if there is one,
-// with an error, which is an [aggregate.NotSent] if provably nothing was sent.
-func (x Exchange) answer() (operation.Response, error) {
+// response returns the complete response. Otherwise it returns the partial response, if there is
+// one, with an error, which is an [aggregate.NotSent] if provably nothing was sent.
+func (x Exchange) response() (operation.Response, error) {
 	if x.Answer == nil && x.Result.Outcome == events.OutcomeNoEffect {
 		return operation.Response{}, aggregate.NotSent(x.Result.Evidence.Detail)
 	}
@@ -39,7 +39,7 @@ func (x Exchange) answer() (operation.Response, error) {
 	return *x.Answer, nil
 }
 
-// sendOf is all that an adapter learns of an effect.
+// sendOf returns the adapter input for an effect.
 func sendOf(e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool)) Send {
 	b := &e.Prepared.Binding
 	return Send{EffectID: e.ID, IdempotencyKey: b.IdempotencyKey, Binding: *b, Context: e.Prepared.Context,

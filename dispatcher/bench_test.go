@@ -21,24 +21,24 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// patience is what any wait may take before it is a failure.
-const patience = time.Minute
+// testTimeout limits every wait in these tests.
+const testTimeout = time.Minute
 
-// bench is a dispatcher with its writer, on a log in memory. The test is anchor and
-// adapter, and has the clock.
-type bench struct {
+// A harness runs a dispatcher and a ledger on an in-memory log. It implements the anchor and the
+// adapter, and controls the clock.
+type harness struct {
 	testing.TB
-	world  *rehearsal.World
-	log    *eventlog.Memory
-	ledger *ledger.Ledger
-	taken  atomic.Uint64 // the last entry that the dispatcher asked for more behind
-	spool  *spool.Spool
-	cfg    Config
+	world     *rehearsal.World
+	log       *eventlog.Memory
+	ledger    *ledger.Ledger
+	processed atomic.Uint64 // the last entry that the dispatcher has processed
+	spool     *spool.Spool
+	cfg       Config
 
-	decider decider  // what the dispatcher is given: the ledger
-	gates   []func() // of the test
-	anchor  func(context.Context, uint64, events.Digest) error
-	fire    func(context.Context, Send, time.Time) aggregate.Result
+	client ledgerClient // the ledger as the dispatcher sees it; tests may wrap it
+	gates  []func()     // functions that open the test's gates
+	anchor func(context.Context, uint64, events.Digest) error
+	fire   func(context.Context, Send, time.Time) aggregate.Result
 
 	mu    sync.Mutex
 	now   time.Time
@@ -46,10 +46,9 @@ type bench struct {
 	trace []string
 }
 
-// newBench is a bench whose ledger has these operations beside those of the
-// rehearsal.
-func newBench(t testing.TB, contracts ...string) *bench {
-	b := &bench{TB: t, world: rehearsal.New(), now: rehearsal.Start.Time().Add(time.Second)}
+// newHarness returns a harness whose ledger has the rehearsal's operations and the given contracts.
+func newHarness(t testing.TB, contracts ...string) *harness {
+	b := &harness{TB: t, world: rehearsal.New(), now: rehearsal.Start.Time().Add(time.Second)}
 	for _, text := range contracts {
 		if d := b.world.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)}); d.Refusal != nil {
 			t.Fatal(d.Refusal)
@@ -61,83 +60,84 @@ func newBench(t testing.TB, contracts ...string) *bench {
 			t.Fatal(err)
 		}
 	}
-	b.ledger = b.writes("W")
-	b.decider = b.ledger
+	b.ledger = b.startLedger("W")
+	b.client = b.ledger
 	var err error
 	if b.spool, err = spool.Open(vfs.Default, filepath.Join(t.TempDir(), "spool"), 1<<20); err != nil {
 		t.Fatal(err)
 	}
 	b.anchor = func(context.Context, uint64, events.Digest) error { return nil }
-	b.fire = func(context.Context, Send, time.Time) aggregate.Result { return proven() }
+	b.fire = func(context.Context, Send, time.Time) aggregate.Result { return successResult() }
 	b.cfg = Config{Self: events.Dispatcher{Node: rehearsal.Node, Incarnation: b.world.Life}, Now: b.time, Entropy: rand.Reader,
-		Adapters: map[string]Adapter{"http": b}, Retry: time.Millisecond, SpoolAfter: time.Hour, ShutdownBudget: patience,
+		Adapters: map[string]Adapter{"http": b}, Retry: time.Millisecond, SpoolAfter: time.Hour, ShutdownBudget: testTimeout,
 		Secret: func(string) (string, bool) { return "", false }, CredentialKey: []byte("the key of the ledger")}
 	return b
 }
 
-// writes runs a writer on the log until the test ends.
-func (b *bench) writes(life events.Incarnation) *ledger.Ledger {
+// startLedger runs a ledger on the log until the test ends.
+func (b *harness) startLedger(incarnation events.Incarnation) *ledger.Ledger {
 	read := func() ledger.Reading {
 		now := b.time()
 		return ledger.Reading{Wall: events.InstantOf(now), Mono: now.Sub(rehearsal.Start.Time())}
 	}
-	l := ledger.New(ledger.Config{Writer: life, Read: read, Entropy: rand.Reader, Shared: true}, b.log, b.world.State.Branch())
+	l := ledger.New(ledger.Config{Writer: incarnation, Read: read, Entropy: rand.Reader, Shared: true}, b.log, b.world.State.Branch())
 	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan error, 1)
-	go func() { over <- l.Run(ctx) }()
-	b.atEnd(func() { cancel(); <-over })
+	done := make(chan error, 1)
+	go func() { done <- l.Run(ctx) }()
+	b.onCleanup(func() { cancel(); <-done })
 	return l
 }
 
-// dispatches runs the dispatcher until stop, or until the test ends.
-func (b *bench) dispatches() (d *Dispatcher, stop func() error) {
+// startDispatcher runs the dispatcher until stop is called or the test ends.
+func (b *harness) startDispatcher() (d *Dispatcher, stop func() error) {
 	b.Helper()
 	deliveries, err := b.log.Deliveries(b.Context(), "dispatch", 1)
 	if err != nil {
 		b.Fatal(err)
 	}
-	d = New(b.cfg, b.decider, b, b.spool)
+	d = New(b.cfg, b.client, b, b.spool)
 	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan error, 1)
-	go func() { over <- d.Run(ctx, &noted{Deliveries: deliveries, taken: &b.taken}) }()
-	stop = sync.OnceValue(func() error { cancel(); return take(b, "the dispatcher ends", over) })
-	b.atEnd(func() { _ = stop() })
+	done := make(chan error, 1)
+	go func() { done <- d.Run(ctx, &trackedDeliveries{Deliveries: deliveries, processed: &b.processed}) }()
+	stop = sync.OnceValue(func() error { cancel(); return receive(b, "the dispatcher stops", done) })
+	b.onCleanup(func() { _ = stop() })
 	return d, stop
 }
 
-// noted notes which entry was taken up: who asks for the next one has done with it.
-type noted struct {
+// trackedDeliveries records the last processed entry. An entry is processed once the next is
+// requested.
+type trackedDeliveries struct {
 	eventlog.Deliveries
-	last  uint64
-	taken *atomic.Uint64
+	last      uint64
+	processed *atomic.Uint64
 }
 
-func (n *noted) Next(ctx context.Context) (eventlog.Delivery, error) {
-	n.taken.Store(n.last)
+func (n *trackedDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
+	n.processed.Store(n.last)
 	d, err := n.Deliveries.Next(ctx)
 	n.last = d.Seq
 	return d, err
 }
 
-// Mark is the anchor.
-func (b *bench) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
+// Mark implements anchorWriter.
+func (b *harness) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	return b.anchor(ctx, seq, sha)
 }
 
-// Render is the adapter.
-func (b *bench) Render(s Send) (Shot, error) { return shot{b, s}, nil }
+// Render implements [Adapter].
+func (b *harness) Render(s Send) (Shot, error) { return shot{b, s}, nil }
 
 type shot struct {
-	b    *bench
+	b    *harness
 	send Send
 }
 
 func (s shot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
-	s.b.says("fired " + string(s.send.Binding.Operation))
+	s.b.record("fired " + string(s.send.Binding.Operation))
 	return s.b.fire(ctx, s.send, deadline)
 }
 
-func (b *bench) time() time.Time {
+func (b *harness) time() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.epoch.IsZero() {
@@ -146,58 +146,58 @@ func (b *bench) time() time.Time {
 	return b.now
 }
 
-// pass lets time pass.
-func (b *bench) pass(d time.Duration) {
+// advance moves the clock forward.
+func (b *harness) advance(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.now = b.now.Add(d)
 }
 
-// gate is closed by let, and before anything is stopped when the test ends: what
-// waits at it never outlasts a failure.
-func (b *bench) gate() (closed <-chan struct{}, let func()) {
+// gate returns a channel and a function that closes it. Cleanup closes the channel before it stops
+// anything, so that a failed test leaves no goroutine blocked.
+func (b *harness) gate() (closed <-chan struct{}, release func()) {
 	c := make(chan struct{})
-	let = sync.OnceFunc(func() { close(c) })
-	b.gates = append(b.gates, let)
-	return c, let
+	release = sync.OnceFunc(func() { close(c) })
+	b.gates = append(b.gates, release)
+	return c, release
 }
 
-// atEnd has something stopped when the test ends.
-func (b *bench) atEnd(stop func()) {
+// onCleanup calls stop when the test ends, after it has opened all gates.
+func (b *harness) onCleanup(stop func()) {
 	b.Cleanup(func() {
-		for _, let := range b.gates {
-			let()
+		for _, release := range b.gates {
+			release()
 		}
 		stop()
 	})
 }
 
-func (b *bench) says(what string) {
+func (b *harness) record(step string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.trace = append(b.trace, what)
+	b.trace = append(b.trace, step)
 }
 
-// said checks what happened, in order.
-func (b *bench) said(want ...string) {
+// wantTrace checks the recorded steps and their order.
+func (b *harness) wantTrace(want ...string) {
 	b.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !slices.Equal(b.trace, want) {
-		b.Fatalf("%q, want %q", b.trace, want)
+		b.Fatalf("trace is %q, want %q", b.trace, want)
 	}
 }
 
-// submits has an effect admitted.
-func (b *bench) submits(operation events.OperationName, causal events.CausalID) events.EffectID {
+// submit submits an effect, which is admitted.
+func (b *harness) submit(operation events.OperationName, causal events.CausalID) events.EffectID {
 	b.Helper()
-	return b.does(rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, operation, `{"account":"a","amount":100}`, "run", causal)).EffectID
+	return b.do(rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, operation, `{"account":"a","amount":100}`, "run", causal)).EffectID
 }
 
-func (b *bench) does(who events.Actor, c aggregate.Command) ledger.Outcome {
+func (b *harness) do(who events.Actor, c aggregate.Command) ledger.Outcome {
 	b.Helper()
 	o, err := b.ledger.Do(b.Context(), who, c)
-	if k := o.Decision.Credential; k != nil { // as an endpoint does
+	if k := o.Decision.Credential; k != nil { // add the credential, as the request handler does
 		c = rehearsal.WithCredential(c, aggregate.Credential{By: k.Digest, SHA256: k.Fingerprint(b.cfg.CredentialKey, b.cfg.Secret)})
 		o, err = b.ledger.Do(b.Context(), who, c)
 	}
@@ -214,42 +214,42 @@ func asError(o ledger.Outcome) error {
 	return o.Refusal
 }
 
-// settles waits for the end of an effect.
-func (b *bench) settles(id events.EffectID) *events.Settled {
+// awaitSettled waits until an effect is terminal.
+func (b *harness) awaitSettled(id events.EffectID) *events.Settled {
 	b.Helper()
-	b.eventually("it settles", func() bool { return b.effect(id).State.Terminal() })
+	b.eventually("the effect is settled", func() bool { return b.effect(id).State.Terminal() })
 	return b.effect(id).Settled
 }
 
-func (b *bench) effect(id events.EffectID) *aggregate.Effect { return b.ledger.State().Effect(id) }
+func (b *harness) effect(id events.EffectID) *aggregate.Effect { return b.ledger.State().Effect(id) }
 
-func (b *bench) eventually(what string, holds func() bool) {
+func (b *harness) eventually(what string, condition func() bool) {
 	b.Helper()
-	tick, over := time.NewTicker(time.Millisecond), time.NewTimer(patience)
+	tick, timeout := time.NewTicker(time.Millisecond), time.NewTimer(testTimeout)
 	defer tick.Stop()
-	defer over.Stop()
-	for !holds() {
+	defer timeout.Stop()
+	for !condition() {
 		select {
 		case <-tick.C:
-		case <-over.C:
-			b.Fatalf("not within %s: %s", patience, what)
+		case <-timeout.C:
+			b.Fatalf("timed out after %s waiting until %s", testTimeout, what)
 		}
 	}
 }
 
-// take waits for a value.
-func take[T any](t testing.TB, what string, from <-chan T) T {
+// receive waits for a value from a channel.
+func receive[T any](t testing.TB, what string, from <-chan T) T {
 	t.Helper()
 	select {
 	case v := <-from:
 		return v
-	case <-time.After(patience):
-		t.Fatalf("not within %s: %s", patience, what)
+	case <-time.After(testTimeout):
+		t.Fatalf("timed out after %s waiting for: %s", testTimeout, what)
 		panic("unreachable")
 	}
 }
 
-// proven is the result of a send that was done.
-func proven() aggregate.Result {
+// successResult returns the result of a successful send.
+func successResult() aggregate.Result {
 	return aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter"}}
 }

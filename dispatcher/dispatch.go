@@ -17,53 +17,52 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// next says what this process has to do with an effect after a turn.
-type next int
+// A nextAction is the work that remains for an effect after a dispatch attempt.
+type nextAction int
 
 const (
-	over     next = iota // nothing more
-	again                // retry after [Config.Retry]
-	deferred             // requeue until its operation's pacing allows it
+	actionDone    nextAction = iota // no more work
+	actionRetry                     // retry after [Config.Retry]
+	actionRequeue                   // requeue until its operation's pacing allows it
 )
 
-// dispatch takes one admitted effect through verification, claim, send and
-// report.
-func (d *Dispatcher) dispatch(ctx context.Context, t task) next {
+// dispatch verifies, claims, sends and reports one admitted effect.
+func (d *Dispatcher) dispatch(ctx context.Context, t task) nextAction {
 	state := d.ledger.State()
 	e := state.Effect(t.id)
 	if e == nil || e.Admission == nil || e.State.Terminal() {
-		return over
+		return actionDone
 	}
 	if e.Claim != nil {
-		return d.ownOpenClaim(e)
+		return d.resolveOwnClaim(e)
 	}
 	if e.State != wire.StateAdmitted || d.intake.Err() != nil {
-		return over // D7: the next life finds it admitted
+		return actionDone // D7: the effect stays admitted for the next incarnation
 	}
 	if t.paced && !d.cfg.Last() {
-		return over // D8
+		return actionDone // D8
 	}
 	if d.cfg.Held() != "" {
-		return again
+		return actionRetry
 	}
 	if err := verify(state, e); err != nil {
 		d.ledger.Distrust(err.Error())
-		return over
+		return actionDone
 	}
 	nonce, err := d.nonces.next(d.cfg.Entropy, e.ID)
 	if err != nil {
-		d.cfg.Logger.Error("no nonce: nothing is claimed", "error", err)
-		return again
+		d.cfg.Logger.Error("cannot generate a claim nonce; will retry", "error", err)
+		return actionRetry
 	}
 	ready, err := d.render(ctx, state, e, nonce)
 	if errors.Is(err, sealed.ErrAway) {
-		d.cfg.Logger.Warn("a payload cannot be read: its effect is not claimed yet", "effect_id", e.ID, "error", err)
-		return again
+		d.cfg.Logger.Warn("cannot read the payload; will retry before claiming the effect", "effect_id", e.ID, "error", err)
+		return actionRetry
 	}
 	if err != nil {
 		if !d.cfg.Last() {
 			d.cfg.Logger.Warn("cannot send effect from this node; leaving it to the leader", "effect_id", e.ID, "error", err)
-			return over
+			return actionDone
 		}
 		return d.abandon(ctx, e, err)
 	}
@@ -71,41 +70,42 @@ func (d *Dispatcher) dispatch(ctx context.Context, t task) next {
 		defer shot.close()
 	}
 	if !d.prepare(t, ready) {
-		return deferred
+		return actionRequeue
 	}
-	room, err := d.spool.Reserve()
+	slot, err := d.spool.Reserve()
 	if err != nil {
-		d.cfg.Logger.Warn("no room for results: nothing is claimed", "error", err)
-		return again
+		d.cfg.Logger.Warn("cannot reserve spool space for the result; will retry before claiming the effect", "error", err)
+		return actionRetry
 	}
-	defer room.Release()
-	return d.claimAndFire(ctx, t, e, ready, room)
+	defer slot.Release()
+	return d.claimAndFire(ctx, t, e, ready, slot)
 }
 
-// loaded is a send that is ready to be claimed.
-type loaded struct {
+// A renderedSend is a send that is ready to be claimed.
+type renderedSend struct {
 	Shot
 	contract   *operation.Contract
 	payload    operation.Payload
-	credential events.Digest           // of the secrets that are sent
-	nonce      string                  // of the claim
-	secrets    operation.Held          // as they are sent
+	credential events.Digest           // fingerprint of the secrets that are sent
+	nonce      string                  // nonce of the claim
+	secrets    operation.Held          // the values that are sent
 	seal       func(events.Raw) string // seals a protected result; may be nil
 }
 
-// render finds out before the claim whether the effect can be sent at all (D4).
-func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregate.Effect, nonce string) (ready loaded, err error) {
+// render builds the send. It runs before the claim, so that an unsendable effect is never claimed
+// (D4).
+func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregate.Effect, nonce string) (ready renderedSend, err error) {
 	b := &e.Prepared.Binding
 	o := s.Operation(b.Operation, b.OperationVersion)
 	if o == nil || o.Contract.Digest != b.OperationDigest {
-		return ready, errors.New("the contract of the binding is not in the log")
+		return ready, errors.New("the binding's contract is not in the log")
 	}
 	if b.Adapter != o.Contract.Adapter() {
-		return ready, fmt.Errorf("the binding wants adapter %s, this program has %s", b.Adapter.Build, o.Contract.Adapter().Build)
+		return ready, fmt.Errorf("the binding requires adapter %s, but this version of effectd has %s", b.Adapter.Build, o.Contract.Adapter().Build)
 	}
 	adapter, ok := d.cfg.Adapters[o.Contract.Kind]
 	if !ok {
-		return ready, fmt.Errorf("no adapter of kind %s in this program", o.Contract.Kind)
+		return ready, fmt.Errorf("this node has no adapter of kind %s", o.Contract.Kind)
 	}
 	ready.contract = o.Contract
 	if ready.payload, err = d.cfg.Payload(ctx, e); err == nil {
@@ -129,9 +129,10 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 		}
 	}
 	if !isBound && !d.cfg.Last() {
-		return ready, errors.New("this node has another secret than the permit was issued for")
+		return ready, errors.New("a secret on this node differs from the value that the permit was issued for")
 	}
-	if !isBound || ready.credential == "" { // with another fingerprint, the claim ends the effect
+	// a claim with a different fingerprint terminates the effect
+	if !isBound || ready.credential == "" {
 		ready.credential = d.credential(s, o.Contract, ready.secrets)
 	}
 	send := sendOf(e, ready.payload, o.Contract, ready.secrets.Value)
@@ -140,8 +141,8 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	return ready, err
 }
 
-// credential is what the claim says of the secrets. A log of the first format, whose
-// readers know no other, has it without a key.
+// credential returns the fingerprint of the secrets for the claim. Log format 1 uses the unkeyed
+// digest, because its readers support no other.
 func (d *Dispatcher) credential(s *aggregate.State, c *operation.Contract, held operation.Held) events.Digest {
 	if s.Format() < 2 {
 		return c.Credential(held.Value)
@@ -149,48 +150,48 @@ func (d *Dispatcher) credential(s *aggregate.State, c *operation.Contract, held 
 	return c.Fingerprint(d.cfg.CredentialKey, held.Value)
 }
 
-// abandon settles what can never be sent.
-func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, why error) next {
-	_, err := d.ledger.Do(ctx, events.SystemActor, aggregate.Abandon{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Detail: why.Error()})
+// abandon settles an effect that can never be sent.
+func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause error) nextAction {
+	_, err := d.ledger.Do(ctx, events.SystemActor, aggregate.Abandon{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Detail: cause.Error()})
 	if err != nil {
-		return again
+		return actionRetry
 	}
-	return over
+	return actionDone
 }
 
-// claimAndFire asks for the one right to send, and sends if it is won.
-func (d *Dispatcher) claimAndFire(ctx context.Context, t task, e *aggregate.Effect, ready loaded, room place) next {
+// claimAndFire claims the exclusive right to send the effect, and sends it if the claim succeeds.
+func (d *Dispatcher) claimAndFire(ctx context.Context, t task, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
 	c, nonce := ready.contract, ready.nonce
 	began := d.cfg.Now()
-	deadline := began.Add(c.Timeout) // D3: from before the claim
+	deadline := began.Add(c.Timeout) // D3: measured from before the claim
 	_, span := ledger.StartSpan(ctx, d.cfg.Tracer, "claim", e, began)
 	won, err := d.claim(ctx, e, nonce, ready)
 	if err != nil {
-		// The claim may or may not be in the log, or come there later. It is never fired:
-		// what becomes of it is found out on the next turn, with the nonce that proves it ours.
-		return again
+		// The claim may be in the log, or may still be appended. Nothing is sent for it. The next
+		// attempt recognizes the claim by its nonce and resolves it.
+		return actionRetry
 	}
 	if !won.Claimed {
-		return d.ownOpenClaim(won.State.Effect(e.ID))
+		return d.resolveOwnClaim(won.State.Effect(e.ID))
 	}
 	head := won.State.Head()
-	// Not cancelled by a stop: that would look like an anchor that cannot be written.
+	// Ignore cancellation, which would be indistinguishable from a failed anchor write.
 	if err := d.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
-		d.cfg.Logger.Error("the anchor cannot be written: nothing is sent", "effect_id", e.ID, "error", err)
-		d.report(e, nonce, notSent(d.cfg.Now(), "the anchor could not be written, so nothing was sent"), room)
-		return over
+		d.cfg.Logger.Error("cannot write the anchor; the effect was not sent", "effect_id", e.ID, "error", err)
+		d.report(e, nonce, notSent(d.cfg.Now(), "the anchor could not be written, so nothing was sent"), slot)
+		return actionDone
 	}
-	span.End() // one that was not won is no part of the trace
+	span.End() // only a successful claim is traced
 	d.awaitSendTurn(ctx, t, deadline)
 	x := d.fire(ctx, e, ready, deadline)
 	d.slowDown(t, ready, x)
 	d.keepResponse(e, ready, x)
-	d.report(e, nonce, ready.recorded(x.Result), room)
-	return over
+	d.report(e, nonce, ready.recorded(x.Result), slot)
+	return actionDone
 }
 
-// claim asks the ledger; the outcome says whether this process won.
-func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce string, ready loaded) (ledger.Outcome, error) {
+// claim submits the claim to the ledger. The outcome reports whether this process won it.
+func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce string, ready renderedSend) (ledger.Outcome, error) {
 	o, err := d.ledger.Do(ctx, events.SystemActor, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
 		Dispatcher: d.cfg.Self, NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: ready.contract.Timeout.Milliseconds(),
 		CredentialSHA256: ready.credential})
@@ -200,9 +201,9 @@ func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce strin
 	return o, err
 }
 
-// fire sends once, within a span that the adapter can pass on. If the adapter panics, the exchange
-// proves nothing.
-func (d *Dispatcher) fire(ctx context.Context, e *aggregate.Effect, ready loaded, deadline time.Time) (x Exchange) {
+// fire sends once, within a span that the adapter can propagate. If the adapter panics, the
+// exchange proves nothing.
+func (d *Dispatcher) fire(ctx context.Context, e *aggregate.Effect, ready renderedSend, deadline time.Time) (x Exchange) {
 	ctx, span := ledger.StartSpan(ctx, d.cfg.Tracer, "send", e, d.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))
 	defer func() {
 		if p := recover(); p != nil {
@@ -218,41 +219,41 @@ func (d *Dispatcher) fire(ctx context.Context, e *aggregate.Effect, ready loaded
 	return Exchange{Result: ready.Fire(ctx, deadline)}
 }
 
-// scrubbed returns the values that a response or an error must not reveal.
-func (l loaded) scrubbed() operation.Input {
+// scrubInput returns the values that a response or an error must not reveal.
+func (l renderedSend) scrubInput() operation.Input {
 	return operation.Input{Payload: l.payload, Secret: l.secrets.Value}
 }
 
 // recorded returns the result as the spool and the log may store it: scrubbed and, for a protected
 // payload, sealed (D9).
-func (l loaded) recorded(r aggregate.Result) aggregate.Result {
+func (l renderedSend) recorded(r aggregate.Result) aggregate.Result {
 	return r.Kept(l.contract, l.payload, append(l.secrets.Values(), l.nonce)).Sealed(l.contract, l.seal)
 }
 
-func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready loaded, x Exchange) {
+func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready renderedSend, x Exchange) {
 	response, truncated := cmp.Or(x.Answer, x.Partial), x.Answer == nil
 	if response == nil || d.cfg.KeepResponse == nil || ready.contract.ResponseLimit(x.Result.Outcome) == 0 {
 		return
 	}
-	response.Tokens = append(response.Tokens, ready.nonce) // an executor receives it
+	response.Tokens = append(response.Tokens, ready.nonce) // an executor could echo the nonce
 	d.cfg.KeepResponse(e, ready.contract, x.Result.Outcome, len(response.Body), func() operation.Response {
-		kept, _ := aggregate.KeptResponse(ready.contract, *response, truncated, x.Result.Outcome, ready.scrubbed())
+		kept, _ := aggregate.KeptResponse(ready.contract, *response, truncated, x.Result.Outcome, ready.scrubInput())
 		return kept
 	}, truncated)
 }
 
-// ownOpenClaim resolves a claim whose append was not answered. If it is in the
-// log under our nonce, it was never fired: that is proven.
-func (d *Dispatcher) ownOpenClaim(e *aggregate.Effect) next {
+// resolveOwnClaim resolves a claim whose append was not acknowledged. If the claim in the log has
+// one of this process's nonces, the effect was provably not sent.
+func (d *Dispatcher) resolveOwnClaim(e *aggregate.Effect) nextAction {
 	if e == nil || e.Claim == nil {
-		return over
+		return actionDone
 	}
-	nonce := d.nonces.found(e.ID, e.Claim.NonceSHA256)
+	nonce := d.nonces.find(e.ID, e.Claim.NonceSHA256)
 	if nonce == "" {
-		return over
+		return actionDone
 	}
-	d.report(e, nonce, notSent(d.cfg.Now(), "the claim was not answered in time, so nothing was sent"), d.spool)
-	return over
+	d.report(e, nonce, notSent(d.cfg.Now(), "the claim was not acknowledged in time, so nothing was sent"), d.spool)
+	return actionDone
 }
 
 func notSent(at time.Time, detail string) aggregate.Result {

@@ -18,114 +18,112 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The claim is in the log, and then in the anchor, before the send (D1).
+// The claim is written to the log and then to the anchor before the send (D1).
 func TestClaimThenAnchorThenSend(t *testing.T) {
-	b := newBench(t)
+	b := newHarness(t)
 	b.anchor = func(ctx context.Context, seq uint64, sha events.Digest) error {
 		entries, err := b.log.Read(ctx, seq, 1)
 		if err != nil || len(entries) != 1 || entries[0].SHA256 != sha {
 			t.Errorf("marked entry %d, %s: %v", seq, sha, err)
 			return nil
 		}
-		b.says("marked " + string(entries[0].Events[0].Type))
+		b.record("marked " + string(entries[0].Events[0].Type))
 		return nil
 	}
-	b.dispatches()
-	b.settles(b.submits("charge", "1"))
-	b.said("marked "+string(events.TypeDispatched), "fired charge")
+	b.startDispatcher()
+	b.awaitSettled(b.submit("charge", "1"))
+	b.wantTrace("marked "+string(events.TypeDispatched), "fired charge")
 }
 
-// Without the anchor nothing is sent, which is proven then (D1, D5).
+// If the anchor cannot be written, nothing is sent and the effect is settled as no_effect (D1, D5).
 func TestAnchorFails(t *testing.T) {
-	b := newBench(t)
+	b := newHarness(t)
 	b.anchor = func(context.Context, uint64, events.Digest) error { return errors.New("no disk") }
-	_, stop := b.dispatches()
-	id := b.submits("charge", "1")
-	if got := b.settles(id); got == nil || got.Outcome != events.OutcomeNoEffect || !strings.Contains(got.Evidence.Detail, "anchor") {
+	_, stop := b.startDispatcher()
+	id := b.submit("charge", "1")
+	if got := b.awaitSettled(id); got == nil || got.Outcome != events.OutcomeNoEffect || !strings.Contains(got.Evidence.Detail, "anchor") {
 		b.Fatalf("%+v", got)
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 	if reason := b.ledger.Distrusted(); reason != "" {
-		t.Fatalf("a full disk says nothing about the log: %s", reason)
+		t.Fatalf("a full disk made the log untrusted: %s", reason)
 	}
-	b.said()
+	b.wantTrace()
 }
 
-// A stop does not end the wait for the anchor: that would look like an anchor that
-// cannot be written.
+// A stop does not cancel the anchor write, because that would look like a write failure.
 func TestStopDuringMark(t *testing.T) {
-	b := newBench(t)
+	b := newHarness(t)
 	b.anchor = func(ctx context.Context, _ uint64, _ events.Digest) error {
 		if ctx.Done() != nil {
-			return errors.New("the mark can be cancelled")
+			return errors.New("the anchor write is cancelable")
 		}
 		return nil
 	}
-	b.dispatches()
-	b.settles(b.submits("charge", "1"))
+	b.startDispatcher()
+	b.awaitSettled(b.submit("charge", "1"))
 	if reason := b.ledger.Distrusted(); reason != "" {
 		t.Fatal(reason)
 	}
 }
 
-// The deadline counts from before the claim was asked for, whatever claim and
-// anchor take (D3).
-func TestDeadlineIsFromBeforeTheClaim(t *testing.T) {
-	b := newBench(t)
-	asked := b.time()
+// The deadline starts before the claim, however long the claim and the anchor write take (D3).
+func TestDeadlineStartsBeforeClaim(t *testing.T) {
+	b := newHarness(t)
+	start := b.time()
 	b.log.Before = func(e events.Stored) error {
 		if e.Events[0].Type == events.TypeDispatched {
-			b.pass(300 * time.Millisecond)
+			b.advance(300 * time.Millisecond)
 		}
 		return nil
 	}
-	b.anchor = func(context.Context, uint64, events.Digest) error { b.pass(300 * time.Millisecond); return nil }
+	b.anchor = func(context.Context, uint64, events.Digest) error { b.advance(300 * time.Millisecond); return nil }
 	deadlines := make(chan time.Time, 1)
 	b.fire = func(_ context.Context, _ Send, deadline time.Time) aggregate.Result {
 		deadlines <- deadline
-		return proven()
+		return successResult()
 	}
-	b.dispatches()
-	b.submits("charge", "1")
-	if got, want := take(t, "the send", deadlines), asked.Add(2*time.Second); !got.Equal(want) {
-		t.Fatalf("the deadline is %s after the claim was asked for, want 2 s", got.Sub(asked))
+	b.startDispatcher()
+	b.submit("charge", "1")
+	if got, want := receive(t, "the send", deadlines), start.Add(2*time.Second); !got.Equal(want) {
+		t.Fatalf("the deadline is %s after the claim was requested, want 2 s", got.Sub(start))
 	}
 }
 
-// What a send may be refused for is found out before the claim (D4).
+// An unsendable effect is detected before the claim (D4).
 func TestNotSendable(t *testing.T) {
-	rewrite := func(f func(*events.Binding)) func(*bench) {
-		return func(b *bench) { b.rewritesPrepared(func(p *events.Prepared) { f(&p.Binding) }) }
+	rewrite := func(f func(*events.Binding)) func(*harness) {
+		return func(b *harness) { b.rewritePrepared(func(p *events.Prepared) { f(&p.Binding) }) }
 	}
 	for name, c := range map[string]struct {
-		prepare func(*bench)
-		says    string
+		prepare func(*harness)
+		want    string
 	}{
-		"another program's adapter": {rewrite(func(b *events.Binding) { b.Adapter.Build = "http/0" }), "http/0"},
-		"no such adapter":           {func(b *bench) { b.cfg.Adapters = nil }, "no adapter of kind http"},
-		"it does not render":        {func(b *bench) { b.cfg.Adapters = map[string]Adapter{"http": unrenderable{}} }, "unrenderable"},
+		"adapter build differs": {rewrite(func(b *events.Binding) { b.Adapter.Build = "http/0" }), "http/0"},
+		"no such adapter":       {func(b *harness) { b.cfg.Adapters = nil }, "no adapter of kind http"},
+		"rendering fails":       {func(b *harness) { b.cfg.Adapters = map[string]Adapter{"http": unrenderable{}} }, "unrenderable"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t)
+			b := newHarness(t)
 			d := b.world.Do(rehearsal.Prepare(rehearsal.Producer, "wire", `{"account":"a","amount":100}`, "run", "1"))
 			c.prepare(b)
-			b.appends(b.world.Entries[len(b.world.Entries)-1])
+			b.appendEntry(b.world.Entries[len(b.world.Entries)-1])
 			b.world.Do(b.world.Approve(rehearsal.Approver, d.EffectID))
-			b.appends(b.world.Entries[len(b.world.Entries)-1])
+			b.appendEntry(b.world.Entries[len(b.world.Entries)-1])
 			b.world.Do(b.world.Admit(rehearsal.Producer, d.EffectID))
-			b.appends(b.world.Entries[len(b.world.Entries)-1])
-			b.catchesUp()
-			b.dispatches()
-			s := b.settles(d.EffectID)
-			if s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonUnsendable || !strings.Contains(s.Evidence.Detail, c.says) {
+			b.appendEntry(b.world.Entries[len(b.world.Entries)-1])
+			b.catchUp()
+			b.startDispatcher()
+			s := b.awaitSettled(d.EffectID)
+			if s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonUnsendable || !strings.Contains(s.Evidence.Detail, c.want) {
 				t.Fatalf("%+v", s)
 			}
 			if b.effect(d.EffectID).Claim != nil {
-				t.Fatal("it was claimed")
+				t.Fatal("the effect was claimed")
 			}
-			b.said()
+			b.wantTrace()
 		})
 	}
 }
@@ -134,45 +132,45 @@ type unrenderable struct{}
 
 func (unrenderable) Render(Send) (Shot, error) { return nil, errors.New("unrenderable") }
 
-// An admission that does not commit to what is prepared ends all trust, and nothing
-// is sent for it.
+// An admission that does not match the prepared effect makes the log untrusted, and nothing is
+// sent.
 func TestForgedAdmission(t *testing.T) {
-	b := newBench(t)
+	b := newHarness(t)
 	d := b.world.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "1"))
-	b.rewritesPrepared(func(p *events.Prepared) { p.Payload = events.Raw(`{"account":"a","amount":1}`) })
-	b.appends(b.world.Entries[len(b.world.Entries)-1])
-	b.catchesUp()
-	_, stop := b.dispatches()
-	b.eventually("trust ends", func() bool { return b.ledger.Distrusted() != "" })
+	b.rewritePrepared(func(p *events.Prepared) { p.Payload = events.Raw(`{"account":"a","amount":1}`) })
+	b.appendEntry(b.world.Entries[len(b.world.Entries)-1])
+	b.catchUp()
+	_, stop := b.startDispatcher()
+	b.eventually("the log is untrusted", func() bool { return b.ledger.Distrusted() != "" })
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 	if reason := b.ledger.Distrusted(); !strings.Contains(reason, string(d.EffectID)) || !strings.Contains(reason, "payload_sha256") {
 		t.Fatal(reason)
 	}
-	b.said()
+	b.wantTrace()
 }
 
-// An adapter that panics proves nothing, and takes nothing else down (D4).
+// An adapter panic makes the effect unknown and does not affect other sends (D4).
 func TestAdapterPanics(t *testing.T) {
-	b := newBench(t)
+	b := newHarness(t)
 	b.fire = func(_ context.Context, s Send, _ time.Time) aggregate.Result {
 		if s.Binding.Operation == "charge" {
 			panic("adapter")
 		}
-		return proven()
+		return successResult()
 	}
-	b.dispatches()
-	id := b.submits("charge", "1")
-	b.eventually("it is unknown", func() bool { return b.effect(id).State == wire.StateUnknown })
+	b.startDispatcher()
+	id := b.submit("charge", "1")
+	b.eventually("the effect is unknown", func() bool { return b.effect(id).State == wire.StateUnknown })
 	if u := b.effect(id).Unknown; u.Reason != events.ReasonAdapterError || !u.SendEnded {
 		t.Fatalf("%+v", u)
 	}
-	b.settles(b.submits("note", "2"))
-	b.said("fired charge", "fired note")
+	b.awaitSettled(b.submit("note", "2"))
+	b.wantTrace("fired charge", "fired note")
 }
 
-const secretive = `name: secretive
+const contractWithSecret = `name: secretive
 version: 1
 input: {type: object}
 resource: things
@@ -182,23 +180,23 @@ outcomes:
   - {when: response.status == 200, outcome: succeeded}
 `
 
-// The claim has the fingerprint of the credential, and no record has a value of it.
+// The claim contains the secret's fingerprint, and no record contains its value.
 func TestCredential(t *testing.T) {
-	b := newBench(t, secretive, strings.Replace(secretive, "name: secretive", "name: open", 1))
-	b.does(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource);`})
+	b := newHarness(t, contractWithSecret, strings.Replace(contractWithSecret, "name: secretive", "name: open", 1))
+	b.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource);`})
 	var token atomic.Pointer[string]
 	b.cfg.Secret = func(string) (string, bool) { return *token.Load(), true }
 	b.fire = func(context.Context, Send, time.Time) aggregate.Result {
-		r := proven()
+		r := successResult()
 		r.ProviderRef = "for " + *token.Load()
 		return r
 	}
-	b.dispatches()
+	b.startDispatcher()
 	var fingerprints []events.Digest
 	for i, value := range []string{"very-secret", "very-secret", "quite-secret"} {
 		token.Store(&value)
-		id := b.submits("secretive", events.CausalID(fmt.Sprint(i)))
-		if s := b.settles(id); !strings.HasPrefix(s.ProviderRef, "for ") || strings.Contains(s.ProviderRef, value) {
+		id := b.submit("secretive", events.CausalID(fmt.Sprint(i)))
+		if s := b.awaitSettled(id); !strings.HasPrefix(s.ProviderRef, "for ") || strings.Contains(s.ProviderRef, value) {
 			t.Fatalf("provider_ref %q", s.ProviderRef)
 		}
 		fingerprints = append(fingerprints, b.effect(id).Claim.CredentialSHA256)
@@ -208,27 +206,26 @@ func TestCredential(t *testing.T) {
 	}
 }
 
-// What was permitted with one secret is not sent with another: it ends unsent, and says
-// so. A process that does not write leaves it to the one that does, whose secret may be
-// the right one.
+// If a secret changes after the permit, the leader settles the effect as no_effect. A standby
+// leaves the effect to the leader, which may still have the right secret.
 func TestCredentialChanged(t *testing.T) {
 	for _, last := range []bool{true, false} {
-		b := newBench(t, secretive)
-		b.does(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource);`})
+		b := newHarness(t, contractWithSecret)
+		b.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource);`})
 		var token atomic.Value
 		b.cfg.Secret = func(string) (string, bool) { return token.Load().(string), true }
 		b.cfg.Last = func() bool { return last }
-		warned := make(warnings, 64)
+		warned := make(logMessages, 64)
 		b.cfg.Logger = warned.logger()
 		token.Store("of one account")
-		id := b.submits("secretive", "1")
+		id := b.submit("secretive", "1")
 		if b.effect(id).Permit.CredentialSHA256 == "" {
 			t.Fatal("the permit binds no credential")
 		}
 		token.Store("of another")
-		b.dispatches()
+		b.startDispatcher()
 		if !last {
-			for !strings.Contains(take(t, "a warning", warned), "leaving it to the leader") {
+			for !strings.Contains(receive(t, "a warning", warned), "leaving it to the leader") {
 				continue
 			}
 			if b.effect(id).State != wire.StateAdmitted {
@@ -236,40 +233,40 @@ func TestCredentialChanged(t *testing.T) {
 			}
 			continue
 		}
-		if s := b.settles(id); s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonCredentialChanged || !strings.Contains(s.Evidence.Detail, "a secret of the operation was changed") {
+		if s := b.awaitSettled(id); s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonCredentialChanged || !strings.Contains(s.Evidence.Detail, "a secret of the operation was changed") {
 			t.Fatalf("%+v", s)
 		}
-		b.settles(b.submits("secretive", "2")) // asked for again, it goes with the new one
-		b.said("fired secretive")
+		b.awaitSettled(b.submit("secretive", "2")) // a new effect uses the new secret
+		b.wantTrace("fired secretive")
 	}
 }
 
-// Without room for its result nothing is claimed; when there is room it is.
-func TestNoRoomForResults(t *testing.T) {
-	b := newBench(t)
-	slots := b.fillsSpool()
-	warned := make(warnings, 64)
+// An effect is claimed only once the spool has space for its result.
+func TestFullSpoolBlocksClaims(t *testing.T) {
+	b := newHarness(t)
+	slots := b.fillSpool()
+	warned := make(logMessages, 64)
 	b.cfg.Logger = warned.logger()
-	b.dispatches()
-	id := b.submits("charge", "1")
+	b.startDispatcher()
+	id := b.submit("charge", "1")
 	for range 2 {
-		for !strings.Contains(take(t, "a warning", warned), "no room") {
+		for !strings.Contains(receive(t, "a warning", warned), "spool space") {
 			continue
 		}
 	}
 	if b.effect(id).Claim != nil {
-		t.Fatal("it was claimed")
+		t.Fatal("the effect was claimed")
 	}
 	slots[0].Release()
-	b.settles(id)
-	b.said("fired charge")
+	b.awaitSettled(id)
+	b.wantTrace("fired charge")
 }
 
-// A claim that another won is the other's, also where ours was open before: nothing
-// is sent or reported for it (D1, D2).
-func TestAnotherWins(t *testing.T) {
-	b := newBench(t)
-	other := b.writes("another")
+// If another node wins the claim, this node neither sends nor reports, even if its own claim
+// attempt was unresolved (D1, D2).
+func TestAnotherNodeWinsClaim(t *testing.T) {
+	b := newHarness(t)
+	other := b.startLedger("another")
 	var tries atomic.Int64
 	var refuse error
 	b.log.Before = func(e events.Stored) error {
@@ -277,16 +274,16 @@ func TestAnotherWins(t *testing.T) {
 			return nil
 		}
 		if tries.Add(1) == 1 {
-			return eventlog.ErrUnavailable // its nonce is kept
+			return eventlog.ErrUnavailable // the attempt stays unresolved
 		}
 		effect := e.Events[0].EffectID
 		_, refuse = other.Do(context.Background(), events.SystemActor, aggregate.ClaimEffect{EffectID: effect, IntentSHA256: e.Events[0].IntentSHA256,
 			Dispatcher: events.Dispatcher{Node: "another", Incarnation: "another"}, NonceSHA256: aggregate.DigestNonce("another's"), DeadlineMS: 60_000})
 		return nil
 	}
-	_, stop := b.dispatches()
-	id := b.submits("charge", "1")
-	b.eventually("it is claimed", func() bool { return b.effect(id).Claim != nil })
+	_, stop := b.startDispatcher()
+	id := b.submit("charge", "1")
+	b.eventually("the effect is claimed", func() bool { return b.effect(id).Claim != nil })
 	if err := errors.Join(refuse, stop()); err != nil {
 		t.Fatal(err)
 	}
@@ -294,15 +291,15 @@ func TestAnotherWins(t *testing.T) {
 		t.Fatalf("%s %+v", e.State, e.Claim)
 	}
 	if b.spool.Len() != 0 {
-		t.Fatal("something was reported for another's claim")
+		t.Fatal("a result was reported for another node's claim")
 	}
-	b.said()
+	b.wantTrace()
 }
 
 // D1: a claim that is in the log allows no send until it is acknowledged.
 func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t)
+		b := newHarness(t)
 		acknowledged, acknowledge := b.gate()
 		var appended atomic.Bool
 		b.log.After = func(e events.Stored) error {
@@ -312,14 +309,14 @@ func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
 			}
 			return nil
 		}
-		b.dispatches()
-		id := b.submits("charge", "1")
+		b.startDispatcher()
+		id := b.submit("charge", "1")
 		b.eventually("the claim is appended", appended.Load)
 		synctest.Wait()
-		b.said()
+		b.wantTrace()
 		acknowledge()
-		b.settles(id)
-		b.said("fired charge")
+		b.awaitSettled(id)
+		b.wantTrace("fired charge")
 	})
 }
 
@@ -337,10 +334,10 @@ func (l lostClaimReply) Do(ctx context.Context, who events.Actor, c aggregate.Co
 // D1: a claim whose acknowledgment is lost is never sent, whether or not its operation is paced.
 func TestLostAcknowledgmentSendsNothing(t *testing.T) {
 	for _, settings := range []string{"", "rate: 5/s"} {
-		runPaced(t, settings, func(t *testing.T, p *pacedBench) {
-			p.decider = lostClaimReply{p.ledger}
-			p.dispatches()
-			got := p.settles(p.submitNotes("n", 1)[0])
+		runPaced(t, settings, func(t *testing.T, p *pacedHarness) {
+			p.client = lostClaimReply{p.ledger}
+			p.startDispatcher()
+			got := p.awaitSettled(p.submitNotes("n", 1)[0])
 			if requests, _ := p.after(time.Minute); len(requests) > 0 || got.Reason != events.ReasonNotSent {
 				t.Errorf("%d requests, settled %+v", len(requests), got)
 			}

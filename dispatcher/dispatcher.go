@@ -25,23 +25,23 @@ import (
 	"github.com/effectd/effectd/events/workers"
 )
 
-// Config of a dispatcher. Zero values mean the defaults.
+// Config configures a [Dispatcher]. Optional fields have defaults for their zero values.
 type Config struct {
-	Self     events.Dispatcher // this node and this life of its process
+	Self     events.Dispatcher // this node and its incarnation
 	Now      func() time.Time
-	Entropy  io.Reader // makes nonces: cryptographically random
+	Entropy  io.Reader // cryptographically secure source for nonces
 	Adapters map[string]Adapter
 	// Secret returns the value of a secret. For a rotation it is also called with NAME.previous and
 	// NAME_PREVIOUS.
 	Secret func(name string) (string, bool)
-	// CredentialKey makes the fingerprints of secrets that claims hold. Every node of the
-	// ledger has the same.
+	// CredentialKey is the HMAC key for the secret fingerprints in claims. All nodes of a ledger
+	// use the same key.
 	CredentialKey []byte
-	// Payload gives what an effect sends, wherever it is kept. [sealed.ErrAway] proves
-	// nothing. Nil: what the log holds.
+	// Payload loads an effect's payload. [sealed.ErrAway] is a temporary error, so the dispatcher
+	// retries. If Payload is nil, the payload in the log is used.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
-	// ResultSealer returns the function that seals the result of a protected effect. Its errors
-	// are those of Payload. If nil, such results are dropped.
+	// ResultSealer returns the function that seals the result of a protected effect. Its errors are
+	// handled like errors from Payload. If nil, such results are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
 	// KeepResponse is called for each response that the contract keeps, before the result is
 	// reported. The outcome is empty if it is unknown, and size is the length of the body. scrub
@@ -51,19 +51,19 @@ type Config struct {
 	// Last reports whether this process is the leader. Only the leader sends paced effects, and
 	// settles an effect that it cannot send as no_effect. If nil, the process always leads.
 	Last func() bool
-	// Held says why nothing can be claimed at present, such as a full disk; empty if nothing
-	// is in the way. Admitted effects wait meanwhile. Nil: nothing is ever in the way.
+	// Held returns the reason why no effect may be claimed now, such as a full disk, or "" if there
+	// is none. Admitted effects wait in the meantime. If Held is nil, claims are never blocked.
 	Held func() string
-	// ShutdownBudget is what running sends get on a stop (30 s).
+	// ShutdownBudget is how long sends in flight may continue after a stop. The default is 30 s.
 	ShutdownBudget time.Duration
-	// Retry is how long to wait before trying again what the ledger could not
-	// take (1 s).
+	// Retry is the delay before retrying a command that the ledger could not accept. The default is
+	// 1 s.
 	Retry time.Duration
-	// SpoolAfter is how long a result may wait for the log before it is also written to the
-	// spool (250 ms).
+	// SpoolAfter is how long a result may wait for the log before it is also written to the spool.
+	// The default is 250 ms.
 	SpoolAfter time.Duration
 	Logger     *slog.Logger
-	// Tracer makes the spans of claims and sends. Nil: none.
+	// Tracer creates spans for claims and sends. If nil, tracing is disabled.
 	Tracer trace.Tracer
 }
 
@@ -87,61 +87,61 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// decider is the ledger as the dispatcher needs it.
-type decider interface {
+// ledgerClient is the subset of the ledger that the dispatcher uses.
+type ledgerClient interface {
 	Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error)
 	State() *aggregate.State
 	Distrust(reason string)
 }
 
-// marker fsyncs the claim's position outside the stream (SPEC 16).
-type marker interface {
+// anchorWriter fsyncs the claim's position outside the stream (SPEC 16).
+type anchorWriter interface {
 	Mark(ctx context.Context, seq uint64, sha events.Digest) error
 }
 
-// ackComes is how long the ack of an entry may take that was delivered already.
-const ackComes = 10 * time.Millisecond
+// ackGracePeriod is how long to wait for the ack of an entry that has already been delivered.
+const ackGracePeriod = 10 * time.Millisecond
 
-// Dispatcher claims and sends.
+// A Dispatcher claims admitted effects, sends them and reports their results.
 type Dispatcher struct {
-	cfg     Config
-	ledger  decider
-	anchor  marker
-	spool   *spool.Spool
-	work    *work
-	nonces  nonces
-	sends   sync.WaitGroup
-	workers workers.Workers
-	active  atomic.Bool
-	intake  context.Context // canceled when no more effects may be claimed
-	life    context.Context // of the sends: outlives the intake by the shutdown budget
+	cfg       Config
+	ledger    ledgerClient
+	anchor    anchorWriter
+	spool     *spool.Spool
+	scheduler *scheduler
+	nonces    nonceSource
+	sends     sync.WaitGroup
+	workers   workers.Workers
+	active    atomic.Bool
+	intake    context.Context // canceled when no more effects may be claimed
+	sendCtx   context.Context // context of the sends; it outlives intake by the shutdown budget
 }
 
-// New returns a dispatcher; Run starts it.
-func New(cfg Config, l decider, anchor marker, sp *spool.Spool) *Dispatcher {
+// New returns a dispatcher. Call [Dispatcher.Run] to start it.
+func New(cfg Config, l ledgerClient, anchor anchorWriter, sp *spool.Spool) *Dispatcher {
 	d := &Dispatcher{cfg: cfg.withDefaults(), ledger: l, anchor: anchor, spool: sp}
-	d.work = newWork(d.cfg.Now, d.begin)
+	d.scheduler = newScheduler(d.cfg.Now, d.begin)
 	return d
 }
 
 // Active reports whether effects are being claimed.
 func (d *Dispatcher) Active() bool { return d.active.Load() }
 
-// Run dispatches until ctx ends and every running send has been reported or
-// spooled. The spool must have been replayed.
+// Run dispatches effects until ctx is canceled and every send in flight has been reported or
+// spooled. Call [Dispatcher.Replay] first.
 func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) error {
-	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer end(nil)
+	sendCtx, cancelSends := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancelSends(nil)
 	intake, stopIntake := context.WithCancel(ctx)
-	d.life, d.intake = life, intake
+	d.sendCtx, d.intake = sendCtx, intake
 	d.active.Store(true)
 	d.addAdmitted()
 	d.sends.Go(func() { d.adoptPaced(intake) })
 	err := d.follow(ctx, deliveries)
 	d.active.Store(false)
 	stopIntake()
-	d.work.hold()
-	d.drain(end)
+	d.scheduler.stop()
+	d.drain(cancelSends)
 	d.workers.Close()
 	if ctx.Err() != nil {
 		return nil
@@ -149,12 +149,12 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	return err
 }
 
-// addAdmitted starts from the admitted effects of the state: correctness does
-// not rest on what the consumer delivers.
+// addAdmitted queues all admitted effects in the current state, so that correctness does not depend
+// on the consumer's deliveries.
 func (d *Dispatcher) addAdmitted() { d.LookAfter(math.MaxInt64) }
 
-// LookAfter dispatches what was admitted before an instant and is still not claimed: the
-// process that the log delivered it to may have ended.
+// LookAfter queues the effects that were admitted before the given time and are still unclaimed.
+// The process that received their entries may have exited.
 func (d *Dispatcher) LookAfter(before events.Instant) {
 	if !d.active.Load() {
 		return
@@ -162,14 +162,14 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 	state := d.ledger.State()
 	state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
 		if e.UpdatedAt < before {
-			d.work.add(taskOf(state, e))
+			d.scheduler.add(taskOf(state, e))
 		}
 		return true
 	})
 }
 
-// follow turns delivered entries into work. An entry is acknowledged once its
-// admitted effects are in the work set.
+// follow queues the admitted effects of delivered entries. It acknowledges an entry once its
+// effects are queued.
 func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries) error {
 	for {
 		entry, err := deliveries.Next(ctx)
@@ -186,29 +186,29 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 		for i := range entry.Events {
 			if ev := &entry.Events[i]; ev.Type == events.TypeAdmitted {
 				if e := state.Effect(ev.EffectID); e != nil && e.State == wire.StateAdmitted {
-					d.work.add(taskOf(state, e))
+					d.scheduler.add(taskOf(state, e))
 				}
 			}
 		}
 		if err := entry.Ack(); err != nil {
-			d.cfg.Logger.Debug("lost ack of an entry; it comes again", "seq", entry.Seq, "error", err)
+			d.cfg.Logger.Debug("cannot acknowledge an entry; it will be redelivered", "seq", entry.Seq, "error", err)
 		}
 	}
 }
 
-// await waits until the ledger's state holds an entry that the log delivered. The writer adopts
-// its own entry only with the ack, which may come a moment after the delivery, and another node's
-// entry when it catches up.
+// await waits until the ledger's state includes a delivered entry. The ledger applies its own entry
+// only after the ack, which may arrive shortly after the delivery. It applies another node's entry
+// when it catches up.
 func (d *Dispatcher) await(ctx context.Context, seq uint64) error {
 	for {
-		adopted := d.adopted()
+		changed := d.stateChanged()
 		if d.ledger.State().Seq() >= seq {
 			return nil
 		}
-		if adopted != nil && d.comes(ctx, adopted) {
+		if changed != nil && d.awaitStateChange(ctx, changed) {
 			continue
 		}
-		// Any command makes the writer confirm the end of the log.
+		// Any command makes the ledger catch up with the end of the log.
 		if _, err := d.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{}); err != nil {
 			if !wait.For(ctx, d.cfg.Retry/20) {
 				return context.Cause(ctx)
@@ -217,22 +217,23 @@ func (d *Dispatcher) await(ctx context.Context, seq uint64) error {
 	}
 }
 
-// adopted is closed when the ledger has another state; nil if it does not say so.
-func (d *Dispatcher) adopted() <-chan struct{} {
-	if l, says := d.ledger.(interface{ Adopted() <-chan struct{} }); says {
+// stateChanged returns a channel that is closed when the ledger's state changes, or nil if the
+// ledger does not support notifications.
+func (d *Dispatcher) stateChanged() <-chan struct{} {
+	if l, ok := d.ledger.(interface{ Adopted() <-chan struct{} }); ok {
 		return l.Adopted()
 	}
 	return nil
 }
 
-// comes reports whether an ack comes that is only late by a moment.
-func (d *Dispatcher) comes(ctx context.Context, adopted <-chan struct{}) bool {
-	moment := time.NewTimer(ackComes)
-	defer moment.Stop()
+// awaitStateChange reports whether the state changes within ackGracePeriod.
+func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct{}) bool {
+	timer := time.NewTimer(ackGracePeriod)
+	defer timer.Stop()
 	select {
-	case <-adopted:
+	case <-changed:
 		return true
-	case <-moment.C:
+	case <-timer.C:
 	case <-ctx.Done():
 	}
 	return false
@@ -253,37 +254,37 @@ func taskOf(s *aggregate.State, e *aggregate.Effect) task {
 	return t
 }
 
-// begin dispatches one effect in its slot.
+// begin dispatches an effect that has received a slot.
 func (d *Dispatcher) begin(t task) {
 	d.sends.Add(1)
 	d.workers.Go(func() {
 		defer d.sends.Done()
-		result := d.dispatch(d.life, t)
-		for result == again && !t.paced && wait.For(d.intake, d.cfg.Retry) {
-			result = d.dispatch(d.life, t)
+		result := d.dispatch(d.sendCtx, t)
+		for result == actionRetry && !t.paced && wait.For(d.intake, d.cfg.Retry) {
+			result = d.dispatch(d.sendCtx, t)
 		}
 		switch result {
-		case over:
+		case actionDone:
 			d.nonces.forget(t.id)
-			d.work.done(t)
-		case again:
-			d.work.requeue(t, d.cfg.Retry)
-		case deferred:
-			d.work.requeue(t, 0)
+			d.scheduler.done(t)
+		case actionRetry:
+			d.scheduler.requeue(t, d.cfg.Retry)
+		case actionRequeue:
+			d.scheduler.requeue(t, 0)
 		}
 	})
 }
 
-// drain gives running sends their time, then ends them.
-func (d *Dispatcher) drain(end context.CancelCauseFunc) {
-	over := make(chan struct{})
-	go func() { d.sends.Wait(); close(over) }()
+// drain waits for sends in flight, and cancels them when the shutdown budget expires.
+func (d *Dispatcher) drain(cancelSends context.CancelCauseFunc) {
+	done := make(chan struct{})
+	go func() { d.sends.Wait(); close(done) }()
 	timer := time.NewTimer(d.cfg.ShutdownBudget)
 	defer timer.Stop()
 	select {
-	case <-over:
+	case <-done:
 	case <-timer.C:
-		end(ErrShutdown)
-		<-over
+		cancelSends(ErrShutdown)
+		<-done
 	}
 }

@@ -16,36 +16,36 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// warnings tells the messages that are logged.
-type warnings chan string
+// logMessages is a slog.Handler that sends each message to a channel.
+type logMessages chan string
 
-func (w warnings) logger() *slog.Logger { return slog.New(w) }
+func (w logMessages) logger() *slog.Logger { return slog.New(w) }
 
-func (w warnings) Enabled(context.Context, slog.Level) bool { return true }
-func (w warnings) WithAttrs([]slog.Attr) slog.Handler       { return w }
-func (w warnings) WithGroup(string) slog.Handler            { return w }
-func (w warnings) Handle(_ context.Context, r slog.Record) error {
+func (w logMessages) Enabled(context.Context, slog.Level) bool { return true }
+func (w logMessages) WithAttrs([]slog.Attr) slog.Handler       { return w }
+func (w logMessages) WithGroup(string) slog.Handler            { return w }
+func (w logMessages) Handle(_ context.Context, r slog.Record) error {
 	select {
 	case w <- r.Message:
-	default: // nobody waits for so many
+	default: // drop the message if the channel is full
 	}
 	return nil
 }
 
-// appends gives an entry to the log as another writer does.
-func (b *bench) appends(e events.Stored) {
+// appendEntry appends an entry to the log, as another node would.
+func (b *harness) appendEntry(e events.Stored) {
 	b.Helper()
 	if err := b.log.Append(b.Context(), e); err != nil {
 		b.Fatal(err)
 	}
 }
 
-// catchesUp has the writer read what others wrote.
-func (b *bench) catchesUp() { b.does(events.SystemActor, aggregate.ReadBarrier{}) }
+// catchUp makes the ledger read the entries of other writers.
+func (b *harness) catchUp() { b.do(events.SystemActor, aggregate.ReadBarrier{}) }
 
-// rewritesPrepared changes the prepared event of the world's last entry, as a forger
-// or another version of the program would; its digest follows.
-func (b *bench) rewritesPrepared(f func(*events.Prepared)) {
+// rewritePrepared changes the prepared event in the world's last entry, as a forger or another
+// version of effectd might, and recomputes its digest.
+func (b *harness) rewritePrepared(f func(*events.Prepared)) {
 	w := b.world
 	last := &w.Entries[len(w.Entries)-1]
 	entry := last.Entry
@@ -60,120 +60,119 @@ func (b *bench) rewritesPrepared(f func(*events.Prepared)) {
 	}
 }
 
-// A send that stands still holds up neither another of its operation nor another
-// operation (D6).
+// A stalled send blocks neither its own operation nor other operations (D6).
 func TestSlowOperation(t *testing.T) {
-	b := newBench(t)
+	b := newHarness(t)
 	arrived := make(chan struct{}, 2)
-	closed, let := b.gate()
+	closed, release := b.gate()
 	b.fire = func(_ context.Context, s Send, _ time.Time) aggregate.Result {
 		if s.Binding.Operation == "charge" {
 			arrived <- struct{}{}
 			<-closed
 		}
-		return proven()
+		return successResult()
 	}
-	b.dispatches()
-	slow := []events.EffectID{b.submits("charge", "1"), b.submits("charge", "2")}
+	b.startDispatcher()
+	slow := []events.EffectID{b.submit("charge", "1"), b.submit("charge", "2")}
 	for range slow {
-		take(t, "a slow send", arrived)
+		receive(t, "a slow send", arrived)
 	}
-	b.settles(b.submits("note", "3"))
-	let()
+	b.awaitSettled(b.submit("note", "3"))
+	release()
 	for _, id := range slow {
-		b.settles(id)
+		b.awaitSettled(id)
 	}
 }
 
-// The contract says how many sends of an operation run at a time (D6).
+// The contract limits the number of concurrent sends (D6).
 func TestConcurrency(t *testing.T) {
 	single := strings.Replace(rehearsal.Charge(2).Text, "timeout: 2s", "timeout: 2s\nconcurrency: 1", 1)
-	b := newBench(t, single)
+	b := newHarness(t, single)
 	running := make(chan struct{}, 1)
 	b.fire = func(context.Context, Send, time.Time) aggregate.Result {
 		select {
 		case running <- struct{}{}:
 		default:
-			t.Error("two sends at a time")
+			t.Error("two sends ran concurrently")
 		}
 		<-running
-		return proven()
+		return successResult()
 	}
 	for _, causal := range []events.CausalID{"1", "2", "3", "4", "5", "6", "7", "8"} {
-		b.submits("charge", causal)
+		b.submit("charge", causal)
 	}
-	b.dispatches()
-	b.ledger.State().EachEffect(func(e *aggregate.Effect) bool { b.settles(e.ID); return true })
+	b.startDispatcher()
+	b.ledger.State().EachEffect(func(e *aggregate.Effect) bool { b.awaitSettled(e.ID); return true })
 }
 
-// On a stop nothing new is claimed; what runs is given its time and settles (D7).
-// What was admitted is claimed by the next dispatcher.
+// After a stop, nothing is claimed and sends in flight may finish (D7). The next dispatcher claims
+// the remaining admitted effects.
 func TestStopClaimsNothing(t *testing.T) {
 	single := strings.Replace(rehearsal.Charge(2).Text, "timeout: 2s", "timeout: 2s\nconcurrency: 1", 1)
-	b := newBench(t, single)
+	b := newHarness(t, single)
 	arrived := make(chan context.Context, 1)
-	closed, let := b.gate()
+	closed, release := b.gate()
 	b.fire = func(ctx context.Context, _ Send, _ time.Time) aggregate.Result {
 		arrived <- ctx
 		<-closed
-		return proven()
+		return successResult()
 	}
-	d, stop := b.dispatches()
-	first := b.submits("charge", "1")
-	ctx := take(t, "the first send", arrived)
-	second := b.submits("charge", "2")
-	b.eventually("it is taken up", func() bool { return b.taken.Load() == b.effect(second).Admission.Position.Seq })
+	d, stop := b.startDispatcher()
+	first := b.submit("charge", "1")
+	ctx := receive(t, "the first send", arrived)
+	second := b.submit("charge", "2")
+	b.eventually("the second effect is queued", func() bool { return b.processed.Load() == b.effect(second).Admission.Position.Seq })
 	stopped := make(chan error, 1)
 	go func() { stopped <- stop() }()
-	b.eventually("no slots are given", d.work.isHeld)
+	b.eventually("the scheduler is stopped", d.scheduler.isStopped)
 	if err := ctx.Err(); err != nil {
-		t.Fatal("what runs was not given its time: ", err)
+		t.Fatal("the send in flight was canceled early: ", err)
 	}
-	let()
-	if err := take(t, "the dispatcher ends", stopped); err != nil {
+	release()
+	if err := receive(t, "the dispatcher stops", stopped); err != nil {
 		t.Fatal(err)
 	}
-	b.said("fired charge")
-	if b.settles(first).Outcome != events.OutcomeSucceeded || b.effect(second).State != wire.StateAdmitted {
+	b.wantTrace("fired charge")
+	if b.awaitSettled(first).Outcome != events.OutcomeSucceeded || b.effect(second).State != wire.StateAdmitted {
 		t.Fatal(b.effect(second).State)
 	}
-	b.dispatches() // its entry is acknowledged, and does not come again
-	b.settles(second)
+	b.startDispatcher() // the entry was acknowledged, so it is not redelivered
+	b.awaitSettled(second)
 }
 
-func (w *work) isHeld() bool {
+func (w *scheduler) isStopped() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.held
+	return w.stopped
 }
 
-// What waits to be tried again is not claimed after a stop either (D7).
-func TestStopEndsRetries(t *testing.T) {
-	b := newBench(t)
-	fill := b.fillsSpool()
+// An effect that is waiting for a retry is not claimed after a stop (D7).
+func TestStopCancelsRetries(t *testing.T) {
+	b := newHarness(t)
+	fill := b.fillSpool()
 	b.cfg.Retry = 100 * time.Millisecond
-	warned := make(warnings, 64)
+	warned := make(logMessages, 64)
 	b.cfg.Logger = warned.logger()
-	d, stop := b.dispatches()
-	id := b.submits("charge", "1")
-	for !strings.Contains(take(t, "a warning", warned), "no room") {
+	d, stop := b.startDispatcher()
+	id := b.submit("charge", "1")
+	for !strings.Contains(receive(t, "a warning", warned), "spool space") {
 		continue
 	}
 	stopped := make(chan error, 1)
 	go func() { stopped <- stop() }()
-	b.eventually("no slots are given", d.work.isHeld)
+	b.eventually("the scheduler is stopped", d.scheduler.isStopped)
 	fill[0].Release()
-	if err := take(t, "the dispatcher ends", stopped); err != nil {
+	if err := receive(t, "the dispatcher stops", stopped); err != nil {
 		t.Fatal(err)
 	}
 	if b.effect(id).Claim != nil {
-		t.Fatal("it was claimed")
+		t.Fatal("the effect was claimed")
 	}
-	b.said()
+	b.wantTrace()
 }
 
-// fillsSpool takes all room for results.
-func (b *bench) fillsSpool() (slots []*spool.Slot) {
+// fillSpool reserves all slots of the spool.
+func (b *harness) fillSpool() (slots []*spool.Slot) {
 	for {
 		slot, err := b.spool.Reserve()
 		if err != nil {
@@ -183,9 +182,9 @@ func (b *bench) fillsSpool() (slots []*spool.Slot) {
 	}
 }
 
-// What has had its time at a stop is told why it ends (D7).
-func TestStopEndsSends(t *testing.T) {
-	b := newBench(t)
+// A send that exceeds the shutdown budget is canceled with ErrShutdown (D7).
+func TestStopCancelsSends(t *testing.T) {
+	b := newHarness(t)
 	b.cfg.ShutdownBudget = time.Millisecond
 	arrived, causes := make(chan struct{}, 1), make(chan error, 1)
 	b.fire = func(ctx context.Context, _ Send, _ time.Time) aggregate.Result {
@@ -194,13 +193,13 @@ func TestStopEndsSends(t *testing.T) {
 		causes <- context.Cause(ctx)
 		return aggregate.Result{Reason: events.ReasonShutdown}
 	}
-	_, stop := b.dispatches()
-	id := b.submits("charge", "1")
-	take(t, "the send", arrived)
+	_, stop := b.startDispatcher()
+	id := b.submit("charge", "1")
+	receive(t, "the send", arrived)
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	if err := take(t, "the cause", causes); !errors.Is(err, ErrShutdown) {
+	if err := receive(t, "the cause", causes); !errors.Is(err, ErrShutdown) {
 		t.Fatal(err)
 	}
 	if e := b.effect(id); e.State != wire.StateUnknown || e.Unknown.Reason != events.ReasonShutdown {
@@ -208,92 +207,90 @@ func TestStopEndsSends(t *testing.T) {
 	}
 }
 
-// asking is the writer, and tells when the dispatcher has it confirm the end of the
-// log.
-type asking struct {
+// barrierSpy wraps the ledger and signals each ReadBarrier command.
+type barrierSpy struct {
 	*ledger.Ledger
-	asked chan struct{}
+	called chan struct{}
 }
 
-func (a asking) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (a barrierSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if _, ok := c.(aggregate.ReadBarrier); ok {
 		select {
-		case a.asked <- struct{}{}:
-		default: // it was told already, and asks again for every entry that comes early
+		case a.called <- struct{}{}:
+		default: // already signaled
 		}
 	}
 	return a.Ledger.Do(ctx, who, c)
 }
 
-// An entry that the log delivers before the writer has its ack is acknowledged only
-// once the writer has it and its effects are in the work set: until then it comes
-// again.
+// An entry that is delivered before the ledger has its ack is not acknowledged until the ledger has
+// applied it and its effects are queued.
 func TestDeliveryBeforeAck(t *testing.T) {
-	b := newBench(t)
-	closed, let := b.gate()
+	b := newHarness(t)
+	closed, release := b.gate()
 	b.log.After = func(e events.Stored) error {
 		if e.Events[0].Type == events.TypePrepared {
 			<-closed
 		}
 		return nil
 	}
-	b.decider = asking{b.ledger, make(chan struct{}, 1)}
-	_, stop := b.dispatches()
+	b.client = barrierSpy{b.ledger, make(chan struct{}, 1)}
+	_, stop := b.startDispatcher()
 	submitted := make(chan events.EffectID, 1)
-	go func() { submitted <- b.submits("charge", "1") }()
-	take(t, "the dispatcher waits for the writer", b.decider.(asking).asked)
+	go func() { submitted <- b.submit("charge", "1") }()
+	receive(t, "the dispatcher waits for the ledger", b.client.(barrierSpy).called)
 	if seq := b.redelivered(); seq != b.ledger.State().Seq()+1 {
-		t.Fatalf("entry %d comes again, the writer is at %d", seq, b.ledger.State().Seq())
+		t.Fatalf("entry %d is redelivered, but the ledger is at %d", seq, b.ledger.State().Seq())
 	}
-	let()
-	b.settles(take(t, "it is admitted", submitted))
-	b.said("fired charge")
+	release()
+	b.awaitSettled(receive(t, "the effect is admitted", submitted))
+	b.wantTrace("fired charge")
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// redelivered is the entry that the dispatch consumer, opened anew, gives first.
-func (b *bench) redelivered() uint64 {
+// redelivered reopens the dispatch consumer and returns the sequence number of its first entry.
+func (b *harness) redelivered() uint64 {
 	b.Helper()
 	d, err := b.log.Deliveries(b.Context(), "dispatch", 1)
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer d.Stop()
-	ctx, cancel := context.WithTimeout(b.Context(), patience)
+	ctx, cancel := context.WithTimeout(b.Context(), testTimeout)
 	defer cancel()
 	entry, err := d.Next(ctx)
 	if err != nil {
-		b.Fatal("nothing comes: ", err)
+		b.Fatal("no entry was delivered: ", err)
 	}
 	return entry.Seq
 }
 
-// What was taken up is acknowledged: it does not come again.
+// A processed entry is acknowledged and not redelivered.
 func TestDeliveriesAreAcknowledged(t *testing.T) {
-	b := newBench(t)
-	_, stop := b.dispatches()
+	b := newHarness(t)
+	_, stop := b.startDispatcher()
 	var last uint64
 	for _, causal := range []events.CausalID{"1", "2", "3"} {
-		b.settles(b.submits("charge", causal))
+		b.awaitSettled(b.submit("charge", causal))
 		last = b.ledger.State().Seq()
 	}
-	b.eventually("the last entry is taken up", func() bool { return b.taken.Load() == last })
+	b.eventually("the last entry is processed", func() bool { return b.processed.Load() == last })
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	b.submits("charge", "new")
+	b.submit("charge", "new")
 	if seq := b.redelivered(); seq != last+1 {
-		t.Fatalf("entry %d comes again", seq)
+		t.Fatalf("entry %d is redelivered", seq)
 	}
 }
 
-// An entry that is none ends all trust.
-func TestForeignDelivery(t *testing.T) {
-	b := newBench(t)
-	_, stop := b.dispatches()
+// A message that is not a valid entry makes the log untrusted.
+func TestInvalidDeliveryDistrustsLog(t *testing.T) {
+	b := newHarness(t)
+	_, stop := b.startDispatcher()
 	b.log.Put([]byte(`{"forged":true}`))
-	b.eventually("trust ends", func() bool { return b.ledger.Distrusted() != "" })
+	b.eventually("the log is untrusted", func() bool { return b.ledger.Distrusted() != "" })
 	_ = stop()
 }

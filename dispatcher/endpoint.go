@@ -30,8 +30,8 @@ type endpoint struct {
 // maxEndpoints bounds the endpoints, and the token sources, that rotations leave in the cache.
 const maxEndpoints = 4096
 
-// An endpointCache shares endpoints between requests with the same settings and secrets. A nil cache
-// shares nothing.
+// An endpointCache shares endpoints between requests with the same settings and secrets. A nil
+// cache shares nothing.
 type endpointCache struct {
 	mu        sync.Mutex
 	endpoints map[fingerprint]*endpoint

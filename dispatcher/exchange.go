@@ -14,33 +14,33 @@ import (
 type Exchange struct {
 	// Answer is the complete response. It is nil if none arrived.
 	Answer *operation.Response
-	// Partial is the beginning of a response that was not read to its end. It proves nothing.
+	// Partial is the beginning of an incomplete response. It proves nothing.
 	Partial *operation.Response
-	// Result contains the evidence. Without an Answer it also reports what is proven.
+	// Result contains the evidence. If Answer is nil, it also contains the proven outcome, if any.
 	Result aggregate.Result
 }
 
-// nothing returns an exchange of which provably nothing was sent.
-func nothing(evidence events.Evidence) Exchange {
+// unsentExchange returns an exchange in which provably nothing was sent.
+func unsentExchange(evidence events.Evidence) Exchange {
 	return Exchange{Result: aggregate.Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: evidence}}
 }
 
-// inDoubt returns an exchange that may have been sent, and proves nothing.
+// inDoubt returns an exchange whose request may have been sent and whose outcome is unknown.
 func inDoubt(why events.Reason, evidence events.Evidence) Exchange {
 	return Exchange{Result: aggregate.Result{Reason: why, Evidence: evidence}}
 }
 
-func answered(evidence events.Evidence, status int64, headers map[string]string, body []byte) Exchange {
+func completedExchange(evidence events.Evidence, status int64, headers map[string]string, body []byte) Exchange {
 	evidence.SHA256 = events.DigestBytes(body)
 	return Exchange{Answer: &operation.Response{Status: status, Headers: headers, Body: body}, Result: aggregate.Result{Evidence: evidence}}
 }
 
 // exchangeShot is a [Shot] that receives a response, which the contract's rules classify.
 type exchangeShot struct {
-	send Send
-	ask  func(ctx context.Context, deadline time.Time) Exchange
-	// prepare does the I/O that may precede the claim. If it fails, ask sends nothing. close
-	// releases what prepare acquired. Both may be nil.
+	send      Send
+	roundTrip func(ctx context.Context, deadline time.Time) Exchange
+	// prepare does the I/O that may precede the claim. If it fails, roundTrip sends nothing. close
+	// releases the resources that prepare acquired. Both may be nil.
 	prepare func(ctx context.Context, deadline time.Time) error
 	close   func()
 }
@@ -52,7 +52,7 @@ func (s exchangeShot) Fire(ctx context.Context, deadline time.Time) aggregate.Re
 
 // exchange sends the request once, and classifies the response.
 func (s exchangeShot) exchange(ctx context.Context, deadline time.Time) Exchange {
-	x := s.ask(ctx, deadline)
+	x := s.roundTrip(ctx, deadline)
 	if x.Answer == nil {
 		return x
 	}

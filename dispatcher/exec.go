@@ -10,21 +10,20 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Exec runs the pinned program of the contract (see package execcall) with the
-// payload on its standard input, and reads exit code and output by the contract's
-// outcomes.
+// Exec is the adapter that runs a contract's pinned program (see package execcall). It passes the
+// payload on standard input, and classifies the exit code and output with the contract's rules.
 type Exec struct {
 	Now func() time.Time
-	// Owner names what runs programs, in letters and digits: only one process at a time
-	// has it.
+	// Owner identifies the node that runs the programs. It consists of letters and digits, and only
+	// one process may use it at a time.
 	Owner string
 }
 
-// EndLeft ends the programs that an earlier process of the owner has left, where the
-// system still knows them.
+// EndLeft kills the programs that an earlier process with the same owner left running, if the
+// system still tracks them.
 func (x Exec) EndLeft() { execcall.EndLeft(x.Owner) }
 
-// Render builds the call.
+// Render implements [Adapter].
 func (x Exec) Render(s Send) (Shot, error) {
 	program := s.Contract.Exec
 	if program == nil {
@@ -35,7 +34,7 @@ func (x Exec) Render(s Send) (Shot, error) {
 		return nil, err
 	}
 	call := execcall.Call{Argv: program.Argv, SHA256: program.SHA256, Stdin: s.Payload.Raw()}
-	return exchangeShot{send: s, ask: func(ctx context.Context, deadline time.Time) Exchange {
+	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange {
 		call := call
 		call.Env = append(environment(s, deadline), secrets...)
 		exchange := x.run(ctx, call, deadline)
@@ -54,9 +53,9 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	}
 	switch a.Sent {
 	case execcall.NotSent:
-		return nothing(evidence)
+		return unsentExchange(evidence)
 	case execcall.Answered:
-		return answered(evidence, int64(a.Code), map[string]string{"stderr": string(a.Stderr)}, a.Stdout)
+		return completedExchange(evidence, int64(a.Code), map[string]string{"stderr": string(a.Stderr)}, a.Stdout)
 	}
 	lost := inDoubt(a.Reason, evidence)
 	if a.Partial != nil {
@@ -65,8 +64,8 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	return lost
 }
 
-// trimSecretSuffix removes the end of a secret from the beginning of a text whose front was cut
-// off, because scrubbing recognizes only whole secrets.
+// trimSecretSuffix removes the tail of a secret from the start of front-truncated text, because
+// scrubbing recognizes only whole secrets.
 func trimSecretSuffix(text string, secrets operation.Held) string {
 	longest := 0
 	for _, secret := range secrets {

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// D9: a program receives its secrets, and neither its result nor its cut error output reveals them.
+// D9: a program receives its secrets, and neither its result nor its truncated stderr reveals them.
 func TestSecretsInEnvironment(t *testing.T) {
 	script := fmt.Sprintf("#!/bin/sh\nprintf '%%s has %%d bytes' \"$KEY\" ${#KEY}\nprintf '%%s%%%ds' \"$KEY\" . >&2\n", execcall.MaxStderr-6)
 	program := filepath.Join(t.TempDir(), "program")

@@ -7,15 +7,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A fairQueue serves tenants in turn, the principals of a tenant in turn, and the effects of a
-// principal in the order of their arrival.
+// A fairQueue serves tenants round-robin, the principals of a tenant round-robin, and the effects
+// of a principal in arrival order.
 type fairQueue struct {
-	tenants rotation[events.Tenant, rotation[events.Principal, []*entry]]
+	tenants roundRobin[events.Tenant, roundRobin[events.Principal, []*entry]]
 }
 
 func (q *fairQueue) isEmpty() bool { return len(q.tenants.turns) == 0 }
 
-// push adds an entry. One that was popped before returns to its place among its principal's.
+// push adds an entry. A requeued entry regains its original position among its principal's entries.
 func (q *fairQueue) push(e *entry) {
 	entries := q.tenants.at(e.tenant).at(e.principal)
 	i, _ := slices.BinarySearchFunc(*entries, e, func(a, b *entry) int { return cmp.Compare(a.arrival, b.arrival) })
@@ -35,14 +35,14 @@ func (q *fairQueue) pop() {
 	q.tenants.advance(len(principals.turns) > 0)
 }
 
-// A rotation is a map whose keys take turns.
-type rotation[K comparable, V any] struct {
+// A roundRobin is a map whose keys are served in rotation.
+type roundRobin[K comparable, V any] struct {
 	turns  []K
 	values map[K]*V
 }
 
-// at returns the value of key. A new key gets the zero value and the last turn.
-func (r *rotation[K, V]) at(key K) *V {
+// at returns the value of key. A new key gets the zero value and goes to the back.
+func (r *roundRobin[K, V]) at(key K) *V {
 	if r.values[key] == nil {
 		if r.values == nil {
 			r.values = map[K]*V{}
@@ -52,10 +52,10 @@ func (r *rotation[K, V]) at(key K) *V {
 	return r.values[key]
 }
 
-func (r *rotation[K, V]) first() *V { return r.values[r.turns[0]] }
+func (r *roundRobin[K, V]) first() *V { return r.values[r.turns[0]] }
 
-// advance ends the turn of the first key, which gets the last turn or is removed.
-func (r *rotation[K, V]) advance(keep bool) {
+// advance moves the first key to the back if keep is true, and removes it otherwise.
+func (r *roundRobin[K, V]) advance(keep bool) {
 	key := r.turns[0]
 	if r.turns = r.turns[1:]; keep {
 		r.turns = append(r.turns, key)

@@ -10,12 +10,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// File writes one file atomically (see package filewrite). The operating system
-// says what was proven, so the contract needs no outcomes: durable is succeeded,
-// a precondition that did not hold is no_effect.
+// File is the adapter that writes one file atomically (see package filewrite). The contract needs
+// no outcome rules, because the system calls determine the outcome: a durable write is succeeded,
+// and a failed precondition is no_effect.
 type File struct{ Now func() time.Time }
 
-// Render builds the write.
+// Render implements [Adapter].
 func (f File) Render(s Send) (Shot, error) {
 	w, err := s.Contract.FileWrite(s.input())
 	if err != nil {

@@ -9,18 +9,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// HeldBy reports why an effect waits in this process, and when it is tried next if that is known.
-// It returns false unless the effect is admitted and waiting. Only the leader queues the effects
-// of paced operations.
+// HeldBy reports why an effect is waiting in this process and, if known, when it will be tried
+// next. It returns false unless the effect is admitted and waiting. Only the leader queues the
+// effects of paced operations.
 func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
-	held, ok := d.work.heldBy(id)
+	held, ok := d.scheduler.heldBy(id)
 	return held, ok && d.isAdmitted(id)
 }
 
 // Backlog counts the admitted effects that wait in this process, by operation and reason.
 func (d *Dispatcher) Backlog() []wire.Held {
 	var groups []wire.Held
-	for _, id := range d.work.ids() {
+	for _, id := range d.scheduler.ids() {
 		held, ok := d.HeldBy(id)
 		if !ok {
 			continue
@@ -43,7 +43,7 @@ func (d *Dispatcher) isAdmitted(id events.EffectID) bool {
 	return e != nil && e.State == wire.StateAdmitted
 }
 
-func (w *work) ids() []events.EffectID {
+func (w *scheduler) ids() []events.EffectID {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ids := make([]events.EffectID, 0, len(w.known))
@@ -53,7 +53,7 @@ func (w *work) ids() []events.EffectID {
 	return ids
 }
 
-func (w *work) heldBy(id events.EffectID) (wire.Held, bool) {
+func (w *scheduler) heldBy(id events.EffectID) (wire.Held, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.known[id]
@@ -63,16 +63,16 @@ func (w *work) heldBy(id events.EffectID) (wire.Held, bool) {
 	held, now := wire.Held{Operation: e.operation, Effects: 1}, w.now()
 	var until time.Time
 	switch {
-	case e.paced && now.Before(e.line.retryAfter):
-		held.HeldBy, until = wire.HeldByRetryAfter, e.line.retryAfter
+	case e.paced && now.Before(e.queue.retryAfter):
+		held.HeldBy, until = wire.HeldByRetryAfter, e.queue.retryAfter
 	case e.lane.backoff > 0:
 		held.HeldBy, held.Detail, until = wire.HeldByUnreachable, e.lane.cause, e.lane.until
 	case e.running:
 		return wire.Held{}, false
-	case e.line.running >= e.slots:
+	case e.queue.running >= e.slots:
 		held.HeldBy = wire.HeldByConcurrency
 	case e.interval > 0:
-		held.HeldBy, until = wire.HeldByRate, e.line.rate.next(stageStart, e.line.interval())
+		held.HeldBy, until = wire.HeldByRate, e.queue.rate.next(stageStart, e.queue.interval())
 	default:
 		return wire.Held{}, false
 	}

@@ -17,8 +17,8 @@ import (
 // HTTP is the adapter that sends exactly one HTTP request (see package httpcall), with the
 // contract's authentication, certificates and proxy.
 //
-// Create it with [NewHTTP]. An HTTP that is written as a literal works too, but caches nothing: each
-// request fetches its own OAuth token and opens its own connection with a full handshake.
+// Create it with [NewHTTP]. An HTTP that is written as a literal works too, but caches nothing:
+// each request fetches its own OAuth token and opens its own connection with a full handshake.
 type HTTP struct {
 	Now func() time.Time
 	// RootCAs verify a service whose contract has no tls.ca. If nil, the system's roots apply.
@@ -41,7 +41,7 @@ func (h HTTP) Render(s Send) (Shot, error) {
 		return nil, err
 	}
 	r.connectsAhead = s.Contract.WaitsIfUnreachable
-	return exchangeShot{send: s, ask: r.send, prepare: r.prepare, close: r.close}, nil
+	return exchangeShot{send: s, roundTrip: r.send, prepare: r.prepare, close: r.close}, nil
 }
 
 // Ask sends one request outside of any claim, such as a query or a preview. If no complete response
@@ -49,9 +49,9 @@ func (h HTTP) Render(s Send) (Shot, error) {
 func (h HTTP) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
 	r, err := h.request(call)
 	if err != nil {
-		return h.notSent(err).answer()
+		return h.notSent(err).response()
 	}
-	return r.send(ctx, deadline).answer()
+	return r.send(ctx, deadline).response()
 }
 
 func (h HTTP) request(call operation.Call) (*httpRequest, error) {
@@ -98,7 +98,8 @@ func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
 
 func (r *httpRequest) close() { r.conn.Close() }
 
-// send authorizes the request and sends it. A 401 drops the token, and is a response like any other.
+// send authorizes the request and sends it. A 401 evicts the cached token, and is otherwise treated
+// like any other response.
 func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
 	defer r.close()
 	if !r.prepared {
@@ -118,9 +119,9 @@ func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(r.adapter.Now()), Status: int64(a.Status), Detail: a.Detail}
 	switch a.Sent {
 	case httpcall.NotSent:
-		return nothing(evidence)
+		return unsentExchange(evidence)
 	case httpcall.Answered:
-		x := answered(evidence, int64(a.Status), a.Headers, a.Body)
+		x := completedExchange(evidence, int64(a.Status), a.Headers, a.Body)
 		x.Answer.Tokens = r.endpoint.sensitive(derived)
 		return x
 	}

@@ -44,9 +44,9 @@ outcomes:
 `, secrets, url, adapter, settings)
 }
 
-// An httpBench is a bench with the real HTTP adapter.
-type httpBench struct {
-	*bench
+// An httpHarness is a harness with the real HTTP adapter.
+type httpHarness struct {
+	*harness
 	secrets sync.Map
 	kept    chan keptResponse
 }
@@ -57,8 +57,8 @@ type keptResponse struct {
 	truncated bool
 }
 
-func newHTTPBench(t *testing.T, contract string, secrets map[string]string) *httpBench {
-	h := &httpBench{bench: newBench(t, contract), kept: make(chan keptResponse, 16)}
+func newHTTPHarness(t *testing.T, contract string, secrets map[string]string) *httpHarness {
+	h := &httpHarness{harness: newHarness(t, contract), kept: make(chan keptResponse, 16)}
 	for name, value := range secrets {
 		h.secrets.Store(name, value)
 	}
@@ -77,16 +77,16 @@ func newHTTPBench(t *testing.T, contract string, secrets map[string]string) *htt
 	return h
 }
 
-func (h *httpBench) wantOutcome(causal events.CausalID, outcome events.Outcome) *events.Settled {
+func (h *httpHarness) wantOutcome(causal events.CausalID, outcome events.Outcome) *events.Settled {
 	h.Helper()
-	got := h.settles(h.submits("note", causal))
+	got := h.awaitSettled(h.submit("note", causal))
 	if got.Outcome != outcome {
 		h.Fatalf("step %s: %+v", causal, got)
 	}
 	return got
 }
 
-func (h *httpBench) wantLogWithout(values ...string) {
+func (h *httpHarness) wantLogWithout(values ...string) {
 	h.Helper()
 	entries, err := h.log.Read(h.Context(), 1, 1000)
 	if err != nil || len(entries) == 0 {
@@ -111,35 +111,35 @@ func serveHTTP(t *testing.T, handle http.HandlerFunc) *httptest.Server {
 // scrubbed wherever the service echoes it.
 func TestOAuth(t *testing.T) {
 	t.Parallel()
-	var h *httpBench
+	var h *httpHarness
 	var issued, requests atomic.Int64
 	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/token" {
-			h.says("token")
+			h.record("token")
 			_, _ = fmt.Fprintf(w, `{"access_token":"minted-%d","expires_in":3600}`, issued.Add(1))
 			return
 		}
 		bearer := r.Header.Get("Authorization")
-		if h.says(bearer); requests.Add(1) == 2 {
+		if h.record(bearer); requests.Add(1) == 2 {
 			w.Header().Set("X-Echo", bearer)
 			w.WriteHeader(http.StatusUnauthorized)
 		}
 		_, _ = io.WriteString(w, bearer+" "+base64.StdEncoding.EncodeToString([]byte("minted-1")))
 	})
-	h = newHTTPBench(t, httpNote(s.URL, "CLIENT_SECRET", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: CLIENT_SECRET}`, ""),
+	h = newHTTPHarness(t, httpNote(s.URL, "CLIENT_SECRET", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: CLIENT_SECRET}`, ""),
 		map[string]string{"CLIENT_SECRET": "hush-hush"})
 	h.log.After = func(e events.Stored) error {
 		if e.Events[0].Type == events.TypeDispatched {
-			h.says("claim")
+			h.record("claim")
 		}
 		return nil
 	}
-	h.dispatches()
+	h.startDispatcher()
 	h.wantOutcome("1", events.OutcomeSucceeded)
 	h.wantOutcome("2", events.OutcomeNoEffect)
 	h.wantOutcome("3", events.OutcomeSucceeded)
-	h.said("token", "claim", "Bearer minted-1", "claim", "Bearer minted-1", "token", "claim", "Bearer minted-2")
-	kept := take(t, "the kept response", h.kept)
+	h.wantTrace("token", "claim", "Bearer minted-1", "claim", "Bearer minted-1", "token", "claim", "Bearer minted-2")
+	kept := receive(t, "the kept response", h.kept)
 	if kept.Status != 401 || kept.Headers["x-echo"] != "Bearer [secret]" || !strings.HasPrefix(string(kept.Body), "Bearer [secret] [secret]") || len(h.kept) > 0 {
 		t.Errorf("kept %+v, body %s", kept, kept.Body)
 	}
@@ -155,12 +155,12 @@ func TestTokenFailureIsNotSent(t *testing.T) {
 		http.Error(w, r.Header.Get("Authorization"), http.StatusInternalServerError)
 	})
 	text := httpNote(s.URL, "KEY", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: KEY}`, "")
-	h := newHTTPBench(t, text, map[string]string{"KEY": "hush-hush"})
-	h.dispatches()
+	h := newHTTPHarness(t, text, map[string]string{"KEY": "hush-hush"})
+	h.startDispatcher()
 	if got := h.wantOutcome("1", events.OutcomeNoEffect); got.Reason != events.ReasonNotSent || !strings.Contains(got.Evidence.Detail, "token endpoint responded with status 500") {
 		t.Errorf("%+v", got)
 	}
-	e := h.effect(h.submits("note", "1"))
+	e := h.effect(h.submit("note", "1"))
 	payload, _ := e.PlainPayload()
 	_, err := Again(t.Context(), NewHTTP(time.Now), e, payload, rehearsal.Contract(text), h.cfg.Secret, time.Now().Add(time.Minute))
 	if !errors.As(err, new(aggregate.NotSent)) {
@@ -171,27 +171,27 @@ func TestTokenFailureIsNotSent(t *testing.T) {
 // D9: during a rotation each effect is sent with the value that its permit bound.
 func TestRotation(t *testing.T) {
 	t.Parallel()
-	var h *httpBench
+	var h *httpHarness
 	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
 		user, password, _ := r.BasicAuth()
-		h.says(user + " " + password)
+		h.record(user + " " + password)
 		_, _ = io.WriteString(w, r.Header.Get("Authorization"))
 	})
-	h = newHTTPBench(t, httpNote(s.URL, "KEY", "auth: {kind: basic, user: me, password: KEY}", "concurrency: 1"), map[string]string{"KEY": "oldest"})
-	lost := h.submits("note", "1")
+	h = newHTTPHarness(t, httpNote(s.URL, "KEY", "auth: {kind: basic, user: me, password: KEY}", "concurrency: 1"), map[string]string{"KEY": "oldest"})
+	lost := h.submit("note", "1")
 	h.secrets.Store("KEY", "previous")
-	h.submits("note", "2")
+	h.submit("note", "2")
 	h.secrets.Store("KEY.previous", "previous")
 	h.secrets.Store("KEY", "current")
-	h.dispatches()
+	h.startDispatcher()
 	h.wantOutcome("2", events.OutcomeSucceeded)
 	if got := h.wantOutcome("3", events.OutcomeSucceeded); string(got.Evidence.Result) != `"Basic [secret]"` {
 		t.Errorf("result %s", got.Evidence.Result)
 	}
-	if got := h.settles(lost); got.Reason != events.ReasonCredentialChanged {
+	if got := h.awaitSettled(lost); got.Reason != events.ReasonCredentialChanged {
 		t.Errorf("%+v", got)
 	}
-	h.said("me previous", "me current")
+	h.wantTrace("me previous", "me current")
 }
 
 // Mutual TLS with a private CA. Sessions and connections are shared only between equal secrets.
@@ -220,9 +220,9 @@ func TestMutualTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		cert := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
-		h := newHTTPBench(t, httpNote(s.URL, "CA, CERT, KEY", "tls: {ca: CA, cert: CERT, key: KEY}"+tc.adapter, tc.settings),
+		h := newHTTPHarness(t, httpNote(s.URL, "CA, CERT, KEY", "tls: {ca: CA, cert: CERT, key: KEY}"+tc.adapter, tc.settings),
 			map[string]string{"CA": cert, "CERT": cert, "KEY": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))})
-		h.dispatches()
+		h.startDispatcher()
 		h.wantOutcome("1", events.OutcomeSucceeded)
 		h.wantOutcome("2", events.OutcomeSucceeded)
 		h.secrets.Store("CERT", cert+"\n")
@@ -241,10 +241,10 @@ func TestMutualTLS(t *testing.T) {
 func TestOversizedResponseIsKeptTruncated(t *testing.T) {
 	t.Parallel()
 	s := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 2<<20)) })
-	h := newHTTPBench(t, httpNote(s.URL, "", "", "return_response: true"), nil)
-	h.dispatches()
-	h.submits("note", "1")
-	if kept := take(t, "the kept response", h.kept); !kept.truncated || kept.outcome != "" || kept.Status != 200 || len(kept.Body) < 1<<20 {
+	h := newHTTPHarness(t, httpNote(s.URL, "", "", "return_response: true"), nil)
+	h.startDispatcher()
+	h.submit("note", "1")
+	if kept := receive(t, "the kept response", h.kept); !kept.truncated || kept.outcome != "" || kept.Status != 200 || len(kept.Body) < 1<<20 {
 		t.Errorf("kept %d bytes of status %d, outcome %q", len(kept.Body), kept.Status, kept.outcome)
 	}
 }
@@ -281,10 +281,10 @@ func TestResultThroughSpool(t *testing.T) {
 		w.WriteHeader(http.StatusTooManyRequests)
 		_, _ = io.WriteString(w, text)
 	})
-	h := newHTTPBench(t, httpNote(s.URL, "", "", ""), nil)
-	h.decider = refusingReports{h.ledger}
-	_, stop := h.dispatches()
-	id := h.submits("note", "1")
+	h := newHTTPHarness(t, httpNote(s.URL, "", "", ""), nil)
+	h.client = refusingReports{h.ledger}
+	_, stop := h.startDispatcher()
+	id := h.submit("note", "1")
 	h.eventually("the result is spooled", func() bool { return h.spool.Len() == 1 })
 	var got aggregate.Result
 	replayed := reportSpy{h.ledger, &got}
@@ -297,17 +297,17 @@ func TestResultThroughSpool(t *testing.T) {
 }
 
 // D5: a result that does not fit into the spool is dropped, and the outcome is not.
-func TestOversizedResultCostsNoOutcome(t *testing.T) {
+func TestOversizedResultKeepsOutcome(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
-	b.decider = refusingReports{b.ledger}
+	b := newHarness(t)
+	b.client = refusingReports{b.ledger}
 	b.fire = func(context.Context, Send, time.Time) aggregate.Result {
-		r := proven()
+		r := successResult()
 		r.Evidence.Result = events.CanonicalOf(strings.Repeat("x", 64<<10))
 		return r
 	}
-	_, stop := b.dispatches()
-	id := b.submits("charge", "1")
+	_, stop := b.startDispatcher()
+	id := b.submit("charge", "1")
 	b.eventually("the result is spooled", func() bool { return b.spool.Len() == 1 })
 	if err := errors.Join(stop(), New(b.cfg, b.ledger, b, b.spool).Replay(t.Context())); err != nil {
 		t.Fatal(err)
@@ -319,10 +319,10 @@ func TestOversizedResultCostsNoOutcome(t *testing.T) {
 
 // Every attempt of a step sends the same request.
 func TestRetrySendsFirstEffectID(t *testing.T) {
-	var h *httpBench
-	s := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) { h.says(r.Header.Get("X-Effect")) })
+	var h *httpHarness
+	s := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) { h.record(r.Header.Get("X-Effect")) })
 	c := rehearsal.Contract(httpNote(s.URL, "", `headers: {X-Effect: "${effect_id}"}`, ""))
-	h = &httpBench{bench: &bench{TB: t}}
+	h = &httpHarness{harness: &harness{TB: t}}
 	payload, _ := operation.ParsePayload([]byte(`{}`))
 	send := Send{EffectID: "SECOND", Contract: c, Payload: payload, Binding: events.Binding{Retry: &events.Retry{FirstEffectID: "FIRST"}}}
 	shot, err := NewHTTP(time.Now).Render(send)
@@ -330,7 +330,7 @@ func TestRetrySendsFirstEffectID(t *testing.T) {
 		t.Fatal(err)
 	}
 	shot.Fire(t.Context(), time.Now().Add(time.Minute))
-	if h.said("FIRST"); !slices.Contains(environment(send, time.Now()), "EFFECTD_EFFECT_ID=FIRST") {
+	if h.wantTrace("FIRST"); !slices.Contains(environment(send, time.Now()), "EFFECTD_EFFECT_ID=FIRST") {
 		t.Error(environment(send, time.Now()))
 	}
 }
@@ -355,9 +355,9 @@ func TestMaskedCall(t *testing.T) {
 
 // D9: the result of a protected effect is sealed before it is reported, or else dropped.
 func TestProtectedResultIsSealed(t *testing.T) {
-	r := proven()
+	r := successResult()
 	r.Evidence.Result = events.Raw(`"private"`)
-	ready := loaded{contract: rehearsal.Letter(), nonce: "nonce"}
+	ready := renderedSend{contract: rehearsal.Letter(), nonce: "nonce"}
 	if got := ready.recorded(r).Evidence; got.Result != nil || got.ResultSealed != "" {
 		t.Errorf("without a sealer: %+v", got)
 	}
@@ -370,16 +370,16 @@ func TestProtectedResultIsSealed(t *testing.T) {
 // A send reads the reference values of the binding, wherever the payload is stored.
 func TestReferencesAreSent(t *testing.T) {
 	t.Parallel()
-	var h *httpBench
+	var h *httpHarness
 	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		h.says(r.URL.Path + " " + string(body))
+		h.record(r.URL.Path + " " + string(body))
 		_, _ = io.WriteString(w, "ch_7")
 	})
 	note := strings.Replace(httpNote(s.URL, "", "", ""), "outcome: succeeded,", "outcome: succeeded, provider_ref: response.text,", 1)
-	h = newHTTPBench(t, note, nil)
-	h.does(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
-	h.does(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: refund
+	h = newHTTPHarness(t, note, nil)
+	h.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+	h.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: refund
 version: 1
 input: {type: object, required: [charge], properties: {charge: {type: string, format: effect-ref}}}
 resource: refunds
@@ -389,20 +389,22 @@ adapter: {kind: http, method: POST, url: "` + s.URL + `/${references.charge.prov
 outcomes: [{when: response.status == 200, outcome: succeeded}]
 `)})
 	h.cfg.Payload = func(_ context.Context, e *aggregate.Effect) (operation.Payload, error) {
-		return operation.ParsePayload(e.Prepared.Payload) // without references, like a protected payload
+		// without references, like a protected payload
+		return operation.ParsePayload(e.Prepared.Payload)
 	}
-	h.dispatches()
-	charge := h.submits("note", "1")
-	h.settles(charge)
-	h.settles(h.does(rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "2")).EffectID)
-	h.said(`/notes {"account":"a","amount":100}`, `/ch_7/refunds "ch_7"`)
+	h.startDispatcher()
+	charge := h.submit("note", "1")
+	h.awaitSettled(charge)
+	h.awaitSettled(h.do(rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "2")).EffectID)
+	h.wantTrace(`/notes {"account":"a","amount":100}`, `/ch_7/refunds "ch_7"`)
 }
 
-// Creating a sealer reads the protected payload a second time, so only a contract with a result does.
+// Creating a sealer reads the protected payload again, so it happens only for a contract with a
+// result.
 func TestSealerOnlyForResults(t *testing.T) {
 	for text, want := range map[string]bool{"outcome: succeeded": false, "outcome: succeeded, result: response.text": true} {
-		b := newBench(t, strings.Replace(rehearsal.Letter().Text, "outcome: succeeded", text, 1))
-		b.does(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+		b := newHarness(t, strings.Replace(rehearsal.Letter().Text, "outcome: succeeded", text, 1))
+		b.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
 		submit := rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"hush"}`, "run", "1")
 		submit.Sealing = rehearsal.Sealing(&submit.Request)
 		submit.Sealing.Stored = true
@@ -412,8 +414,8 @@ func TestSealerOnlyForResults(t *testing.T) {
 			called.Store(true)
 			return nil, nil
 		}
-		b.dispatches()
-		if got := b.settles(b.does(rehearsal.Producer.Actor(), submit).EffectID); got.Outcome != events.OutcomeSucceeded || called.Load() != want {
+		b.startDispatcher()
+		if got := b.awaitSettled(b.do(rehearsal.Producer.Actor(), submit).EffectID); got.Outcome != events.OutcomeSucceeded || called.Load() != want {
 			t.Errorf("%s: %+v, sealer created: %t", text, got, called.Load())
 		}
 	}

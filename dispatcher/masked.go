@@ -14,8 +14,8 @@ import (
 func MaskedSecret(name string) (string, bool) { return "[secret " + name + "]", true }
 
 // MaskedCall returns the call as it would be sent at the given time, with placeholders for the
-// credentials that authentication adds. Render the call with [MaskedSecret]. MaskedCall does no I/O,
-// and fails if the call could not be sent.
+// credentials that authentication adds. Render the call with [MaskedSecret]. MaskedCall does no
+// I/O, and fails if the call could not be sent.
 func MaskedCall(call operation.Call, now time.Time) (operation.Call, error) {
 	request := httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}
 	if err := request.Validate(); err != nil || call.Transport == nil || call.Transport.Auth == nil {

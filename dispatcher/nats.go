@@ -12,22 +12,22 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// NATS asks the executors of an operation, one of them (see package natscall), and
-// reads the reply by the contract's outcomes.
+// NATS is the adapter that sends a request to one of an operation's executors (see package
+// natscall), and classifies the reply with the contract's rules.
 type NATS struct {
 	Now func() time.Time
 	// Connect opens a connection for one send.
 	Connect func(context.Context, ...nats.Option) (*nats.Conn, error)
 }
 
-// Render builds the request.
+// Render implements [Adapter].
 func (n NATS) Render(s Send) (Shot, error) {
 	request := wire.ExecRequest{V: events.Format, EffectID: s.EffectID, IdempotencyKey: s.IdempotencyKey, Payload: s.Payload.Raw(),
 		Context: s.Context, Binding: s.Binding, Claim: s.Claim}
-	return exchangeShot{send: s, ask: func(ctx context.Context, deadline time.Time) Exchange { return n.ask(ctx, request, deadline) }}, nil
+	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange { return n.roundTrip(ctx, request, deadline) }}, nil
 }
 
-func (n NATS) ask(ctx context.Context, r wire.ExecRequest, deadline time.Time) Exchange {
+func (n NATS) roundTrip(ctx context.Context, r wire.ExecRequest, deadline time.Time) Exchange {
 	r.Deadline = events.InstantOf(deadline)
 	call := natscall.Call{Subject: wire.ExecSubject(r.Context.Tenant, r.Binding.Operation), EffectID: r.EffectID, Body: events.CanonicalOf(r)}
 	call.Header = tracecontext.Headers(ctx)
@@ -35,9 +35,9 @@ func (n NATS) ask(ctx context.Context, r wire.ExecRequest, deadline time.Time) E
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(n.Now()), Status: a.Status, Detail: a.Detail}
 	switch a.Sent {
 	case natscall.NotSent:
-		return nothing(evidence)
+		return unsentExchange(evidence)
 	case natscall.Answered:
-		return answered(evidence, a.Status, a.Headers, a.Body)
+		return completedExchange(evidence, a.Status, a.Headers, a.Body)
 	}
 	return inDoubt(a.Reason, evidence)
 }

@@ -14,32 +14,32 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// nonces are the secrets of claims: 256 bits in hexadecimal, another one for each request. So a
-// claim that the log shows can be told apart from one that was asked for before, and given up:
-// that one is never fired (D3). They are derived, and only counted for effects with a claim
-// whose fate is open, however long that takes.
-type nonces struct {
-	mu    sync.Mutex
-	mac   hash.Hash // with the secret of this process
-	asked map[events.EffectID]uint64
+// A nonceSource generates the secret nonces of claims, which are 256 bits in hexadecimal. Each
+// claim attempt has a different nonce, so that a claim in the log can be distinguished from an
+// earlier, abandoned attempt, which must never be sent (D3). Nonces are derived from a counter, so
+// only one integer is stored per effect while its claim is unresolved.
+type nonceSource struct {
+	mu       sync.Mutex
+	mac      hash.Hash // keyed with a per-process secret
+	attempts map[events.EffectID]uint64
 }
 
-// next is the nonce of one more request for a claim.
-func (n *nonces) next(entropy io.Reader, id events.EffectID) (string, error) {
+// next returns the nonce for a new claim attempt.
+func (n *nonceSource) next(entropy io.Reader, id events.EffectID) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.mac == nil {
 		secret := make([]byte, sha256.Size)
 		if _, err := io.ReadFull(entropy, secret); err != nil {
-			return "", fmt.Errorf("dispatcher: entropy: %w", err)
+			return "", fmt.Errorf("dispatcher: read entropy: %w", err)
 		}
-		n.mac, n.asked = hmac.New(sha256.New, secret), map[events.EffectID]uint64{}
+		n.mac, n.attempts = hmac.New(sha256.New, secret), map[events.EffectID]uint64{}
 	}
-	n.asked[id]++
-	return n.of(id, n.asked[id]), nil
+	n.attempts[id]++
+	return n.derive(id, n.attempts[id]), nil
 }
 
-func (n *nonces) of(id events.EffectID, request uint64) string {
+func (n *nonceSource) derive(id events.EffectID, request uint64) string {
 	mac := n.mac
 	mac.Reset()
 	mac.Write(binary.BigEndian.AppendUint64(nil, request))
@@ -47,21 +47,22 @@ func (n *nonces) of(id events.EffectID, request uint64) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// found is the nonce with a digest among those of an effect; empty if it is another process's.
-func (n *nonces) found(id events.EffectID, digest events.Digest) string {
+// find returns the effect's nonce that has the given digest, or "" if another process made the
+// claim.
+func (n *nonceSource) find(id events.EffectID, digest events.Digest) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for request := n.asked[id]; request > 0; request-- {
-		if nonce := n.of(id, request); aggregate.DigestNonce(nonce) == digest {
+	for request := n.attempts[id]; request > 0; request-- {
+		if nonce := n.derive(id, request); aggregate.DigestNonce(nonce) == digest {
 			return nonce
 		}
 	}
 	return ""
 }
 
-// forget ends the count of an effect whose claim is decided.
-func (n *nonces) forget(id events.EffectID) {
+// forget deletes the counter of an effect whose claim is resolved.
+func (n *nonceSource) forget(id events.EffectID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.asked, id)
+	delete(n.attempts, id)
 }

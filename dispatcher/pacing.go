@@ -30,7 +30,7 @@ func (d *Dispatcher) adoptPaced(ctx context.Context) {
 		scanned, delay = state.Seq(), adoptInterval
 		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
 			if t := taskOf(state, e); t.paced {
-				d.work.add(t)
+				d.scheduler.add(t)
 			}
 			delay += adoptCost
 			return true
@@ -41,7 +41,7 @@ func (d *Dispatcher) adoptPaced(ctx context.Context) {
 // prepare does the I/O that precedes the claim, and waits for the effect's turn. It reports whether
 // the effect may be claimed now. Unless the contract waits for an unreachable service, a failure
 // does not prevent the claim, because the shot then reports that it was not sent.
-func (d *Dispatcher) prepare(t task, ready loaded) bool {
+func (d *Dispatcher) prepare(t task, ready renderedSend) bool {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.prepare != nil {
 		err := shot.prepare(d.intake, d.cfg.Now().Add(ready.contract.Timeout))
 		if err != nil && ready.contract.WaitsIfUnreachable {
@@ -52,16 +52,16 @@ func (d *Dispatcher) prepare(t task, ready loaded) bool {
 	if !t.paced {
 		return d.intake.Err() == nil
 	}
-	d.work.markReachable(t)
-	if delay := d.work.reserve(t, stageClaim); delay > 0 {
+	d.scheduler.markReachable(t)
+	if delay := d.scheduler.reserve(t, stageClaim); delay > 0 {
 		wait.For(d.intake, delay)
 	}
-	return d.intake.Err() == nil && !d.work.isDelayed(t) && d.cfg.Last()
+	return d.intake.Err() == nil && !d.scheduler.isDelayed(t) && d.cfg.Last()
 }
 
-func (d *Dispatcher) markUnreachable(t task, ready loaded, cause string) {
-	cause = ready.contract.Scrubber(ready.scrubbed()).Text(cause)
-	if d.work.markUnreachable(t, cause) && d.intake.Err() == nil {
+func (d *Dispatcher) markUnreachable(t task, ready renderedSend, cause string) {
+	cause = ready.contract.Scrubber(ready.scrubInput()).Text(cause)
+	if d.scheduler.markUnreachable(t, cause) && d.intake.Err() == nil {
 		d.cfg.Logger.Warn("service is unreachable; its effects stay admitted", "operation", t.operation, "error", cause)
 	}
 }
@@ -69,15 +69,15 @@ func (d *Dispatcher) markUnreachable(t task, ready loaded, cause string) {
 // awaitSendTurn spaces out effects whose claims were acknowledged together. It uses at most half of
 // the time that is left for the send.
 func (d *Dispatcher) awaitSendTurn(ctx context.Context, t task, deadline time.Time) {
-	if delay := d.work.reserve(t, stageSend); delay > 0 {
+	if delay := d.scheduler.reserve(t, stageSend); delay > 0 {
 		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))
 	}
 }
 
-// slowDown delays the later sends of a paced operation according to how a send ended.
-func (d *Dispatcher) slowDown(t task, ready loaded, x Exchange) {
+// slowDown delays the later sends of a paced operation according to the result of a send.
+func (d *Dispatcher) slowDown(t task, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
-		d.work.delaySends(t, response.RetryAfter(d.cfg.Now()))
+		d.scheduler.delaySends(t, response.RetryAfter(d.cfg.Now()))
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
 		d.markUnreachable(t, ready, x.Result.Evidence.Detail)

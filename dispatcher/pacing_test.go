@@ -34,9 +34,9 @@ outcomes:
 `, version, settings)
 }
 
-// A pacedBench is a bench in a synctest bubble, with a simulated service that records its requests.
-type pacedBench struct {
-	*bench
+// A pacedHarness is a harness in a synctest bubble, with a simulated service that records requests.
+type pacedHarness struct {
+	*harness
 	connect func(Send) error
 	respond func(n int) operation.Response // n counts from 0
 
@@ -45,9 +45,9 @@ type pacedBench struct {
 	connects int
 }
 
-func runPaced(t *testing.T, settings string, test func(*testing.T, *pacedBench)) {
+func runPaced(t *testing.T, settings string, test func(*testing.T, *pacedHarness)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pacedBench{bench: newBench(t, pacedNote(2, settings)),
+		p := &pacedHarness{harness: newHarness(t, pacedNote(2, settings)),
 			connect: func(Send) error { return nil },
 			respond: func(int) operation.Response { return operation.Response{Status: 200} }}
 		p.mu.Lock()
@@ -58,7 +58,7 @@ func runPaced(t *testing.T, settings string, test func(*testing.T, *pacedBench))
 	})
 }
 
-func (p *pacedBench) Render(s Send) (Shot, error) {
+func (p *pacedHarness) Render(s Send) (Shot, error) {
 	var failure error
 	return exchangeShot{send: s,
 		prepare: func(context.Context, time.Time) error {
@@ -68,7 +68,7 @@ func (p *pacedBench) Render(s Send) (Shot, error) {
 			failure = p.connect(s)
 			return failure
 		},
-		ask: func(context.Context, time.Time) Exchange {
+		roundTrip: func(context.Context, time.Time) Exchange {
 			if failure != nil {
 				return Exchange{Result: notSent(p.time(), failure.Error())}
 			}
@@ -77,24 +77,25 @@ func (p *pacedBench) Render(s Send) (Shot, error) {
 			p.requests = append(p.requests, time.Since(p.epoch))
 			p.lock.Unlock()
 			r := p.respond(n)
-			return answered(events.Evidence{Source: "adapter", At: events.InstantOf(p.time())}, r.Status, r.Headers, nil)
+			return completedExchange(events.Evidence{Source: "adapter", At: events.InstantOf(p.time())}, r.Status, r.Headers, nil)
 		}}, nil
 }
 
-// dispatches returns once the dispatcher follows the log, so that effects are queued in log order.
-func (p *pacedBench) dispatches() (*Dispatcher, func() error) {
+// startDispatcher returns once the dispatcher follows the log, so that effects are queued in log
+// order.
+func (p *pacedHarness) startDispatcher() (*Dispatcher, func() error) {
 	defer synctest.Wait()
-	return p.bench.dispatches()
+	return p.harness.startDispatcher()
 }
 
-func (p *pacedBench) submitNotes(prefix string, n int) (ids []events.EffectID) {
+func (p *pacedHarness) submitNotes(prefix string, n int) (ids []events.EffectID) {
 	for i := range n {
-		ids = append(ids, p.submits("note", events.CausalID(fmt.Sprint(prefix, i))))
+		ids = append(ids, p.submit("note", events.CausalID(fmt.Sprint(prefix, i))))
 	}
 	return ids
 }
 
-func (p *pacedBench) after(d time.Duration) (requests []time.Duration, connects int) {
+func (p *pacedHarness) after(d time.Duration) (requests []time.Duration, connects int) {
 	time.Sleep(d)
 	synctest.Wait()
 	p.lock.Lock()
@@ -102,7 +103,7 @@ func (p *pacedBench) after(d time.Duration) (requests []time.Duration, connects 
 	return slices.Clone(p.requests), p.connects
 }
 
-func (p *pacedBench) wantSucceeded(ids []events.EffectID) {
+func (p *pacedHarness) wantSucceeded(ids []events.EffectID) {
 	p.Helper()
 	for _, id := range ids {
 		if s := p.effect(id).Settled; s == nil || s.Outcome != events.OutcomeSucceeded {
@@ -134,10 +135,10 @@ func wantHeld(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wi
 
 // D8: the rate is reached and never exceeded, and waiting effects delay no other operation.
 func TestRate(t *testing.T) {
-	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
-		d, _ := p.dispatches()
+	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
+		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 100)
-		const interval = 208 * time.Millisecond // a fifth of a second and of the margin
+		const interval = 208 * time.Millisecond // (1 s + rateMargin) / 5
 		p.after(5 * interval)
 		wantHeld(t, d, wire.HeldByRate, 94)
 		if held, ok := d.HeldBy(ids[99]); !ok || held.Until == 0 || p.effect(ids[99]).State != wire.StateAdmitted {
@@ -146,7 +147,7 @@ func TestRate(t *testing.T) {
 		requests, _ := p.after(94 * interval)
 		wantSpacing(t, requests, 100, interval)
 		p.wantSucceeded(ids)
-		other := p.submits("charge", "other")
+		other := p.submit("charge", "other")
 		p.after(0)
 		p.wantSucceeded([]events.EffectID{other})
 	})
@@ -155,7 +156,7 @@ func TestRate(t *testing.T) {
 // Effects that a stalled connection or claim releases together are still sent at the rate.
 func TestRateAfterStall(t *testing.T) {
 	for _, stalled := range []string{"connection", "anchor"} {
-		runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
+		runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 			stall := func() { time.Sleep(time.Until(p.epoch.Add(2 * time.Second))) }
 			if stalled == "connection" {
 				stall = func() { time.Sleep(time.Until(p.epoch.Add(9 * time.Second))) }
@@ -163,7 +164,7 @@ func TestRateAfterStall(t *testing.T) {
 			} else {
 				p.anchor = func(context.Context, uint64, events.Digest) error { stall(); return nil }
 			}
-			p.dispatches()
+			p.startDispatcher()
 			p.submitNotes("n", 30)
 			requests, _ := p.after(16 * time.Second)
 			wantSpacing(t, requests, 30, time.Second/5)
@@ -171,10 +172,10 @@ func TestRateAfterStall(t *testing.T) {
 	}
 }
 
-// An effect that ends while it waits does not use up a turn.
+// An effect that expires while it waits does not count against the rate.
 func TestExpiredEffectsUseNoTurn(t *testing.T) {
-	runPaced(t, "rate: 1/m\nexpires: 45s", func(t *testing.T, p *pacedBench) {
-		p.dispatches()
+	runPaced(t, "rate: 1/m\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
+		p.startDispatcher()
 		p.submitNotes("old", 10)
 		p.after(50 * time.Second)
 		late := p.submitNotes("new", 1)
@@ -195,14 +196,14 @@ func TestRetryAfter(t *testing.T) {
 		{"on_unreachable: wait", "86400", 10 * time.Minute},
 		{"", "30", 0},
 	} {
-		runPaced(t, tc.settings+"\nconcurrency: 1", func(t *testing.T, p *pacedBench) {
+		runPaced(t, tc.settings+"\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
 			p.respond = func(n int) operation.Response {
 				if n > 0 {
 					return operation.Response{Status: 200}
 				}
 				return operation.Response{Status: 429, Headers: map[string]string{"retry-after": tc.header}}
 			}
-			d, _ := p.dispatches()
+			d, _ := p.startDispatcher()
 			ids := p.submitNotes("n", 3)
 			if p.after(time.Second); tc.delay > 0 {
 				if held := wantHeld(t, d, wire.HeldByRetryAfter, 2); held.Until != events.InstantOf(p.time().Add(tc.delay-time.Second)) {
@@ -220,16 +221,16 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-// During an outage effects stay admitted, and one at a time tests the service, with backoff.
+// During an outage, effects stay admitted and one at a time probes the service, with backoff.
 func TestWaitForUnreachableService(t *testing.T) {
-	runPaced(t, "on_unreachable: wait", func(t *testing.T, p *pacedBench) {
+	runPaced(t, "on_unreachable: wait", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error {
 			if time.Since(p.epoch) < time.Minute {
 				return errors.New("connect: refused")
 			}
 			return nil
 		}
-		d, _ := p.dispatches()
+		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 40)
 		_, connects := p.after(59 * time.Second)
 		if held := wantHeld(t, d, wire.HeldByUnreachable, 40); held.Detail != "connect: refused" || connects > 16+16 {
@@ -248,47 +249,47 @@ func TestWaitForUnreachableService(t *testing.T) {
 }
 
 func TestEffectExpiresWhileUnreachable(t *testing.T) {
-	runPaced(t, "on_unreachable: wait\nexpires: 45s", func(t *testing.T, p *pacedBench) {
+	runPaced(t, "on_unreachable: wait\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error { return errors.New("connect: refused") }
-		d, _ := p.dispatches()
+		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 3)
 		p.after(time.Minute)
-		p.does(events.SystemActor, aggregate.Sweep{Limit: 10})
+		p.do(events.SystemActor, aggregate.Sweep{Limit: 10})
 		p.after(maxBackoff)
 		for _, id := range ids {
 			if s := p.effect(id).Settled; s == nil || s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonExpired {
 				t.Errorf("effect %s is %s: %+v", id, p.effect(id).State, s)
 			}
 		}
-		if queued := d.work.ids(); len(queued) > 0 {
+		if queued := d.scheduler.ids(); len(queued) > 0 {
 			t.Errorf("%d effects are still queued", len(queued))
 		}
 	})
 }
 
 func TestFailForUnreachableService(t *testing.T) {
-	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
+	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error { return errors.New("fetch the OAuth token: refused") }
-		p.dispatches()
-		if got := p.settles(p.submitNotes("n", 1)[0]); got.Outcome != events.OutcomeNoEffect || got.Reason != events.ReasonNotSent {
+		p.startDispatcher()
+		if got := p.awaitSettled(p.submitNotes("n", 1)[0]); got.Outcome != events.OutcomeNoEffect || got.Reason != events.ReasonNotSent {
 			t.Errorf("%+v", got)
 		}
 	})
 }
 
-// A version whose address is wrong does not delay the version that corrects it, nor a stop.
+// A version with a wrong address delays neither the corrected version nor a stop.
 func TestUnreachableVersionBlocksNoOther(t *testing.T) {
-	runPaced(t, "on_unreachable: wait\nconcurrency: 1", func(t *testing.T, p *pacedBench) {
+	runPaced(t, "on_unreachable: wait\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(s Send) error {
 			if s.Contract.Version == 2 {
 				return errors.New("no such host")
 			}
 			return nil
 		}
-		_, stop := p.dispatches()
+		_, stop := p.startDispatcher()
 		stuck := p.submitNotes("old", 5)
 		p.after(10 * time.Second)
-		p.does(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "on_unreachable: wait\nconcurrency: 1"))})
+		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "on_unreachable: wait\nconcurrency: 1"))})
 		ids := p.submitNotes("new", 5)
 		p.after(0)
 		p.wantSucceeded(ids)
@@ -307,14 +308,14 @@ func (noDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
 	return eventlog.Delivery{}, ctx.Err()
 }
 
-// D8: a standby sends no paced effect, and the leader finds those that were delivered to it.
+// D8: a standby sends no paced effect, and the leader adopts the effects delivered to the standby.
 func TestOnlyLeaderSendsPacedEffects(t *testing.T) {
-	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedBench) {
+	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		var leads atomic.Bool
 		cfg := p.cfg
 		cfg.Last, p.cfg.Last = leads.Load, func() bool { return false }
-		p.dispatches()
-		leader := New(cfg, p.decider, p, p.spool)
+		p.startDispatcher()
+		leader := New(cfg, p.client, p, p.spool)
 		go func() { _ = leader.Run(t.Context(), noDeliveries{}) }()
 		synctest.Wait()
 		ids := p.submitNotes("n", 10)
@@ -330,11 +331,11 @@ func TestOnlyLeaderSendsPacedEffects(t *testing.T) {
 
 // D6: the effect of a second principal does not wait for the backlog of the first.
 func TestSlotsAreFair(t *testing.T) {
-	runPaced(t, "concurrency: 2", func(t *testing.T, p *pacedBench) {
+	runPaced(t, "concurrency: 2", func(t *testing.T, p *pacedHarness) {
 		p.respond = func(int) operation.Response { time.Sleep(time.Second); return operation.Response{Status: 200} }
-		d, _ := p.dispatches()
+		d, _ := p.startDispatcher()
 		p.submitNotes("n", 60)
-		last := p.does(rehearsal.Other.Actor(), rehearsal.Submit(rehearsal.Other, "note", `{"account":"a"}`, "other", "1")).EffectID
+		last := p.do(rehearsal.Other.Actor(), rehearsal.Submit(rehearsal.Other, "note", `{"account":"a"}`, "other", "1")).EffectID
 		p.after(0)
 		wantHeld(t, d, wire.HeldByConcurrency, 59)
 		p.after(2 * time.Second)
@@ -344,11 +345,11 @@ func TestSlotsAreFair(t *testing.T) {
 
 // The newest version's rate applies at once, and only while that version has effects to send.
 func TestNewVersionChangesRate(t *testing.T) {
-	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedBench) {
-		d, _ := p.dispatches()
+	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
+		d, _ := p.startDispatcher()
 		p.submitNotes("old", 20)
 		p.after(time.Second)
-		p.does(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "rate: 5/s"))})
+		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "rate: 5/s"))})
 		ids := p.submitNotes("new", 5)
 		requests, _ := p.after(10 * time.Second)
 		p.wantSucceeded(ids)
@@ -359,9 +360,9 @@ func TestNewVersionChangesRate(t *testing.T) {
 
 // A high rate is reached although every claim takes several intervals.
 func TestHighRate(t *testing.T) {
-	runPaced(t, "rate: 1000/s", func(t *testing.T, p *pacedBench) {
+	runPaced(t, "rate: 1000/s", func(t *testing.T, p *pacedHarness) {
 		p.anchor = func(context.Context, uint64, events.Digest) error { time.Sleep(5 * time.Millisecond); return nil }
-		p.dispatches()
+		p.startDispatcher()
 		p.submitNotes("n", 100)
 		requests, _ := p.after(110 * time.Millisecond)
 		wantSpacing(t, requests, 100, time.Millisecond)
@@ -369,17 +370,17 @@ func TestHighRate(t *testing.T) {
 }
 
 func TestOvertakenEffectBlocksNoOther(t *testing.T) {
-	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedBench) {
+	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(s Send) error {
 			if s.Contract.Version == 2 {
 				time.Sleep(time.Second)
 			}
 			return nil
 		}
-		p.dispatches()
+		p.startDispatcher()
 		ids := p.submitNotes("old", 1)
 		p.after(0)
-		p.does(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "rate: 5/s"))})
+		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "rate: 5/s"))})
 		ids = append(ids, p.submitNotes("new", 1)...)
 		p.after(2 * time.Second)
 		ids = append(ids, p.submitNotes("later", 1)...)

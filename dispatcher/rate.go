@@ -16,8 +16,8 @@ func sendInterval(r operation.Rate) time.Duration {
 	return r.Interval()
 }
 
-// A stage is a point on an effect's way at which the rate is enforced. Pacing only the start would
-// let effects bunch up behind a slow connection or a slow claim.
+// A stage is a point in the dispatch of an effect at which the rate is enforced. Pacing only the
+// start would let effects bunch up behind a slow connection or a slow claim.
 type stage int
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// stalledReports is a writer that blocks each report until resume is closed.
+// stalledReports is a ledger that blocks each report until resume is closed.
 type stalledReports struct {
 	*ledger.Ledger
 	resume <-chan struct{}
@@ -27,20 +27,20 @@ func (s stalledReports) Do(ctx context.Context, who events.Actor, c aggregate.Co
 // A result is on disk while the ledger is still trying to append it, and leaves the spool once the
 // append succeeds (D5).
 func TestSlowResultIsSpooled(t *testing.T) {
-	b := newBench(t)
+	b := newHarness(t)
 	resumed, resume := b.gate()
-	b.decider, b.cfg.SpoolAfter = stalledReports{b.ledger, resumed}, time.Millisecond
-	b.dispatches()
-	id := b.submits("charge", "1")
+	b.client, b.cfg.SpoolAfter = stalledReports{b.ledger, resumed}, time.Millisecond
+	b.startDispatcher()
+	id := b.submit("charge", "1")
 	b.eventually("the result is spooled", func() bool { return b.spool.Len() == 1 })
 	records, _, err := b.spool.All()
 	if err != nil || len(records) != 1 || records[0].EffectID != id || !strings.Contains(string(records[0].Result), `"succeeded"`) {
 		t.Fatalf("%+v %v", records, err)
 	}
 	resume()
-	if settled := b.settles(id); settled.Outcome != events.OutcomeSucceeded {
+	if settled := b.awaitSettled(id); settled.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", settled)
 	}
 	b.eventually("the spool is empty", func() bool { return b.spool.Len() == 0 })
-	b.said("fired charge")
+	b.wantTrace("fired charge")
 }

@@ -11,11 +11,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// mistaken is a writer whose log has the claim of another nonce than the dispatcher
-// proves.
-type mistaken struct{ *ledger.Ledger }
+// wrongNonceLedger replaces the nonce of each report, as if the log had a different claim.
+type wrongNonceLedger struct{ *ledger.Ledger }
 
-func (m mistaken) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (m wrongNonceLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if r, ok := c.(aggregate.Report); ok {
 		r.Nonce = "another"
 		c = r
@@ -23,14 +22,14 @@ func (m mistaken) Do(ctx context.Context, who events.Actor, c aggregate.Command)
 	return m.Ledger.Do(ctx, who, c)
 }
 
-// A result whose claim the log does not know is evidence all the same: it is kept for
-// an operator, and settles nothing (D5).
+// A result whose claim is not in the log does not settle the effect, but stays in the spool for an
+// operator (D5).
 func TestRefusedResultIsKept(t *testing.T) {
-	b := newBench(t)
-	b.decider = mistaken{b.ledger}
-	_, stop := b.dispatches()
-	id := b.submits("charge", "1")
-	b.eventually("the result is kept", func() bool { return b.spool.Len() == 1 })
+	b := newHarness(t)
+	b.client = wrongNonceLedger{b.ledger}
+	_, stop := b.startDispatcher()
+	id := b.submit("charge", "1")
+	b.eventually("the result is spooled", func() bool { return b.spool.Len() == 1 })
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -42,5 +41,5 @@ func TestRefusedResultIsKept(t *testing.T) {
 	if state := b.effect(id).State; state != wire.StateDispatched {
 		t.Fatal(state)
 	}
-	b.said("fired charge")
+	b.wantTrace("fired charge")
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// verify recomputes what an admission commits to, from the record itself: a
-// dispatcher acts on nothing that it did not check.
+// verify recomputes the digests of an admission from the effect's record, so that the dispatcher
+// never acts on unchecked data.
 func verify(s *aggregate.State, e *aggregate.Effect) error {
 	p, a := e.Prepared, e.Admission
 	receipt := a.Receipt
@@ -37,21 +37,21 @@ func verify(s *aggregate.State, e *aggregate.Effect) error {
 	return nil
 }
 
-// verifyPayload compares a protected payload with what the log says of it: that is
-// what policy, approvers and budgets went by.
+// verifyPayload checks a protected payload against the values in the log, on which policy,
+// approvers and budgets relied.
 func verifyPayload(p *events.Prepared, c *operation.Contract, payload operation.Payload) error {
 	if p.PayloadRef == "" {
-		return nil // the log holds all of it
+		return nil // the whole payload is in the log
 	}
 	resource, err := c.Resource(payload)
 	if err != nil || resource != p.Binding.Resource {
-		return errors.New("the protected payload was altered: it gives another resource than the binding has")
+		return errors.New("the protected payload was altered: its resource differs from the binding")
 	}
 	if bound, err := c.Bound(payload); err != nil || !maps.Equal(bound, p.Binding.MaxCost) {
-		return errors.New("the protected payload was altered: it gives another cost bound than the binding has")
+		return errors.New("the protected payload was altered: its cost bound differs from the binding")
 	}
 	if !bytes.Equal(events.CanonicalOf(c.Exposed(payload)), p.Exposed) {
-		return errors.New("the protected payload was altered: its exposed fields are not those in the log")
+		return errors.New("the protected payload was altered: its exposed fields differ from the log")
 	}
 	return nil
 }

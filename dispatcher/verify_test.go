@@ -9,8 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Every commitment of an admission is recomputed: what was changed behind it is
-// found, and named.
+// verify recomputes every digest of an admission, and its error identifies the mismatch.
 func TestVerify(t *testing.T) {
 	w := rehearsal.New()
 	good := w.State.Effect(w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "1")).EffectID)
@@ -42,12 +41,11 @@ func TestVerify(t *testing.T) {
 	}
 	e := *good
 	if e.Permit = nil; verify(w.State, &e) == nil {
-		t.Error("an admission without a permit is verified")
+		t.Error("an admission without a permit passed verification")
 	}
 }
 
-// What was admitted before its store was lost names that store, and is sent all the
-// same.
+// An effect that was admitted before a recovery has the old store's fingerprint, and is still sent.
 func TestVerifyAfterRecovery(t *testing.T) {
 	w := rehearsal.New()
 	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "1")).EffectID

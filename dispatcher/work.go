@@ -14,19 +14,19 @@ const (
 	maxBackoff = 5 * time.Second
 )
 
-// work schedules the admitted effects that this process has yet to claim. An effect waits in the
-// line of its operation, where it occupies neither a slot nor a goroutine.
-type work struct {
+// A scheduler queues the admitted effects that this process has yet to claim. An effect waits in
+// the queue of its operation, where it occupies neither a slot nor a goroutine.
+type scheduler struct {
 	now func() time.Time
 	// start is called for an effect that got a slot. It is called under the lock, so that nothing
-	// starts after [work.hold], and must not block.
+	// starts after [scheduler.stop], and must not block.
 	start func(task)
 
 	mu       sync.Mutex
 	known    map[events.EffectID]*entry // waiting or running
-	lines    map[events.OperationName]*line
+	queues   map[events.OperationName]*operationQueue
 	arrivals uint64
-	held     bool // no more slots are given
+	stopped  bool // no more slots are assigned
 }
 
 // A task is one effect to dispatch, with the settings of its operation version.
@@ -50,26 +50,26 @@ type route struct {
 // An entry is a task and its progress.
 type entry struct {
 	task
-	line    *line
+	queue   *operationQueue
 	lane    *lane
 	arrival uint64
 	running bool
-	spacing time.Duration // the line's interval when the effect got its slot
-	stage   stage         // the first stage of the rate that it has not passed
+	spacing time.Duration // the queue's send interval when the effect got its slot
+	stage   stage         // the first rate-limiting stage that the effect has not passed
 }
 
-// A line contains the slots and the pacing of one operation, across its versions.
-type line struct {
-	lanes      []*lane // in the order of their next turns
+// An operationQueue contains the slots and the pacing state of one operation, across its versions.
+type operationQueue struct {
+	lanes      []*lane // in round-robin order
 	running    int
 	rate       rateLimiter
 	retryAfter time.Time   // paced effects wait until then
-	timer      *time.Timer // fills the line when a wait ends
+	timer      *time.Timer // calls fill when a delay expires
 }
 
-// interval returns the time between the sends of effects that have a rate. The newest version with
-// a rate and an effect in the line sets it, so that a corrected rate applies at once.
-func (l *line) interval() (interval time.Duration) {
+// interval returns the time between the sends of rate-limited effects. It comes from the newest
+// rate-limited version that has an effect in the queue, so that a corrected rate applies at once.
+func (l *operationQueue) interval() (interval time.Duration) {
 	var newest int64
 	for _, n := range l.lanes {
 		if n.interval > 0 && n.route.version >= newest {
@@ -80,10 +80,10 @@ func (l *line) interval() (interval time.Duration) {
 }
 
 // A lane contains the effects of one route. While the route is unreachable, one effect at a time
-// tests it, and the other lanes are not affected.
+// probes it, and the other lanes are not affected.
 type lane struct {
 	route    route
-	interval time.Duration // of the route's version
+	interval time.Duration // send interval of the route's version
 	waiting  fairQueue
 	running  int
 	until    time.Time     // no effect starts before then
@@ -91,46 +91,46 @@ type lane struct {
 	cause    string        // why it is unreachable
 }
 
-func newWork(now func() time.Time, start func(task)) *work {
-	return &work{now: now, start: start, known: map[events.EffectID]*entry{}, lines: map[events.OperationName]*line{}}
+func newScheduler(now func() time.Time, start func(task)) *scheduler {
+	return &scheduler{now: now, start: start, known: map[events.EffectID]*entry{}, queues: map[events.OperationName]*operationQueue{}}
 }
 
 // add queues an effect unless it is already waiting or running.
-func (w *work) add(t task) {
+func (w *scheduler) add(t task) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.known[t.id] != nil {
 		return
 	}
-	l := w.lines[t.operation]
+	l := w.queues[t.operation]
 	if l == nil {
-		l = &line{}
-		w.lines[t.operation] = l
+		l = &operationQueue{}
+		w.queues[t.operation] = l
 	}
 	i := slices.IndexFunc(l.lanes, func(n *lane) bool { return n.route == t.route })
 	if i < 0 {
 		i, l.lanes = len(l.lanes), append(l.lanes, &lane{route: t.route, interval: t.interval})
 	}
 	w.arrivals++
-	e := &entry{task: t, line: l, lane: l.lanes[i], arrival: w.arrivals}
+	e := &entry{task: t, queue: l, lane: l.lanes[i], arrival: w.arrivals}
 	w.known[t.id] = e
 	e.lane.waiting.push(e)
 	w.fill(l)
 }
 
 // done frees the slot of an effect that needs no more work from this process.
-func (w *work) done(t task) {
+func (w *scheduler) done(t task) {
 	w.update(t, func(e *entry) {
 		e.release()
 		delete(w.known, t.id)
 		if e.lane.running == 0 && e.lane.waiting.isEmpty() {
-			e.line.lanes = slices.DeleteFunc(e.line.lanes, func(n *lane) bool { return n == e.lane })
+			e.queue.lanes = slices.DeleteFunc(e.queue.lanes, func(n *lane) bool { return n == e.lane })
 		}
 	})
 }
 
 // requeue frees the slot of an effect that was not sent, and blocks its lane for at least delay.
-func (w *work) requeue(t task, delay time.Duration) {
+func (w *scheduler) requeue(t task, delay time.Duration) {
 	w.update(t, func(e *entry) {
 		e.release()
 		e.lane.until = later(e.lane.until, w.now().Add(delay))
@@ -140,16 +140,16 @@ func (w *work) requeue(t task, delay time.Duration) {
 
 func (e *entry) release() {
 	if e.stage < stages {
-		e.line.rate.refund(e.stage, e.spacing)
+		e.queue.rate.refund(e.stage, e.spacing)
 	}
 	e.running, e.stage = false, stageStart
-	e.line.running--
+	e.queue.running--
 	e.lane.running--
 }
 
 // markUnreachable starts or extends the backoff of a running effect's lane. It reports whether the
 // lane was reachable until now.
-func (w *work) markUnreachable(t task, cause string) (first bool) {
+func (w *scheduler) markUnreachable(t task, cause string) (first bool) {
 	w.update(t, func(e *entry) {
 		n, now := e.lane, w.now()
 		n.cause, first = cause, n.backoff == 0
@@ -162,7 +162,7 @@ func (w *work) markUnreachable(t task, cause string) (first bool) {
 }
 
 // markReachable ends the backoff of a running effect's lane.
-func (w *work) markReachable(t task) {
+func (w *scheduler) markReachable(t task) {
 	w.update(t, func(e *entry) {
 		if n := e.lane; n.backoff > 0 {
 			n.until, n.backoff, n.cause = time.Time{}, 0, ""
@@ -171,37 +171,38 @@ func (w *work) markReachable(t task) {
 }
 
 // delaySends blocks the paced effects of a running effect's operation for at least delay.
-func (w *work) delaySends(t task, delay time.Duration) {
-	w.update(t, func(e *entry) { e.line.retryAfter = later(e.line.retryAfter, w.now().Add(delay)) })
+func (w *scheduler) delaySends(t task, delay time.Duration) {
+	w.update(t, func(e *entry) { e.queue.retryAfter = later(e.queue.retryAfter, w.now().Add(delay)) })
 }
 
-// isDelayed reports whether [work.delaySends] blocks a running effect.
-func (w *work) isDelayed(t task) bool {
+// isDelayed reports whether [scheduler.delaySends] blocks a running effect.
+func (w *scheduler) isDelayed(t task) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.now().Before(w.known[t.id].line.retryAfter)
+	return w.now().Before(w.known[t.id].queue.retryAfter)
 }
 
-// reserve takes a running effect's turn at a stage of the rate, and returns how long to wait for it.
-func (w *work) reserve(t task, s stage) (wait time.Duration) {
+// reserve takes a running effect's turn at a stage of the rate, and returns how long to wait for
+// it.
+func (w *scheduler) reserve(t task, s stage) (wait time.Duration) {
 	if t.interval > 0 {
-		w.update(t, func(e *entry) { wait, e.stage = e.line.rate.reserve(s, w.now(), e.spacing), s+1 })
+		w.update(t, func(e *entry) { wait, e.stage = e.queue.rate.reserve(s, w.now(), e.spacing), s+1 })
 	}
 	return wait
 }
 
-// update changes the entry of a running effect, and then fills its line.
-func (w *work) update(t task, change func(*entry)) {
+// update changes the entry of a running effect, and then fills the free slots of its queue.
+func (w *scheduler) update(t task, change func(*entry)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.known[t.id]
 	change(e)
-	w.fill(e.line)
+	w.fill(e.queue)
 }
 
-// fill gives free slots to waiting effects. The caller holds the lock.
-func (w *work) fill(l *line) {
-	for !w.held {
+// fill assigns free slots to waiting effects. The caller holds the lock.
+func (w *scheduler) fill(l *operationQueue) {
+	for !w.stopped {
 		e := w.next(l)
 		if e == nil || l.running >= e.slots {
 			return
@@ -219,9 +220,9 @@ func (w *work) fill(l *line) {
 	}
 }
 
-// next returns the effect whose turn it is, and skips lanes that must wait. If all must, it returns
-// nil and sets the timer for the end of the first wait.
-func (w *work) next(l *line) *entry {
+// next returns the next effect to start, skipping lanes that must wait. If all lanes must wait, it
+// returns nil and sets the timer for the earliest wake-up.
+func (w *scheduler) next(l *operationQueue) *entry {
 	var now, wake time.Time
 	for _, n := range l.lanes {
 		if n.waiting.isEmpty() || n.backoff > 0 && n.running > 0 {
@@ -251,7 +252,7 @@ func (w *work) next(l *line) *entry {
 	return nil
 }
 
-func (w *work) wakeAfter(l *line, d time.Duration) {
+func (w *scheduler) wakeAfter(l *operationQueue, d time.Duration) {
 	if l.timer != nil {
 		l.timer.Reset(d)
 		return
@@ -263,12 +264,12 @@ func (w *work) wakeAfter(l *line, d time.Duration) {
 	})
 }
 
-// hold permanently stops giving slots.
-func (w *work) hold() {
+// stop permanently stops assigning slots.
+func (w *scheduler) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.held = true
-	for _, l := range w.lines {
+	w.stopped = true
+	for _, l := range w.queues {
 		if l.timer != nil {
 			l.timer.Stop()
 		}

@@ -8,16 +8,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// lineUp is a work set that keeps what it starts running.
-func lineUp() (w *work, started *[]events.EffectID) {
+// newTestScheduler returns a scheduler that only records the effects that it starts.
+func newTestScheduler() (w *scheduler, started *[]events.EffectID) {
 	started = new([]events.EffectID)
-	return newWork(time.Now, func(t task) { *started = append(*started, t.id) }), started
+	return newScheduler(time.Now, func(t task) { *started = append(*started, t.id) }), started
 }
 
-// Each operation has its own slots: one that is slow holds up no other, a free slot
-// goes to who waits longest, and an effect that comes again is the same (D6, D2).
+// Each operation has separate slots, a free slot goes to the oldest waiting effect, and adding an
+// effect twice queues it once (D6, D2).
 func TestSlots(t *testing.T) {
-	w, started := lineUp()
+	w, started := newTestScheduler()
 	slow := func(id events.EffectID) task { return task{id: id, operation: "slow", slots: 2} }
 	quick := task{id: "quick", operation: "quick", slots: 1}
 	for _, id := range []events.EffectID{"1", "2", "3", "4", "1", "3"} {
@@ -37,28 +37,28 @@ func TestSlots(t *testing.T) {
 	w.done(slow("1"))
 	w.done(quick)
 	want("1", "2", "quick", "3", "4")
-	w.add(slow("2")) // it is over: what is asked again then is asked again
+	w.add(slow("2")) // a finished effect can be queued again
 	w.done(slow("3"))
 	want("1", "2", "quick", "3", "4", "2")
 }
 
-// What is held gives no slots any more, whatever comes and ends (D7).
-func TestHeldWork(t *testing.T) {
-	w, started := lineUp()
+// A stopped scheduler starts nothing, even if effects arrive or finish (D7).
+func TestStoppedSchedulerStartsNothing(t *testing.T) {
+	w, started := newTestScheduler()
 	first := task{id: "1", operation: "o", slots: 1}
 	w.add(first)
 	w.add(task{id: "2", operation: "o", slots: 1})
-	w.hold()
+	w.stop()
 	w.done(first)
 	w.add(task{id: "3", operation: "other", slots: 1})
 	if len(*started) != 1 {
-		t.Fatalf("started %v after the hold", *started)
+		t.Fatalf("started %v after the stop", *started)
 	}
 }
 
 // Tenants get equal turns, however many principals each has (D6).
 func TestTenantsTakeTurns(t *testing.T) {
-	w, started := lineUp()
+	w, started := newTestScheduler()
 	add := func(id events.EffectID) {
 		w.add(task{id: id, operation: "o", slots: 1, tenant: events.Tenant(id[:1]), principal: events.Principal(id[1:2])})
 	}
@@ -71,7 +71,7 @@ func TestTenantsTakeTurns(t *testing.T) {
 	if want := []events.EffectID{"Ax0", "Ax1", "Bx1", "Ay1", "Bx2", "Az1", "Ax2"}; !slices.Equal(*started, want) {
 		t.Errorf("started %v, want %v", *started, want)
 	}
-	if len(w.known) > 0 || len(w.lines["o"].lanes) > 0 {
+	if len(w.known) > 0 || len(w.queues["o"].lanes) > 0 {
 		t.Error("finished effects are still queued")
 	}
 }

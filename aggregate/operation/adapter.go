@@ -13,52 +13,52 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Exec pins the program of kind exec.
+// Exec identifies the program that an operation of kind exec runs.
 type Exec struct {
-	Argv   []string // literal; Argv[0] is absolute. The payload is on stdin
+	Argv   []string // literal arguments; Argv[0] is absolute, and the payload goes to stdin
 	SHA256 events.Digest
-	// Guarantees is why the program's own word is enough for a success that is completed,
-	// in the words of the contract. Without it a success is accepted only: a program that
-	// merely repeats its input exits with 0 as well.
+	// Guarantees is the contract's explanation of why the program's report of success proves
+	// completion. If it is empty, a success only counts as accepted, because a program that merely
+	// echoes its input also exits with status 0.
 	Guarantees string
 	// SecretsInEnv is true if the program receives the declared secrets as environment variables.
 	SecretsInEnv bool
 }
 
-// Idempotency is what the service promises for equal keys.
+// Idempotency describes how the service treats requests that repeat an idempotency key.
 type Idempotency struct {
-	Header             string // kind http
+	Header             string // header that carries the key; only for kind http
 	Scope              string
 	Retention          time.Duration
 	Concurrent         bool
-	MismatchRejected   bool // a known key with another payload is refused
-	MismatchReplayed   bool // a known key with another payload gets the first response, and does nothing
+	MismatchRejected   bool // the service rejects a known key with a different payload
+	MismatchReplayed   bool // the service replays its first response instead, and does nothing
 	coversResubmission bool
-	form               *keyForm // in which the service gets the key; nil: as it is
+	form               *keyForm // how the key is formatted for the service; nil leaves it unchanged
 }
 
-// MismatchHarmless reports whether the service does nothing for a known key with another payload.
+// MismatchHarmless reports whether the service does nothing when a known key arrives with a
+// different payload.
 func (i *Idempotency) MismatchHarmless() bool { return i.MismatchRejected || i.MismatchReplayed }
 
-// expression compiles a CEL expression written as text, or as a bare number or
-// boolean.
-func (c *compiler) expression(n *node, l *language, s sight, results ...types.Kind) *program {
+// expression compiles a CEL expression written as a string, a bare number or a boolean.
+func (c *compiler) expression(n *node, l *language, s varSet, results ...types.Kind) *program {
 	if n == nil {
 		return nil
 	}
 	if n.shape == null || n.shape == list || n.shape == object {
-		c.fault(n, "want a CEL expression, got %s", n.shape)
+		c.errorf(n, "want a CEL expression, got %s", n.shape)
 		return nil
 	}
 	p, err := l.compile(n.text, s, results...)
 	if err != nil {
-		c.fault(n, "%s", err)
+		c.errorf(n, "%s", err)
 		return nil
 	}
 	return p
 }
 
-// adapter reads the adapter and what depends on its kind.
+// adapter parses the adapter section and the settings that depend on its kind.
 func (c *compiler) adapter(out *Contract, s section, l *language) {
 	n := s.need("adapter")
 	if n == nil {
@@ -92,12 +92,12 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 			names = append(names, out.Precondition.Header)
 		}
 		if i := slices.IndexFunc(names, out.send.transport.Auth.setsHeader); i >= 0 {
-			c.fault(n.get("auth"), "sets the header %s, which carries the idempotency key or the precondition", names[i])
+			c.errorf(n.get("auth"), "sets the header %s, which carries the idempotency key or the precondition", names[i])
 		}
 	}
 	for _, key := range []string{"outcomes", "audit", "cleanup"} {
 		if n := s.get(key); out.Kind == KindFile && n != nil {
-			c.fault(n, "kind file proves its outcome itself")
+			c.errorf(n, "not allowed for kind file, which determines the outcome from the write itself")
 		}
 	}
 }
@@ -105,27 +105,27 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 func (c *compiler) need(n *node, name string) *node { return section{n, c}.need(name) }
 
 func (c *compiler) exec(n *node) *Exec {
-	s := c.section(n, c.since3(c.known([]string{"kind", "argv", "sha256"}, "guarantees"), "secrets_in")...)
+	s := c.section(n, c.since3(c.since2([]string{"kind", "argv", "sha256"}, "guarantees"), "secrets_in")...)
 	out := &Exec{SecretsInEnv: c.oneOf(s.get("secrets_in"), "env") != ""}
 	if why := s.get("guarantees"); why != nil {
-		out.Guarantees = c.promise(why)
+		out.Guarantees = c.explanation(why)
 	}
 	argv := s.need("argv")
 	for _, item := range c.list(argv, maxNames) {
 		if item.shape != text {
-			c.fault(item, "want text, got %s", item.shape)
+			c.errorf(item, "want text, got %s", item.shape)
 		}
 		if strings.Contains(item.text, "${") {
-			c.fault(item, "arguments are literal; the payload is on stdin")
+			c.errorf(item, "arguments are literal and cannot contain ${…}; the program reads the payload from stdin")
 		}
 		out.Argv = append(out.Argv, item.text)
 	}
 	if argv != nil && (len(out.Argv) == 0 || !path.IsAbs(out.Argv[0])) {
-		c.fault(argv, "want the absolute path of the executable first")
+		c.errorf(argv, "want the absolute path of the executable as the first item")
 	}
 	out.SHA256 = events.Digest(c.str(s.need("sha256")))
 	if sum := s.get("sha256"); out.SHA256 != "" && !isDigest(string(out.SHA256)) {
-		c.fault(sum, "want 64 lower-case hexadecimal characters")
+		c.errorf(sum, "want 64 lower-case hexadecimal characters")
 	}
 	return out
 }
@@ -137,7 +137,7 @@ func (c *compiler) checkEnvNames(secrets *node) {
 	}
 	for _, name := range secrets.items {
 		if name.text == "PATH" || name.text == "LANG" || strings.HasPrefix(name.text, "EFFECTD_") {
-			c.fault(name, "PATH, LANG and EFFECTD_… are reserved in a program's environment; rename the secret")
+			c.errorf(name, "PATH, LANG and EFFECTD_… are reserved in a program's environment; rename the secret")
 		}
 	}
 }
@@ -153,9 +153,9 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 	keys := c.since3([]string{"scope", "retention", "concurrent", "mismatch_rejected"}, "mismatch")
 	switch kind {
 	case KindHTTP, "":
-		keys = append(keys, c.known([]string{"header"}, "format")...)
+		keys = append(keys, c.since2([]string{"header"}, "format")...)
 	case KindFile:
-		c.fault(n, "kind file has no idempotency; it has a precondition")
+		c.errorf(n, "kind file does not support idempotency; use a precondition instead")
 		return nil
 	}
 	s := c.section(n, keys...)
@@ -166,7 +166,7 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 	}
 	if mismatch := c.oneOf(s.get("mismatch"), "rejected", "replayed"); mismatch != "" {
 		if older := s.get("mismatch_rejected"); older != nil && out.MismatchRejected != (mismatch == "rejected") {
-			c.fault(older, "contradicts mismatch: %s; remove one of the two", mismatch)
+			c.errorf(older, "contradicts mismatch: %s; remove one of the two", mismatch)
 		}
 		out.MismatchRejected, out.MismatchReplayed = mismatch == "rejected", mismatch == "replayed"
 	}
@@ -179,7 +179,7 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 		if header := s.get("header"); header != nil {
 			out.Header = c.headerName(header, taken)
 		} else if s.shape == object {
-			taken.take(out.Header)
+			taken.add(out.Header)
 		}
 	}
 	out.coversResubmission = out.Scope != "" && out.Retention > 0 && out.Concurrent && out.MismatchHarmless()
@@ -190,7 +190,7 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 type fileWrite struct {
 	root    string
 	path    *template
-	content *program // nil: the payload
+	content *program // if nil, the payload is the content
 	mode    uint32
 }
 
@@ -198,19 +198,19 @@ func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite 
 	s := c.section(n, "kind", "root", "path", "content", "mode")
 	out := &fileWrite{root: c.str(s.need("root")), mode: defaultMode}
 	if root := s.get("root"); out.root != "" && (!path.IsAbs(out.root) || path.Clean(out.root) != out.root || out.root == "/") {
-		c.fault(root, "want a clean absolute path of a directory")
+		c.errorf(root, "want a clean absolute path of a directory")
 	}
 	if n := s.need("path"); n != nil {
-		out.path = c.target(n, l, seeInTarget, exposes, segmentEscape)
-		if out.path != nil && !localPath(out.path.sample()) {
-			c.fault(n, `want a relative path without empty, "." or ".." segments`)
+		out.path = c.target(n, l, targetVars, exposes, segmentEscape)
+		if out.path != nil && !isLocalPath(out.path.sample()) {
+			c.errorf(n, `want a relative path without empty, "." or ".." segments`)
 		}
 	}
-	out.content = c.expression(s.get("content"), l, seeInContent, givesJSON...)
+	out.content = c.expression(s.get("content"), l, contentVars, jsonKinds...)
 	if n := s.get("mode"); n != nil {
 		mode, err := strconv.ParseUint(n.text, 8, 32)
 		if err != nil || mode > 0o777 || !slices.Contains([]shape{text, integer}, n.shape) {
-			c.fault(n, "want octal permission bits such as 0644")
+			c.errorf(n, "want octal permission bits such as 0644")
 		}
 		out.mode = uint32(mode)
 	}
@@ -219,8 +219,8 @@ func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite 
 
 const defaultMode = 0o644
 
-// localPath reports whether p stays below any root it is joined to.
-func localPath(p string) bool {
+// isLocalPath reports whether p stays inside any root directory that it is joined to.
+func isLocalPath(p string) bool {
 	for segment := range strings.SplitSeq(p, "/") {
 		if segment == "" || segment == "." || segment == ".." || len(segment) > 255 {
 			return false

@@ -13,8 +13,8 @@ var (
 	grouped = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}\.[0-9]{2}0$`)
 )
 
-// Ambiguity explains why YAML may read a scalar differently from the person who wrote it, or returns
-// "". The readers of all configuration files use it.
+// Ambiguity explains why YAML may read a scalar differently from the person who wrote it, or
+// returns "". The readers of all configuration files use it.
 func Ambiguity(t *token.Token) string {
 	switch t.Type {
 	case token.IntegerType, token.OctetIntegerType, token.FloatType:

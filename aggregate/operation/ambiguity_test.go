@@ -10,7 +10,8 @@ func noteWith(version, text string) []byte {
 		"resource: note\nadapter: {kind: file, root: /notes, path: note, mode: 0640}\n")
 }
 
-// A new contract must not have an ambiguous value. A registered one still compiles.
+// A proposed contract must not contain an ambiguous value, but a registered contract still
+// compiles.
 func TestAmbiguousValues(t *testing.T) {
 	for _, c := range []struct{ version, schema, want string }{
 		{"1", "{type: number, minimum: 0.5, maximum: 1.125, enum: [0, 1], description: 'a\tb'}", ""},
@@ -31,7 +32,7 @@ func TestAmbiguousValues(t *testing.T) {
 	}
 }
 
-func TestTabsThatYAMLKeeps(t *testing.T) {
+func TestPreservedTabsAreAllowed(t *testing.T) {
 	text := string(noteWith("1\t# first\tversion", "{type: string}")) + "description: |\n  a\tb\n  \tc\n"
 	if _, err := Propose("note.yaml", []byte(text)); err != nil {
 		t.Error(err)

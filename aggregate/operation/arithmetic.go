@@ -15,18 +15,18 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// JSON has one type for 20 and 20.5, CEL has two that it does not calculate with each
-// other. Here it does, as people do with the digits that they see: 19.99 * 100 is 1999.
-// In logs of the first format, what CEL can calculate by itself stays what it was: two
-// decimals are binary there.
+// JSON has a single number type, but CEL has int and double and cannot mix them in arithmetic. This
+// file adds mixed arithmetic and makes it decimal, so that 19.99 * 100 is 1999. In log format 1,
+// operations that standard CEL supports keep their original results, so arithmetic on two doubles
+// is binary floating point.
 
-// operator is one of the standard library: the trait of its left side, and what it does
-// with two sides of one type and with decimal numbers.
+// An operator is an arithmetic operator of the CEL standard library. It has the trait that its left
+// operand needs, and implementations for same-typed, floating-point and exact operands.
 type operator struct {
-	trait   int
-	alike   func(a, b ref.Val) ref.Val
-	doubles func(a, b float64) float64
-	exact   func(z, a, b *big.Rat) *big.Rat
+	trait    int
+	sameType func(a, b ref.Val) ref.Val
+	doubles  func(a, b float64) float64
+	exact    func(z, a, b *big.Rat) *big.Rat
 }
 
 var arithmetic = map[string]operator{
@@ -46,27 +46,26 @@ var arithmetic = map[string]operator{
 	}, math.Mod, remainder},
 }
 
-// mixed are the pairs of types that CEL has no overloads for.
-var mixed = [][]*cel.Type{
+// mixedOperands lists the pairs of operand types for which CEL has no overloads.
+var mixedOperands = [][]*cel.Type{
 	{cel.IntType, cel.DoubleType}, {cel.DoubleType, cel.IntType}, {cel.UintType, cel.DoubleType}, {cel.DoubleType, cel.UintType},
 }
 
-// numbers declares the operators of the standard library anew, with the overloads that
-// they lack.
-func numbers(exact bool) cel.EnvOption {
+// arithmeticOperators redeclares the standard library's operators with the missing overloads.
+func arithmeticOperators(exact bool) cel.EnvOption {
 	var out []*decls.FunctionDecl
 	for _, f := range stdlib.Functions() {
 		op, ok := arithmetic[f.Name()]
 		if !ok {
 			continue
 		}
-		binary := !exact && op.trait != 0 // CEL has no remainder of decimals
+		binary := !exact && op.trait != 0 // CEL has no modulo for doubles
 		calculate := func(a, b ref.Val) ref.Val { return op.calculate(a, b, binary) }
 		var opts []decls.FunctionOpt
 		for _, o := range f.OverloadDecls() {
 			opts = append(opts, decls.Overload(o.ID(), o.ArgTypes(), o.ResultType()))
 		}
-		pairs := mixed
+		pairs := mixedOperands
 		if f.Name() == operators.Modulo {
 			pairs = append(slices.Clip(pairs), []*cel.Type{cel.DoubleType, cel.DoubleType})
 		}
@@ -75,23 +74,24 @@ func numbers(exact bool) cel.EnvOption {
 		}
 		declared, err := decls.NewFunction(f.Name(), append(opts, decls.SingletonBinaryBinding(calculate, op.trait))...)
 		if err != nil {
-			panic("operation: arithmetic of CEL: " + err.Error()) // a defect of the program
+			panic("operation: arithmetic of CEL: " + err.Error()) // programming error
 		}
 		out = append(out, declared)
 	}
 	return cel.FunctionDecls(out...)
 }
 
-// calculate has CEL calculate with two whole numbers and, if binary, with two decimals.
+// calculate applies the operator. It delegates to CEL for two integers and, if binary is set, for
+// two doubles.
 func (o operator) calculate(a, b ref.Val, binary bool) ref.Val {
 	_, left := a.(types.Double)
 	_, right := b.(types.Double)
 	if left == right && (!left || binary) {
-		return o.alike(a, b)
+		return o.sameType(a, b)
 	}
 	x, ok := doubleOf(a)
-	y, also := doubleOf(b)
-	if !ok || !also {
+	y, okB := doubleOf(b)
+	if !ok || !okB {
 		return types.MaybeNoSuchOverloadErr(b)
 	}
 	return types.Double(o.decimal(x, y))
@@ -110,25 +110,25 @@ func doubleOf(v ref.Val) (float64, bool) {
 	}
 }
 
-// decimal calculates with the shortest digits that state each number, and gives the
-// double next to the result; beyond what money and measures need, and by zero, it
-// calculates with the doubles.
+// decimal computes the exact result from the shortest decimal representation of each operand and
+// returns the nearest double. It falls back to floating point if b is zero or if an operand is far
+// outside the range of prices and measurements.
 func (o operator) decimal(a, b float64) float64 {
-	const least, most = 1e-30, 1e30
-	within := func(f float64) bool { return f == 0 || math.Abs(f) > least && math.Abs(f) < most }
+	const minMagnitude, maxMagnitude = 1e-30, 1e30
+	within := func(f float64) bool { return f == 0 || math.Abs(f) > minMagnitude && math.Abs(f) < maxMagnitude }
 	if !within(a) || !within(b) || b == 0 {
 		return o.doubles(a, b)
 	}
-	out, _ := o.exact(new(big.Rat), digits(a), digits(b)).Float64()
+	out, _ := o.exact(new(big.Rat), exactDecimal(a), exactDecimal(b)).Float64()
 	return out
 }
 
-func digits(f float64) *big.Rat {
+func exactDecimal(f float64) *big.Rat {
 	r, _ := new(big.Rat).SetString(strconv.FormatFloat(f, 'e', -1, 64))
 	return r
 }
 
-// remainder is a − b·n for the whole part n of a/b.
+// remainder sets z to a − b·n, where n is the integer part of a/b, and returns z.
 func remainder(z, a, b *big.Rat) *big.Rat {
 	q := new(big.Rat).Quo(a, b)
 	whole := new(big.Rat).SetInt(new(big.Int).Quo(q.Num(), q.Denom()))

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// pay is a contract whose amount is a number.
-func pay(cost string) string {
+// payContract returns a contract whose amount has the schema type number.
+func payContract(cost string) string {
 	return strings.NewReplacer("COST", cost).Replace(`name: pay
 version: 1
 input: {type: object, additionalProperties: false, properties: {amount: {type: number}, count: {type: integer}}}
@@ -22,10 +22,10 @@ outcomes:
 `)
 }
 
-// A number is calculated with whether it has a fraction or not (O10).
+// Arithmetic works on a number whether or not it has a fractional part (O10).
 func TestNumbersWithAndWithoutFraction(t *testing.T) {
 	amounts := []string{"0", "20", "20.5", "19.99", "0.07", "1000000", "123456.78"}
-	for cost, want := range map[string][]int64{ // −1: no whole number
+	for cost, want := range map[string][]int64{ // −1 means that the bound is not an integer
 		"payload.amount * 100":                            {0, 2000, 2050, 1999, 7, 100000000, 12345678},
 		"100 * payload.amount + 0.0":                      {0, 2000, 2050, 1999, 7, 100000000, 12345678},
 		"payload.amount * 2.0":                            {0, 40, 41, -1, -1, 2000000, -1},
@@ -41,7 +41,7 @@ func TestNumbersWithAndWithoutFraction(t *testing.T) {
 		"payload.amount > 20 ? 7 : 8":                     {8, 8, 7, 8, 8, 7, 7},
 		"int([payload.amount, 1.0, 2][0] * 2.0)":          {0, 40, 41, 39, 0, 2000000, 246913},
 	} {
-		c := mustCompile(t, pay(cost))
+		c := mustCompile(t, payContract(cost))
 		for i, amount := range amounts {
 			p, err := ParsePayload(events.Raw(`{"amount":` + amount + `}`))
 			if err != nil {
@@ -52,7 +52,7 @@ func TestNumbersWithAndWithoutFraction(t *testing.T) {
 			}
 		}
 	}
-	c := mustCompile(t, pay("1"))
+	c := mustCompile(t, payContract("1"))
 	for amount, want := range map[string]string{
 		"20":   `http://localhost/40 10 {"more":20.5,"twice":40}`,
 		"20.5": `http://localhost/41 10.25 {"more":21,"twice":41}`,
@@ -72,41 +72,41 @@ func TestNumbersWithAndWithoutFraction(t *testing.T) {
 	}
 }
 
-// What a schema calls an integer stays whole.
-func TestIntegersStayWhole(t *testing.T) {
+// Values of schema type integer use integer arithmetic.
+func TestIntegersUseIntegerArithmetic(t *testing.T) {
 	for cost, want := range map[string]int64{"payload.count / 8": 2, "payload.count % 8": 4, "payload.count * payload.count": 400, "size(string(payload.amount))": 2} {
 		p, _ := ParsePayload(events.Raw(`{"amount":20,"count":20}`))
-		bound, err := mustCompile(t, pay(cost)).Bound(p)
+		bound, err := mustCompile(t, payContract(cost)).Bound(p)
 		if err != nil || bound["cents"] != want {
 			t.Errorf("%s: %v %v, want %d", cost, bound, err, want)
 		}
 	}
 	for _, cost := range []string{"'a' * 2.0", "'a' + 2.0", "[1] - 1.0"} {
-		if _, err := Compile("x", []byte(pay(cost))); err == nil {
+		if _, err := Compile("x", []byte(payContract(cost))); err == nil {
 			t.Errorf("%s compiles", cost)
 		}
 	}
 }
 
-// What a contract of the first log format made of a payload is in the log, and stays.
-func TestFirstFormatCalculatesAsItDid(t *testing.T) {
+// Contracts in log format 1 keep their original arithmetic, because its results are in the log.
+func TestFormat1ArithmeticIsUnchanged(t *testing.T) {
 	for cost, want := range map[string]int64{"payload.amount / 8": 2, "int(19.99 * 100.0)": 1998, "size(string(1234567.5))": 13, "payload.amount * 100": 2000} {
 		p, _ := ParsePayload(events.Raw(`{"amount":20}`))
-		c, err := CompileIn(1, "pay.yaml", []byte(pay(cost)))
+		c, err := CompileIn(1, "pay.yaml", []byte(payContract(cost)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if bound, err := c.Bound(p); err != nil || bound["cents"] != want {
 			t.Errorf("%s: %v %v, want %d", cost, bound, err, want)
 		}
-		if newer := mustCompile(t, pay(cost)); newer.Digest != c.Digest || newer.Format == c.Format {
-			t.Errorf("%s: the digest depends on the format", cost)
+		if newer := mustCompile(t, payContract(cost)); newer.Digest != c.Digest || newer.Format == c.Format {
+			t.Errorf("%s: the digest depends on the log format", cost)
 		}
 	}
 }
 
-// What a number is follows the schema, wherever it says so (O10).
-func TestNumbersOfASchema(t *testing.T) {
+// The schema determines which values are decimals, through any keyword that applies a type (O10).
+func TestSchemaDeterminesNumberType(t *testing.T) {
 	schema := `{type: object, $defs: {price: {type: number}, node: {properties: {worth: {type: number}, next: {$ref: "#/$defs/node"}}}},
   properties: {a: {type: number}, b: {$ref: "#/$defs/price"}, c: {type: [number, "null"]}, d: {type: array, items: {type: number}}, e: {anyOf: [{type: string}, {type: number}]},
     f: {allOf: [{type: number}, {minimum: 0}]}, g: {$ref: "#/$defs/node"}, h: {type: array, prefixItems: [{type: integer}, {type: number}]}, i: {type: object, additionalProperties: {type: number}},

@@ -88,7 +88,7 @@ func (c *compiler) auth(n *node, l *language) *Auth {
 		return nil
 	}
 	if n.shape != object {
-		c.fault(n, "want a mapping, got %s", n.shape)
+		c.errorf(n, "want a mapping, got %s", n.shape)
 		return nil
 	}
 	out := &Auth{Kind: c.oneOf(c.need(n, "kind"), AuthBasic, AuthOAuth2, AuthSigV4)}
@@ -116,7 +116,7 @@ func (c *compiler) basicAuth(out *Auth, n *node, l *language) {
 	if user != nil && (s.get("password") == nil || upperCaseName.MatchString(user.text) || slices.Contains(l.secrets, user.text)) {
 		out.User.Secret = c.secret(user, l, checkUser)
 	} else if out.User.Literal = c.literal(user); strings.Contains(out.User.Literal, ":") {
-		c.fault(user, "a user name cannot contain a colon")
+		c.errorf(user, "a user name cannot contain a colon")
 	}
 	out.Password = c.secret(s.get("password"), l, nil)
 }
@@ -144,15 +144,15 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 		out.ClientAuth = cmp.Or(c.oneOf(s.get("client_auth"), ClientAuthBasic, ClientAuthBody), ClientAuthBasic)
 		for _, f := range c.mapFields(s.get("params"), maxNames) {
 			if slices.Contains(oauthParams, f.name) {
-				c.fault(f.value, "effectd sets this parameter")
+				c.errorf(f.value, "effectd sets this parameter")
 			}
 			out.Params = append(out.Params, [2]string{f.name, c.literal(f.value)})
 		}
 	}
 	tokenURL := c.need(n, "token_url")
 	if out.TokenURL = c.literal(tokenURL); out.TokenURL != "" {
-		if message := badURL(&template{parts: []part{{literal: out.TokenURL}}}); message != "" {
-			c.fault(tokenURL, "%s", message)
+		if message := urlProblem(&template{parts: []part{{literal: out.TokenURL}}}); message != "" {
+			c.errorf(tokenURL, "%s", message)
 		}
 	}
 	if out.Grant == GrantJWTBearer {
@@ -184,7 +184,7 @@ func (c *compiler) identity(n *node, l *language) Identity {
 func (c *compiler) literal(n *node) string {
 	value := c.str(n)
 	if strings.Contains(value, "${") {
-		c.fault(n, "this value is literal and cannot contain ${…}")
+		c.errorf(n, "this value is literal and cannot contain ${…}")
 		return ""
 	}
 	return value
@@ -195,7 +195,7 @@ var awsName = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 func (c *compiler) awsName(n *node) string {
 	name := c.str(n)
 	if name != "" && !awsName.MatchString(name) {
-		c.fault(n, "want a literal name such as s3 or us-east-1")
+		c.errorf(n, "want a literal name such as s3 or us-east-1")
 	}
 	return name
 }

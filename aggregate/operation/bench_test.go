@@ -6,7 +6,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BenchmarkPrepare is what prepare asks of a contract.
+// BenchmarkPrepare measures the contract methods that prepare calls.
 func BenchmarkPrepare(b *testing.B) {
 	c := mustCompile(b, chargeText(b))
 	p := mustPayload(b, `{"account":"acct_1","amount":1500}`)

@@ -25,7 +25,7 @@ var defaultContentTypes = map[string]string{
 
 // bodyKinds are the types that the body expression may have.
 var bodyKinds = map[string][]types.Kind{
-	encodingJSON: givesJSON,
+	encodingJSON: jsonKinds,
 	encodingForm: {types.MapKind},
 	encodingRaw:  {types.StringKind, types.BytesKind},
 }
@@ -38,7 +38,7 @@ const maxBody = 4 << 20
 
 // body parses the body of r and its encoding. If the file has no body and sendsPayload is true,
 // the payload is the body.
-func (c *compiler) body(r *request, s section, l *language, sees sight, sendsPayload bool) {
+func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPayload bool) {
 	body := s.get("body")
 	r.encoding = encodingJSON
 	if c.format >= 3 {
@@ -46,7 +46,7 @@ func (c *compiler) body(r *request, s section, l *language, sees sight, sendsPay
 		lists := s.get("form_lists")
 		r.repeatLists = c.oneOf(lists, "indexed", "repeat") == "repeat"
 		if lists != nil && r.encoding != encodingForm {
-			c.fault(lists, "needs encoding: form")
+			c.errorf(lists, "needs encoding: form")
 		}
 	}
 	switch {
@@ -54,17 +54,17 @@ func (c *compiler) body(r *request, s section, l *language, sees sight, sendsPay
 		r.defaultBody = sendsPayload
 	case c.format >= 2 && body.shape == text && body.text == noBody:
 	default:
-		r.body = c.expression(body, l, sees, bodyKinds[r.encoding]...)
-		if safe(r.method) {
-			c.fault(body, "%s has no body", r.method)
+		r.body = c.expression(body, l, vars, bodyKinds[r.encoding]...)
+		if isSafeMethod(r.method) {
+			c.errorf(body, "a %s request cannot have a body", r.method)
 		}
 	}
 	switch {
 	case r.body == nil && !r.defaultBody:
 	case r.encoding == encodingRaw && r.defaultBody:
-		c.fault(s.get("encoding"), "raw needs a body that gives a string or bytes, such as body: payload.text")
+		c.errorf(s.get("encoding"), "encoding raw needs a body that evaluates to a string or bytes, such as body: payload.text")
 	case r.encoding == encodingForm:
-		c.checkForm(r, cmp.Or(body, s.get("encoding")), l, sees)
+		c.checkForm(r, cmp.Or(body, s.get("encoding")), l, vars)
 	case s.get("encoding") == nil:
 		c.checkContentType(s.get("headers"))
 	}

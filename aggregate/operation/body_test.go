@@ -59,8 +59,8 @@ func TestBodiesThatCannotBeEncoded(t *testing.T) {
 	}
 }
 
-func TestFormFaultsThatTheFileShows(t *testing.T) {
-	const nested = "a form cannot hold a nested list"
+func TestFormErrorsAtCompileTime(t *testing.T) {
+	const nested = "a form cannot contain a nested list"
 	for adapter, want := range map[string]string{
 		`body: '{"a": [[1]]}'`:                           "10 adapter.body: " + nested,
 		`body: '{"a": [1, [2]], "b": 1}'`:                "10 adapter.body: " + nested,
@@ -71,15 +71,15 @@ func TestFormFaultsThatTheFileShows(t *testing.T) {
 		`body: payload`:                                  "10 adapter.body: " + nested,
 		``:                                               "9 adapter.encoding: " + nested,
 		`body: payload.l`:                                "10 adapter.body: encoding form needs a map",
-		`body: '"a=b"'`:                                  "10 adapter.body: CEL: gives string",
-		"body: '{\"a\": [{\"b\": 1}]}'\nform_lists: repeat": "10 adapter.body: a form whose form_lists is repeat",
+		`body: '"a=b"'`:                                  "10 adapter.body: CEL: the result has type string",
+		"body: '{\"a\": [{\"b\": 1}]}'\nform_lists: repeat": "10 adapter.body: a form with form_lists: repeat",
 	} {
 		schema := "{type: object, properties: {l: {type: array}, grid: {type: array, items: {type: array}}}}"
 		wantFault(t, strings.Replace(post("encoding: form\n"+adapter, ""), "{type: object}", schema, 1), want)
 	}
 }
 
-// O3: a value that is decoded again is what was encoded, and is the only parameter.
+// O3: an encoded value decodes to itself and adds no other parameter.
 func FuzzForm(f *testing.F) {
 	f.Add("order", "a&b=c[d]+%")
 	f.Add("a=b&c", "\x00")

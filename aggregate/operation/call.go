@@ -7,35 +7,37 @@ import (
 )
 
 var (
-	// ErrUnsupported: the contract does not declare what was asked for.
+	// ErrUnsupported is returned when the contract does not declare the requested feature.
 	ErrUnsupported = errors.New("not declared by the contract")
-	// ErrPrecondition: the contract takes no precondition, or not one of this form.
+	// ErrPrecondition is returned when the contract accepts no precondition, or when the
+	// precondition has the wrong form.
 	ErrPrecondition = errors.New("precondition not supported")
-	// ErrNoPrecondition: the contract wants one, and the request has none.
-	ErrNoPrecondition = errors.New("the operation needs one: send the version or digest that you have seen of what it changes")
-	// ErrUnsendable: the request cannot be built from this input; nothing was sent.
+	// ErrNoPrecondition is returned when the contract requires a precondition and the request has
+	// none.
+	ErrNoPrecondition = errors.New("the operation requires a precondition: send the version or digest of the resource as you last saw it")
+	// ErrUnsendable is returned when the request cannot be built from the input. Nothing was sent.
 	ErrUnsendable = errors.New("request cannot be built")
-	// ErrSecretMissing: a declared secret has no value. Wraps [ErrUnsendable].
+	// ErrSecretMissing is returned when a declared secret has no value. It wraps [ErrUnsendable].
 	ErrSecretMissing = fmt.Errorf("%w: secret missing", ErrUnsendable)
 )
 
-// Call is one HTTP request, complete. It may hold secrets.
+// A Call is a fully rendered HTTP request. It may contain secrets.
 type Call struct {
 	Method string
 	URL    string
-	Header [][2]string // name and value, in the order of the contract
-	Body   []byte      // nil: none
-	// Transport is what the sender must add: authentication, TLS material and a proxy. It is nil if
-	// the contract sets none of these.
+	Header [][2]string // name and value pairs, in the order of the contract
+	Body   []byte      // nil if the request has no body
+	// Transport has the settings that the sender must apply: authentication, TLS material and a
+	// proxy. It is nil if the contract sets none of these.
 	Transport *Transport
-	// Secrets holds the value of every secret that Transport names.
+	// Secrets contains the value of every secret that Transport uses.
 	Secrets Held
 }
 
-// HTTPSend builds the one protected request of kind http.
+// HTTPSend builds the request that performs an effect of kind http.
 func (c *Contract) HTTPSend(in Input) (Call, error) {
 	if c.send == nil {
-		return Call{}, fmt.Errorf("kind %s sends no HTTP: %w", c.Kind, ErrUnsupported)
+		return Call{}, fmt.Errorf("kind %s does not send HTTP requests: %w", c.Kind, ErrUnsupported)
 	}
 	call, err := c.send.build(c.scope(in))
 	if err != nil {
@@ -54,17 +56,19 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 	return call, nil
 }
 
-// ErrNameless: a query asks by provider_ref alone, and no answer has given one.
-var ErrNameless = errors.New("the query asks by provider_ref alone, which is not known of an effect whose answer was lost: have it ask by idempotency_key")
+// ErrNameless is returned when a query identifies the effect only by provider_ref and no response
+// has provided that reference.
+var ErrNameless = errors.New("the query identifies the effect only by provider_ref, which is unknown because no response " +
+	"provided it; change the query to use idempotency_key")
 
-// HTTPQuery builds the read that reconciles an unknown effect.
+// HTTPQuery builds the query that reconciles an unknown effect.
 func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	if c.Reconcile == nil || c.Reconcile.query == nil {
 		return Call{}, fmt.Errorf("query: %w", ErrUnsupported)
 	}
 	v := c.scope(in)
 	call, err := c.Reconcile.query.build(v)
-	// Without any name for the effect, the response could be about anything.
+	// If nothing identifies the effect, the response could describe any other effect.
 	if v.byRef && !v.byKey && in.ProviderRef == "" && (err == nil || errors.Is(err, errSegment)) {
 		return Call{}, ErrNameless
 	}
@@ -74,7 +78,7 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	return call, nil
 }
 
-// build renders a request. Errors wrap [ErrUnsendable] and name the key.
+// build renders a request. Its errors wrap [ErrUnsendable] and start with the contract key.
 func (r *request) build(v *scope) (Call, error) {
 	for _, name := range r.secrets {
 		if v.Secret == nil {
@@ -111,16 +115,16 @@ func (r *request) build(v *scope) (Call, error) {
 	return out, nil
 }
 
-// renderURL fills the URL and reads it back: whatever the values were, scheme
-// and host are the contract's (O3).
+// renderURL renders the URL, then parses it to verify that the substituted values have not changed
+// the scheme or host (O3).
 func (r *request) renderURL(v *scope) (string, error) {
-	out, err := r.url.render(v, &segments{ofURL: true})
+	out, err := r.url.render(v, &segmentChecker{isURL: true})
 	if err != nil {
 		return "", err
 	}
 	u, err := url.Parse(out)
 	if err != nil || u.Scheme != r.scheme || u.Host != r.host || u.User != nil || u.Fragment != "" || u.Opaque != "" {
-		return "", errors.New("not the declared scheme and host")
+		return "", errors.New("the rendered URL does not have the declared scheme and host")
 	}
 	return out, nil
 }

@@ -44,25 +44,25 @@ func TestHTTPQuery(t *testing.T) {
 	}
 }
 
-// A question that names no effect proves nothing of it.
-func TestNamelessQuery(t *testing.T) {
-	for query, names := range map[string]bool{
+// A query that does not identify the effect is not sent, because it could prove nothing.
+func TestQueryWithoutEffectIdentifier(t *testing.T) {
+	for query, identifies := range map[string]bool{
 		"?id=${provider_ref}": false, "?id=${provider_ref}&key=${idempotency_key}": true, "?key=${idempotency_key}": true, "?order=${payload.account}": true,
 		"?id=${provider_ref == '' ? effect_id : provider_ref}": true, "?id=${payload.account}&ref=${provider_ref}": false,
 	} {
 		c := mustCompile(t, minimal("exposes: [account]\nreconcile:\n  query: {url: \"http://localhost/a"+query+"\"}\n  rules: [{when: response.status == 404, not_found: true}]\n"))
 		in := input(t)
-		if _, err := c.HTTPQuery(in); (err == nil) != names || err != nil && !errors.Is(err, ErrNameless) {
+		if _, err := c.HTTPQuery(in); (err == nil) != identifies || err != nil && !errors.Is(err, ErrNameless) {
 			t.Errorf("%s: %v", query, err)
 		}
 		in.ProviderRef = "ch_1"
 		if _, err := c.HTTPQuery(in); err != nil {
-			t.Errorf("%s of a known one: %v", query, err)
+			t.Errorf("%s with a provider_ref: %v", query, err)
 		}
 	}
 }
 
-// What cannot be built is said by key, before anything is sent, without values.
+// A rendering error includes the contract key but no values.
 func TestUnsendable(t *testing.T) {
 	const text = "name: x\nversion: 1\ninput: {}\nresource: x\nexposes: [a]\nsecrets: [TOKEN]\nadapter:\n  kind: http\n  method: PUT\n  url: \"http://localhost/${payload.a}\"\n  headers: {X-A: \"${payload.b}\", Authorization: \"${secret.TOKEN}\"}\n  body: payload.c\n"
 	c := mustCompile(t, text)
@@ -72,11 +72,11 @@ func TestUnsendable(t *testing.T) {
 	cases := []struct{ payload, secret, want string }{
 		{`{"a":"hunter2","b":"x","c":1}`, "tok", ""},
 		{`{"a":"hunter2","b":"x","c":1}`, "", "adapter.headers: request cannot be built: secret missing: TOKEN"},
-		{`{"a":"..","b":"x","c":1}`, "tok", `adapter.url: request cannot be built: a segment comes out empty, "." or ".."`},
+		{`{"a":"..","b":"x","c":1}`, "tok", `adapter.url: request cannot be built: a path segment is empty, "." or ".."`},
 		{`{"b":"x","c":1}`, "tok", "adapter.url: request cannot be built: an expression cannot be computed"},
 		{`{"a":"` + strings.Repeat("a", maxRendered+1) + `","b":"x","c":1}`, "tok", "adapter.url: request cannot be built: longer than 8192 bytes"},
-		{`{"a":"a","b":"hunter2\n","c":1}`, "tok", "adapter.headers.X-A: request cannot be built: a control character, which a header cannot hold"},
-		{`{"a":"a","b":"x","c":1}`, "tok\n", "adapter.headers.Authorization: request cannot be built: a control character, which a header cannot hold"},
+		{`{"a":"a","b":"hunter2\n","c":1}`, "tok", "adapter.headers.X-A: request cannot be built: a control character, which is not allowed in a header"},
+		{`{"a":"a","b":"x","c":1}`, "tok\n", "adapter.headers.Authorization: request cannot be built: a control character, which is not allowed in a header"},
 		{`{"a":"a","b":"x"}`, "tok", "adapter.body: request cannot be built: cannot be computed"},
 	}
 	for _, tc := range cases {
@@ -170,7 +170,7 @@ func TestFileWrite(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	for _, name := range attacks {
+	for _, name := range injections {
 		got, err := write(name)
 		if err != nil {
 			continue
@@ -200,13 +200,13 @@ func TestPreview(t *testing.T) {
 	if got, err := c.Show(Response{Status: 200, Body: []byte(`{"balance":7}`)}, input(t)); err != nil || string(got) != `{"balance":7}` {
 		t.Errorf("got %s, %v", got, err)
 	}
-	for says, r := range map[string]Response{
-		"computed":   {Status: 200},
-		"status 503": {Status: 503, Body: []byte(`{"balance":7}`)},
-		"gives more": {Status: 200, Body: []byte(`{"balance":"` + strings.Repeat("x", maxShown) + `"}`)},
+	for want, r := range map[string]Response{
+		"computed":    {Status: 200},
+		"status 503":  {Status: 503, Body: []byte(`{"balance":7}`)},
+		"larger than": {Status: 200, Body: []byte(`{"balance":"` + strings.Repeat("x", maxPreviewSize) + `"}`)},
 	} {
-		if got, err := c.Show(r, input(t)); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: got %s, %v", says, got, err)
+		if got, err := c.Show(r, input(t)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %s, %v", want, got, err)
 		}
 	}
 	if _, err := mustCompile(t, minimal("")).HTTPPreview(Input{}); !errors.Is(err, ErrUnsupported) {
@@ -228,19 +228,19 @@ func TestScrub(t *testing.T) {
 	}
 }
 
-// A preview that could act is not sent, also where the log holds one already; a query
-// may search with POST.
+// A preview with an unsafe method is not sent, even if the contract is already registered. A query
+// may use POST.
 func TestPreviewOnlyReads(t *testing.T) {
 	const preview = "preview: {query: {method: METHOD, url: \"http://localhost/charges\"}, show: response.status, guarantees: none, checked_again: all}\n" +
 		"reconcile: {query: {method: METHOD, url: \"http://localhost/charges\"}, rules: [{when: \"true\", not_found: true}]}\n"
 	for method, sent := range map[string]bool{"GET": true, "HEAD": true, "POST": false} {
 		c := mustCompile(t, minimal(strings.ReplaceAll(preview, "METHOD", method)))
 		call, err := c.HTTPPreview(Input{})
-		if sent != (err == nil) || sent && call.Method != method || !sent && (call.URL != "" || !strings.Contains(err.Error(), "POST may change something")) {
-			t.Errorf("preview by %s: %+v, %v", method, call, err)
+		if sent != (err == nil) || sent && call.Method != method || !sent && (call.URL != "" || !strings.Contains(err.Error(), "POST request was not sent")) {
+			t.Errorf("preview with %s: %+v, %v", method, call, err)
 		}
 		if call, err := c.HTTPQuery(Input{}); err != nil || call.Method != method {
-			t.Errorf("query by %s: %+v, %v", method, call, err)
+			t.Errorf("query with %s: %+v, %v", method, call, err)
 		}
 	}
 }

@@ -12,34 +12,38 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Response is the answer of a service, an executor or a program.
+// A Response is the result returned by a service, an executor or a program.
 type Response struct {
-	Status  int64             // HTTP code, exit code
-	Headers map[string]string // names in lower case
-	Body    []byte            // bounded by the adapter
+	Status  int64             // HTTP status or exit code
+	Headers map[string]string // keyed by lower-case name
+	Body    []byte            // the adapter limits its size
 	// Tokens are the credentials that were derived from secrets for the request, such as an OAuth
 	// token. They are scrubbed like secrets.
 	Tokens []string
 }
 
-// Verdict is what the first rule that matches makes of an answer. Without a match it
-// proves nothing, and only Nameless and Garbled may be set.
+// A Verdict is the conclusion that the first matching rule draws from a response. If no rule
+// matches, the verdict proves nothing and only its diagnostic fields may be set.
 type Verdict struct {
-	Rule        string // which one, such as "outcomes[0]"
+	Rule        string // name of the rule, such as "outcomes[0]"
 	Outcome     events.Outcome
 	Means       events.Means
-	NotFound    bool // the service does not know the effect; no outcome then
+	NotFound    bool // the service has no record of the effect; Outcome is then empty
 	ProviderRef string
-	Cost        events.Amounts // measured, of the units whose cost is valid
-	CostInvalid bool           // a named cost is not an integer in range
-	Named       events.Raw     // provider_ref and cost as named, nil for none
-	Nameless    string         // the first rule whose condition holds, but which lacks something that it has to name
-	Lacks       string         // what that rule lacks, such as a provider_ref
-	Garbled     bool           // the rules read JSON, and an answer with a status of success is not JSON
-	// Retry is true if the rule says retry: true. The outcome is then no_effect.
+	Cost        events.Amounts // measured cost of each unit that has a valid value
+	CostInvalid bool           // some reported cost is not an integer in range
+	// values that the rule extracted, such as provider_ref and cost; nil if there are none
+	Named events.Raw
+	// first rule whose condition is true but which could not extract a required value
+	Nameless string
+	Lacks    string // why that rule failed, such as an invalid provider_ref
+	// the rules expect JSON or XML, but a successful response could not be parsed
+	Garbled bool
+	// Retry is true if the rule sets retry: true. The outcome is then no_effect.
 	Retry bool
-	// Result is the scrubbed value of the rule's result, as canonical JSON of at most [events.MaxResult]
-	// bytes. It is nil if the rule has none, if the value is null, or if ResultError is set.
+	// Result is the scrubbed value of the rule's result, as canonical JSON of at most
+	// [events.MaxResult] bytes. It is nil if the rule has none, if the value is null, or if
+	// ResultError is set.
 	Result events.Raw
 	// ResultError explains why the rule's result is missing. It never affects the outcome.
 	ResultError string
@@ -49,25 +53,25 @@ type Verdict struct {
 
 func (r Response) isSuccess() bool { return r.Status >= 200 && r.Status < 300 }
 
-// NoMatch says why the rules prove nothing.
+// NoMatch explains why the rules prove nothing.
 func (v Verdict) NoMatch() string {
 	if v.Incomplete != "" {
 		return v.Incomplete
 	}
 	if v.Nameless == "" {
-		return "no rule of the contract matches the answer"
+		return "no rule of the contract matches the response"
 	}
-	return "no rule of the contract matches the answer: what " + v.Nameless + " takes for " + v.Lacks
+	return "no rule of the contract matches the response: " + v.Nameless + "." + v.Lacks
 }
 
-// Classify reads the answer to the one send. False: no rule matches, the outcome
-// is unknown.
+// Classify applies the outcome rules to the response of the original send. It returns false if no
+// rule matches, in which case the outcome is unknown.
 func (c *Contract) Classify(r Response, in Input) (Verdict, bool) {
 	return c.match(c.outcomes, c.responseScope(r, in))
 }
 
-// ClassifyResubmit reads the answer to a request that was sent again with the
-// same key.
+// ClassifyResubmit is like [Contract.Classify] for a request that was resent with the same
+// idempotency key.
 func (c *Contract) ClassifyResubmit(r Response, in Input) (Verdict, bool) {
 	return c.match(c.resubmitRules, c.responseScope(r, in))
 }
@@ -103,7 +107,7 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 				"so the response may contain the effect"}, false
 		}
 		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {
-			break // the service may know the effect nevertheless (O9)
+			break // the service may still have a record of the effect (O9)
 		}
 		if ok {
 			return verdict, true
@@ -124,25 +128,25 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 	}
 	if err != nil && v.response.isSuccess() && r.when.reads("response", "xml") {
 		// One child and several have different shapes, so the rule may have missed the effect (O9).
-		return Verdict{Nameless: r.name, Lacks: "when does not fit the XML of the response"}, false
+		return Verdict{Nameless: r.name, Lacks: "when cannot be evaluated on the XML of the response"}, false
 	}
 	if err != nil || match != types.True {
 		return Verdict{}, false
 	}
 	scrub := func(s string) string { return scrubber(len(s)).Text(s) }
 	out := Verdict{Rule: r.name, Outcome: r.outcome, Means: r.means, NotFound: r.notFound, Retry: r.retry}
-	named := naming{}
+	named := extractedValues{}
 	if r.providerRef != nil {
 		ref, err := r.providerRef.eval(v)
 		if err == nil {
 			out.ProviderRef, err = refOf(ref, scrub)
 		}
 		if err != nil {
-			return Verdict{Nameless: r.name, Lacks: "provider_ref is no reference"}, false
+			return Verdict{Nameless: r.name, Lacks: "provider_ref is not a valid reference"}, false
 		}
 		named.ProviderRef = out.ProviderRef
 	}
-	if lacks := r.demand(v, &named, scrub); lacks != "" {
+	if lacks := r.extractRequired(v, &named, scrub); lacks != "" {
 		return Verdict{Nameless: r.name, Lacks: lacks}, false
 	}
 	for _, term := range r.cost {
@@ -150,7 +154,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 		amount, ok := amountOf(value)
 		if err != nil || !ok {
 			out.CostInvalid = true
-			named.invalid(term.unit, value, scrub)
+			named.invalidCost(term.unit, value, scrub)
 			continue
 		}
 		if out.Cost == nil {
@@ -160,7 +164,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 		named.cost(term.unit, amount)
 	}
 	if out.Named = named.raw(); out.Named == nil && len(r.audit)+len(r.cleanup) > 0 {
-		return Verdict{Nameless: r.name, Lacks: "audit is too long to keep"}, false
+		return Verdict{Nameless: r.name, Lacks: "audit is too long to record"}, false
 	}
 	if r.result != nil {
 		out.Result, out.ResultError = r.readResult(v, scrubber)
@@ -187,12 +191,12 @@ func (r *rule) readResult(v *scope, scrubber func(limit int) *Scrubber) (result 
 	return result, ""
 }
 
-// answer resolves response.*. It parses the body on first use.
-type answer struct {
+// responseVars resolves the response.* variables. It parses the body on first use.
+type responseVars struct {
 	Response
 	json, xml parsedBody
-	// garbled is true if a rule read a successful response as JSON or XML, and its body is something
-	// else, such as a proxy's error page.
+	// garbled is true if a rule read a successful response as JSON or XML, and its body is
+	// something else, such as a proxy's error page.
 	garbled bool
 	// aborted is the name of a rule whose condition exceeded the cost or memory limit (O9).
 	aborted string
@@ -203,7 +207,7 @@ type parsedBody struct {
 	value any // nil if the body could not be parsed
 }
 
-func (a *answer) parsed(body *parsedBody, parse func([]byte) (any, bool)) any {
+func (a *responseVars) parsed(body *parsedBody, parse func([]byte) (any, bool)) any {
 	if !body.done {
 		value, ok := parse(a.Body)
 		*body = parsedBody{true, value}
@@ -212,7 +216,7 @@ func (a *answer) parsed(body *parsedBody, parse func([]byte) (any, bool)) any {
 	return body.value
 }
 
-func (a *answer) resolve(name string) (any, bool) {
+func (a *responseVars) resolve(name string) (any, bool) {
 	switch name {
 	case "response.status":
 		return a.Status, true
@@ -221,7 +225,7 @@ func (a *answer) resolve(name string) (any, bool) {
 	case "response.text":
 		return strings.ToValidUTF8(string(a.Body), "\uFFFD"), true
 	case "response.json":
-		return a.parsed(&a.json, lenient), true
+		return a.parsed(&a.json, decodeLenient), true
 	case "response.xml":
 		return a.parsed(&a.xml, parseXML), true
 	case "response.links":

@@ -15,14 +15,14 @@ func input(t testing.TB) Input {
 	}
 }
 
-func show(v Verdict, ok bool) string {
+func formatVerdict(v Verdict, ok bool) string {
 	if !ok {
 		return "unknown"
 	}
 	return strings.TrimSpace(fmt.Sprintf("%s %s %s %s %v invalid=%v %s", v.Rule, v.Outcome, v.Means, v.ProviderRef, map[events.Unit]int64(v.Cost), v.CostInvalid, string(v.Named)))
 }
 
-// O6: the first rule that matches; a rule that fails is no match; no rule, no
+// O6: the first matching rule wins, a rule that fails does not match, and no match means no
 // outcome.
 func TestClassify(t *testing.T) {
 	c := mustCompile(t, chargeText(t))
@@ -46,7 +46,7 @@ func TestClassify(t *testing.T) {
 		{200, `{"id":"` + strings.Repeat("r", maxRef+1) + `","amount":1500}`, `unknown`},
 		{200, `not json`, `unknown`},
 		{200, ``, `unknown`},
-		// A number out of range is no cost, and loses nothing else that the answer proves.
+		// An out-of-range number is an invalid cost, but the rest of the response still counts.
 		{200, `{"id":"ch_1","amount":1e300}`, `outcomes[0] succeeded completed ch_1 map[] invalid=true {"cost":{"usd_cents":"1e+300"},"provider_ref":"ch_1"}`},
 		{200, `{"id":"ch_1","amount":5,"trace":18446744073709551615}`, `outcomes[0] succeeded completed ch_1 map[usd_cents:5] invalid=false {"cost":{"usd_cents":5},"provider_ref":"ch_1"}`},
 		{200, `{"id":"ch_1","id":"ch_2","amount":1}`, `unknown`},
@@ -56,13 +56,13 @@ func TestClassify(t *testing.T) {
 		{0, ``, `unknown`},
 	}
 	for _, tc := range cases {
-		if got := show(c.Classify(Response{Status: tc.status, Body: []byte(tc.body)}, input(t))); got != tc.want {
+		if got := formatVerdict(c.Classify(Response{Status: tc.status, Body: []byte(tc.body)}, input(t))); got != tc.want {
 			t.Errorf("%d %.80s:\n got %s\nwant %s", tc.status, tc.body, got, tc.want)
 		}
 	}
 }
 
-// A cost of 1e300 or 2^53 that arrives as a number CEL can hold is still none.
+// A computed cost such as 1e300 or 2^53 is invalid even though CEL can represent it.
 func TestClassifyComputedCost(t *testing.T) {
 	for expression, valid := range map[string]bool{
 		"double(response.json.n) * 1e300": false, "9007199254740991 + response.json.n": false, "response.json.n / 0": false,
@@ -76,7 +76,7 @@ func TestClassifyComputedCost(t *testing.T) {
 	}
 }
 
-func TestClassifySees(t *testing.T) {
+func TestRuleVariables(t *testing.T) {
 	for _, when := range []string{
 		`response.headers["x-request"] == "r1"`, `"x-none" in response.headers == false`, `response.text.contains("hello")`,
 		`payload.account == "acct_1" && resource == "account/acct_1"`, `effect_id == "01E" && idempotency_key == "ek_1"`,
@@ -97,8 +97,8 @@ func TestClassifySees(t *testing.T) {
 	}
 }
 
-// O9: what a service says in place of a name is no reference, and a rule that names
-// one is then no match. A number keeps every digit.
+// O9: a placeholder is not a provider reference, so the rule does not match. A numeric reference
+// keeps every digit.
 func TestReference(t *testing.T) {
 	c := mustCompile(t, minimal("outcomes:\n  - {when: response.status == 200, outcome: succeeded, provider_ref: response.json.id}\n"+
 		"  - {when: response.json.error == 'card_declined', outcome: failed}\n"))
@@ -118,8 +118,8 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// O9: what is there without a name, and a page in place of the JSON, are not "not found".
-func TestNotFoundIsSaid(t *testing.T) {
+// O9: an item without an ID, or an HTML page instead of JSON, does not count as "not found".
+func TestNotFoundNeedsValidResponse(t *testing.T) {
 	c := mustCompile(t, chargeText(t))
 	for body, notFound := range map[string]bool{
 		`{"items":[]}`: true, `{}`: true, `{"items":[{}]}`: false, `{"items":[{"id":null}]}`: false, `<html>sign in</html>`: false, ``: true,
@@ -144,11 +144,11 @@ func TestClassifyQuery(t *testing.T) {
 	}
 	for _, tc := range cases {
 		v, ok := c.ClassifyQuery(Response{Status: tc.status, Body: []byte(tc.body)}, input(t))
-		got := show(v, ok)
+		got := formatVerdict(v, ok)
 		if v.NotFound {
 			got = "not found by " + v.Rule
 			if v.Outcome != events.OutcomeUnknown || v.Cost != nil {
-				t.Errorf("not found proves %+v", v)
+				t.Errorf("a not-found verdict has an outcome or cost: %+v", v)
 			}
 		}
 		if got != tc.want {
@@ -156,11 +156,11 @@ func TestClassifyQuery(t *testing.T) {
 		}
 	}
 	if _, ok := mustCompile(t, minimal("")).ClassifyQuery(Response{Status: 200}, Input{}); ok {
-		t.Error("a contract without rules classifies")
+		t.Error("a contract without rules matched a response")
 	}
 }
 
-// A second request that is refused proves nothing about the first.
+// A rejected resubmission proves nothing about the first request.
 func TestClassifyResubmit(t *testing.T) {
 	c := mustCompile(t, chargeText(t))
 	if v, ok := c.ClassifyResubmit(Response{Status: 400}, input(t)); ok {
@@ -174,12 +174,12 @@ func TestClassifyResubmit(t *testing.T) {
 		t.Errorf("got %+v, %v", v, ok)
 	}
 	if v, ok := own.ClassifyResubmit(Response{Status: 402}, input(t)); ok {
-		t.Errorf("own rules fall back to outcomes: %+v", v)
+		t.Errorf("resubmit_rules fell back to outcomes: %+v", v)
 	}
 }
 
-// A message that is not an amount cannot make named evidence grow.
-func TestNamedIsBounded(t *testing.T) {
+// Invalid cost values cannot grow the evidence beyond its limit.
+func TestExtractedValuesAreBounded(t *testing.T) {
 	costs := []string{}
 	for i := range maxUnits {
 		costs = append(costs, fmt.Sprintf("unit%d: response.json.x", i))

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// chargeText is the example contract of SPEC 13, as written there.
+// chargeText returns the example contract of SPEC 13.
 func chargeText(t testing.TB) string {
 	t.Helper()
 	b, err := os.ReadFile("testdata/charge.yaml")
@@ -21,12 +21,12 @@ func chargeText(t testing.TB) string {
 	return string(b)
 }
 
-// edited is the example with one part replaced.
+// edited returns the example contract with one substring replaced.
 func edited(t testing.TB, before, after string) string {
 	t.Helper()
 	text := chargeText(t)
 	if strings.Count(text, before) != 1 {
-		t.Fatalf("%q stands %d times in the example", before, strings.Count(text, before))
+		t.Fatalf("%q occurs %d times in the example", before, strings.Count(text, before))
 	}
 	return strings.Replace(text, before, after, 1)
 }
@@ -80,8 +80,7 @@ func TestCompileExample(t *testing.T) {
 	}
 }
 
-// O1: the digest is of the document, not of its layout, and it does not move
-// from one program version to the next.
+// O1: the digest ignores layout and is stable across versions of effectd.
 func TestDigest(t *testing.T) {
 	const want = "6999bb6ffcc63e8847eccd06864c083933a2a825150d5c7d0294640eb1a5cd0d"
 	text := chargeText(t)
@@ -113,7 +112,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// minimal is the least contract there is, with more of it at the end.
+// minimal returns the smallest valid contract, followed by more.
 func minimal(more string) string {
 	return "name: ping\nversion: 1\ninput: {type: object}\nresource: ping\nadapter:\n  kind: http\n  method: POST\n  url: http://localhost/ping\n" + more
 }
@@ -137,17 +136,17 @@ func TestOtherKinds(t *testing.T) {
 	}
 }
 
-// O2: one fault, where it is.
-func TestFaults(t *testing.T) {
+// O2: each mistake produces exactly one error, at the right line and key.
+func TestCompileErrors(t *testing.T) {
 	cases := []struct {
 		name          string
-		before, after string // in the example
+		before, after string // replacement in the example contract
 		line          int
 		key           string
-		says          string
+		want          string
 	}{
 		{"unknown key", "timeout: 2s ", "timeuot: 2s ", 13, "timeuot", "unknown key"},
-		{"unknown key below", "method: POST", "method: POST\n  retries: 3", 19, "adapter.retries", "unknown key"},
+		{"unknown nested key", "method: POST", "method: POST\n  retries: 3", 19, "adapter.retries", "unknown key"},
 		{"unknown key in a rule", "outcome: no_effect", "outcome: no_effect, again: true", 28, "outcomes[2].again", "unknown key"},
 		{"unknown key in query", "{method: GET, url:", "{method: GET, retries: 1, url:", 30, "reconcile.query.retries", "unknown key"},
 		{"unknown schema keyword", "minimum: 1", "minimun: 1", 8, "input.properties.amount.minimun", "unknown JSON Schema keyword"},
@@ -186,30 +185,30 @@ func TestFaults(t *testing.T) {
 		{"remote ref", "{type: string}", `{$ref: "http://localhost/x"}`, 8, "input.properties.account.$ref", "into this schema"},
 		{"dangling ref", "{type: string}", `{$ref: "#/$defs/nope"}`, 4, "input", "not found"},
 		{"old dialect", "type: object", `$schema: http://json-schema.org/draft-07/schema#`, 5, "input.$schema", "2020-12"},
-		{"exposes what cannot be", "exposes: [account, amount]", "exposes: [account, amount, memo]", 10, "exposes[2]", "no property"},
+		{"exposes an undeclared field", "exposes: [account, amount]", "exposes: [account, amount, memo]", 10, "exposes[2]", "no property"},
 		{"exposes twice", "exposes: [account, amount]", "exposes: [account, amount, account]", 10, "exposes[2]", "twice"},
 		{"bad CEL", "cost: {usd_cents: payload.amount}", `cost: {usd_cents: "payload."}`, 11, "cost.usd_cents", "CEL"},
 		{"unknown variable", "cost: {usd_cents: payload.amount}", "cost: {usd_cents: amount}", 11, "cost.usd_cents", "undeclared"},
 		{"misspelled response", "when: response.status == 402", "when: response.statu == 402", 27, "outcomes[1].when", "undeclared"},
-		{"answer in a bound", "cost: {usd_cents: payload.amount}", "cost: {usd_cents: response.status}", 11, "cost.usd_cents", "undeclared"},
-		{"cost is text", "cost: {usd_cents: payload.amount}", `cost: {usd_cents: "'5'"}`, 11, "cost.usd_cents", "gives string"},
-		{"when is no boolean", "when: response.status == 402", "when: response.status", 27, "outcomes[1].when", "gives int"},
+		{"response in a cost bound", "cost: {usd_cents: payload.amount}", "cost: {usd_cents: response.status}", 11, "cost.usd_cents", "undeclared"},
+		{"cost is text", "cost: {usd_cents: payload.amount}", `cost: {usd_cents: "'5'"}`, 11, "cost.usd_cents", "has type string"},
+		{"when is not a boolean", "when: response.status == 402", "when: response.status", 27, "outcomes[1].when", "has type int"},
 		{"clock", "when: response.status == 402", `when: "timestamp('2020-01-01T00:00:00Z').getHours() == 1"`, 27, "outcomes[1].when", "getHours"},
-		{"swelling replace", "when: response.status == 402", `when: "response.text.replace('a', response.text) == ''"`, 27, "outcomes[1].when", "constant"},
-		{"swelling join", "when: response.status == 402", `when: "response.text.split('').join(response.text) == ''"`, 27, "outcomes[1].when", "constant"},
-		{"reserved unit", "cost: {usd_cents: payload.amount}", `cost: {effects: "1"}`, 11, "cost.effects", "ledger itself"},
+		{"unbounded replace", "when: response.status == 402", `when: "response.text.replace('a', response.text) == ''"`, 27, "outcomes[1].when", "constant"},
+		{"unbounded join", "when: response.status == 402", `when: "response.text.split('').join(response.text) == ''"`, 27, "outcomes[1].when", "constant"},
+		{"reserved unit", "cost: {usd_cents: payload.amount}", `cost: {effects: "1"}`, 11, "cost.effects", "reserved"},
 		{"bad unit", "cost: {usd_cents: payload.amount}", "cost: {USD: payload.amount}", 11, "cost.USD", "a-z"},
-		{"reserved unit in a rule", `cost: {usd_cents: "0"}`, `cost: {effects: "0"}`, 27, "outcomes[1].cost.effects", "ledger itself"},
-		{"cost of no_effect", "outcome: no_effect", `outcome: no_effect, cost: {usd_cents: "1"}`, 28, "outcomes[2].cost", "costs nothing"},
+		{"reserved unit in a rule", `cost: {usd_cents: "0"}`, `cost: {effects: "0"}`, 27, "outcomes[1].cost.effects", "reserved"},
+		{"cost of no_effect", "outcome: no_effect", `outcome: no_effect, cost: {usd_cents: "1"}`, 28, "outcomes[2].cost", "cannot have a cost"},
 		{"bad outcome", "outcome: no_effect", "outcome: maybe", 28, "outcomes[2].outcome", "one of"},
 		{"bad means", "means: completed", "means: done", 26, "outcomes[0].means", "accepted, completed"},
 		{"means of failed", "outcome: failed", "outcome: failed, means: completed", 27, "outcomes[1].means", "succeeded"},
 		{"not_found among outcomes", "outcome: no_effect", "outcome: no_effect, not_found: true", 28, "outcomes[2].not_found", "unknown key"},
 		{"not_found with an outcome", "not_found: true", "not_found: true, outcome: failed", 33, "reconcile.rules[1].outcome", "not_found"},
 		{"not_found false", "not_found: true", "not_found: false", 33, "reconcile.rules[1].outcome", "missing"},
-		{"host from the payload", "url: http://127.0.0.1:8099/charges ", `url: "http://${payload.account}/charges" `, 19, "adapter.url", "host is literal"},
-		{"host continued", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099${payload.account}" `, 19, "adapter.url", "host is literal"},
-		{"port continued", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:80${payload.amount}/charges" `, 19, "adapter.url", "host is literal"},
+		{"host from the payload", "url: http://127.0.0.1:8099/charges ", `url: "http://${payload.account}/charges" `, 19, "adapter.url", "host must be literal"},
+		{"host continued", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099${payload.account}" `, 19, "adapter.url", "host must be literal"},
+		{"port continued", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:80${payload.amount}/charges" `, 19, "adapter.url", "host must be literal"},
 		{"scheme from the payload", "url: http://127.0.0.1:8099/charges ", `url: "${payload.account}://127.0.0.1/" `, 19, "adapter.url", "literal"},
 		{"other scheme", "url: http://127.0.0.1:8099/charges ", "url: file:///etc/passwd ", 19, "adapter.url", "literal http"},
 		{"credentials", "url: http://127.0.0.1:8099/charges ", "url: http://a:b@127.0.0.1/charges ", 19, "adapter.url", "credentials"},
@@ -217,11 +216,11 @@ func TestFaults(t *testing.T) {
 		{"no host", "url: http://127.0.0.1:8099/charges ", "url: http:///charges ", 19, "adapter.url", "host"},
 		{"bad port", "url: http://127.0.0.1:8099/charges ", "url: http://127.0.0.1:80990/charges ", 19, "adapter.url", "port"},
 		{"space in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/a b" `, 19, "adapter.url", "percent-encode"},
-		{"secret in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${secret.CHARGE_TOKEN}" `, 19, "adapter.url", "headers and body only"},
-		{"secret by index in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${secret['CHARGE_TOKEN']}" `, 19, "adapter.url", "headers and body only"},
-		{"secret in resource", "resource: account/${payload.account}", "resource: account/${secret.CHARGE_TOKEN}", 9, "resource", "headers and body only"},
-		{"secret in a rule", "when: response.status == 402", "when: response.text == secret.CHARGE_TOKEN", 27, "outcomes[1].when", "headers and body only"},
-		{"secret in query url", "key=${idempotency_key}", "key=${secret.CHARGE_TOKEN}", 30, "reconcile.query.url", "headers and body only"},
+		{"secret in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${secret.CHARGE_TOKEN}" `, 19, "adapter.url", "only be used in headers and body"},
+		{"secret by index in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${secret['CHARGE_TOKEN']}" `, 19, "adapter.url", "only be used in headers and body"},
+		{"secret in resource", "resource: account/${payload.account}", "resource: account/${secret.CHARGE_TOKEN}", 9, "resource", "only be used in headers and body"},
+		{"secret in a rule", "when: response.status == 402", "when: response.text == secret.CHARGE_TOKEN", 27, "outcomes[1].when", "only be used in headers and body"},
+		{"secret in query url", "key=${idempotency_key}", "key=${secret.CHARGE_TOKEN}", 30, "reconcile.query.url", "only be used in headers and body"},
 		{"secret undeclared", "Bearer ${secret.CHARGE_TOKEN}", "Bearer ${secret.OTHER}", 20, "adapter.headers.Authorization", "not declared"},
 		{"secret computed", "Bearer ${secret.CHARGE_TOKEN}", "Bearer ${secret[payload.account]}", 20, "adapter.headers.Authorization", "secret.NAME"},
 		{"secret name", "secrets: [CHARGE_TOKEN]", "secrets: [CHARGE_TOKEN, ../x]", 22, "secrets[1]", "a name such as"},
@@ -229,29 +228,29 @@ func TestFaults(t *testing.T) {
 		{"not exposed in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${payload.memo}" `, 19, "adapter.url", "payload.memo"},
 		{"not exposed by index", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${payload['memo']}" `, 19, "adapter.url", "payload.memo"},
 		{"not exposed in query url", "key=${idempotency_key}", "key=${payload.memo}", 30, "reconcile.query.url", "payload.memo"},
-		{"whole payload in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${string(payload[payload.account])}" `, 19, "adapter.url", "name each field"},
+		{"whole payload in url", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${string(payload[payload.account])}" `, 19, "adapter.url", "select each field"},
 		{"sent_at in the url of the send", "url: http://127.0.0.1:8099/charges ", `url: "http://127.0.0.1:8099/${sent_at}" `, 19, "adapter.url", "undeclared"},
-		{"open template", "resource: account/${payload.account}", "resource: account/${payload.account", 9, "resource", "without its }"},
+		{"unclosed template", "resource: account/${payload.account}", "resource: account/${payload.account", 9, "resource", "no closing }"},
 		{"empty template", "resource: account/${payload.account}", "resource: account/${ }", 9, "resource", "empty ${}"},
-		{"list in a template", "resource: account/${payload.account}", "resource: account/${[payload.account]}", 9, "resource", "gives list"},
+		{"list in a template", "resource: account/${payload.account}", "resource: account/${[payload.account]}", 9, "resource", "has type list"},
 		{"header name", "headers: {Content-Type: application/json,", `headers: {"Content Type": application/json,`, 20, "adapter.headers.Content Type", "header name"},
-		{"header of the connection", "headers: {Content-Type: application/json,", "headers: {Host: example.org,", 20, "adapter.headers.Host", "belongs to the connection"},
+		{"connection header", "headers: {Content-Type: application/json,", "headers: {Host: example.org,", 20, "adapter.headers.Host", "reserved for the connection"},
 		{"header twice", "headers: {Content-Type: application/json,", "headers: {authorization: a,", 20, "adapter.headers.Authorization", "twice"},
-		{"header of idempotency", "headers: {Content-Type: application/json,", "headers: {idempotency-key: a,", 24, "idempotency.header", "twice"},
-		{"header of precondition", "header: If-Match,", "header: Authorization,", 23, "precondition.header", "twice"},
+		{"idempotency header", "headers: {Content-Type: application/json,", "headers: {idempotency-key: a,", 24, "idempotency.header", "twice"},
+		{"precondition header", "header: If-Match,", "header: Authorization,", 23, "precondition.header", "twice"},
 		{"header with a line break", "headers: {Content-Type: application/json,", `headers: {Content-Type: "a\r\nX: b",`, 20, "adapter.headers.Content-Type", "control character"},
-		{"body of GET", "method: POST", "method: GET", 21, "adapter.body", "GET has no body"},
-		{"resubmit rules alone", "resubmit_same_key: false ", "resubmit_rules: [] ", 36, "reconcile.resubmit_rules", "needs resubmit_same_key"},
+		{"body of GET", "method: POST", "method: GET", 21, "adapter.body", "GET request cannot have a body"},
+		{"resubmit rules without resubmit_same_key", "resubmit_same_key: false ", "resubmit_rules: [] ", 36, "reconcile.resubmit_rules", "needs resubmit_same_key"},
 		{"anchor", "description: Charge a card account.", "description: &a text", 3, "description", "anchors"},
 		{"tag", "description: Charge a card account.", "description: !!str text", 3, "description", "tags"},
-		{"number as key", "{type: string}", "{1: string}", 8, "input.properties.account", "not text"},
+		{"number as key", "{type: string}", "{1: string}", 8, "input.properties.account", "must be a string"},
 		{"malformed", "exposes: [account, amount]", "exposes: [account, amount", 11, "", "quote this value"},
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			fault := onlyFault(t, edited(t, tc.before, tc.after))
-			if fault.Line != tc.line || fault.Key != tc.key || !strings.Contains(fault.Message, tc.says) || fault.File != "charge.yaml" {
-				t.Errorf("got  %s\nwant line %d, key %s: …%s…", fault, tc.line, tc.key, tc.says)
+			if fault.Line != tc.line || fault.Key != tc.key || !strings.Contains(fault.Message, tc.want) || fault.File != "charge.yaml" {
+				t.Errorf("got  %s\nwant line %d, key %s: …%s…", fault, tc.line, tc.key, tc.want)
 			}
 		})
 	}
@@ -262,15 +261,15 @@ func onlyFault(t *testing.T, text string) Fault {
 	_, err := Compile("charge.yaml", []byte(text))
 	var faults Faults
 	if !errors.As(err, &faults) {
-		t.Fatalf("compiled, want a fault (%v)", err)
+		t.Fatalf("compiled, want an error (%v)", err)
 	}
 	if len(faults) != 1 {
-		t.Fatalf("%d faults, want one:\n%s", len(faults), err)
+		t.Fatalf("got %d errors, want 1:\n%s", len(faults), err)
 	}
 	return faults[0]
 }
 
-func TestFaultsOfOtherKinds(t *testing.T) {
+func TestCompileErrorsForOtherKinds(t *testing.T) {
 	head := "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n"
 	sum := strings.Repeat("0a", 32)
 	file := head + "  kind: file\n  root: /srv/out\n"
@@ -278,7 +277,7 @@ func TestFaultsOfOtherKinds(t *testing.T) {
 	cases := []struct {
 		name, text string
 		line       int
-		key, says  string
+		key, want  string
 	}{
 		{"nats url", head + "  kind: nats\n  url: x\n", 7, "adapter.url", "unknown key"},
 		{"nats precondition", head + "  kind: nats\nprecondition: {from: precondition.x}\n", 7, "precondition", "no precondition"},
@@ -293,12 +292,12 @@ func TestFaultsOfOtherKinds(t *testing.T) {
 		{"file path absolute", file + "  path: /etc/passwd\n", 8, "adapter.path", "relative"},
 		{"file path up", file + "  path: ../passwd\n", 8, "adapter.path", "relative"},
 		{"file path unexposed", file + "  path: \"${payload.name}\"\n", 8, "adapter.path", "exposes"},
-		{"file secret", file + "  path: a\n  content: secret.X\nsecrets: [X]\n", 9, "adapter.content", "headers and body only"},
+		{"file secret", file + "  path: a\n  content: secret.X\nsecrets: [X]\n", 9, "adapter.content", "only be used in headers and body"},
 		{"file mode", file + "  path: a\n  mode: rwx\n", 9, "adapter.mode", "octal"},
 		{"file setuid", file + "  path: a\n  mode: 04755\n", 9, "adapter.mode", "octal"},
-		{"file outcomes", file + "  path: a\noutcomes: []\n", 9, "outcomes", "itself"},
+		{"file outcomes", file + "  path: a\noutcomes: []\n", 9, "outcomes", "not allowed"},
 		{"file header", file + "  path: a\nprecondition: {header: If-Match, from: precondition.x}\n", 9, "precondition.header", "unknown key"},
-		{"file idempotency", file + "  path: a\nidempotency: {scope: a}\n", 9, "idempotency", "no idempotency"},
+		{"file idempotency", file + "  path: a\nidempotency: {scope: a}\n", 9, "idempotency", "not support idempotency"},
 		{"resubmission uncovered", minimal("idempotency: {scope: a, retention: 1h, concurrent: true}\nreconcile: {resubmit_same_key: true}\n"), 10, "reconcile.resubmit_same_key", "mismatch_rejected"},
 		{"resubmission without retention", minimal("idempotency: {scope: a, concurrent: true, mismatch_rejected: true}\nreconcile: {resubmit_same_key: true}\n"), 10, "reconcile.resubmit_same_key", "retention"},
 		{"resubmission without idempotency", minimal("reconcile: {resubmit_same_key: true}\n"), 9, "reconcile.resubmit_same_key", "idempotency"},
@@ -306,45 +305,45 @@ func TestFaultsOfOtherKinds(t *testing.T) {
 		{"query without rules", minimal("reconcile:\n  query: {url: \"http://localhost/\"}\n"), 9, "reconcile.rules", "missing"},
 		{"auto without query", minimal("reconcile: {auto: true}\n"), 9, "reconcile.auto", "query"},
 		{"conclusive without query", minimal("reconcile: {not_found_is_conclusive: true}\n"), 9, "reconcile.not_found_is_conclusive", "query"},
-		{"preview states nothing", minimal("preview: {query: {url: \"http://localhost/\"}, show: response.json, guarantees: none}\n"), 9, "preview.checked_again", "missing"},
+		{"preview without checked_again", minimal("preview: {query: {url: \"http://localhost/\"}, show: response.json, guarantees: none}\n"), 9, "preview.checked_again", "missing"},
 		{"two documents", minimal("---\nname: x\n"), 10, "", "second document"},
 		{"empty file", "# nothing\n", 1, "", "no contract"},
 		{"list", "- a\n", 1, "", "want a mapping"},
 		{"not UTF-8", "name: \xff\n", 1, "", "UTF-8"},
-		{"too long", "#" + strings.Repeat("x", maxText), 1, "", "longer than"},
+		{"too long", "#" + strings.Repeat("x", maxSourceSize), 1, "", "longer than"},
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			fault := onlyFault(t, tc.text)
-			if fault.Line != tc.line || fault.Key != tc.key || !strings.Contains(fault.Message, tc.says) {
-				t.Errorf("got  %s\nwant line %d, key %s: …%s…", fault, tc.line, tc.key, tc.says)
+			if fault.Line != tc.line || fault.Key != tc.key || !strings.Contains(fault.Message, tc.want) {
+				t.Errorf("got  %s\nwant line %d, key %s: …%s…", fault, tc.line, tc.key, tc.want)
 			}
 		})
 	}
 }
 
-// What word processors and web pages put in the place of quotes and spaces is named.
+// Errors point out the typographic quotes and spaces that word processors and web pages insert.
 func TestLookalikes(t *testing.T) {
-	for more, says := range map[string]string{
-		"description: “Ping”\n":                       `:9:14: description: the quotes are a part of the value: “ (U+201C) is used instead of "`,
+	for more, want := range map[string]string{
+		"description: “Ping”\n":                       `:9:14: description: typographic quotes would become part of the value: “ (U+201C) is used instead of "`,
 		"cost: {calls: 'int(“1”)'}\n":                 `“ (U+201C) is used instead of "`,
 		"outcomes: [{when: “a, b”, outcome: failed}]": `“ (U+201C) is used instead of "`,
 		"expires\u00a0: 5m\n":                         "U+00A0 is used instead of a space",
-		"cost:\n\tcalls: '1'\n":                       "a tab: YAML takes spaces alone to indent a line",
-		"```\n":                                       "if it is of a code fence, take out its lines",
+		"cost:\n\tcalls: '1'\n":                       "indent YAML with spaces",
+		"```\n":                                       "Markdown code fence",
 	} {
-		if _, err := Propose("x.yaml", []byte(minimal(more))); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := Propose("x.yaml", []byte(minimal(more))); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", more, err)
 		}
 	}
 	if _, err := Compile("x.yaml", []byte(minimal("description: “Ping”\n"))); err != nil {
-		t.Errorf("as the log holds it: %v", err)
+		t.Errorf("as a registered contract: %v", err)
 	}
 }
 
-// A comment ends where people see it end, in YAML and in expressions; a byte-order mark
-// is read over.
-func TestCommentsEnd(t *testing.T) {
+// A proposal must not have a YAML or CEL comment that continues past an apparent line break. A byte
+// order mark is ignored.
+func TestFalseLineBreakInComment(t *testing.T) {
 	for _, end := range []string{"\v", "\f", "\u0085", "\u2028", "\u2029"} {
 		for _, text := range []string{
 			minimal("# plain" + end + "payload: protected\n"),
@@ -354,7 +353,7 @@ func TestCommentsEnd(t *testing.T) {
 				t.Errorf("%q: %v", end, err)
 			}
 			if _, err := Compile("x.yaml", []byte(text)); err != nil {
-				t.Errorf("as the log holds it: %v", err)
+				t.Errorf("as a registered contract: %v", err)
 			}
 		}
 	}
@@ -366,33 +365,33 @@ func TestCommentsEnd(t *testing.T) {
 	}
 }
 
-// What is shown before commitment is read before there is a binding. A contract that is
-// registered stays what it is (O1).
+// A proposed preview cannot read the binding, which does not exist yet. A registered contract still
+// compiles (O1).
 func TestProposedPreview(t *testing.T) {
 	preview := "preview: {query: {url: \"http://localhost/${resource}\"}, show: response.json, guarantees: none, checked_again: all}\n"
 	if _, err := Propose("charge.yaml", []byte(minimal(preview))); err != nil {
 		t.Fatal(err)
 	}
-	for _, tc := range []struct{ before, after, key, says string }{
+	for _, tc := range []struct{ before, after, key, want string }{
 		{"${resource}", "?key=${idempotency_key}", "preview.query.url", "undeclared"},
 		{"response.json", "effect_id", "preview.show", "undeclared"},
-		{"none", strings.Repeat("x", maxPromise+1), "preview.guarantees", "longer"},
+		{"none", strings.Repeat("x", maxExplanation+1), "preview.guarantees", "longer"},
 		{"query: {", "query: {method: POST, ", "preview.query.method", "GET, HEAD"},
 	} {
 		text := []byte(minimal(strings.Replace(preview, tc.before, tc.after, 1)))
 		_, err := Propose("charge.yaml", text)
 		var faults Faults
-		if !errors.As(err, &faults) || len(faults) != 1 || faults[0].Line != 9 || faults[0].Key != tc.key || !strings.Contains(faults[0].Message, tc.says) {
-			t.Errorf("%v, want %s: …%s…", err, tc.key, tc.says)
+		if !errors.As(err, &faults) || len(faults) != 1 || faults[0].Line != 9 || faults[0].Key != tc.key || !strings.Contains(faults[0].Message, tc.want) {
+			t.Errorf("%v, want %s: …%s…", err, tc.key, tc.want)
 		}
 		if _, err := Compile("charge.yaml", text); err != nil {
-			t.Errorf("as the log holds it: %v", err)
+			t.Errorf("as a registered contract: %v", err)
 		}
 	}
 }
 
-// O2: all faults of a text at once, in its order.
-func TestAllFaultsAtOnce(t *testing.T) {
+// O2: all errors are reported together, in source order.
+func TestAllErrorsAreReportedTogether(t *testing.T) {
 	text := edited(t, "version: 1", "version: one")
 	text = strings.Replace(text, "timeout: 2s", "timeout: soon", 1)
 	text = strings.Replace(text, "method: POST", "method: SEND", 1)

@@ -9,9 +9,9 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 )
 
-// complaint says what a value does to a schema. It states what the schema wants
-// and the names of members, never the value.
-func complaint(e *jsonschema.ValidationError) string {
+// describeViolation describes how a value violates a schema. The description includes the schema's
+// requirement and member names, but never the value.
+func describeViolation(e *jsonschema.ValidationError) string {
 	switch k := e.ErrorKind.(type) {
 	case *kind.Required:
 		return "missing " + quoteNames(k.Missing)
@@ -49,7 +49,7 @@ func complaint(e *jsonschema.ValidationError) string {
 	return "does not match the schema"
 }
 
-// quoteNames lists at most three names, in order, each at most 64 bytes.
+// quoteNames returns the first three names in sorted order, quoted and truncated to 64 bytes.
 func quoteNames(names []string) string {
 	names = slices.Clone(names)
 	slices.Sort(names)

@@ -12,28 +12,31 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// This file holds the warnings of [Examine] about rules that may record a false outcome.
+// This file contains the warnings of [Examine] about rules that may record a false outcome.
 
 // checkAmbiguousStatuses warns about no_effect for a status that services also return while or
 // after they act.
 func (x *examiner) checkAmbiguousStatuses(s sample) {
 	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
 		if rule := x.noEffectRule(status, s); rule != "" {
-			x.doubt(rule+".when", fmt.Sprintf("matches status %d, with which services also answer while, or after, they do it: no_effect would have it asked for again", status),
-				"leave that status out, and it is unknown until the service is asked, unless the service promises that it has done nothing", true)
+			x.doubt(rule+".when", fmt.Sprintf("matches status %d, which services also return during or after the action; "+
+				"recording no_effect would allow the action to be repeated", status),
+				"remove that status unless the service guarantees that it did nothing; the effect then stays unknown until "+
+					"it is reconciled", true)
 		}
 	}
 }
 
 // checkRepeatedMethod warns about no_effect on 404 for a method that HTTP lets a proxy repeat. A
-// rule that also needs a particular body is taken to know what the 404 means.
+// rule that also requires a particular body is assumed to interpret the 404 correctly.
 func (x *examiner) checkRepeatedMethod(s sample) {
 	if x.send == nil || !slices.Contains([]string{"GET", "PUT", "DELETE"}, x.send.method) {
 		return
 	}
 	for _, status := range []int64{404, 410} {
 		if rule := x.noEffectRule(status, s); rule != "" {
-			x.add(rule+".when", fmt.Sprintf("says no_effect for status %d, but proxies may repeat a %s, and the repeat gets %[1]d after the first request took effect", status, x.send.method),
+			x.add(rule+".when", fmt.Sprintf("concludes no_effect for status %d, but proxies may repeat a %s, and the repeat "+
+				"gets %[1]d after the first request took effect", status, x.send.method),
 				"leave that status out, so that the effect is unknown until it is reconciled", true)
 			return
 		}
@@ -62,7 +65,7 @@ func (x *examiner) checkListRule(r *rule) {
 	when := listUseOf(x.find(r.name+".when"), providerRef)
 	for _, key := range slices.Sorted(maps.Keys(r.terms())) {
 		use := listUseOf(x.find(r.name+"."+key), nil)
-		if key == "result" && !identifiesEffect(r.when) { // a result alone concludes nothing
+		if key == "result" && !identifiesEffect(r.when) { // a result does not affect the outcome
 			continue
 		}
 		when.any = when.any || use.any && !identifiesEffect(r.terms()[key])
@@ -89,8 +92,8 @@ type listUse struct {
 	indexed  bool // by position, without filtering first
 }
 
-// listUseOf analyzes the expression in n. If scalar is not nil, it is an expression that is known
-// not to give a list.
+// listUseOf analyzes the expression in n. If scalar is not nil, it is an expression whose value is
+// known not to be a list.
 func listUseOf(n, scalar *node) (use listUse) {
 	tree := parseExpression(n)
 	if tree == nil {
@@ -137,7 +140,7 @@ func parseExpression(n *node) *ast.AST {
 	if n == nil {
 		return nil
 	}
-	parsed, issues := environment(seeInRule, events.NewestLogFormat).Parse(n.text)
+	parsed, issues := environment(ruleVars, events.NewestLogFormat).Parse(n.text)
 	if issues.Err() != nil {
 		return nil
 	}

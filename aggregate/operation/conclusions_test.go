@@ -8,9 +8,9 @@ import (
 // wantDoubt checks that an examination finds only a warning that starts with want, or nothing.
 func wantDoubt(t *testing.T, text, want string) {
 	t.Helper()
-	x, says := examined(t, text)
-	if want == "" && says != "" || want != "" && (len(x.Doubts) != 1 || !x.Doubts[0].Warning || !strings.HasPrefix(says, want)) {
-		t.Errorf("got  %s\nwant %s…\nfor\n%s", says, want, text)
+	x, got := examineText(t, text)
+	if want == "" && got != "" || want != "" && (len(x.Doubts) != 1 || !x.Doubts[0].Warning || !strings.HasPrefix(got, want)) {
+		t.Errorf("got  %s\nwant %s…\nfor\n%s", got, want, text)
 	}
 }
 
@@ -38,14 +38,14 @@ func TestWarnAboutLists(t *testing.T) {
 		text := post("", "reconcile:\n  query: {url: 'https://api.example/?k=${idempotency_key}', next: response.links.next}\n  rules:\n    - when: "+quoted(tc.when)+
 			"\n      outcome: succeeded\n      provider_ref: "+quoted(tc.ref)+"\n    - {when: size(response.json.data) == 0, not_found: true}")
 		wantDoubt(t, text, tc.want)
-		if x, _ := examined(t, text); len(x.Untried) > 0 {
+		if x, _ := examineText(t, text); len(x.Untried) > 0 {
 			t.Errorf("%s: no sample response matches %v", tc.when, x.Untried)
 		}
 	}
 }
 
 func TestWarnAboutRepeatedMethods(t *testing.T) {
-	const warning = "9 outcomes[0].when: says no_effect for status 404, but proxies may repeat"
+	const warning = "9 outcomes[0].when: concludes no_effect for status 404, but proxies may repeat"
 	for _, tc := range []struct{ method, rule, want string }{
 		{"DELETE", "when: response.status == 404, outcome: no_effect", warning},
 		{"PUT", "when: 'response.status in [400, 404]', outcome: no_effect", warning},
@@ -57,7 +57,7 @@ func TestWarnAboutRepeatedMethods(t *testing.T) {
 	}
 }
 
-func TestWarningsOfLoading(t *testing.T) {
+func TestLoadWarnings(t *testing.T) {
 	const form = "headers: {content-type: application/x-www-form-urlencoded}\n"
 	for text, want := range map[string]string{
 		post(form, ""):                  "9 adapter.headers.content-type: Content-Type is not JSON",
@@ -95,11 +95,11 @@ func TestExamineBuildsMatchingResponses(t *testing.T) {
 	} {
 		text := post("", "precondition: {header: If-Match, from: precondition.uid}\nreconcile:\n  query: {url: 'https://api.example/', next: "+quoted(tc.next)+
 			"}\n  rules: [{when: "+quoted(tc.when)+", outcome: succeeded}]")
-		if x, says := examined(t, text); says != "" || x.Rules != 1 {
+		if x, got := examineText(t, text); got != "" || x.Rules != 1 {
 			t.Errorf("%s: %+v", tc.when, x)
 		}
 	}
 	wantDoubt(t, post("", strings.Replace(querySection, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: not computable")
-	// An expression that only parses must not stop the examination.
-	readsOf("contains()", "a.encode()", "children(a)", "a.orValue()").made("x", "a")
+	// An expression that parses but is otherwise invalid must not cause a panic.
+	readsOf("contains()", "a.encode()", "children(a)", "a.orValue()").sampleValue("x", "a")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The kinds of adapter.
+// Adapter kinds.
 const (
 	KindHTTP = "http"
 	KindNATS = "nats"
@@ -20,13 +20,13 @@ const (
 	KindFile = "file"
 )
 
-// How the log keeps a payload (SPEC 14).
+// Payload storage modes (SPEC 14).
 const (
 	PayloadPlain     = "plain"
 	PayloadProtected = "protected"
 )
 
-// Bounds and defaults of a contract.
+// Defaults and limits of a contract.
 const (
 	DefaultExpires     = 10 * time.Minute
 	DefaultTimeout     = 10 * time.Second
@@ -36,43 +36,46 @@ const (
 	maxTimeout     = 10 * time.Minute
 	maxConcurrency = 1024
 	maxRetention   = 10 * 365 * 24 * time.Hour
-	maxNames       = 64 // exposed fields, secrets, headers, rules
+	maxNames       = 64 // limit for exposed fields, secrets, headers and rules
 	maxUnits       = 16
 )
 
-// build is the version of this package's rendering and classification. It is in
-// every binding: a program that would send something else has another number.
+// build is the version of this package's rendering and classification. Every binding includes it,
+// so it must change whenever the same input would produce a different request.
 const build = "1"
 
-// Contract is one version of one operation, compiled. It is immutable and safe
-// for concurrent use. What a contract does not declare is absent: a nil pointer.
+// A Contract is one compiled version of an operation. It is immutable and safe for concurrent use.
+// Sections that the contract does not declare are nil.
 type Contract struct {
 	Name        events.OperationName
 	Version     int64
 	Description string
-	Digest      events.Digest // of the parsed document with its format version
-	Text        string        // as compiled
-	File        string        // where it stood then; says nothing of the contract
-	Format      int           // of the log when it was registered, by whose rules it is read
+	Digest      events.Digest // covers the parsed document and its format version
+	Text        string        // source text
+	// path that the source was read from; not part of the contract's identity
+	File string
+	// log format at registration, which determines how the source is interpreted
+	Format int
 
-	Expires     time.Duration // longest life of a binding
-	Timeout     time.Duration // of the one send
-	Concurrency int           // sends at a time
+	Expires     time.Duration // maximum lifetime of a binding
+	Timeout     time.Duration // timeout of the send
+	Concurrency int           // maximum number of concurrent sends
 	Payload     string        // [PayloadPlain] or [PayloadProtected]
 
-	Rate                 Rate          // limits the sends across all nodes
-	WaitsIfUnreachable   bool          // on_unreachable: wait
-	ResponseKeep         time.Duration // how long a response is kept; see [Contract.ResponseLimit]
-	ResponseKeepDeclared bool          // the file sets response_keep; if false, ResponseKeep is the default
-	ReturnResponse       bool          // every response is kept, and the producer may read it
+	Rate               Rate          // limits the sends across all nodes
+	WaitsIfUnreachable bool          // on_unreachable: wait
+	ResponseKeep       time.Duration // how long a response is kept; see [Contract.ResponseLimit]
+	// the file sets response_keep; if false, ResponseKeep is the default
+	ResponseKeepDeclared bool
+	ReturnResponse       bool // every response is kept, and the producer may read it
 
-	Kind    string        // of the adapter
+	Kind    string        // adapter kind
 	Exposes []string      // payload fields that policy and approvers see
-	Secrets []string      // names
-	Units   []events.Unit // that it costs, sorted
-	Priced  bool          // it says what it costs, if only nothing
-	Audit   []string      // what the log must have of a success
-	Cleanup []string      // what must be over at a success that is completed
+	Secrets []string      // names of the declared secrets
+	Units   []events.Unit // units of the declared cost, sorted
+	Priced  bool          // the contract declares a cost, which may be empty
+	Audit   []string      // values that must be recorded for a success
+	Cleanup []string      // conditions that must be true for a completed success
 	Input   events.Raw    // JSON Schema of the payload
 
 	Exec         *Exec
@@ -84,11 +87,11 @@ type Contract struct {
 	schema        *jsonschema.Schema
 	graph         *schemaGraph
 	fields        fields
-	refs          []string // fields that name other effects
+	refs          []string // payload fields that refer to other effects
 	resource      *template
 	cost          []costTerm // sorted by unit
-	send          *request   // kind http
-	file          *fileWrite // kind file
+	send          *request   // set for kind http
+	file          *fileWrite // set for kind file
 	outcomes      []rule
 	resubmitRules []rule
 	referenceUses []referenceUse
@@ -97,16 +100,17 @@ type Contract struct {
 	warnings      []Doubt
 
 	guarantees []events.Guarantee
-	decimals   bool      // the schema calls something a number; see [Contract.scope]
-	original   *Contract // that this one has its compiled parts from; nil if they are its own
+	decimals   bool // the schema uses the type number; see [Contract.scope]
+	// cached contract whose compiled parts this copy shares; nil if this is not a copy
+	original *Contract
 }
 
-// Adapter names the kind and build that will send.
+// Adapter returns the kind and build of the adapter that sends this operation's effects.
 func (c *Contract) Adapter() events.Adapter {
 	return events.Adapter{Kind: c.Kind, Build: c.Kind + "/" + build}
 }
 
-// Exposed is the part of a payload that policy and approvers see.
+// Exposed returns the payload fields that policy and approvers see.
 func (c *Contract) Exposed(p Payload) map[string]any {
 	out := make(map[string]any, len(c.Exposes))
 	fields, _ := p.value.(map[string]any)
@@ -118,16 +122,16 @@ func (c *Contract) Exposed(p Payload) map[string]any {
 	return out
 }
 
-// Lacks reports a field that no payload of the operation can have.
+// Lacks reports whether the schema forbids the field in every payload.
 func (c *Contract) Lacks(field string) bool {
 	_, named := c.fields.types[field]
 	return c.fields.closed && !named
 }
 
-// Versions are those that an operation has had.
+// Versions is a list of the versions of one operation.
 type Versions []*Contract
 
-// VersionsOf picks those of one operation.
+// VersionsOf returns the contracts that belong to the named operation.
 func VersionsOf(contracts []*Contract, name events.OperationName) (all Versions) {
 	for _, c := range contracts {
 		if c.Name == name {
@@ -137,24 +141,24 @@ func VersionsOf(contracts []*Contract, name events.OperationName) (all Versions)
 	return all
 }
 
-// Lack reports a field that no payload of any of them can have.
+// Lack reports whether every version forbids the payload field.
 func (all Versions) Lack(field string) bool {
 	return !slices.ContainsFunc(all, func(c *Contract) bool { return !c.Lacks(field) })
 }
 
-// Free reports a unit that none of them costs.
+// Free reports whether no version has a cost in the unit.
 func (all Versions) Free(unit string) bool {
 	return !slices.ContainsFunc(all, func(c *Contract) bool { return slices.Contains(c.Units, events.Unit(unit)) })
 }
 
-// Requires reports a field that every payload of the operation has.
+// Requires reports whether the schema requires the field in every payload.
 func (c *Contract) Requires(field string) bool { return slices.Contains(c.fields.required, field) }
 
-// TypeOf is the type that the schema names for a field; empty if it names none, or several.
+// TypeOf returns the schema type of a field, or "" if the schema specifies no type or several.
 func (c *Contract) TypeOf(field string) string { return c.fields.types[field] }
 
-// ExposedOf is that part of a prepared effect's payload. Of a protected one it is
-// what the log keeps; nil if that cannot be read.
+// ExposedOf returns the exposed fields of a prepared effect. For a protected payload, it uses the
+// fields stored in the log. It returns nil if they cannot be parsed.
 func (c *Contract) ExposedOf(p *events.Prepared) map[string]any {
 	kept := p.Payload
 	if p.PayloadRef != "" {
@@ -167,8 +171,8 @@ func (c *Contract) ExposedOf(p *events.Prepared) map[string]any {
 	return c.Exposed(payload)
 }
 
-// Lifetime is the longest life of a binding; with a precondition, not longer than
-// that is worth anything.
+// Lifetime returns the maximum lifetime of a binding. If conditional is true, the lifetime is also
+// limited by the validity of the precondition.
 func (c *Contract) Lifetime(conditional bool) time.Duration {
 	if p := c.Precondition; conditional && p != nil && p.Validity > 0 {
 		return min(c.Expires, p.Validity)
@@ -186,36 +190,37 @@ func (c *Contract) MinFormat() int {
 	return c.Format
 }
 
-// Compile reads a contract as a log of the newest format holds it. The error is
-// [Faults]; file is how they name the text.
+// Compile compiles a contract by the rules of the newest log format. The error is of type [Faults],
+// and its entries use file as the file name.
 func Compile(file string, source []byte) (*Contract, error) {
 	return CompileIn(events.NewestLogFormat, file, source)
 }
 
-// CompileIn reads a contract as a log holds it that was in this format when the contract
-// was registered: it means for ever what it meant then.
+// CompileIn compiles a contract that was registered while the log had the given format. A
+// registered contract permanently keeps the meaning that it had in that format.
 func CompileIn(format int, file string, source []byte) (*Contract, error) {
-	if c := shared(format, file, source, false); c != nil {
+	if c := loadCached(format, file, source, false); c != nil {
 		return c, nil
 	}
-	if c, err := propose(format, file, source); err == nil { // as nearly every text that was registered
+	// succeeds for almost every registered contract
+	if c, err := propose(format, file, source); err == nil {
 		return c, nil
 	}
 	c, err := (&compiler{file: file, format: format}).compile(source)
 	if err == nil {
-		share(format, c, false)
+		storeCached(format, c, false)
 	}
 	return c, err
 }
 
-// Propose reads a contract that the owner proposes. It refuses more than [Compile]:
-// what was registered once stays what it is.
+// Propose compiles a contract that is about to be registered. It is stricter than [Compile], which
+// must keep accepting every contract that an earlier version registered.
 func Propose(file string, source []byte) (*Contract, error) {
 	text, err := events.PlainText(source)
-	var letter *events.NotUTF8Error
+	var notUTF8 *events.NotUTF8Error
 	switch {
-	case errors.As(err, &letter):
-		return nil, Faults{{File: file, Line: letter.Line, Column: 1, Message: letter.Says()}}
+	case errors.As(err, &notUTF8):
+		return nil, Faults{{File: file, Line: notUTF8.Line, Column: 1, Message: notUTF8.Says()}}
 	case err != nil:
 		return nil, Faults{{File: file, Line: 1, Column: 1, Message: err.Error()}}
 	}
@@ -223,12 +228,12 @@ func Propose(file string, source []byte) (*Contract, error) {
 }
 
 func propose(format int, file string, source []byte) (*Contract, error) {
-	if c := shared(format, file, source, true); c != nil {
+	if c := loadCached(format, file, source, true); c != nil {
 		return c, nil
 	}
 	c, err := (&compiler{file: file, format: format, proposed: true}).compile(source)
 	if err == nil {
-		share(format, c, true)
+		storeCached(format, c, true)
 	}
 	return c, err
 }
@@ -238,7 +243,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 	if root := c.parse(source); root != nil {
 		out = c.contract(root)
 		out.Text, out.File = string(source), c.file
-		if len(c.faults) == 0 { // else the values may not be JSON
+		if len(c.faults) == 0 { // after an error, the values may not be valid JSON
 			doc := root.json().(map[string]any)
 			doc["v"] = int64(events.Format)
 			out.Digest = events.DigestOf(doc)
@@ -251,10 +256,10 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 }
 
 func (c *compiler) contract(root *node) *Contract {
-	keys := c.known([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
+	keys := c.since2([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
 	s := c.section(root, c.since3(keys, "rate", "on_unreachable", "response_keep", "return_response")...)
-	c.integer(s.get("format"), 1, 1, 1) // of the file: there is one
+	c.integer(s.get("format"), 1, 1, 1) // file format; 1 is the only version
 	out := &Contract{
 		Format:      c.format,
 		Name:        events.OperationName(c.token(s.need("name"))),
@@ -278,24 +283,24 @@ func (c *compiler) contract(root *node) *Contract {
 	}
 	c.inputSchema = s.get("input")
 	out.fields = fieldsOf(s.get("input"))
-	c.exposable(s.get("exposes"), s.get("input"))
+	c.checkExposes(s.get("exposes"), s.get("input"))
 	out.refs = c.references(s.get("input"), s.get("exposes"))
 	out.decimals = c.decimals && c.format >= 2
 	l := &language{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
-	out.resource = c.target(s.need("resource"), l, seeInBound, out.Exposes, segmentEscape)
+	out.resource = c.target(s.need("resource"), l, boundVars, out.Exposes, segmentEscape)
 	c.costs(out, s.get("cost"), l)
-	c.demands(out, s)
+	c.parseRequirements(out, s)
 	c.adapter(out, s, l)
-	c.unfounded = out.Exec != nil && out.Exec.Guarantees == ""
+	c.acceptedOnly = out.Exec != nil && out.Exec.Guarantees == ""
 	out.outcomes = c.rules(s.get("outcomes"), l, ruleOutcome)
 	c.reconcile(out, s.get("reconcile"), l)
 	out.Preview = c.preview(s.get("preview"), l, out.Exposes)
 	c.pacing(out, s)
-	c.keeping(out, s)
+	c.responseRetention(out, s)
 	c.checkSecretsUsed(out, s.get("secrets"))
 	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings
 	out.sampled = l.sampled
-	out.promise()
+	out.computeGuarantees()
 	return out
 }
 
@@ -303,24 +308,24 @@ var secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
 func segmentEscape(string) func(string) (string, error) { return escapeSegment }
 
-// exposable refuses to expose a field that no payload can have: it would hide a
-// misspelled name from policy.
-func (c *compiler) exposable(exposes, input *node) {
-	known := fieldsOf(input)
-	if exposes == nil || !known.closed {
+// checkExposes rejects an exposed field that no payload can have, because a misspelled name would
+// hide the real field from policy.
+func (c *compiler) checkExposes(exposes, input *node) {
+	declared := fieldsOf(input)
+	if exposes == nil || !declared.closed {
 		return
 	}
 	for _, item := range exposes.items {
-		if _, named := known.types[item.text]; item.shape == text && !named {
-			c.fault(item, "input has no property of this name")
+		if _, named := declared.types[item.text]; item.shape == text && !named {
+			c.errorf(item, "input has no property with this name")
 		}
 	}
 }
 
-// fields are what a schema says of the members of a payload.
+// fields summarizes the top-level payload members that a schema declares.
 type fields struct {
-	closed   bool              // there are no others
-	types    map[string]string // by name
+	closed   bool              // no other members are allowed
+	types    map[string]string // schema type by member name
 	required []string
 }
 
@@ -347,9 +352,9 @@ func fieldsOf(input *node) fields {
 	return out
 }
 
-// target compiles a template that says what is acted on: whatever it takes from
-// the payload must be exposed (O4).
-func (c *compiler) target(n *node, l *language, s sight, exposes []string, escape func(string) func(string) (string, error)) *template {
+// target compiles a template that identifies the target of an effect. Every payload field that it
+// uses must be exposed (O4).
+func (c *compiler) target(n *node, l *language, s varSet, exposes []string, escape func(string) func(string) (string, error)) *template {
 	if n == nil {
 		return nil
 	}
@@ -361,21 +366,21 @@ func (c *compiler) target(n *node, l *language, s sight, exposes []string, escap
 		if p.program == nil {
 			continue
 		}
-		if p.program.whole {
-			c.fault(n, "it uses the payload as a whole: name each field, as in payload.account")
+		if p.program.usesWholePayload {
+			c.errorf(n, "cannot use the whole payload here; select each field, as in payload.account")
 		}
 		for _, name := range p.program.fields {
 			if !slices.Contains(exposes, name) {
-				c.fault(n, "payload.%s is used here and must be in exposes", name)
+				c.errorf(n, "payload.%s is used here and must be in exposes", name)
 			}
 		}
 	}
 	return t
 }
 
-// Resource is the actual target of the effect.
+// Resource returns the target of the effect.
 func (c *Contract) Resource(p Payload) (string, error) {
-	out, err := c.resource.render(c.scope(Input{Payload: p}), &segments{})
+	out, err := c.resource.render(c.scope(Input{Payload: p}), &segmentChecker{})
 	if err != nil {
 		return "", fmt.Errorf("resource: %w", err)
 	}
@@ -385,5 +390,5 @@ func (c *Contract) Resource(p Payload) (string, error) {
 	return out, nil
 }
 
-// maxResource bounds the target, in bytes.
+// maxResource is the maximum length of a resource, in bytes.
 const maxResource = 1024

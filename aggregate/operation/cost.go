@@ -9,31 +9,32 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ErrUnbounded: the contract's bound is negative, not an integer, not finite or
-// not computable for the payload.
+// ErrUnbounded is returned when the cost bound of a payload is negative, fractional, infinite or
+// not computable.
 var ErrUnbounded = errors.New("cost is not bounded")
 
-// costTerm is the expression of one unit.
+// A costTerm is the cost expression for one unit.
 type costTerm struct {
 	unit    events.Unit
 	program *program
-	source  string // as the contract has it
+	source  string // as written in the contract
 }
 
-// EffectsUnit counts admissions; every effect costs one, and no contract more.
+// EffectsUnit counts admissions. Every effect costs exactly one, and a contract cannot override
+// that.
 const EffectsUnit events.Unit = "effects"
 
 // costTerms compiles a mapping of units to expressions, sorted by unit.
-func (c *compiler) costTerms(n *node, l *language, s sight) []costTerm {
+func (c *compiler) costTerms(n *node, l *language, s varSet) []costTerm {
 	var out []costTerm
 	for _, f := range c.mapFields(n, maxUnits) {
 		switch {
 		case events.Unit(f.name) == EffectsUnit:
-			c.fault(f.value, "the unit effects is counted by the ledger itself")
+			c.errorf(f.value, "the unit effects is reserved, because the ledger counts it automatically")
 		case !events.ValidToken(f.name):
-			c.faultAt(f.line, f.column, f.value.key, "want 1 to 64 characters of a-z 0-9 - _")
+			c.errorAt(f.line, f.column, f.value.key, "want 1 to 64 characters of a-z 0-9 - _")
 		}
-		if p := c.expression(f.value, l, s, givesAmount...); p != nil {
+		if p := c.expression(f.value, l, s, amountKinds...); p != nil {
 			out = append(out, costTerm{unit: events.Unit(f.name), program: p, source: f.value.text})
 		}
 	}
@@ -42,14 +43,14 @@ func (c *compiler) costTerms(n *node, l *language, s sight) []costTerm {
 }
 
 func (c *compiler) costs(out *Contract, n *node, l *language) {
-	out.cost = c.costTerms(n, l, seeInBound)
+	out.cost = c.costTerms(n, l, boundVars)
 	out.Units = make([]events.Unit, len(out.cost))
 	for i, term := range out.cost {
 		out.Units[i] = term.unit
 	}
 }
 
-// BoundText is the expression of that bound for each unit, as the contract has it.
+// BoundText returns the source of the cost expression for each unit.
 func (c *Contract) BoundText() map[events.Unit]string {
 	out := make(map[events.Unit]string, len(c.cost))
 	for _, term := range c.cost {
@@ -58,8 +59,8 @@ func (c *Contract) BoundText() map[events.Unit]string {
 	return out
 }
 
-// Bound is the upper bound of what the effect costs, per unit. The error wraps
-// [ErrUnbounded] and names the unit.
+// Bound returns the upper bound of the effect's cost in each unit. The error wraps [ErrUnbounded]
+// and includes the unit.
 func (c *Contract) Bound(p Payload) (events.Amounts, error) {
 	out := make(events.Amounts, len(c.cost))
 	v := c.scope(Input{Payload: p})

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// O5: a bound is an integer from 0 to 2^53−1, or an error that names the unit
-// and not the value.
+// O5: a bound is an integer from 0 to 2^53−1. Otherwise the error includes the unit but not the
+// value.
 func TestBound(t *testing.T) {
 	const refused = -1
 	cases := []struct {
@@ -79,12 +79,12 @@ func TestBound(t *testing.T) {
 	}
 }
 
-// quoted puts an expression in YAML quotes.
+// quoted returns an expression as a single-quoted YAML string.
 func quoted(expression string) string {
 	return "'" + strings.ReplaceAll(expression, "'", "''") + "'"
 }
 
-func TestBoundOfManyUnits(t *testing.T) {
+func TestBoundWithSeveralUnits(t *testing.T) {
 	c := mustCompile(t, minimal("cost: {usd_cents: payload.a, calls: 1}\n"))
 	if got := fmt.Sprint(c.Units); got != "[calls usd_cents]" {
 		t.Errorf("units %s", got)
@@ -95,7 +95,7 @@ func TestBoundOfManyUnits(t *testing.T) {
 	}
 }
 
-// O7: whatever is written or sent, an evaluation ends soon and small.
+// O7: expensive expressions hit the cost or memory limit.
 func TestEvaluationIsBounded(t *testing.T) {
 	big := `{"items": [` + strings.TrimSuffix(strings.Repeat("1,", 5000), ",") + `], "text": "` + strings.Repeat("a", 30000) + `"}`
 	p := mustPayload(t, big)
@@ -114,12 +114,12 @@ func TestEvaluationIsBounded(t *testing.T) {
 	} {
 		c := mustCompile(t, minimal("cost: {usd_cents: "+quoted(expression)+"}\n"))
 		if got, err := c.Bound(p); !errors.Is(err, ErrUnbounded) {
-			t.Errorf("%s: got %v, %v; want it cut off", expression, got, err)
+			t.Errorf("%s: got %v, %v; want ErrUnbounded", expression, got, err)
 		}
 	}
 }
 
-// O7: maps are walked in the order of their keys, given or written.
+// O7: payload maps and map literals iterate in key order.
 func TestMapsAreOrdered(t *testing.T) {
 	given := `payload.m.map(k, k).join("")`
 	written := `{"h": 1, "b": 1, "d": 1, "a": 1, "g": 1, "c": 1, "f": 1, "e": 1}.map(k, k).join("")`

@@ -12,10 +12,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ShowsSecrets reports whether a send shows the service a secret.
+// ShowsSecrets reports whether a send passes any secret to the service.
 func (c *Contract) ShowsSecrets() bool { return len(c.sentSecrets()) > 0 }
 
-// sentSecrets returns the names of the secrets that a send uses, which are the ones a permit binds.
+// sentSecrets returns the names of the secrets that a send uses. A permit binds exactly these.
 func (c *Contract) sentSecrets() []string {
 	switch {
 	case c.send != nil:
@@ -39,21 +39,21 @@ func (c *Contract) ExecEnv(secret func(name string) (string, bool)) (env []strin
 			return nil, fmt.Errorf("%w: %s", ErrSecretMissing, name)
 		}
 		if strings.Contains(value, "\x00") {
-			return nil, fmt.Errorf("%w: secret %s contains a NUL byte, which an environment variable cannot", ErrUnsendable, name)
+			return nil, fmt.Errorf("%w: secret %s contains a NUL byte, which is not allowed in an environment variable", ErrUnsendable, name)
 		}
 		env = append(env, name+"="+value)
 	}
 	return env, nil
 }
 
-// AsksWithSecrets reports whether the reconciling query shows the service a secret.
+// AsksWithSecrets reports whether the reconciling query passes any secret to the service.
 func (c *Contract) AsksWithSecrets() bool {
 	return c.Reconcile != nil && c.Reconcile.query != nil && len(c.Reconcile.query.secrets) > 0
 }
 
-// Fingerprint names the secrets that a send shows the service, so that whoever has the
-// key can compare them, and nobody else can try values against it. One that is missing
-// differs from an empty one. It is empty if a send shows none, or without a key.
+// Fingerprint returns an HMAC of the secrets that a send uses. A holder of the key can compare
+// fingerprints, but they cannot be brute-forced without it. A missing secret and an empty secret
+// produce different fingerprints. The result is empty if the send uses no secrets or key is empty.
 func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, bool)) events.Digest {
 	if !c.ShowsSecrets() || len(key) == 0 {
 		return ""
@@ -70,9 +70,9 @@ func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, boo
 	return events.Digest(hex.EncodeToString(mac.Sum(nil)))
 }
 
-// Credential is what claims of the first log format hold in place of
-// [Contract.Fingerprint]: without a key, and of all secrets that the contract names. One
-// that is not known counts as empty.
+// Credential returns the digest that claims in log format 1 store instead of a
+// [Contract.Fingerprint]. It is unkeyed and covers all declared secrets. A missing secret counts as
+// empty.
 func (c *Contract) Credential(secret func(name string) (string, bool)) events.Digest {
 	if len(c.Secrets) == 0 {
 		return ""
@@ -87,11 +87,11 @@ func (c *Contract) Credential(secret func(name string) (string, bool)) events.Di
 	}{events.Format, values})
 }
 
-// Held is what the secrets of a contract were when they were read, once: what is
-// compared is what is sent.
+// Held is a snapshot of a contract's secrets. Reading them only once ensures that the values that
+// are compared are the values that are sent.
 type Held map[string]string
 
-// Hold reads the secrets that the contract names; what is missing is absent.
+// Hold returns a snapshot of the declared secrets. It omits secrets that have no value.
 func (c *Contract) Hold(secret func(name string) (string, bool)) Held {
 	out := Held{}
 	for _, name := range c.Secrets {
@@ -102,8 +102,8 @@ func (c *Contract) Hold(secret func(name string) (string, bool)) Held {
 	return out
 }
 
-// Value is one of them.
+// Value returns the value of the named secret.
 func (h Held) Value(name string) (string, bool) { v, ok := h[name]; return v, ok }
 
-// Values are what the service may show again.
+// Values returns all secret values, so that they can be scrubbed from a response.
 func (h Held) Values() []string { return slices.Collect(maps.Values(h)) }

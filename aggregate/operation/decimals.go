@@ -12,22 +12,22 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// decimals is a JSON value in which every number that the schemas call a number, and not
-// an integer, is a decimal: 20 is calculated with as 20.5 is (O10).
+// decimals returns a copy of a JSON value in which every integer whose schema type is number is a
+// float64, so that arithmetic treats 20 and 20.5 alike (O10).
 func decimals(v any, schemas ...*jsonschema.Schema) any {
 	switch v := v.(type) {
 	case int64:
-		if callsNumber(applied(schemas)) {
+		if hasNumberType(appliedSchemas(schemas)) {
 			return float64(v)
 		}
 	case []any:
-		all, out := applied(schemas), make([]any, len(v))
+		all, out := appliedSchemas(schemas), make([]any, len(v))
 		for i, item := range v {
 			out[i] = decimals(item, itemSchemas(all, i)...)
 		}
 		return out
 	case map[string]any:
-		all, out := applied(schemas), make(map[string]any, len(v))
+		all, out := appliedSchemas(schemas), make(map[string]any, len(v))
 		for name, member := range v {
 			out[name] = decimals(member, memberSchemas(all, name)...)
 		}
@@ -36,9 +36,9 @@ func decimals(v any, schemas ...*jsonschema.Schema) any {
 	return v
 }
 
-// applied are the schemas with all that they apply to the same value. They may refer to
-// each other.
-func applied(schemas []*jsonschema.Schema) (all []*jsonschema.Schema) {
+// appliedSchemas returns the given schemas and every schema that they apply to the same value. It
+// tolerates reference cycles.
+func appliedSchemas(schemas []*jsonschema.Schema) (all []*jsonschema.Schema) {
 	known := map[*jsonschema.Schema]bool{nil: true}
 	for next := slices.Clone(schemas); len(next) > 0; {
 		s := next[len(next)-1]
@@ -56,8 +56,8 @@ func applied(schemas []*jsonschema.Schema) (all []*jsonschema.Schema) {
 	return all
 }
 
-// callsNumber reports whether one of the schemas wants a number, and none an integer.
-func callsNumber(schemas []*jsonschema.Schema) (number bool) {
+// hasNumberType reports whether some schema has the type number and none requires an integer.
+func hasNumberType(schemas []*jsonschema.Schema) (number bool) {
 	for _, s := range schemas {
 		if s.Types == nil {
 			continue
@@ -80,11 +80,12 @@ func itemSchemas(of []*jsonschema.Schema, i int) (out []*jsonschema.Schema) {
 			out = append(out, s.Items2020)
 		}
 	}
-	return orElse(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedItems })
+	return orUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedItems })
 }
 
-// orElse adds what is said of a value that no other schema is about.
-func orElse(about, of []*jsonschema.Schema, rest func(*jsonschema.Schema) *jsonschema.Schema) []*jsonschema.Schema {
+// orUnevaluated returns about if it contains a schema. Otherwise it adds the schemas for
+// unevaluated values, which rest selects.
+func orUnevaluated(about, of []*jsonschema.Schema, rest func(*jsonschema.Schema) *jsonschema.Schema) []*jsonschema.Schema {
 	if slices.ContainsFunc(about, func(s *jsonschema.Schema) bool { return s != nil }) {
 		return about
 	}
@@ -107,12 +108,12 @@ func memberSchemas(of []*jsonschema.Schema, name string) (out []*jsonschema.Sche
 			out = append(out, rest)
 		}
 	}
-	return orElse(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedProperties })
+	return orUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedProperties })
 }
 
-// written gives the text of a decimal as JSON has it, as that of a whole number is:
-// CEL alone writes 1234567.5 with an exponent.
-func written() cel.EnvOption {
+// decimalToString makes string() format a double as JSON does. Standard CEL would format 1234567.5
+// with an exponent.
+func decimalToString() cel.EnvOption {
 	return cel.Function(overloads.TypeConvertString, cel.Overload(overloads.DoubleToString, []*cel.Type{cel.DoubleType}, cel.StringType,
 		cel.UnaryBinding(func(v ref.Val) ref.Val {
 			text, err := textOf(v)

@@ -10,88 +10,89 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A contract may demand more of a success than that the service says so: what the log must
-// have of it, and what must be over. Without that nothing is proven, whoever says it.
+// A contract can require more than a reported success: values that must be recorded (audit) and
+// conditions that must be true (cleanup). Evidence without them proves nothing, regardless of its
+// source.
 
-// demands are the names of a contract's audit and cleanup.
-type demands struct{ audit, cleanup []string }
+// requirements lists the names in a contract's audit and cleanup sections.
+type requirements struct{ audit, cleanup []string }
 
-// demand is what a rule takes for one of them.
-type demand struct {
+// A requirement is a rule's expression for one audit or cleanup name.
+type requirement struct {
 	name    string
 	program *program
 }
 
-// maxDemands bounds each of both, so that evidence has room for all.
-const maxDemands = 8
+// maxRequirements limits the length of each list, so that all values fit into the evidence.
+const maxRequirements = 8
 
-func (c *compiler) demands(out *Contract, s section) {
+func (c *compiler) parseRequirements(out *Contract, s section) {
 	read := func(key string) []string {
 		n := s.get(key)
 		if n != nil && n.shape == list && len(n.items) == 0 {
-			c.fault(n, "empty; leave it out")
+			c.errorf(n, "empty list; remove the key")
 		}
-		return c.names(n, maxDemands, events.ValidToken, "1 to 64 characters of a-z 0-9 - _")
+		return c.names(n, maxRequirements, events.ValidToken, "1 to 64 characters of a-z 0-9 - _")
 	}
 	if c.format < 2 {
 		return
 	}
 	out.Audit, out.Cleanup = read("audit"), read("cleanup")
-	c.demanded = demands{out.Audit, out.Cleanup}
+	c.required = requirements{out.Audit, out.Cleanup}
 }
 
-// meets reads what a rule takes for the demands of its contract.
-func (c *compiler) meets(r *rule, s section, l *language, sees sight) {
+// ruleRequirements parses a rule's expressions for the contract's audit and cleanup names.
+func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet) {
 	if c.format < 2 {
 		return
 	}
 	success := r.outcome == events.OutcomeSucceeded
-	read := func(key string, names []string, needed bool, results []types.Kind) (out []demand) {
+	read := func(key string, names []string, needed bool, results []types.Kind) (out []requirement) {
 		n := s.get(key)
 		if n != nil && !success && r.outcome != "" {
-			c.fault(n, "%s belongs to outcome succeeded", key)
+			c.errorf(n, "%s is only allowed with outcome succeeded", key)
 			return nil
 		}
-		for _, f := range c.mapFields(n, maxDemands) {
+		for _, f := range c.mapFields(n, maxRequirements) {
 			if !slices.Contains(names, f.name) {
-				c.faultAt(f.line, f.column, f.value.key, "the contract does not demand it: name it in %s", key)
+				c.errorAt(f.line, f.column, f.value.key, "not declared by the contract; add the name to the top-level %s list", key)
 			}
-			out = append(out, demand{f.name, c.expression(f.value, l, sees, results...)})
+			out = append(out, requirement{f.name, c.expression(f.value, l, vars, results...)})
 		}
 		for _, name := range names {
-			if needed && !slices.ContainsFunc(out, func(d demand) bool { return d.name == name }) {
-				c.faultAt(s.line, s.column, join(join(s.key, key), name), "missing: the contract demands it of every success")
+			if needed && !slices.ContainsFunc(out, func(d requirement) bool { return d.name == name }) {
+				c.errorAt(s.line, s.column, join(join(s.key, key), name), "missing; the contract requires it for every success")
 			}
 		}
 		return out
 	}
-	r.audit = read("audit", c.demanded.audit, success, givesRecord)
-	r.cleanup = read("cleanup", c.demanded.cleanup, success && r.means != events.MeansAccepted, givesBool)
+	r.audit = read("audit", c.required.audit, success, auditKinds)
+	r.cleanup = read("cleanup", c.required.cleanup, success && r.means != events.MeansAccepted, boolKinds)
 }
 
-// demand takes what the rule must find in the answer of a success. It says what is not
-// there.
-func (r *rule) demand(v *scope, named *naming, scrub func(string) string) (lacks string) {
+// extractRequired evaluates the rule's audit and cleanup expressions into named. It returns a
+// description of the first unmet requirement, or "".
+func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(string) string) (lacks string) {
 	for _, d := range r.audit {
 		value, err := d.program.eval(v)
-		said := ""
-		if _, yes := value.(types.Bool); yes {
-			err = errNotText // "receipt": false is none
+		recorded := ""
+		if _, isBool := value.(types.Bool); isBool {
+			err = errNotText // "receipt": false is not a receipt
 		}
 		if err == nil {
-			said, err = textOf(value)
+			recorded, err = textOf(value)
 		}
-		if said = scrub(said); err != nil || !recordable(said) {
-			return "audit." + d.name + " is nothing that can be recorded"
+		if recorded = scrub(recorded); err != nil || !isRecordable(recorded) {
+			return "audit." + d.name + " has no value that can be recorded"
 		}
 		if named.Audit == nil {
 			named.Audit = map[string]string{}
 		}
-		named.Audit[d.name] = said
+		named.Audit[d.name] = recorded
 	}
 	for _, d := range r.cleanup {
-		if over, err := d.program.eval(v); err != nil || over != types.True {
-			return "cleanup." + d.name + " is not over"
+		if done, err := d.program.eval(v); err != nil || done != types.True {
+			return "cleanup." + d.name + " is not true"
 		}
 		if named.Cleanup == nil {
 			named.Cleanup = map[string]bool{}
@@ -101,24 +102,24 @@ func (r *rule) demand(v *scope, named *naming, scrub func(string) string) (lacks
 	return ""
 }
 
-// Lacking names what evidence of a success lacks that the contract demands, such as
-// "audit.receipt"; empty if it has all. What is only accepted need not be over.
+// Lacking returns the first requirement that the evidence of a success does not meet, such as
+// "audit.receipt", or "" if it meets all. Cleanup is not required if means is accepted.
 func (c *Contract) Lacking(means events.Means, named events.Raw) string {
 	if len(c.Audit)+len(c.Cleanup) == 0 {
 		return ""
 	}
-	var has struct {
+	var evidence struct {
 		Audit   map[string]any `json:"audit"`
 		Cleanup map[string]any `json:"cleanup"`
 	}
-	_ = json.Unmarshal(named, &has) // what is no such document has nothing
+	_ = json.Unmarshal(named, &evidence) // malformed evidence meets no requirement
 	for _, name := range c.Audit {
-		if said, ok := has.Audit[name].(string); !ok || !recordable(said) {
+		if value, ok := evidence.Audit[name].(string); !ok || !isRecordable(value) {
 			return "audit." + name
 		}
 	}
 	for _, name := range c.Cleanup {
-		if over, ok := has.Cleanup[name].(bool); means != events.MeansAccepted && (!ok || !over) {
+		if done, ok := evidence.Cleanup[name].(bool); means != events.MeansAccepted && (!ok || !done) {
 			return "cleanup." + name
 		}
 	}

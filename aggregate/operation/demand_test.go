@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// erase demands of a success what the service recorded of it, and that the hold is over.
-const erase = `name: erase
+// eraseContract requires a receipt and a released hold for every success.
+const eraseContract = `name: erase
 version: 1
 input: {type: object, required: [id], properties: {id: {type: string}}}
 resource: account/${payload.id}
@@ -28,26 +28,26 @@ outcomes:
   - {when: response.status == 404, outcome: no_effect}
 `
 
-// What the contract demands of a success stands in the evidence, or nothing is proven.
-func TestDemands(t *testing.T) {
-	c, err := Propose("erase.yaml", []byte(erase))
+// A success is proven only if the evidence has all audit and cleanup values.
+func TestAuditAndCleanupRequirements(t *testing.T) {
+	c, err := Propose("erase.yaml", []byte(eraseContract))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for body, want := range map[string]string{
 		`{"receipt":"r-1","by":7,"held":false}`:                                `{"audit":{"by":"7","receipt":"r-1"},"cleanup":{"hold":true}}`,
-		`{"receipt":"r-1","by":"x","held":true}`:                               "cleanup.hold is not over",
-		`{"receipt":"r-1","by":"x"}`:                                           "cleanup.hold is not over",
-		`{"receipt":"r-1","by":"x","held":"false"}`:                            "cleanup.hold is not over",
-		`{"by":"x","held":false}`:                                              "audit.receipt is nothing",
-		`{"receipt":null,"by":"x","held":false}`:                               "audit.receipt is nothing",
-		`{"receipt":"r-1","by":" - ","held":false}`:                            "audit.by is nothing",
-		`{"receipt":false,"by":"x","held":false}`:                              "audit.receipt is nothing",
-		`{"receipt":["r-1"],"by":"x","held":false}`:                            "audit.receipt is nothing",
-		`{"receipt":"` + strings.Repeat("r", 513) + `","by":"x","held":false}`: "audit.receipt is nothing",
+		`{"receipt":"r-1","by":"x","held":true}`:                               "cleanup.hold is not true",
+		`{"receipt":"r-1","by":"x"}`:                                           "cleanup.hold is not true",
+		`{"receipt":"r-1","by":"x","held":"false"}`:                            "cleanup.hold is not true",
+		`{"by":"x","held":false}`:                                              "audit.receipt has no value",
+		`{"receipt":null,"by":"x","held":false}`:                               "audit.receipt has no value",
+		`{"receipt":"r-1","by":" - ","held":false}`:                            "audit.by has no value",
+		`{"receipt":false,"by":"x","held":false}`:                              "audit.receipt has no value",
+		`{"receipt":["r-1"],"by":"x","held":false}`:                            "audit.receipt has no value",
+		`{"receipt":"` + strings.Repeat("r", 513) + `","by":"x","held":false}`: "audit.receipt has no value",
 	} {
 		v, ok := c.Classify(Response{Status: 200, Body: []byte(body)}, Input{})
-		if ok != strings.HasPrefix(want, "{") || ok && string(v.Named) != want || !ok && !strings.Contains(v.NoMatch(), "outcomes[0] takes for "+want) {
+		if ok != strings.HasPrefix(want, "{") || ok && string(v.Named) != want || !ok && !strings.Contains(v.NoMatch(), "outcomes[0]."+want) {
 			t.Errorf("%.80s: %t %s %s, want %s", body, ok, v.Named, v.NoMatch(), want)
 		}
 		if ok && c.Lacking(v.Means, v.Named) != "" {
@@ -65,17 +65,17 @@ func TestDemands(t *testing.T) {
 	}
 }
 
-// What a rule does not take, or takes without need, is a fault where it stands.
-func TestDemandFaults(t *testing.T) {
+// A missing or unnecessary audit or cleanup expression is an error at its key.
+func TestRequirementErrors(t *testing.T) {
 	for _, tc := range [][3]string{
 		{"audit: {receipt: response.json.receipt, by: response.json.by}, cleanup", "audit: {receipt: response.json.receipt}, cleanup", "outcomes[0].audit.by: missing"},
 		{", cleanup: {hold: response.json.held == false}", "", "outcomes[0].cleanup.hold: missing"},
-		{"outcome: no_effect", "outcome: no_effect, audit: {by: '\"x\"'}", "outcomes[2].audit: audit belongs to outcome succeeded"},
-		{"audit: [receipt, by]", "audit: [receipt]", "outcomes[0].audit.by: the contract does not demand it"},
+		{"outcome: no_effect", "outcome: no_effect, audit: {by: '\"x\"'}", "outcomes[2].audit: audit is only allowed with outcome succeeded"},
+		{"audit: [receipt, by]", "audit: [receipt]", "outcomes[0].audit.by: not declared by the contract"},
 		{"audit: [receipt, by]", "audit: []", "audit: empty"},
 		{"audit: [receipt, by]", "audit: [receipt, By]", "audit[1]: want 1 to 64"},
-		{"response.json.held == false", "response.status", "outcomes[0].cleanup.hold: CEL: gives int"},
-		{"{receipt: response.json.receipt, by: response.json.by}, cleanup", "{receipt: response.status == 200, by: response.json.by}, cleanup", "outcomes[0].audit.receipt: CEL: gives bool"},
+		{"response.json.held == false", "response.status", "outcomes[0].cleanup.hold: CEL: the result has type int"},
+		{"{receipt: response.json.receipt, by: response.json.by}, cleanup", "{receipt: response.status == 200, by: response.json.by}, cleanup", "outcomes[0].audit.receipt: CEL: the result has type bool"},
 		{"${uuid}", "${idempotency_key}", "idempotency.format: want one of ${hex32}, ${hex40}, ${key}, ${uuid}"},
 		{"${uuid}", "constant", "idempotency.format: want one of"},
 		{"${uuid}", "${uuid}${uuid}", "idempotency.format: want one of"},
@@ -85,23 +85,23 @@ func TestDemandFaults(t *testing.T) {
 		{"DELETE", "GET", ""},
 		{"DELETE", "POST", ""},
 	} {
-		if strings.Count(erase, tc[0]) != 1 {
-			t.Fatalf("%s stands %d times there", tc[0], strings.Count(erase, tc[0]))
+		if strings.Count(eraseContract, tc[0]) != 1 {
+			t.Fatalf("%s occurs %d times in the contract", tc[0], strings.Count(eraseContract, tc[0]))
 		}
-		_, err := Propose("erase.yaml", []byte(strings.Replace(erase, tc[0], tc[1], 1)))
+		_, err := Propose("erase.yaml", []byte(strings.Replace(eraseContract, tc[0], tc[1], 1)))
 		if (err == nil) != (tc[2] == "") || err != nil && !strings.Contains(err.Error(), tc[2]) {
 			t.Errorf("%s: %v, want %s", tc[1], err, tc[2])
 		}
 	}
 	file := "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a}\naudit: [a]\n"
-	if _, err := Propose("x.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), "audit: kind file proves its outcome itself") {
+	if _, err := Propose("x.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), "audit: not allowed for kind file") {
 		t.Error(err)
 	}
 }
 
-// Readers of the first log format know none of this, so no contract there has it.
-func TestDemandsAreOfTheSecondFormat(t *testing.T) {
-	_, err := CompileIn(1, "erase.yaml", []byte(erase))
+// Log format 1 does not support these settings.
+func TestRequirementsNeedFormat2(t *testing.T) {
+	_, err := CompileIn(1, "erase.yaml", []byte(eraseContract))
 	var faults Faults
 	if !errors.As(err, &faults) {
 		t.Fatal(err)
@@ -112,13 +112,12 @@ func TestDemandsAreOfTheSecondFormat(t *testing.T) {
 			found = found || f.Key == key
 		}
 		if !found {
-			t.Errorf("no fault at %s:\n%s", key, err)
+			t.Errorf("no error at %s:\n%s", key, err)
 		}
 	}
 }
 
-// The key goes out in the form that the contract says, wherever it stands, and two keys
-// stay two.
+// The key has the declared form everywhere that it is used, and distinct keys stay distinct.
 func TestKeyForms(t *testing.T) {
 	const a = events.IdempotencyKey("ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef")
 	for format, want := range map[string]string{
@@ -156,22 +155,22 @@ func TestKeyForms(t *testing.T) {
 			t.Errorf("%s: sent as %s, in the body %s, want %s", format, header, call.Body, want)
 		}
 		if _, ok := c.ClassifyQuery(Response{Body: []byte(want)}, in); !ok {
-			t.Errorf("%s: the rules see another key", format)
+			t.Errorf("%s: the rules see a different key", format)
 		}
 		if query, err := c.HTTPQuery(in); err != nil || !strings.Contains(query.URL, map[bool]string{true: want, false: "%"}[isToken(want)]) {
-			t.Errorf("%s: asked for as %s, %v", format, query.URL, err)
+			t.Errorf("%s: the query URL is %s, %v", format, query.URL, err)
 		}
 		if sent := c.KeySent(c.KeySent(a)); string(sent) != want {
-			t.Errorf("%s: a key that was formed is formed again: %s", format, sent)
+			t.Errorf("%s: a formatted key was formatted again: %s", format, sent)
 		}
-		if heads := KeyHeads(want); !KeyIn(want, a) || KeyIn(want, "ek_"+events.IdempotencyKey(events.ZeroDigest)) || !slices.Contains(heads, a[:3+keyHead]) {
+		if heads := KeyHeads(want); !KeyIn(want, a) || KeyIn(want, "ek_"+events.IdempotencyKey(events.ZeroDigest)) || !slices.Contains(heads, a[:3+keyPrefixLen]) {
 			t.Errorf("%s: the key is not found in %s: %s", format, want, heads)
 		}
-		for i := range 32 { // of the digest; a UUID has its version and variant elsewhere
+		for i := range 32 { // digits 12 and 16 become the UUID's version and variant
 			other := []byte(a)
 			other[3+i] ^= 1
 			if i != 12 && i != 16 && c.KeySent(events.IdempotencyKey(other)) == c.KeySent(a) {
-				t.Errorf("%s: two keys have one form", format)
+				t.Errorf("%s: two keys have the same form", format)
 			}
 		}
 	}

@@ -16,13 +16,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Bounds of a contract text.
+// Limits of a contract's source.
 const (
-	maxText  = 48 << 10 // bytes; the text is one record of the log
-	maxDepth = 48       // nesting of mappings and lists
+	maxSourceSize = 48 << 10 // bytes; the source is stored in a single log entry
+	maxDepth      = 48       // nesting of mappings and lists
 )
 
-// shape is the JSON type of a node.
+// A shape is the JSON type of a node.
 type shape uint8
 
 const (
@@ -35,21 +35,21 @@ const (
 	object
 )
 
-var shapeWords = [...]string{null: "nothing", text: "text", integer: "an integer", double: "a number", boolean: "true or false", list: "a list", object: "a mapping"}
+var shapeNames = [...]string{null: "nothing", text: "text", integer: "an integer", double: "a number", boolean: "true or false", list: "a list", object: "a mapping"}
 
-func (s shape) String() string { return shapeWords[s] }
+func (s shape) String() string { return shapeNames[s] }
 
-// node is one value of the document with its place. A mapping stands where its
-// key does, so that what is missing from it is reported there.
+// A node is a value in the document, with its position. A mapping has the position of its key, so
+// errors about missing members point there.
 type node struct {
 	shape        shape
 	line, column int
 	key          string // path from the root
-	text         string // of a scalar: text as written, quotes and escapes resolved
-	value        any    // of a scalar: its JSON value
+	text         string // scalars only: the source text, with quotes and escapes resolved
+	value        any    // scalars only: the JSON value
 	items        []*node
-	fields       []field // in the order of the text
-	bad          bool    // reported already
+	fields       []field // in source order
+	invalid      bool    // an error has already been reported for this node
 }
 
 type field struct {
@@ -58,7 +58,7 @@ type field struct {
 	value        *node
 }
 
-// get returns the value of a field, nil when it or n is absent.
+// get returns the value of a field, or nil if n is nil or has no such field.
 func (n *node) get(name string) *node {
 	if n == nil {
 		return nil
@@ -71,7 +71,7 @@ func (n *node) get(name string) *node {
 	return nil
 }
 
-// json is the value as JSON encodes it.
+// json converts n to a value that can be encoded as JSON.
 func (n *node) json() any {
 	switch n.shape {
 	case list:
@@ -91,23 +91,23 @@ func (n *node) json() any {
 	}
 }
 
-// parse reads the one document of a text; nil when it cannot be read at all.
+// parse parses the single YAML document in source. It returns nil if source cannot be parsed.
 func (c *compiler) parse(source []byte) *node {
 	switch {
-	case len(source) > maxText:
-		c.faultAt(1, 1, "", "longer than %d bytes", maxText)
+	case len(source) > maxSourceSize:
+		c.errorAt(1, 1, "", "longer than %d bytes", maxSourceSize)
 		return nil
 	case !utf8.Valid(source), strings.ContainsRune(string(source), 0):
-		c.faultAt(1, 1, "", "not valid UTF-8 text")
+		c.errorAt(1, 1, "", "not valid UTF-8 text")
 		return nil
 	}
 	tokens := lexer.Tokenize(string(source))
 	if line, column, deeper := nested(tokens, maxDepth+1); deeper {
-		c.faultAt(line, column, "", "nested deeper than %d", maxDepth)
+		c.errorAt(line, column, "", "nested deeper than %d", maxDepth)
 		return nil
 	}
 	if line, by := comments(tokens); by != "" && c.proposed {
-		c.faultAt(line, 1, "", "%s", behind(by))
+		c.errorAt(line, 1, "", "%s", falseLineBreakMessage(by))
 		return nil
 	}
 	file, err := parseYAML(tokens)
@@ -121,28 +121,28 @@ func (c *compiler) parse(source []byte) *node {
 				line, column = tk.Position.Line, tk.Position.Column
 			}
 		}
-		c.faultAt(line, column, "", "%s", events.WithLookalike(message, string(source), line))
+		c.errorAt(line, column, "", "%s", events.WithLookalike(message, string(source), line))
 		return nil
 	}
 	return c.document(file)
 }
 
-// Unquoted adds to a message of the YAML library what helps where a value holds what YAML
-// reads as its own, as expressions do, and names a tab and a code fence.
+// Unquoted adds a hint to an error message of the YAML library. It recognizes tabs, Markdown code
+// fences, and unquoted values that contain YAML syntax, as expressions often do.
 func Unquoted(message string) string {
 	switch {
 	case strings.Contains(message, "'\t'"), strings.Contains(message, "tab character"):
-		return "a tab: YAML takes spaces alone to indent a line"
+		return "a tab is not allowed here; indent YAML with spaces"
 	case strings.HasPrefix(message, "'`' is a reserved character"):
-		return message + "; if it is of a code fence, take out its lines"
+		return message + "; if the file contains a Markdown code fence, remove those lines"
 	}
 	if strings.HasSuffix(message, "must be specified") || strings.HasPrefix(message, "mapping value is not allowed") {
-		return message + "; if the value holds a colon, a comma, a bracket or a brace, quote this value"
+		return message + "; if the value contains a colon, a comma, a bracket or a brace, quote this value"
 	}
 	return message
 }
 
-// parseYAML turns a panic of the YAML library into an error: texts are input.
+// parseYAML converts a panic in the YAML library into an error, because the source is untrusted.
 func parseYAML(tokens token.Tokens) (file *ast.File, err error) {
 	defer func() {
 		if recover() != nil {
@@ -159,31 +159,31 @@ func (c *compiler) document(file *ast.File) *node {
 			continue
 		}
 		if root != nil {
-			line, column := place(doc.Body)
-			c.faultAt(line, column, "", "a second document; one contract per file")
+			line, column := positionOf(doc.Body)
+			c.errorAt(line, column, "", "found a second document; a file can contain only one contract")
 			return nil
 		}
 		root = c.node(doc.Body, "", 0)
 	}
 	if root == nil {
-		c.faultAt(1, 1, "", "no contract in the file")
+		c.errorAt(1, 1, "", "no contract in the file")
 		return nil
 	}
 	if root.shape != object {
-		c.fault(root, "want a mapping, got %s", root.shape)
+		c.errorf(root, "want a mapping, got %s", root.shape)
 		return nil
 	}
 	root.line, root.column = 1, 1
 	return root
 }
 
-// behind says what is wrong with a comment that seems to end, since editors show a line
-// break at a character that is none in YAML and CEL.
-func behind(by string) string {
-	return "a comment does not end at " + by + ", which is no line break here: save the file with LF or CRLF"
+// falseLineBreakMessage describes a comment that continues past a character that editors display as
+// a line break but YAML and CEL do not treat as one.
+func falseLineBreakMessage(by string) string {
+	return "a comment does not end at " + by + ", which is not a line break here; save the file with LF or CRLF line endings"
 }
 
-func place(n ast.Node) (line, column int) {
+func positionOf(n ast.Node) (line, column int) {
 	if tk := n.GetToken(); tk != nil && tk.Position != nil {
 		return tk.Position.Line, tk.Position.Column
 	}
@@ -194,10 +194,10 @@ func (c *compiler) node(n ast.Node, key string, depth int) *node {
 	if n == nil {
 		return &node{line: 1, column: 1, key: key}
 	}
-	line, column := place(n)
+	line, column := positionOf(n)
 	out := &node{line: line, column: column, key: key}
 	if depth > maxDepth {
-		c.unreadable(out, fmt.Sprintf("nested deeper than %d", maxDepth))
+		c.markInvalid(out, fmt.Sprintf("nested deeper than %d", maxDepth))
 		return out
 	}
 	switch n := n.(type) {
@@ -219,18 +219,19 @@ func (c *compiler) node(n ast.Node, key string, depth int) *node {
 func (c *compiler) mapping(out *node, values []*ast.MappingValueNode, depth int) {
 	out.shape = object
 	for i, v := range values {
-		line, column := place(v.Key)
+		line, column := positionOf(v.Key)
 		if i == 0 {
 			out.line, out.column = line, column
 		}
 		name, ok := v.Key.(*ast.StringNode)
 		if !ok {
-			c.faultAt(line, column, out.key, "a key is not text; put it in quotes (anchors, merges and complex keys are not used)")
+			c.errorAt(line, column, out.key, "a key must be a string; put it in quotes (anchors, merges and complex keys are "+
+				"not supported)")
 			continue
 		}
 		c.checkAmbiguity(out.key, name)
 		if out.get(name.Value) != nil {
-			c.faultAt(line, column, join(out.key, name.Value), "duplicate key")
+			c.errorAt(line, column, join(out.key, name.Value), "duplicate key")
 			continue
 		}
 		child := c.node(v.Value, join(out.key, name.Value), depth+1)
@@ -255,8 +256,8 @@ func (c *compiler) checkAmbiguity(key string, n ast.Node) {
 		return
 	}
 	if why := Ambiguity(n.GetToken()); why != "" {
-		line, column := place(n)
-		c.faultAt(line, column, key, "%s", why)
+		line, column := positionOf(n)
+		c.errorAt(line, column, key, "%s", why)
 	}
 }
 
@@ -267,8 +268,8 @@ func (c *compiler) scalar(out *node, n ast.Node) {
 		out.shape = null
 	case *ast.StringNode:
 		out.shape, out.text, out.value = text, n.Value, n.Value
-		if c.proposed && n.Token.Type == token.StringType && quotedByEditor(n.Value) {
-			c.fault(out, "the quotes are a part of the value: %s", events.Lookalike(n.Value))
+		if c.proposed && n.Token.Type == token.StringType && hasSmartQuotes(n.Value) {
+			c.errorf(out, "typographic quotes would become part of the value: %s", events.Lookalike(n.Value))
 		}
 	case *ast.LiteralNode:
 		out.shape, out.text, out.value = text, n.Value.Value, n.Value.Value
@@ -278,30 +279,31 @@ func (c *compiler) scalar(out *node, n ast.Node) {
 		out.shape, out.text = integer, n.Token.Value
 		v, ok := exactInteger(n.Value)
 		if !ok {
-			c.unreadable(out, "integer beyond ±(2^53−1)")
+			c.markInvalid(out, "integer beyond ±(2^53−1)")
 		}
 		out.value = v
 	case *ast.FloatNode:
 		out.shape, out.text, out.value = double, n.Token.Value, n.Value
 		if math.IsInf(n.Value, 0) || math.Abs(n.Value) > float64(events.MaxAmount) {
-			c.unreadable(out, "number beyond ±(2^53−1)")
+			c.markInvalid(out, "number beyond ±(2^53−1)")
 		}
 	default:
-		c.unreadable(out, "anchors, aliases, tags and special numbers are not used in contracts")
+		c.markInvalid(out, "anchors, aliases, tags and special numbers are not supported in contracts")
 	}
 }
 
-// quotedByEditor reports whether a word processor has made the quotes around a value its own.
-func quotedByEditor(value string) bool {
+// hasSmartQuotes reports whether value is enclosed in typographic quotes, which word processors
+// insert.
+func hasSmartQuotes(value string) bool {
 	first, size := utf8.DecodeRuneInString(value)
 	last, _ := utf8.DecodeLastRuneInString(value[min(size, len(value)):])
 	return strings.ContainsRune("“”„‘’", first) && strings.ContainsRune("“”‘’", last)
 }
 
-// unreadable reports a value that has no meaning; nothing more is said of it.
-func (c *compiler) unreadable(n *node, message string) {
-	c.fault(n, "%s", message)
-	n.bad = true
+// markInvalid reports an error for n and suppresses any further errors about it.
+func (c *compiler) markInvalid(n *node, message string) {
+	c.errorf(n, "%s", message)
+	n.invalid = true
 }
 
 func exactInteger(v any) (int64, bool) {

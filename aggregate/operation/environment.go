@@ -11,24 +11,24 @@ import (
 	"cel.dev/cel-go/ext"
 )
 
-// Environments are the same for every contract, but for the names of its secrets. One
-// takes longer to build than all expressions of a contract, and is as large, so each is
-// built once in a process.
+// CEL environments differ between contracts only in the names of secrets. Building an environment
+// costs more time than compiling all expressions of a contract, and as much memory, so each is
+// built once per process.
 
-// environments holds a *cel.Env for each [view] that was asked for.
+// environments caches a *cel.Env for each [envKey].
 var environments sync.Map
 
-// A view identifies an environment: the variables that it declares, and the version of the language.
-type view struct {
-	sight  sight
+// An envKey identifies an environment by its variables and its language version.
+type envKey struct {
+	vars   varSet
 	format int
 }
 
-// clock names the functions whose results depend on tables of the machine.
-var clock = []string{"getFullYear", "getMonth", "getDayOfYear", "getDate", "getDayOfMonth", "getDayOfWeek",
+// timeZoneFunctions lists the functions whose results depend on the machine's time zone database.
+var timeZoneFunctions = []string{"getFullYear", "getMonth", "getDayOfYear", "getDate", "getDayOfMonth", "getDayOfWeek",
 	"getHours", "getMinutes", "getSeconds", "getMilliseconds"}
 
-// libraries holds the functions and limits of expressions for each log format, from format 1.
+// libraries has the functions and expression limits for each log format, starting at format 1.
 var libraries = [...]func() *cel.Env{
 	sync.OnceValue(func() *cel.Env { return functions(1) }),
 	sync.OnceValue(func() *cel.Env { return functions(2) }),
@@ -36,9 +36,9 @@ var libraries = [...]func() *cel.Env{
 }
 
 func functions(format int) *cel.Env {
-	exact := format >= 2 // decimals are calculated exactly
+	exact := format >= 2 // decimal arithmetic is exact
 	subset := env.NewLibrarySubset()
-	for _, name := range clock {
+	for _, name := range timeZoneFunctions {
 		subset.AddExcludedFunctions(env.NewFunction(name))
 	}
 	for name := range arithmetic {
@@ -47,7 +47,7 @@ func functions(format int) *cel.Env {
 	opts := []cel.EnvOption{
 		cel.CustomTypeAdapter(adapter{}),
 		cel.StdLib(cel.StdLibSubset(subset)),
-		numbers(exact),
+		arithmeticOperators(exact),
 		ext.Strings(ext.StringsVersion(4)),
 		cel.CrossTypeNumericComparisons(true),
 		cel.ParserExpressionSizeLimit(maxExpression),
@@ -56,7 +56,7 @@ func functions(format int) *cel.Env {
 	}
 	if exact {
 		subset.AddExcludedFunctions(env.NewFunction(overloads.TypeConvertString, env.NewOverload(overloads.DoubleToString, nil, nil)))
-		opts = append(opts, written())
+		opts = append(opts, decimalToString())
 	}
 	if format >= 3 {
 		opts = append(opts, format3Library()...)
@@ -65,56 +65,57 @@ func functions(format int) *cel.Env {
 	return must(e, err)
 }
 
-// environment declares what an expression with this sight sees, without secrets.
-func environment(s sight, format int) *cel.Env {
-	at := view{s, min(max(format, 1), len(libraries))}
-	if e, ok := environments.Load(at); ok {
+// environment returns the environment that declares the variables in s, except for secrets.
+func environment(s varSet, format int) *cel.Env {
+	key := envKey{s, min(max(format, 1), len(libraries))}
+	if e, ok := environments.Load(key); ok {
 		return e.(*cel.Env)
 	}
-	var seen []cel.EnvOption
-	declare := func(seeing sight, name string, t *cel.Type) {
+	var opts []cel.EnvOption
+	declare := func(seeing varSet, name string, t *cel.Type) {
 		if s&seeing != 0 {
-			seen = append(seen, cel.Variable(name, t))
+			opts = append(opts, cel.Variable(name, t))
 		}
 	}
-	declare(seePayload, "payload", cel.DynType)
-	declare(seePrecondition, "precondition", cel.DynType)
-	declare(seeResource, "resource", cel.StringType)
-	declare(seeBinding, "effect_id", cel.StringType)
-	declare(seeBinding, "idempotency_key", cel.StringType)
-	declare(seeProviderRef, "provider_ref", cel.StringType)
-	declare(seeResponse, "response.status", cel.IntType)
-	declare(seeResponse, "response.headers", cel.MapType(cel.StringType, cel.StringType))
-	declare(seeResponse, "response.json", cel.DynType)
-	declare(seeResponse, "response.text", cel.StringType)
-	if at.format >= 3 {
-		declare(seeReferences, "references", cel.MapType(cel.StringType, cel.MapType(cel.StringType, cel.DynType)))
-		declare(seeSentAt, "sent_at", cel.TimestampType)
-		declare(seeResponse, "response.xml", cel.DynType)
-		declare(seeResponse, "response.links", cel.MapType(cel.StringType, cel.StringType))
+	declare(varPayload, "payload", cel.DynType)
+	declare(varPrecondition, "precondition", cel.DynType)
+	declare(varResource, "resource", cel.StringType)
+	declare(varBinding, "effect_id", cel.StringType)
+	declare(varBinding, "idempotency_key", cel.StringType)
+	declare(varProviderRef, "provider_ref", cel.StringType)
+	declare(varResponse, "response.status", cel.IntType)
+	declare(varResponse, "response.headers", cel.MapType(cel.StringType, cel.StringType))
+	declare(varResponse, "response.json", cel.DynType)
+	declare(varResponse, "response.text", cel.StringType)
+	if key.format >= 3 {
+		declare(varReferences, "references", cel.MapType(cel.StringType, cel.MapType(cel.StringType, cel.DynType)))
+		declare(varSentAt, "sent_at", cel.TimestampType)
+		declare(varResponse, "response.xml", cel.DynType)
+		declare(varResponse, "response.links", cel.MapType(cel.StringType, cel.StringType))
 	}
-	if at.format >= 2 && s&seeResponse != 0 { // a page, or no body at all, does not show that a member is absent
-		seen = append(seen, cel.EnableErrorOnBadPresenceTest(true))
+	// an error page or an empty body does not prove that a member is absent
+	if key.format >= 2 && s&varResponse != 0 {
+		opts = append(opts, cel.EnableErrorOnBadPresenceTest(true))
 	}
-	e, err := libraries[at.format-1]().Extend(seen...)
-	built, _ := environments.LoadOrStore(at, must(e, err))
+	e, err := libraries[key.format-1]().Extend(opts...)
+	built, _ := environments.LoadOrStore(key, must(e, err))
 	return built.(*cel.Env)
 }
 
-// withSecrets adds the secrets that one expression names.
+// withSecrets returns e extended with the secrets that an expression uses.
 func withSecrets(e *cel.Env, names []string) *cel.Env {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	seen := make([]cel.EnvOption, len(names))
+	opts := make([]cel.EnvOption, len(names))
 	for i, name := range names {
-		seen[i] = cel.Variable("secret."+name, cel.StringType)
+		opts[i] = cel.Variable("secret."+name, cel.StringType)
 	}
-	extended, err := e.Extend(seen...)
+	extended, err := e.Extend(opts...)
 	return must(extended, err)
 }
 
 func must(e *cel.Env, err error) *cel.Env {
 	if err != nil {
-		panic(fmt.Sprintf("operation: CEL environment: %v", err)) // a defect of the program
+		panic(fmt.Sprintf("operation: CEL environment: %v", err)) // programming error
 	}
 	return e
 }

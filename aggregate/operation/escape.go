@@ -8,38 +8,37 @@ import (
 	"unicode/utf8"
 )
 
-// How a value is made to fit its place without changing the structure around it
-// (O3).
+// This file escapes substituted values so that they cannot change the surrounding structure (O3).
 
 func escapePath(s string) (string, error)  { return url.PathEscape(s), nil }
 func escapeQuery(s string) (string, error) { return url.QueryEscape(s), nil }
 
-// escapeLine lets a value stand in a header line; nothing can be escaped there.
+// escapeLine rejects control characters, because a header value has no way to escape them.
 func escapeLine(s string) (string, error) {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' && c != '\t' || c == 0x7f {
-			return "", errors.New("a control character, which a header cannot hold")
+			return "", errors.New("a control character, which is not allowed in a header")
 		}
 	}
 	return s, nil
 }
 
-// escapeSegment percent-encodes what could fake structure or deceive a reader:
-// the separator, the escape itself, control and invisible formatting characters.
+// escapeSegment percent-encodes characters that could change a path's structure or mislead a
+// reader: the separator, the percent sign, control characters and invisible formatting characters.
 func escapeSegment(s string) (string, error) {
 	if !utf8.ValidString(s) {
 		return "", errors.New("not valid UTF-8")
 	}
 	clean := true
 	for _, r := range s {
-		clean = clean && !deceptive(r)
+		clean = clean && !isDeceptive(r)
 	}
 	if clean {
 		return s, nil
 	}
 	var out strings.Builder
 	for _, r := range s {
-		if !deceptive(r) {
+		if !isDeceptive(r) {
 			out.WriteRune(r)
 			continue
 		}
@@ -50,9 +49,9 @@ func escapeSegment(s string) (string, error) {
 	return out.String(), nil
 }
 
-// deceptive is a fixed list, not a table of the Go release: a resource must
-// render the same for every reader of the log (O1).
-func deceptive(r rune) bool {
+// isDeceptive reports whether escapeSegment encodes r. It uses a fixed list instead of Go's Unicode
+// tables, because every reader of the log must render the same resource (O1).
+func isDeceptive(r rune) bool {
 	switch {
 	case r == '/', r == '%':
 		return true
@@ -67,50 +66,50 @@ func deceptive(r rune) bool {
 	}
 }
 
-// segments watches a path as it is rendered: a segment with a value in it must
-// not come out empty, "." or "..". A nil *segments watches nothing.
-type segments struct {
-	ofURL  bool // a ? ends the path
-	start  int  // of the segment in progress
-	valued bool // a value stands in it
-	ended  bool // past the path
+// A segmentChecker verifies, while a path is rendered, that no segment with a substituted value is
+// empty, "." or "..". A nil segmentChecker checks nothing.
+type segmentChecker struct {
+	isURL    bool // a "?" ends the path
+	start    int  // offset of the current segment
+	hasValue bool // the current segment contains a substituted value
+	ended    bool // the end of the path has been reached
 }
 
-func (p *segments) value() {
+func (p *segmentChecker) markValue() {
 	if p != nil {
-		p.valued = true
+		p.hasValue = true
 	}
 }
 
-// literal takes in literal text, which is out[from:].
-func (p *segments) literal(out []byte, from int) error {
+// literal processes the literal text out[from:].
+func (p *segmentChecker) literal(out []byte, from int) error {
 	if p == nil {
 		return nil
 	}
 	for i := from; i < len(out); i++ {
-		query := p.ofURL && out[i] == '?'
+		query := p.isURL && out[i] == '?'
 		if p.ended || out[i] != '/' && !query {
 			continue
 		}
 		if err := p.close(out[:i]); err != nil {
 			return err
 		}
-		p.start, p.valued, p.ended = i+1, false, query
+		p.start, p.hasValue, p.ended = i+1, false, query
 	}
 	return nil
 }
 
-func (p *segments) end(out []byte) error {
+func (p *segmentChecker) end(out []byte) error {
 	if p == nil || p.ended {
 		return nil
 	}
 	return p.close(out)
 }
 
-var errSegment = errors.New(`a segment comes out empty, "." or ".."`)
+var errSegment = errors.New(`a path segment is empty, "." or ".."`)
 
-func (p *segments) close(out []byte) error {
-	if !p.valued {
+func (p *segmentChecker) close(out []byte) error {
+	if !p.hasValue {
 		return nil
 	}
 	segment, err := url.PathUnescape(string(out[p.start:]))

@@ -8,13 +8,13 @@ import (
 	"testing"
 )
 
-// attacks are values that try to be more than a value.
-var attacks = []string{
+// injections are values that try to change the structure around them.
+var injections = []string{
 	"a", "a/b", "../../admin", "..", ".", "", "%2e%2e", "%2f", "a?x=1", "a#b", "a&key=other", "a=b", "@evil.example", ":80", "//evil.example/",
 	"a\r\nX-Evil: 1", "a\nb", "a\x00b", "a\\b", "a b", "a;b", "ä", "\u202egnp", "\u200b", "\ufeff", "${payload.account}", "a+b", "'\"", "a\u0085b", "\x7f",
 }
 
-const placesText = `
+const injectionContract = `
 name: places
 version: 1
 input: {type: object}
@@ -27,10 +27,10 @@ adapter:
   headers: {X-Value: "v ${payload.value}"}
 `
 
-// O3: scheme, host, segments, query keys and header lines stay the contract's.
-func TestPlacesHold(t *testing.T) {
-	c := mustCompile(t, placesText)
-	for _, value := range attacks {
+// O3: a value cannot change the scheme, host, path segments, query keys or header lines.
+func TestValuesCannotChangeRequestStructure(t *testing.T) {
+	c := mustCompile(t, injectionContract)
+	for _, value := range injections {
 		payload, _ := json.Marshal(map[string]string{"value": value})
 		call, err := c.HTTPSend(Input{Payload: mustPayload(t, string(payload))})
 		if err != nil {
@@ -68,11 +68,12 @@ func TestPlacesHold(t *testing.T) {
 	}
 }
 
-// O3: a value is one segment of the resource, and policy sees no other.
-func TestResourceHolds(t *testing.T) {
-	c := mustCompile(t, placesText)
+// O3: a value stays within one segment of the resource, and distinct values give distinct
+// resources.
+func TestValuesCannotChangeResourceStructure(t *testing.T) {
+	c := mustCompile(t, injectionContract)
 	seen := map[string]string{}
-	for _, value := range attacks {
+	for _, value := range injections {
 		payload, _ := json.Marshal(map[string]string{"value": value})
 		got, err := c.Resource(mustPayload(t, string(payload)))
 		refused := value == "" || value == "." || value == ".."
@@ -99,7 +100,7 @@ func TestResourceHolds(t *testing.T) {
 
 func TestResourceValues(t *testing.T) {
 	resource := func(payload string) string {
-		got, err := mustCompile(t, placesText).Resource(mustPayload(t, payload))
+		got, err := mustCompile(t, injectionContract).Resource(mustPayload(t, payload))
 		if err != nil {
 			return err.Error()
 		}

@@ -13,27 +13,28 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Doubt is what an examination found: an expression that has no value for something that
-// the contract itself allows.
+// A Doubt is a problem found by [Examine], such as an expression that fails for an input that the
+// contract allows.
 type Doubt struct {
 	Line, Column int
-	Key          string // as in a [Fault]
+	Key          string // same form as in [Fault]
 	Says         string
-	Next         string // what helps
-	// Warning: it is refused before anything happens, or depends on what the service answers.
+	Next         string // suggested fix
+	// Warning is true if the problem causes a refusal before anything is sent, or if it depends on
+	// the service's response.
 	Warning bool
 }
 
-// Examination is what became of a contract's expressions when they were tried.
+// An Examination is the result of evaluating a contract's expressions on sample inputs.
 type Examination struct {
-	Payloads int      // that were tried
-	Rules    int      // that some answer was found for
-	Untried  []string // rules for which none was found
-	Doubts   []Doubt  // in the order of the text
+	Payloads int      // number of sample payloads
+	Rules    int      // number of rules that matched a sample response
+	Untried  []string // rules that matched no sample response
+	Doubts   []Doubt  // in source order
 }
 
-// examiner tries the expressions of a contract with payloads that its schema allows, and
-// rules with answers made of what they read.
+// An examiner evaluates a contract's expressions on sample payloads that satisfy its schema, and
+// its rules on sample responses built from the members that they read.
 type examiner struct {
 	*Contract
 	root *node
@@ -42,7 +43,7 @@ type examiner struct {
 	precondition events.Raw
 }
 
-// Examine tries every expression of a proposed contract.
+// Examine evaluates every expression of a proposed contract on sample inputs.
 func Examine(c *Contract) Examination {
 	x := &examiner{Contract: c, root: (&compiler{format: c.Format}).parse([]byte(c.Text))}
 	samples := c.samples()
@@ -51,14 +52,14 @@ func Examine(c *Contract) Examination {
 	}
 	x.out.Payloads = len(samples)
 	if len(samples) == 0 {
-		x.doubt("input", "no payload was found that it allows, so nothing was tried", "give one in examples, beside type", true)
+		x.doubt("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload under examples, next to type", true)
 		x.out.Doubts = append(x.out.Doubts, c.warnings...)
 		return x.out
 	}
 	x.precondition = x.choosePrecondition(samples[0])
 	for _, s := range samples {
-		x.target(s)
-		x.sent(s)
+		x.checkTarget(s)
+		x.checkRequests(s)
 	}
 	x.rules("outcomes", c.outcomes, samples)
 	x.checkAmbiguousStatuses(samples[0])
@@ -69,7 +70,7 @@ func Examine(c *Contract) Examination {
 			x.rules("reconcile.resubmit_rules", c.resubmitRules, samples)
 		}
 		if next := x.find("reconcile.query.next"); next != nil {
-			x.term(next.key, r.query.next, x.answersFor(next, samples[0]), samples)
+			x.term(next.key, r.query.next, x.sampleResponses(next, samples[0]), samples)
 		}
 		for i := range r.rules {
 			x.checkListRule(&r.rules[i])
@@ -80,31 +81,31 @@ func Examine(c *Contract) Examination {
 	return x.out
 }
 
-// doubt notes the first thing that is found at a key.
-func (x *examiner) doubt(key, says, next string, warning bool) {
+// doubt records a problem at key, unless the key already has one that is at least as severe.
+func (x *examiner) doubt(key, message, next string, warning bool) {
 	if slices.ContainsFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key && (!d.Warning || warning) }) {
 		return
 	}
 	// The result of another effect has no schema, so a failure with the sample proves nothing.
-	if n := x.find(key); n != nil && strings.HasPrefix(says, "not computable") && readsResult.MatchString(n.text) {
+	if n := x.find(key); n != nil && strings.HasPrefix(message, "not computable") && readsResult.MatchString(n.text) {
 		return
 	}
 	x.out.Doubts = slices.DeleteFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key })
-	x.add(key, says, next, warning)
+	x.add(key, message, next, warning)
 }
 
 var readsResult = regexp.MustCompile(`\breferences\b\S*\bresult\b`)
 
-// add records a doubt, also if the key already has one.
-func (x *examiner) add(key, says, next string, warning bool) {
-	d := Doubt{Line: 1, Column: 1, Key: key, Says: says, Next: next, Warning: warning}
+// add records a doubt even if the key already has one.
+func (x *examiner) add(key, message, next string, warning bool) {
+	d := Doubt{Line: 1, Column: 1, Key: key, Says: message, Next: next, Warning: warning}
 	if at := x.find(key); at != nil {
 		d.Line, d.Column = at.line, at.column
 	}
 	x.out.Doubts = append(x.out.Doubts, d)
 }
 
-// find is the value at a key, or the nearest that there is above it.
+// find returns the node at key, or nil if there is none.
 func (x *examiner) find(key string) (found *node) {
 	var walk func(n *node)
 	walk = func(n *node) {
@@ -122,54 +123,55 @@ func (x *examiner) find(key string) (found *node) {
 	return found
 }
 
-// of names the payload that something was tried with.
-func (s sample) of() string {
-	if s.about == "" {
+// describe returns a phrase that identifies the sample in a message.
+func (s sample) describe() string {
+	if s.variation == "" {
 		return "for every payload"
 	}
-	return "for a payload " + map[bool]string{true: "", false: "with "}[strings.HasPrefix(s.about, "without ")] + s.about
+	return "for a payload " + map[bool]string{true: "", false: "with "}[strings.HasPrefix(s.variation, "without ")] + s.variation
 }
 
-// next is what helps against a payload for which there is no value.
-func (s sample) next() string {
-	if absent, ok := strings.CutPrefix(s.about, "without "); ok {
-		return "ask has(payload." + absent + ") first, or put it into required"
+// hint suggests how to fix an expression that fails for the sample.
+func (s sample) hint() string {
+	if absent, ok := strings.CutPrefix(s.variation, "without "); ok {
+		return "test has(payload." + absent + ") first, or add the field to required"
 	}
-	return "compute it for every payload that input allows, or have input allow fewer"
+	return "handle every payload that input allows, or make input stricter"
 }
 
-// target tries what is bound before anything is sent.
-func (x *examiner) target(s sample) {
+// checkTarget evaluates the resource and the cost bound, which are computed before the send.
+func (x *examiner) checkTarget(s sample) {
 	if _, err := x.Resource(s.Payload); err != nil {
-		x.unrendered("resource", err, s)
+		x.reportRenderError("resource", err, s)
 	}
 	v := x.scope(Input{Payload: s.Payload})
 	for _, term := range x.cost {
 		key := "cost." + string(term.unit)
 		value, err := term.program.eval(v)
 		if err != nil {
-			x.doubt(key, "not computable "+s.of(), s.next(), false)
+			x.doubt(key, "not computable "+s.describe(), s.hint(), false)
 		} else if _, ok := amountOf(value); !ok {
-			x.doubt(key, "not an integer from 0 to 2^53−1 "+s.of(), "round it up, as int(payload.amount * 100 + 0.999) does, or have input allow fewer payloads", false)
+			x.doubt(key, "not an integer from 0 to 2^53−1 "+s.describe(), "round it up, as in int(payload.amount * 100 + 0.999), "+
+				"or make input stricter", false)
 		}
 	}
 }
 
-// unrendered tells an expression that cannot be computed from a value that is refused on
-// purpose, since it does not fit its place.
-func (x *examiner) unrendered(key string, err error, s sample) {
+// reportRenderError records a rendering error. It distinguishes an expression that fails from a
+// value that is deliberately rejected because it is invalid in its position.
+func (x *examiner) reportRenderError(key string, err error, s sample) {
 	if errors.Is(err, errExpression) || errors.Is(err, errBody) {
-		x.doubt(key, "not computable "+s.of(), s.next(), false)
+		x.doubt(key, "not computable "+s.describe(), s.hint(), false)
 		return
 	}
-	says := err.Error()
-	if i := strings.LastIndex(says, ": "); i >= 0 {
-		says = says[i+2:]
+	message := err.Error()
+	if i := strings.LastIndex(message, ": "); i >= 0 {
+		message = message[i+2:]
 	}
-	x.doubt(key, "refused "+s.of()+": "+says, "say so in input, as with minLength: 1, and whoever asks is told sooner", true)
+	x.doubt(key, "refused "+s.describe()+": "+message, "add a constraint such as minLength: 1 to input, so that callers get the error earlier", true)
 }
 
-// input is what an effect gives to expressions.
+// input returns the expression input of an imaginary effect with the sample payload.
 func (x *examiner) input(s sample) Input {
 	resource, _ := x.Resource(s.Payload)
 	return Input{Payload: s.Payload, Precondition: x.precondition, Resource: resource, EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M", IdempotencyKey: events.IdempotencyKey("ek_" + events.ZeroDigest),
@@ -187,7 +189,7 @@ func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 		if in.Precondition = x.samplePrecondition(filler); x.CheckPrecondition(in.Precondition) != nil {
 			continue
 		}
-		if len(x.unsendable(in)) == 0 {
+		if len(x.buildErrors(in)) == 0 {
 			return in.Precondition
 		}
 		if chosen == nil {
@@ -197,8 +199,8 @@ func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 	return chosen
 }
 
-// unsendable builds the send, the query and the preview, and returns the errors by key.
-func (x *examiner) unsendable(in Input) map[string]error {
+// buildErrors builds the send, the query and the preview, and returns the errors by key.
+func (x *examiner) buildErrors(in Input) map[string]error {
 	_, send := x.HTTPSend(in)
 	_, write := x.FileWrite(in)
 	_, query := x.HTTPQuery(in)
@@ -213,20 +215,21 @@ func (x *examiner) unsendable(in Input) map[string]error {
 	return out
 }
 
-// sent tries the requests with the sample precondition, and without one if that is allowed.
-func (x *examiner) sent(s sample) {
+// checkRequests builds the requests with the sample precondition, and without a precondition if
+// that is allowed.
+func (x *examiner) checkRequests(s sample) {
 	in, p := x.input(s), x.Precondition
 	if p != nil && p.Required && in.Precondition == nil {
 		return // no valid request is known
 	}
-	failed := x.unsendable(in)
+	failed := x.buildErrors(in)
 	for key, err := range failed {
-		x.unrendered(key, err, s)
+		x.reportRenderError(key, err, s)
 	}
 	if p != nil && !p.Required {
 		without := in
 		without.Precondition = nil
-		for key := range x.unsendable(without) {
+		for key := range x.buildErrors(without) {
 			if len(failed) == 0 {
 				x.doubt(key, "not computable for a request without a precondition, which then ends as no_effect", "set precondition.required: true", true)
 			}
@@ -234,19 +237,20 @@ func (x *examiner) sent(s sample) {
 	}
 	in.ProviderRef = ""
 	if _, err := x.HTTPQuery(in); errors.Is(err, ErrNameless) && x.Reconcile.AutoFor == 0 {
-		x.doubt("reconcile.query", "asks by provider_ref alone, which nobody knows of an effect whose answer was lost: it stays unknown", "ask by idempotency_key", true)
+		x.doubt("reconcile.query", "identifies the effect only by provider_ref, which is not known if the response is lost, "+
+			"so such an effect stays unknown", "query by idempotency_key", true)
 	}
 }
 
-func readsOf(sources ...string) *reads {
-	r := &reads{equals: map[string][]any{}, unbound: map[string][]any{}, hints: map[string]any{}, absent: map[string]bool{}}
+func readsOf(sources ...string) *readSet {
+	r := &readSet{equals: map[string][]any{}, loopVars: map[string][]any{}, hints: map[string]any{}, absent: map[string]bool{}}
 	for _, source := range sources {
-		r.in(source)
+		r.addSource(source)
 	}
 	return r
 }
 
-// rules tries rules with answers that have what they read.
+// rules evaluates each rule on sample responses that contain the members that it reads.
 func (x *examiner) rules(key string, rules []rule, samples []sample) {
 	for i := range rules {
 		r := &rules[i]
@@ -254,19 +258,19 @@ func (x *examiner) rules(key string, rules []rule, samples []sample) {
 		if at == nil {
 			continue
 		}
-		answers := x.answersFor(at, samples[0])
-		matching := slices.DeleteFunc(slices.Clone(answers), func(a Response) bool {
-			v, err := r.when.eval(x.answered(samples[0], a))
+		responses := x.sampleResponses(at, samples[0])
+		matching := slices.DeleteFunc(slices.Clone(responses), func(a Response) bool {
+			v, err := r.when.eval(x.scopeFor(samples[0], a))
 			return err != nil || v != types.True
 		})
 		if len(matching) == 0 {
-			x.unmatched(r, answers, samples[0])
+			x.reportUnmatched(r, responses, samples[0])
 			continue
 		}
 		x.out.Rules++
 		for _, s := range samples {
-			if _, err := r.when.eval(x.answered(s, matching[0])); err != nil {
-				x.doubt(r.name+".when", "not computable "+s.of()+": then the rule is no match", s.next(), false)
+			if _, err := r.when.eval(x.scopeFor(s, matching[0])); err != nil {
+				x.doubt(r.name+".when", "not computable "+s.describe()+", so the rule does not match", s.hint(), false)
 			}
 		}
 		for name, p := range r.terms() {
@@ -275,7 +279,7 @@ func (x *examiner) rules(key string, rules []rule, samples []sample) {
 	}
 }
 
-// terms are the expressions of a rule beside when, by their keys.
+// terms returns the rule's expressions other than when, by key.
 func (r *rule) terms() map[string]*program {
 	out := map[string]*program{}
 	if r.providerRef != nil {
@@ -296,55 +300,58 @@ func (r *rule) terms() map[string]*program {
 	return out
 }
 
-// term tries one expression of a rule: some answer must give it a value, with every
-// payload, and numbers must do so with a fraction if they do without, and the reverse.
-func (x *examiner) term(key string, p *program, answers []Response, samples []sample) {
-	fails := func(s sample, a Response) bool { _, err := p.eval(x.answered(s, a)); return err != nil }
-	good := slices.IndexFunc(answers, func(a Response) bool { return !fails(samples[0], a) })
+// term checks one expression of a rule. Some response must let it succeed for every payload, and it
+// must handle integers and fractions alike.
+func (x *examiner) term(key string, p *program, responses []Response, samples []sample) {
+	fails := func(s sample, a Response) bool { _, err := p.eval(x.scopeFor(s, a)); return err != nil }
+	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
 	if good < 0 {
-		x.doubt(key, "not computable with any answer that the rule matches", "look at what the service answers", true)
+		x.doubt(key, "not computable for any sample response that the rule matches", "check the expression against a real response "+
+			"of the service", true)
 		return
 	}
 	for _, s := range samples {
-		if fails(s, answers[good]) {
-			x.doubt(key, "not computable "+s.of(), s.next(), false)
+		if fails(s, responses[good]) {
+			x.doubt(key, "not computable "+s.describe(), s.hint(), false)
 		}
 	}
 	var whole, fraction *Response
-	for i, a := range answers {
+	for i, a := range responses {
 		switch a.Headers["filled-with"] {
 		case "20":
-			whole = &answers[i]
+			whole = &responses[i]
 		case "20.5":
-			fraction = &answers[i]
+			fraction = &responses[i]
 		}
 	}
 	if whole != nil && fraction != nil && fails(samples[0], *whole) != fails(samples[0], *fraction) {
-		x.doubt(key, "computable for only one of the answers 20 and 20.5", "write double(…) around the number", false)
+		x.doubt(key, "computable for only one of the response values 20 and 20.5", "wrap the number in double(…)", false)
 	}
 }
 
-// unmatched says of a rule that no answer was found for whether it can be computed at all.
-func (x *examiner) unmatched(r *rule, answers []Response, s sample) {
-	for _, a := range answers {
-		if _, err := r.when.eval(x.answered(s, a)); err == nil {
+// reportUnmatched records a rule that matched no sample response. It is a doubt only if the
+// condition failed on every response.
+func (x *examiner) reportUnmatched(r *rule, responses []Response, s sample) {
+	for _, a := range responses {
+		if _, err := r.when.eval(x.scopeFor(s, a)); err == nil {
 			x.out.Untried = append(x.out.Untried, r.name)
 			return
 		}
 	}
-	x.doubt(r.name+".when", "not computable with any answer that was tried: then the rule is no match", "look at what the service answers, and ask has(…) of what may be missing", true)
+	x.doubt(r.name+".when", "not computable for any sample response, so the rule does not match", "check the expression against a real "+
+		"response of the service, and test optional members with has(…)", true)
 }
 
-func (x *examiner) answered(s sample, a Response) *scope {
+func (x *examiner) scopeFor(s sample, a Response) *scope {
 	return x.responseScope(a, x.input(s))
 }
 
-// withSampleReferences gives each effect that p names a provider reference, and a result that has
-// every member that an expression reads.
+// withSampleReferences adds a provider reference and a result for each effect that p refers to. The
+// result has every member that an expression reads.
 func (c *Contract) withSampleReferences(p Payload) Payload {
 	values := events.References{}
 	for _, r := range c.References(c.Exposed(p)) {
-		result := readsOf(c.sampled...).made(int64(20), "references", r.Field, "result")
+		result := readsOf(c.sampled...).sampleValue(int64(20), "references", r.Field, "result")
 		values[r.Field] = events.Reference{EffectID: r.Effect, ProviderRef: "ref-0", Result: events.CanonicalOf(result)}
 	}
 	return p.WithReferences(values)

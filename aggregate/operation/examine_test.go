@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// examined is what an examination of a text says, one doubt a line.
-func examined(t *testing.T, text string) (Examination, string) {
+// examineText examines a contract and also returns its doubts, one per line.
+func examineText(t *testing.T, text string) (Examination, string) {
 	t.Helper()
 	c, err := Propose("x.yaml", []byte(text))
 	if err != nil {
@@ -24,23 +24,23 @@ func examined(t *testing.T, text string) (Examination, string) {
 	return x, strings.Join(lines, "\n")
 }
 
-// A contract whose expressions have a value for whatever it allows has no doubts.
-func TestExamineGood(t *testing.T) {
+// A contract whose expressions work for every valid input has no doubts.
+func TestExamineValidContracts(t *testing.T) {
 	for name, text := range map[string]string{
-		"erase": strings.NewReplacer("{type: string}", "{type: string, minLength: 1}", "status == 404", "status == 400").Replace(erase),
-		"pay":   strings.Replace(pay("int(payload.amount * 100 + 0.999)"), "{type: object,", "{type: object, required: [amount],", 1),
+		"erase": strings.NewReplacer("{type: string}", "{type: string, minLength: 1}", "status == 404", "status == 400").Replace(eraseContract),
+		"pay":   strings.Replace(payContract("int(payload.amount * 100 + 0.999)"), "{type: object,", "{type: object, required: [amount],", 1),
 		"charge": strings.NewReplacer("account: {type: string}", "account: {type: string, pattern: '^acct_[0-9]{4}$'}",
 			"response.status == 200 && size(response.json.items) > 0", "'response.json.items[0].key == idempotency_key'").Replace(chargeText(t)),
 		"file": "name: x\nversion: 1\ninput: {type: object, required: [page], properties: {page: {type: string, minLength: 1, maxLength: 200}}}\nresource: ${payload.page}\nexposes: [page]\nadapter: {kind: file, root: /srv, path: \"${payload.page}.html\", content: payload.page}\nprecondition: {from: precondition.sha256}\n",
 	} {
-		x, says := examined(t, text)
+		x, says := examineText(t, text)
 		if says != "" || x.Payloads < 1 || x.Rules == 0 && name != "file" || len(x.Untried) > 0 {
 			t.Errorf("%s: %+v", name, x)
 		}
 	}
 }
 
-// The contracts to start from have an answer for each of their rules.
+// Every rule of the bundled contracts matches a sample response.
 func TestExamineContracts(t *testing.T) {
 	files, err := filepath.Glob("../../cmd/effectd/contracts/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -51,17 +51,17 @@ func TestExamineContracts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		x, says := examined(t, string(text))
+		x, got := examineText(t, string(text))
 		// No sample is built for a regular expression.
 		find := (&examiner{root: (&compiler{}).parse(text)}).find
 		x.Untried = slices.DeleteFunc(x.Untried, func(rule string) bool { return strings.Contains(find(rule+".when").text, ".matches(") })
-		if says != "" || len(x.Untried) > 0 {
-			t.Errorf("%s: %s %v", file, says, x.Untried)
+		if got != "" || len(x.Untried) > 0 {
+			t.Errorf("%s: %s %v", file, got, x.Untried)
 		}
 	}
 }
 
-// What has no value for something that input allows is named, with the payload.
+// An expression that fails for a valid payload is reported, with a description of that payload.
 func TestExamineDoubts(t *testing.T) {
 	const plain = `name: x
 version: 1
@@ -84,14 +84,14 @@ outcomes:
 		{"URL", "${payload.s}", "warning: 7 adapter.url: refused for a payload with s empty"},
 		{"HEADER", "${payload.s.substring(1)}", "7 adapter.headers.X-A: not computable for a payload with s empty"},
 		{"BODY", "{\"m\": payload.memo}", "7 adapter.body: not computable for a payload without memo"},
-		{"WHEN", "response.status == 200 && payload.memo != response.json.memo", "9 outcomes[0].when: not computable for a payload without memo: then the rule is no match"},
+		{"WHEN", "response.status == 200 && payload.memo != response.json.memo", "9 outcomes[0].when: not computable for a payload without memo, so the rule does not match"},
 		{"WHEN", "response.json.items.exists(i, i.key == payload.s && i.state in ['done', 'old'])", ""},
 		{"WHEN", "response.headers['x-state'] == 'done' && response.json.code == 7", ""},
 		{"MEASURED", "int(response.json.amount * 100.0)", ""},
-		{"MEASURED", "response.json.amount % 7 + 1u", "9 outcomes[0].cost.cents: computable for only one of the answers 20 and 20.5"},
+		{"MEASURED", "response.json.amount % 7 + 1u", "9 outcomes[0].cost.cents: computable for only one of the response values 20 and 20.5"},
 		{"MEASURED", "response.json.amount * size(payload.memo)", "9 outcomes[0].cost.cents: not computable for a payload without memo"},
 		{"NUMBER", "{type: integer, minimum: 5, maximum: 10, multipleOf: 5}", ""},
-		{"NUMBER", "{type: number, const: 7, minimum: 9}", "warning: 3 input: no payload was found that it allows"},
+		{"NUMBER", "{type: number, const: 7, minimum: 9}", "warning: 3 input: cannot generate a payload"},
 	} {
 		text := plain
 		for key, value := range defaults {
@@ -100,30 +100,30 @@ outcomes:
 			}
 			text = strings.ReplaceAll(text, key, value)
 		}
-		x, says := examined(t, text)
+		x, got := examineText(t, text)
 		if len(x.Doubts) > 0 && x.Doubts[0].Warning {
-			says = "warning: " + says
+			got = "warning: " + got
 		}
-		if tc.want == "" && says != "" || !strings.HasPrefix(says, tc.want) || len(x.Untried) > 0 {
-			t.Errorf("%s %s: %q, want %q; %+v", tc.key, tc.value, says, tc.want, x)
+		if tc.want == "" && got != "" || !strings.HasPrefix(got, tc.want) || len(x.Untried) > 0 {
+			t.Errorf("%s %s: %q, want %q; %+v", tc.key, tc.value, got, tc.want, x)
 		}
 	}
 }
 
-// A status with which services also answer while they work proves no absence.
-func TestHastyRules(t *testing.T) {
+// A no_effect rule gets a warning if it matches a status that services also return while they act.
+func TestWarnAboutAmbiguousStatuses(t *testing.T) {
 	for when, want := range map[string]string{
 		"response.status >= 400 && response.status < 500": "matches status 408", "response.status in [400, 409]": "matches status 409", "response.status != 200": "matches status 408",
 		"response.status >= 500": "matches status 500", "response.status in [400, 401, 404, 422, 429]": "", "response.status == 409 && response.json.code == 'exists'": "",
 	} {
-		x, _ := examined(t, "name: x\nversion: 1\ninput: {type: object}\nresource: x\nadapter: {kind: http, method: POST, url: 'http://localhost/'}\noutcomes:\n  - {when: \""+when+"\", outcome: no_effect}\n")
+		x, _ := examineText(t, "name: x\nversion: 1\ninput: {type: object}\nresource: x\nadapter: {kind: http, method: POST, url: 'http://localhost/'}\noutcomes:\n  - {when: \""+when+"\", outcome: no_effect}\n")
 		if got := fmt.Sprint(x.Doubts); (len(x.Doubts) > 0) != (want != "") || !strings.Contains(got, want) || want != "" && !x.Doubts[0].Warning {
 			t.Errorf("%s: %s, want %s", when, got, want)
 		}
 	}
 }
 
-// A payload is found for every format and for what people write as patterns.
+// A sample payload is generated for every format and for typical patterns.
 func TestSamples(t *testing.T) {
 	schemas := []string{"{type: string, pattern: '^[A-Z]{2}-[0-9]{4,}$'}", "{type: string, pattern: '^(DE|FR)[0-9]+$', maxLength: 20}", "{type: string, minLength: 8, maxLength: 9}",
 		"{type: string, contentEncoding: base64}", "{enum: [a, 7]}", "{oneOf: [{type: string, maxLength: 0}, {type: integer, minimum: 100}]}", "{type: array, minItems: 3, items: {type: boolean}}",

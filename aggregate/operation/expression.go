@@ -14,61 +14,62 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Bounds of one expression and of one evaluation (O7).
+// Limits of one expression and of one evaluation (O7).
 const (
 	maxExpression = 4096    // code points
-	maxNesting    = 64      // of one expression
+	maxNesting    = 64      // nesting depth
 	maxEvalCost   = 100_000 // CEL cost units
 	maxEvalMemory = 8 << 20 // bytes
 	maxRegexp     = 2000    // size of a compiled regular expression
-	maxFiller     = 64      // bytes of a constant that is repeated
+	maxFiller     = 64      // bytes in a constant that replace or join repeats
 )
 
-// sight is the set of variables that an expression may see.
-type sight uint16
+// A varSet is the set of variables that an expression may use.
+type varSet uint16
 
 const (
-	seePayload      sight = 1 << iota // payload
-	seePrecondition                   // precondition
-	seeResource                       // resource
-	seeBinding                        // effect_id, idempotency_key
-	seeProviderRef                    // provider_ref
-	seeResponse                       // response.status, .headers, .json, .text
-	seeSecrets                        // secret.NAME
-	seeReferences                     // references, since format 3
-	seeSentAt                         // sent_at, since format 3
+	varPayload      varSet = 1 << iota // payload
+	varPrecondition                    // precondition
+	varResource                        // resource
+	varBinding                         // effect_id, idempotency_key
+	varProviderRef                     // provider_ref
+	varResponse                        // response.status, .headers, .json, .text
+	varSecrets                         // secret.NAME
+	varReferences                      // references, since format 3
+	varSentAt                          // sent_at, since format 3
 )
 
-// What expressions see in each place.
+// The variables that are available in each part of a contract.
 const (
-	seeInBound   = seePayload | seeReferences
-	seeInTarget  = seeInBound | seeResource | seeBinding
-	seeInQuery   = seeInTarget | seeProviderRef | seeSentAt
-	seeInContent = seeInTarget | seePrecondition
-	seeInRule    = seeInContent | seeResponse
-	seeInPreview = seeInBound | seeResource | seePrecondition // it is read before there is a binding
+	boundVars   = varPayload | varReferences
+	targetVars  = boundVars | varResource | varBinding
+	queryVars   = targetVars | varProviderRef | varSentAt
+	contentVars = targetVars | varPrecondition
+	ruleVars    = contentVars | varResponse
+	// a preview runs before the binding exists
+	previewVars = boundVars | varResource | varPrecondition
 )
 
-// language compiles the expressions of one contract; it knows its secrets.
+// A language compiles the expressions of one contract.
 type language struct {
 	secrets       []string
-	proposed      bool           // not in the log yet
-	format        int            // of the log that holds it, or will
-	refs          []string       // payload fields that name effects
-	referenceUses []referenceUse // of all expressions so far
-	// sampled holds the expressions that use precondition or references. Samples of those
-	// variables are built from them.
+	proposed      bool           // the contract is not registered yet
+	format        int            // format of the log in which the contract is or will be registered
+	refs          []string       // payload fields that refer to effects
+	referenceUses []referenceUse // collected from all expressions compiled so far
+	// sampled lists the expressions that use precondition or references. Samples of those variables
+	// are built from them.
 	sampled []string
 }
 
-// program is a compiled expression and what it uses.
+// A program is a compiled expression, with a summary of the variables that it uses.
 type program struct {
 	cel.Program
-	secrets []string // names, as used
-	fields  []string // top-level payload fields, as used
-	whole   bool     // uses payload other than by field name
-	swells  bool     // repeats text that is not a short constant
-	uses    []variableUse
+	secrets          []string // names of the secrets that it uses
+	fields           []string // top-level payload fields that it uses
+	usesWholePayload bool     // it uses payload without selecting a field
+	canBlowUp        bool     // it repeats a string that is not a short constant
+	uses             []variableUse
 	// convert is set since format 3, where the result may be an optional or a timestamp. If
 	// convertDeep is set, a list or map in the result may contain one.
 	convert, convertDeep bool
@@ -76,9 +77,9 @@ type program struct {
 
 // check parses and type-checks an expression. The program that it returns describes the expression
 // but cannot be evaluated yet.
-func (l *language) check(source string, s sight) (*program, *cel.Ast, *cel.Env, error) {
-	if by := commentIn(source); by != "" && l.proposed {
-		return nil, nil, nil, errors.New(behind(by))
+func (l *language) check(source string, s varSet) (*program, *cel.Ast, *cel.Env, error) {
+	if by := findFalseLineBreak(source); by != "" && l.proposed {
+		return nil, nil, nil, errors.New(falseLineBreakMessage(by))
 	}
 	e := environment(s, l.format)
 	parsed, issues := e.Parse(source)
@@ -90,8 +91,9 @@ func (l *language) check(source string, s sight) (*program, *cel.Ast, *cel.Env, 
 	if err := l.checkSecrets(p.secrets, s); err != nil {
 		return nil, nil, nil, err
 	}
-	if p.swells {
-		return nil, nil, nil, fmt.Errorf("CEL: what replace and join put in is a constant of at most %d bytes", maxFiller)
+	if p.canBlowUp {
+		return nil, nil, nil, fmt.Errorf("CEL: the replacement in replace and the separator in join must be constants of at "+
+			"most %d bytes", maxFiller)
 	}
 	if len(p.secrets) > 0 {
 		e = withSecrets(e, p.secrets)
@@ -105,7 +107,7 @@ func (l *language) check(source string, s sight) (*program, *cel.Ast, *cel.Env, 
 
 // compile checks an expression against the variables it may use and the kinds of result it may
 // have. The error is addressed to the author of the file.
-func (l *language) compile(source string, s sight, results ...types.Kind) (*program, error) {
+func (l *language) compile(source string, s varSet, results ...types.Kind) (*program, error) {
 	p, checked, e, err := l.check(source, s)
 	if err != nil {
 		return nil, err
@@ -124,7 +126,7 @@ func (l *language) compile(source string, s sight, results ...types.Kind) (*prog
 		}
 	}
 	if kind := result.Kind(); kind != types.DynKind && !slices.Contains(results, kind) {
-		return nil, fmt.Errorf("CEL: gives %s, which cannot be used here", checked.OutputType())
+		return nil, fmt.Errorf("CEL: the result has type %s, which cannot be used here", checked.OutputType())
 	}
 	p.Program, err = e.Program(checked, cel.CostLimit(maxEvalCost), cel.MemoryLimit(maxEvalMemory),
 		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderLiterals))
@@ -134,8 +136,9 @@ func (l *language) compile(source string, s sight, results ...types.Kind) (*prog
 	return p, nil
 }
 
-// commentIn finds a comment of an expression that goes on where people see the next line.
-func commentIn(source string) (by string) {
+// findFalseLineBreak returns a description of the first character in a CEL comment that looks like
+// a line break but does not end the comment, or "".
+func findFalseLineBreak(source string) (by string) {
 	for i := 0; i < len(source); i++ {
 		if c := source[i]; c == '"' || c == '\'' {
 			i += max(0, stringLength(source[i:], isRaw(source[:i]))-1)
@@ -150,11 +153,11 @@ func commentIn(source string) (by string) {
 	return ""
 }
 
-func (l *language) checkSecrets(names []string, s sight) error {
+func (l *language) checkSecrets(names []string, s varSet) error {
 	for _, name := range names {
 		switch {
-		case s&seeSecrets == 0:
-			return fmt.Errorf("it uses a secret, and secrets can stand in headers and body only")
+		case s&varSecrets == 0:
+			return fmt.Errorf("secrets can only be used in headers and body")
 		case name == "":
 			return fmt.Errorf("write secret.NAME")
 		case !slices.Contains(l.secrets, name):
@@ -179,7 +182,7 @@ func issueError(issues *cel.Issues) error {
 	return fmt.Errorf("CEL: %s", message)
 }
 
-// eval answers with a value that is not an error.
+// eval evaluates the program. It returns CEL error values as Go errors.
 func (p *program) eval(v *scope) (ref.Val, error) {
 	out, _, err := p.Eval(v)
 	if err != nil {
@@ -194,13 +197,13 @@ func (p *program) eval(v *scope) (ref.Val, error) {
 	return out, nil
 }
 
-// walk notes the secrets and the payload fields that an expression names.
+// walk records the secrets and payload fields that an expression uses.
 func (p *program) walk(e ast.Expr) {
 	switch e.Kind() {
 	case ast.IdentKind:
 		switch identifier(e) {
 		case "payload":
-			p.whole = true
+			p.usesWholePayload = true
 		case "secret":
 			p.secrets = append(p.secrets, "")
 		}
@@ -220,7 +223,7 @@ func (p *program) walk(e ast.Expr) {
 		}
 		if call.IsMemberFunction() {
 			p.walk(call.Target())
-			p.swells = p.swells || swells(call)
+			p.canBlowUp = p.canBlowUp || canBlowUp(call)
 		}
 		p.walkAll(call.Args()...)
 	case ast.ListKind:
@@ -239,9 +242,9 @@ func (p *program) walk(e ast.Expr) {
 	}
 }
 
-// swells reports a call whose result may be as large as one input times another
-// before any limit is asked.
-func swells(call ast.CallExpr) bool {
+// canBlowUp reports whether a call's result can be as large as the product of its input sizes. CEL
+// would allocate such a result before it checks any limit.
+func canBlowUp(call ast.CallExpr) bool {
 	args := call.Args()
 	filler := map[string]int{"replace": 1, "join": 0}
 	i, repeats := filler[call.FunctionName()]

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// Fault is one thing that is wrong with a contract text.
+// A Fault is one error in a contract's source.
 type Fault struct {
 	File    string
-	Line    int    // from 1
-	Column  int    // from 1
+	Line    int    // 1-based
+	Column  int    // 1-based
 	Key     string // such as "adapter.url" or "outcomes[1].when"; empty for the whole file
 	Message string
 }
@@ -24,7 +24,7 @@ func (f Fault) String() string {
 	return where + f.Message
 }
 
-// Faults is the error of [Compile]: every fault, in the order of the text.
+// Faults is the error type of [Compile]. It lists every error in source order.
 type Faults []Fault
 
 func (fs Faults) Error() string {
@@ -35,36 +35,37 @@ func (fs Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// compiler collects faults while it reads a document.
+// A compiler turns a document into a [Contract] and collects errors along the way.
 type compiler struct {
 	file     string
-	proposed bool // not in the log yet
-	format   int  // of the log that holds it, or will
-	decimals bool // its schema calls something a number
-	demanded demands
-	refs     []*node // its formats that name effects
-	// unfounded: nothing says why the answer to the send is enough for completed.
-	unfounded   bool
-	inputSchema *node
-	send        *request // the adapter's request, once it is parsed
-	secretUses  []secretUse
-	warnings    []Doubt
-	faults      Faults
+	proposed bool // the contract is not registered yet
+	format   int  // format of the log in which the contract is or will be registered
+	decimals bool // the schema uses the type number
+	required requirements
+	refs     []*node // format keywords with the value effect-ref
+	// acceptedOnly is true for kind exec without adapter.guarantees. The program's output then
+	// cannot prove that the effect is completed.
+	acceptedOnly bool
+	inputSchema  *node
+	send         *request // the adapter's request, once it is parsed
+	secretUses   []secretUse
+	warnings     []Doubt
+	faults       Faults
 }
 
-// fault reports what is wrong with a value, unless it could not even be read.
-func (c *compiler) fault(n *node, format string, args ...any) {
-	if n.bad {
+// errorf reports an error about n, unless n is already marked as invalid.
+func (c *compiler) errorf(n *node, format string, args ...any) {
+	if n.invalid {
 		return
 	}
-	c.faultAt(n.line, n.column, n.key, format, args...)
+	c.errorAt(n.line, n.column, n.key, format, args...)
 }
 
-func (c *compiler) faultAt(line, column int, key, format string, args ...any) {
+func (c *compiler) errorAt(line, column int, key, format string, args ...any) {
 	c.faults = append(c.faults, Fault{File: c.file, Line: line, Column: column, Key: key, Message: fmt.Sprintf(format, args...)})
 }
 
-// err returns the faults in the order of the text, or nil.
+// err returns the errors in source order, or nil.
 func (c *compiler) err() error {
 	if len(c.faults) == 0 {
 		return nil

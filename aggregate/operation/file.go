@@ -8,29 +8,29 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Write is one atomic conditional write of kind file, complete.
+// A Write is a fully rendered atomic conditional write of kind file.
 type Write struct {
-	Root     string // absolute, clean
-	Path     string // below Root, slash-separated, clean
+	Root     string // clean absolute path
+	Path     string // clean slash-separated path relative to Root
 	Content  []byte
 	Mode     uint32        // permission bits of a new file
-	Expected events.Digest // SHA-256 of the file to replace; empty: there must be none
+	Expected events.Digest // SHA-256 of the file to replace; if empty, the file must not exist
 }
 
-// FileWrite builds the one protected write of kind file. Errors wrap
+// FileWrite builds the write that performs an effect of kind file. Rendering errors wrap
 // [ErrUnsendable].
 func (c *Contract) FileWrite(in Input) (Write, error) {
 	if c.file == nil {
-		return Write{}, fmt.Errorf("kind %s writes no file: %w", c.Kind, ErrUnsupported)
+		return Write{}, fmt.Errorf("kind %s does not write files: %w", c.Kind, ErrUnsupported)
 	}
 	v := c.scope(in)
 	out := Write{Root: c.file.root, Mode: c.file.mode}
 	var err error
-	if out.Path, err = c.file.path.render(v, &segments{}); err != nil {
+	if out.Path, err = c.file.path.render(v, &segmentChecker{}); err != nil {
 		return Write{}, fmt.Errorf("adapter.path: %w: %w", ErrUnsendable, err)
 	}
-	if !localPath(out.Path) {
-		return Write{}, fmt.Errorf("adapter.path: %w: leads out of the root", ErrUnsendable)
+	if !isLocalPath(out.Path) {
+		return Write{}, fmt.Errorf("adapter.path: %w: the path is outside the root", ErrUnsendable)
 	}
 	if out.Content, err = c.file.render(v); err != nil {
 		return Write{}, fmt.Errorf("adapter.content: %w: %w", ErrUnsendable, err)
@@ -43,7 +43,8 @@ func (c *Contract) FileWrite(in Input) (Write, error) {
 	return out, nil
 }
 
-// render gives text and bytes as they are, any other value as canonical JSON.
+// render returns the file's content. Strings and bytes are used unchanged, and any other value is
+// encoded as canonical JSON.
 func (f *fileWrite) render(v *scope) ([]byte, error) {
 	if f.content == nil {
 		return v.Payload.raw, nil

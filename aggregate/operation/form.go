@@ -16,8 +16,8 @@ import (
 
 var (
 	errFormNotMap   = errors.New("encoding form needs a map")
-	errNestedList   = errors.New("a form cannot hold a nested list (a list directly inside a list)")
-	errRepeatedMap  = errors.New("a form whose form_lists is repeat cannot hold a map inside a list")
+	errNestedList   = errors.New("a form cannot contain a nested list (a list directly inside a list)")
+	errRepeatedMap  = errors.New("a form with form_lists: repeat cannot contain a map inside a list")
 	errFormBrackets = errors.New("a nested member of a form has an empty name or a bracket in its name")
 )
 
@@ -103,24 +103,24 @@ func (f *formEncoder) addMap(name string, members map[string]any, inList bool) e
 	return nil
 }
 
-// checkForm reports a body that a form cannot hold, as far as the expression and the payload's
-// schema show it. encodeForm refuses the remaining cases when it renders the request.
-func (c *compiler) checkForm(r *request, at *node, l *language, sees sight) {
+// checkForm reports a body that cannot be form-encoded, as far as the expression and the payload's
+// schema show it. encodeForm rejects the remaining cases when it renders the request.
+func (c *compiler) checkForm(r *request, at *node, l *language, vars varSet) {
 	source := "payload"
 	if r.body != nil {
 		source = at.text
 	}
-	_, checked, _, err := l.check(source, sees)
+	_, checked, _, err := l.check(source, vars)
 	if err == nil {
 		f := formChecker{tree: checked.NativeRep(), input: c.inputSchema, repeatLists: r.repeatLists}
-		if kinds := f.schemaOf(f.tree.Expr()).get("type").words(); len(kinds) > 0 && !slices.Contains(kinds, "object") {
+		if kinds := f.schemaOf(f.tree.Expr()).get("type").stringValues(); len(kinds) > 0 && !slices.Contains(kinds, "object") {
 			err = errFormNotMap
 		} else {
 			err = f.expression(f.tree.Expr(), false)
 		}
 	}
 	if err != nil {
-		c.fault(at, "%s", err)
+		c.errorf(at, "%s", err)
 	}
 }
 
@@ -130,8 +130,8 @@ type formChecker struct {
 	repeatLists bool
 }
 
-// place checks the position of one list or map.
-func (f formChecker) place(isList, isMap, inList bool) error {
+// checkNesting checks whether a list or map is allowed at its position.
+func (f formChecker) checkNesting(isList, isMap, inList bool) error {
 	switch {
 	case inList && isList:
 		return errNestedList
@@ -162,7 +162,7 @@ func (f formChecker) expression(e ast.Expr, inList bool) error {
 
 func (f formChecker) celType(t *types.Type, inList bool) error {
 	isList, isMap := t.Kind() == types.ListKind, t.Kind() == types.MapKind
-	if err := f.place(isList, isMap, inList); err != nil || !isList && !isMap {
+	if err := f.checkNesting(isList, isMap, inList); err != nil || !isList && !isMap {
 		return err
 	}
 	return f.celType(t.Parameters()[len(t.Parameters())-1], isList)
@@ -172,8 +172,8 @@ func (f formChecker) schema(n *node, inList bool) error {
 	if n == nil {
 		return nil
 	}
-	kinds := n.get("type").words()
-	err := cmp.Or(f.place(slices.Contains(kinds, "array"), slices.Contains(kinds, "object"), inList),
+	kinds := n.get("type").stringValues()
+	err := cmp.Or(f.checkNesting(slices.Contains(kinds, "array"), slices.Contains(kinds, "object"), inList),
 		f.schema(n.get("items"), true), f.schema(n.get("additionalProperties"), false))
 	for _, property := range n.get("properties").members() {
 		err = cmp.Or(err, f.schema(property.value, false))

@@ -8,15 +8,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// texts is a contract whose one field has a schema.
-func texts(schema string) []byte {
+// contractWithField returns a contract whose only field has the given schema.
+func contractWithField(schema string) []byte {
 	return []byte("name: x\nversion: 1\ninput: {type: object, properties: {v: " + schema + "}}\nresource: x\nexposes: [v]\nadapter: {kind: nats}\n")
 }
 
-// A format that a schema names is checked. What it takes is in the log for ever, so this
-// table holds for every later version of the libraries that read it (O1).
+// Formats are validated. Accepted payloads stay in the log permanently, so this table must also
+// pass with later versions of the schema library (O1).
 func TestFormats(t *testing.T) {
-	table := map[string][2]string{ // taken | refused, separated by spaces
+	table := map[string][2]string{ // valid and invalid values, separated by spaces
 		"email":                 {"a@b.example first.last+tag@mail.example", "a a@ @b a@b@c.example a@-b.example"},
 		"date-time":             {"2026-01-02T03:04:05Z 2026-01-02T03:04:05.123+01:00", "2026-01-02 2026-13-02T03:04:05Z 2026-02-30T03:04:05Z 2026-01-02T03:04:05 x"},
 		"date":                  {"2026-01-02 2024-02-29", "2026-02-29 02.01.2026 2026-1-2"},
@@ -37,26 +37,26 @@ func TestFormats(t *testing.T) {
 		"effect-ref":            {"01JZ8M6B7C8D9E0F1G2H3J4K5M", "01jz8m6b7c8d9e0f1g2h3j4k5m 01JZ8M6B7C8D9E0F1G2H3J4K5 8ZZZZZZZZZZZZZZZZZZZZZZZZZ last"},
 	}
 	for _, format := range formats {
-		c, err := Propose("x.yaml", texts("{type: string, format: "+format+"}"))
+		c, err := Propose("x.yaml", contractWithField("{type: string, format: "+format+"}"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, verdict := range []string{"taken", "refused"} {
+		for i, verdict := range []string{"accepted", "refused"} {
 			for value := range strings.FieldsSeq(table[format][i]) {
 				if value == "::" {
 					continue // the unspecified address
 				}
 				err := c.Validate(mustPayload(t, `{"v":`+string(events.CanonicalOf(value))+`}`))
-				if (err == nil) != (verdict == "taken") {
+				if (err == nil) != (verdict == "accepted") {
 					t.Errorf("%s of format %s is not %s: %v", value, format, verdict, err)
 				}
 				if want := strings.Replace(format, effectRef, "an effect id (26 characters)", 1); err != nil && err.Error() != "payload/v: want "+want {
-					t.Errorf("%s: says %s", format, err)
+					t.Errorf("%s: unexpected error: %s", format, err)
 				}
 			}
 		}
 		if table[format][0] == "" || table[format][1] == "" {
-			t.Errorf("format %s is not tried", format)
+			t.Errorf("format %s has no test values", format)
 		}
 		if err := c.Validate(mustPayload(t, `{}`)); err != nil {
 			t.Error(err)
@@ -64,10 +64,10 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// A contract of the first log format takes what it took.
-func TestFormatsOfTheFirstFormat(t *testing.T) {
+// A contract in log format 1 still accepts the same payloads.
+func TestLogFormat1IgnoresStringFormats(t *testing.T) {
 	for _, schema := range []string{"{type: string, format: email}", "{type: string, format: emial}", "{type: integer, minLength: 3}", "{type: string, contentEncoding: base64}"} {
-		c, err := CompileIn(1, "x.yaml", texts(schema))
+		c, err := CompileIn(1, "x.yaml", contractWithField(schema))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,9 +77,9 @@ func TestFormatsOfTheFirstFormat(t *testing.T) {
 	}
 }
 
-// What a text encodes is checked.
-func TestEncodedTexts(t *testing.T) {
-	c, err := Propose("x.yaml", texts("{type: string, contentEncoding: base64, contentMediaType: application/json, contentSchema: {required: [a]}}"))
+// The decoded content of a string is validated.
+func TestEncodedContent(t *testing.T) {
+	c, err := Propose("x.yaml", contractWithField("{type: string, contentEncoding: base64, contentMediaType: application/json, contentSchema: {required: [a]}}"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,36 +90,35 @@ func TestEncodedTexts(t *testing.T) {
 	}
 }
 
-// A keyword that would check nothing is a fault of a proposal, where it stands; of a
-// contract that the log holds it is none (O2).
-func TestIdleKeywords(t *testing.T) {
+// A keyword without effect is an error in a proposal, but not in a registered contract (O2).
+func TestIneffectiveKeywords(t *testing.T) {
 	for schema, want := range map[string]string{
-		"{type: string, format: emial}":                                  `input.properties.v.format: "emial" is not checked here; there are date, date-time`,
-		"{type: string, format: int64}":                                  `"int64" is not checked`,
-		"{type: integer, format: date}":                                  "input.properties.v.format: checks nothing of type integer, only of string",
-		"{type: integer, minLength: 3}":                                  "input.properties.v.minLength: checks nothing of type integer, only of string",
-		"{type: string, maximum: 3}":                                     "only of number or integer",
-		"{type: [string, 'null'], maxItems: 3}":                          "checks nothing of type string or null, only of array",
-		"{type: array, required: [a]}":                                   "only of object",
-		"{then: {type: string}}":                                         "checks nothing without if",
-		"{if: {type: string}}":                                           "checks nothing without then or else",
-		"{minContains: 2}":                                               "checks nothing without contains",
-		"{contentSchema: {}}":                                            "checks nothing without contentMediaType",
-		"{contentMediaType: image/png}":                                  `"image/png" is not checked here; there are application/json`,
+		"{type: string, format: emial}":                                  `input.properties.v.format: "emial" is not supported; want one of date, date-time`,
+		"{type: string, format: int64}":                                  `"int64" is not supported`,
+		"{type: integer, format: date}":                                  "input.properties.v.format: has no effect on type integer; it applies only to string",
+		"{type: integer, minLength: 3}":                                  "input.properties.v.minLength: has no effect on type integer; it applies only to string",
+		"{type: string, maximum: 3}":                                     "only to number or integer",
+		"{type: [string, 'null'], maxItems: 3}":                          "has no effect on type string or null; it applies only to array",
+		"{type: array, required: [a]}":                                   "only to object",
+		"{then: {type: string}}":                                         "has no effect without if",
+		"{if: {type: string}}":                                           "has no effect without then or else",
+		"{minContains: 2}":                                               "has no effect without contains",
+		"{contentSchema: {}}":                                            "has no effect without contentMediaType",
+		"{contentMediaType: image/png}":                                  `"image/png" is not supported; want one of application/json`,
 		"{allOf: [{type: string, contentEncoding: base16}]}":             "allOf[0].contentEncoding",
 		"{type: string, maxLength: 3, format: email}":                    "",
 		"{type: [number, 'null'], maximum: 3}":                           "",
 		"{if: {required: [a]}, then: {required: [b]}, description: 'x'}": "",
 	} {
-		_, err := Propose("x.yaml", texts(schema))
+		_, err := Propose("x.yaml", contractWithField(schema))
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "x.yaml:3:")) {
 			t.Errorf("%s: %v, want %s", schema, err, want)
 		}
-		if _, err := Compile("x.yaml", texts(schema)); err != nil {
+		if _, err := Compile("x.yaml", contractWithField(schema)); err != nil {
 			t.Errorf("%s does not compile from the log: %v", schema, err)
 		}
 	}
 	if !slices.IsSorted(formats) {
-		t.Error("formats are not in order")
+		t.Error("formats are not sorted")
 	}
 }

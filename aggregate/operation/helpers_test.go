@@ -31,7 +31,8 @@ func inputWith(t testing.TB, payload string) Input {
 		Secret: func(name string) (string, bool) { return "value-of-" + name, true }}
 }
 
-// wantFault checks that text has exactly one fault, and that it reads "LINE KEY: …" as in want.
+// wantFault checks that text has exactly one error, and that its "LINE KEY: …" form starts with
+// want.
 func wantFault(t *testing.T, text, want string) {
 	t.Helper()
 	f := onlyFault(t, text)

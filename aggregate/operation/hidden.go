@@ -6,45 +6,45 @@ import (
 	"strconv"
 )
 
-// minNumeral is the least number of digits by which a number is looked for in text:
-// shorter ones stand everywhere.
-const minNumeral = 8
+// minHiddenDigits is the minimum length of a number that is scrubbed. Shorter numbers occur
+// everywhere.
+const minHiddenDigits = 8
 
-// Hidden lists what a payload holds beside the fields that the contract exposes, as
-// it may stand in the answer of a service; the longest first, since one value may be
-// part of another. Texts of fewer than four characters and short numbers are not in it.
+// Hidden returns the values of the payload's unexposed fields, as they might appear in a response.
+// The longest comes first, because one value may contain another. Strings shorter than four bytes
+// and short numbers are omitted.
 func (c *Contract) Hidden(p Payload) []string {
 	var out []string
 	if fields, ok := p.value.(map[string]any); ok {
 		for name, v := range fields {
 			if !slices.Contains(c.Exposes, name) {
-				out = values(out, v)
+				out = appendHiddenValues(out, v)
 			}
 		}
 	} else {
-		out = values(out, p.value)
+		out = appendHiddenValues(out, p.value)
 	}
 	slices.SortFunc(out, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a, b)) })
 	return slices.Compact(out)
 }
 
-func values(out []string, v any) []string {
+func appendHiddenValues(out []string, v any) []string {
 	switch v := v.(type) {
 	case string:
 		if len(v) >= minSecret {
 			out = append(out, v)
 		}
 	case int64:
-		if s := strconv.FormatInt(v, 10); len(s) >= minNumeral {
+		if s := strconv.FormatInt(v, 10); len(s) >= minHiddenDigits {
 			out = append(out, s)
 		}
 	case []any:
 		for _, item := range v {
-			out = values(out, item)
+			out = appendHiddenValues(out, item)
 		}
 	case map[string]any:
 		for _, item := range v {
-			out = values(out, item)
+			out = appendHiddenValues(out, item)
 		}
 	}
 	return out

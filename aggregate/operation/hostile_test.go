@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// A text made to exhaust the reader is a fault like any other.
-func TestHostileTexts(t *testing.T) {
-	const n = maxText / 4
+// A source that is designed to exhaust the parser produces an ordinary error.
+func TestPathologicalSources(t *testing.T) {
+	const n = maxSourceSize / 4
 	texts := map[string]string{
 		"lists":       strings.Repeat("[", n),
 		"mappings":    strings.Repeat("{a: ", n),
@@ -37,13 +37,12 @@ func nestedBlocks(depth int) string {
 	return out.String()
 }
 
-// A text that nests without end is refused before the parser reads it, which takes the
-// square of the depth.
-func TestDeepText(t *testing.T) {
+// Deep nesting is rejected before parsing, whose cost is quadratic in the depth.
+func TestDeepNesting(t *testing.T) {
 	for name, text := range map[string]string{
-		"brackets":      strings.Repeat("[", maxText-1), // and a line end
-		"block lists":   strings.Repeat("- ", maxText/2),
-		"in a contract": "name: x\nversion: 1\ninput: " + strings.Repeat("{a: [", maxText/6),
+		"brackets":      strings.Repeat("[", maxSourceSize-1), // leave space for a final newline
+		"block lists":   strings.Repeat("- ", maxSourceSize/2),
+		"in a contract": "name: x\nversion: 1\ninput: " + strings.Repeat("{a: [", maxSourceSize/6),
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -53,7 +52,7 @@ func TestDeepText(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if took := after.TotalAlloc - before.TotalAlloc; took > 100<<20 {
-			t.Errorf("%s: took %d MiB", name, took>>20)
+			t.Errorf("%s: allocated %d MiB", name, took>>20)
 		}
 	}
 }

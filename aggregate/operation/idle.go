@@ -5,21 +5,20 @@ import (
 	"strings"
 )
 
-// JSON Schema lets a keyword stand where it checks nothing: a format that it does not
-// know, a length of a number. In a proposal that is a fault, since its writer relies on
-// the check (O2).
+// JSON Schema allows keywords that have no effect, such as an unknown format or maxLength on a
+// number. A proposed contract must not contain them, because its author relies on the check (O2).
 
-// formats are those that are checked.
+// formats lists the values of format that are validated.
 var formats = []string{"date", "date-time", "duration", effectRef, "email", "hostname", "ipv4", "ipv6", "iri", "iri-reference", "json-pointer",
 	"regex", "relative-json-pointer", "time", "uri", "uri-reference", "uri-template", "uuid"}
 
-// checkedValues are the words of a keyword that are checked.
+// checkedValues lists, for each keyword, the values that are validated.
 var checkedValues = map[string][]string{
 	"format": formats, "contentEncoding": {"base64"}, "contentMediaType": {"application/json"},
 }
 
-// typesOf are the types of values that a keyword checks; one that is not here checks all.
-var typesOf = func() map[string][]string {
+// keywordTypes lists the types that each keyword applies to. Other keywords apply to all types.
+var keywordTypes = func() map[string][]string {
 	out := map[string][]string{}
 	for types, names := range map[string]string{
 		"string":         "minLength maxLength pattern format contentEncoding contentMediaType contentSchema",
@@ -35,33 +34,34 @@ var typesOf = func() map[string][]string {
 	return out
 }()
 
-// beside are the keywords of which one must stand beside a keyword, or it checks nothing.
-var beside = map[string][]string{
+// companionKeywords lists, for each keyword, the siblings without which it has no effect. One of
+// them is enough.
+var companionKeywords = map[string][]string{
 	"if": {"then", "else"}, "then": {"if"}, "else": {"if"}, "minContains": {"contains"}, "maxContains": {"contains"},
 	"contentSchema": {"contentMediaType"},
 }
 
-// idle reports the keywords of a schema that check nothing.
-func (c *compiler) idle(schema *node) {
-	types := schema.get("type").words()
+// checkIneffectiveKeywords reports the keywords of a schema that have no effect.
+func (c *compiler) checkIneffectiveKeywords(schema *node) {
+	types := schema.get("type").stringValues()
 	for _, f := range schema.fields {
 		fault := func(format string, args ...any) {
-			c.faultAt(f.line, f.column, join(schema.key, f.name), format, args...)
+			c.errorAt(f.line, f.column, join(schema.key, f.name), format, args...)
 		}
 		if can, known := checkedValues[f.name]; known && f.value.shape == text && !slices.Contains(can, f.value.text) {
-			fault("%q is not checked here; there are %s", f.value.text, strings.Join(can, ", "))
+			fault("%q is not supported; want one of %s", f.value.text, strings.Join(can, ", "))
 		}
-		if of, some := typesOf[f.name]; some && len(types) > 0 && !slices.ContainsFunc(of, func(t string) bool { return slices.Contains(types, t) }) {
-			fault("checks nothing of type %s, only of %s", strings.Join(types, " or "), strings.Join(of, " or "))
+		if of, some := keywordTypes[f.name]; some && len(types) > 0 && !slices.ContainsFunc(of, func(t string) bool { return slices.Contains(types, t) }) {
+			fault("has no effect on type %s; it applies only to %s", strings.Join(types, " or "), strings.Join(of, " or "))
 		}
-		if needs, some := beside[f.name]; some && !slices.ContainsFunc(needs, func(name string) bool { return schema.get(name) != nil }) {
-			fault("checks nothing without %s", strings.Join(needs, " or "))
+		if needs, some := companionKeywords[f.name]; some && !slices.ContainsFunc(needs, func(name string) bool { return schema.get(name) != nil }) {
+			fault("has no effect without %s", strings.Join(needs, " or "))
 		}
 	}
 }
 
-// words are the texts of a value that is one, or a list of them.
-func (n *node) words() (out []string) {
+// stringValues returns the strings in n, which is either a string or a list.
+func (n *node) stringValues() (out []string) {
 	if n == nil {
 		return nil
 	}

@@ -15,16 +15,16 @@ const (
 	maxReturnedResponse = 1 << 20  // bytes
 )
 
-func (c *compiler) keeping(out *Contract, s section) {
+func (c *compiler) responseRetention(out *Contract, s section) {
 	keep, returned := s.get("response_keep"), s.get("return_response")
 	out.ResponseKeep = c.duration(keep, 0, maxResponseKeep, DefaultResponseKeep)
 	out.ResponseKeepDeclared = keep != nil
 	out.ReturnResponse = c.boolean(returned)
 	switch {
 	case out.ReturnResponse && out.Kind == KindFile:
-		c.fault(returned, "kind file has no response")
+		c.errorf(returned, "kind file has no response")
 	case out.ReturnResponse && out.ResponseKeep == 0:
-		c.fault(returned, "needs a response_keep above 0s")
+		c.errorf(returned, "needs a response_keep above 0s")
 	}
 }
 

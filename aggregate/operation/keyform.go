@@ -9,11 +9,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A service may take keys of some length or form only. The ledger keeps its own key, and
-// the contract says what the service gets of it. Whatever it says, the keys of two effects
-// stay two: each form holds at least 122 bits of the digest that the key is.
+// Some services accept only idempotency keys of a certain length or form. The ledger stores the
+// full key, and the contract specifies the form that the service receives. Keys stay distinct in
+// every form, because each form retains at least 122 bits of the key's digest.
 
-// keyForms are what a format may name, made of the 64 hexadecimal characters of a key.
+// keyForms maps each placeholder of idempotency.format to a function of the key's 64 hex digits.
 var keyForms = map[string]func(hex string) string{
 	"key":   func(hex string) string { return "ek_" + hex },
 	"hex32": func(hex string) string { return hex[:32] },
@@ -22,7 +22,7 @@ var keyForms = map[string]func(hex string) string{
 	"uuid4": uuid4,
 }
 
-// uuid is one of version 8 (RFC 9562): its bits are the maker's own.
+// uuid formats the key as a version 8 UUID (RFC 9562), whose bits are implementation-defined.
 func uuid(hex string) string {
 	variant := "89ab"[strings.IndexByte("0123456789abcdef", hex[16])%4]
 	return hex[:8] + "-" + hex[8:12] + "-8" + hex[13:16] + "-" + string(variant) + hex[17:20] + "-" + hex[20:32]
@@ -34,13 +34,13 @@ func uuid4(hex string) string {
 	return id[:14] + "4" + id[15:]
 }
 
-// keyForm is literal text with one form in it.
+// A keyForm is a key placeholder surrounded by literal text.
 type keyForm struct {
 	before, after string
 	form          func(hex string) string
 }
 
-// maxKeyText bounds the literal text around a key, in bytes.
+// maxKeyText limits the literal text around a key, in bytes.
 const maxKeyText = 64
 
 func (c *compiler) keyForm(n *node) *keyForm {
@@ -56,7 +56,7 @@ func (c *compiler) keyForm(n *node) *keyForm {
 	for _, p := range pieces {
 		switch form := forms[p.source]; {
 		case p.source != "" && (form == nil || out.form != nil):
-			out.form, err = nil, errOpen
+			out.form, err = nil, errUnclosedExpression
 		case p.source != "":
 			out.form = form
 		case out.form == nil:
@@ -68,18 +68,18 @@ func (c *compiler) keyForm(n *node) *keyForm {
 	around := out.before + out.after
 	if err != nil || out.form == nil || len(around) > maxKeyText || strings.ContainsFunc(around, func(r rune) bool { return r < ' ' || r > '~' }) {
 		names := slices.Sorted(maps.Keys(forms))
-		c.fault(n, "want one of ${%s}, with at most %d characters of ASCII around it", strings.Join(names, "}, ${"), maxKeyText)
+		c.errorf(n, "want one of ${%s}, with at most %d characters of ASCII around it", strings.Join(names, "}, ${"), maxKeyText)
 		return nil
 	}
 	return out
 }
 
-// keyHeader is where services look for a key by themselves.
+// keyHeader is the conventional header for an idempotency key.
 const keyHeader = "Idempotency-Key"
 
-// KeyHeader is the header in which a send has its key, also where the contract promises
-// nothing of it: a service may know what to do with one, and its log tells sends apart. It is
-// empty where the contract fills that header itself, and in contracts of the first format.
+// KeyHeader returns the header that carries the idempotency key. The key is sent even if the
+// contract declares no idempotency, because the service may still deduplicate by it or log it. The
+// result is empty if the contract sets that header itself or was registered in log format 1.
 func (c *Contract) KeyHeader() string {
 	switch {
 	case c.Idempotency != nil:
@@ -90,33 +90,32 @@ func (c *Contract) KeyHeader() string {
 	return keyHeader
 }
 
-// KeyIn reports whether a text holds a key in any of its forms, such as what a service
-// shows of it.
+// KeyIn reports whether text, such as a line from a service's log, contains the key in any form.
 func KeyIn(text string, key events.IdempotencyKey) bool {
 	hex, ok := strings.CutPrefix(string(key), "ek_")
 	return ok && isDigest(hex) && (strings.Contains(text, hex[:32]) || strings.Contains(text, uuid(hex)) || strings.Contains(text, uuid4(hex)))
 }
 
-// keyHead is the least that all forms begin with.
-const keyHead = 12
+// keyPrefixLen is the number of leading hex digits that all forms of a key preserve.
+const keyPrefixLen = 12
 
-var uuidHead = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[48]`)
+var uuidPrefix = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[48]`)
 
-// KeyHeads are beginnings of keys that a text may hold a form of.
+// KeyHeads returns the prefix of each key that may occur in text in any form.
 func KeyHeads(text string) (out []events.IdempotencyKey) {
 	for i := 0; i+32 <= len(text); i++ {
 		hex := text[i : i+32]
-		if uuidHead.MatchString(hex[:15]) {
+		if uuidPrefix.MatchString(hex[:15]) {
 			hex = hex[:8] + hex[9:13]
 		} else if strings.Trim(hex, "0123456789abcdef") != "" {
 			continue
 		}
-		out = append(out, events.IdempotencyKey("ek_"+hex[:keyHead]))
+		out = append(out, events.IdempotencyKey("ek_"+hex[:keyPrefixLen]))
 	}
 	return out
 }
 
-// KeySent is the idempotency key as the service gets it, and is asked for it.
+// KeySent returns the idempotency key in the form that sends and queries pass to the service.
 func (c *Contract) KeySent(key events.IdempotencyKey) events.IdempotencyKey {
 	hex, ok := strings.CutPrefix(string(key), "ek_")
 	if c == nil || c.Idempotency == nil || c.Idempotency.form == nil || !ok || !isDigest(hex) {

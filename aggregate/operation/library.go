@@ -61,7 +61,7 @@ func decodeBase64(v ref.Val) ref.Val {
 	return types.NewErr("invalid base64")
 }
 
-// xmlChildren returns the children of an element that have a name, as a list of any length.
+// xmlChildren returns an element's children with the given name, always as a list.
 func xmlChildren(element, name ref.Val) ref.Val {
 	var children []ref.Val
 	switch element := element.(type) {
@@ -141,7 +141,7 @@ func plainValue(v ref.Val, deep bool) ref.Val {
 	return v
 }
 
-// plainType returns the type of what plainValue returns for a value of type t.
+// plainType returns the result type of plainValue for a value of type t.
 func plainType(t *types.Type) *types.Type {
 	switch {
 	case t.Kind() == types.TimestampKind:

@@ -13,41 +13,42 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Bounds of what evidence keeps of an answer, in bytes.
+// Size limits for values that evidence retains from a response, in bytes.
 const (
-	maxRef     = 512     // of a provider's reference
-	maxInvalid = 128     // of a cost that is none
-	maxNamed   = 8 << 10 // of all named values, encoded
-	minSecret  = 4       // shorter secrets are not looked for: they are everywhere
+	maxRef     = 512     // provider reference
+	maxInvalid = 128     // text of an invalid cost
+	maxNamed   = 8 << 10 // all extracted values, encoded
+	minSecret  = 4       // shorter secrets are not scrubbed, because they occur everywhere
 )
 
-// naming collects the values that a rule names.
-type naming struct {
+// extractedValues collects the values that a rule extracts from a response.
+type extractedValues struct {
 	ProviderRef string              `json:"provider_ref,omitzero"`
 	Cost        map[events.Unit]any `json:"cost,omitempty"`
 	Audit       map[string]string   `json:"audit,omitempty"`
 	Cleanup     map[string]bool     `json:"cleanup,omitempty"`
 }
 
-func (n *naming) cost(unit events.Unit, value any) {
+func (n *extractedValues) cost(unit events.Unit, value any) {
 	if n.Cost == nil {
 		n.Cost = map[events.Unit]any{}
 	}
 	n.Cost[unit] = value
 }
 
-// invalid keeps what the service said in place of a cost, as text.
-func (n *naming) invalid(unit events.Unit, value ref.Val, scrub func(string) string) {
-	said, err := textOf(value)
-	if said = scrub(said); err != nil || len(said) > maxInvalid {
+// invalidCost records an invalid cost value as a string.
+func (n *extractedValues) invalidCost(unit events.Unit, value ref.Val, scrub func(string) string) {
+	text, err := textOf(value)
+	if text = scrub(text); err != nil || len(text) > maxInvalid {
 		n.cost(unit, nil)
 		return
 	}
-	n.cost(unit, said)
+	n.cost(unit, text)
 }
 
-// raw is canonical JSON of at most [maxNamed] bytes, nil when nothing is named.
-func (n *naming) raw() events.Raw {
+// raw returns the values as canonical JSON. It returns nil if there are none or if they exceed
+// [maxNamed] bytes.
+func (n *extractedValues) raw() events.Raw {
 	if n.ProviderRef == "" && n.Cost == nil && n.Audit == nil && n.Cleanup == nil {
 		return nil
 	}
@@ -60,9 +61,9 @@ func (n *naming) raw() events.Raw {
 
 var errRef = errors.New("not a reference")
 
-// refOf is the name that the service gives the effect: text with a letter or a digit
-// in it, or a whole number from 1, which stands here as exactly as in the answer. What
-// a service says in place of a name (null, "", 0, false) is none. It is never shortened.
+// refOf converts v to the service's identifier for the effect. A valid identifier is a string that
+// contains a letter or digit, or a positive integer that is represented exactly. Placeholders such
+// as null, "", 0 and false are invalid. An identifier is never truncated.
 func refOf(v ref.Val, scrub func(string) string) (string, error) {
 	out := ""
 	switch v := v.(type) {
@@ -72,20 +73,19 @@ func refOf(v ref.Val, scrub func(string) string) (string, error) {
 		if v >= 1 {
 			out = strconv.FormatInt(int64(v), 10)
 		}
-	case types.Uint, types.Double: // 7.0 is 7; beyond 2^53 nobody knows which one is meant
+	case types.Uint, types.Double: // 7.0 becomes 7; a double beyond 2^53 is ambiguous
 		if n, ok := amountOf(v); ok && n >= 1 {
 			out = strconv.FormatInt(n, 10)
 		}
 	}
-	if !recordable(out) {
+	if !isRecordable(out) {
 		return "", errRef
 	}
 	return scrub(out), nil
 }
 
-// recordable reports whether a text says something: it has a letter or a digit, and is
-// not longer than evidence keeps.
-func recordable(s string) bool {
-	says := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsNumber(r) }
-	return len(s) <= maxRef && utf8.ValidString(s) && strings.ContainsFunc(s, says)
+// isRecordable reports whether s contains a letter or digit and is short enough for evidence.
+func isRecordable(s string) bool {
+	isAlphanumeric := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsNumber(r) }
+	return len(s) <= maxRef && utf8.ValidString(s) && strings.ContainsFunc(s, isAlphanumeric)
 }

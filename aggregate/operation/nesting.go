@@ -7,15 +7,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Nested finds where lists and mappings of a YAML text nest deeper than so many levels;
-// false if they do not. The parser takes time and memory by the square of the depth, so
-// this is asked before it.
+// Nested returns the position at which a YAML source first nests more than levels deep, if any.
+// Call it before parsing, because the parser's time and memory are quadratic in the depth.
 func Nested(source string, levels int) (line, column int, deeper bool) {
 	return nested(lexer.Tokenize(source), levels)
 }
 
-// Comments finds a comment of a YAML text that does not end where editors show its end: the
-// character there is a line break to them, and none to YAML.
+// Comments finds a YAML comment that continues past a character that editors display as a line
+// break. It returns the line and a description of the character, or 0 and "".
 func Comments(source string) (line int, by string) {
 	return comments(lexer.Tokenize(source))
 }
@@ -32,14 +31,14 @@ func comments(tokens token.Tokens) (line int, by string) {
 }
 
 func nested(tokens token.Tokens, levels int) (line, column int, deeper bool) {
-	var lists []int // columns of the block lists around a token
+	var lists []int // columns of the block lists that enclose the token
 	flow, last := 0, 0
 	for _, t := range tokens {
 		p := t.Position
 		if p == nil || t.Type == token.CommentType {
 			continue
 		}
-		if flow == 0 && p.Line != last { // what begins further left ends the lists there
+		if flow == 0 && p.Line != last { // a dedent closes the deeper lists
 			for len(lists) > 0 && lists[len(lists)-1] >= p.Column {
 				lists = lists[:len(lists)-1]
 			}

@@ -9,16 +9,16 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// adapter gives native JSON values to CEL, with maps in the order of their keys:
-// Go walks a map in random order, and a decision must not depend on it (O7).
+// adapter converts native JSON values to CEL values whose maps iterate in key order. Go's map order
+// is random, and a decision must not depend on it (O7).
 type adapter struct{}
 
 func (a adapter) NativeToValue(value any) ref.Val {
 	switch v := value.(type) {
 	case map[string]any:
-		return ordered{types.NewStringInterfaceMap(a, v)}
+		return orderedMap{types.NewStringInterfaceMap(a, v)}
 	case map[string]string:
-		return ordered{types.NewStringStringMap(a, v)}
+		return orderedMap{types.NewStringStringMap(a, v)}
 	case []any:
 		return types.NewDynamicList(a, v)
 	default:
@@ -26,11 +26,10 @@ func (a adapter) NativeToValue(value any) ref.Val {
 	}
 }
 
-// ordered is a map that is walked in the order of its keys. It hides the map's
-// own Fold, which is not ordered.
-type ordered struct{ traits.Mapper }
+// An orderedMap iterates in key order. It hides the underlying map's Fold method, which does not.
+type orderedMap struct{ traits.Mapper }
 
-func (o ordered) Iterator() traits.Iterator {
+func (o orderedMap) Iterator() traits.Iterator {
 	keys := make([]ref.Val, 0, o.Size().(types.Int))
 	for it := o.Mapper.Iterator(); it.HasNext() == types.True; {
 		keys = append(keys, it.Next())
@@ -39,8 +38,8 @@ func (o ordered) Iterator() traits.Iterator {
 	return types.NewRefValList(adapter{}, keys).Iterator()
 }
 
-// FindStringKey keeps the fast path of the map for field names.
-func (o ordered) FindStringKey(name string) (any, bool) {
+// FindStringKey preserves the underlying map's fast path for field names.
+func (o orderedMap) FindStringKey(name string) (any, bool) {
 	if m, ok := o.Mapper.(interface{ FindStringKey(string) (any, bool) }); ok {
 		return m.FindStringKey(name)
 	}
@@ -64,7 +63,7 @@ func compareKeys(a, b ref.Val) int {
 	}
 }
 
-// orderLiterals makes maps written in an expression ordered too.
+// orderLiterals makes the map literals in an expression iterate in key order too.
 func orderLiterals(i interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	if c, ok := i.(interpreter.InterpretableConstructor); ok && c.Type() == types.MapType {
 		return orderedLiteral{c}, nil
@@ -79,7 +78,7 @@ type orderedLiteral struct {
 func (l orderedLiteral) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	out := l.InterpretableConstructor.Exec(frame)
 	if m, ok := out.(traits.Mapper); ok {
-		return ordered{m}
+		return orderedMap{m}
 	}
 	return out
 }

@@ -15,7 +15,8 @@ type Rate struct {
 
 var rateUnits = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}
 
-// Interval returns the time between two evenly spaced sends, rounded up. It is zero without a limit.
+// Interval returns the time between two evenly spaced sends, rounded up. It is zero without a
+// limit.
 func (r Rate) Interval() time.Duration {
 	if r.Count == 0 {
 		return 0
@@ -41,13 +42,13 @@ func (c *compiler) pacing(out *Contract, s section) {
 			count, _ := strconv.ParseInt(m[1], 10, 64) // at most nine digits
 			out.Rate = Rate{count, rateUnits[m[2]]}
 		} else {
-			c.fault(n, "want a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
+			c.errorf(n, "want a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
 		}
 	}
 	n := s.get("on_unreachable")
 	out.WaitsIfUnreachable = c.oneOf(n, "fail", "wait") == "wait"
 	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != "" {
-		c.fault(n, "wait needs kind http, because only that adapter connects before the claim")
+		c.errorf(n, "wait needs kind http, because only that adapter connects before the claim")
 	}
 }
 

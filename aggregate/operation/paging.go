@@ -23,18 +23,18 @@ type Finding struct {
 	Pages    int  // the number of pages that were read
 }
 
-// RunQuery sends the reconciling query through ask, and follows reconcile.query.next until a rule
-// finds the effect or the pages end. It concludes that the effect is absent only if every page says
-// so (O13). An error from [Contract.HTTPQuery] or from ask is returned unchanged.
-func (c *Contract) RunQuery(in Input, ask func(Call) (Response, error)) (Finding, error) {
+// RunQuery sends the reconciling query through send, and follows reconcile.query.next until a rule
+// finds the effect or no pages remain. It concludes that the effect is absent only if every page
+// shows that (O13). An error from [Contract.HTTPQuery] or from send is returned unchanged.
+func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) {
 	call, err := c.HTTPQuery(in)
 	if err != nil {
 		return Finding{}, err
 	}
 	var f Finding
-	var doubts []Finding // the pages that do not show that the effect is absent
+	var inconclusivePages []Finding // the pages that do not show that the effect is absent
 	for {
-		response, err := ask(call)
+		response, err := send(call)
 		if err != nil {
 			return Finding{Response: f.Response, Pages: f.Pages}, err
 		}
@@ -47,14 +47,14 @@ func (c *Contract) RunQuery(in Input, ask func(Call) (Response, error)) (Finding
 		}
 		// A 404 for a later page is about the cursor, not about the effect.
 		if !f.Matched || f.Pages > 1 && !response.isSuccess() {
-			doubts = append(doubts, f)
+			inconclusivePages = append(inconclusivePages, f)
 		}
 		next, err := c.nextPage(call.URL, v)
 		switch {
 		case err != nil:
 			return f.inconclusive(err.Error()), nil
 		case next == "":
-			for _, page := range doubts {
+			for _, page := range inconclusivePages {
 				if page.Pages == f.Pages || !c.showsAbsenceAsLastPage(page.Response, v) {
 					return f.inconclusive(page.doubt()), nil
 				}
@@ -103,7 +103,8 @@ func (c *Contract) showsAbsenceAsLastPage(page Response, last *scope) bool {
 	return ok && verdict.claimsAbsence()
 }
 
-// copyScalar copies the member at path between two parsed bodies. It never replaces a list or a map.
+// copyScalar copies the member at path between two parsed bodies. It never replaces a list or a
+// map.
 func copyScalar(to, from any, path []string) {
 	target, ok := to.(map[string]any)
 	if !ok {
@@ -171,11 +172,11 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	next, err := url.Parse(string(text))
 	if text == "" || len(text) > maxRendered || err != nil || baseErr != nil ||
 		strings.ContainsFunc(string(text), func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
-		return "", errors.New("reconcile.query.next gives neither a URL nor null, so more pages may remain")
+		return "", errors.New("reconcile.query.next evaluates to neither a URL nor null, so more pages may remain")
 	}
 	next = base.ResolveReference(next)
 	if next.User != nil || next.Opaque != "" || origin(next.Scheme, next.Host) != q.origin() {
-		return "", errors.New("reconcile.query.next gives a URL outside of the query's origin, which was not read")
+		return "", errors.New("reconcile.query.next evaluates to a URL outside of the query's origin, which was not read")
 	}
 	next.Host, next.Fragment, next.RawFragment = q.host, "", ""
 	return next.String(), nil

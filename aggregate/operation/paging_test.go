@@ -59,7 +59,7 @@ func TestRunQuery(t *testing.T) {
 		{"absent from all pages", member, []Response{more, more, last}, "not found"},
 		{"too many pages", member, slices.Repeat([]Response{more}, MaxPages), "more remain"},
 		{"pending on an earlier page", member, []Response{page(pending, `"/p"`), last}, "page 1 (status 200) does not show"},
-		{"without an id on an earlier page", member, []Response{page(`{"key":"ek_1","done":true}`, `"/p"`), last}, "provider_ref is no reference"},
+		{"without an id on an earlier page", member, []Response{page(`{"key":"ek_1","done":true}`, `"/p"`), last}, "provider_ref is not a valid reference"},
 		{"found after an unmatched page", member, []Response{page(pending, `"/p"`), page(ours, "null")}, "succeeded ours"},
 		{"expired cursor", member, []Response{more, {Status: 404}}, "page 2 (status 404)"},
 		{"404 at once", member, []Response{{Status: 404}}, "not found"},
@@ -82,13 +82,13 @@ func TestRunQuery(t *testing.T) {
 		{"no_effect by a record", "", []Response{withLink(body(`{"canceled":true,"id":"c"}`), link)}, "no_effect c"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c, in, asked := mustPropose(t, paged(tc.next)), inputWith(t, `{}`), 0
+			c, in, requests := mustPropose(t, paged(tc.next)), inputWith(t, `{}`), 0
 			f, err := c.RunQuery(in, func(call Call) (Response, error) {
-				if !strings.HasPrefix(call.URL, "https://api.example/") || strings.Contains(call.URL, "#") || call.Secrets["U"] == "" || asked == len(tc.pages) {
-					t.Fatalf("unexpected request %d: %+v", asked+1, call)
+				if !strings.HasPrefix(call.URL, "https://api.example/") || strings.Contains(call.URL, "#") || call.Secrets["U"] == "" || requests == len(tc.pages) {
+					t.Fatalf("unexpected request %d: %+v", requests+1, call)
 				}
-				asked++
-				return tc.pages[asked-1], nil
+				requests++
+				return tc.pages[requests-1], nil
 			})
 			got := fmt.Sprint(f.Verdict.Outcome, " ", f.Verdict.ProviderRef)
 			if !f.Matched {
@@ -97,11 +97,11 @@ func TestRunQuery(t *testing.T) {
 			if f.Verdict.NotFound {
 				got = "not found"
 			}
-			if err != nil || !strings.Contains(got, tc.want) || asked != len(tc.pages) || f.Pages != asked {
-				t.Errorf("got %q after %d pages (%v), want %q", got, asked, err, tc.want)
+			if err != nil || !strings.Contains(got, tc.want) || requests != len(tc.pages) || f.Pages != requests {
+				t.Errorf("got %q after %d pages (%v), want %q", got, requests, err, tc.want)
 			}
-			// A caller that reads one page must not conclude more than one that reads them all.
-			if v, ok := c.ClassifyQuery(tc.pages[0], in); ok != (f.Matched && asked == 1) || !ok && v.NotFound {
+			// Classifying only the first page must not conclude more than reading all pages.
+			if v, ok := c.ClassifyQuery(tc.pages[0], in); ok != (f.Matched && requests == 1) || !ok && v.NotFound {
 				t.Errorf("ClassifyQuery: got %+v, %t", v, ok)
 			}
 		})
@@ -144,13 +144,13 @@ func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			c := mustPropose(t, post("", "reconcile:\n  query: {url: https://api.example/list, next: "+quoted(tc.next)+"}\n"+
 				"  rules: [{when: "+quoted(tc.when)+", not_found: true}]"))
-			asked := 0
+			requests := 0
 			f, err := c.RunQuery(inputWith(t, `{}`), func(Call) (Response, error) {
-				asked++
-				return tc.pages[asked-1], nil
+				requests++
+				return tc.pages[requests-1], nil
 			})
-			if err != nil || asked != len(tc.pages) || f.Matched != tc.notFound || f.Verdict.NotFound != tc.notFound {
-				t.Errorf("got %+v after %d pages (%v), want not found: %t", f.Verdict, asked, err, tc.notFound)
+			if err != nil || requests != len(tc.pages) || f.Matched != tc.notFound || f.Verdict.NotFound != tc.notFound {
+				t.Errorf("got %+v after %d pages (%v), want not found: %t", f.Verdict, requests, err, tc.notFound)
 			}
 		})
 	}

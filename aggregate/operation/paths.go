@@ -9,30 +9,29 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// An answer has no schema. What its rules read of it says what it may look like.
+// A response has no schema, so its shape is inferred from the members that the rules read.
 
-// reads are the places of a variable that expressions read, and what they compare them
-// with.
-type reads struct {
-	paths   [][]any // each of names and indexes
-	equals  map[string][]any
-	unbound map[string][]any // variables of a comprehension, and what they stand for
-	known   map[string]any   // values of variables, such as idempotency_key
-	hints   map[string]any   // by path: a value of the type that an operator needs
-	absent  map[string]bool  // paths that occur in !has(…)
+// A readSet records the paths that expressions read and the values that they compare them with.
+type readSet struct {
+	paths    [][]any // each path is a list of member names and indexes
+	equals   map[string][]any
+	loopVars map[string][]any // path that each comprehension variable refers to
+	known    map[string]any   // values of variables, such as idempotency_key
+	hints    map[string]any   // by path: a value of the type that an operator needs
+	absent   map[string]bool  // paths that occur in !has(…)
 }
 
-func (r *reads) in(source string) {
+func (r *readSet) addSource(source string) {
 	if tree := parseExpression(&node{text: source}); tree != nil {
 		r.walk(tree.Expr())
 	}
 }
 
-// path is the place that an expression names; nil if it names none.
-func (r *reads) path(e ast.Expr) []any {
+// path returns the path that an expression selects, or nil if it is not a selection.
+func (r *readSet) path(e ast.Expr) []any {
 	switch e.Kind() {
 	case ast.IdentKind:
-		if of, ok := r.unbound[identifier(e)]; ok {
+		if of, ok := r.loopVars[identifier(e)]; ok {
 			return of
 		}
 		return []any{identifier(e)}
@@ -81,7 +80,7 @@ func isFilter(c ast.ComprehensionExpr) bool {
 	return len(sum) == 2 && sum[1].AsList().Size() == 1 && sum[1].AsList().Elements()[0].AsIdent() == c.IterVar()
 }
 
-func (r *reads) walk(e ast.Expr) {
+func (r *readSet) walk(e ast.Expr) {
 	if p := r.path(e); p != nil {
 		r.paths = append(r.paths, p)
 	}
@@ -96,7 +95,7 @@ func (r *reads) walk(e ast.Expr) {
 		for _, arg := range call.Args() {
 			r.walk(arg)
 		}
-		r.compared(call)
+		r.recordComparison(call)
 		r.hint(call)
 	case ast.ListKind:
 		for _, item := range e.AsList().Elements() {
@@ -110,18 +109,18 @@ func (r *reads) walk(e ast.Expr) {
 		c := e.AsComprehension()
 		r.walk(c.IterRange())
 		if of := r.path(c.IterRange()); of != nil {
-			r.unbound[c.IterVar()] = append(slices.Clip(of), int64(0))
+			r.loopVars[c.IterVar()] = append(slices.Clip(of), int64(0))
 		} else {
-			r.unbound[c.IterVar()] = nil
+			r.loopVars[c.IterVar()] = nil
 		}
-		r.unbound[c.AccuVar()] = nil
+		r.loopVars[c.AccuVar()] = nil
 		r.walk(c.LoopStep())
 		r.walk(c.Result())
 	}
 }
 
-// compared notes what would make a comparison true.
-func (r *reads) compared(call ast.CallExpr) {
+// recordComparison records the values that would make a comparison true.
+func (r *readSet) recordComparison(call ast.CallExpr) {
 	args := call.Args()
 	if len(args) != 2 {
 		return
@@ -145,8 +144,8 @@ func (r *reads) compared(call ast.CallExpr) {
 	}
 }
 
-// hint notes the values that the operands of a call need so that it can be evaluated and is true.
-func (r *reads) hint(call ast.CallExpr) {
+// hint records the operand values with which a call can be evaluated and is true.
+func (r *readSet) hint(call ast.CallExpr) {
 	note := func(e ast.Expr, value any) {
 		if p := r.path(e); p != nil && !isPresenceTest(e) {
 			r.hints[keyOf(p)] = value
@@ -192,7 +191,7 @@ func isConcatenation(e ast.Expr) bool {
 }
 
 // constant returns the value of a literal or of a scalar in a known variable, or nothing.
-func (r *reads) constant(e ast.Expr) []any {
+func (r *readSet) constant(e ast.Expr) []any {
 	var value any = r.known
 	for _, step := range r.path(e) {
 		members, _ := value.(map[string]any)
@@ -222,9 +221,9 @@ func keyOf(path []any) string {
 	return string(b)
 }
 
-// made is a JSON value that has all places below a path; what is compared with something
-// is that, and every other one the filler.
-func (r *reads) made(filler any, below ...any) any {
+// sampleValue builds a JSON value that contains every recorded path under the prefix below. A path
+// that is compared with a constant gets that constant, and any other path gets filler.
+func (r *readSet) sampleValue(filler any, below ...any) any {
 	var root any
 	for _, p := range r.paths {
 		if len(p) < len(below) || keyOf(p[:len(below)]) != keyOf(below) {
@@ -239,13 +238,13 @@ func (r *reads) made(filler any, below ...any) any {
 		if wanted := r.equals[keyOf(p)]; len(wanted) > 0 {
 			value = wanted[0]
 		}
-		root = put(root, p[len(below):], value, filler)
+		root = setPath(root, p[len(below):], value, filler)
 	}
 	return root
 }
 
-// put sets a place of a JSON value, unless there is something with members already.
-func put(at any, path []any, value, filler any) any {
+// setPath stores value at path and returns the updated root. It only overwrites nil or filler.
+func setPath(at any, path []any, value, filler any) any {
 	if len(path) == 0 {
 		if at != nil && at != filler {
 			return at
@@ -258,14 +257,14 @@ func put(at any, path []any, value, filler any) any {
 		if !ok {
 			m = map[string]any{}
 		}
-		m[step] = put(m[step], path[1:], value, filler)
+		m[step] = setPath(m[step], path[1:], value, filler)
 		return m
 	case int64:
 		l, ok := at.([]any)
 		if !ok || len(l) == 0 {
 			l = []any{nil}
 		}
-		l[0] = put(l[0], path[1:], value, filler) // as good as any other
+		l[0] = setPath(l[0], path[1:], value, filler) // any index will do
 		for int64(len(l)) <= min(step, 16) {
 			l = append(l, l[0])
 		}

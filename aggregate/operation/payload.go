@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Payload is a canonical JSON value, decoded once for schema, expressions and
-// policy. It is immutable and may be shared.
+// A Payload is a canonical JSON value that is decoded once for the schema, expressions and policy.
+// It is immutable and may be shared.
 type Payload struct {
 	raw   events.Raw
 	value any // nil, bool, int64, float64, string, []any or map[string]any
@@ -33,27 +33,27 @@ func ParsePayload(raw events.Raw) (Payload, error) {
 	return Payload{raw: raw, value: v}, nil
 }
 
-// Raw is the canonical JSON that was parsed.
+// Raw returns the canonical JSON that the payload was parsed from.
 func (p Payload) Raw() events.Raw { return p.raw }
 
-// decoders are used again: to make one costs more than to read a usual payload.
+// decoders pools JSON decoders, because allocating one costs more than decoding a typical payload.
 var decoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
 
 func decode(raw []byte) (any, error) {
 	dec := decoders.Get().(*jsontext.Decoder)
 	defer decoders.Put(dec)
 	dec.Reset(bytes.NewReader(raw))
-	v, err := decodeValue(dec, number)
+	v, err := decodeValue(dec, parseNumber)
 	if err != nil || dec.InputOffset() != int64(len(raw)) {
 		return nil, events.ErrInvalidJSON
 	}
 	return v, nil
 }
 
-// numeral reads a JSON number.
-type numeral func(string) (any, error)
+// A numberParser parses a JSON number.
+type numberParser func(string) (any, error)
 
-func decodeValue(dec *jsontext.Decoder, n numeral) (any, error) {
+func decodeValue(dec *jsontext.Decoder, n numberParser) (any, error) {
 	tok, err := dec.ReadToken()
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func decodeValue(dec *jsontext.Decoder, n numeral) (any, error) {
 	}
 }
 
-func decodeObject(dec *jsontext.Decoder, n numeral) (any, error) {
+func decodeObject(dec *jsontext.Decoder, n numberParser) (any, error) {
 	out := map[string]any{}
 	for dec.PeekKind() != '}' {
 		name, err := dec.ReadToken()
@@ -101,18 +101,19 @@ func decodeObject(dec *jsontext.Decoder, n numeral) (any, error) {
 	return out, err
 }
 
-// number keeps integers exact: in canonical form one has neither point nor exponent.
-func number(s string) (any, error) {
+// parseNumber parses a canonical number. Integers stay exact, because in canonical form they have
+// no decimal point or exponent.
+func parseNumber(s string) (any, error) {
 	if !strings.ContainsAny(s, ".eE") {
 		return strconv.ParseInt(s, 10, 64)
 	}
 	return strconv.ParseFloat(s, 64)
 }
 
-// anyNumber reads what an answer may hold beyond that: a double, infinite beyond
-// all doubles.
-func anyNumber(s string) (any, error) {
-	if v, err := number(s); err == nil {
+// parseAnyNumber also parses the non-canonical numbers that a response may contain. They become
+// doubles, which are infinite on overflow.
+func parseAnyNumber(s string) (any, error) {
+	if v, err := parseNumber(s); err == nil {
 		return v, nil
 	}
 	f, err := strconv.ParseFloat(s, 64)
@@ -122,15 +123,15 @@ func anyNumber(s string) (any, error) {
 	return f, err
 }
 
-// lenient decodes the answer of a service, which owes us no canonical form: one
-// number out of range must not lose what the rest of it proves. False if it is not
-// JSON.
-func lenient(body []byte) (any, bool) {
+// decodeLenient decodes a response body, which need not be canonical. An out-of-range number is
+// tolerated, so that the rest of the body can still prove an outcome. It returns false if body is
+// not JSON.
+func decodeLenient(body []byte) (any, bool) {
 	body = bytes.TrimPrefix(body, []byte("\uFEFF")) // RFC 8259 lets a reader ignore it
 	dec := decoders.Get().(*jsontext.Decoder)
 	defer decoders.Put(dec)
 	dec.Reset(bytes.NewReader(body), jsontext.AllowInvalidUTF8(true))
-	v, err := decodeValue(dec, anyNumber)
+	v, err := decodeValue(dec, parseAnyNumber)
 	if err != nil {
 		return nil, false
 	}

@@ -27,12 +27,12 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 	if n == nil {
 		return nil
 	}
-	keys := c.known([]string{"from", "validity"}, "required")
+	keys := c.since2([]string{"from", "validity"}, "required")
 	switch kind {
 	case KindHTTP, "":
 		keys = append(keys, "header")
 	case KindNATS, KindExec:
-		c.fault(n, "kind %s has no precondition", kind)
+		c.errorf(n, "kind %s has no precondition", kind)
 		return nil
 	}
 	s := c.section(n, keys...)
@@ -40,7 +40,7 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 	if kind == KindHTTP && (s.get("header") != nil || c.format < 3 || !send.reads("precondition")) {
 		out.Header = c.headerName(s.need("header"), taken)
 	}
-	out.from = c.expression(s.need("from"), l, seePrecondition, types.StringKind)
+	out.from = c.expression(s.need("from"), l, varPrecondition, types.StringKind)
 	return out
 }
 
@@ -51,7 +51,7 @@ func (c *Contract) CheckPrecondition(raw events.Raw) error {
 }
 
 // CheckPreconditionIn is like [Contract.CheckPrecondition] for a request that a log of the given
-// format has recorded. Logs before format 3 may hold blank and wildcard preconditions.
+// format has recorded. Logs before format 3 may contain blank and wildcard preconditions.
 func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	state, err := c.precondition(raw)
 	if err != nil || c.Precondition == nil {
@@ -90,21 +90,21 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 type incompleteError string
 
 func (e incompleteError) Error() string {
-	return string(e) + ": send the version or digest that you have seen of what the operation changes"
+	return string(e) + "; send the version or digest of the resource as you last saw it"
 }
 
 func (incompleteError) Unwrap() error { return ErrNoPrecondition }
 
-// checkValue checks a string that the service may compare. The error calls it what.
-func (p *Precondition) checkValue(what, value string) error {
+// checkValue checks a string that the service may compare. The error refers to it as label.
+func (p *Precondition) checkValue(label, value string) error {
 	tags := entityTags(value)
 	// If-None-Match: * is not a wildcard in this sense: it forbids changing anything that exists.
 	wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
 	switch {
 	case p.Required && (len(tags) == 0 || wildcard):
-		return incompleteError(what + " is blank or *, which does not count")
+		return incompleteError(label + " is blank or *, which does not count")
 	case len(tags) == 0:
-		return fmt.Errorf("%w: %s is blank", ErrPrecondition, what)
+		return fmt.Errorf("%w: %s is blank", ErrPrecondition, label)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (c *Contract) neededMembers() (names []string) {
 // entityTags returns the non-blank items of a comma-separated list. It strips what lenient servers
 // strip: spaces, quotes and the weak prefix. It also strips invisible characters.
 func entityTags(list string) (tags []string) {
-	ignored := func(r rune) bool { return r == '"' || unicode.IsSpace(r) || r != '/' && r != '%' && deceptive(r) }
+	ignored := func(r rune) bool { return r == '"' || unicode.IsSpace(r) || r != '/' && r != '%' && isDeceptive(r) }
 	for tag := range strings.SplitSeq(list, ",") {
 		tag = strings.TrimPrefix(strings.TrimFunc(tag, ignored), "W/")
 		if tag = strings.TrimFunc(tag, ignored); tag != "" {
@@ -151,12 +151,12 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 	state, err := textOf(value)
 	switch {
 	case err != nil || state == "" || len(state) > maxRendered:
-		return "", fmt.Errorf("%w: precondition.from gives no text", ErrPrecondition)
+		return "", fmt.Errorf("%w: precondition.from does not evaluate to a usable string", ErrPrecondition)
 	case c.Kind == KindFile && !isDigest(state):
-		return "", fmt.Errorf("%w: precondition.from gives no SHA-256 in lower-case hex", ErrPrecondition)
+		return "", fmt.Errorf("%w: precondition.from does not evaluate to a SHA-256 in lower-case hex", ErrPrecondition)
 	}
 	if _, err := escapeLine(state); err != nil {
-		return "", fmt.Errorf("%w: precondition.from gives %w", ErrPrecondition, err)
+		return "", fmt.Errorf("%w: the value of precondition.from contains %w", ErrPrecondition, err)
 	}
 	return state, nil
 }
@@ -172,5 +172,5 @@ func (c *Contract) samplePrecondition(filler any) events.Raw {
 	if c.Precondition == nil {
 		return nil
 	}
-	return events.CanonicalOf(readsOf(c.sampled...).made(filler, "precondition"))
+	return events.CanonicalOf(readsOf(c.sampled...).sampleValue(filler, "precondition"))
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Preview is a declared read that is shown before commitment (SPEC 13). What it
-// guarantees and what is checked again are words for the people who decide.
+// A Preview is a read-only request whose result is shown before commitment (SPEC 13). Guarantees
+// and CheckedAgain are prose for the people who approve the effect.
 type Preview struct {
 	Guarantees   string
 	CheckedAgain string
@@ -19,53 +19,55 @@ type Preview struct {
 	show  *program
 }
 
-// Bounds of a preview. A request for an effect waits for it.
+// Limits of a preview, which delays the request for an effect.
 const (
 	defaultPreviewTimeout = 2 * time.Second
 	maxPreviewTimeout     = 10 * time.Second
-	maxShown              = 8 << 10 // bytes
-	maxPromise            = 512     // bytes of each of the texts
+	maxPreviewSize        = 8 << 10 // bytes
+	maxExplanation        = 512     // bytes in guarantees or checked_again
 )
 
 func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 	if n == nil {
 		return nil
 	}
-	sees, methods := seeInPreview, []string{"GET", "HEAD"}
-	if !c.proposed { // earlier programs registered more than is allowed now; a POST is never sent
-		sees |= seeBinding // there is no binding yet, so these variables are empty
+	vars, methods := previewVars, []string{"GET", "HEAD"}
+	// earlier versions registered previews that a proposal may not have; a POST is never sent
+	if !c.proposed {
+		vars |= varBinding // there is no binding yet, so these variables are empty
 		methods = append(methods, "POST")
 	}
 	s := c.section(n, "query", "show", "guarantees", "checked_again", "timeout")
 	out := &Preview{
-		Guarantees:   c.promise(s.need("guarantees")),
-		CheckedAgain: c.promise(s.need("checked_again")),
+		Guarantees:   c.explanation(s.need("guarantees")),
+		CheckedAgain: c.explanation(s.need("checked_again")),
 		Timeout:      c.duration(s.get("timeout"), time.Millisecond, maxPreviewTimeout, defaultPreviewTimeout),
-		show:         c.expression(s.need("show"), l, sees|seeResponse, givesJSON...),
+		show:         c.expression(s.need("show"), l, vars|varResponse, jsonKinds...),
 	}
 	if q := s.need("query"); q != nil {
-		out.query = c.httpRead(q, l, sees, exposes, false, methods...)
+		out.query = c.httpRead(q, l, vars, exposes, false, methods...)
 	}
 	return out
 }
 
-// promise reads a text that is kept with every effect.
-func (c *compiler) promise(n *node) string {
+// explanation parses a prose value that is stored with every effect.
+func (c *compiler) explanation(n *node) string {
 	text := c.str(n)
-	if c.proposed && len(text) > maxPromise {
-		c.fault(n, "longer than %d bytes", maxPromise)
+	if c.proposed && len(text) > maxExplanation {
+		c.errorf(n, "longer than %d bytes", maxExplanation)
 	}
 	return text
 }
 
-// HTTPPreview builds the read that is shown before commitment. The input has no
-// binding yet.
+// HTTPPreview builds the preview request. The input has no binding yet.
 func (c *Contract) HTTPPreview(in Input) (Call, error) {
 	if c.Preview == nil {
 		return Call{}, fmt.Errorf("preview: %w", ErrUnsupported)
 	}
-	if method := c.Preview.query.method; !safe(method) { // it could do what nobody has permitted
-		return Call{}, fmt.Errorf("preview: %s may change something, and is not sent: give the operation a version that asks with GET", method)
+	// the request could have a side effect that was never permitted
+	if method := c.Preview.query.method; !isSafeMethod(method) {
+		return Call{}, fmt.Errorf("preview: the %s request was not sent because it may have side effects; register a version "+
+			"of the operation whose preview uses GET", method)
 	}
 	call, err := c.Preview.query.build(c.scope(in))
 	if err != nil {
@@ -74,25 +76,25 @@ func (c *Contract) HTTPPreview(in Input) (Call, error) {
 	return call, nil
 }
 
-// Show is what is shown of the answer to [Contract.HTTPPreview]. An error names no
-// value of it.
+// Show evaluates preview.show on the response to [Contract.HTTPPreview]. Errors never quote the
+// response.
 func (c *Contract) Show(r Response, in Input) (events.Raw, error) {
 	if c.Preview == nil {
 		return nil, ErrUnsupported
 	}
 	if !r.isSuccess() {
-		return nil, fmt.Errorf("the service answered with status %d", r.Status)
+		return nil, fmt.Errorf("the service responded with status %d", r.Status)
 	}
 	value, err := c.Preview.show.eval(c.responseScope(r, in))
 	if err != nil {
-		return nil, errors.New("preview.show cannot be computed from the answer")
+		return nil, errors.New("preview.show cannot be computed from the response")
 	}
 	out, err := jsonOf(value)
 	switch {
 	case err != nil || string(out) == "null":
-		return nil, errors.New("preview.show gives nothing")
-	case len(out) > maxShown:
-		return nil, fmt.Errorf("preview.show gives more than %d bytes", maxShown)
+		return nil, errors.New("preview.show has no value")
+	case len(out) > maxPreviewSize:
+		return nil, fmt.Errorf("preview.show is larger than %d bytes", maxPreviewSize)
 	}
 	return out, nil
 }

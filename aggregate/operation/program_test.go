@@ -7,9 +7,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A program that repeats its input exits with 0 too: its word alone is that it took the
-// job, until the contract says why it is more. So it is with what was registered before.
-func TestProgramsWord(t *testing.T) {
+// A program that only echoes its input also exits with 0, so its success counts as accepted unless
+// the contract sets adapter.guarantees. This also applies to registered contracts.
+func TestExecSuccessIsOnlyAccepted(t *testing.T) {
 	text := func(guarantees, means string) string {
 		return "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n  kind: exec\n  argv: [/usr/bin/job]\n  sha256: " +
 			strings.Repeat("0a", 32) + "\n" + guarantees + "outcomes:\n  - {when: response.status == 0, outcome: succeeded" + means + "}\n"
@@ -18,7 +18,7 @@ func TestProgramsWord(t *testing.T) {
 	for _, c := range []struct {
 		guarantees, means string
 		want              events.Means
-		refused           bool // if it is new
+		refused           bool // as a proposal
 	}{
 		{"", "", events.MeansAccepted, false},
 		{"", ", means: accepted", events.MeansAccepted, false},

@@ -11,29 +11,29 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// effectRef is the format of a payload field that names another effect, such as the charge
-// that a refund is about. The ledger looks it up for whoever asks, so it stands where policy
-// and approvers see it: on an exposed member of the payload itself.
+// effectRef is the schema format of a payload field that refers to another effect, such as the
+// charge that a refund reverses. The ledger resolves the reference for the caller, so it must be an
+// exposed top-level field, where policy and approvers see it.
 const effectRef = "effect-ref"
 
-// Reference is a payload field that names an effect.
+// A Reference is a payload field that refers to an effect.
 type Reference struct {
 	Field  string
 	Effect events.EffectID
 }
 
-// references are the fields of a schema that name effects.
+// references returns the fields of a schema that refer to effects.
 func (c *compiler) references(input, exposes *node) (names []string) {
 	if c.format < 2 && !c.proposed {
-		return nil // a text like any other
+		return nil // in format 1 the field is an ordinary string
 	}
 	var here []*node
 	if input != nil && input.get("properties") != nil {
 		for _, f := range input.get("properties").fields {
 			if format := f.value.get("format"); format != nil && format.text == effectRef {
 				names, here = append(names, f.name), append(here, format)
-				if exposes == nil || !slices.Contains(exposes.words(), f.name) {
-					c.fault(format, "it names another effect, so payload.%s must be in exposes", f.name)
+				if exposes == nil || !slices.Contains(exposes.stringValues(), f.name) {
+					c.errorf(format, "payload.%s refers to another effect, so it must be in exposes", f.name)
 				}
 			}
 		}
@@ -41,15 +41,15 @@ func (c *compiler) references(input, exposes *node) (names []string) {
 	for _, format := range c.refs {
 		switch {
 		case c.format < 2:
-			c.fault(format, "a log of format 1 cannot hold this format: run effectd ledger upgrade first")
+			c.errorf(format, "not supported in log format 1; run effectd ledger upgrade first")
 		case !slices.Contains(here, format):
-			c.fault(format, "%s can only stand on a member of the payload itself", effectRef)
+			c.errorf(format, "%s is only allowed on a top-level member of the payload", effectRef)
 		}
 	}
 	return names
 }
 
-// References are the effects that a payload names, in the order of the schema.
+// References returns the effects that a payload refers to, in schema order.
 func (c *Contract) References(exposed map[string]any) (out []Reference) {
 	for _, name := range c.refs {
 		if id, ok := exposed[name].(string); ok {
@@ -59,17 +59,17 @@ func (c *Contract) References(exposed map[string]any) (out []Reference) {
 	return out
 }
 
-// effectFormat checks what can be an id at all.
+// effectFormat validates the syntax of an effect ID.
 var effectFormat = &jsonschema.Format{Name: effectRef, Validate: func(v any) error {
 	text, ok := v.(string)
 	if !ok {
 		return nil
 	}
 	if _, err := ulid.ParseStrict(text); err != nil || strings.ToUpper(text) != text {
-		return fmt.Errorf("no id of an effect")
+		return fmt.Errorf("not a valid effect id")
 	}
 	return nil
 }}
 
-// ReferenceFields returns the payload fields that name other effects, in the order of the schema.
+// ReferenceFields returns the payload fields that refer to other effects, in schema order.
 func (c *Contract) ReferenceFields() []string { return slices.Clone(c.refs) }

@@ -8,9 +8,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// WithReferences returns p together with the values that expressions read as references.MEMBER.
-// An empty value is absent, so reading it is an error. Every function that evaluates an expression, including
-// [Contract.Resource] and [Contract.Bound], takes the values from the payload that it is given.
+// WithReferences returns p together with the values that expressions read as references.MEMBER. An
+// empty value is absent, so reading it is an error. Every function that evaluates an expression,
+// including [Contract.Resource] and [Contract.Bound], takes the values from the payload that it is
+// given.
 func (p Payload) WithReferences(values events.References) Payload {
 	p.references = make(map[string]any, len(values))
 	for field, r := range values {
@@ -18,7 +19,7 @@ func (p Payload) WithReferences(values events.References) Payload {
 		if r.ProviderRef != "" {
 			members["provider_ref"] = r.ProviderRef
 		}
-		if result, ok := lenient(r.Result); ok {
+		if result, ok := decodeLenient(r.Result); ok {
 			members["result"] = result
 		}
 		p.references[field] = members
@@ -35,8 +36,8 @@ type referenceUse struct {
 // ReadsReferences reports whether any expression uses the variable references.
 func (c *Contract) ReadsReferences() bool { return len(c.referenceUses) > 0 }
 
-// ReadsReference reports which values expressions read of the effect that a payload field names.
-// Only those need to be fixed in the binding.
+// ReadsReference reports which values of the referenced effect the expressions read. Only those
+// values need to be included in the binding.
 func (c *Contract) ReadsReference(field string) (providerRef, result bool) {
 	for _, use := range c.referenceUses {
 		if use.field == field {
@@ -47,7 +48,7 @@ func (c *Contract) ReadsReference(field string) (providerRef, result bool) {
 	return providerRef, result
 }
 
-// CheckReferences returns an error if an effect that p names lacks a value that the contract
+// CheckReferences returns an error if an effect that p refers to lacks a value that the contract
 // needs. A value is not needed if an expression tests for it with has() or selects it with .?.
 func (c *Contract) CheckReferences(p Payload) error {
 	fields, _ := p.value.(map[string]any)
@@ -58,7 +59,7 @@ func (c *Contract) CheckReferences(p Payload) error {
 		}
 		values, _ := p.references[use.field].(map[string]any)
 		if _, ok := values[use.member]; !ok {
-			return fmt.Errorf("payload.%s names effect %s, which has no %s; the operation needs it", use.field, id, use.member)
+			return fmt.Errorf("payload.%s refers to effect %s, which has no %s; the operation needs it", use.field, id, use.member)
 		}
 	}
 	return nil

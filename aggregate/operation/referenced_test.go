@@ -46,12 +46,12 @@ func TestReferencedValues(t *testing.T) {
 	}
 	for lacks, values := range map[string]events.Reference{"provider_ref": {Result: events.Raw(`{}`)}, "result": {ProviderRef: "ch_1"}} {
 		err := c.CheckReferences(payload.WithReferences(events.References{"charge": values}))
-		if err == nil || !strings.Contains(err.Error(), "payload.charge names effect C, which has no "+lacks) {
+		if err == nil || !strings.Contains(err.Error(), "payload.charge refers to effect C, which has no "+lacks) {
 			t.Errorf("without %s: %v", lacks, err)
 		}
 	}
 	wantFault(t, strings.Replace(refund, "result.amount", "cost.amount", 1), "9 cost.cents: write references.MEMBER")
-	if _, says := examined(t, strings.Replace(refund, `.?currency.orValue("usd")`, ".currency", 1)); says != "" {
-		t.Errorf("operation check: %s", says)
+	if _, got := examineText(t, strings.Replace(refund, `.?currency.orValue("usd")`, ".currency", 1)); got != "" {
+		t.Errorf("operation check: %s", got)
 	}
 }

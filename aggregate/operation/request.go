@@ -9,20 +9,20 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// request is one HTTP request of a contract, compiled.
+// A request is a compiled HTTP request of a contract.
 type request struct {
 	method       string
 	scheme, host string // literal; a rendered URL must have exactly these
 	url          *template
 	headers      []header
-	body         *program // nil: see defaultBody
-	defaultBody  bool     // the payload
+	body         *program // if nil, defaultBody applies
+	defaultBody  bool     // the payload is the body
 	encoding     string
 	repeatLists  bool       // form_lists: repeat
 	transport    *Transport // nil if nothing is set
-	next         *program   // of a query: the URL of the next page; may be nil
-	contentType  string     // of a body, when the headers do not say
-	secrets      []string   // that it needs, sorted
+	next         *program   // queries only: the URL of the next page; may be nil
+	contentType  string     // used for a body if the headers set no Content-Type
+	secrets      []string   // names of the secrets that the request uses, sorted
 }
 
 type header struct {
@@ -37,15 +37,15 @@ var requestKeys3 = append([]string{"encoding", "form_lists"}, transportKeys...)
 func (c *compiler) httpSend(n *node, l *language, exposes []string, taken *headerNames) *request {
 	s := c.section(n, c.since3(c.since3([]string{"kind", "method", "url", "headers", "body"}, requestKeys3...), "keep_alive")...)
 	out := &request{method: c.oneOf(s.need("method"), "POST", "PUT", "PATCH", "DELETE", "GET")}
-	c.body(out, s, l, seeInContent|seeSecrets, out.method != "GET")
-	c.request(out, s, l, seeInContent, exposes, taken)
+	c.body(out, s, l, contentVars|varSecrets, out.method != "GET")
+	c.request(out, s, l, contentVars, exposes, taken)
 	c.send = out
 	return out
 }
 
 // httpRead parses a query or a preview, which must use one of the methods. If paged is true, it may
 // have the key next.
-func (c *compiler) httpRead(n *node, l *language, sees sight, exposes []string, paged bool, methods ...string) *request {
+func (c *compiler) httpRead(n *node, l *language, vars varSet, exposes []string, paged bool, methods ...string) *request {
 	keys := c.since3([]string{"method", "url", "headers", "body"}, requestKeys3...)
 	if paged {
 		keys = c.since3(keys, "next")
@@ -55,22 +55,22 @@ func (c *compiler) httpRead(n *node, l *language, sees sight, exposes []string, 
 	if method := s.get("method"); method != nil {
 		out.method = c.oneOf(method, methods...)
 	}
-	c.body(out, s, l, sees|seeSecrets, false)
-	c.request(out, s, l, sees, exposes, &headerNames{})
+	c.body(out, s, l, vars|varSecrets, false)
+	c.request(out, s, l, vars, exposes, &headerNames{})
 	if paged {
-		out.next = c.expression(s.get("next"), l, sees|seeResponse, types.StringKind, types.NullTypeKind)
+		out.next = c.expression(s.get("next"), l, vars|varResponse, types.StringKind, types.NullTypeKind)
 	}
 	return out
 }
 
-// safe are the methods that ask for nothing but an answer (RFC 9110, section 9.2.1).
-func safe(method string) bool { return method == "GET" || method == "HEAD" }
+// isSafeMethod reports whether the method is read-only (RFC 9110, section 9.2.1).
+func isSafeMethod(method string) bool { return method == "GET" || method == "HEAD" }
 
 // request parses the URL, the headers and the transport of out, whose body is already parsed.
-func (c *compiler) request(out *request, s section, l *language, sees sight, exposes []string, taken *headerNames) {
-	inURL, inContent := sees, sees|seeSecrets
+func (c *compiler) request(out *request, s section, l *language, vars varSet, exposes []string, taken *headerNames) {
+	inURL, inContent := vars, vars|varSecrets
 	if c.format < 3 {
-		inURL &^= seePrecondition
+		inURL &^= varPrecondition
 	}
 	if n := s.need("url"); n != nil {
 		c.url(out, n, l, inURL, exposes)
@@ -80,7 +80,7 @@ func (c *compiler) request(out *request, s section, l *language, sees sight, exp
 		value := c.templateAt(f.value, l, inContent, func(string) func(string) (string, error) { return escapeLine })
 		if value != nil {
 			if _, err := escapeLine(value.sample()); err != nil {
-				c.fault(f.value, "%s", err)
+				c.errorf(f.value, "%s", err)
 			}
 			out.secrets = append(out.secrets, value.secrets...)
 		}
@@ -89,7 +89,7 @@ func (c *compiler) request(out *request, s section, l *language, sees sight, exp
 	if out.body != nil {
 		out.secrets = append(out.secrets, out.body.secrets...)
 	}
-	if taken.take("Content-Type") {
+	if taken.add("Content-Type") {
 		out.contentType = defaultContentTypes[out.encoding]
 	}
 	out.transport = c.transport(s, out, c.send, l)
@@ -115,7 +115,7 @@ func (c *Contract) requests() []*request {
 }
 
 // url compiles the URL of a request. Scheme, host and port are literal.
-func (c *compiler) url(out *request, n *node, l *language, s sight, exposes []string) {
+func (c *compiler) url(out *request, n *node, l *language, s varSet, exposes []string) {
 	t := c.target(n, l, s, exposes, func(before string) func(string) (string, error) {
 		if strings.Contains(before, "?") {
 			return escapeQuery
@@ -125,16 +125,16 @@ func (c *compiler) url(out *request, n *node, l *language, s sight, exposes []st
 	if t == nil || len(t.parts) == 0 {
 		return
 	}
-	if message := badURL(t); message != "" {
-		c.fault(n, "%s", message)
+	if message := urlProblem(t); message != "" {
+		c.errorf(n, "%s", message)
 		return
 	}
 	u, _ := url.Parse(t.sample())
 	out.url, out.scheme, out.host = t, u.Scheme, u.Host
 }
 
-// badURL says what is wrong with the literal part of a URL.
-func badURL(t *template) string {
+// urlProblem describes the problem with the literal part of a URL, or returns "" if it is valid.
+func urlProblem(t *template) string {
 	first := t.parts[0].literal
 	scheme, rest, found := strings.Cut(first, "://")
 	if !found || scheme != "http" && scheme != "https" {
@@ -142,12 +142,12 @@ func badURL(t *template) string {
 	}
 	authority, _, _ := strings.Cut(strings.ReplaceAll(rest, "?", "/"), "/")
 	if len(authority) == len(rest) && len(t.parts) > 1 {
-		return "the host is literal: ${…} stands after the / that follows it"
+		return "the host must be literal; ${…} is only allowed after the / that follows the host"
 	}
 	sample := t.sample()
 	for i := range len(sample) {
 		if c := sample[i]; c <= ' ' || c >= 0x7f || strings.IndexByte("\"<>\\^`{|}", c) >= 0 {
-			return "a character that a URL cannot hold; percent-encode it"
+			return "contains a character that is not allowed in a URL; percent-encode it"
 		}
 	}
 	u, err := url.Parse(sample)
@@ -155,11 +155,11 @@ func badURL(t *template) string {
 	case err != nil:
 		return "malformed URL"
 	case u.User != nil || strings.Contains(authority, "@"):
-		return "credentials in a URL; use headers"
+		return "credentials in a URL are not allowed; use headers"
 	case strings.Contains(sample, "#"):
-		return "a fragment, which is never sent"
+		return "contains a fragment, which is never sent; remove it"
 	case u.Hostname() == "" || !validPort(u):
-		return "want a host, and a port from 1 to 65535 if any"
+		return "want a host, optionally with a port from 1 to 65535"
 	default:
 		return ""
 	}
@@ -176,7 +176,7 @@ func validPort(u *url.URL) bool {
 	return err == nil && port > 0
 }
 
-// sample is the template with an x for each expression.
+// sample renders the template with an x in place of each expression.
 func (t *template) sample() string {
 	var out strings.Builder
 	for _, p := range t.parts {
@@ -189,10 +189,10 @@ func (t *template) sample() string {
 	return out.String()
 }
 
-// headerNames are the headers of a request so far, in lower case.
+// headerNames is the set of lower-case header names that a request already uses.
 type headerNames struct{ names []string }
 
-func (h *headerNames) take(name string) (fresh bool) {
+func (h *headerNames) add(name string) (added bool) {
 	name = strings.ToLower(name)
 	if slices.Contains(h.names, name) {
 		return false
@@ -201,7 +201,7 @@ func (h *headerNames) take(name string) (fresh bool) {
 	return true
 }
 
-// hopHeaders belong to the connection or to the adapter.
+// hopHeaders are reserved for the connection or the adapter.
 var hopHeaders = []string{"host", "content-length", "transfer-encoding", "connection", "keep-alive", "te", "trailer", "upgrade", "expect"}
 
 func (c *compiler) headerName(n *node, taken *headerNames) string {
@@ -209,11 +209,11 @@ func (c *compiler) headerName(n *node, taken *headerNames) string {
 	switch {
 	case name == "":
 	case !isToken(name):
-		c.fault(n, "not a header name")
+		c.errorf(n, "not a valid header name")
 	case slices.Contains(hopHeaders, strings.ToLower(name)) || strings.HasPrefix(strings.ToLower(name), "proxy-"):
-		c.fault(n, "header %s belongs to the connection", name)
-	case !taken.take(name):
-		c.fault(n, "header %s is set twice", name)
+		c.errorf(n, "header %s is reserved for the connection and cannot be set", name)
+	case !taken.add(name):
+		c.errorf(n, "header %s is set twice", name)
 	}
 	return name
 }

@@ -14,14 +14,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// What an expression may give, by place. A dynamic result is checked when it is
-// there.
+// The result types that each kind of expression may have. Dynamic results are checked at
+// evaluation.
 var (
-	givesBool   = []types.Kind{types.BoolKind}
-	givesAmount = []types.Kind{types.IntKind, types.UintKind, types.DoubleKind}
-	givesText   = []types.Kind{types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind}
-	givesRecord = []types.Kind{types.StringKind, types.IntKind, types.UintKind, types.DoubleKind}
-	givesJSON   = []types.Kind{types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind,
+	boolKinds   = []types.Kind{types.BoolKind}
+	amountKinds = []types.Kind{types.IntKind, types.UintKind, types.DoubleKind}
+	textKinds   = []types.Kind{types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind}
+	auditKinds  = []types.Kind{types.StringKind, types.IntKind, types.UintKind, types.DoubleKind}
+	jsonKinds   = []types.Kind{types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind,
 		types.NullTypeKind, types.ListKind, types.MapKind, types.BytesKind}
 )
 
@@ -30,8 +30,8 @@ var (
 	errNotJSON = errors.New("not a JSON value")
 )
 
-// amountOf is the amount that a result states, false when it states none: not a
-// number, not finite, not integral, negative, or above [events.MaxAmount].
+// amountOf converts v to an amount. It returns false unless v is an integral number from 0 to
+// [events.MaxAmount].
 func amountOf(v ref.Val) (int64, bool) {
 	switch v := v.(type) {
 	case types.Int:
@@ -49,7 +49,7 @@ func amountOf(v ref.Val) (int64, bool) {
 	}
 }
 
-// textOf is how a result stands in a template.
+// textOf formats v for substitution into a template.
 func textOf(v ref.Val) (string, error) {
 	switch v := v.(type) {
 	case types.String:
@@ -70,7 +70,7 @@ func textOf(v ref.Val) (string, error) {
 	}
 }
 
-// jsonOf is a result as canonical JSON; bytes are base64.
+// jsonOf encodes v as canonical JSON. Bytes are encoded as base64.
 func jsonOf(v ref.Val) (events.Raw, error) {
 	native, err := nativeOf(v)
 	if err != nil {

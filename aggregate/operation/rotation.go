@@ -11,15 +11,15 @@ import (
 // previous values is tried.
 const maxRotating = 10
 
-// HoldBound returns the secret values that have the fingerprint bound, which comes from a permit or
-// a claim. Each secret has either its current value or its previous one, which secret returns for
-// NAME.previous or NAME_PREVIOUS. A secret that the fingerprint does not cover has its current
+// HoldBound returns the secret values that match the fingerprint bound, which comes from a permit
+// or a claim. Each secret has either its current value or its previous value, which secret returns
+// for NAME.previous or NAME_PREVIOUS. A secret that the fingerprint does not cover has its current
 // value. If bound is empty, all secrets do.
 //
 // If no combination matches, HoldBound returns the current values and false.
 //
-// NAME_PREVIOUS is not a previous value if it is a secret in its own right: if this contract
-// declares it, or if declared, which may be nil, reports that another contract does.
+// NAME_PREVIOUS is not a previous value if it is itself a declared secret, either in this contract
+// or, according to declared, in another contract. The function declared may be nil.
 func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name string) (string, bool), declared func(name string) bool) (Held, bool) {
 	matches := func(h Held) bool { return c.Fingerprint(key, h.Value) == bound || c.Credential(h.Value) == bound }
 	current := c.Hold(secret)

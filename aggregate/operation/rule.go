@@ -9,27 +9,27 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// rule reads an outcome from an answer.
+// A rule derives an outcome from a response.
 type rule struct {
-	name        string // where it stands, such as "outcomes[0]"
+	name        string // key in the contract, such as "outcomes[0]"
 	when        *program
-	outcome     events.Outcome // zero with notFound
+	outcome     events.Outcome // empty if notFound is set
 	means       events.Means
 	notFound    bool
 	retry       bool
 	result      *program // nil if the rule has none
-	providerRef *program // nil: none named
+	providerRef *program // nil if the rule has none
 	cost        []costTerm
-	audit       []demand
-	cleanup     []demand
+	audit       []requirement
+	cleanup     []requirement
 }
 
-// ruleSet says which rules stand where.
+// A ruleSet identifies the list that a rule belongs to.
 type ruleSet uint8
 
 const (
 	ruleOutcome ruleSet = iota
-	ruleQuery           // may say not_found; sees provider_ref
+	ruleQuery           // may set not_found and read provider_ref
 )
 
 func (c *compiler) rules(n *node, l *language, set ruleSet) []rule {
@@ -41,45 +41,47 @@ func (c *compiler) rules(n *node, l *language, set ruleSet) []rule {
 }
 
 func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
-	keys := c.since3(c.known([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup"), "retry", "result")
-	sees := seeInRule
+	keys := c.since3(c.since2([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup"), "retry", "result")
+	vars := ruleVars
 	if set == ruleQuery {
-		keys, sees = append(keys, "not_found"), sees|seeInQuery
+		keys, vars = append(keys, "not_found"), vars|queryVars
 	}
 	s := c.section(n, keys...)
-	out := rule{name: name, when: c.expression(s.need("when"), l, sees, givesBool...)}
+	out := rule{name: name, when: c.expression(s.need("when"), l, vars, boolKinds...)}
 	if set == ruleQuery {
 		out.notFound = c.boolean(s.get("not_found"))
 	}
 	if out.notFound {
 		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "result"} {
 			if extra := s.get(key); extra != nil {
-				c.fault(extra, "not_found says that nothing is known; it has no %s", key)
+				c.errorf(extra, "a not_found rule concludes no outcome, so it cannot have %s", key)
 			}
 		}
 		return out
 	}
 	out.outcome = events.Outcome(c.oneOf(s.need("outcome"), "succeeded", "failed", "partial", "no_effect"))
 	out.means = c.means(s.get("means"), out.outcome)
-	if set == ruleOutcome && c.unfounded && out.means == events.MeansCompleted {
+	if set == ruleOutcome && c.acceptedOnly && out.means == events.MeansCompleted {
 		out.means = events.MeansAccepted
-		if said := s.get("means"); said != nil && c.proposed { // what the log holds means less than it says
-			c.fault(said, "a program's own word is not enough for completed: say in adapter.guarantees why it is, or take accepted")
+		// a registered contract is silently downgraded to accepted
+		if means := s.get("means"); means != nil && c.proposed {
+			c.errorf(means, "a program's output is not enough to prove completed; explain in adapter.guarantees why it is "+
+				"reliable, or use accepted")
 		}
 	}
-	out.providerRef = c.expression(s.get("provider_ref"), l, sees, givesText...)
+	out.providerRef = c.expression(s.get("provider_ref"), l, vars, textKinds...)
 	if cost := s.get("cost"); cost != nil {
 		if out.outcome == events.OutcomeNoEffect {
-			c.fault(cost, "no_effect costs nothing")
+			c.errorf(cost, "a no_effect rule cannot have a cost")
 		}
-		out.cost = c.costTerms(cost, l, sees)
+		out.cost = c.costTerms(cost, l, vars)
 	}
 	out.retry = c.boolean(s.get("retry"))
 	if out.retry && out.outcome != events.OutcomeNoEffect && out.outcome != "" {
-		c.fault(s.get("retry"), "needs outcome no_effect, because only an effect that provably did not happen can be retried")
+		c.errorf(s.get("retry"), "needs outcome no_effect, because only an effect that provably did not happen can be retried")
 	}
-	out.result = c.expression(s.get("result"), l, sees, givesJSON...)
-	c.meets(&out, s, l, sees)
+	out.result = c.expression(s.get("result"), l, vars, jsonKinds...)
+	c.ruleRequirements(&out, s, l, vars)
 	return out
 }
 
@@ -92,25 +94,26 @@ func (c *compiler) means(n *node, outcome events.Outcome) events.Means {
 	}
 	means := events.Means(c.oneOf(n, string(events.MeansAccepted), string(events.MeansCompleted)))
 	if outcome != "" && outcome != events.OutcomeSucceeded {
-		c.fault(n, "means belongs to outcome succeeded")
+		c.errorf(n, "means is only allowed with outcome succeeded")
 	}
 	return means
 }
 
-// Reconcile says how an unknown outcome may be found out.
+// Reconcile describes how the outcome of an unknown effect can be determined.
 type Reconcile struct {
-	Query                bool // it declares a query
+	Query                bool // the contract declares a query
 	NotFoundIsConclusive bool
 	SettlingWindow       time.Duration
 	ResubmitSameKey      bool
 	Auto                 bool
-	AutoFor              time.Duration // how long the ledger polls an accepted job; 0 for not at all
+	// how long the ledger polls an accepted job; 0 for not at all
+	AutoFor time.Duration
 
 	query *request
 	rules []rule
 }
 
-// maxSettling bounds the time that a service may take to show what it did.
+// maxSettling limits how long a service may take to make an effect visible to queries.
 const maxSettling = 7 * 24 * time.Hour
 
 const maxAutoFor = 365 * 24 * time.Hour
@@ -132,39 +135,39 @@ func (c *compiler) reconcile(out *Contract, n *node, l *language) {
 	}
 	if q := s.get("query"); q != nil {
 		r.Query = true
-		r.query = c.httpRead(q, l, seeInQuery|seeInContent, out.Exposes, true, "GET", "HEAD", "POST")
+		r.query = c.httpRead(q, l, queryVars|contentVars, out.Exposes, true, "GET", "HEAD", "POST")
 		if len(r.rules) == 0 {
 			s.need("rules")
 		}
 	}
-	c.reconcilable(s, r)
+	c.checkNeedsQuery(s, r)
 	c.resubmission(out, s, r, l)
 	out.Reconcile = r
 }
 
-// reconcilable refuses what has no query to stand on.
-func (c *compiler) reconcilable(s section, r *Reconcile) {
+// checkNeedsQuery reports the settings that require reconcile.query if it is missing.
+func (c *compiler) checkNeedsQuery(s section, r *Reconcile) {
 	if r.query != nil {
 		return
 	}
 	if rules := s.get("rules"); rules != nil {
-		c.fault(rules, "rules read the answer of a query, which is missing")
+		c.errorf(rules, "rules need a query; declare reconcile.query")
 	}
 	if r.NotFoundIsConclusive {
-		c.fault(s.get("not_found_is_conclusive"), "it needs a query: declare reconcile.query")
+		c.errorf(s.get("not_found_is_conclusive"), "needs a query; declare reconcile.query")
 	}
 	if r.AutoFor > 0 {
-		c.fault(s.get("auto_for"), "it needs a query: declare reconcile.query")
+		c.errorf(s.get("auto_for"), "needs a query; declare reconcile.query")
 	}
 	if r.Auto {
-		c.fault(s.get("auto"), "it needs a query: declare reconcile.query")
+		c.errorf(s.get("auto"), "needs a query; declare reconcile.query")
 	}
 }
 
 func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *language) {
 	own := s.get("resubmit_rules")
 	if r.ResubmitSameKey && (out.Idempotency == nil || !out.Idempotency.coversResubmission) {
-		c.fault(s.get("resubmit_same_key"), "needs idempotency with %s",
+		c.errorf(s.get("resubmit_same_key"), "needs idempotency with %s",
 			strings.Join([]string{"scope", "retention", "concurrent: true", "mismatch_rejected: true (or mismatch: rejected or replayed)"}, ", "))
 	}
 	if own == nil {
@@ -172,13 +175,13 @@ func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *langu
 		return
 	}
 	if !r.ResubmitSameKey {
-		c.fault(own, "needs resubmit_same_key: true")
+		c.errorf(own, "needs resubmit_same_key: true")
 	}
 	out.resubmitRules = c.rules(own, l, ruleOutcome)
 }
 
-// defaultResubmitRules are the outcomes without those that say no_effect: that
-// the service refuses the second request proves nothing about the first.
+// defaultResubmitRules returns the outcome rules except for no_effect rules, because a rejection of
+// the second request proves nothing about the first.
 func defaultResubmitRules(outcomes []rule) []rule {
 	var out []rule
 	for _, r := range outcomes {
@@ -198,7 +201,7 @@ func (c *Contract) allRules() []rule {
 	return rules
 }
 
-// RuleRetries reports whether the rule with this name, such as "outcomes[2]", says retry: true.
+// RuleRetries reports whether the rule with this name, such as "outcomes[2]", sets retry: true.
 func (c *Contract) RuleRetries(name string) bool {
 	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.retry })
 }

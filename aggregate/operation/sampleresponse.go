@@ -9,20 +9,20 @@ import (
 	"strings"
 )
 
-// fillers are what an answer may have where nothing says what it has: numbers of both
-// kinds first.
-var fillers = []any{json.Number("20"), json.Number("20.5"), "x1", true, noneFound{}}
+// fillers are the values to try for response members whose type is unknown. The integer and the
+// fraction come first.
+var fillers = []any{json.Number("20"), json.Number("20.5"), "x1", true, emptyList{}}
 
-// noneFound is the empty list that a search answers. Unlike a slice it can be compared.
-type noneFound struct{}
+// emptyList encodes as an empty search result. Unlike a slice, it is comparable.
+type emptyList struct{}
 
 // MarshalJSON implements [json.Marshaler].
-func (noneFound) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
+func (emptyList) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
 
-func (noneFound) String() string { return "[]" }
+func (emptyList) String() string { return "[]" }
 
-// answersFor makes answers of what a rule reads.
-func (x *examiner) answersFor(rule *node, s sample) (out []Response) {
+// sampleResponses builds responses that contain the members that a rule reads.
+func (x *examiner) sampleResponses(rule *node, s sample) (out []Response) {
 	var sources []string
 	var collect func(n *node)
 	collect = func(n *node) {
@@ -41,31 +41,31 @@ func (x *examiner) answersFor(rule *node, s sample) (out []Response) {
 	r.known = map[string]any{"payload": v.payload, "precondition": v.precondition,
 		"idempotency_key": string(x.KeySent(in.IdempotencyKey)), "effect_id": string(in.EffectID), "provider_ref": in.ProviderRef}
 	for _, source := range sources {
-		r.in(source)
+		r.addSource(source)
 	}
 	statuses := r.equals[keyOf([]any{"response", "status"})]
 	for _, usual := range []int64{200, 201, 404, 400, 0, 1, 500} {
 		statuses = append(statuses, usual)
 	}
 	for _, filler := range fillers {
-		body, err := json.Marshal(r.made(filler, "response", "json"))
+		body, err := json.Marshal(r.sampleValue(filler, "response", "json"))
 		if err != nil {
 			continue
 		}
-		if said := r.equals[keyOf([]any{"response", "text"})]; len(said) > 0 {
-			body = fmt.Append(nil, said[0])
-		} else if document, ok := r.made(filler, "response", "xml").(map[string]any); ok {
+		if texts := r.equals[keyOf([]any{"response", "text"})]; len(texts) > 0 {
+			body = fmt.Append(nil, texts[0])
+		} else if document, ok := r.sampleValue(filler, "response", "xml").(map[string]any); ok {
 			body = appendXML(nil, document)
 		} else if string(body) == "null" {
 			body = fmt.Append(nil, filler)
 		}
 		headers := map[string]string{"filled-with": fmt.Sprint(filler)}
-		if named, ok := r.made(filler, "response", "headers").(map[string]any); ok {
+		if named, ok := r.sampleValue(filler, "response", "headers").(map[string]any); ok {
 			for name, value := range named {
 				headers[name] = fmt.Sprint(value)
 			}
 		}
-		links, _ := r.made(filler, "response", "links").(map[string]any)
+		links, _ := r.sampleValue(filler, "response", "links").(map[string]any)
 		for _, rel := range slices.Sorted(maps.Keys(links)) {
 			headers["link"] += fmt.Sprintf("</sample>; rel=%q, ", rel)
 		}

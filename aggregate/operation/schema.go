@@ -19,7 +19,7 @@ import (
 // dialect is the one JSON Schema version that contracts use.
 const dialect = "https://json-schema.org/draft/2020-12/schema"
 
-// keyword says what stands below a schema keyword.
+// A keyword classifies a schema keyword by the subschemas in its value.
 type keyword uint8
 
 const (
@@ -29,8 +29,8 @@ const (
 	schemaNamed                // a mapping of names to schemas
 )
 
-// keywords of JSON Schema 2020-12. JSON Schema ignores what it does not know; in
-// a contract a misspelled keyword would be a check that is not made (O2).
+// keywords lists the keywords of JSON Schema 2020-12. JSON Schema ignores unknown keywords, but
+// contracts reject them, because a misspelled keyword would silently skip a check (O2).
 var keywords = map[string]keyword{
 	"$schema": plain, "$id": plain, "$ref": plain, "$anchor": plain, "$dynamicRef": plain, "$dynamicAnchor": plain,
 	"$comment": plain, "$defs": schemaNamed,
@@ -52,7 +52,7 @@ func (c *compiler) input(n *node) (*schemaGraph, events.Raw) {
 		return nil, nil
 	}
 	if n.shape != object {
-		c.fault(n, "want a JSON Schema, got %s", n.shape)
+		c.errorf(n, "want a JSON Schema, got %s", n.shape)
 		return nil, nil
 	}
 	before := len(c.faults)
@@ -68,68 +68,72 @@ func (c *compiler) input(n *node) (*schemaGraph, events.Raw) {
 			return schema, raw
 		}
 	}
-	c.schemaFault(n, err)
+	c.reportSchemaError(n, err)
 	return nil, nil
 }
 
-// compileSchema has formats and encodings of texts checked, as logs of the first format
-// do not.
-func compileSchema(doc any, texts bool, formats ...*jsonschema.Format) (*schemaGraph, error) {
+// compileSchema compiles doc. If assertFormats is true, as it is since log format 2, the schema
+// also validates string formats and encodings.
+func compileSchema(doc any, assertFormats bool, formats ...*jsonschema.Format) (*schemaGraph, error) {
 	const url = "urn:effectd:input"
 	jc := jsonschema.NewCompiler()
-	if texts {
+	if assertFormats {
 		jc.AssertFormat()
 		jc.AssertContent()
-		jc.RegisterFormat(&jsonschema.Format{Name: "email", Validate: address})
+		jc.RegisterFormat(&jsonschema.Format{Name: "email", Validate: validateEmail})
 		jc.RegisterFormat(effectFormat)
 		for _, f := range formats {
 			jc.RegisterFormat(f)
 		}
 	}
 	jc.DefaultDraft(jsonschema.Draft2020)
-	jc.UseLoader(closed{})
+	jc.UseLoader(noLoader{})
 	if err := jc.AddResource(url, doc); err != nil {
 		return nil, err
 	}
 	return newSchemaGraph(jc, url, doc)
 }
 
-// email is what the HTML standard calls a valid e-mail address; the library takes "@b".
-var email = regexp.MustCompile("^[a-zA-Z0-9.!#$%&'*+/=?^_`{|}~-]+@" + label + `(?:\.` + label + ")*$")
+// emailPattern matches a valid e-mail address as the HTML standard defines it. The schema library's
+// check accepts "@b".
+var emailPattern = regexp.MustCompile("^[a-zA-Z0-9.!#$%&'*+/=?^_`{|}~-]+@" + domainLabel + `(?:\.` + domainLabel + ")*$")
 
-const label = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
+const domainLabel = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
 
-func address(v any) error {
-	if s, ok := v.(string); ok && !email.MatchString(s) {
-		return errors.New("no e-mail address")
+func validateEmail(v any) error {
+	if s, ok := v.(string); ok && !emailPattern.MatchString(s) {
+		return errors.New("not a valid e-mail address")
 	}
 	return nil
 }
 
-// closed loads nothing: a schema is complete in its contract.
-type closed struct{}
+// noLoader rejects external references, because a contract's schema must be self-contained.
+type noLoader struct{}
 
-func (closed) Load(string) (any, error) { return nil, errors.New("a $ref leads out of the contract") }
+func (noLoader) Load(string) (any, error) {
+	return nil, errors.New("a $ref points outside the contract")
+}
 
-// keywords walks a schema and reports what JSON Schema would ignore or fetch.
+// keywords walks a schema and reports the keywords that JSON Schema would ignore and the references
+// that it would fetch.
 func (c *compiler) keywords(n *node) {
 	if n.shape == boolean {
 		return
 	}
 	if n.shape != object {
-		c.fault(n, "want a schema, got %s", n.shape)
+		c.errorf(n, "want a schema, got %s", n.shape)
 		return
 	}
 	for _, f := range n.fields {
 		kind, known := keywords[f.name]
 		if !known {
-			c.faultAt(f.line, f.column, join(n.key, f.name), "unknown JSON Schema keyword")
+			c.errorAt(f.line, f.column, join(n.key, f.name), "unknown JSON Schema keyword")
 			continue
 		}
 		c.keyword(f, kind)
 	}
 	if c.proposed {
-		c.idle(n)
+		c.checkIneffectiveKeywords(n)
 	}
 }
 
@@ -152,44 +156,44 @@ func (c *compiler) keyword(f field, kind keyword) {
 	default:
 		switch {
 		case f.name == "type":
-			c.decimals = c.decimals || slices.Contains(v.words(), "number")
+			c.decimals = c.decimals || slices.Contains(v.stringValues(), "number")
 		case f.name == "format" && v.text == effectRef && c.proposed:
 			c.refs = append(c.refs, v)
 		case f.name == "pattern" && v.shape == text:
 			c.pattern(v, v.text)
 		case f.name == "$schema" && v.text != dialect:
-			c.fault(v, "want %s", dialect)
+			c.errorf(v, "want %s", dialect)
 		case (f.name == "$ref" || f.name == "$dynamicRef") && !strings.HasPrefix(v.text, "#"):
-			c.fault(v, "want a reference into this schema, such as #/$defs/name")
+			c.errorf(v, "want a reference into this schema, such as #/$defs/name")
 		}
 	}
 }
 
 func (c *compiler) pattern(n *node, expr string) {
 	if _, err := regexp.Compile(expr); err != nil {
-		c.fault(n, "bad regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
+		c.errorf(n, "bad regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}
 }
 
-// schemaFault reports what the metaschema says, each where it stands.
-func (c *compiler) schemaFault(n *node, err error) {
+// reportSchemaError reports each metaschema violation at its position in the source.
+func (c *compiler) reportSchemaError(n *node, err error) {
 	var invalid *jsonschema.SchemaValidationError
 	var detail *jsonschema.ValidationError
 	if !errors.As(err, &invalid) || !errors.As(invalid.Err, &detail) {
-		c.fault(n, "bad JSON Schema: %s", err)
+		c.errorf(n, "bad JSON Schema: %s", err)
 		return
 	}
 	seen := map[*node]bool{}
 	for _, leaf := range leaves(detail, nil) {
 		at := n.descend(leaf.InstanceLocation)
 		if !seen[at] {
-			c.fault(at, "bad JSON Schema: %s", complaint(leaf))
+			c.errorf(at, "bad JSON Schema: %s", describeViolation(leaf))
 		}
 		seen[at] = true
 	}
 }
 
-// descend follows a JSON path as far as it goes.
+// descend returns the deepest existing node along a JSON path.
 func (n *node) descend(path []string) *node {
 	for _, step := range path {
 		next := n.get(step)
@@ -204,8 +208,8 @@ func (n *node) descend(path []string) *node {
 	return n
 }
 
-// Violation says which field of a payload the schema refuses, and why, without
-// its value (O8).
+// A Violation identifies a payload field that violates the schema, and the reason. It never
+// includes the value (O8).
 type Violation struct {
 	Field   string // JSON pointer below "payload", such as "payload/amount"
 	Message string
@@ -243,10 +247,11 @@ func (c *Contract) validate(p Payload, steps int64, depth int) error {
 	return &first
 }
 
-// violation names what is wrong. Of a protected payload it names only what stands in
-// the schema: the names of other members are the sender's, and may say as much as values.
+// violation converts a validation error. For a protected payload, it includes only names that occur
+// in the schema, because the sender chooses other member names and they may be as sensitive as
+// values.
 func (c *Contract) violation(e *jsonschema.ValidationError) Violation {
-	path, message := e.InstanceLocation, complaint(e)
+	path, message := e.InstanceLocation, describeViolation(e)
 	if c.Payload == PayloadProtected {
 		if _, ok := e.ErrorKind.(*kind.AdditionalProperties); ok {
 			message = "has unknown members"
@@ -268,7 +273,7 @@ func leaves(e *jsonschema.ValidationError, out []*jsonschema.ValidationError) []
 	return out
 }
 
-// maxPointer bounds a reported field: names of unknown members are the sender's.
+// maxPointer limits the length of a reported field, because the sender chooses member names.
 const maxPointer = 256
 
 func pointer(path []string) string {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// O8: of a protected payload a violation names nothing that is not in the schema.
+// O8: a violation in a protected payload includes only names that occur in the schema.
 func TestValidateProtected(t *testing.T) {
 	c := mustCompile(t, strings.Replace(minimal("")+"payload: protected\n", "input: {type: object}",
 		`input: {type: object, additionalProperties: false, properties: {to: {type: string}, by: {type: object, additionalProperties: {type: integer}}}}`, 1))
@@ -21,7 +21,7 @@ func TestValidateProtected(t *testing.T) {
 	}
 }
 
-// O8: a violation names the field and never says the value.
+// O8: a violation includes the field but never the value.
 func TestValidate(t *testing.T) {
 	const schema = `{type: object, required: [account, amount], additionalProperties: false, properties: {account: {type: string, minLength: 2, maxLength: 9, pattern: "^[a-z]+$"}, amount: {type: integer, minimum: 1, maximum: 100}, kind: {enum: [one, two]}, tags: {type: array, maxItems: 2, uniqueItems: true, items: {type: string}}, "a/b": {const: 1}, never: false, either: {anyOf: [{type: integer}, {type: "null"}]}}}`
 	text := strings.Replace(minimal(""), "input: {type: object}", "input: "+schema, 1)
@@ -55,7 +55,7 @@ func TestValidate(t *testing.T) {
 		{`{"account": "ab", "amount": 1, "` + strings.Repeat("n", 999) + `": 1}`, "payload", `unknown "` + strings.Repeat("n", 64) + `…"`},
 	}
 	for _, tc := range cases {
-		for range 5 { // the library walks maps; the answer must not vary
+		for range 5 { // the result must not depend on map iteration order
 			err := c.Validate(mustPayload(t, tc.payload))
 			var v *Violation
 			switch {
@@ -74,8 +74,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// Every misuse of the schema is a fault where it stands, all at once.
-func TestSchemaFaults(t *testing.T) {
+// All schema errors are reported together, each at its position.
+func TestSchemaErrors(t *testing.T) {
 	text := strings.Replace(minimal(""), "input: {type: object}", `input:
   type: object
   requires: [a]

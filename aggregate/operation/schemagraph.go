@@ -45,7 +45,7 @@ type schemaGraph struct {
 	tracksEvaluated bool
 }
 
-// newSchemaGraph compiles doc, which jc knows under location.
+// newSchemaGraph compiles doc, which is registered with jc at location.
 func newSchemaGraph(jc *jsonschema.Compiler, location string, doc any) (*schemaGraph, error) {
 	root, err := jc.Compile(location)
 	if err != nil {
@@ -173,7 +173,8 @@ func programSize(expression string) int64 {
 }
 
 // anchoredSize is programSize for the parts that follow ^. While a part can start at only one
-// offset, a repeated character such as [a-z]{1,255} has few active instructions, whatever its count.
+// offset, a repeated character such as [a-z]{1,255} has few active instructions, whatever its
+// count.
 func anchoredSize(parts []*syntax.Regexp) (size int64) {
 	oneOffset := true
 	for i, part := range parts {

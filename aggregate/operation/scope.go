@@ -9,35 +9,36 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Input is what one effect gives to the expressions of its contract.
+// Input contains the values of one effect that expressions can read.
 type Input struct {
 	Payload        Payload
 	Precondition   events.Raw // nil when there is none
 	Resource       string
 	EffectID       events.EffectID
 	IdempotencyKey events.IdempotencyKey
-	ProviderRef    string // of an earlier answer; empty when none is known
-	// Secret answers with the value of a declared secret. It is asked when a
-	// header or body is built and when a response is scrubbed; nil knows none.
+	ProviderRef    string // from an earlier response; empty if unknown
+	// Secret returns the value of a declared secret. It is called to build a header or body and to
+	// scrub a response. If it is nil, no secret has a value.
 	Secret func(name string) (string, bool)
 	// SentAt is the time of the claim, which queries read as sent_at. If it is zero, an expression
 	// that reads it fails.
 	SentAt time.Time
 }
 
-// scope resolves the variables of one evaluation. Which of them an expression
-// may name was settled when it was compiled.
+// A scope resolves the variables of one evaluation. The compiler has already checked which of them
+// the expression may use.
 type scope struct {
 	Input
-	payload      any // as expressions see it
+	payload      any // with numbers converted for expressions
 	precondition any
-	response     *answer
-	byRef, byKey bool // the effect was named by the service's reference, or by its own key or id
+	response     *responseVars
+	byRef, byKey bool // whether an expression read provider_ref, or the effect's key or ID
 }
 
 var _ cel.Activation = (*scope)(nil)
 
-// scope is that of an effect; a precondition that is not JSON is absent.
+// scope returns the scope for an effect. A precondition that is not valid JSON is treated as
+// absent.
 func (c *Contract) scope(in Input) *scope {
 	in.IdempotencyKey = c.KeySent(in.IdempotencyKey)
 	s := &scope{Input: in, payload: in.Payload.value}
@@ -53,11 +54,11 @@ func (c *Contract) scope(in Input) *scope {
 // responseScope returns the scope for expressions that read a response.
 func (c *Contract) responseScope(r Response, in Input) *scope {
 	s := c.scope(in)
-	s.response = &answer{Response: r}
+	s.response = &responseVars{Response: r}
 	return s
 }
 
-// ResolveName answers with the value of a variable.
+// ResolveName returns the value of a variable.
 func (s *scope) ResolveName(name string) (any, bool) {
 	switch name {
 	case "payload":
@@ -91,5 +92,5 @@ func (s *scope) ResolveName(name string) (any, bool) {
 	return nil, false
 }
 
-// Parent is nil: there is no outer scope.
+// Parent returns nil, because there is no outer scope.
 func (s *scope) Parent() cel.Activation { return nil }

@@ -26,7 +26,7 @@ type Scrubber struct {
 	limit   int              // see scrubberWithin
 }
 
-// A needle is one spelling of a secret.
+// A needle is one encoding of a secret.
 type needle struct {
 	placeholder string
 	// In base64, the character before and the one after may hold some bits of the secret.
@@ -39,8 +39,9 @@ func (c *Contract) Scrubber(in Input, tokens ...string) *Scrubber {
 	return c.scrubberWithin(0, in, tokens)
 }
 
-// scrubberWithin returns a scrubber for texts of at most limit bytes, or for any text if limit is 0.
-// It leaves out what cannot occur in them, which spares every send the indexing of its PEM secrets.
+// scrubberWithin returns a scrubber for strings of at most limit bytes, or of any length if limit
+// is 0. It omits secrets that are too long to occur in them, so that a send need not index its PEM
+// secrets.
 func (c *Contract) scrubberWithin(limit int, in Input, tokens []string) *Scrubber {
 	s := &Scrubber{limit: limit}
 	if in.Secret != nil {
@@ -85,7 +86,8 @@ func (s *Scrubber) add(value, placeholder string) {
 	if len(value) < minSecret {
 		return
 	}
-	// No needle is shorter than this. The factor allows for the few entities that grow when decoded.
+	// No needle is shorter than this. The factor allows for the few entities that grow when
+	// decoded.
 	if shortest := min(len(strings.TrimSpace(value)), maxNeedle); s.limit > 0 && shortest > s.limit*3/2 {
 		return
 	}
@@ -98,7 +100,8 @@ func (s *Scrubber) add(value, placeholder string) {
 		for offset := range 3 {
 			encoded := base64.RawStdEncoding.EncodeToString(append(make([]byte, offset), plain...))
 			from, to := 8*offset, 8*(offset+len(plain)) // in bits
-			inner := encoded[(from+5)/6 : to/6]         // the characters that depend only on the secret
+			// the characters that depend only on the secret
+			inner := encoded[(from+5)/6 : to/6]
 			n := needle{placeholder, from%6 != 0, to%6 != 0}
 			s.addNeedle(inner, n)
 			s.addNeedle(urlSafe.Replace(inner), n)
@@ -137,7 +140,7 @@ func prefixHash(s string) uint32 {
 	return (uint32(s[0]) | uint32(s[1])<<8 | uint32(s[2])<<16 | uint32(s[3])<<24) * 2654435761 >> 20
 }
 
-// A match is the range of a text that holds a secret.
+// A match is a range of text that contains a secret.
 type match struct {
 	start, end  int
 	placeholder string
@@ -146,7 +149,7 @@ type match struct {
 // maxLayers is the number of nested encodings that a Scrubber undoes.
 const maxLayers = 2
 
-// find returns the matches in text and in what text decodes to within the given number of layers.
+// find returns the matches in text and in its decoded forms, up to the given number of layers.
 func (s *Scrubber) find(text string, layers int) []match {
 	matches := s.findLiteral(text)
 	if layers == 0 {
@@ -232,8 +235,9 @@ func (s *Scrubber) Text(text string) string {
 	return out.String()
 }
 
-// JSON scrubs the strings, member names and numbers of a canonical JSON value, and returns canonical
-// JSON. A number that contains a secret becomes a string. Invalid input is treated as a string.
+// JSON scrubs the strings, member names and numbers of a canonical JSON value, and returns
+// canonical JSON. A number that contains a secret becomes a string. Invalid input is treated as a
+// string.
 func (s *Scrubber) JSON(raw events.Raw) events.Raw {
 	if len(raw) == 0 || len(s.needles) == 0 {
 		return raw

@@ -89,7 +89,7 @@ func TestScrubBase64AtAnyOffset(t *testing.T) {
 					}
 				}
 				if len(scrubbed) != 1 {
-					t.Errorf("length %d after %q: the secret shows in %v", length, before, scrubbed)
+					t.Errorf("length %d after %q: the output depends on the secret: %v", length, before, scrubbed)
 				}
 			}
 		}
@@ -186,7 +186,7 @@ outcomes:
 	}
 }
 
-// Classify leaves out secrets that are too long for a text, but no secret that fits.
+// Classify skips secrets that are longer than the text, but scrubs every secret that fits.
 func TestClassifyScrubsSecretsOfAnyLength(t *testing.T) {
 	c := mustPropose(t, post("", "secrets: [S]\noutcomes: [{when: 'true', outcome: failed, provider_ref: response.text, result: response.text}]"))
 	for _, length := range []int{minSecret, 40, maxNeedle, 2000} {

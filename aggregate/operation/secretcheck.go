@@ -30,7 +30,7 @@ func (c *Contract) CheckSecrets(secret func(name string) (string, bool)) Faults 
 	for _, use := range c.secretUses {
 		if value, ok := secret(use.name); ok {
 			if err := use.check(value, secret); err != nil {
-				report.faultAt(use.at.Line, use.at.Column, use.at.Key, "secret %s %v", use.name, err)
+				report.errorAt(use.at.Line, use.at.Column, use.at.Key, "secret %s %v", use.name, err)
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func checkCertificates(value string, _ func(string) (string, bool)) error {
 	}
 	switch begun := strings.Count(value, "-----BEGIN CERTIFICATE-----"); {
 	case begun == 0:
-		return errors.New("contains no PEM certificate; the secret holds the PEM text, not a file name")
+		return errors.New("contains no PEM certificate; the secret must contain the PEM text, not a file name")
 	case begun > count: // pem.Decode skips malformed blocks
 		return errors.New("has a truncated or malformed PEM certificate")
 	}
@@ -98,7 +98,7 @@ func parsePrivateKey(value string) (any, error) {
 		}
 		return nil, errors.New("has an unreadable private key; use an unencrypted PKCS #8, PKCS #1 or SEC 1 key")
 	}
-	return nil, errors.New("contains no PEM private key; the secret holds the PEM text, not a file name")
+	return nil, errors.New("contains no PEM private key; the secret must contain the PEM text, not a file name")
 }
 
 func checkUserPassword(value string, _ func(string) (string, bool)) error {
@@ -110,7 +110,7 @@ func checkUserPassword(value string, _ func(string) (string, bool)) error {
 
 func checkUser(value string, _ func(string) (string, bool)) error {
 	if strings.Contains(value, ":") {
-		return errors.New("contains a colon, which a user name cannot")
+		return errors.New("contains a colon, which is not allowed in a user name")
 	}
 	return nil
 }

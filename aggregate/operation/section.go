@@ -9,29 +9,29 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// section is a mapping that knows its keys.
+// A section is a mapping whose keys have been validated.
 type section struct {
 	*node
 	c *compiler
 }
 
-// section checks that n is a mapping with no other keys than the named ones.
-// Without a mapping it is empty: everything in it is absent.
+// section checks that n is a mapping that has only the given keys. If n is not a mapping, it
+// reports an error and returns an empty section.
 func (c *compiler) section(n *node, keys ...string) section {
 	if n.shape != object {
-		c.fault(n, "want a mapping, got %s", n.shape)
+		c.errorf(n, "want a mapping, got %s", n.shape)
 		return section{&node{shape: null, line: n.line, column: n.column, key: n.key}, c}
 	}
 	for _, f := range n.fields {
 		if !slices.Contains(keys, f.name) {
-			c.faultAt(f.line, f.column, join(n.key, f.name), "%s", events.WithLookalike("unknown key; known here: "+strings.Join(keys, ", "), f.name, 1))
+			c.errorAt(f.line, f.column, join(n.key, f.name), "%s", events.WithLookalike("unknown key; known here: "+strings.Join(keys, ", "), f.name, 1))
 		}
 	}
 	return section{n, c}
 }
 
-// known are the keys of a section: some of them only since the second format of the log.
-func (c *compiler) known(keys []string, since2 ...string) []string {
+// since2 adds the keys that exist since log format 2.
+func (c *compiler) since2(keys []string, since2 ...string) []string {
 	if c.format < 2 {
 		return keys
 	}
@@ -46,28 +46,28 @@ func (c *compiler) since3(keys []string, added ...string) []string {
 	return append(slices.Clip(keys), added...)
 }
 
-// need returns a field that must be there, nil with a fault when it is not.
+// need returns a required field. If the field is missing, it reports an error and returns nil.
 func (s section) need(name string) *node {
 	n := s.get(name)
 	if n == nil && s.shape == object {
-		s.c.faultAt(s.line, s.column, join(s.key, name), "missing")
+		s.c.errorAt(s.line, s.column, join(s.key, name), "missing")
 	}
 	return n
 }
 
-// The readers below accept nil for an absent value and answer with the zero
-// value for it, and for one with a fault.
+// The parsers below accept nil for an absent value. They return the zero value if the value is
+// absent or invalid.
 
 func (c *compiler) str(n *node) string {
 	if n == nil {
 		return ""
 	}
 	if n.shape != text {
-		c.fault(n, "want text, got %s", n.shape)
+		c.errorf(n, "want text, got %s", n.shape)
 		return ""
 	}
 	if n.text == "" {
-		c.fault(n, "empty")
+		c.errorf(n, "empty")
 	}
 	return n.text
 }
@@ -78,7 +78,7 @@ func (c *compiler) boolean(n *node) bool {
 	}
 	v, ok := n.value.(bool)
 	if !ok {
-		c.fault(n, "want true or false, got %s", n.shape)
+		c.errorf(n, "want true or false, got %s", n.shape)
 	}
 	return v
 }
@@ -90,9 +90,9 @@ func (c *compiler) integer(n *node, low, high, absent int64) int64 {
 	v, ok := n.value.(int64)
 	switch {
 	case !ok || n.shape != integer:
-		c.fault(n, "want an integer, got %s", n.shape)
+		c.errorf(n, "want an integer, got %s", n.shape)
 	case v < low || v > high:
-		c.fault(n, "want %d to %d", low, high)
+		c.errorf(n, "want %d to %d", low, high)
 	}
 	return v
 }
@@ -104,7 +104,7 @@ func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Durat
 		return absent
 	}
 	if n.shape != text && (c.format < 3 || n.text != "0") {
-		c.fault(n, "want a duration such as 10m, 2s or 24h, got %s", n.shape)
+		c.errorf(n, "want a duration such as 10m, 2s or 24h, got %s", n.shape)
 		return absent
 	}
 	d, err := time.ParseDuration(n.text)
@@ -114,9 +114,9 @@ func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Durat
 	}
 	switch {
 	case err != nil:
-		c.fault(n, "want a duration such as 10m, 2s or 24h")
+		c.errorf(n, "want a duration such as 10m, 2s or 24h")
 	case d < low || d > high:
-		c.fault(n, "want %s to %s", low, high)
+		c.errorf(n, "want %s to %s", low, high)
 	}
 	return d
 }
@@ -124,17 +124,17 @@ func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Durat
 func (c *compiler) token(n *node) string {
 	s := c.str(n)
 	if s != "" && !events.ValidToken(s) {
-		c.fault(n, "want 1 to 64 characters of a-z 0-9 - _")
+		c.errorf(n, "want 1 to 64 characters of a-z 0-9 - _")
 		return ""
 	}
 	return s
 }
 
-// oneOf reads a word of a closed set.
+// oneOf parses a string that must be one of words.
 func (c *compiler) oneOf(n *node, words ...string) string {
 	s := c.str(n)
 	if s != "" && !slices.Contains(words, s) {
-		c.fault(n, "want one of %s", strings.Join(words, ", "))
+		c.errorf(n, "want one of %s", strings.Join(words, ", "))
 		return ""
 	}
 	return s
@@ -146,17 +146,17 @@ func (c *compiler) list(n *node, limit int) []*node {
 		return nil
 	}
 	if n.shape != list {
-		c.fault(n, "want a list, got %s", n.shape)
+		c.errorf(n, "want a list, got %s", n.shape)
 		return nil
 	}
 	if len(n.items) > limit {
-		c.fault(n, "more than %d items", limit)
+		c.errorf(n, "more than %d items", limit)
 		return nil
 	}
 	return n.items
 }
 
-// names reads a list of distinct words that valid accepts.
+// names parses a list of distinct strings that satisfy valid.
 func (c *compiler) names(n *node, limit int, valid func(string) bool, want string) []string {
 	var out []string
 	for _, item := range c.list(n, limit) {
@@ -164,9 +164,9 @@ func (c *compiler) names(n *node, limit int, valid func(string) bool, want strin
 		switch {
 		case s == "":
 		case !valid(s):
-			c.fault(item, "want %s", want)
+			c.errorf(item, "want %s", want)
 		case slices.Contains(out, s):
-			c.fault(item, "named twice")
+			c.errorf(item, "listed twice")
 		default:
 			out = append(out, s)
 		}
@@ -180,11 +180,11 @@ func (c *compiler) mapFields(n *node, limit int) []field {
 		return nil
 	}
 	if n.shape != object {
-		c.fault(n, "want a mapping, got %s", n.shape)
+		c.errorf(n, "want a mapping, got %s", n.shape)
 		return nil
 	}
 	if len(n.fields) > limit {
-		c.fault(n, "more than %d keys", limit)
+		c.errorf(n, "more than %d keys", limit)
 		return nil
 	}
 	return n.fields

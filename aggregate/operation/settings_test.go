@@ -14,7 +14,7 @@ const (
 		"  sha256: '" + string(events.ZeroDigest) + "'\n"
 )
 
-// O2: each invalid setting is one fault, at its line.
+// O2: each invalid setting produces one error, at its line.
 func TestInvalidSettings(t *testing.T) {
 	const secrets = "secrets: [A, B]\n"
 	oauth := func(more string) string {
@@ -22,8 +22,8 @@ func TestInvalidSettings(t *testing.T) {
 	}
 	for _, tc := range []struct{ adapter, more, want string }{
 		{"encoding: xml", "", "9 adapter.encoding: want one of json, form, raw"},
-		{"encoding: raw", "", "9 adapter.encoding: raw needs a body"},
-		{"encoding: raw\nbody: '[1]'", "", "10 adapter.body: CEL: gives list"},
+		{"encoding: raw", "", "9 adapter.encoding: encoding raw needs a body"},
+		{"encoding: raw\nbody: '[1]'", "", "10 adapter.body: CEL: the result has type list"},
 		{"form_lists: repeat", "", "9 adapter.form_lists: needs encoding: form"},
 		{"encoding: form\nform_lists: comma", "", "10 adapter.form_lists: want one of"},
 		{"auth: {kind: digest, user: A}", secrets, "9 adapter.auth.kind: want one of basic, oauth2, aws_sigv4"},
@@ -41,7 +41,7 @@ func TestInvalidSettings(t *testing.T) {
 		{oauth("grant: password"), secrets, "9 adapter.auth.grant: want one of"},
 		{oauth("scopes: ['a b']"), secrets, "9 adapter.auth.scopes[0]: want one scope"},
 		{oauth("params: {scope: a}"), secrets, "9 adapter.auth.params.scope: effectd sets"},
-		{oauth("header: Host"), secrets, "9 adapter.auth.header: header Host belongs"},
+		{oauth("header: Host"), secrets, "9 adapter.auth.header: header Host is reserved"},
 		{oauth("header: Idempotency-Key"), secrets, "9 adapter.auth: sets the header Idempotency-Key"},
 		{oauth(""), secrets + "precondition: {header: Authorization, from: precondition.a}", "9 adapter.auth: sets the header Authorization"},
 		{"auth: {kind: oauth2, grant: jwt_bearer, token_url: 'https://id.example/', issuer: a}", "", "9 adapter.auth.key: missing"},
@@ -66,12 +66,12 @@ func TestInvalidSettings(t *testing.T) {
 		{"", "response_keep: -1s", "9 response_keep: want 0s to"},
 		{"", "response_keep: 0\nreturn_response: true", "10 return_response: needs a response_keep"},
 		{"", "outcomes: [{when: 'true', outcome: failed, retry: true}]", "9 outcomes[0].retry: needs outcome no_effect"},
-		{"", "outcomes: [{when: 'true', outcome: failed, result: secret.A}]\n" + secrets, "9 outcomes[0].result: it uses a secret"},
-		{"", strings.Replace(querySection, "not_found: true", "not_found: true, result: '1'", 1), "11 reconcile.rules[0].result: not_found"},
-		{"", strings.Replace(querySection, "{url", "{next: '1', url", 1), "10 reconcile.query.next: CEL: gives int"},
+		{"", "outcomes: [{when: 'true', outcome: failed, result: secret.A}]\n" + secrets, "9 outcomes[0].result: secrets can only be used"},
+		{"", strings.Replace(querySection, "not_found: true", "not_found: true, result: '1'", 1), "11 reconcile.rules[0].result: a not_found rule"},
+		{"", strings.Replace(querySection, "{url", "{next: '1', url", 1), "10 reconcile.query.next: CEL: the result has type int"},
 		{"", strings.Replace(querySection, "{url", "{keep_alive: 1s, url", 1), "10 reconcile.query.keep_alive: unknown key"},
 		{"", strings.Replace(querySection, "{url: 'https", "{tls: {ca: A}, url: 'http", 1) + secrets, "10 reconcile.query.tls: has no effect"},
-		{"", "reconcile: {auto_for: 1h}", "9 reconcile.auto_for: it needs a query"},
+		{"", "reconcile: {auto_for: 1h}", "9 reconcile.auto_for: needs a query"},
 		{"", "idempotency: {mismatch: ignored}", "9 idempotency.mismatch: want one of"},
 		{"", "idempotency: {mismatch: replayed, mismatch_rejected: true}", "9 idempotency.mismatch_rejected: contradicts"},
 		{"", "precondition: {from: precondition.rv}", "9 precondition.header: missing"},
@@ -91,11 +91,11 @@ func TestInvalidSettings(t *testing.T) {
 	wantFault(t, execHead+"  secrets_in: argv\n", "9 adapter.secrets_in: want one of env")
 	wantFault(t, execHead+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and EFFECTD_")
 	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: wait needs kind http")
-	// O4 also holds for optional syntax.
+	// O4 also applies to optional syntax.
 	wantFault(t, strings.Replace(post("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here and must be in exposes")
 }
 
-// O11: a log before format 3 cannot register any of the new settings, and MinFormat says so.
+// O11: the newer settings need log format 3, and MinFormat reports that.
 func TestNewSettingsNeedFormat3(t *testing.T) {
 	for _, text := range []string{
 		post("encoding: json", ""),
@@ -169,7 +169,7 @@ func TestSettings(t *testing.T) {
 }
 
 func TestResponseLimit(t *testing.T) {
-	for more, want := range map[string][2]int{ // after a success, after anything else
+	for more, want := range map[string][2]int{ // limit after a success, and after any other outcome
 		"":                      {0, 16 << 10},
 		"response_keep: 0s":     {0, 0},
 		"payload: protected":    {0, 0},

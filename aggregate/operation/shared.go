@@ -7,31 +7,31 @@ import (
 	"weak"
 )
 
-// A text is compiled once in a process, as long as somebody has its contract: every
-// fold of the log holds the rules, and the owner's files propose it again at each start.
+// Compiled contracts are cached for as long as they are referenced, because every fold of the log
+// needs the same contracts and the operation files are proposed again at each start.
 
-// compiled finds contracts by their text and the format of the log that holds it.
-var compiled sync.Map // of textIn to known
+// contractCache indexes contracts by source and log format.
+var contractCache sync.Map // cacheKey to cacheEntry
 
-type textIn struct {
+type cacheKey struct {
 	format int
 	sha256 [sha256.Size]byte
 }
 
-// known is a contract that somebody may still have.
-type known struct {
+// A cacheEntry weakly references a contract.
+type cacheEntry struct {
 	contract weak.Pointer[Contract]
-	proposed bool // [Propose] takes it too
+	proposed bool // the source also passes [Propose]
 }
 
-// shared returns the contract of a text that was compiled before, named as the caller
-// names it; nil if there is none.
-func shared(format int, file string, source []byte, proposed bool) *Contract {
-	k, ok := compiled.Load(textIn{format, sha256.Sum256(source)})
-	if !ok || proposed && !k.(known).proposed {
+// loadCached returns the cached contract for source, with File set to file. It returns nil on a
+// cache miss.
+func loadCached(format int, file string, source []byte, proposed bool) *Contract {
+	k, ok := contractCache.Load(cacheKey{format, sha256.Sum256(source)})
+	if !ok || proposed && !k.(cacheEntry).proposed {
 		return nil
 	}
-	c := k.(known).contract.Value()
+	c := k.(cacheEntry).contract.Value()
 	if c == nil || c.File == file {
 		return c
 	}
@@ -40,10 +40,10 @@ func shared(format int, file string, source []byte, proposed bool) *Contract {
 	return &named
 }
 
-// share lets others have a contract.
-func share(format int, c *Contract, proposed bool) {
-	key := textIn{format, sha256.Sum256([]byte(c.Text))}
-	k := known{weak.Make(c), proposed}
-	compiled.Store(key, k)
-	runtime.AddCleanup(c, func(k known) { compiled.CompareAndDelete(key, k) }, k)
+// storeCached adds c to the cache until it is garbage-collected.
+func storeCached(format int, c *Contract, proposed bool) {
+	key := cacheKey{format, sha256.Sum256([]byte(c.Text))}
+	k := cacheEntry{weak.Make(c), proposed}
+	contractCache.Store(key, k)
+	runtime.AddCleanup(c, func(k cacheEntry) { contractCache.CompareAndDelete(key, k) }, k)
 }

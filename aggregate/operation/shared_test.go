@@ -9,22 +9,22 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// named is the contract of the tests under another name, with a secret of its own.
-func named(t testing.TB, i int) []byte {
+// numberedContract returns the example contract with a unique name and secret.
+func numberedContract(t testing.TB, i int) []byte {
 	text := strings.ReplaceAll(chargeText(t), "CHARGE_TOKEN", fmt.Sprintf("TOKEN_%d", i))
 	renamed := strings.Replace(text, "name: charge", fmt.Sprintf("name: charge-%d", i), 1)
 	if renamed == text {
-		t.Fatal("the name is elsewhere")
+		t.Fatal("the example contract has no name to replace")
 	}
 	return []byte(renamed)
 }
 
-// What a contract takes is its own: what all contracts need is there once.
-func TestManyContracts(t *testing.T) {
-	const most = 100 << 10
+// Contracts share their CEL environments, so each contract needs little memory.
+func TestMemoryPerContract(t *testing.T) {
+	const maxBytes = 100 << 10
 	contracts := tiertest.Pick(40, 200, 200)
 	kept := make([]*Contract, contracts)
-	mustCompile(t, string(named(t, contracts))) // what all need
+	mustCompile(t, string(numberedContract(t, contracts))) // build the shared environments first
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()
@@ -33,18 +33,17 @@ func TestManyContracts(t *testing.T) {
 	}
 	before := heap()
 	for i := range kept {
-		kept[i] = mustCompile(t, string(named(t, i)))
+		kept[i] = mustCompile(t, string(numberedContract(t, i)))
 	}
-	if each := (heap() - before) / int64(contracts); each > most {
-		t.Fatalf("a contract takes %d bytes, want at most %d", each, most)
+	if each := (heap() - before) / int64(contracts); each > maxBytes {
+		t.Fatalf("a contract uses %d bytes, want at most %d", each, maxBytes)
 	}
 	runtime.KeepAlive(kept)
 }
 
-// Each fold of the log and the owner's files have a text compiled once, under the name
-// that they have for it.
-func TestSharedContract(t *testing.T) {
-	text := named(t, 1)
+// A source is compiled only once, but each caller gets its own file name.
+func TestContractCache(t *testing.T) {
+	text := numberedContract(t, 1)
 	first, err := Compile("charge/1", text)
 	if err != nil {
 		t.Fatal(err)
@@ -61,17 +60,16 @@ func TestSharedContract(t *testing.T) {
 	}
 }
 
-// That the log has a contract does not let the owner propose it again under rules that
-// have become stricter.
-func TestSharedIsNotProposed(t *testing.T) {
+// A cached registered contract does not bypass the stricter checks of Propose.
+func TestCacheDoesNotBypassPropose(t *testing.T) {
 	text := []byte(strings.Replace(chargeText(t), "name: charge", "name: charge-long", 1) +
-		"preview: {query: {method: GET, url: \"http://127.0.0.1:8099/x\"}, show: response.json, guarantees: " + strings.Repeat("x", maxPromise+1) + ", checked_again: y}\n")
+		"preview: {query: {method: GET, url: \"http://127.0.0.1:8099/x\"}, show: response.json, guarantees: " + strings.Repeat("x", maxExplanation+1) + ", checked_again: y}\n")
 	for range 2 {
 		if _, err := Compile("log", text); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := Propose("file", text); err == nil {
-			t.Fatal("proposed")
+			t.Fatal("Propose accepted the contract")
 		}
 	}
 }

@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// piece of a template: literal text, or an expression between ${ and }.
+// A piece of a template is either literal text or an expression between ${ and }.
 type piece struct {
 	literal string
-	source  string // of the expression; empty for literal text
+	source  string // source of the expression; empty for literal text
 }
 
 var (
-	errOpen       = errors.New("${ without its }")
-	errExpression = errors.New("an expression cannot be computed") // of a template
-	errBody       = errors.New("cannot be computed")               // the one expression that there is
+	errUnclosedExpression = errors.New("${ has no closing }")
+	errExpression         = errors.New("an expression cannot be computed") // for a template
+	// for a key whose whole value is an expression
+	errBody = errors.New("cannot be computed")
 )
 
-// splitTemplate takes a template apart. $${ stands for a literal ${. The end of
-// an expression is found as CEL reads it: braces nest, and those in strings and
-// comments do not count.
+// splitTemplate splits a template into pieces. $${ is an escape for a literal ${. The end of an
+// expression follows CEL syntax: braces nest, and braces in strings and comments are ignored.
 func splitTemplate(s string) ([]piece, error) {
 	var out []piece
 	var literal strings.Builder
@@ -32,7 +32,7 @@ func splitTemplate(s string) ([]piece, error) {
 		case strings.HasPrefix(s, "${"):
 			end := expressionEnd(s[2:])
 			if end < 0 {
-				return nil, errOpen
+				return nil, errUnclosedExpression
 			}
 			source := strings.TrimSpace(s[2 : 2+end])
 			if source == "" {
@@ -55,8 +55,7 @@ func splitTemplate(s string) ([]piece, error) {
 	return out, nil
 }
 
-// expressionEnd is the index of the } that closes the expression s begins with,
-// or −1.
+// expressionEnd returns the index of the } that closes the expression at the start of s, or −1.
 func expressionEnd(s string) int {
 	depth := 0
 	for i := 0; i < len(s); {
@@ -102,7 +101,7 @@ func isWord(c byte) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-// stringLength is the length of the CEL string literal that s begins with, or −1.
+// stringLength returns the length of the CEL string literal at the start of s, or −1.
 func stringLength(s string, raw bool) int {
 	quote := s[:1]
 	if strings.HasPrefix(s, strings.Repeat(quote, 3)) {
@@ -120,10 +119,10 @@ func stringLength(s string, raw bool) int {
 	return -1
 }
 
-// template is text with expressions in it, compiled.
+// A template is a compiled string with embedded expressions.
 type template struct {
 	parts   []part
-	secrets []string // names, as used
+	secrets []string // names of the secrets that it uses
 }
 
 type part struct {
@@ -132,16 +131,16 @@ type part struct {
 	escape  func(string) (string, error)
 }
 
-// templateAt compiles a template that may see s. The escape of each expression
-// is chosen by the literal text before it.
-func (c *compiler) templateAt(n *node, l *language, s sight, escape func(before string) func(string) (string, error)) *template {
+// templateAt compiles a template that may use the variables in s. The literal text before each
+// expression determines how its value is escaped.
+func (c *compiler) templateAt(n *node, l *language, s varSet, escape func(before string) func(string) (string, error)) *template {
 	source := c.str(n)
 	if source == "" {
 		return nil
 	}
 	pieces, err := splitTemplate(source)
 	if err != nil {
-		c.fault(n, "%s", err)
+		c.errorf(n, "%s", err)
 		return nil
 	}
 	t := &template{}
@@ -152,9 +151,9 @@ func (c *compiler) templateAt(n *node, l *language, s sight, escape func(before 
 			before += p.literal
 			continue
 		}
-		prog, err := l.compile(p.source, s, givesText...)
+		prog, err := l.compile(p.source, s, textKinds...)
 		if err != nil {
-			c.fault(n, "${%s}: %s", p.source, err)
+			c.errorf(n, "${%s}: %s", p.source, err)
 			continue
 		}
 		t.parts = append(t.parts, part{program: prog, escape: escape(before)})
@@ -163,8 +162,8 @@ func (c *compiler) templateAt(n *node, l *language, s sight, escape func(before 
 	return t
 }
 
-// render fills the template; path, if not nil, watches the segments.
-func (t *template) render(v *scope, path *segments) (string, error) {
+// render evaluates the template. If path is not nil, it also checks the path segments.
+func (t *template) render(v *scope, path *segmentChecker) (string, error) {
 	if len(t.parts) == 1 && t.parts[0].program == nil {
 		return t.parts[0].literal, nil
 	}
@@ -189,7 +188,7 @@ func (t *template) render(v *scope, path *segments) (string, error) {
 			return "", err
 		}
 		out = append(out, s...)
-		path.value()
+		path.markValue()
 		if len(out) > maxRendered {
 			return "", fmt.Errorf("longer than %d bytes", maxRendered)
 		}
@@ -197,5 +196,5 @@ func (t *template) render(v *scope, path *segments) (string, error) {
 	return string(out), path.end(out)
 }
 
-// maxRendered bounds what a template gives, in bytes.
+// maxRendered is the maximum size of a rendered template, in bytes.
 const maxRendered = 8 << 10

@@ -43,7 +43,7 @@ func TestSplitTemplate(t *testing.T) {
 	}
 }
 
-// Pieces put together again are the template.
+// Splitting a template and joining its pieces is a round trip.
 func FuzzTemplate(f *testing.F) {
 	for _, s := range []string{"account/${payload.account}", "$${x}", `${"}"}`, "${{}}", "${r'\\'}", "${'''"} {
 		f.Add(s)

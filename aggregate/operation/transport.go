@@ -65,7 +65,7 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 	if out.Auth != nil {
 		for _, f := range s.get("headers").members() {
 			if out.Auth.setsHeader(f.name) {
-				c.faultAt(f.line, f.column, f.value.key, "auth sets this header; remove one of the two")
+				c.errorAt(f.line, f.column, f.value.key, "auth sets this header; remove one of the two")
 			}
 		}
 	}
@@ -73,16 +73,17 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 		out.TLS = c.tls(n, l)
 		secureToken := out.Auth != nil && strings.HasPrefix(out.Auth.TokenURL, "https:")
 		if out.TLS != (TLS{}) && r.scheme == "http" && !secureToken {
-			c.fault(n, "has no effect on an http:// URL; use https://")
+			c.errorf(n, "has no effect on an http:// URL; use https://")
 		}
 	}
 	if n := s.get("proxy"); n != nil {
-		out.Proxy, out.ProxyAuth = c.proxy(n), "" // another proxy must not get the inherited password
+		// another proxy must not get the inherited password
+		out.Proxy, out.ProxyAuth = c.proxy(n), ""
 	}
 	if n := s.get("proxy_auth"); n != nil {
 		out.ProxyAuth = c.secret(n, l, checkUserPassword)
 		if proxy := s.get("proxy"); out.Proxy == "" && (proxy == nil || proxy.isDisabled()) {
-			c.fault(n, "needs proxy")
+			c.errorf(n, "needs proxy")
 		}
 	}
 	if out == (Transport{}) {
@@ -112,7 +113,7 @@ func (c *compiler) tls(n *node, l *language) TLS {
 		out.Key = c.secret(s.need("key"), l, checkKeyOf(out.Cert))
 	}
 	if n.shape == object && len(n.fields) == 0 {
-		c.fault(n, "want ca, or cert and key, or all three")
+		c.errorf(n, "want ca, or cert and key, or all three")
 	}
 	return out
 }
@@ -126,10 +127,10 @@ func (c *compiler) proxy(n *node) string {
 	u, err := url.Parse(source)
 	switch {
 	case strings.Contains(source, "@"):
-		c.fault(n, "credentials in a URL; put user:password into a secret and name it in proxy_auth")
+		c.errorf(n, "credentials in a URL are not allowed; put user:password into a secret and name it in proxy_auth")
 	case err != nil || u.Scheme != "http" || u.Hostname() == "" || !validPort(u) ||
 		strings.ContainsAny(source, "?#$") || u.Path != "" && u.Path != "/":
-		c.fault(n, "want a literal http://HOST:PORT")
+		c.errorf(n, "want a literal http://HOST:PORT")
 	default:
 		return origin(u.Scheme, u.Host)
 	}
@@ -162,7 +163,7 @@ func (c *compiler) secret(n *node, l *language, check secretCheck) string {
 		if strings.Contains(name, "${") {
 			next = "write only the name, without ${secret.…}"
 		}
-		c.fault(n, "want the name of a secret that is listed in secrets: %s", next)
+		c.errorf(n, "want the name of a secret that is listed in secrets: %s", next)
 		return ""
 	}
 	if check != nil {

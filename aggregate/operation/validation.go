@@ -165,7 +165,7 @@ func (x *validation) spend(steps int64) bool {
 	return x.left >= 0
 }
 
-// abandoned stands in for every result after the limit is exceeded. It is never reported.
+// abandoned is the placeholder for every result after the limit is exceeded. It is never reported.
 var abandoned = &finding{}
 
 func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynamicScope) *finding {

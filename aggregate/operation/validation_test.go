@@ -62,7 +62,7 @@ func TestValidationIsNotExponential(t *testing.T) {
 	}
 }
 
-// Samples stay small, even if the schema allows or demands endless ones.
+// Samples stay small, even if the schema allows or requires unbounded values.
 func TestExaminationIsBounded(t *testing.T) {
 	for schema, hasSample := range map[string]bool{
 		`{"type": "array", "items": {"$ref": "#"}}`:                                         true,
@@ -77,7 +77,7 @@ func TestExaminationIsBounded(t *testing.T) {
 	}
 }
 
-// costlyInputs are schemas with payloads that exceed the limit, each in another way.
+// costlyInputs are schemas with payloads that exceed the limit, each in a different way.
 var costlyInputs = map[string][2]string{
 	"pattern":       {`{"pattern": "[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
 	"two repeats":   {`{"pattern": "^a*[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
@@ -98,7 +98,7 @@ func TestCostlyPayloadIsRefused(t *testing.T) {
 	}
 }
 
-// The limit leaves room for a full record of ordinary values, and does not apply to a payload that
+// The limit allows a maximum-size payload of ordinary values, and does not apply to a payload that
 // is already in a log.
 func TestValidationLimit(t *testing.T) {
 	lines := mustCompile(t, withInput(`{"items": {"additionalProperties": false, "properties": {"n": {"type": "integer", "minimum": 0},

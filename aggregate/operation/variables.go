@@ -16,8 +16,8 @@ type variableUse struct {
 	conditional bool     // it is evaluated only for some inputs
 }
 
-// variableUses lists the uses of variables in a parsed expression. Variables of comprehensions are
-// left out, also if they hide another variable.
+// variableUses lists the uses of variables in a parsed expression. It omits comprehension
+// variables, even if they shadow another variable.
 func variableUses(tree *ast.AST) (uses []variableUse) {
 	for _, e := range ast.MatchDescendants(ast.NavigateAST(tree), ast.KindMatcher(ast.IdentKind)) {
 		if isLoopVariable(e) {
@@ -45,7 +45,8 @@ func variableUses(tree *ast.AST) (uses []variableUse) {
 // describe at most that much of its path.
 const referenceDepth = 3
 
-// isConditional reports whether e is in a branch, a loop body, a fallback or an operand of && or ||.
+// isConditional reports whether e is in a branch, a loop body, a fallback or an operand of && or
+// ||.
 func isConditional(e ast.NavigableExpr) bool {
 	for parent, ok := e.Parent(); ok; parent, ok = e.Parent() {
 		if parent.Kind() == ast.ComprehensionKind && e.ID() != parent.AsComprehension().IterRange().ID() {
@@ -83,7 +84,7 @@ func isLoopVariable(ident ast.NavigableExpr) bool {
 	return false
 }
 
-// selection takes apart x.name, x["name"], x.?name and x[?"name"]. For any other expression,
+// selection destructures x.name, x["name"], x.?name and x[?"name"]. For any other expression,
 // operand is nil.
 func selection(e ast.Expr) (operand ast.Expr, name string, optional bool) {
 	if e.Kind() == ast.SelectKind {

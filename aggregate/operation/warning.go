@@ -15,7 +15,7 @@ func (c *compiler) warn(n *node, message, next string) {
 func (c *Contract) Warnings() []Fault {
 	report := compiler{file: c.File}
 	for _, w := range c.warnings {
-		report.faultAt(w.Line, w.Column, w.Key, "%s; %s", w.Says, w.Next)
+		report.errorAt(w.Line, w.Column, w.Key, "%s; %s", w.Says, w.Next)
 	}
 	report.sortFaults()
 	return report.faults

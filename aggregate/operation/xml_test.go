@@ -24,7 +24,7 @@ func TestParseXML(t *testing.T) {
 	}
 }
 
-// O9: a rule that does not fit the XML never lets a later rule say "not found".
+// O9: if a rule fails on the XML, a later rule cannot conclude "not found".
 func TestXMLRules(t *testing.T) {
 	const ours, other = "<item><token>ek_1</token></item>", "<item><token>ek_2</token></item>"
 	for _, tc := range []struct{ items, body, want string }{

@@ -8,11 +8,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BatchVersion is the version of a [Batch]: a statement about one effect is of version 1.
+// BatchVersion is the version of a [Batch]. A statement about a single effect has version 1.
 const BatchVersion = 2
 
-// Batch is what an approver signs about several effects at once. Each has a [Statement] of its own,
-// which the batch names by its digest.
+// A Batch lets an approver sign for several effects at once. Each effect has a separate
+// [Statement], which the batch references by digest.
 type Batch struct {
 	V          int             `json:"v"`
 	LedgerID   events.LedgerID `json:"ledger_id"`
@@ -23,10 +23,10 @@ type Batch struct {
 	Statements []events.Digest `json:"statements"`
 }
 
-// Text is the canonical text: what is signed, and what [ParseBatch] reads.
+// Text returns the canonical text, which is signed and which [ParseBatch] parses.
 func (b Batch) Text() string { return string(events.CanonicalOf(b)) }
 
-// ParseBatch reads exactly what [Batch.Text] writes.
+// ParseBatch parses a batch. It accepts only the exact output of [Batch.Text].
 func ParseBatch(text string) (Batch, error) {
 	b, err := parse[Batch](text)
 	if err == nil && b.Text() != text {
@@ -35,30 +35,30 @@ func ParseBatch(text string) (Batch, error) {
 	return b, err
 }
 
-// check compares the batch with the expected statement about one of its effects, whose text it has to
-// name. When it was issued is checked as that of a statement.
+// check verifies that the batch matches want, the expected statement for one of its effects, and
+// that it lists the digest of text. IssuedAt is checked as in [Statement.Check].
 func (b Batch) check(text string, want Statement, since events.Instant) error {
-	var d difference
+	var d mismatches
 	d.field("v", b.V == BatchVersion)
 	d.field("ledger_id", b.LedgerID == want.LedgerID)
 	d.field("approver", b.Approver == want.Approver)
 	d.field("decision", b.Decision == want.Decision)
-	d.field("issued_at", issued(b.IssuedAt, want.IssuedAt) && b.IssuedAt >= since-tolerance)
-	d.field("nonce", fresh(b.Nonce))
+	d.field("issued_at", isValidIssueTime(b.IssuedAt, want.IssuedAt) && b.IssuedAt >= since-maxClockSkew)
+	d.field("nonce", isValidNonce(b.Nonce))
 	if err := d.err(); err != nil {
-		return fmt.Errorf("the statement about several effects: %w", err)
+		return fmt.Errorf("batch statement: %w", err)
 	}
 	switch {
 	case len(b.Statements) == 0 || len(b.Statements) > events.MaxBatch:
 		return fmt.Errorf("statements: want 1 to %d digests", events.MaxBatch)
 	case !slices.Contains(b.Statements, events.DigestBytes([]byte(text))):
-		return errors.New("statements: the SHA-256 of the statement about this effect is not among them")
+		return errors.New("statements: the list does not contain the SHA-256 of this effect's statement")
 	}
 	return nil
 }
 
-// fresh reports whether a nonce can hold 32 random bytes, in hexadecimal or base64url.
-func fresh(nonce string) bool {
+// isValidNonce reports whether nonce has the form of 32 bytes in hexadecimal or base64url.
+func isValidNonce(nonce string) bool {
 	for _, c := range []byte(nonce) {
 		if (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '-' && c != '_' {
 			return false

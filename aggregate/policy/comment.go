@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// swallowed finds a comment that does not end where editors show its end, since the character
-// there is no line break in Cedar: the policy on the next line would be a part of the comment.
-func swallowed(text string) (line int, by string) {
+// findFalseLineBreak finds a comment that continues past a character that editors display as a line
+// break but Cedar does not treat as one. The policy on the next line would be commented out.
+func findFalseLineBreak(text string) (line int, by string) {
 	for i := 0; i < len(text); {
 		switch {
 		case text[i] == '"':

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Request is one question: may this principal do this with this operation?
+// A Request asks whether a principal may perform an action on an operation.
 type Request struct {
 	Action    string
 	Tenant    events.Tenant
@@ -20,56 +20,58 @@ type Request struct {
 	Context   Context
 }
 
-// Context is what a policy may look at beside who and what.
+// Context contains the attributes that a policy can read from the variable context.
 type Context struct {
-	Target  string         // the resource of the effect
-	Task    events.TaskID  // that pays
-	Version int64          // of the operation
-	MaxCost events.Amounts // the reservation
+	Target  string         // the effect's resource
+	Task    events.TaskID  // the task that pays for the effect
+	Version int64          // the operation's version
+	MaxCost events.Amounts // the amounts to reserve
 	Auth    events.Auth
-	Subject string         // on whose behalf, in the producer's words; empty: nobody's
-	Payload map[string]any // the exposed fields; JSON values
-	// Exposed gives them when they are needed, which is rare; nil: Payload has them.
+	Subject string         // on whose behalf the producer reports acting; may be empty
+	Payload map[string]any // the exposed fields, as JSON values
+	// Exposed computes the exposed fields lazily, because few decisions need them. If it is nil,
+	// Payload is used.
 	Exposed func() map[string]any
-	// Lacks reports a payload field that no request of any version of the operation can have, Free
-	// a unit that none costs; nil: no field is known, and any unit. They decide which policies are
-	// about other operations (P3).
+	// Lacks reports whether every version of the operation forbids a payload field, and Free
+	// reports whether no version has a cost in a unit. They determine which policies are meant for
+	// other operations (P3). A nil Lacks is always false, and a nil Free is always true.
 	Lacks, Free func(name string) bool
-	// Supports are the guarantees of the contract, in order; nil in logs of format 1, whose
-	// policies do not see them.
+	// Supports lists the contract's guarantees in a fixed order. It is nil in log format 1, where
+	// policies cannot read it.
 	Supports []events.Guarantee
 }
 
-// Decision is the answer. The zero Decision denies.
+// A Decision is the result of evaluating a [Request]. The zero Decision denies.
 type Decision struct {
-	Allow       bool
-	Determining []string             // ids of the policies that decided, sorted; empty when nothing permits
-	Failed      []events.PolicyError // the policies that could not be evaluated, sorted by id
-	// Errors are the ids of Failed.
+	Allow bool
+	// sorted IDs of the deciding policies; empty if no policy applies
+	Determining []string
+	Failed      []events.PolicyError // policies that could not be evaluated, sorted by ID
+	// Errors lists the policy IDs in Failed.
 	//
-	// Deprecated: use Failed, which says why.
+	// Deprecated: use Failed, which includes the cause.
 	Errors []string
 }
 
-func (d *Decision) fail(policy cedar.PolicyID, says string) {
-	d.Failed = append(d.Failed, events.PolicyError{Policy: string(policy), Says: says})
+func (d *Decision) fail(policy cedar.PolicyID, message string) {
+	d.Failed = append(d.Failed, events.PolicyError{Policy: string(policy), Says: message})
 	d.Errors = append(d.Errors, string(policy)) //nolint:staticcheck // it is kept for programs that read it
 }
 
-// Decide answers a request (P1, P2, P3).
+// Decide evaluates a request (P1, P2, P3).
 func (p *Policy) Decide(r Request) Decision {
 	out := Decision{Determining: []string{}}
 	if p == nil {
 		return out
 	}
-	readings := r.readings(p.folds)
+	readings := r.views(p.hasUnnormalized)
 	var permits, forbids []string
-	for i := range p.named {
-		n := &p.named[i]
+	for i := range p.policies {
+		n := &p.policies[i]
 		forbid := n.policy.Effect() == cedar.Forbid
-		applies, f := n.judge(readings, forbid)
+		applies, f := n.appliesTo(readings, forbid)
 		if f != nil && !f.foreign {
-			out.fail(n.id, f.says)
+			out.fail(n.id, f.message)
 			applies = forbid
 		}
 		switch {
@@ -88,8 +90,8 @@ func (p *Policy) Decide(r Request) Decision {
 	return out
 }
 
-// DecideIn answers by the rules of a format of the log: what an earlier program let
-// through stays as it was decided.
+// DecideIn evaluates a request by the rules of the given log format, so that decisions recorded by
+// earlier versions can be reproduced.
 func (p *Policy) DecideIn(format int, r Request) Decision {
 	if format < 2 {
 		return p.DecideAsCedar(r)
@@ -97,8 +99,8 @@ func (p *Policy) DecideIn(format int, r Request) Decision {
 	return p.Decide(r)
 }
 
-// Failures are the policies that have no value for a prepared effect, whether it is to
-// be committed or approved, as the log keeps them.
+// Failures returns the policies that cannot be evaluated for committing or approving a prepared
+// effect, in the form that the log stores.
 func (p *Policy) Failures(r Request) []events.PolicyError {
 	var all []events.PolicyError
 	for _, step := range p.Steps(r) {
@@ -111,29 +113,29 @@ func (p *Policy) Failures(r Request) []events.PolicyError {
 	return Loggable(all)
 }
 
-// Bounds of the errors that the log keeps of one decision.
+// Limits on the errors that the log stores for one decision.
 const (
-	maxErrors = 8
-	maxSays   = 200 // bytes
+	maxErrors      = 8
+	maxErrorLength = 200 // bytes
 )
 
-// Loggable bounds the errors of a decision, for one record of the log.
+// Loggable truncates the errors of a decision so that they fit into a log entry.
 func Loggable(errors []events.PolicyError) []events.PolicyError {
 	out := slices.Clone(errors[:min(len(errors), maxErrors)])
 	for i := range out {
-		if says := out[i].Says; len(says) > maxSays {
-			out[i].Says = strings.ToValidUTF8(says[:maxSays], "") + "…"
+		if says := out[i].Says; len(says) > maxErrorLength {
+			out[i].Says = strings.ToValidUTF8(says[:maxErrorLength], "") + "…"
 		}
 	}
 	return out
 }
 
-// judge reports whether a policy applies: a forbid if it does in any reading of the
-// texts, a permit if it does in all (P8).
-func (n *namedPolicy) judge(r *readings, forbid bool) (applies bool, f *failure) {
+// appliesTo reports whether a policy applies. A forbid applies if it matches either the literal or
+// the normalized strings, and a permit only if it matches both (P8).
+func (n *namedPolicy) appliesTo(r *requestViews, forbid bool) (applies bool, f *evalError) {
 	decided := false
-	r.each(func(q *question) bool {
-		holds, failed := (&evaluation{q, forbid, forbid && n.named}).holds(n.applies)
+	r.each(func(q *requestEnv) bool {
+		holds, failed := (&evaluation{q, forbid, forbid && n.singleOperation}).evalBool(n.condition)
 		decided = failed == nil && holds == forbid
 		f = worse(f, failed)
 		return !decided
@@ -144,15 +146,15 @@ func (n *namedPolicy) judge(r *readings, forbid bool) (applies bool, f *failure)
 	return !forbid && f == nil, f
 }
 
-// DecideAsCedar answers as ledgers of format 1 do: Cedar decides alone, skips what
-// cannot be evaluated, and compares no fraction with a whole number.
+// DecideAsCedar evaluates a request with plain Cedar semantics, as log format 1 does. Cedar skips
+// policies that cannot be evaluated, and cannot compare a decimal with an integer.
 func (p *Policy) DecideAsCedar(r Request) Decision {
 	out := Decision{Determining: []string{}}
 	if p == nil {
 		return out
 	}
 	who := principal(r)
-	decision, diagnostic := cedar.Authorize(p.named, who, cedar.Request{
+	decision, diagnostic := cedar.Authorize(p.policies, who, cedar.Request{
 		Principal: who.UID,
 		Action:    types.NewEntityUID(typeAction, types.String(r.Action)),
 		Resource:  types.NewEntityUID(typeOperation, types.String(r.Operation)),
@@ -168,14 +170,14 @@ func (p *Policy) DecideAsCedar(r Request) Decision {
 	return out
 }
 
-// who is the one entity of a request that has parents.
-type who struct{ types.Entity }
+// principalEntity is the only entity of a request that has parents.
+type principalEntity struct{ types.Entity }
 
 // Get implements [cedar.EntityGetter].
-func (w who) Get(uid types.EntityUID) (types.Entity, bool) { return w.Entity, uid == w.UID }
+func (w principalEntity) Get(uid types.EntityUID) (types.Entity, bool) { return w.Entity, uid == w.UID }
 
-func principal(r Request) who {
-	return who{types.Entity{
+func principal(r Request) principalEntity {
+	return principalEntity{types.Entity{
 		UID: types.NewEntityUID(typePrincipal, types.String(events.ActorOf(r.Tenant, r.Principal))),
 		Parents: types.NewEntityUIDSet(
 			types.NewEntityUID(typeRole, types.String(r.Role)),
@@ -184,7 +186,7 @@ func principal(r Request) who {
 	}}
 }
 
-// Fields are the exposed fields of the payload.
+// Fields returns the exposed fields of the payload.
 func (c *Context) Fields() map[string]any {
 	if c.Exposed != nil {
 		c.Payload, c.Exposed = c.Exposed(), nil

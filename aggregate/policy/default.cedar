@@ -1,17 +1,18 @@
-// Who may do what. The language is Cedar (https://docs.cedarpolicy.com).
+// Authorization policy, written in Cedar (https://docs.cedarpolicy.com).
 //
 //   principal   Principal::"TENANT/NAME", in Role::"producer" (approver, operator, auditor, executor)
 //               and in Tenant::"TENANT"
-//   action      Action::"commit"            an effect is sent without asking anybody
-//               Action::"request_approval"  an effect waits for a signed approval
+//   action      Action::"commit"            send an effect without approval
+//               Action::"request_approval"  submit an effect for a signed approval
 //               Action::"preview" "observe" "reconcile" "resubmit" "settle" "acknowledge"
 //   resource    Operation::"NAME"
 //   context     target, task, version, max_cost {UNIT: …}, auth {source, strength},
 //               payload: the fields that the operation exposes
 //
-// What nothing permits is denied, and a forbid outweighs every permit. A forbid that
-// cannot be evaluated forbids, a permit permits nothing: ask `has` for what may be absent.
-// A change is a new version in the log: it holds for whatever is not sent yet.
+// A request is denied unless a permit matches, and a forbid overrides every permit.
+// A forbid that cannot be evaluated denies the request, and a permit that cannot be
+// evaluated is ignored, so test optional attributes with `has`.
+// Each change is recorded in the log and applies to every effect that is not sent yet.
 
 @id("producers-commit")
 permit (
@@ -44,8 +45,8 @@ permit (
     resource is Operation
 );
 
-// To require approval, let producers ask for it, and forbid commit where it is
-// needed: always for one operation,
+// To require approval, permit request_approval and forbid commit for the effects that
+// need it. This example requires approval for every effect of one operation:
 //
 // @id("producers-ask")
 // permit (
@@ -56,14 +57,14 @@ permit (
 // when { principal in Tenant::"main" };
 //
 // @id("charges-need-approval")
-// @reason("a person looks at every charge")
+// @reason("a person reviews every charge")
 // forbid (
 //     principal,
 //     action == Action::"commit",
 //     resource == Operation::"charge"
 // );
 //
-// or above an amount. Approvers are shown the @reason.
+// Approvers see the @reason. The next example requires approval above an amount:
 //
 // @id("large-costs-need-approval")
 // forbid (

@@ -7,49 +7,53 @@ import (
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
 )
 
-// Cedar skips a policy that cannot be evaluated, and knows whole numbers and
-// decimals as types that cannot be compared. Both would let a forbid be passed. So
-// the conditions are evaluated here: numbers by their value (see number.go), and of a
-// forbid every part that can still decide. Cedar's own functions are asked for the rest.
+// Cedar skips a policy that cannot be evaluated, and it cannot compare integers with decimals.
+// Either would let a request bypass a forbid, so this package evaluates conditions itself. It
+// compares numbers by value (see number.go) and evaluates every part of a forbid that can still
+// determine the result. Extension functions are delegated to Cedar.
 
-// evaluation is one policy, one request and one reading of its texts.
+// An evaluation applies one policy to one request, with either literal or normalized strings.
 type evaluation struct {
-	*question
+	*requestEnv
 	forbid bool
-	named  bool // its head names the operation: it is about no other one
+	// the policy's scope specifies the operation, so the policy is not meant for another
+	singleOperation bool
 }
 
-// failure is why a condition has no value. It names no value of the request (P6).
-type failure struct {
-	says string
-	// foreign: it reads what the operation cannot have, so the policy is about others.
+// An evalError explains why a condition cannot be evaluated. It never includes a value from the
+// request (P6).
+type evalError struct {
+	message string
+	// foreign is true if the condition reads an attribute that the operation cannot have, which
+	// means that the policy is meant for other operations.
 	foreign bool
-	// open: there is no request yet, and the answer depends on what it will say (see possible.go).
+	// open is true if the result depends on a part of the request that is not known yet (see
+	// possible.go).
 	open bool
 }
 
-func failed(words ...string) *failure { return &failure{says: strings.Join(words, "")} }
+func newEvalError(words ...string) *evalError { return &evalError{message: strings.Join(words, "")} }
 
-// worse is the failure that decides if there are two: an open one before all others, a foreign
-// one after them, else the first.
-func worse(a, b *failure) *failure {
+// worse returns the more significant of two errors. An open error has the highest priority and a
+// foreign error the lowest. Otherwise the first error wins.
+func worse(a, b *evalError) *evalError {
 	if a == nil || b != nil && (a.foreign || b.open) {
 		return b
 	}
 	return a
 }
 
-// holds answers whether a condition is true.
-func (x *evaluation) holds(n ast.IsNode) (bool, *failure) {
+// evalBool evaluates a condition.
+func (x *evaluation) evalBool(n ast.IsNode) (bool, *evalError) {
 	switch n := n.(type) {
 	case ast.NodeTypeAnd:
-		return x.junction(n.BinaryNode, false)
+		return x.evalLogical(n.BinaryNode, false)
 	case ast.NodeTypeOr:
-		return x.junction(n.BinaryNode, true)
+		return x.evalLogical(n.BinaryNode, true)
 	case ast.NodeTypeNot:
-		v, f := x.holds(n.Arg)
+		v, f := x.evalBool(n.Arg)
 		return !v, f
-	default: // a value
+	default: // not a logical operator
 	}
 	v, f := x.value(n)
 	if f != nil {
@@ -57,20 +61,20 @@ func (x *evaluation) holds(n ast.IsNode) (bool, *failure) {
 	}
 	b, ok := v.(types.Boolean)
 	if !ok {
-		return false, failed("a condition is ", typeOf(v), ", neither true nor false")
+		return false, newEvalError("a condition is ", typeOf(v), ", not a boolean")
 	}
 	return bool(b), nil
 }
 
-// junction is `&&`, which false decides, and `||`, which true decides. A permit is
-// evaluated from left to right, as Cedar does. A forbid that has no value on one side
-// may have one by the other: only what no side decides is a failure.
-func (x *evaluation) junction(n ast.BinaryNode, decides bool) (bool, *failure) {
-	left, f := x.holds(n.Left)
+// evalLogical evaluates && (if decides is false) or || (if decides is true). A permit is evaluated
+// from left to right, as in Cedar. In a forbid, an error in one operand is ignored if the other
+// operand determines the result.
+func (x *evaluation) evalLogical(n ast.BinaryNode, decides bool) (bool, *evalError) {
+	left, f := x.evalBool(n.Left)
 	if f == nil && left == decides || f != nil && !x.forbid {
 		return left, f
 	}
-	right, g := x.holds(n.Right)
+	right, g := x.evalBool(n.Right)
 	if g == nil && (f == nil || right == decides) {
 		return right, nil
 	}
@@ -78,7 +82,7 @@ func (x *evaluation) junction(n ast.BinaryNode, decides bool) (bool, *failure) {
 }
 
 // value evaluates any expression.
-func (x *evaluation) value(n ast.IsNode) (types.Value, *failure) {
+func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
 	switch n := n.(type) {
 	case ast.NodeValue:
 		if s, ok := n.Value.(types.String); ok && x.folded {
@@ -92,10 +96,10 @@ func (x *evaluation) value(n ast.IsNode) (types.Value, *failure) {
 	case ast.NodeTypeHas:
 		return x.has(n)
 	case ast.NodeTypeAnd, ast.NodeTypeOr, ast.NodeTypeNot:
-		v, f := x.holds(n)
+		v, f := x.evalBool(n)
 		return types.Boolean(v), f
 	case ast.NodeTypeIfThenElse:
-		first, f := x.holds(n.If)
+		first, f := x.evalBool(n.If)
 		if f != nil {
 			return nil, f
 		}
@@ -127,23 +131,23 @@ func (x *evaluation) value(n ast.IsNode) (types.Value, *failure) {
 	case ast.NodeTypeExtensionCall:
 		return x.call(n)
 	case ast.NodeTypeHasTag, ast.NodeTypeGetTag:
-		return nil, failed("there are no tags")
+		return nil, newEvalError("tags are not supported")
 	case ast.NodeTypeIsEmpty:
 		v, f := x.value(n.Arg)
 		if f != nil {
 			return nil, f
 		}
-		return contained("isEmpty", v, nil)
+		return evalSetMethod("isEmpty", v, nil)
 	default:
 		return x.binary(n)
 	}
 }
 
-// binary evaluates what has two operands, both of which it needs.
-func (x *evaluation) binary(n ast.IsNode) (types.Value, *failure) {
+// binary evaluates an operator that needs both of its operands.
+func (x *evaluation) binary(n ast.IsNode) (types.Value, *evalError) {
 	sides, operator := operands(n)
 	if operator == "" {
-		return nil, failed("an expression that is not known")
+		return nil, newEvalError("the expression is not supported")
 	}
 	a, f := x.value(sides.Left)
 	if f != nil && !f.foreign {
@@ -155,19 +159,20 @@ func (x *evaluation) binary(n ast.IsNode) (types.Value, *failure) {
 	}
 	switch operator {
 	case "==":
-		return types.Boolean(same(a, b)), nil
+		return types.Boolean(valuesEqual(a, b)), nil
 	case "!=":
-		return types.Boolean(!same(a, b)), nil
+		return types.Boolean(!valuesEqual(a, b)), nil
 	case "+", "-", "*":
 		return calculate(operator, a, b)
 	case "contains", "containsAll", "containsAny":
-		return contained(operator, a, b)
+		return evalSetMethod(operator, a, b)
 	default:
 		return compare(operator, a, b)
 	}
 }
 
-// operands are the two sides of an operator; without one it is no such node.
+// operands returns the operands and the symbol of a binary operator. The symbol is empty for any
+// other node.
 func operands(n ast.IsNode) (sides ast.BinaryNode, operator string) {
 	switch n := n.(type) {
 	case ast.NodeTypeEquals:

@@ -6,17 +6,16 @@ import (
 	"strings"
 )
 
-// Fault is one thing that is wrong with a policy.
+// A Fault is one error in a policy file.
 type Fault struct {
-	Line int // of the text, from 1; 0: the whole of it
+	Line int // 1-based; 0 if the error concerns the whole file
 	Says string
 }
 
-// Faults is the error of a text that is no policy: everything that is wrong with
-// it, in the order of the text.
+// Faults is the error type for an invalid policy file. It lists every error in source order.
 type Faults []Fault
 
-// Error has one line for every fault.
+// Error returns one line for each error.
 func (f Faults) Error() string {
 	return f.join(func(line int) string {
 		if line == 0 {
@@ -26,9 +25,9 @@ func (f Faults) Error() string {
 	})
 }
 
-// In is the same with the name of the file: "policy.cedar:3: …".
+// In returns the errors prefixed with a file name, as in "policy.cedar:3: …".
 func (f Faults) In(file string) error {
-	return inFile(f.join(func(line int) string {
+	return fileError(f.join(func(line int) string {
 		if line == 0 {
 			return file + ": "
 		}
@@ -36,27 +35,27 @@ func (f Faults) In(file string) error {
 	}))
 }
 
-type inFile string
+type fileError string
 
-func (e inFile) Error() string { return string(e) }
+func (e fileError) Error() string { return string(e) }
 
-func (f Faults) join(place func(line int) string) string {
+func (f Faults) join(prefix func(line int) string) string {
 	lines := make([]string, len(f))
 	for i, fault := range f {
-		lines[i] = place(fault.Line) + fault.Says
+		lines[i] = prefix(fault.Line) + fault.Says
 	}
 	return strings.Join(lines, "\n")
 }
 
-// add keeps faults apart: what is wrong twice on a line is said once.
+// add appends an error unless the same error was already reported for that line.
 func (f *Faults) add(line int, format string, args ...any) {
 	if fault := (Fault{line, fmt.Sprintf(format, args...)}); !slices.Contains(*f, fault) {
 		*f = append(*f, fault)
 	}
 }
 
-// inOrder sorts by line.
-func (f Faults) inOrder() Faults {
+// sorted sorts the errors by line and returns them.
+func (f Faults) sorted() Faults {
 	slices.SortStableFunc(f, func(a, b Fault) int { return a.Line - b.Line })
 	return f
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A single policy stays bounded, whatever its strings and comments contain.
+// The size limit of a single policy applies regardless of the content of its strings and comments.
 func TestLongStatement(t *testing.T) {
 	const short = "permit (principal, action, resource);\n"
 	for _, part := range []string{"(", `(";" == `, `("\";" == `, "( // ;\n", "( /* ; */"} {

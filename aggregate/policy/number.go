@@ -7,23 +7,22 @@ import (
 	"github.com/cedar-policy/cedar-go/types"
 )
 
-// A number is compared by its value, whatever type it has: JSON knows one type for 20000
-// and 20000.5, and so does a policy. One value has one form, so that equality, sets
-// and records need to know nothing of it: a Long if it is whole, a Decimal if that
-// holds it, else [fine].
+// JSON has one type for 20000 and 20000.5, so policies compare numbers by value, regardless of
+// type. Each value has a single representation, so equality, sets and records need no special
+// cases: a Long if it is an integer, a Decimal if it fits, and otherwise a [bigNumber].
 
-// fine is a number that Cedar has no type for. To functions of texts it is its text.
-type fine struct {
+// A bigNumber is a number that no Cedar type can represent. String functions see its text.
+type bigNumber struct {
 	text
-	exact *big.Rat // nil: a text that is looked for among numbers
+	exact *big.Rat // nil for a string that is used as a lookup key in a set of numbers
 }
 
 type text = types.String
 
 // Equal implements [types.Value].
-func (n fine) Equal(other types.Value) bool {
+func (n bigNumber) Equal(other types.Value) bool {
 	switch o := other.(type) {
-	case fine:
+	case bigNumber:
 		if n.exact == nil || o.exact == nil {
 			return n.text == o.text
 		}
@@ -35,14 +34,14 @@ func (n fine) Equal(other types.Value) bool {
 	}
 }
 
-func same(a, b types.Value) bool {
-	if n, ok := b.(fine); ok {
+func valuesEqual(a, b types.Value) bool {
+	if n, ok := b.(bigNumber); ok {
 		return n.Equal(a)
 	}
 	return a.Equal(b)
 }
 
-// exactOf is the value of a number, the caller's own; nil if it is none.
+// exactOf returns the value of a number as a new big.Rat, or nil if v is not a number.
 func exactOf(v types.Value) *big.Rat {
 	switch v := v.(type) {
 	case types.Long:
@@ -50,7 +49,7 @@ func exactOf(v types.Value) *big.Rat {
 	case types.Decimal:
 		r, _ := new(big.Rat).SetString(v.String())
 		return r
-	case fine:
+	case bigNumber:
 		if v.exact == nil {
 			return nil
 		}
@@ -60,16 +59,15 @@ func exactOf(v types.Value) *big.Rat {
 	}
 }
 
-// plainNumber gives a decimal its one form: 5.0 is 5.
-func plainNumber(v types.Value) types.Value {
+// normalizeNumber converts an integral decimal to a Long, so 5.0 becomes 5.
+func normalizeNumber(v types.Value) types.Value {
 	if d, ok := v.(types.Decimal); ok && strings.HasSuffix(d.String(), ".0") {
 		return types.Long(exactOf(d).Num().Int64())
 	}
 	return v
 }
 
-// numberFrom gives an exact value its one form; false if it is beyond what is
-// calculated with.
+// numberFrom returns the canonical representation of r. It returns false if r is out of range.
 func numberFrom(r *big.Rat) (types.Value, bool) {
 	if r.IsInt() {
 		return types.Long(r.Num().Int64()), r.Num().IsInt64()
@@ -79,20 +77,20 @@ func numberFrom(r *big.Rat) (types.Value, bool) {
 	if d, err := types.ParseDecimal(exact); err == nil {
 		return d, true
 	}
-	return fine{text(exact), r}, len(exact) <= maxDigits
+	return bigNumber{text(exact), r}, len(exact) <= maxDigits
 }
 
-// maxDigits bounds what a calculation may give, in characters.
+// maxDigits limits the result of arithmetic, in characters.
 const maxDigits = 64
 
-// comparable are Cedar's types that have an order.
-type comparable interface {
+// orderedValue is implemented by Cedar's ordered types.
+type orderedValue interface {
 	LessThan(types.Value) (bool, error)
 	LessThanOrEqual(types.Value) (bool, error)
 }
 
-// compare puts two numbers, times or durations in order.
-func compare(operator string, a, b types.Value) (types.Value, *failure) {
+// compare applies a comparison operator to two numbers, times or durations.
+func compare(operator string, a, b types.Value) (types.Value, *evalError) {
 	var less, equal bool
 	m, whole := a.(types.Long)
 	n, both := b.(types.Long)
@@ -101,14 +99,14 @@ func compare(operator string, a, b types.Value) (types.Value, *failure) {
 	} else if m, n := exactOf(a), exactOf(b); m != nil && n != nil {
 		less, equal = m.Cmp(n) < 0, m.Cmp(n) == 0
 	} else {
-		other, ok := a.(comparable)
+		other, ok := a.(orderedValue)
 		if !ok || m != nil || n != nil {
-			return nil, failed(typeOf(a), " ", operator, " ", typeOf(b), " cannot be compared")
+			return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " cannot be compared")
 		}
 		below, err := other.LessThan(b)
 		within, _ := other.LessThanOrEqual(b)
 		if err != nil {
-			return nil, failed(typeOf(a), " ", operator, " ", typeOf(b), " cannot be compared")
+			return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " cannot be compared")
 		}
 		less, equal = below, within && !below
 	}
@@ -124,12 +122,12 @@ func compare(operator string, a, b types.Value) (types.Value, *failure) {
 	}
 }
 
-// calculate adds, subtracts and multiplies numbers. A whole one beyond 64 bits is a
-// failure, as in Cedar.
-func calculate(operator string, a, b types.Value) (types.Value, *failure) {
+// calculate adds, subtracts or multiplies two numbers. As in Cedar, it fails if an integer result
+// overflows 64 bits.
+func calculate(operator string, a, b types.Value) (types.Value, *evalError) {
 	m, n := exactOf(a), exactOf(b)
 	if m == nil || n == nil {
-		return nil, failed(typeOf(a), " ", operator, " ", typeOf(b), " cannot be calculated")
+		return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " cannot be calculated")
 	}
 	switch operator {
 	case "+":
@@ -141,7 +139,7 @@ func calculate(operator string, a, b types.Value) (types.Value, *failure) {
 	}
 	out, ok := numberFrom(m)
 	if !ok {
-		return nil, failed("a number beyond what is calculated with")
+		return nil, newEvalError("the result of an arithmetic operation is out of range")
 	}
 	return out, nil
 }

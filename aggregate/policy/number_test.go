@@ -15,8 +15,8 @@ const (
 	forbidIf = allowAll + `@id("x") forbid (principal, action, resource) when { `
 )
 
-// forbidden asks a forbid with a condition about an amount, given as JSON.
-func forbidden(t *testing.T, condition, amount string) (bool, []events.PolicyError) {
+// isForbidden evaluates a forbid with the given condition on an amount in JSON.
+func isForbidden(t *testing.T, condition, amount string) (bool, []events.PolicyError) {
 	t.Helper()
 	canonical, err := events.Canonicalize([]byte(`{"amount":` + amount + `}`))
 	if err != nil {
@@ -26,14 +26,13 @@ func forbidden(t *testing.T, condition, amount string) (bool, []events.PolicyErr
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := mustParse(t, forbidIf+condition+" };").Decide(asked(func(r *Request) {
+	d := mustParse(t, forbidIf+condition+" };").Decide(newRequest(func(r *Request) {
 		r.Context.Payload = (&operation.Contract{Exposes: []string{"amount"}}).Exposed(payload)
 	}))
 	return !d.Allow, d.Failed
 }
 
-// Every operator compares every number with every literal by their values, on either
-// side and negated, as whole numbers and as decimals.
+// Every operator compares integers and decimals by value, in either operand order and when negated.
 func TestNumbersCompareByValue(t *testing.T) {
 	amounts := []string{"0", "-0", "-0.0", "5", "5.0", "5e0", "5.5", "0.1", "-5", "-5.5", "10000", "1e4", "10000.0001", "9999.9999", "9999.99999", "10000.00001",
 		"20000", "20000.5", "2.00005e4", "1e-7", "0.3333333333333333", "9007199254740991", "922337203685477.5", "1234567890123456.5", "-1234567890123456.5"}
@@ -60,23 +59,23 @@ func TestNumbersCompareByValue(t *testing.T) {
 					conditions["context.payload.amount."+method+"("+literal+")"] = want
 				}
 				for condition, want := range conditions {
-					if got, errs := forbidden(t, condition, amount); got != want || len(errs) > 0 {
+					if got, errs := isForbidden(t, condition, amount); got != want || len(errs) > 0 {
 						t.Errorf("%s with %s: got %t %v", condition, amount, got, errs)
 					}
 				}
 			}
 		}
-		if got, errs := forbidden(t, "[1, 5, decimal(\"5.5\"), 10000].contains(context.payload.amount)", amount); got != (strings.HasPrefix(amount, "5") || amount == "10000" || amount == "1e4") || len(errs) > 0 {
+		if got, errs := isForbidden(t, "[1, 5, decimal(\"5.5\"), 10000].contains(context.payload.amount)", amount); got != (strings.HasPrefix(amount, "5") || amount == "10000" || amount == "1e4") || len(errs) > 0 {
 			t.Errorf("contains %s: %t %v", amount, got, errs)
 		}
 	}
 }
 
-// What was found on format 1, and stays its history.
-func TestAsCedar(t *testing.T) {
-	r := asked(func(r *Request) { r.Context.Payload["amount"] = 20000.5 })
+// Log format 1 keeps Cedar's behavior of skipping a forbid that compares a decimal with an integer.
+func TestDecideAsCedar(t *testing.T) {
+	r := newRequest(func(r *Request) { r.Context.Payload["amount"] = 20000.5 })
 	p := mustParse(t, forbidIf+"context.payload.amount > 10000 };")
-	if d := p.DecideAsCedar(r); !d.Allow || failedIn(d) != "x" {
+	if d := p.DecideAsCedar(r); !d.Allow || failedIDs(d) != "x" {
 		t.Errorf("as Cedar: %+v", d)
 	}
 	if d := p.Decide(r); d.Allow || len(d.Failed) > 0 || strings.Join(d.Determining, " ") != "x" {
@@ -84,9 +83,9 @@ func TestAsCedar(t *testing.T) {
 	}
 }
 
-// P3: a forbid without a value forbids; only what decides it anyway, or makes it one
-// about other operations, lets pass.
-func TestForbidWithoutValue(t *testing.T) {
+// P3: a forbid that cannot be evaluated denies, unless another operand makes it false or it is
+// meant for other operations.
+func TestUnevaluableForbidDenies(t *testing.T) {
 	closed := func(r *Request) {
 		r.Context.Lacks = func(field string) bool { return field != "account" && field != "amount" && field != "memo" }
 	}
@@ -103,24 +102,24 @@ func TestForbidWithoutValue(t *testing.T) {
 		{`context.payload.memo == "x" || context.payload.amount > 500`, true, ""},
 		{`context.payload.amount > 500 || context.payload.memo == "x"`, true, ""},
 		{`context.payload.memo == "x" && resource == Operation::"mail"`, false, ""},
-		{`context.payload.limit > 5`, false, ""}, // the operation has none
+		{`context.payload.limit > 5`, false, ""}, // the operation has no such field
 		{`!(context.payload.limit > 5)`, false, ""},
 		{`context.payload.limit > context.payload.memo`, true, "context.payload.memo is absent"},
 		{`context.max_cost.eur_cents > 5`, false, ""},
 		{`context.nothing == 1`, true, "context.nothing is absent"},
-		{`context.payload.account > 5`, true, "a text > a number cannot be compared"},
-		{`context.payload.account + 5 == 6`, true, "a text + a number cannot be calculated"},
-		{`context.payload.amount * 9223372036854775807 > 0`, true, "a number beyond what is calculated with"},
-		{`context.payload.amount`, true, "a condition is a number, neither true nor false"},
-		{`context.payload.amount.contains(5)`, true, "contains is asked of a number"},
-		{`context.payload.account in Role::"producer"`, true, "a text stands where an entity is wanted"},
+		{`context.payload.account > 5`, true, "a string > a number cannot be compared"},
+		{`context.payload.account + 5 == 6`, true, "a string + a number cannot be calculated"},
+		{`context.payload.amount * 9223372036854775807 > 0`, true, "the result of an arithmetic operation is out of range"},
+		{`context.payload.amount`, true, "a condition is a number, not a boolean"},
+		{`context.payload.amount.contains(5)`, true, "contains cannot be applied to a number"},
+		{`context.payload.account in Role::"producer"`, true, "a string is used where an entity is required"},
 		{`context.payload.account like "acct*" && [context.payload.memo].contains("x")`, true, "context.payload.memo is absent"},
 		{`decimal(context.payload.account) > 5`, true, "decimal cannot be computed"},
 		{`ip(context.payload.account).isLoopback()`, true, "ip cannot be computed"},
 		{`principal.name == "x"`, true, "principal.name is absent"},
 	}
 	for _, tc := range cases {
-		d := mustParse(t, forbidIf+tc.condition+" };").Decide(asked(closed))
+		d := mustParse(t, forbidIf+tc.condition+" };").Decide(newRequest(closed))
 		says := ""
 		for _, e := range d.Failed {
 			says += e.Says
@@ -128,30 +127,30 @@ func TestForbidWithoutValue(t *testing.T) {
 		if d.Allow == tc.forbids || says != tc.says {
 			t.Errorf("%s: got %+v", tc.condition, d)
 		}
-		for _, action := range actions { // every action alike
-			if got := mustParse(t, forbidIf+tc.condition+" };").Decide(asked(closed, func(r *Request) { r.Action = action })); got.Allow != d.Allow {
-				t.Errorf("%s: %s is decided otherwise", tc.condition, action)
+		for _, action := range actions { // the action must not matter
+			if got := mustParse(t, forbidIf+tc.condition+" };").Decide(newRequest(closed, func(r *Request) { r.Action = action })); got.Allow != d.Allow {
+				t.Errorf("%s: action %s has a different result", tc.condition, action)
 			}
 		}
-		// A permit is never more than Cedar makes of it.
-		if permit := mustParse(t, "permit (principal, action, resource) when { "+tc.condition+" };").Decide(asked(closed)); permit.Allow && tc.says != "" {
+		// A permit that cannot be evaluated never allows.
+		if permit := mustParse(t, "permit (principal, action, resource) when { "+tc.condition+" };").Decide(newRequest(closed)); permit.Allow && tc.says != "" {
 			t.Errorf("%s permits", tc.condition)
 		}
 	}
-	if d := mustParse(t, allowAll+`forbid (principal, action, resource == Operation::"mail") when { context.payload.memo == "x" };`).Decide(asked(closed)); !d.Allow {
-		t.Errorf("a forbid of another operation: %+v", d)
+	if d := mustParse(t, allowAll+`forbid (principal, action, resource == Operation::"mail") when { context.payload.memo == "x" };`).Decide(newRequest(closed)); !d.Allow {
+		t.Errorf("a forbid for another operation: %+v", d)
 	}
-	// What names this operation is about no other one.
+	// A forbid whose scope specifies this operation is never treated as meant for another.
 	for _, condition := range []string{"context.payload.limit > 5", "context.max_cost.eur_cents > 5"} {
 		p := mustParse(t, allowAll+`@id("x") forbid (principal, action, resource == Operation::"charge") when { `+condition+" };")
-		if d := p.Decide(asked(closed)); d.Allow || len(d.Failed) != 1 {
-			t.Errorf("%s of this operation: %+v", condition, d)
+		if d := p.Decide(newRequest(closed)); d.Allow || len(d.Failed) != 1 {
+			t.Errorf("%s scoped to this operation: %+v", condition, d)
 		}
 	}
-	if d := mustParse(t, forbidIf+"context.max_cost.eur_cents > 5 };").Decide(asked(func(r *Request) { r.Context.Free = func(string) bool { return false } })); d.Allow {
-		t.Errorf("a unit that an earlier version cost: %+v", d)
+	if d := mustParse(t, forbidIf+"context.max_cost.eur_cents > 5 };").Decide(newRequest(func(r *Request) { r.Context.Free = func(string) bool { return false } })); d.Allow {
+		t.Errorf("a unit of an earlier version: %+v", d)
 	}
-	if d := mustParse(t, forbidIf+"context.payload.amount > 5 };").Decide(asked(func(r *Request) { r.Context.Payload["amount"] = math.NaN() })); d.Allow {
-		t.Errorf("what is no number: %+v", d)
+	if d := mustParse(t, forbidIf+"context.payload.amount > 5 };").Decide(newRequest(func(r *Request) { r.Context.Payload["amount"] = math.NaN() })); d.Allow {
+		t.Errorf("NaN: %+v", d)
 	}
 }

@@ -8,32 +8,32 @@ import (
 	"github.com/cedar-policy/cedar-go/x/exp/eval"
 )
 
-// What a condition can be made of: variables and their members, entities, texts,
-// sets, and Cedar's functions.
+// This file evaluates the operands of conditions: variables, attributes, entities, strings, sets
+// and Cedar's extension functions.
 
 func (x *evaluation) variable(name string) types.Value {
 	switch name {
 	case "principal":
-		return x.asker
+		return x.principalUID
 	case "action":
 		return x.action
 	case "resource":
 		return x.resource
 	default:
-		return x.known()
+		return x.fullContext()
 	}
 }
 
-// member reads an attribute. One that the operation cannot have makes the policy one
-// about other operations; any other that is absent is a failure.
-func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *failure) {
+// member reads an attribute, and fails if it is absent. The error is marked foreign if the
+// operation can never have the attribute.
+func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
 	if isContext(n.Arg) {
-		v, ok := x.question.member(n.Value)
-		if _, depends := v.(open); depends {
+		v, ok := x.requestEnv.member(n.Value)
+		if _, depends := v.(unknownValue); depends {
 			return nil, undecided()
 		}
 		if !ok {
-			return nil, &failure{says: "context." + string(n.Value) + " is absent"}
+			return nil, &evalError{message: "context." + string(n.Value) + " is absent"}
 		}
 		return v, nil
 	}
@@ -43,7 +43,7 @@ func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *failure) {
 	}
 	if r, ok := of.(types.Record); ok {
 		v, ok := r.Get(n.Value)
-		if _, depends := v.(open); depends {
+		if _, depends := v.(unknownValue); depends {
 			return nil, undecided()
 		}
 		if ok {
@@ -51,17 +51,17 @@ func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *failure) {
 		}
 	}
 	path, _ := pathOf(n)
-	foreign := len(path) == 3 && path[0] == "context" && x.foreign(path[1], path[2])
+	foreign := len(path) == 3 && path[0] == "context" && x.isForeign(path[1], path[2])
 	if f != nil && !foreign {
 		return nil, f
 	}
-	return nil, &failure{says: strings.Join(path, ".") + " is absent", foreign: foreign}
+	return nil, &evalError{message: strings.Join(path, ".") + " is absent", foreign: foreign}
 }
 
-// foreign reports a member that no request of the operation has.
-func (x *evaluation) foreign(of, name string) bool {
+// isForeign reports whether no request for the operation can have the member.
+func (x *evaluation) isForeign(of, name string) bool {
 	switch {
-	case x.named:
+	case x.singleOperation:
 		return false
 	case of == "max_cost":
 		return x.free == nil || x.free(name)
@@ -70,16 +70,16 @@ func (x *evaluation) foreign(of, name string) bool {
 	}
 }
 
-// isContext reports whether a member is asked of the whole context.
+// isContext reports whether n is the variable context.
 func isContext(n ast.IsNode) bool {
 	v, ok := n.(ast.NodeTypeVariable)
 	return ok && v.Name == "context"
 }
 
-func (x *evaluation) has(n ast.NodeTypeHas) (types.Value, *failure) {
+func (x *evaluation) has(n ast.NodeTypeHas) (types.Value, *evalError) {
 	if isContext(n.Arg) {
-		v, ok := x.question.member(n.Value)
-		if v, depends := v.(open); depends && v.optional {
+		v, ok := x.requestEnv.member(n.Value)
+		if v, depends := v.(unknownValue); depends && v.optional {
 			return nil, undecided()
 		}
 		return types.Boolean(ok), nil
@@ -91,36 +91,36 @@ func (x *evaluation) has(n ast.NodeTypeHas) (types.Value, *failure) {
 	switch of := of.(type) {
 	case types.Record:
 		v, ok := of.Get(n.Value)
-		if v, depends := v.(open); depends && v.optional {
+		if v, depends := v.(unknownValue); depends && v.optional {
 			return nil, undecided()
 		}
 		return types.Boolean(ok), nil
 	case types.EntityUID:
 		return types.False, nil
 	default:
-		return nil, failed("has is asked of ", typeOf(of))
+		return nil, newEvalError("has cannot be applied to ", typeOf(of))
 	}
 }
 
-func (x *evaluation) entity(n ast.IsNode) (types.EntityUID, *failure) {
+func (x *evaluation) entity(n ast.IsNode) (types.EntityUID, *evalError) {
 	v, f := x.value(n)
 	if f != nil {
 		return types.EntityUID{}, f
 	}
 	uid, ok := v.(types.EntityUID)
 	if !ok {
-		return uid, failed(typeOf(v), " stands where an entity is wanted")
+		return uid, newEvalError(typeOf(v), " is used where an entity is required")
 	}
 	return uid, nil
 }
 
-func (x *evaluation) is(n ast.NodeTypeIs) (types.Value, *failure) {
+func (x *evaluation) is(n ast.NodeTypeIs) (types.Value, *evalError) {
 	uid, f := x.entity(n.Left)
 	return types.Boolean(uid.Type == n.EntityType), f
 }
 
-// in asks for an entity or its parents; only the principal has parents.
-func (x *evaluation) in(n ast.BinaryNode) (types.Value, *failure) {
+// in tests whether an entity or one of its parents matches. Only the principal has parents.
+func (x *evaluation) in(n ast.BinaryNode) (types.Value, *evalError) {
 	uid, f := x.entity(n.Left)
 	if f != nil {
 		return nil, f
@@ -140,24 +140,24 @@ func (x *evaluation) in(n ast.BinaryNode) (types.Value, *failure) {
 		for item := range of.All() {
 			parent, ok := item.(types.EntityUID)
 			if !ok {
-				return nil, failed("in is asked of a set that holds ", typeOf(item))
+				return nil, newEvalError("in cannot be applied to a set that contains ", typeOf(item))
 			}
 			found = found || within(parent)
 		}
 		return types.Boolean(found), nil
 	default:
-		return nil, failed("in is asked of ", typeOf(of))
+		return nil, newEvalError("in cannot be applied to ", typeOf(of))
 	}
 }
 
-func (x *evaluation) like(n ast.NodeTypeLike) (types.Value, *failure) {
+func (x *evaluation) like(n ast.NodeTypeLike) (types.Value, *evalError) {
 	v, f := x.value(n.Arg)
 	if f != nil {
 		return nil, f
 	}
 	s, ok := textOf(v)
 	if !ok {
-		return nil, failed("like is asked of ", typeOf(v))
+		return nil, newEvalError("like cannot be applied to ", typeOf(v))
 	}
 	pattern := n.Value
 	if x.folded {
@@ -166,9 +166,9 @@ func (x *evaluation) like(n ast.NodeTypeLike) (types.Value, *failure) {
 	return types.Boolean(pattern.Match(s)), nil
 }
 
-func (x *evaluation) values(nodes []ast.IsNode) ([]types.Value, *failure) {
+func (x *evaluation) values(nodes []ast.IsNode) ([]types.Value, *evalError) {
 	out := make([]types.Value, len(nodes))
-	var worst *failure
+	var worst *evalError
 	for i, n := range nodes {
 		v, f := x.value(n)
 		out[i], worst = v, worse(worst, f)
@@ -176,7 +176,7 @@ func (x *evaluation) values(nodes []ast.IsNode) ([]types.Value, *failure) {
 	return out, worst
 }
 
-func (x *evaluation) set(n ast.NodeTypeSet) (types.Value, *failure) {
+func (x *evaluation) set(n ast.NodeTypeSet) (types.Value, *evalError) {
 	items, f := x.values(n.Elements)
 	if f != nil {
 		return nil, f
@@ -184,7 +184,7 @@ func (x *evaluation) set(n ast.NodeTypeSet) (types.Value, *failure) {
 	return types.NewSet(items...), nil
 }
 
-func (x *evaluation) record(n ast.NodeTypeRecord) (types.Value, *failure) {
+func (x *evaluation) record(n ast.NodeTypeRecord) (types.Value, *evalError) {
 	out := make(types.RecordMap, len(n.Elements))
 	for _, e := range n.Elements {
 		v, f := x.value(e.Value)
@@ -196,40 +196,40 @@ func (x *evaluation) record(n ast.NodeTypeRecord) (types.Value, *failure) {
 	return types.NewRecord(out), nil
 }
 
-// contained answers what is asked of sets.
-func contained(operator string, in, what types.Value) (types.Value, *failure) {
+// evalSetMethod evaluates isEmpty, contains, containsAll or containsAny.
+func evalSetMethod(operator string, in, what types.Value) (types.Value, *evalError) {
 	set, ok := in.(types.Set)
 	if !ok {
-		return nil, failed(operator, " is asked of ", typeOf(in))
+		return nil, newEvalError(operator, " cannot be applied to ", typeOf(in))
 	}
 	switch operator {
 	case "isEmpty":
 		return types.Boolean(set.Len() == 0), nil
 	case "contains":
-		return types.Boolean(holdsItem(set, what)), nil
+		return types.Boolean(setContains(set, what)), nil
 	}
 	items, ok := what.(types.Set)
 	if !ok {
-		return nil, failed(operator, " is given ", typeOf(what))
+		return nil, newEvalError(operator, " needs a set as its argument, not ", typeOf(what))
 	}
 	all, some := true, false
 	for item := range items.All() {
-		found := holdsItem(set, item)
+		found := setContains(set, item)
 		all, some = all && found, some || found
 	}
 	return types.Boolean(operator == "containsAll" && all || operator == "containsAny" && some), nil
 }
 
-func holdsItem(set types.Set, item types.Value) bool {
+func setContains(set types.Set, item types.Value) bool {
 	s, isText := item.(types.String)
-	return set.Contains(item) || isText && set.Contains(fine{text: s})
+	return set.Contains(item) || isText && set.Contains(bigNumber{text: s})
 }
 
-// comparisons are the methods of Cedar's decimals, for any number.
+// comparisons maps Cedar's decimal methods to operators, so that they work on any number.
 var comparisons = map[types.Path]string{"lessThan": "<", "lessThanOrEqual": "<=", "greaterThan": ">", "greaterThanOrEqual": ">="}
 
-// call has Cedar evaluate one of its functions.
-func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *failure) {
+// call evaluates an extension function, using Cedar for all but the comparisons.
+func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError) {
 	args, f := x.values(n.Args)
 	if f != nil {
 		return nil, f
@@ -245,18 +245,18 @@ func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *failure) {
 		given[i] = ast.NodeValue{Value: v}
 	}
 	v, err := eval.Eval(ast.NodeTypeExtensionCall{Name: n.Name, Args: given}, eval.Env{})
-	if err != nil { // it may quote a value
-		return nil, failed(string(n.Name), " cannot be computed")
+	if err != nil { // Cedar's error may quote a value (P6)
+		return nil, newEvalError(string(n.Name), " cannot be computed")
 	}
-	return plainNumber(v), nil
+	return normalizeNumber(v), nil
 }
 
-// textOf is a text; a number that Cedar has no type for is one, too.
+// textOf returns the content of a string, or the text of a bigNumber.
 func textOf(v types.Value) (types.String, bool) {
 	switch v := v.(type) {
 	case types.String:
 		return v, true
-	case fine:
+	case bigNumber:
 		return v.text, true
 	default:
 		return "", false
@@ -267,10 +267,10 @@ func typeOf(v types.Value) string {
 	switch v := v.(type) {
 	case types.Boolean:
 		return "a boolean"
-	case types.Long, types.Decimal, fine:
+	case types.Long, types.Decimal, bigNumber:
 		return "a number"
 	case types.String:
-		return "a text"
+		return "a string"
 	case types.Set:
 		return "a set"
 	case types.Record:

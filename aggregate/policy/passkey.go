@@ -18,38 +18,39 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Bounds of what a passkey signs with, in bytes, and of what browsers make.
+// Limits on the size of a WebAuthn field, in bytes, and on RSA keys, in bits.
 const (
 	maxWebAuthn = 4 << 10
 	minRSA      = 2048
 	maxRSA      = 4096
 )
 
-// The flags of authenticator data: somebody was there, and the device knows that it was its user.
+// Flags and layout of authenticator data.
 const (
-	userPresent  = 0x01
-	userVerified = 0x04
-	flagsAt      = sha256.Size // behind the digest of the RP ID
-	leastData    = flagsAt + 1 + 4
+	userPresent     = 0x01
+	userVerified    = 0x04
+	flagsOffset     = sha256.Size // the flags follow the digest of the RP ID
+	minAuthDataSize = flagsOffset + 1 + 4
 )
 
-// errBase64URL is said of a member that is not spelled as browsers do.
-var errBase64URL = errors.New("want base64url without padding, as PublicKeyCredential.toJSON gives it")
+// errBase64URL is returned for a member that is not encoded as browsers encode it.
+var errBase64URL = errors.New("want base64url without padding, as returned by PublicKeyCredential.toJSON")
 
-// CheckPasskey refuses a passkey that could never be verified: one that is malformed, or of a kind of
-// key that no browser makes (ES256, EdDSA and RS256 are known).
+// CheckPasskey returns an error if a passkey is malformed or uses an algorithm other than ES256,
+// EdDSA or RS256.
 func CheckPasskey(p events.Passkey) error {
-	if id, err := fromBase64URL(p.ID); err != nil || len(id) == 0 || len(id) > 1023 { // as the standard bounds it
+	// the limit in the WebAuthn standard
+	if id, err := fromBase64URL(p.ID); err != nil || len(id) == 0 || len(id) > 1023 {
 		return errors.New("credential_id: want 1 to 1023 bytes in base64url")
 	}
 	if host, err := hostOf(p.Origin); err != nil || host != p.RPID {
 		return errors.New("rp_id: want the host of the origin")
 	}
-	_, err := passkeyKey(p.PublicKey)
+	_, err := parsePasskeyKey(p.PublicKey)
 	return err
 }
 
-// hostOf is the host of an origin, which has no path.
+// hostOf returns the host of an origin. An origin must not have a path.
 func hostOf(origin string) (string, error) {
 	at, err := url.Parse(origin)
 	if err != nil || at.Host == "" || at.Scheme+"://"+at.Host != origin || at.Scheme != "https" && at.Scheme != "http" {
@@ -58,8 +59,8 @@ func hostOf(origin string) (string, error) {
 	return at.Hostname(), nil
 }
 
-// passkeyKey reads a public key that has one spelling.
-func passkeyKey(text string) (crypto.PublicKey, error) {
+// parsePasskeyKey parses a public key and requires its canonical encoding.
+func parsePasskeyKey(text string) (crypto.PublicKey, error) {
 	unknown := errors.New("public_key: want one of ES256, EdDSA or RS256, as SubjectPublicKeyInfo in base64url")
 	der, err := fromBase64URL(text)
 	if err != nil || len(der) > maxWebAuthn {
@@ -87,8 +88,8 @@ func passkeyKey(text string) (crypto.PublicKey, error) {
 	return nil, unknown
 }
 
-// VerifyPasskey checks that a passkey signed a text for its own origin, by a person whom the device
-// knows (WebAuthn, section 7.2). It needs nothing but what it is given.
+// VerifyPasskey verifies that a passkey signed text on its registered origin, and that the device
+// verified the user (WebAuthn, section 7.2). It depends only on its arguments.
 func VerifyPasskey(text string, w events.WebAuthn, p events.Passkey) error {
 	if w.CredentialID != p.ID {
 		return errors.New("webauthn.credential_id: not a passkey of the signer")
@@ -97,7 +98,7 @@ func VerifyPasskey(text string, w events.WebAuthn, p events.Passkey) error {
 	if err != nil {
 		return errors.New("webauthn.client_data_json: " + err.Error())
 	}
-	if err := checkClient(client, "webauthn.get", text, p.Origin); err != nil {
+	if err := checkClientData(client, "webauthn.get", text, p.Origin); err != nil {
 		return err
 	}
 	data, err := fromBase64URL(w.AuthenticatorData)
@@ -111,58 +112,58 @@ func VerifyPasskey(text string, w events.WebAuthn, p events.Passkey) error {
 	if err != nil {
 		return errors.New("webauthn.signature: " + err.Error())
 	}
-	key, err := passkeyKey(p.PublicKey)
+	key, err := parsePasskeyKey(p.PublicKey)
 	if err != nil {
 		return err
 	}
-	said := sha256.Sum256(client)
-	if !signedWith(key, append(data, said[:]...), signature) {
-		return errors.New("webauthn.signature: not made by this passkey over these data")
+	clientHash := sha256.Sum256(client)
+	if !isValidSignature(key, append(data, clientHash[:]...), signature) {
+		return errors.New("webauthn.signature: not a valid signature by this passkey")
 	}
 	return nil
 }
 
-// checkClient checks what the browser says that it was asked, and for whom.
-func checkClient(client []byte, what, text, origin string) error {
-	var says struct {
+// checkClientData verifies the type, challenge and origin that the browser reported.
+func checkClientData(client []byte, wantType, text, origin string) error {
+	var clientData struct {
 		Type        string `json:"type"`
 		Challenge   string `json:"challenge"`
 		Origin      string `json:"origin"`
 		CrossOrigin bool   `json:"crossOrigin"`
 	}
-	if err := json.Unmarshal(client, &says); err != nil {
-		return errors.New("webauthn.client_data_json: not what a browser writes")
+	if err := json.Unmarshal(client, &clientData); err != nil {
+		return errors.New("webauthn.client_data_json: not valid WebAuthn client data")
 	}
 	switch {
-	case says.Type != what:
-		return errors.New("webauthn.client_data_json: its type is not " + what)
-	case says.Challenge != Challenge(text):
+	case clientData.Type != wantType:
+		return errors.New("webauthn.client_data_json: its type is not " + wantType)
+	case clientData.Challenge != Challenge(text):
 		return errors.New("webauthn.client_data_json: the challenge is not the SHA-256 of the statement")
-	case says.Origin != origin || says.CrossOrigin:
-		return errors.New("webauthn.client_data_json: made for another page than " + origin)
+	case clientData.Origin != origin || clientData.CrossOrigin:
+		return errors.New("webauthn.client_data_json: the origin is not " + origin)
 	}
 	return nil
 }
 
-// Challenge is what a passkey is asked to sign for a text: its SHA-256, in base64url.
+// Challenge returns the WebAuthn challenge for text, which is its SHA-256 in base64url.
 func Challenge(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// checkAuthenticator checks what the device says about the origin and its user.
+// checkAuthenticator verifies the RP ID and the user flags that the device reported.
 func checkAuthenticator(data []byte, rpID string) error {
 	host := sha256.Sum256([]byte(rpID))
 	switch {
-	case len(data) < leastData || !bytes.Equal(data[:flagsAt], host[:]):
-		return errors.New("webauthn.authenticator_data: not for " + rpID)
-	case data[flagsAt]&userPresent == 0 || data[flagsAt]&userVerified == 0:
-		return errors.New("webauthn.authenticator_data: the device has not verified its user: ask for user verification")
+	case len(data) < minAuthDataSize || !bytes.Equal(data[:flagsOffset], host[:]):
+		return errors.New("webauthn.authenticator_data: the RP ID is not " + rpID)
+	case data[flagsOffset]&userPresent == 0 || data[flagsOffset]&userVerified == 0:
+		return errors.New("webauthn.authenticator_data: the device has not verified its user; request user verification")
 	}
 	return nil
 }
 
-func signedWith(key crypto.PublicKey, message, signature []byte) bool {
+func isValidSignature(key crypto.PublicKey, message, signature []byte) bool {
 	sum := sha256.Sum256(message)
 	switch k := key.(type) {
 	case *ecdsa.PublicKey:
@@ -175,7 +176,7 @@ func signedWith(key crypto.PublicKey, message, signature []byte) bool {
 	return false
 }
 
-// fromBase64URL reads the one spelling of some bytes.
+// fromBase64URL decodes unpadded base64url and rejects non-canonical encodings.
 func fromBase64URL(text string) ([]byte, error) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil || len(b) > maxWebAuthn || base64.RawURLEncoding.EncodeToString(b) != text {

@@ -21,7 +21,7 @@ const (
 	text   = `{"v":1}`
 )
 
-// A passkey signs one text, for its own page, after its device has verified its user.
+// A passkey signature is valid only for its text and origin, and only with user verification.
 func TestVerifyPasskey(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", origin)
 	if err := policy.CheckPasskey(phone.Passkey()); err != nil {
@@ -35,11 +35,11 @@ func TestVerifyPasskey(t *testing.T) {
 		"a registration":       func(s *rehearsal.Said) { s.Type = "webauthn.create" },
 		"another origin":       func(s *rehearsal.Said) { s.Origin = "https://ledger.example.com:8443" },
 		"another port":         func(s *rehearsal.Said) { s.Origin = "https://ledger.example.org" },
-		"a frame":              func(s *rehearsal.Said) { s.CrossOrigin = true },
+		"a cross-origin frame": func(s *rehearsal.Said) { s.CrossOrigin = true },
 		"another host":         func(s *rehearsal.Said) { s.Host = "example.org" },
-		"nobody was there":     func(s *rehearsal.Said) { s.Flags = 0x04 },
-		"nobody was verified":  func(s *rehearsal.Said) { s.Flags = 0x01 },
-		"no flags of a person": func(s *rehearsal.Said) { s.Flags = 0x40 },
+		"no user presence":     func(s *rehearsal.Said) { s.Flags = 0x04 },
+		"no user verification": func(s *rehearsal.Said) { s.Flags = 0x01 },
+		"no user flags":        func(s *rehearsal.Said) { s.Flags = 0x40 },
 	} {
 		if err := policy.VerifyPasskey(text, *phone.Sign(text, wrong), phone.Passkey()); err == nil {
 			t.Errorf("%s is accepted", name)
@@ -56,7 +56,7 @@ func TestVerifyPasskey(t *testing.T) {
 	}
 }
 
-// No byte of what a passkey signs with can be another one.
+// Changing any character of an assertion invalidates it.
 func TestAlteredPasskeySignature(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", origin)
 	for name, member := range map[string]func(*events.WebAuthn) *string{
@@ -78,14 +78,14 @@ func TestAlteredPasskeySignature(t *testing.T) {
 			}
 			*member(w) = altered
 			if policy.VerifyPasskey(text, *w, phone.Passkey()) == nil {
-				t.Fatalf("%s is accepted with another character %d", name, i)
+				t.Fatalf("%s is accepted with character %d changed", name, i)
 			}
 		}
 	}
 }
 
-// What browsers make besides: EdDSA and RS256.
-func TestKindsOfPasskeys(t *testing.T) {
+// EdDSA and RS256 passkeys are supported in addition to ES256.
+func TestPasskeyAlgorithms(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", origin)
 	_, edwards, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -119,7 +119,7 @@ func TestKindsOfPasskeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		if policy.VerifyPasskey(text, *w, p) == nil {
-			t.Errorf("%s: a signature of another kind is accepted", name)
+			t.Errorf("%s: a signature with another algorithm is accepted", name)
 		}
 		w.Signature = base64.RawURLEncoding.EncodeToString(signature)
 		if err := policy.VerifyPasskey(text, *w, p); err != nil {
@@ -130,16 +130,16 @@ func TestKindsOfPasskeys(t *testing.T) {
 
 func TestCheckPasskey(t *testing.T) {
 	for name, wrong := range map[string]func(*events.Passkey){
-		"no id":            func(p *events.Passkey) { p.ID = "" },
-		"a padded id":      func(p *events.Passkey) { p.ID = "YQ==" },
-		"another host":     func(p *events.Passkey) { p.RPID = "example.org" },
-		"no origin":        func(p *events.Passkey) { p.Origin = "ledger.example.org" },
-		"a path":           func(p *events.Passkey) { p.Origin += "/approvals" },
-		"no key":           func(p *events.Passkey) { p.PublicKey = "" },
-		"a cut key":        func(p *events.Passkey) { p.PublicKey = p.PublicKey[:40] },
-		"a key and more":   func(p *events.Passkey) { p.PublicKey += "AAAA" },
-		"an endless key":   func(p *events.Passkey) { p.PublicKey = strings.Repeat("A", 1<<20) },
-		"another protocol": func(p *events.Passkey) { p.Origin = strings.Replace(p.Origin, "https", "ftp", 1) },
+		"no id":                    func(p *events.Passkey) { p.ID = "" },
+		"a padded id":              func(p *events.Passkey) { p.ID = "YQ==" },
+		"another host":             func(p *events.Passkey) { p.RPID = "example.org" },
+		"no origin":                func(p *events.Passkey) { p.Origin = "ledger.example.org" },
+		"a path":                   func(p *events.Passkey) { p.Origin += "/approvals" },
+		"no key":                   func(p *events.Passkey) { p.PublicKey = "" },
+		"a truncated key":          func(p *events.Passkey) { p.PublicKey = p.PublicKey[:40] },
+		"a key with trailing data": func(p *events.Passkey) { p.PublicKey += "AAAA" },
+		"an oversized key":         func(p *events.Passkey) { p.PublicKey = strings.Repeat("A", 1<<20) },
+		"another protocol":         func(p *events.Passkey) { p.Origin = strings.Replace(p.Origin, "https", "ftp", 1) },
 	} {
 		p := rehearsal.NewDevice("phone", origin).Passkey()
 		if wrong(&p); policy.CheckPasskey(p) == nil {

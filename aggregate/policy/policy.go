@@ -17,14 +17,15 @@ import (
 
 // The Cedar actions.
 const (
-	ActionCommit          = "commit"           // have an effect sent without asking anybody
-	ActionRequestApproval = "request_approval" // have an effect wait for an approver
-	ActionPreview         = "preview"          // read what a contract shows before commitment
-	ActionObserve         = "observe"          // read effects of others
-	ActionReconcile       = "reconcile"        // start an attempt
-	ActionResubmit        = "resubmit"         // have the same request sent again under its key
-	ActionSettle          = "settle"           // state an outcome with evidence
-	ActionAcknowledge     = "acknowledge"      // accept the risk of an unknown outcome
+	ActionCommit          = "commit"           // send an effect without approval
+	ActionRequestApproval = "request_approval" // submit an effect for approval
+	ActionPreview         = "preview"          // read a contract's preview before commitment
+	ActionObserve         = "observe"          // read the effects of other principals
+	ActionReconcile       = "reconcile"        // start a reconciliation attempt
+	// resend the same request with the same idempotency key
+	ActionResubmit    = "resubmit"
+	ActionSettle      = "settle"      // record an outcome with evidence
+	ActionAcknowledge = "acknowledge" // accept the risk of an unknown outcome
 )
 
 var actions = []string{ActionCommit, ActionRequestApproval, ActionPreview, ActionObserve, ActionReconcile, ActionResubmit, ActionSettle, ActionAcknowledge}
@@ -40,33 +41,32 @@ const (
 
 // Limits of a policy file, in bytes.
 const (
-	maxText = 1 << 20 // the text is one record of the log
-	// maxStatementText bounds one permit or forbid, and so the recursion of the parser.
+	maxText = 1 << 20 // the source is stored in a single log entry
+	// maxStatementText limits one permit or forbid, which also bounds the parser's recursion.
 	maxStatementText = 48 << 10
-	// MaxTextBeforeFormat3 is the longest text that programs for the log formats 1 and 2 can read.
+	// MaxTextBeforeFormat3 is the longest policy that readers of log formats 1 and 2 accept.
 	MaxTextBeforeFormat3 = 48 << 10
 )
 
-// Policy is the owner's policy, parsed. It is immutable and safe for concurrent
-// use. A nil *Policy allows nothing.
+// A Policy is a parsed policy file. It is immutable and safe for concurrent use. A nil *Policy
+// allows nothing.
 type Policy struct {
-	named ordered
-	folds bool // it names texts that look like others (P8)
-	asks  bool // it reads what contracts guarantee
+	policies        sortedPolicies
+	hasUnnormalized bool // it contains strings that normalization changes (P8)
+	readsGuarantees bool // it reads context.supports
 }
 
-// ordered are the policies in the order of their ids; Cedar's own set is walked
-// in random order.
-type ordered []namedPolicy
+// sortedPolicies lists policies by ID, because Cedar's policy set iterates in random order.
+type sortedPolicies []namedPolicy
 
 type namedPolicy struct {
-	id      cedar.PolicyID
-	policy  *cedar.Policy
-	applies ast.IsNode // head and conditions as one
-	named   bool       // the head names one operation
+	id              cedar.PolicyID
+	policy          *cedar.Policy
+	condition       ast.IsNode // scope and conditions as a single expression
+	singleOperation bool       // the scope specifies one operation
 }
 
-func (o ordered) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
+func (o sortedPolicies) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
 	return func(yield func(cedar.PolicyID, *cedar.Policy) bool) {
 		for _, p := range o {
 			if !yield(p.id, p.policy) {
@@ -76,16 +76,16 @@ func (o ordered) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
 	}
 }
 
-// Operation is what a policy may say of one operation.
+// An Operation lists the names that a policy may use for one operation.
 type Operation struct {
 	Name    events.OperationName
-	Exposes []string      // payload fields
-	Units   []events.Unit // that it costs
+	Exposes []string      // exposed payload fields
+	Units   []events.Unit // cost units
 }
 
-// Parse reads a policy; an error is [Faults]. With operations nil it is read as
-// the log holds it: every program that knows the same words reads the same rules.
-// Else it is a proposal, and must name nothing that does not exist (P4).
+// Parse parses a policy file. The error is of type [Faults]. If operations is nil, the source comes
+// from the log and is not checked against any operations, so that every reader gets the same
+// result. Otherwise it is a proposal, and every name in it must exist (P4).
 func Parse(text []byte, operations []Operation) (*Policy, error) {
 	if len(text) > maxText {
 		return nil, Faults{{Says: fmt.Sprintf("the policy file is longer than %d bytes (1 MiB); combine similar policies", maxText)}}
@@ -94,19 +94,19 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		return nil, Faults{{line, fmt.Sprintf("this policy is longer than %d bytes (48 KiB); split it into several", maxStatementText)}}
 	}
 	text = events.WithoutMark(text)
-	if line, by := swallowed(string(text)); by != "" && operations != nil {
-		return nil, Faults{{line, "a comment does not end at " + by + ", which is no line break here: save the file with LF or CRLF"}}
+	if line, by := findFalseLineBreak(string(text)); by != "" && operations != nil {
+		return nil, Faults{{line, "a comment does not end at " + by + ", which is not a line break here; save the file with LF or CRLF line endings"}}
 	}
 	list, faults := parseCedar(text)
 	if faults != nil {
 		return nil, faults
 	}
 	if len(list) == 0 && operations != nil {
-		// An editor that has just emptied the file must not end whatever waits.
-		return nil, Faults{{Says: "no policy at all: to deny everything, say so with a forbid"}}
+		// An editor may empty the file while it saves, and that must not cancel pending effects.
+		return nil, Faults{{Says: "the file contains no policy; to deny everything, write an explicit forbid"}}
 	}
-	out := &Policy{named: make(ordered, len(list))}
-	v := vocabulary{text: string(text), operations: operations}
+	out := &Policy{policies: make(sortedPolicies, len(list))}
+	v := nameChecker{text: string(text), operations: operations}
 	ids := make(map[cedar.PolicyID]bool, len(list))
 	for i, p := range list {
 		id := cedar.PolicyID(fmt.Sprintf("policy%d", i))
@@ -114,27 +114,27 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 			id = cedar.PolicyID(name)
 		}
 		tree := (*ast.Policy)(p.AST())
-		out.named[i] = namedPolicy{id: id, policy: p, applies: eval.PolicyToNode(tree).AsIsNode(), named: namesOne(tree.Resource)}
-		out.folds, out.asks = out.folds || namesFolded(tree), out.asks || readsSupports(tree)
+		out.policies[i] = namedPolicy{id: id, policy: p, condition: eval.PolicyToNode(tree).AsIsNode(), singleOperation: isSingleOperation(tree.Resource)}
+		out.hasUnnormalized, out.readsGuarantees = out.hasUnnormalized || hasUnnormalizedString(tree), out.readsGuarantees || readsSupports(tree)
 		v.check(p, endOf(list, i, len(text)))
 		if ids[id] {
-			v.faults.add(p.Position().Line, "a second policy with the id %q", id)
+			v.faults.add(p.Position().Line, "duplicate policy id %q", id)
 		}
 		ids[id] = true
 		if id == "" || len(id) > events.MaxID {
 			v.faults.add(p.Position().Line, "want an @id of 1 to %d bytes", events.MaxID)
 		}
 	}
-	slices.SortFunc(out.named, func(a, b namedPolicy) int { return strings.Compare(string(a.id), string(b.id)) })
+	slices.SortFunc(out.policies, func(a, b namedPolicy) int { return strings.Compare(string(a.id), string(b.id)) })
 	if len(v.faults) > 0 {
-		return nil, v.faults.inOrder()
+		return nil, v.faults.sorted()
 	}
 	return out, nil
 }
 
-// Line is where the policy of an id begins in the text; 0 if there is none.
+// Line returns the first line of the policy with the given ID, or 0 if there is no such policy.
 func (p *Policy) Line(id string) int {
-	for _, n := range p.named {
+	for _, n := range p.policies {
 		if string(n.id) == id {
 			return n.policy.Position().Line
 		}
@@ -142,14 +142,14 @@ func (p *Policy) Line(id string) int {
 	return 0
 }
 
-// ReadsGuarantees reports whether a policy reads context.supports, which logs of format 1
-// do not have: there Cedar would skip it, a forbid too.
-func (p *Policy) ReadsGuarantees() bool { return p.asks }
+// ReadsGuarantees reports whether any policy reads context.supports. Log format 1 lacks that
+// attribute, so Cedar would skip such a policy, even a forbid.
+func (p *Policy) ReadsGuarantees() bool { return p.readsGuarantees }
 
-// Len is the number of policies.
-func (p *Policy) Len() int { return len(p.named) }
+// Len returns the number of policies.
+func (p *Policy) Len() int { return len(p.policies) }
 
-// endOf is where the text of policy i ends.
+// endOf returns the offset at which the source of policy i ends.
 func endOf(list cedar.PolicyList, i, length int) int {
 	if i+1 < len(list) {
 		return list[i+1].Position().Offset
@@ -157,22 +157,24 @@ func endOf(list cedar.PolicyList, i, length int) int {
 	return length
 }
 
-// lacks is how the library says that a token is missing: which one it found in its place.
-var lacks = regexp.MustCompile(`(?s)^(\d+) ".*": (?:exact )?got (.*) want (\S+)$`)
+// unexpectedToken matches Cedar's error for a missing token, which includes the token that it
+// found.
+var unexpectedToken = regexp.MustCompile(`(?s)^(\d+) ".*": (?:exact )?got (.*) want (\S+)$`)
 
-// missing says in words which token is missing, if that is the fault.
-func missing(says string) string {
-	m := lacks.FindStringSubmatch(says)
+// rewordMissingToken rewrites Cedar's error for a missing token. It returns other messages
+// unchanged.
+func rewordMissingToken(message string) string {
+	m := unexpectedToken.FindStringSubmatch(message)
 	switch {
 	case m == nil:
-		return says
+		return message
 	case m[2] == "":
 		return m[1] + ": " + m[3] + " is missing before the end of the text"
 	}
 	return m[1] + ": " + m[3] + " is missing before " + m[2]
 }
 
-// parseCedar gives the library's messages the form of ours.
+// parseCedar parses text with the Cedar library and converts its error to [Faults].
 func parseCedar(text []byte) (list cedar.PolicyList, faults Faults) {
 	defer func() {
 		if recover() != nil {
@@ -183,13 +185,13 @@ func parseCedar(text []byte) (list cedar.PolicyList, faults Faults) {
 	if err == nil {
 		return list, nil
 	}
-	says := strings.TrimPrefix(err.Error(), "parser error: ")
-	if rest, ok := strings.CutPrefix(strings.TrimPrefix(says, "parse error at "), "<input>:"); ok {
+	message := strings.TrimPrefix(err.Error(), "parser error: ")
+	if rest, ok := strings.CutPrefix(strings.TrimPrefix(message, "parse error at "), "<input>:"); ok {
 		if digits, rest, ok := strings.Cut(rest, ":"); ok {
 			if line, err := strconv.Atoi(digits); err == nil {
-				return nil, Faults{{line, events.WithLookalike("column "+missing(rest), string(text), line)}}
+				return nil, Faults{{line, events.WithLookalike("column "+rewordMissingToken(rest), string(text), line)}}
 			}
 		}
 	}
-	return nil, Faults{{Says: says}}
+	return nil, Faults{{Says: message}}
 }

@@ -18,12 +18,12 @@ func mustParse(t testing.TB, text string) *Policy {
 	return p
 }
 
-// charges is what there is to ask for.
-var charges = []Operation{{Name: "charge", Exposes: []string{"account", "amount"}, Units: []events.Unit{"usd_cents"}},
+// testOperations are the operations that test policies can refer to.
+var testOperations = []Operation{{Name: "charge", Exposes: []string{"account", "amount"}, Units: []events.Unit{"usd_cents"}},
 	{Name: "mail", Exposes: []string{"to"}}}
 
-// asked is a producer of tenant main who wants to charge 1500.
-func asked(changes ...func(*Request)) Request {
+// newRequest returns a request by a producer of tenant main to charge 1500, with changes applied.
+func newRequest(changes ...func(*Request)) Request {
 	r := Request{
 		Action: ActionCommit, Tenant: "main", Principal: "producer", Role: events.RoleProducer, Operation: "charge",
 		Context: Context{
@@ -38,7 +38,7 @@ func asked(changes ...func(*Request)) Request {
 	return r
 }
 
-// The policy of a new ledger does what SPEC 20 says, and no more.
+// The default policy allows exactly the actions that SPEC 20 lists.
 func TestDefault(t *testing.T) {
 	p, err := Parse([]byte(Default), []Operation{})
 	if err != nil {
@@ -50,20 +50,20 @@ func TestDefault(t *testing.T) {
 	}
 	for role, allowed := range may {
 		for _, action := range actions {
-			r := asked(func(r *Request) { r.Role, r.Action = role, action })
+			r := newRequest(func(r *Request) { r.Role, r.Action = role, action })
 			want := slices.Contains(strings.Fields(allowed), action)
 			if got := p.Decide(r); got.Allow != want || len(got.Failed) > 0 || want != (len(got.Determining) == 1) {
 				t.Errorf("%s %s: got %+v", role, action, got)
 			}
 		}
 	}
-	if p.Decide(asked(func(r *Request) { r.Tenant = "other" })).Allow {
+	if p.Decide(newRequest(func(r *Request) { r.Tenant = "other" })).Allow {
 		t.Error("a producer of another tenant may commit")
 	}
 }
 
-// The comments of the default policy work when they are taken out.
-func TestDefaultComments(t *testing.T) {
+// The examples in the default policy work when they are uncommented.
+func TestDefaultPolicyExamples(t *testing.T) {
 	var text strings.Builder
 	_, examples, found := strings.Cut(Default, "// To require approval")
 	if !found {
@@ -78,20 +78,20 @@ func TestDefaultComments(t *testing.T) {
 			text.WriteString(line)
 		}
 	}
-	p, err := Parse([]byte(text.String()), charges)
+	p, err := Parse([]byte(text.String()), testOperations)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(p.named) != 7 {
-		t.Errorf("%d policies", len(p.named))
+	if len(p.policies) != 7 {
+		t.Errorf("%d policies", len(p.policies))
 	}
-	if got := p.Decide(asked()); got.Allow || !slices.Equal(got.Determining, []string{"charges-need-approval"}) {
+	if got := p.Decide(newRequest()); got.Allow || !slices.Equal(got.Determining, []string{"charges-need-approval"}) {
 		t.Errorf("commit: %+v", got)
 	}
-	if !p.Decide(asked(func(r *Request) { r.Action = ActionRequestApproval })).Allow {
-		t.Error("nobody may ask")
+	if !p.Decide(newRequest(func(r *Request) { r.Action = ActionRequestApproval })).Allow {
+		t.Error("request_approval is denied")
 	}
-	large := asked(func(r *Request) { r.Operation, r.Context.MaxCost = "other", events.Amounts{"usd_cents": 10001} })
+	large := newRequest(func(r *Request) { r.Operation, r.Context.MaxCost = "other", events.Amounts{"usd_cents": 10001} })
 	if p.Decide(large).Allow {
 		t.Error("a large cost is committed")
 	}
@@ -118,7 +118,7 @@ func TestConditions(t *testing.T) {
 		`principal == Principal::"main/other"`, `principal in Role::"operator"`, `principal in Tenant::"other"`, `action == Action::"settle"`,
 		`resource == Operation::"other"`, `context.max_cost has calls`, `context.payload has secret`, `context.payload.amount == "1500"`,
 	}
-	r := asked(func(r *Request) {
+	r := newRequest(func(r *Request) {
 		for name, v := range map[string]any{"half": 0.5, "third": 1.0 / 3, "three": 3.0, "nothing": nil, "flag": true, "huge": 1e300, "fine": 0.1234, "finer": 0.12345,
 			"tags": []any{"a", "a", int64(1), nil, 0.5}, "deep": map[string]any{"er": map[string]any{"x": int64(-1), "n": nil}}} {
 			r.Context.Payload[name] = v
@@ -159,19 +159,19 @@ func TestDecisions(t *testing.T) {
 	for _, tc := range cases {
 		p := mustParse(t, tc.text)
 		for range 10 {
-			got := p.Decide(asked())
-			if got.Allow != tc.allow || strings.Join(got.Determining, " ") != tc.determining || failedIn(got) != tc.errors {
+			got := p.Decide(newRequest())
+			if got.Allow != tc.allow || strings.Join(got.Determining, " ") != tc.determining || failedIDs(got) != tc.errors {
 				t.Fatalf("%s: got %+v", tc.name, got)
 			}
 		}
 	}
 	var none *Policy
-	if got := none.Decide(asked()); got.Allow || got.Determining == nil {
+	if got := none.Decide(newRequest()); got.Allow || got.Determining == nil {
 		t.Errorf("nil policy: %+v", got)
 	}
 }
 
-func failedIn(d Decision) string {
+func failedIDs(d Decision) string {
 	ids := make([]string, len(d.Failed))
 	for i, e := range d.Failed {
 		ids[i] = e.Policy
@@ -179,8 +179,8 @@ func failedIn(d Decision) string {
 	return strings.Join(ids, " ")
 }
 
-// P4: every fault, with its line.
-func TestParseFaults(t *testing.T) {
+// P4: each error is reported with its line.
+func TestParseErrors(t *testing.T) {
 	cases := []struct{ text, want string }{
 		{"permit (principal, action, resource)", "line 1: column 37: ; is missing before the end of the text"},
 		{"permit (principal, action, resource\npermit (principal, action, resource);", "line 2: column 8: ) is missing before permit"},
@@ -197,50 +197,50 @@ func TestParseFaults(t *testing.T) {
 		{"permit (principal == User::\"bob\", action, resource);", `line 1: unknown entity type User`},
 		{"permit (principal is User, action, resource);", `line 1: unknown entity type User`},
 		{"permit (principal, action, resource) when { principal is User in Role::\"producer\" };", `unknown entity type User`},
-		{"permit (principal == Principal::\"bob\", action, resource);", `no principal can be named "bob"`},
-		{"permit (principal in Tenant::\"Main\", action, resource);", `no tenant can be named "Main"`},
-		{"@id(\"a\") permit (principal, action, resource);\n@id(\"a\") forbid (principal, action, resource);", `line 2: a second policy with the id "a"`},
-		{"@id(\"policy1\") permit (principal, action, resource);\nforbid (principal, action, resource);", `line 2: a second policy with the id "policy1"`},
+		{"permit (principal == Principal::\"bob\", action, resource);", `"bob" is not a valid principal name`},
+		{"permit (principal in Tenant::\"Main\", action, resource);", `"Main" is not a valid tenant name`},
+		{"@id(\"a\") permit (principal, action, resource);\n@id(\"a\") forbid (principal, action, resource);", `line 2: duplicate policy id "a"`},
+		{"@id(\"policy1\") permit (principal, action, resource);\nforbid (principal, action, resource);", `line 2: duplicate policy id "policy1"`},
 		{"@id(\"\") permit (principal, action, resource);", "line 1: want an @id"},
 		{strings.Repeat(" ", maxText+1), "longer than"},
-		{"permit (principal, action, resource)\nwhen {\n  context.amount > 1 };", `line 3: unknown attribute amount of context; there are target, task, version, max_cost, auth, subject, payload, supports`},
-		{"permit (principal, action, resource)\nwhen { context.supports.contains(\"qeury\") };", `line 2: no contract guarantees "qeury"; there are audit, cleanup`},
-		{"permit (principal, action, resource) when { context.supports.containsAll([\"query\", \"all\"]) };", `no contract guarantees "all"`},
-		{"permit (principal, action, resource) when { context.supports.query };", `unknown attribute query of context.supports; there are none`},
+		{"permit (principal, action, resource)\nwhen {\n  context.amount > 1 };", `line 3: unknown attribute amount of context; want one of target, task, version, max_cost, auth, subject, payload, supports`},
+		{"permit (principal, action, resource)\nwhen { context.supports.contains(\"qeury\") };", `line 2: unknown guarantee "qeury"; want one of audit, cleanup`},
+		{"permit (principal, action, resource) when { context.supports.containsAll([\"query\", \"all\"]) };", `unknown guarantee "all"`},
+		{"permit (principal, action, resource) when { context.supports.query };", `unknown attribute query of context.supports; it has no attributes`},
 		{"permit (principal, action, resource)\nwhen { context has amount };", `line 2: unknown attribute amount of context`},
 		{"permit (principal, action, resource) when { true\n && context[\"amount\"] > 1 };", `line 2: unknown attribute amount of context`},
-		{"permit (principal, action, resource) when { context.auth.kind == \"nkey\" };", `unknown attribute kind of context.auth; there are source, strength`},
-		{"permit (principal, action, resource) when { context.target.host == \"x\" };", `unknown attribute host of context.target; there are none`},
-		{"permit (principal, action, resource)\nwhen { context.payload has amount &&\n context.payload.amuont > 5 };", `line 3: unknown attribute amuont of context.payload; there are account, amount, to`},
-		{"permit (principal, action, resource) when { context.max_cost has usd };", `unknown attribute usd of context.max_cost; there are usd_cents`},
-		{"permit (principal, action, resource)\nunless { principal.role == \"x\" };", `line 2: unknown attribute role of principal; there are none`},
-		{"permit (principal, action, resource) when { resource has owner };", `unknown attribute owner of resource; there are none`},
+		{"permit (principal, action, resource) when { context.auth.kind == \"nkey\" };", `unknown attribute kind of context.auth; want one of source, strength`},
+		{"permit (principal, action, resource) when { context.target.host == \"x\" };", `unknown attribute host of context.target; it has no attributes`},
+		{"permit (principal, action, resource)\nwhen { context.payload has amount &&\n context.payload.amuont > 5 };", `line 3: unknown attribute amuont of context.payload; want one of account, amount, to`},
+		{"permit (principal, action, resource) when { context.max_cost has usd };", `unknown attribute usd of context.max_cost; want one of usd_cents`},
+		{"permit (principal, action, resource)\nunless { principal.role == \"x\" };", `line 2: unknown attribute role of principal; it has no attributes`},
+		{"permit (principal, action, resource) when { resource has owner };", `unknown attribute owner of resource; it has no attributes`},
 		{"permit (principal, action, resource) when { principal.hasTag(\"x\") };", `principal has no tags`},
 		{"permit (principal, action, resource) when { if context.payload.getTag(\"x\") == 1 then true else false };", `context.payload has no tags`},
-		{"permit (principal == Role::\"producer\", action, resource);", `principal == Role::"producer" never holds; want principal in Role::"producer"`},
-		{"permit (principal, action, resource)\nwhen { principal == Tenant::\"main\" };", `line 2: principal == Tenant::"main" never holds; want principal in Tenant::"main"`},
-		{"permit (principal, action, resource) when { Role::\"auditor\" != principal };", `principal == Role::"auditor" never holds`},
-		{"permit (principal, action, resource) when { principal in [Role::\"auditor\", Operation::\"charge\"] };", `principal in Operation::"charge" never holds`},
-		{"permit (principal is Role, action, resource);", `principal is Role never holds`},
-		{"permit (principal, action, resource) when { resource is Principal };", `resource is Principal never holds`},
-		{"permit (principal, action, resource) when { principal is Principal in Action::\"commit\" };", `principal in Action::"commit" never holds`},
-		{"permit (principal, action, resource in Tenant::\"main\");", `resource in Tenant::"main" never holds`},
+		{"permit (principal == Role::\"producer\", action, resource);", `principal == Role::"producer" is never true; want principal in Role::"producer"`},
+		{"permit (principal, action, resource)\nwhen { principal == Tenant::\"main\" };", `line 2: principal == Tenant::"main" is never true; want principal in Tenant::"main"`},
+		{"permit (principal, action, resource) when { Role::\"auditor\" != principal };", `principal == Role::"auditor" is never true`},
+		{"permit (principal, action, resource) when { principal in [Role::\"auditor\", Operation::\"charge\"] };", `principal in Operation::"charge" is never true`},
+		{"permit (principal is Role, action, resource);", `principal is Role is never true`},
+		{"permit (principal, action, resource) when { resource is Principal };", `resource is Principal is never true`},
+		{"permit (principal, action, resource) when { principal is Principal in Action::\"commit\" };", `principal in Action::"commit" is never true`},
+		{"permit (principal, action, resource in Tenant::\"main\");", `resource in Tenant::"main" is never true`},
 	}
 	for _, tc := range cases {
-		p, err := Parse([]byte(tc.text), charges)
+		p, err := Parse([]byte(tc.text), testOperations)
 		if err == nil || p != nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%.80q:\n got %v\nwant %s", tc.text, err, tc.want)
 		}
 	}
-	// A proposal that says all this of what exists is none of these.
+	// The same constructs are valid with names that exist.
 	good := `permit (principal is Principal in Role::"producer", action, resource in Operation::"charge")
 when { context.payload has amount && context.payload.amount > 5 && context.payload["to"] like "*@*" && context.max_cost.usd_cents < 9 && context.auth.source == "nkey"
   && principal in [Role::"producer", Tenant::"main"] && Principal::"main/a" != principal && context.payload.amount.deep == 1 && context.version in [Operation::"mail"] };`
-	if _, err := Parse([]byte(good), charges); err != nil {
+	if _, err := Parse([]byte(good), testOperations); err != nil {
 		t.Error(err)
 	}
-	// As the log holds it, a text is read whatever the operations are by now; and
-	// while there are none, nothing is known of payloads and costs.
+	// A policy from the log parses regardless of the current operations. Without any operations,
+	// payload and cost attributes are not checked.
 	const later = `permit (principal, action, resource == Operation::"gone") when { context.payload.gone == 1 && context.nothing == 2 };`
 	if _, err := Parse([]byte(later), nil); err != nil {
 		t.Error(err)
@@ -250,33 +250,33 @@ when { context.payload has amount && context.payload.amount > 5 && context.paylo
 	}
 	var faults Faults
 	_, err := Parse([]byte("permit (principal, action, resource);\npermit (principal, action == Action::\"a\", resource is X);"), nil)
-	if !errors.As(err, &faults) || faults.In("policy.cedar").Error() != "policy.cedar:2: unknown action \"a\"; there are "+strings.Join(actions, ", ")+
-		"\npolicy.cedar:2: unknown entity type X; there are Principal, Role, Tenant, Operation and Action" {
+	if !errors.As(err, &faults) || faults.In("policy.cedar").Error() != "policy.cedar:2: unknown action \"a\"; want one of "+strings.Join(actions, ", ")+
+		"\npolicy.cedar:2: unknown entity type X; want Principal, Role, Tenant, Operation or Action" {
 		t.Errorf("%v", faults.In("policy.cedar"))
 	}
 	_, err = Parse([]byte("permit (principal, action == Action::\"a\", resource);\npermit (principal, action == Action::\"b\", resource is X);"), nil)
 	if err == nil || strings.Count(err.Error(), "\n") != 2 {
-		t.Errorf("not all faults at once: %v", err)
+		t.Errorf("not all errors are reported: %v", err)
 	}
 	if _, err := Parse([]byte("permit (principal, action, resource == Operation::\"any\");"), nil); err != nil {
 		t.Errorf("without a list of operations: %v", err)
 	}
 }
 
-// A comment swallows no policy that people see on the next line.
-func TestCommentsEnd(t *testing.T) {
+// A comment cannot hide a policy that an editor shows on the next line.
+func TestFalseLineBreakInComment(t *testing.T) {
 	const text = "permit (principal, action, resource); // \"all\nNOTE // no charges;END@id(\"no\") forbid (principal, action, resource);"
 	for end, ok := range map[string]bool{"\n": true, "\r\n": true, "\r": false, "\v": false, "\f": false, "\u0085": false, "\u2028": false, "\u2029": false} {
 		proposal := []byte("\ufeff" + strings.NewReplacer("END", end, "NOTE", "/* \" // */").Replace(text))
-		p, err := Parse(proposal, charges)
-		if ok && (err != nil || p.Decide(asked()).Allow) || !ok && (err == nil || !strings.Contains(err.Error(), "line 2: a comment does not end at")) {
+		p, err := Parse(proposal, testOperations)
+		if ok && (err != nil || p.Decide(newRequest()).Allow) || !ok && (err == nil || !strings.Contains(err.Error(), "line 2: a comment does not end at")) {
 			t.Errorf("%q: %v", end, err)
 		}
 		if _, err := Parse(proposal, nil); err != nil {
-			t.Errorf("as the log holds it, %q: %v", end, err)
+			t.Errorf("as a logged policy, %q: %v", end, err)
 		}
 	}
-	if _, err := Parse([]byte("permit (principal, action, resource)\rwhen { context.target != \"a//b\u2028c\" }; // end \r\r\n"), charges); err != nil {
+	if _, err := Parse([]byte("permit (principal, action, resource)\rwhen { context.target != \"a//b\u2028c\" }; // end \r\r\n"), testOperations); err != nil {
 		t.Error(err)
 	}
 }
@@ -294,21 +294,21 @@ func FuzzParse(f *testing.F) {
 		if (p == nil) == (err == nil) {
 			t.Fatal(p, err)
 		}
-		a, b := p.Decide(asked()), p.Decide(asked())
+		a, b := p.Decide(newRequest()), p.Decide(newRequest())
 		if a.Allow != b.Allow || !slices.Equal(a.Determining, b.Determining) || !slices.Equal(a.Failed, b.Failed) {
 			t.Fatalf("P2: %+v and %+v", a, b)
 		}
-		// Where nothing fails and no decimal is named, the answer is Cedar's own.
-		if c := p.DecideAsCedar(asked()); len(c.Failed) == 0 && !strings.Contains(text, "decimal") && visibleASCII(strings.ReplaceAll(text, "\n", " ")) && !strings.Contains(text, `\`) &&
+		// Without errors and decimals, the decision must equal Cedar's.
+		if c := p.DecideAsCedar(newRequest()); len(c.Failed) == 0 && !strings.Contains(text, "decimal") && isPrintableASCII(strings.ReplaceAll(text, "\n", " ")) && !strings.Contains(text, `\`) &&
 			(a.Allow != c.Allow || !slices.Equal(a.Determining, c.Determining) || len(a.Failed) > 0) {
-			t.Fatalf("P3: %+v, and by Cedar %+v", a, c)
+			t.Fatalf("P3: got %+v, Cedar decides %+v", a, c)
 		}
 	})
 }
 
-// P2: the logged request is the whole request.
+// P2: the logged request is complete.
 func TestRequestJSON(t *testing.T) {
-	r := asked(func(r *Request) {
+	r := newRequest(func(r *Request) {
 		r.Context.Payload = map[string]any{"s": "x", "n": int64(5), "half": 0.5, "third": 1.0 / 3, "three": 3.0, "null": nil, "b": true,
 			"list": []any{"b", "a", nil}, "deep": map[string]any{"__entity": "x", "n": nil}}
 	})
@@ -326,7 +326,7 @@ func TestRequestJSON(t *testing.T) {
 
 func BenchmarkDecide(b *testing.B) {
 	p := mustParse(b, Default)
-	r := asked()
+	r := newRequest()
 	b.ReportAllocs()
 	for b.Loop() {
 		if !p.Decide(r).Allow {
@@ -336,15 +336,15 @@ func BenchmarkDecide(b *testing.B) {
 }
 
 func BenchmarkRequestJSON(b *testing.B) {
-	r := asked()
+	r := newRequest()
 	b.ReportAllocs()
 	for b.Loop() {
 		r.JSON()
 	}
 }
 
-// A text made to exhaust the reader is an error like any other.
-func TestHostileTexts(t *testing.T) {
+// A source that is designed to exhaust the parser produces an ordinary error.
+func TestPathologicalSources(t *testing.T) {
 	for _, deep := range []string{"(", "[", "!", "-", "{a:", "if ", "principal.a.", "1+", "@a"} {
 		text := "permit (principal, action, resource) when { " + strings.Repeat(deep, (maxStatementText-100)/len(deep))
 		if _, err := Parse([]byte(text), nil); err == nil {
@@ -352,14 +352,14 @@ func TestHostileTexts(t *testing.T) {
 		}
 	}
 	sum := mustParse(t, "permit (principal, action, resource) when { 0"+strings.Repeat("+1", 20000)+" > 0 };")
-	if !sum.Decide(asked()).Allow {
-		t.Error("a long condition does not hold")
+	if !sum.Decide(newRequest()).Allow {
+		t.Error("a long true condition is denied")
 	}
 }
 
 func BenchmarkDecideAsCedar(b *testing.B) {
 	p := mustParse(b, Default)
-	r := asked()
+	r := newRequest()
 	b.ReportAllocs()
 	for b.Loop() {
 		if !p.DecideAsCedar(r).Allow {

@@ -5,26 +5,26 @@ import (
 	"github.com/cedar-policy/cedar-go/types"
 )
 
-// open stands for what only a request will say.
-type open struct {
+// An unknownValue is a placeholder for an attribute whose value depends on the request.
+type unknownValue struct {
 	text
-	optional bool // it may say nothing
+	optional bool // the attribute may be absent
 }
 
-// undecided is the failure of what depends on the request.
-func undecided() *failure { return &failure{says: "it depends on the request", open: true} }
+// undecided returns the error for a condition that depends on an unknownValue.
+func undecided() *evalError { return &evalError{message: "it depends on the request", open: true} }
 
-// Possible reports whether any request for an operation may be allowed: what is acted on, task, cost,
-// payload and subject of r are not looked at, and all but the names of the units of its cost.
-// It errs on one side only: what it denies is denied whatever is asked for.
+// Possible reports whether the policy might allow some request for an operation. It ignores the
+// target, task, payload and subject of r, and uses only the unit names of its cost. The result is
+// conservative: if it is false, every such request is denied.
 func (p *Policy) Possible(r Request) bool {
 	if p == nil {
 		return false
 	}
-	q, permitted := r.anyQuestion(), false
-	for i := range p.named {
-		n := &p.named[i]
-		holds, f := (&evaluation{q, true, n.named && n.policy.Effect() == cedar.Forbid}).holds(n.applies)
+	q, permitted := r.partialEnv(), false
+	for i := range p.policies {
+		n := &p.policies[i]
+		holds, f := (&evaluation{q, true, n.singleOperation && n.policy.Effect() == cedar.Forbid}).evalBool(n.condition)
 		depends := f != nil && f.open
 		fails := f != nil && !f.open && !f.foreign
 		switch forbid := n.policy.Effect() == cedar.Forbid; {
@@ -37,19 +37,19 @@ func (p *Policy) Possible(r Request) bool {
 	return permitted
 }
 
-// anyQuestion is the question of a request of which only who asks for what is known.
-func (r Request) anyQuestion() *question {
-	q := r.question(&reading{})
-	said := q.as.context(&r.Context)
+// partialEnv returns an environment in which the attributes that vary between requests are unknown.
+func (r Request) partialEnv() *requestEnv {
+	q := r.newEnv(&converter{})
+	actual := q.conv.context(&r.Context)
 	context := types.RecordMap{
-		"target": open{}, "task": open{}, "payload": open{}, "subject": open{optional: true},
+		"target": unknownValue{}, "task": unknownValue{}, "payload": unknownValue{}, "subject": unknownValue{optional: true},
 	}
 	for _, known := range []types.String{"version", "auth", "supports"} {
-		context[known], _ = said.Get(known)
+		context[known], _ = actual.Get(known)
 	}
 	costs := types.RecordMap{}
 	for unit := range r.Context.MaxCost {
-		costs[types.String(unit)] = open{}
+		costs[types.String(unit)] = unknownValue{}
 	}
 	context["max_cost"] = types.NewRecord(costs)
 	q.context = types.NewRecord(context)

@@ -10,78 +10,83 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// readings are a request with its texts as they are and, where any text of policy or
-// request differs from what is to be seen of it, with what is to be seen.
-type readings struct {
-	literal, folded *question
-	folds           bool // the policy names such a text
+// requestViews has a request with its literal strings and, if normalization changes any string in
+// the policy or the request, with normalized strings.
+type requestViews struct {
+	literal, folded *requestEnv
+	hasUnnormalized bool // the policy contains a string that normalization changes
 }
 
-func (r *Request) readings(folds bool) *readings {
-	return &readings{literal: r.question(&reading{}), folds: folds}
+func (r *Request) views(folds bool) *requestViews {
+	return &requestViews{literal: r.newEnv(&converter{}), hasUnnormalized: folds}
 }
 
-// each calls f for the readings until it returns false. A policy that did not look at the texts
-// of the request in the first one would see nothing else in the second.
-func (r *readings) each(f func(*question) bool) {
-	if f(r.literal) && (r.folds || r.literal.as.differs) {
+// each calls f for each view until f returns false. It skips the normalized view if no string that
+// was read differs in it.
+func (r *requestViews) each(f func(*requestEnv) bool) {
+	if f(r.literal) && (r.hasUnnormalized || r.literal.conv.differs) {
 		if r.folded == nil {
-			r.folded = r.literal.request.question(&reading{folded: true})
+			r.folded = r.literal.request.newEnv(&converter{folded: true})
 		}
 		f(r.folded)
 	}
 }
 
-// question is a request as conditions see it.
-type question struct {
-	request                 *Request
-	as                      *reading
-	principal               who
-	asker, action, resource types.Value
-	lacks                   func(field string) bool      // of the payload: no request of the operation can have it
-	free                    func(unit string) bool       // the operation never costs it
-	folded                  bool                         // texts are read by what is to be seen of them (P8)
-	context                 types.Value                  // nil until a condition looks at all of it, which few do
-	seen                    map[types.String]types.Value // members of it that conditions looked at; nil for one that is not there
+// A requestEnv exposes a request to conditions.
+type requestEnv struct {
+	request                        *Request
+	conv                           *converter
+	principal                      principalEntity
+	principalUID, action, resource types.Value
+	// no request for the operation can have this payload field
+	lacks func(field string) bool
+	// the operation never has a cost in this unit
+	free   func(unit string) bool
+	folded bool // strings are normalized (P8)
+	// nil until a condition reads the whole context, which is rare
+	context types.Value
+	// cache of context members; nil for an absent member
+	cache map[types.String]types.Value
 }
 
-func (r *Request) question(as *reading) *question {
-	q := &question{
-		request: r, as: as, principal: principal(*r), lacks: r.Context.Lacks, free: r.Context.Free, folded: as.folded,
+func (r *Request) newEnv(as *converter) *requestEnv {
+	q := &requestEnv{
+		request: r, conv: as, principal: principal(*r), lacks: r.Context.Lacks, free: r.Context.Free, folded: as.folded,
 		action:   types.NewEntityUID(typeAction, types.String(r.Action)),
 		resource: types.NewEntityUID(typeOperation, types.String(r.Operation)),
 	}
-	q.asker = q.principal.UID
+	q.principalUID = q.principal.UID
 	return q
 }
 
-// known is all that the conditions can look at beside who and what.
-func (q *question) known() types.Value {
+// fullContext returns the whole context record.
+func (q *requestEnv) fullContext() types.Value {
 	if q.context == nil {
-		q.context = q.as.context(&q.request.Context)
+		q.context = q.conv.context(&q.request.Context)
 	}
 	return q.context
 }
 
-// member is one of them; false if there is none of the name. Most conditions look at one or two.
-func (q *question) member(name types.String) (types.Value, bool) {
+// member returns one member of the context, or false if it is absent. Members are converted lazily,
+// because most conditions read only one or two.
+func (q *requestEnv) member(name types.String) (types.Value, bool) {
 	if all, ok := q.context.(types.Record); ok {
 		return all.Get(name)
 	}
-	v, seen := q.seen[name]
+	v, seen := q.cache[name]
 	if !seen {
-		if v = q.as.member(&q.request.Context, name); q.seen == nil {
-			q.seen = map[types.String]types.Value{}
+		if v = q.conv.member(&q.request.Context, name); q.cache == nil {
+			q.cache = map[types.String]types.Value{}
 		}
-		q.seen[name] = v
+		q.cache[name] = v
 	}
 	return v, v != nil
 }
 
-// members are the names of what conditions can look at.
+// members lists the members of the context.
 var members = [...]types.String{"target", "task", "version", "max_cost", "auth", "payload", "supports", "subject"}
 
-func (as *reading) context(c *Context) types.Record {
+func (as *converter) context(c *Context) types.Record {
 	all := make(types.RecordMap, len(members))
 	for _, name := range members {
 		if v := as.member(c, name); v != nil {
@@ -91,8 +96,8 @@ func (as *reading) context(c *Context) types.Record {
 	return types.NewRecord(all)
 }
 
-// member is one member of the context; nil if it has none of the name.
-func (as *reading) member(c *Context, name types.String) types.Value {
+// member converts one member of the context. It returns nil if the member is absent.
+func (as *converter) member(c *Context, name types.String) types.Value {
 	switch name {
 	case "target":
 		return as.target(c.Target)
@@ -124,7 +129,7 @@ func (as *reading) member(c *Context, name types.String) types.Value {
 	return nil
 }
 
-func (as *reading) target(s string) types.String {
+func (as *converter) target(s string) types.String {
 	seen := as.text(s)
 	if folded := foldTarget(s); folded != s {
 		if as.differs = true; as.folded {
@@ -134,14 +139,14 @@ func (as *reading) target(s string) types.String {
 	return seen
 }
 
-// reading is how texts are read.
-type reading struct {
+// A converter converts request values to Cedar values, and normalizes strings if folded is set.
+type converter struct {
 	folded  bool
-	differs bool // a text differs from what is to be seen of it
+	differs bool // normalization changes some string that was converted
 }
 
-func (as *reading) text(s string) types.String {
-	if asSeen(s) {
+func (as *converter) text(s string) types.String {
+	if isPlainASCII(s) {
 		return types.String(s)
 	}
 	folded := fold(s)
@@ -152,8 +157,8 @@ func (as *reading) text(s string) types.String {
 	return types.String(s)
 }
 
-// value is a JSON value as policies see it; false for null and for what is none.
-func (as *reading) value(v any) (types.Value, bool) {
+// value converts a JSON value. It returns false for null and for non-JSON values.
+func (as *converter) value(v any) (types.Value, bool) {
 	switch v := v.(type) {
 	case bool:
 		return types.Boolean(v), true
@@ -178,7 +183,7 @@ func (as *reading) value(v any) (types.Value, bool) {
 	}
 }
 
-func (as *reading) record(m map[string]any) types.Record {
+func (as *converter) record(m map[string]any) types.Record {
 	out := make(types.RecordMap, len(m))
 	for name, v := range m {
 		if value, ok := as.value(v); ok {
@@ -188,7 +193,7 @@ func (as *reading) record(m map[string]any) types.Record {
 	return types.NewRecord(out)
 }
 
-// numberOfFloat is the number that the shortest text of a double states.
+// numberOfFloat returns the number that the shortest decimal representation of f denotes.
 func numberOfFloat(f float64) (types.Value, bool) {
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		return nil, false
@@ -201,18 +206,18 @@ func numberOfFloat(f float64) (types.Value, bool) {
 		return d, true
 	}
 	exact, ok := new(big.Rat).SetString(digits)
-	return fine{text(events.CanonicalOf(f)), exact}, ok
+	return bigNumber{text(events.CanonicalOf(f)), exact}, ok
 }
 
-// namesFolded reports a policy with a text that differs from what is to be seen of it.
-func namesFolded(tree *ast.Policy) bool {
+// hasUnnormalizedString reports whether normalization changes any string in a policy.
+func hasUnnormalizedString(tree *ast.Policy) bool {
 	found := false
-	eachText(tree, func(s string) { found = found || fold(s) != s })
+	eachString(tree, func(s string) { found = found || fold(s) != s })
 	return found
 }
 
-// eachText calls f for every text and pattern that the conditions of a policy name.
-func eachText(tree *ast.Policy, f func(string)) {
+// eachString calls f for every string literal and pattern in the conditions of a policy.
+func eachString(tree *ast.Policy, f func(string)) {
 	for _, c := range tree.Conditions {
 		ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
 			switch n := n.(type) {
@@ -224,7 +229,7 @@ func eachText(tree *ast.Policy, f func(string)) {
 				for _, s := range literals(n.Value) {
 					f(s)
 				}
-			default: // no text
+			default: // not a string
 			}
 			return true
 		})

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// Reason is what the named policies say of themselves, in this order: their
-// annotations @reason("…"). It is empty if none has one.
+// Reason joins the @reason annotations of the policies with the given IDs, in that order. It
+// returns "" if none of them has one.
 func (p *Policy) Reason(ids []string) string {
 	var texts []string
 	for _, id := range ids {
-		for _, n := range p.named {
+		for _, n := range p.policies {
 			if text := string(n.policy.Annotations()["reason"]); string(n.id) == id && text != "" && !slices.Contains(texts, text) {
 				texts = append(texts, text)
 			}

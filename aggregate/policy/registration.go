@@ -7,15 +7,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Where authenticator data have the new credential: behind the counter and the model of the device.
+// Layout of the new credential in authenticator data. It follows the counter and the AAGUID.
 const (
-	hasCredential = 0x40
-	lengthAt      = leastData + 16
-	credentialAt  = lengthAt + 2
+	hasCredential    = 0x40
+	idLengthOffset   = minAuthDataSize + 16
+	credentialOffset = idLengthOffset + 2
 )
 
-// Registered is the passkey that a browser has made for an origin when it was asked with the SHA-256 of a
-// text (WebAuthn, section 7.1). Who made the device is not asked. The signature of w is not looked at.
+// Registered validates a passkey registration for origin whose challenge is the SHA-256 of text
+// (WebAuthn, section 7.1), and returns the new passkey. It checks neither attestation nor the
+// signature in w.
 func Registered(text string, w events.WebAuthn, publicKey, origin string) (events.Passkey, error) {
 	host, err := hostOf(origin)
 	if err != nil {
@@ -29,7 +30,7 @@ func Registered(text string, w events.WebAuthn, publicKey, origin string) (event
 	if err != nil {
 		return p, errors.New("webauthn.client_data_json: " + err.Error())
 	}
-	if err := checkClient(client, "webauthn.create", text, origin); err != nil {
+	if err := checkClientData(client, "webauthn.create", text, origin); err != nil {
 		return p, err
 	}
 	data, err := fromBase64URL(w.AuthenticatorData)
@@ -39,14 +40,14 @@ func Registered(text string, w events.WebAuthn, publicKey, origin string) (event
 	if err := checkAuthenticator(data, host); err != nil {
 		return p, err
 	}
-	id, _ := fromBase64URL(p.ID) // CheckPasskey has read it
-	if data[flagsAt]&hasCredential == 0 || len(data) < credentialAt+len(id) || int(binary.BigEndian.Uint16(data[lengthAt:])) != len(id) ||
-		string(data[credentialAt:credentialAt+len(id)]) != string(id) {
-		return p, errors.New("webauthn.authenticator_data: of another credential")
+	id, _ := fromBase64URL(p.ID) // CheckPasskey has validated it
+	if data[flagsOffset]&hasCredential == 0 || len(data) < credentialOffset+len(id) || int(binary.BigEndian.Uint16(data[idLengthOffset:])) != len(id) ||
+		string(data[credentialOffset:credentialOffset+len(id)]) != string(id) {
+		return p, errors.New("webauthn.authenticator_data: does not contain the credential that credential_id specifies")
 	}
-	key, _ := passkeyKey(p.PublicKey) // CheckPasskey has parsed it
-	if !isCOSEKey(data[credentialAt+len(id):], key) {
-		return p, errors.New("public_key: it is not the key in webauthn.authenticator_data")
+	key, _ := parsePasskeyKey(p.PublicKey) // CheckPasskey has parsed it
+	if !isCOSEKey(data[credentialOffset+len(id):], key) {
+		return p, errors.New("public_key: does not match the key in webauthn.authenticator_data")
 	}
 	return p, nil
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// JSON is the request as the log keeps it: in Cedar's JSON form, canonical, with
-// the parents of the principal, so that it can be decided again.
+// JSON encodes the request for the log, in Cedar's JSON form and canonically. It includes the
+// principal's parents, so that the decision can be repeated.
 func (r Request) JSON() events.Raw {
 	costs := r.Context.MaxCost
 	if costs == nil {
@@ -21,14 +21,15 @@ func (r Request) JSON() events.Raw {
 		Resource:  entity{typeOperation, string(r.Operation)},
 		Context: loggedContext{
 			Target: r.Context.Target, Task: r.Context.Task, Version: r.Context.Version, MaxCost: costs, Subject: r.Context.Subject,
-			Auth:    events.Auth{Source: r.Context.Auth.Source, Strength: r.Context.Auth.Strength}, // all that a policy can ask
-			Payload: plainObject(r.Context.Fields()), Supports: r.Context.Supports,
+			// the only members that a policy can read
+			Auth:    events.Auth{Source: r.Context.Auth.Source, Strength: r.Context.Auth.Strength},
+			Payload: toCedarObject(r.Context.Fields()), Supports: r.Context.Supports,
 		},
 	})
 }
 
-// WithoutPayload is a logged request with no field of the payload. One that cannot be read
-// is left out.
+// WithoutPayload removes the payload fields from a logged request. It returns JSON null if the
+// request cannot be parsed.
 func WithoutPayload(logged events.Raw) events.Raw {
 	var r loggedRequest
 	if err := json.Unmarshal(logged, &r, json.RejectUnknownMembers(true)); err != nil {
@@ -62,8 +63,8 @@ type loggedContext struct {
 	Supports []events.Guarantee `json:"supports,omitzero"`
 }
 
-// plain is a JSON value as Cedar's JSON form has it, in step with [valueOf].
-func plain(v any) (any, bool) {
+// toCedarJSON converts a JSON value to Cedar's JSON form. Keep it consistent with [valueOf].
+func toCedarJSON(v any) (any, bool) {
 	switch v := v.(type) {
 	case bool, string, int64:
 		return v, true
@@ -81,22 +82,22 @@ func plain(v any) (any, bool) {
 	case []any:
 		out := make([]any, 0, len(v))
 		for _, item := range v {
-			if item, ok := plain(item); ok {
+			if item, ok := toCedarJSON(item); ok {
 				out = append(out, item)
 			}
 		}
 		return out, true
 	case map[string]any:
-		return plainObject(v), true
+		return toCedarObject(v), true
 	default:
 		return nil, false
 	}
 }
 
-func plainObject(m map[string]any) map[string]any {
+func toCedarObject(m map[string]any) map[string]any {
 	out := make(map[string]any, len(m))
 	for name, v := range m {
-		if v, ok := plain(v); ok {
+		if v, ok := toCedarJSON(v); ok {
 			out[name] = v
 		}
 	}

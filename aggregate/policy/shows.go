@@ -6,7 +6,7 @@ import "slices"
 // with the annotation @shows("exposes") shows only the exposed fields. Any other value has the same
 // meaning, so that a misspelled value reveals nothing.
 func (p *Policy) ShowsPayload(ids []string) bool {
-	for _, n := range p.named {
+	for _, n := range p.policies {
 		if !slices.Contains(ids, string(n.id)) {
 			continue
 		}

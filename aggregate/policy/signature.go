@@ -13,19 +13,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Signed is a statement as requests carry it.
+// Signed is a statement with its signature, as it appears in a request.
 type Signed struct {
-	Statement string // the canonical text
-	Signature string // of the text: Ed25519, base64
-	PublicKey string // nkey of a user, "U…"; or of the passkey that signed
+	Statement string // canonical text
+	Signature string // Ed25519 signature of the text, in base64
+	PublicKey string // the user's nkey ("U…"), or the public key of the passkey that signed
 
-	// WebAuthn is there, instead of Signature, where a passkey signed.
+	// WebAuthn is set instead of Signature if a passkey signed.
 	WebAuthn *events.WebAuthn `json:",omitzero"`
-	// Batch is the statement about several effects that it signed in the place of Statement.
+	// Batch is the batch statement that the passkey signed instead of Statement, if any.
 	Batch string `json:",omitzero"`
 }
 
-// Sign signs a text with the seed of a user's nkey.
+// Sign signs text with the seed of a user's nkey.
 func Sign(seed []byte, text string) (Signed, error) {
 	pair, err := nkeys.FromSeed(seed)
 	if err != nil {
@@ -37,7 +37,7 @@ func Sign(seed []byte, text string) (Signed, error) {
 		return Signed{}, fmt.Errorf("sign: %w", err)
 	}
 	if !nkeys.IsValidPublicUserKey(public) {
-		return Signed{}, errors.New("sign: not the key of a user")
+		return Signed{}, errors.New("sign: the seed is not a user key")
 	}
 	signature, err := pair.Sign([]byte(text))
 	if err != nil {
@@ -46,13 +46,13 @@ func Sign(seed []byte, text string) (Signed, error) {
 	return Signed{Statement: text, Signature: base64.StdEncoding.EncodeToString(signature), PublicKey: public}, nil
 }
 
-// Keys are what a user may sign with, as the log has them.
+// Keys are the signing keys that the log has registered for a user.
 type Keys struct {
 	Public   string           // the nkey
-	Passkeys []events.Passkey // none in a log of format 1
+	Passkeys []events.Passkey // always empty in log format 1
 }
 
-// passkey is the passkey with an id.
+// passkey returns the passkey with the given ID.
 func (k Keys) passkey(id string) (events.Passkey, bool) {
 	i := slices.IndexFunc(k.Passkeys, func(p events.Passkey) bool { return p.ID == id })
 	if i < 0 {
@@ -61,7 +61,8 @@ func (k Keys) passkey(id string) (events.Passkey, bool) {
 	return k.Passkeys[i], true
 }
 
-// By is what the log keeps: with the public key of the passkey that signed. A request names only its id.
+// By returns s as the log stores it. A request contains only the ID of the passkey that signed, so
+// By adds its public key.
 func (s Signed) By(k Keys) Signed {
 	if s.WebAuthn != nil {
 		p, _ := k.passkey(s.WebAuthn.CredentialID)
@@ -70,22 +71,23 @@ func (s Signed) By(k Keys) Signed {
 	return s
 }
 
-// Named are the keys that a signature names itself. Whose they are, only the log says.
+// Named returns the keys that the signature itself specifies. Only the log can confirm who owns
+// them.
 func (s Signed) Named() Keys {
 	if s.WebAuthn == nil {
 		return Keys{Public: s.PublicKey}
 	}
-	var says struct {
+	var clientData struct {
 		Origin string `json:"origin"`
 	}
 	client, _ := fromBase64URL(s.WebAuthn.ClientDataJSON)
-	_ = json.Unmarshal(client, &says)
-	host, _ := hostOf(says.Origin) // what is wrong with it is found when the signature is verified
-	return Keys{Passkeys: []events.Passkey{{ID: s.WebAuthn.CredentialID, PublicKey: s.PublicKey, Origin: says.Origin, RPID: host}}}
+	_ = json.Unmarshal(client, &clientData)
+	host, _ := hostOf(clientData.Origin) // verification reports an invalid origin
+	return Keys{Passkeys: []events.Passkey{{ID: s.WebAuthn.CredentialID, PublicKey: s.PublicKey, Origin: clientData.Origin, RPID: host}}}
 }
 
-// Verify answers with the statement that the holder of the keys signed, if it
-// is the expected one (see [Statement.Check]). The error names what is wrong.
+// Verify checks that s was signed with one of the keys and matches want (see [Statement.Check]),
+// and returns the statement. The error identifies the invalid field.
 func Verify(s Signed, keys Keys, want Statement, since events.Instant) (Statement, error) {
 	if err := s.verify(keys); err != nil {
 		return Statement{}, err
@@ -109,7 +111,7 @@ func Verify(s Signed, keys Keys, want Statement, since events.Instant) (Statemen
 	return got, nil
 }
 
-// VerifySettlement is [Verify] for the statement of an operator.
+// VerifySettlement is like [Verify] for an operator's settlement.
 func VerifySettlement(s Signed, keys Keys, want Settlement) (Settlement, error) {
 	if err := s.verify(keys); err != nil {
 		return Settlement{}, err
@@ -127,20 +129,20 @@ func VerifySettlement(s Signed, keys Keys, want Settlement) (Settlement, error) 
 	return got, nil
 }
 
-// checkNonce wants a nonce of what a passkey signs, so that nobody can tell the challenge before. Earlier
-// programs read none.
+// checkNonce requires a nonce in a statement that a passkey signs, so that the challenge is
+// unpredictable. Other statements must not have one, because earlier versions cannot parse it.
 func (s Signed) checkNonce(nonce string) error {
 	switch {
 	case s.WebAuthn == nil && nonce != "":
-		return errors.New("nonce: only what a passkey signs has one")
-	case s.WebAuthn != nil && !fresh(nonce) && (s.Batch == "" || nonce != ""):
+		return errors.New("nonce: only allowed in a statement that a passkey signs")
+	case s.WebAuthn != nil && !isValidNonce(nonce) && (s.Batch == "" || nonce != ""):
 		return errors.New("nonce: want 32 random bytes in hexadecimal or base64url")
 	}
 	return nil
 }
 
-// verify checks the signature by one of the keys. Key and signature have one
-// spelling each: what the log keeps is what was checked.
+// verify checks the signature against the keys. It accepts only canonical encodings of key and
+// signature, so that the log stores exactly the bytes that were checked.
 func (s Signed) verify(keys Keys) error {
 	if len(s.Statement) > maxStatement || len(s.Batch) > maxStatement {
 		return fmt.Errorf("statement: longer than %d bytes", maxStatement)
@@ -148,12 +150,12 @@ func (s Signed) verify(keys Keys) error {
 	if s.WebAuthn != nil {
 		p, known := keys.passkey(s.WebAuthn.CredentialID)
 		if !known || s.PublicKey != p.PublicKey || s.Signature != "" {
-			return errors.New("webauthn.credential_id: not a passkey that the log has of the signer")
+			return errors.New("webauthn.credential_id: not a registered passkey of the signer")
 		}
 		return VerifyPasskey(cmp.Or(s.Batch, s.Statement), *s.WebAuthn, p)
 	}
 	if s.Batch != "" {
-		return errors.New("webauthn: several effects are decided about with a passkey")
+		return errors.New("webauthn: a decision on several effects must be signed with a passkey")
 	}
 	if s.PublicKey != keys.Public || !nkeys.IsValidPublicUserKey(keys.Public) {
 		return errors.New("public_key: not the registered key of the signer")

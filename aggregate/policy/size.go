@@ -21,7 +21,7 @@ func CheckFields(fields map[string]any) error {
 	}
 	m := &meter{left: maxComparisons}
 	if m.value(fields); m.differs && m.left >= 0 {
-		m = &meter{reading: reading{folded: true}, left: maxComparisons}
+		m = &meter{converter: converter{folded: true}, left: maxComparisons}
 		m.value(fields)
 	}
 	if m.left < 0 {
@@ -41,9 +41,9 @@ func hasArray(v any) bool {
 	return isArray
 }
 
-// A meter converts values as a reading does, and counts the comparisons.
+// A meter converts values like a converter, and counts the comparisons.
 type meter struct {
-	reading
+	converter
 	left int
 }
 
@@ -73,7 +73,7 @@ func (m *meter) value(v any) (types.Value, int) {
 		}
 		return types.NewRecord(members), size
 	}
-	if value, ok := m.reading.value(v); ok {
+	if value, ok := m.converter.value(v); ok {
 		return value, size
 	}
 	return nil, size

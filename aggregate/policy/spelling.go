@@ -10,13 +10,13 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// blanks are characters whose picture is empty though no property of Unicode says so:
-// the Braille pattern without dots, fillers and blanks of scripts, a notehead.
+// blanks lists characters that render as empty although no Unicode property marks them: the blank
+// Braille pattern, script-specific fillers and blanks, and the null notehead.
 var blanks = []rune{0x2800, 0x13441, 0x13442, 0x16fe4, 0x1d159}
 
-// inkless reports a character that leaves no ink by itself, or steers the text around
-// it: controls, format characters, what is ignorable, and blanks. Not the spaces.
-func inkless(r rune) bool {
+// isInvisible reports whether r is a control, format, ignorable or blank character. Spaces do not
+// count.
+func isInvisible(r rune) bool {
 	if r < 0x7f {
 		return r < ' '
 	}
@@ -31,8 +31,8 @@ func inkless(r rune) bool {
 	return false
 }
 
-// visibleASCII reports the texts that nothing here has to look at.
-func visibleASCII(s string) bool {
+// isPrintableASCII reports whether s contains only printable ASCII, which needs no escaping.
+func isPrintableASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] >= 0x7f {
 			return false
@@ -41,12 +41,11 @@ func visibleASCII(s string) bool {
 	return true
 }
 
-// Legible is a text as a person who decides has to see it: what leaves no ink, spaces
-// other than the ordinary one, characters that nobody has drawn, and spellings that are
-// not Unicode's composed form (NFC) stand as \u{…}. Two texts that differ look different,
-// letters of other alphabets aside.
+// Legible escapes s for display to an approver. It writes \u{…} for invisible characters, unusual
+// spaces, unassigned code points and sequences that are not in Unicode's composed form (NFC).
+// Different strings then look different, except for homoglyphs from other scripts.
 func Legible(s string) string {
-	if visibleASCII(s) {
+	if isPrintableASCII(s) {
 		return s
 	}
 	var out strings.Builder
@@ -59,7 +58,7 @@ func Legible(s string) string {
 		s = s[n:]
 		composed := norm.NFC.IsNormalString(part)
 		for _, r := range part {
-			if !drawn(r) || !composed && r >= 0x7f {
+			if !isVisible(r) || !composed && r >= 0x7f {
 				out.WriteString(`\u{` + strconv.FormatInt(int64(r), 16) + `}`)
 			} else {
 				out.WriteRune(r)
@@ -69,35 +68,35 @@ func Legible(s string) string {
 	return out.String()
 }
 
-// drawn reports a character with a picture of its own, or the ordinary space.
-func drawn(r rune) bool {
-	return r == ' ' || !inkless(r) && unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S)
+// isVisible reports whether r has a glyph or is the ordinary space.
+func isVisible(r rune) bool {
+	return r == ' ' || !isInvisible(r) && unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S)
 }
 
-// asSeen reports the texts that [fold] leaves as they are, in the usual case.
-func asSeen(s string) bool {
-	return visibleASCII(s) && !strings.HasPrefix(s, " ") && !strings.HasSuffix(s, " ") && !strings.Contains(s, "  ")
+// isPlainASCII is a fast check for strings that [fold] leaves unchanged.
+func isPlainASCII(s string) bool {
+	return isPrintableASCII(s) && !strings.HasPrefix(s, " ") && !strings.HasSuffix(s, " ") && !strings.Contains(s, "  ")
 }
 
-// fold is what is to be seen of a text: composed, without what leaves no ink, and one
-// ordinary space between words alone.
+// fold normalizes s to its visible content. It composes characters (NFC), removes invisible
+// characters, and trims and collapses spaces.
 func fold(s string) string {
-	if asSeen(s) {
+	if isPlainASCII(s) {
 		return s
 	}
-	return strings.Join(strings.Fields(seen(s)), " ")
+	return strings.Join(strings.Fields(foldFragment(s)), " ")
 }
 
-// seen is [fold] for a part of a text: its spaces may stand between words.
-func seen(s string) string {
-	if visibleASCII(s) {
+// foldFragment is like [fold] for a substring, so it neither trims nor collapses spaces.
+func foldFragment(s string) string {
+	if isPrintableASCII(s) {
 		return s
 	}
 	return norm.NFC.String(strings.Map(func(r rune) rune {
 		switch {
 		case unicode.IsSpace(r) || unicode.Is(unicode.Z, r):
 			return ' '
-		case inkless(r):
+		case isInvisible(r):
 			return -1
 		default:
 			return r
@@ -105,13 +104,13 @@ func seen(s string) string {
 	}, s))
 }
 
-// foldTarget folds a resource. What deceives in a value stands there percent-encoded
-// (see operation.Contract.Resource).
+// foldTarget normalizes a resource, in which misleading characters are percent-encoded (see
+// operation.Contract.Resource).
 func foldTarget(s string) string {
 	var out strings.Builder
 	for i := 0; i < len(s); {
-		encoded := encodedAt(s[i:])
-		if text := seen(encoded); encoded != "" && text != encoded {
+		encoded := decodeLeadingRune(s[i:])
+		if text := foldFragment(encoded); encoded != "" && text != encoded {
 			out.WriteString(text)
 			i += 3 * len(encoded)
 			continue
@@ -122,8 +121,8 @@ func foldTarget(s string) string {
 	return fold(out.String())
 }
 
-// encodedAt is the one character that s begins with in percent-encoding, or nothing.
-func encodedAt(s string) string {
+// decodeLeadingRune decodes the percent-encoded character at the start of s, or returns "".
+func decodeLeadingRune(s string) string {
 	var b []byte
 	for len(s) >= 3 && s[0] == '%' && len(b) < 4 {
 		c, err := strconv.ParseUint(s[1:3], 16, 8)
@@ -138,12 +137,12 @@ func encodedAt(s string) string {
 	return ""
 }
 
-// foldPattern folds the literal parts of a pattern.
+// foldPattern normalizes the literal parts of a pattern.
 func foldPattern(p types.Pattern) types.Pattern {
 	parts := partsOf(p)
 	for i, part := range parts {
 		if literal, ok := part.(string); ok {
-			for literal = seen(literal); strings.Contains(literal, "  "); {
+			for literal = foldFragment(literal); strings.Contains(literal, "  "); {
 				literal = strings.ReplaceAll(literal, "  ", " ")
 			}
 			parts[i] = literal
@@ -152,7 +151,7 @@ func foldPattern(p types.Pattern) types.Pattern {
 	return types.NewPattern(parts...)
 }
 
-// literals are the literal parts of a pattern.
+// literals returns the literal parts of a pattern.
 func literals(p types.Pattern) []string {
 	var out []string
 	for _, part := range partsOf(p) {
@@ -163,7 +162,7 @@ func literals(p types.Pattern) []string {
 	return out
 }
 
-// partsOf takes a pattern apart, into what [types.NewPattern] makes it of.
+// partsOf splits a pattern into the arguments of [types.NewPattern].
 func partsOf(p types.Pattern) []any {
 	raw, err := p.MarshalJSON()
 	var parts []any
@@ -171,7 +170,7 @@ func partsOf(p types.Pattern) []any {
 		err = json.Unmarshal(raw, &parts)
 	}
 	if err != nil {
-		panic("policy: the JSON form of a pattern: " + err.Error()) // a defect of the program
+		panic("policy: convert a pattern to JSON: " + err.Error()) // programming error
 	}
 	for i, part := range parts {
 		if literal, ok := part.(map[string]any); ok {

@@ -7,10 +7,10 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// unseen are texts that nobody can tell from acct_1.
-var unseen = []string{"acct_1\ufe0f", "acct_1\u034f", "acct_1\u3164", "acct_1\u2800", "ac\u200bct_1", "\u2060acct_1", "acct\u00ad_1", "acct_1\U000e0041", "acct_1\u115f", "acct\u202e_1\u202c", "acct_1\x00"}
+// lookalikes are strings that are displayed exactly like acct_1.
+var lookalikes = []string{"acct_1\ufe0f", "acct_1\u034f", "acct_1\u3164", "acct_1\u2800", "ac\u200bct_1", "\u2060acct_1", "acct\u00ad_1", "acct_1\U000e0041", "acct_1\u115f", "acct\u202e_1\u202c", "acct_1\x00"}
 
-// What people decide about looks like itself alone.
+// Legible makes different strings look different.
 func TestLegible(t *testing.T) {
 	for text, want := range map[string]string{
 		"account/acct_1": "account/acct_1", "Müller → 5 € 日本 ✓ …": "Müller → 5 € 日本 ✓ …", "Mu\u0308ller": `Mu\u{308}ller`, "\u212b": `\u{212b}`, "\u1100\u1161": `\u{1100}\u{1161}`,
@@ -21,18 +21,18 @@ func TestLegible(t *testing.T) {
 			t.Errorf("%+q: got %s, want %s", text, got, want)
 		}
 	}
-	for _, text := range unseen {
-		if got := Legible(text); !strings.Contains(got, `\u{`) || !visibleASCII(got) {
+	for _, text := range lookalikes {
+		if got := Legible(text); !strings.Contains(got, `\u{`) || !isPrintableASCII(got) {
 			t.Errorf("%+q is shown as %q", text, got)
 		}
 	}
 }
 
-// P8: a forbid is not passed by another spelling of what it names, and a permit is not
-// had by one; whether policy or request has it, and through the target too.
-func TestSpellings(t *testing.T) {
+// P8: a lookalike string neither bypasses a forbid nor satisfies a permit, whether it is in the
+// policy, the payload or the target.
+func TestLookalikeStrings(t *testing.T) {
 	decide := func(policy, account string) bool {
-		return mustParse(t, policy).Decide(asked(func(r *Request) {
+		return mustParse(t, policy).Decide(newRequest(func(r *Request) {
 			r.Context.Payload["account"] = account
 			r.Context.Target = "account/" + strings.NewReplacer("\u200b", "%E2%80%8B", "\u00ad", "%C2%AD", "\x00", "%00").Replace(account)
 		})).Allow
@@ -44,7 +44,7 @@ func TestSpellings(t *testing.T) {
 		for _, c := range conditions {
 			c = strings.NewReplacer("NAME", name, "NAM*", name+"*").Replace(c)
 			if decide(forbidIf+c+" };", account) {
-				t.Errorf("forbid %+q lets %+q pass", c, account)
+				t.Errorf("forbid %+q allows %+q", c, account)
 			}
 			if decide(allowAll+"forbid (principal, action, resource) when { !("+c+") };", account) != same {
 				t.Errorf("forbid all but %+q: %+q, want %t", c, account, same)
@@ -54,9 +54,9 @@ func TestSpellings(t *testing.T) {
 			}
 		}
 	}
-	for _, account := range unseen[:len(unseen)-1] {
+	for _, account := range lookalikes[:len(lookalikes)-1] {
 		c := conditions[2]
-		conditions[2] = conditions[0] // a pattern takes what follows
+		conditions[2] = conditions[0] // the pattern's wildcard would match the extra characters
 		check("acct_1", account, false)
 		conditions[2] = c
 	}
@@ -64,24 +64,25 @@ func TestSpellings(t *testing.T) {
 	conditions[2] = conditions[0]
 	check("Müller", "Mu\u0308ller", false)
 	check("Mu\u0308ller", "Müller", false)
-	for _, account := range []string{"acct 1 ", " acct 1", "acct  1", "acct 1\n", "\tacct\u00a01"} { // a service may take them for the same
+	// a service may treat these as equal
+	for _, account := range []string{"acct 1 ", " acct 1", "acct  1", "acct 1\n", "\tacct\u00a01"} {
 		for _, c := range []string{`context.payload.account == "acct 1"`, `["x", "acct 1"].contains(context.payload.account)`, `context.payload.account like "acct 1"`} {
 			if decide(forbidIf+c+" };", account) || decide("permit (principal, action, resource) when { "+c+" };", account) {
-				t.Errorf("%s lets %q pass", c, account)
+				t.Errorf("%s allows %q", c, account)
 			}
 		}
 	}
 	for _, like := range []string{"* 1", "acct *", "* *"} {
 		if decide(forbidIf+`context.payload.account like "`+like+`" };`, "acct 1") || !decide("permit (principal, action, resource) when { context.payload.account like \""+like+"\" };", "acct 1") {
-			t.Errorf("like %q does not take acct 1", like)
+			t.Errorf("like %q does not match acct 1", like)
 		}
 	}
 	if !decide(forbidIf+`context.payload.account == "Müller" };`, "Muller") {
-		t.Error("another name is forbidden")
+		t.Error("a different name is forbidden")
 	}
 }
 
-// A good policy is told where it may not mean what its writer thinks.
+// A valid policy gets warnings where it may not do what its author intends.
 func TestWarnings(t *testing.T) {
 	c, err := operation.Propose("charge.yaml", []byte(`name: charge
 version: 1
@@ -100,16 +101,16 @@ adapter: {kind: nats}
 	}
 	for condition, want := range map[string]string{
 		`context.payload.amount > 5`: "", `context.payload has memo && context.payload.memo == "x"`: "", `context.target == "Müller"`: "",
-		`context.payload.memo == "x"`:                                "x has no value for charge without memo",
-		`context.payload has account && context.payload.account > 5`: "account is of type string there, and > compares numbers",
-		`context.payload has to && context.payload.hidden == 1`:      "x has no value for charge because it does not expose hidden",
+		`context.payload.memo == "x"`:                                "x cannot be evaluated for charge when memo is absent",
+		`context.payload has account && context.payload.account > 5`: "account is of type string, and > compares numbers",
+		`context.payload has to && context.payload.hidden == 1`:      "x cannot be evaluated for charge because it does not expose hidden",
 		`context.target == "Mu` + "\u0308" + `ller"`:                 `"Mu\u{308}ller", which is not in Unicode's composed form (NFC)`,
-		`context.payload.amount == "5"`:                              `x compares amount, of type number, with a text: for charge they are never equal`,
-		`["1", "5"].contains(context.payload.amount)`:                `x compares amount, of type number, with a text`,
+		`context.payload.amount == "5"`:                              `x compares amount, of type number, with a string; for charge they are never equal`,
+		`["1", "5"].contains(context.payload.amount)`:                `x compares amount, of type number, with a string`,
 		`context.payload has memo && 5 != context.payload.memo`:      `x compares memo, of type string, with a number`,
 		`context.payload.amount == 5`:                                "",
 		`context.target like "*Mu` + "\u0308" + `ller"`:              `not in Unicode's composed form`,
-		`context.target == "a\u{200b}"`:                              `with characters that nobody sees`,
+		`context.target == "a\u{200b}"`:                              `which has invisible characters`,
 	} {
 		p, err := Parse([]byte(forbidIf+condition+" };"), known)
 		if err != nil {

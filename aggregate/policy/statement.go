@@ -10,13 +10,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// What a [Statement] decides.
+// Values of [Statement.Decision].
 const (
 	DecisionApprove = "approve"
 	DecisionDeny    = "deny"
 )
 
-// Statement is what an approver signs about one effect (SPEC 11).
+// A Statement is an approver's decision on one effect, in the form that is signed (SPEC 11).
 type Statement struct {
 	V             int                  `json:"v"`
 	LedgerID      events.LedgerID      `json:"ledger_id"`
@@ -29,10 +29,11 @@ type Statement struct {
 	Decision      string               `json:"decision"`
 	Approver      events.Actor         `json:"approver"`
 	IssuedAt      events.Instant       `json:"issued_at"`
-	Nonce         string               `json:"nonce,omitzero"` // 32 random bytes, where a passkey signs
+	// 32 random bytes; only if a passkey signs
+	Nonce string `json:"nonce,omitzero"`
 }
 
-// Settlement is what an operator signs about the outcome of one effect (SPEC 9).
+// A Settlement is an operator's signed declaration of an effect's outcome (SPEC 9).
 type Settlement struct {
 	V              int             `json:"v"`
 	LedgerID       events.LedgerID `json:"ledger_id"`
@@ -42,10 +43,10 @@ type Settlement struct {
 	EvidenceSHA256 events.Digest   `json:"evidence_sha256"`
 	Operator       events.Actor    `json:"operator"`
 	IssuedAt       events.Instant  `json:"issued_at"`
-	Nonce          string          `json:"nonce,omitzero"` // as that of [Statement]
+	Nonce          string          `json:"nonce,omitzero"` // as in [Statement]
 }
 
-// Text is the canonical text: what is signed, and what [ParseStatement] reads.
+// Text returns the canonical text, which is signed and which [ParseStatement] parses.
 func (s Statement) Text() string {
 	if s.MaxCost == nil {
 		s.MaxCost = events.Amounts{}
@@ -53,16 +54,16 @@ func (s Statement) Text() string {
 	return string(events.CanonicalOf(s))
 }
 
-// SHA256 is the digest of the text.
+// SHA256 returns the digest of the canonical text.
 func (s Statement) SHA256() events.Digest { return events.DigestBytes([]byte(s.Text())) }
 
-// Text is the canonical text: what is signed, and what [ParseSettlement] reads.
+// Text returns the canonical text, which is signed and which [ParseSettlement] parses.
 func (s Settlement) Text() string { return string(events.CanonicalOf(s)) }
 
-// SHA256 is the digest of the text.
+// SHA256 returns the digest of the canonical text.
 func (s Settlement) SHA256() events.Digest { return events.DigestBytes([]byte(s.Text())) }
 
-// ParseStatement reads exactly what [Statement.Text] writes.
+// ParseStatement parses a statement. It accepts only the exact output of [Statement.Text].
 func ParseStatement(text string) (Statement, error) {
 	s, err := parse[Statement](text)
 	if err == nil && s.Text() != text {
@@ -71,7 +72,7 @@ func ParseStatement(text string) (Statement, error) {
 	return s, err
 }
 
-// ParseSettlement reads exactly what [Settlement.Text] writes.
+// ParseSettlement parses a settlement. It accepts only the exact output of [Settlement.Text].
 func ParseSettlement(text string) (Settlement, error) {
 	s, err := parse[Settlement](text)
 	if err == nil && s.Text() != text {
@@ -82,10 +83,11 @@ func ParseSettlement(text string) (Settlement, error) {
 
 var errCanonical = errors.New("not the canonical text of a statement")
 
-// maxStatement bounds a statement, in bytes.
+// maxStatement is the maximum size of a statement, in bytes.
 const maxStatement = 16 << 10
 
-// parse is strict about members; its caller is about every byte (P5).
+// parse decodes text and rejects unknown members. The caller must check that text is canonical
+// (P5).
 func parse[S any](text string) (S, error) {
 	var s S
 	if len(text) > maxStatement {
@@ -95,16 +97,16 @@ func parse[S any](text string) (S, error) {
 		return s, err
 	}
 	if err := json.Unmarshal([]byte(text), &s, json.RejectUnknownMembers(true)); err != nil {
-		return s, errors.New("not a statement: a member is unknown or of the wrong type")
+		return s, errors.New("invalid statement: a member is unknown or has the wrong type")
 	}
 	return s, nil
 }
 
-// Check compares the statement with the expected one, field by field. When it
-// was issued is the signer's to say, within the tolerance: not before since, when
-// there was something to decide, and not after want.IssuedAt, if that is set.
+// Check compares the statement with want, field by field. The signer chooses IssuedAt. Allowing for
+// clock skew, it must not be before since, when the decision became possible, or after
+// want.IssuedAt, if that is set.
 func (s Statement) Check(want Statement, since events.Instant) error {
-	var d difference
+	var d mismatches
 	d.field("v", s.V == want.V)
 	d.field("ledger_id", s.LedgerID == want.LedgerID)
 	d.field("effect_id", s.EffectID == want.EffectID)
@@ -115,14 +117,14 @@ func (s Statement) Check(want Statement, since events.Instant) error {
 	d.field("expires_at", s.ExpiresAt == want.ExpiresAt)
 	d.field("decision", s.Decision == want.Decision && (s.Decision == DecisionApprove || s.Decision == DecisionDeny))
 	d.field("approver", s.Approver == want.Approver)
-	d.field("issued_at", issued(s.IssuedAt, want.IssuedAt) && s.IssuedAt >= since-tolerance)
+	d.field("issued_at", isValidIssueTime(s.IssuedAt, want.IssuedAt) && s.IssuedAt >= since-maxClockSkew)
 	return d.err()
 }
 
-// Check compares the settlement with the expected one, as [Statement.Check]. The
-// clock that it is dated by is the operator's: only the future is refused.
+// Check is like [Statement.Check] for a settlement. IssuedAt comes from the operator's clock, and
+// is rejected only if it is in the future.
 func (s Settlement) Check(want Settlement) error {
-	var d difference
+	var d mismatches
 	d.field("v", s.V == want.V)
 	d.field("ledger_id", s.LedgerID == want.LedgerID)
 	d.field("effect_id", s.EffectID == want.EffectID)
@@ -130,15 +132,16 @@ func (s Settlement) Check(want Settlement) error {
 	d.field("outcome", s.Outcome == want.Outcome && s.Outcome != events.OutcomeUnknown)
 	d.field("evidence_sha256", s.EvidenceSHA256 == want.EvidenceSHA256)
 	d.field("operator", s.Operator == want.Operator)
-	d.field("issued_at", issued(s.IssuedAt, want.IssuedAt))
+	d.field("issued_at", isValidIssueTime(s.IssuedAt, want.IssuedAt))
 	return d.err()
 }
 
-// tolerance between the signer's clock and ledger time, in nanoseconds.
-const tolerance = events.Instant(60e9)
+// maxClockSkew is the allowed difference between the signer's clock and ledger time, in
+// nanoseconds.
+const maxClockSkew = events.Instant(60e9)
 
-func issued(at, now events.Instant) bool {
-	return at > 0 && (now.IsZero() || at <= now+tolerance)
+func isValidIssueTime(at, now events.Instant) bool {
+	return at > 0 && (now.IsZero() || at <= now+maxClockSkew)
 }
 
 func sameAmounts(a, b events.Amounts) bool {
@@ -153,18 +156,18 @@ func sameAmounts(a, b events.Amounts) bool {
 	return true
 }
 
-// difference collects the fields that are not as expected.
-type difference []string
+// mismatches collects the names of the fields that differ from the expected statement.
+type mismatches []string
 
-func (d *difference) field(name string, same bool) {
+func (d *mismatches) field(name string, same bool) {
 	if !same {
 		*d = append(*d, name)
 	}
 }
 
-func (d difference) err() error {
+func (d mismatches) err() error {
 	if len(d) == 0 {
 		return nil
 	}
-	return fmt.Errorf("not the statement about this effect: %s", strings.Join(d, ", "))
+	return fmt.Errorf("the statement does not match this effect in these fields: %s", strings.Join(d, ", "))
 }

@@ -30,7 +30,7 @@ func expected() Statement {
 	}
 }
 
-// key is the key of a user, always the same for a letter.
+// key returns a deterministic user key for each letter.
 func key(t testing.TB, letter byte) (seed []byte, public string) {
 	t.Helper()
 	pair, err := nkeys.CreatePairWithRand(nkeys.PrefixByteUser, strings.NewReader(strings.Repeat(string(letter), 32)))
@@ -65,7 +65,7 @@ func TestVerify(t *testing.T) {
 	if s.PublicKey != public {
 		t.Fatalf("signed with %s", s.PublicKey)
 	}
-	want.IssuedAt = expires // when it is checked
+	want.IssuedAt = expires // the time of verification
 	got, err := Verify(s, Keys{Public: public}, want, issuedAt)
 	if err != nil || got.SHA256() != expected().SHA256() || got.IssuedAt != issuedAt {
 		t.Errorf("got %+v, %v", got, err)
@@ -83,7 +83,7 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// P5: a statement about anything else, by field, is no approval.
+// P5: a statement that differs in any field is rejected.
 func TestForgedFields(t *testing.T) {
 	_, public := key(t, 'a')
 	forged := map[string]func(*Statement){
@@ -97,13 +97,13 @@ func TestForgedFields(t *testing.T) {
 		"expires_at":     func(s *Statement) { s.ExpiresAt++ },
 		"decision":       func(s *Statement) { s.Decision = DecisionDeny },
 		"approver":       func(s *Statement) { s.Approver = "main/other" },
-		"issued_at":      func(s *Statement) { s.IssuedAt = issuedAt + tolerance + 1 },
+		"issued_at":      func(s *Statement) { s.IssuedAt = issuedAt + maxClockSkew + 1 },
 	}
 	for field, forge := range forged {
 		s := expected()
 		forge(&s)
 		_, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expected(), issuedAt)
-		if err == nil || err.Error() != "not the statement about this effect: "+field {
+		if err == nil || err.Error() != "the statement does not match this effect in these fields: "+field {
 			t.Errorf("%s: %v", field, err)
 		}
 	}
@@ -112,7 +112,8 @@ func TestForgedFields(t *testing.T) {
 		func(s *Statement) { s.MaxCost = events.Amounts{"usd_cents": 1500, "calls": 0} },
 		func(s *Statement) { s.MaxCost = events.Amounts{"calls": 1500} },
 		func(s *Statement) { s.IssuedAt = 0 },
-		func(s *Statement) { s.IssuedAt = issuedAt - tolerance - 1 }, // before there was anything to decide
+		// before the effect was prepared
+		func(s *Statement) { s.IssuedAt = issuedAt - maxClockSkew - 1 },
 	}
 	for i, forge := range more {
 		s := expected()
@@ -124,14 +125,14 @@ func TestForgedFields(t *testing.T) {
 	odd := expected()
 	odd.Decision = "maybe"
 	if _, err := Verify(signed(t, 'a', odd.Text()), Keys{Public: public}, odd, issuedAt); err == nil {
-		t.Error("a decision that is none is accepted")
+		t.Error("an invalid decision is accepted")
 	}
 }
 
-// The signer's clock may be a minute off, either way.
-func TestIssued(t *testing.T) {
+// The signer's clock may be a minute fast or slow.
+func TestClockSkewIsTolerated(t *testing.T) {
 	_, public := key(t, 'a')
-	for _, off := range []events.Instant{-tolerance, tolerance} {
+	for _, off := range []events.Instant{-maxClockSkew, maxClockSkew} {
 		s := expected()
 		s.IssuedAt += off
 		if _, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expected(), issuedAt); err != nil {
@@ -140,7 +141,7 @@ func TestIssued(t *testing.T) {
 	}
 }
 
-// P5: one statement has one text.
+// P5: only the canonical text of a statement is accepted.
 func TestForgedTexts(t *testing.T) {
 	_, public := key(t, 'a')
 	text := expected().Text()
@@ -169,7 +170,7 @@ func TestForgedTexts(t *testing.T) {
 	}
 }
 
-// P5: a signature by the registered key, over these bytes, spelled one way.
+// P5: only a canonically encoded signature by the registered key over the exact text is accepted.
 func TestForgedSignatures(t *testing.T) {
 	_, public := key(t, 'a')
 	_, other := key(t, 'b')
@@ -207,7 +208,7 @@ func TestForgedSignatures(t *testing.T) {
 	}
 }
 
-func TestSignRefuses(t *testing.T) {
+func TestSignRejectsNonUserSeeds(t *testing.T) {
 	account, err := nkeys.CreateAccount()
 	if err != nil {
 		t.Fatal(err)
@@ -235,23 +236,23 @@ func TestSettlement(t *testing.T) {
 		"outcome":         func(s *Settlement) { s.Outcome = events.OutcomeSucceeded },
 		"evidence_sha256": func(s *Settlement) { s.EvidenceSHA256 = events.ZeroDigest },
 		"operator":        func(s *Settlement) { s.Operator = "main/other" },
-		"issued_at":       func(s *Settlement) { s.IssuedAt += 2 * tolerance },
+		"issued_at":       func(s *Settlement) { s.IssuedAt += 2 * maxClockSkew },
 	} {
 		s := want
 		forge(&s)
-		if _, err := VerifySettlement(signed(t, 'o', s.Text()), Keys{Public: public}, want); err == nil || err.Error() != "not the statement about this effect: "+field {
+		if _, err := VerifySettlement(signed(t, 'o', s.Text()), Keys{Public: public}, want); err == nil || err.Error() != "the statement does not match this effect in these fields: "+field {
 			t.Errorf("%s: %v", field, err)
 		}
 	}
-	// An approval is no settlement, nor the other way round.
+	// Approvals and settlements are not interchangeable.
 	if _, err := VerifySettlement(signed(t, 'o', expected().Text()), Keys{Public: public}, want); err == nil {
-		t.Error("an approval settles")
+		t.Error("an approval is accepted as a settlement")
 	}
 	if _, err := Verify(signed(t, 'o', want.Text()), Keys{Public: public}, expected(), issuedAt); err == nil {
-		t.Error("a settlement approves")
+		t.Error("a settlement is accepted as an approval")
 	}
 	if _, err := ParseSettlement(want.Text() + " "); err == nil {
-		t.Error("not canonical, and accepted")
+		t.Error("a non-canonical settlement is accepted")
 	}
 }
 
@@ -261,7 +262,7 @@ func FuzzParseStatement(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := ParseStatement(text)
 		if err == nil && s.Text() != text {
-			t.Fatalf("P5: %q is read as %q", text, s.Text())
+			t.Fatalf("P5: %q is parsed as %q", text, s.Text())
 		}
 	})
 }

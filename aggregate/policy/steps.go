@@ -1,14 +1,13 @@
 package policy
 
-// Step is one question and its answer.
+// A Step is the decision for one action.
 type Step struct {
 	Action string
 	Decision
 }
 
-// Steps puts the questions about a prepared effect in their order: may it be
-// committed; if not, may an approval be asked for (SPEC 11). The action of the
-// request is not looked at. The last step says what becomes of the effect.
+// Steps evaluates the actions for a prepared effect in order: commit and, if that is denied,
+// request_approval (SPEC 11). It ignores r.Action. The last step determines the result.
 func (p *Policy) Steps(r Request) []Step {
 	var out []Step
 	for _, action := range []string{ActionCommit, ActionRequestApproval} {
@@ -21,5 +20,5 @@ func (p *Policy) Steps(r Request) []Step {
 	return out
 }
 
-// Actions are the Cedar actions.
+// Actions returns the names of all Cedar actions.
 func Actions() []string { return append([]string(nil), actions...) }

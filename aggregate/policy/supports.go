@@ -27,21 +27,20 @@ func readsSupports(tree *ast.Policy) (reads bool) {
 	return reads
 }
 
-// guarantee refuses to look for a guarantee that does not exist among those of a contract:
-// it is never there.
-func (v *vocabulary) guarantee(p passage, n ast.IsNode) {
+// checkGuarantee rejects a test for an unknown guarantee, because no contract could provide it.
+func (v *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
 	sides, operator := operands(n)
 	if !strings.HasPrefix(operator, "contains") || !isSupports(sides.Left) {
 		return
 	}
-	for _, name := range literalTexts(sides.Right) {
+	for _, name := range stringLiterals(sides.Right) {
 		if known := events.Guarantees(); !slices.Contains(known, events.Guarantee(name)) {
-			v.faults.add(v.lineOf(p, `"`+name+`"`), "no contract guarantees %q; there are %s", name, joinGuarantees(known))
+			v.faults.add(v.lineOf(p, `"`+name+`"`), "unknown guarantee %q; want one of %s", name, joinGuarantees(known))
 		}
 	}
 }
 
-func literalTexts(n ast.IsNode) (out []string) {
+func stringLiterals(n ast.IsNode) (out []string) {
 	switch n := n.(type) {
 	case ast.NodeValue:
 		if s, ok := n.Value.(types.String); ok {
@@ -49,9 +48,9 @@ func literalTexts(n ast.IsNode) (out []string) {
 		}
 	case ast.NodeTypeSet:
 		for _, e := range n.Elements {
-			out = append(out, literalTexts(e)...)
+			out = append(out, stringLiterals(e)...)
 		}
-	default: // not known before the request
+	default: // the value depends on the request
 	}
 	return out
 }

@@ -9,12 +9,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Cedar knows no null and no floating point. Null members are left out; a number
-// that is no integer is a decimal when it has at most four digits after the
-// point, else its text.
+// Cedar has no null and no floating point. Null members are omitted. A fraction becomes a decimal
+// if it has at most four digits after the point, and a string otherwise.
 
-// valueOf is a JSON value as Cedar has it; false for null and for what is no
-// JSON value.
+// valueOf converts a JSON value to a Cedar value. It returns false for null and for non-JSON
+// values.
 func valueOf(v any) (types.Value, bool) {
 	switch v := v.(type) {
 	case bool:
@@ -63,6 +62,6 @@ func numberOf(f float64) (types.Value, bool) {
 	return types.String(events.CanonicalOf(f)), true
 }
 
-// decimalText is the shortest text of a number without an exponent. A Cedar
-// decimal takes it if it has one to four digits after the point.
+// decimalText returns the shortest representation of f without an exponent. It is a valid Cedar
+// decimal if it has one to four digits after the point.
 func decimalText(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

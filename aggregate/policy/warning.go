@@ -9,40 +9,41 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Payload says what a policy can rely on in the payloads of one operation.
+// Payload describes the payload schema of one operation.
 type Payload interface {
-	Lacks(field string) bool    // none can have it
-	Requires(field string) bool // every one has it
-	TypeOf(field string) string // of JSON Schema; empty if it names none, or several
+	Lacks(field string) bool    // no payload can have the field
+	Requires(field string) bool // every payload has the field
+	TypeOf(field string) string // JSON Schema type; empty if there is none or more than one
 }
 
-// Warnings say where a policy is good and may still not do what its writer thinks: a
-// text in another spelling than people type, and conditions that have no value for some
-// requests. Payloads are those of the operations, by name.
+// Warnings returns the places where a valid policy may not do what its author intends: strings with
+// invisible or decomposed characters, conditions that cannot be evaluated for some requests, and
+// comparisons that are never true. payloads[i] describes operations[i].
 func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 	var out Faults
-	for _, n := range p.named {
+	for _, n := range p.policies {
 		tree := (*ast.Policy)(n.policy.AST())
 		line := n.policy.Position().Line
-		eachText(tree, func(s string) {
+		eachString(tree, func(s string) {
 			if !norm.NFC.IsNormalString(s) {
-				out.add(line, "%s names the text \"%s\", which is not in Unicode's composed form (NFC), as keyboards write it", n.id, Legible(s))
+				out.add(line, "%s contains the string \"%s\", which is not in Unicode's composed form (NFC), the form that "+
+					"keyboards produce", n.id, Legible(s))
 			} else if Legible(s) != s {
-				out.add(line, "%s names the text \"%s\", with characters that nobody sees", n.id, Legible(s))
+				out.add(line, "%s contains the string \"%s\", which has invisible characters", n.id, Legible(s))
 			}
 		})
 		for i, o := range operations {
-			if about(tree.Resource, string(o.Name)) {
-				had := func(field string) bool { // by another version
+			if scopeMatches(tree.Resource, string(o.Name)) {
+				had := func(field string) bool { // in any version of the operation
 					return slices.ContainsFunc(payloads, func(p Payload) bool {
 						return operations[slices.Index(payloads, p)].Name == o.Name && !p.Lacks(field)
 					})
 				}
-				for _, says := range doubts(tree, o, payloads[i], had) {
-					out.add(line, "%s has no value for %s %s: then a forbid forbids, and a permit permits nothing", n.id, o.Name, says)
+				for _, says := range unsafeReads(tree, o, payloads[i], had) {
+					out.add(line, "%s cannot be evaluated for %s %s; such a forbid denies the request, and such a permit is ignored", n.id, o.Name, says)
 				}
-				for _, says := range unequal(tree, payloads[i]) {
-					out.add(line, "%s compares %s: for %s they are never equal", n.id, says, o.Name)
+				for _, says := range typeMismatches(tree, payloads[i]) {
+					out.add(line, "%s compares %s; for %s they are never equal", n.id, says, o.Name)
 				}
 			}
 		}
@@ -51,8 +52,8 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 	return slices.Compact(out)
 }
 
-// about reports whether the head of a policy can mean an operation.
-func about(scope ast.IsScopeNode, operation string) bool {
+// scopeMatches reports whether a policy's resource scope can match the operation.
+func scopeMatches(scope ast.IsScopeNode, operation string) bool {
 	is := func(uid types.EntityUID) bool { return uid.Type == typeOperation && string(uid.ID) == operation }
 	switch s := scope.(type) {
 	case ast.ScopeTypeEq:
@@ -66,8 +67,8 @@ func about(scope ast.IsScopeNode, operation string) bool {
 	}
 }
 
-// namesOne reports whether the head of a policy is about one operation, by name.
-func namesOne(scope ast.IsScopeNode) bool {
+// isSingleOperation reports whether a policy's resource scope specifies one operation.
+func isSingleOperation(scope ast.IsScopeNode) bool {
 	switch scope.(type) {
 	case ast.ScopeTypeEq, ast.ScopeTypeIn:
 		return true
@@ -76,10 +77,10 @@ func namesOne(scope ast.IsScopeNode) bool {
 	}
 }
 
-// doubts are the payload fields that a policy reads without asking whether they are
-// there, or compares as numbers though they are none.
-func doubts(tree *ast.Policy, o Operation, payload Payload, had func(field string) bool) []string {
-	var asked, out []string
+// unsafeReads describes the payload fields that a policy reads without a has test, and the
+// non-numeric fields that it compares as numbers.
+func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field string) bool) []string {
+	var tested, out []string
 	each := func(f func(ast.IsNode)) {
 		for _, c := range tree.Conditions {
 			ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool { f(n); return true })
@@ -87,20 +88,20 @@ func doubts(tree *ast.Policy, o Operation, payload Payload, had func(field strin
 	}
 	each(func(n ast.IsNode) {
 		if has, ok := n.(ast.NodeTypeHas); ok && isPayload(has.Arg) {
-			asked = append(asked, string(has.Value))
+			tested = append(tested, string(has.Value))
 		}
 	})
 	each(func(n ast.IsNode) {
-		if field, ok := fieldOf(n); ok && !slices.Contains(asked, field) {
+		if field, ok := fieldOf(n); ok && !slices.Contains(tested, field) {
 			switch {
 			case payload.Lacks(field):
-				if namesOne(tree.Resource) || had(field) {
-					out = append(out, "because it has no "+field)
+				if isSingleOperation(tree.Resource) || had(field) {
+					out = append(out, "because it has no field "+field)
 				}
 			case !slices.Contains(o.Exposes, field):
 				out = append(out, "because it does not expose "+field)
 			case !payload.Requires(field):
-				out = append(out, "without "+field+" (ask has first)")
+				out = append(out, "when "+field+" is absent (test it with has first)")
 			}
 		}
 		sides, operator := operands(n)
@@ -110,7 +111,7 @@ func doubts(tree *ast.Policy, o Operation, payload Payload, had func(field strin
 		for _, side := range []ast.IsNode{sides.Left, sides.Right} {
 			if field, ok := fieldOf(side); ok && !payload.Lacks(field) {
 				if t := payload.TypeOf(field); t != "" && t != "number" && t != "integer" {
-					out = append(out, "because "+field+" is of type "+t+" there, and "+operator+" compares numbers")
+					out = append(out, "because "+field+" is of type "+t+", and "+operator+" compares numbers")
 				}
 			}
 		}
@@ -118,8 +119,9 @@ func doubts(tree *ast.Policy, o Operation, payload Payload, had func(field strin
 	return out
 }
 
-// unequal are the payload fields that a policy compares with a constant of another type.
-func unequal(tree *ast.Policy, payload Payload) (out []string) {
+// typeMismatches describes the payload fields that a policy compares with a constant of another
+// type.
+func typeMismatches(tree *ast.Policy, payload Payload) (out []string) {
 	compare := func(a, b ast.IsNode) {
 		field, ok := fieldOf(a)
 		constant, is := b.(ast.NodeValue)
@@ -147,7 +149,7 @@ func unequal(tree *ast.Policy, payload Payload) (out []string) {
 	return out
 }
 
-// jsonType is what JSON Schema calls a constant; empty if JSON has no such value.
+// jsonType returns the JSON Schema type of a constant, or "" if JSON has no such type.
 func jsonType(v types.Value) string {
 	switch v.(type) {
 	case types.String:
@@ -161,7 +163,7 @@ func jsonType(v types.Value) string {
 	}
 }
 
-// fieldOf is the field that an expression reads of the payload.
+// fieldOf returns the payload field that an expression reads.
 func fieldOf(n ast.IsNode) (string, bool) {
 	access, ok := n.(ast.NodeTypeAccess)
 	return string(access.Value), ok && isPayload(access.Arg)

@@ -9,15 +9,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Call is one start of a program.
+// A Call describes one execution of a program.
 type Call struct {
-	Argv   []string // literal; the first is the absolute path of the program
+	Argv   []string // literal arguments; the first is the absolute path of the program
 	SHA256 events.Digest
 	Stdin  []byte
-	Env    []string // all of its environment, "NAME=value"
+	Env    []string // the complete environment, as NAME=value pairs
 }
 
-// Validate reports whether the call can be made at all.
+// Validate returns an error if the call is malformed.
 func (c Call) Validate() error {
 	if len(c.Argv) == 0 || !filepath.IsAbs(c.Argv[0]) {
 		return errors.New("argv: an absolute path is required")
@@ -25,64 +25,66 @@ func (c Call) Validate() error {
 	return nil
 }
 
-// Sent says what is proven about the program. The zero value proves nothing.
+// Sent records whether the program provably ran. The zero value proves nothing.
 type Sent = sent.Sent
 
-// What can be proven.
+// Values of [Sent].
 const (
-	Lost     = sent.Lost     // it was started, and did not say how it ended
-	NotSent  = sent.NotSent  // it was not started
-	Answered = sent.Answered // it exited by itself
+	Lost     = sent.Lost     // the program started, but there is no usable exit status or output
+	NotSent  = sent.NotSent  // the program was not started
+	Answered = sent.Answered // the program exited normally
 )
 
-// Answer is how a call ended.
+// An Answer is the result of a call.
 type Answer struct {
 	Sent   Sent
-	Code   int           // of the exit; Answered only
-	Stdout []byte        // whole; Answered only
-	Stderr []byte        // its end; Answered only
-	Reason events.Reason // not_sent, or why it is lost; empty when answered
-	Detail string        // the fault in words
+	Code   int           // exit code; only if Answered
+	Stdout []byte        // complete output; only if Answered
+	Stderr []byte        // the last MaxStderr bytes; only if Answered
+	Reason events.Reason // not_sent, or the reason for Lost; empty if Answered
+	Detail string        // description of the error
 	// Partial is the beginning of an output that exceeded its limit. It proves nothing.
 	Partial []byte
 
-	// Of a program that was started: what held its processes, such as [HeldByCgroup];
-	// whether all have provably ended; and how many it had left, which were killed then.
+	// These fields are set if the program started. Held is the mechanism that contained its
+	// processes, such as [HeldByCgroup]. Over is true if all of them have provably exited. Killed
+	// is the number of processes that outlived the program and were killed.
 	Held   string
 	Over   bool
 	Killed int
 }
 
-// Options bound a call.
+// Options configure a call.
 type Options struct {
-	// Deadline ends the program. It must come from Now, so that it carries a
-	// monotonic reading. The zero Deadline is over.
+	// Deadline is when the program is killed. It must be derived from Now, so that it has a
+	// monotonic clock reading. The zero Deadline has already expired.
 	Deadline time.Time
-	// Now is the clock that is read before the start.
+	// Now returns the current time. It is called immediately before the start.
 	Now func() time.Time
-	// Shutdown is the cause of cancellation (context.Cause) that makes a lost call
+	// Shutdown is the cancellation cause (context.Cause) for which a lost call is reported as
 	// unknown(shutdown).
 	Shutdown error
-	// Owner names the control groups of the runs, for [EndLeft]; letters and digits.
+	// Owner is part of the name of each run's cgroup, so that [EndLeft] can find it. It consists of
+	// letters and digits.
 	Owner string
-	// MaxStdout bounds stdout, in bytes; 0 means 1 MiB.
+	// MaxStdout limits stdout, in bytes. Zero means 1 MiB.
 	MaxStdout int
 }
 
-// Bounds of the output, in bytes.
+// Output limits, in bytes.
 const (
 	DefaultMaxStdout = 1 << 20
-	MaxStderr        = 4 << 10 // of which the end is kept
+	MaxStderr        = 4 << 10 // the last bytes are kept
 )
 
-// Validate reports every fault of the options.
+// Validate returns an error that lists every invalid option.
 func (o Options) Validate() error {
 	var faults []error
 	if o.Now == nil {
 		faults = append(faults, errors.New("now: a clock is required"))
 	}
 	if o.MaxStdout < 0 {
-		faults = append(faults, errors.New("max_stdout: negative"))
+		faults = append(faults, errors.New("max_stdout: must not be negative"))
 	}
 	return errors.Join(faults...)
 }

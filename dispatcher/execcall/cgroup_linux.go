@@ -13,30 +13,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errNoCgroup = errors.New("this process has no control group of version 2 in which it may make others")
+var errNoCgroup = errors.New("this process is not in a cgroup v2 in which it can create child groups")
 
-// cgroup is a control group for one run, below that of this process. Who is started in it
-// stays in it: only a process that may write to another group can leave.
+// A cgroup is the control group of one run, nested in this process's group. A process cannot leave
+// it unless it has write access to another group.
 type cgroup struct {
 	path string
 	cmd  *exec.Cmd
 }
 
-// prefix begins the names of the control groups of runs of one owner.
-func prefix(owner string) string { return "effectd-" + owner + "-" }
+// cgroupPrefix returns the common prefix of the names of an owner's cgroups.
+func cgroupPrefix(owner string) string { return "effectd-" + owner + "-" }
 
-// EndLeft ends the runs that an earlier process with the same owner has left, since it was
-// killed. Who calls it knows that this process is gone.
+// EndLeft kills the runs that an earlier process with the same owner left behind when it was
+// killed. The caller must ensure that the earlier process has exited.
 func EndLeft(owner string) {
 	parent, err := ownCgroup()
 	if err != nil {
 		return
 	}
-	left, _ := filepath.Glob(filepath.Join(parent, prefix(owner)+"*"))
+	left, _ := filepath.Glob(filepath.Join(parent, cgroupPrefix(owner)+"*"))
 	for _, path := range left {
 		g := &cgroup{path: path}
 		g.kill()
-		if g.emptied() {
+		if g.waitEmpty() {
 			g.remove()
 		}
 	}
@@ -47,18 +47,18 @@ func newCgroup(owner string) (*cgroup, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &cgroup{path: filepath.Join(parent, prefix(owner)+strings.ToLower(rand.Text()))}
+	g := &cgroup{path: filepath.Join(parent, cgroupPrefix(owner)+strings.ToLower(rand.Text()))}
 	if err := os.Mkdir(g.path, 0o755); err != nil {
 		return nil, err
 	}
-	if _, err := os.Stat(g.file("cgroup.kill")); err != nil { // before Linux 5.14
+	if _, err := os.Stat(g.file("cgroup.kill")); err != nil { // missing before Linux 5.14
 		g.remove()
 		return nil, err
 	}
 	return g, nil
 }
 
-// ownCgroup is the directory of the control group that this process is in.
+// ownCgroup returns the directory of this process's cgroup.
 func ownCgroup() (string, error) {
 	groups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -71,7 +71,8 @@ func ownCgroup() (string, error) {
 	return cgroupOf(string(groups), string(mounts))
 }
 
-// cgroupOf finds the group in the texts of cgroups(7) and proc_pid_mountinfo(5).
+// cgroupOf finds the cgroup directory, given the contents of /proc/self/cgroup and
+// /proc/self/mountinfo.
 func cgroupOf(groups, mounts string) (string, error) {
 	own := ""
 	for line := range strings.Lines(groups) {
@@ -95,7 +96,7 @@ func cgroupOf(groups, mounts string) (string, error) {
 
 func (g *cgroup) file(name string) string { return filepath.Join(g.path, name) }
 
-// start starts a command in the group: it is never outside of it.
+// start starts cmd directly inside the group, so that it never runs outside.
 func (g *cgroup) start(cmd *exec.Cmd) error {
 	dir, err := os.Open(g.path)
 	if err != nil {
@@ -109,29 +110,30 @@ func (g *cgroup) start(cmd *exec.Cmd) error {
 
 func (g *cgroup) kill() { _ = os.WriteFile(g.file("cgroup.kill"), []byte("1"), 0) }
 
-func (g *cgroup) wait() end {
-	exited(g.cmd.Process.Pid)
-	out := end{by: HeldByCgroup, killed: g.members()}
+func (g *cgroup) wait() runResult {
+	waitExited(g.cmd.Process.Pid)
+	out := runResult{containedBy: HeldByCgroup, killed: g.countProcesses()}
 	g.kill()
-	out.output = g.cmd.Wait()
+	out.outputErr = g.cmd.Wait()
 	out.status = g.cmd.ProcessState.Sys().(syscall.WaitStatus)
-	if out.over = g.emptied(); out.over {
+	if out.allExited = g.waitEmpty(); out.allExited {
 		g.remove()
 	}
 	return out
 }
 
-// members counts who lives in the group, and in those that were made below it.
-func (g *cgroup) members() (n int) {
-	g.each(func(dir string) {
+// countProcesses counts the processes in the group and its descendants.
+func (g *cgroup) countProcesses() (n int) {
+	g.walk(func(dir string) {
 		list, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
 		n += strings.Count(string(list), "\n")
 	})
 	return n
 }
 
-// emptied waits until nobody lives in the group, or below it.
-func (g *cgroup) emptied() bool {
+// waitEmpty waits until the group and its descendants contain no process, and reports whether they
+// emptied in time.
+func (g *cgroup) waitEmpty() bool {
 	f, err := os.Open(g.file("cgroup.events"))
 	if err != nil {
 		return false
@@ -145,24 +147,24 @@ func (g *cgroup) emptied() bool {
 		if strings.Contains(string(text[:n]), "populated 0") {
 			return true
 		}
-		changed, err := unix.Poll([]unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLPRI}}, int(straggling.Milliseconds()))
+		changed, err := unix.Poll([]unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLPRI}}, int(killTimeout.Milliseconds()))
 		if changed == 0 && !errors.Is(err, unix.EINTR) {
 			return false
 		}
 	}
 }
 
-// remove removes the empty group. One that cannot be removed harms nobody.
+// remove removes the empty group. It ignores errors, because a leftover group is harmless.
 func (g *cgroup) remove() {
 	var dirs []string
-	g.each(func(dir string) { dirs = append(dirs, dir) })
+	g.walk(func(dir string) { dirs = append(dirs, dir) })
 	for i := len(dirs) - 1; i >= 0; i-- {
 		_ = os.Remove(dirs[i])
 	}
 }
 
-// each calls f for the directory of the group and all below it, parents first.
-func (g *cgroup) each(f func(dir string)) {
+// walk calls f for the group's directory and all its descendants, parents first.
+func (g *cgroup) walk(f func(dir string)) {
 	_ = filepath.WalkDir(g.path, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() {
 			f(path)

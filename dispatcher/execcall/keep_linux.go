@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// init makes this process a keeper if it was started as one: whatever program has this
-// package can keep what it runs.
+// init turns this process into a keeper if it was started as one, so any binary that imports this
+// package can act as its own keeper.
 func init() {
 	if len(os.Args) > 1 && os.Args[0] == keeperName {
-		os.Exit(keep(os.Args[1] == "check", os.Args[2:]))
+		os.Exit(keeperMain(os.Args[1] == "check", os.Args[2:]))
 	}
 }
 
-// keep is all that a keeper does.
-func keep(check bool, argv []string) int {
+// keeperMain is the main function of a keeper. It returns the exit code.
+func keeperMain(check bool, argv []string) int {
 	err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 	if err != nil {
 		return 1
@@ -30,13 +30,13 @@ func keep(check bool, argv []string) int {
 		return 0
 	}
 	syscall.CloseOnExec(reportFD)
-	syscall.CloseOnExec(leaveFD)
-	reports, leave := os.NewFile(reportFD, "reports"), os.NewFile(leaveFD, "leave")
-	family := family{changed: make(chan os.Signal, 1), left: make(chan struct{})}
+	syscall.CloseOnExec(controlFD)
+	reports, control := os.NewFile(reportFD, "reports"), os.NewFile(controlFD, "leave")
+	family := processTree{changed: make(chan os.Signal, 1), canceled: make(chan struct{})}
 	signal.Notify(family.changed, syscall.SIGCHLD)
 	report{}.write(reports)
-	if _, err := leave.Read(make([]byte, 1)); err != nil {
-		return 0 // it is not to be started
+	if _, err := control.Read(make([]byte, 1)); err != nil {
+		return 0 // the start was canceled
 	}
 	child, err := os.StartProcess("/proc/self/fd/"+strconv.Itoa(programFD), argv, &os.ProcAttr{Dir: "/", Env: os.Environ(),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr, os.NewFile(programFD, "program")},
@@ -49,59 +49,59 @@ func keep(check bool, argv []string) int {
 	}
 	report{}.write(reports)
 	go func() {
-		_, _ = leave.Read(make([]byte, 1)) // its end: who asked for the run has ended it, or has died
-		close(family.left)
+		_, _ = control.Read(make([]byte, 1)) // returns when the parent cancels the run or dies
+		close(family.canceled)
 	}()
-	family.end(child.Pid).write(reports)
+	family.supervise(child.Pid).write(reports)
 	return 0
 }
 
-// family are the processes that the program has started and that are alive.
-type family struct {
-	changed chan os.Signal
-	left    chan struct{}
+// A processTree tracks the running processes of the program.
+type processTree struct {
+	changed  chan os.Signal
+	canceled chan struct{}
 }
 
-// end waits for the end of the program, and ends whoever is left then. Children are
-// killed and reaped in one place, so that no number is signalled that is another's by then.
-// The children of those who were killed come to this process, and are next.
-func (f *family) end(program int) (out report) {
-	var again <-chan time.Time
-	var late <-chan time.Time
-	killing := func() {
-		if again == nil {
-			again, late = time.Tick(2*time.Millisecond), time.After(straggling)
+// supervise waits for the program to exit and then kills the remaining processes. Children are
+// killed and reaped in the same goroutine, so that a reused PID is never signaled. The children of
+// killed processes are reparented to the keeper and killed in the next round.
+func (f *processTree) supervise(program int) (out report) {
+	var killTick <-chan time.Time
+	var timeout <-chan time.Time
+	startKilling := func() {
+		if killTick == nil {
+			killTick, timeout = time.Tick(2*time.Millisecond), time.After(killTimeout)
 		}
 	}
 	for {
 		ended, none := reap(program, &out.status)
 		if ended {
 			out.killed = len(descendants())
-			killing()
+			startKilling()
 		}
 		if none {
-			out.over = true
+			out.allExited = true
 			return out
 		}
-		if again != nil {
+		if killTick != nil {
 			for _, pid := range children(os.Getpid(), parents()) {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 			}
 		}
 		select {
 		case <-f.changed:
-		case <-again:
-		case <-f.left:
-			f.left = nil
-			killing()
-		case <-late:
+		case <-killTick:
+		case <-f.canceled:
+			f.canceled = nil
+			startKilling()
+		case <-timeout:
 			return out
 		}
 	}
 }
 
-// reap takes in all children that have ended: whether the program is one of them, and
-// whether there are no others.
+// reap collects all exited children. It reports whether the program was among them, and whether no
+// children remain.
 func reap(program int, status *syscall.WaitStatus) (ended, none bool) {
 	for {
 		var s syscall.WaitStatus
@@ -118,7 +118,7 @@ func reap(program int, status *syscall.WaitStatus) (ended, none bool) {
 	}
 }
 
-// parents are the parents of all processes that are alive and that this one sees.
+// parents maps the PID of each visible live process to the PID of its parent.
 func parents() map[int]int {
 	out := map[int]int{}
 	entries, _ := os.ReadDir("/proc")
@@ -128,8 +128,9 @@ func parents() map[int]int {
 			continue
 		}
 		stat, _ := os.ReadFile("/proc/" + e.Name() + "/stat")
-		_, behind, _ := strings.Cut(string(stat[strings.LastIndexByte(string(stat), ')')+1:]), " ") // the name may hold anything
-		if fields := strings.Fields(behind); len(fields) > 1 && fields[0] != "Z" {
+		// the command name may contain any character
+		_, rest, _ := strings.Cut(string(stat[strings.LastIndexByte(string(stat), ')')+1:]), " ")
+		if fields := strings.Fields(rest); len(fields) > 1 && fields[0] != "Z" {
 			out[pid], _ = strconv.Atoi(fields[1])
 		}
 	}
@@ -145,7 +146,7 @@ func children(of int, parents map[int]int) (out []int) {
 	return out
 }
 
-// descendants are the children of this process, and theirs.
+// descendants returns the PIDs of all descendants of this process.
 func descendants() []int {
 	known := parents()
 	out := children(os.Getpid(), known)

@@ -9,96 +9,96 @@ import (
 	"syscall"
 )
 
-// A keeper is a second process of this program (see keep) that starts the one of the
-// contract. Whoever loses its parent among all that this one starts is given to the
-// keeper, so that it knows when nobody is left. It needs no rights, and it ends them all
-// when this process dies.
+// A keeper is a second process of this binary (see keeperMain) that starts the contract's program.
+// It is a subreaper: orphaned descendants are reparented to it, so it knows when none remain. It
+// needs no privileges, and it kills all of them if this process dies.
 
-// keeperName is what a keeper is called by: the first of its arguments.
+// keeperName is the argv[0] that identifies a keeper.
 const keeperName = "effectd-keeper"
 
-func keeper(args ...string) *exec.Cmd {
+func keeperCommand(args ...string) *exec.Cmd {
 	return &exec.Cmd{Path: "/proc/self/exe", Args: append([]string{keeperName}, args...), Dir: "/", Env: []string{},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
 }
 
-// What a keeper has open, beside its program.
+// File descriptors that a keeper inherits.
 const (
 	programFD = 3 + iota
-	reportFD  // it says how things stand: a [report] each time
-	leaveFD   // a byte lets it start the program; the end of this ends everybody
+	reportFD  // the keeper writes a [report] at each state change
+	controlFD // a byte starts the program, and EOF kills all processes
 )
 
-// report is a line that a keeper writes: when it is ready, when the program was started
-// or refused, and at the end.
+// A report is a status line from the keeper. The keeper writes one when it is ready, one when the
+// program has started or failed to start, and one at the end.
 type report struct {
-	errno  syscall.Errno // why the program was not started
-	status syscall.WaitStatus
-	killed int
-	over   bool
+	errno     syscall.Errno // why the program was not started
+	status    syscall.WaitStatus
+	killed    int
+	allExited bool
 }
 
 func (r report) write(f *os.File) {
-	_, _ = fmt.Fprintln(f, uint(r.errno), uint32(r.status), r.killed, r.over) // who does not hear it has ended
+	// fails only if the parent has exited
+	_, _ = fmt.Fprintln(f, uint(r.errno), uint32(r.status), r.killed, r.allExited)
 }
 
 func readReport(f *os.File) (r report, err error) {
 	var errno uint
 	var status uint32
-	_, err = fmt.Fscanln(f, &errno, &status, &r.killed, &r.over)
+	_, err = fmt.Fscanln(f, &errno, &status, &r.killed, &r.allExited)
 	r.errno, r.status = syscall.Errno(errno), syscall.WaitStatus(status)
 	return r, err
 }
 
-// kept is a run under a keeper.
-type kept struct {
+// A keeperRun is a run that a keeper supervises.
+type keeperRun struct {
 	cmd     *exec.Cmd
 	reports *os.File
-	leave   *os.File
+	control *os.File
 	once    sync.Once
 }
 
 var (
-	errKeeper = errors.New("the keeper of the program does not start")
-	errUnkept = errors.New("the keeper of the program has ended before it")
+	errKeeperStart  = errors.New("cannot start the keeper process that supervises the program")
+	errKeeperExited = errors.New("the keeper process that supervises the program exited before the program")
 )
 
-func underKeeper(o order) (run, error) {
+func startUnderKeeper(o runSpec) (run, error) {
 	reports, reporting, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	left, leave, err := os.Pipe()
+	controlReader, controlWriter, err := os.Pipe()
 	if err != nil {
 		return nil, errors.Join(err, reports.Close(), reporting.Close())
 	}
-	k := &kept{cmd: keeper(append([]string{"run"}, o.call.Argv...)...), reports: reports, leave: leave}
-	k.cmd.Env, k.cmd.ExtraFiles = o.call.Env, []*os.File{o.program.File, reporting, left}
+	k := &keeperRun{cmd: keeperCommand(append([]string{"run"}, o.call.Argv...)...), reports: reports, control: controlWriter}
+	k.cmd.Env, k.cmd.ExtraFiles = o.call.Env, []*os.File{o.program.File, reporting, controlReader}
 	o.io.connect(k.cmd)
 	err = k.cmd.Start()
-	_, _ = reporting.Close(), left.Close()
+	_, _ = reporting.Close(), controlReader.Close()
 	if err != nil {
 		k.close()
 		return nil, err
 	}
-	if err := k.start(o.last); err != nil {
+	if err := k.start(o.finalCheck); err != nil {
 		k.close()
-		_ = k.cmd.Wait() // it has ended, or does so now
+		_ = k.cmd.Wait() // the keeper has exited or is about to
 		return nil, err
 	}
 	return k, nil
 }
 
-// start lets the keeper start the program. Without an error it may have done so.
-func (k *kept) start(last func() error) error {
+// start signals the keeper to start the program. If it returns nil, the program may have started.
+func (k *keeperRun) start(finalCheck func() error) error {
 	if _, err := readReport(k.reports); err != nil {
-		return errKeeper
+		return errKeeperStart
 	}
-	if err := last(); err != nil {
+	if err := finalCheck(); err != nil {
 		return err
 	}
-	if _, err := k.leave.Write([]byte{0}); err != nil {
-		return errKeeper
+	if _, err := k.control.Write([]byte{0}); err != nil {
+		return errKeeperStart
 	}
 	if r, err := readReport(k.reports); err == nil && r.errno != 0 {
 		return r.errno
@@ -106,22 +106,22 @@ func (k *kept) start(last func() error) error {
 	return nil
 }
 
-func (k *kept) kill() { k.once.Do(func() { _ = k.leave.Close() }) }
+func (k *keeperRun) kill() { k.once.Do(func() { _ = k.control.Close() }) }
 
-func (k *kept) close() {
+func (k *keeperRun) close() {
 	k.kill()
 	_ = k.reports.Close()
 }
 
-func (k *kept) wait() end {
+func (k *keeperRun) wait() runResult {
 	defer k.close()
 	r, err := readReport(k.reports)
-	out := end{by: HeldBySubreaper, status: r.status, killed: r.killed, over: r.over}
+	out := runResult{containedBy: HeldBySubreaper, status: r.status, killed: r.killed, allExited: r.allExited}
 	if err != nil {
-		out.lost = errUnkept
+		out.lostErr = errKeeperExited
 	}
-	if out.output = k.cmd.Wait(); !errors.Is(out.output, exec.ErrWaitDelay) {
-		out.output = nil // how the keeper itself ended
+	if out.outputErr = k.cmd.Wait(); !errors.Is(out.outputErr, exec.ErrWaitDelay) {
+		out.outputErr = nil // ignore the keeper's own exit status
 	}
 	return out
 }

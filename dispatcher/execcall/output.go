@@ -1,30 +1,30 @@
 package execcall
 
-// head keeps what comes first, within its bound, and drops the rest (X7).
-type head struct {
-	most int
-	kept []byte
-	over bool
+// A headBuffer keeps the first bytes written to it, up to its limit, and discards the rest (X7).
+type headBuffer struct {
+	limit      int
+	data       []byte
+	overflowed bool
 }
 
-func (h *head) Write(b []byte) (int, error) {
-	room := h.most - len(h.kept)
-	if len(b) > room {
-		h.over = true
+func (h *headBuffer) Write(b []byte) (int, error) {
+	free := h.limit - len(h.data)
+	if len(b) > free {
+		h.overflowed = true
 	}
-	h.kept = append(h.kept, b[:min(room, len(b))]...)
+	h.data = append(h.data, b[:min(free, len(b))]...)
 	return len(b), nil
 }
 
-// tail keeps what comes last.
-type tail struct {
-	most int
-	kept []byte
+// A tailBuffer keeps the last bytes written to it, up to its limit.
+type tailBuffer struct {
+	limit int
+	data  []byte
 }
 
-func (t *tail) Write(b []byte) (int, error) {
+func (t *tailBuffer) Write(b []byte) (int, error) {
 	n := len(b)
-	t.kept = append(t.kept, b[max(0, n-t.most):]...)
-	t.kept = t.kept[max(0, len(t.kept)-t.most):]
+	t.data = append(t.data, b[max(0, n-t.limit):]...)
+	t.data = t.data[max(0, len(t.data)-t.limit):]
 	return n, nil
 }

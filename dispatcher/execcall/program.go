@@ -15,47 +15,48 @@ import (
 )
 
 var (
-	errPinned  = errors.New("the program is not the one that the contract names: its SHA-256 is another")
-	errRegular = errors.New("the program is no regular file")
-	errRight   = errors.New("the program may not be executed")
+	errDigestMismatch = errors.New("the program's SHA-256 differs from adapter.sha256 in the contract")
+	errNotRegular     = errors.New("the program is not a regular file")
+	errNotExecutable  = errors.New("no permission to execute the program")
 )
 
-// program is an open executable whose content was found to be the pinned one.
+// A program is an open executable whose SHA-256 has been verified.
 type program struct{ *os.File }
 
-// pinned opens the program and compares its SHA-256 (X2).
-func pinned(call Call) (program, error) {
-	f, err := os.OpenFile(call.Argv[0], os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe must not block
+// openPinned opens the program and verifies its SHA-256 (X2).
+func openPinned(call Call) (program, error) {
+	// opening a FIFO must not block
+	f, err := os.OpenFile(call.Argv[0], os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return program{}, fmt.Errorf("program: %w", reason(err))
+		return program{}, fmt.Errorf("program: %w", withoutPath(err))
 	}
-	if err := matches(f, call.SHA256); err != nil {
+	if err := checkDigest(f, call.SHA256); err != nil {
 		_ = f.Close()
 		return program{}, err
 	}
 	return program{f}, nil
 }
 
-func matches(f *os.File, want events.Digest) error {
+func checkDigest(f *os.File, want events.Digest) error {
 	info, err := f.Stat()
 	if err != nil {
-		return fmt.Errorf("program: %w", reason(err))
+		return fmt.Errorf("program: %w", withoutPath(err))
 	}
 	if !info.Mode().IsRegular() {
-		return errRegular
+		return errNotRegular
 	}
 	sum := sha256.New()
 	if _, err := io.Copy(sum, f); err != nil {
-		return fmt.Errorf("program: %w", reason(err))
+		return fmt.Errorf("program: %w", withoutPath(err))
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != string(want) {
-		return errPinned
+		return errDigestMismatch
 	}
 	return nil
 }
 
-// reason is an error of the file system without the path.
-func reason(err error) error {
+// withoutPath strips the path from a file system error.
+func withoutPath(err error) error {
 	var p *fs.PathError
 	if errors.As(err, &p) {
 		return p.Err
@@ -63,19 +64,19 @@ func reason(err error) error {
 	return err
 }
 
-// Check says why a call would not be started as things are; nil if nothing is known
-// that speaks against it.
+// Check returns an error if the call could not currently be started. A nil error means that no
+// problem was found.
 func Check(call Call) error {
 	if err := call.Validate(); err != nil {
 		return err
 	}
-	p, err := pinned(call)
+	p, err := openPinned(call)
 	if err != nil {
 		return err
 	}
 	defer p.Close()
 	if unix.Access(call.Argv[0], unix.X_OK) != nil {
-		return errRight
+		return errNotExecutable
 	}
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-// proven is what the page calls an end.
-func proven(a Answer) string {
+// documentedOutcome converts a result to its wording in docs/adapters.md.
+func documentedOutcome(a Answer) string {
 	switch a.Sent {
 	case NotSent:
 		return prooftest.NoEffect
@@ -21,51 +21,53 @@ func proven(a Answer) string {
 	return prooftest.Unknown(a.Reason)
 }
 
-// Every end that the page names, with real programs.
-func TestProofs(t *testing.T) { held(t, testProofs) }
+// Every row of the table in docs/adapters.md is tested with a real program.
+func TestDocumentedOutcomes(t *testing.T) { forEachContainment(t, testDocumentedOutcomes) }
 
-func testProofs(t *testing.T, do doer) {
+func testDocumentedOutcomes(t *testing.T, do doFunc) {
 	runs := func(text string) func(*testing.T) string {
-		return func(t *testing.T) string { return proven(do(t.Context(), script(t, text), ample())) }
+		return func(t *testing.T) string {
+			return documentedOutcome(do(t.Context(), script(t, text), defaultOptions()))
+		}
 	}
 	prooftest.Check(t, "exec", map[string]func(*testing.T) string{
 		"the program is not there, or not readable": func(t *testing.T) string {
 			call := script(t, "")
 			call.Argv = []string{call.Argv[0] + "-not"}
-			return proven(do(t.Context(), call, ample()))
+			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
 		"its SHA-256 is another": func(t *testing.T) string {
 			call := script(t, "")
-			put(t, call.Argv[0], "#!/bin/sh\n#\n")
-			return proven(do(t.Context(), call, ample()))
+			writeProgram(t, call.Argv[0], "#!/bin/sh\n#\n")
+			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
 		"it may not be executed": func(t *testing.T) string {
 			call := script(t, "")
 			if err := os.Chmod(call.Argv[0], 0o600); err != nil {
 				t.Fatal(err)
 			}
-			return proven(do(t.Context(), call, ample()))
+			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
 		"it is no program of this system": func(t *testing.T) string {
-			return proven(do(t.Context(), pin(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), ample()))
+			return documentedOutcome(do(t.Context(), pin(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), defaultOptions()))
 		},
 		"the deadline passes before the start": func(t *testing.T) string {
-			o := ample()
+			o := defaultOptions()
 			o.Now = func() time.Time { return o.Deadline }
-			return proven(do(t.Context(), script(t, ""), o))
+			return documentedOutcome(do(t.Context(), script(t, ""), o))
 		},
 		"the node stops before the start": func(t *testing.T) string {
 			ctx, stop := context.WithCancelCause(t.Context())
 			stop(errStop)
-			return proven(do(ctx, script(t, ""), ample()))
+			return documentedOutcome(do(ctx, script(t, ""), defaultOptions()))
 		},
 		"any exit code":                         runs("exit 7"),
 		"the program does not read the payload": runs("exec <&-"),
 		"it leaves processes behind":            runs("setsid sleep 100 &"),
 		"exit by a signal":                      runs("kill -TERM $$"),
 		"it does not end by the deadline": func(t *testing.T) string {
-			return proven(prooftest.Soon(func(within time.Duration) Answer {
-				o := ample()
+			return documentedOutcome(prooftest.Soon(func(within time.Duration) Answer {
+				o := defaultOptions()
 				o.Deadline = time.Now().Add(within)
 				return do(t.Context(), script(t, "sleep 100"), o)
 			}, func(a Answer) bool { return a.Sent != NotSent }))
@@ -79,7 +81,7 @@ func testProofs(t *testing.T, do doer) {
 				}
 				stop(errStop)
 			}()
-			return proven(do(ctx, script(t, "touch "+file+"; sleep 100"), ample()))
+			return documentedOutcome(do(ctx, script(t, "touch "+file+"; sleep 100"), defaultOptions()))
 		},
 		"its output is above 1 MiB": runs("head -c 1048577 /dev/zero"),
 	})

@@ -7,50 +7,50 @@ import (
 	"time"
 )
 
-// What holds the processes of a run, so that nobody leaves it unseen (X6).
+// Mechanisms that contain the processes of a run, so that none escapes unnoticed (X6).
 const (
-	HeldByCgroup    = "cgroup"    // a control group of its own
-	HeldBySubreaper = "subreaper" // a process that is given whoever loses its parent
+	HeldByCgroup    = "cgroup"    // a dedicated cgroup
+	HeldBySubreaper = "subreaper" // a keeper process that adopts orphans
 )
 
-// run is a program that was started, with all that it starts.
+// A run is a started program and all its descendants.
 type run interface {
-	// kill ends all of them: at any time, from any goroutine, as often as one likes.
+	// kill kills all processes of the run. It is idempotent and safe for concurrent use.
 	kill()
-	// wait returns when the program has ended and its output is read. It ends whoever
-	// is left then.
-	wait() end
+	// wait waits until the program has exited and its output has been read. It kills any remaining
+	// processes.
+	wait() runResult
 }
 
-// order is what to start.
-type order struct {
-	program program
-	call    Call
-	io      pipes
-	owner   string
-	last    func() error // called immediately before: an error means that it is not to be started
+// A runSpec describes a program to start.
+type runSpec struct {
+	program    program
+	call       Call
+	io         pipes
+	owner      string
+	finalCheck func() error // called immediately before the start; an error cancels the start
 }
 
-// end is how a run ended.
-type end struct {
-	status syscall.WaitStatus // of the program
-	output error              // why its output was not read to the end
-	lost   error              // why nothing is known of the program; status is nothing then
-	by     string             // what held it
-	killed int                // whom the program had left
-	over   bool               // all have provably ended
+// A runResult describes how a run ended.
+type runResult struct {
+	status      syscall.WaitStatus // the program's exit status
+	outputErr   error              // why the output is incomplete
+	lostErr     error              // why the program's result is unknown; status is then invalid
+	containedBy string             // the mechanism that contained the run
+	killed      int                // number of processes that outlived the program
+	allExited   bool               // all processes have provably exited
 }
 
-// straggling is how long it may take until those who were killed have ended.
-const straggling = 2 * time.Second
+// killTimeout is how long to wait for killed processes to exit.
+const killTimeout = 2 * time.Second
 
-// pipes are what a program reads and writes.
+// pipes contains a program's standard input and output.
 type pipes struct {
 	stdin  []byte
-	stdout *head
-	stderr *tail
+	stdout *headBuffer
+	stderr *tailBuffer
 }
 
 func (p pipes) connect(cmd *exec.Cmd) {
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = bytes.NewReader(p.stdin), p.stdout, p.stderr, straggling
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = bytes.NewReader(p.stdin), p.stdout, p.stderr, killTimeout
 }

@@ -4,14 +4,13 @@ package execcall
 
 import "errors"
 
-var errSystem = errors.New("programs are run on Linux only")
+var errSystem = errors.New("running programs is supported only on Linux")
 
-// start cannot: this system has no way to start the file that was hashed, whatever has
-// its name by then.
+// start always fails, because this system cannot execute an open file independently of its path.
 func start(order) (run, error) { return nil, errSystem }
 
-// EndLeft ends what an earlier process with the same owner has left.
+// EndLeft does nothing on this system, which runs no programs.
 func EndLeft(string) {}
 
-// Holder names what holds the processes of a run that this process starts.
+// Holder always fails on this system, which runs no programs.
 func Holder() (string, error) { return "", errSystem }

@@ -13,31 +13,33 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// notWritten is an error before the effect, with its kind.
-type notWritten struct {
-	fault Fault
-	what  string
-	err   error // nil when what says all
+// A notWrittenError is an error that occurred before the target file changed.
+type notWrittenError struct {
+	fault   Fault
+	message string
+	err     error // may be nil
 }
 
-func (e *notWritten) Error() string {
+func (e *notWrittenError) Error() string {
 	if e.err == nil {
-		return e.what
+		return e.message
 	}
-	return e.what + ": " + e.err.Error()
+	return e.message + ": " + e.err.Error()
 }
 
-func (e *notWritten) Unwrap() error { return e.err }
+func (e *notWrittenError) Unwrap() error { return e.err }
 
-func refuse(fault Fault, what string) error { return &notWritten{fault: fault, what: what} }
-
-// failed classes an error of the file system before the effect.
-func failed(what string, err error) error {
-	return &notWritten{fault: FaultIO, what: what, err: unnamed(err)}
+func refuse(fault Fault, message string) error {
+	return &notWrittenError{fault: fault, message: message}
 }
 
-// unnamed drops the path from an error: it may be made from the payload.
-func unnamed(err error) error {
+// ioError wraps a file system error that occurred before the target file changed.
+func ioError(op string, err error) error {
+	return &notWrittenError{fault: FaultIO, message: op, err: withoutPath(err)}
+}
+
+// withoutPath strips the path from an error, because the path may contain payload values.
+func withoutPath(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {
 		return path.Err
@@ -49,44 +51,43 @@ func unnamed(err error) error {
 	return err
 }
 
-// Do makes the write and says what is proven (W1 to W8). It changes nothing
-// after the deadline, and nothing once ctx is cancelled.
+// Do performs the write and returns the proven result (W1 to W8). It does not change the target
+// after the deadline or after ctx is canceled.
 func Do(ctx context.Context, w Write, opts Options) Answer {
-	return do(ctx, w, opts, (*place).sync)
+	return do(ctx, w, opts, (*target).sync)
 }
 
-// do takes the fsync of the directory as an argument, because no file system
-// fails there on demand.
-func do(ctx context.Context, w Write, opts Options, sync func(*place) error) Answer {
+// do takes the directory's fsync as a parameter, so that tests can make it fail.
+func do(ctx context.Context, w Write, opts Options, sync func(*target) error) Answer {
 	if err := w.Validate(); err != nil {
-		return answer(refuse(FaultInvalid, err.Error()), "")
+		return answerFor(refuse(FaultInvalid, err.Error()), "")
 	}
 	if opts.Now == nil {
-		return answer(refuse(FaultInvalid, "now: a clock is required"), "")
+		return answerFor(refuse(FaultInvalid, "now: a clock is required"), "")
 	}
 	if !filepath.IsLocal(w.Path) {
-		return answer(refuse(FaultEscape, "path: leads outside the root"), "")
+		return answerFor(refuse(FaultEscape, "path: leads outside the root"), "")
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
 	p, err := open(w)
 	if err != nil {
-		return answer(err, "")
+		return answerFor(err, "")
 	}
 	defer p.close()
 	if opts.network != nil {
 		p.network = opts.network
 	}
-	return answer(p.write(ctx, w, opts, sync), events.DigestBytes(w.Content))
+	return answerFor(p.write(ctx, w, opts, sync), events.DigestBytes(w.Content))
 }
 
-func (p *place) write(ctx context.Context, w Write, opts Options, sync func(*place) error) error {
+func (p *target) write(ctx context.Context, w Write, opts Options, sync func(*target) error) error {
 	if w.Expect == "" {
-		if err := p.vacant(); err != nil {
+		if err := p.checkAbsent(); err != nil {
 			return err
 		}
 	} else {
-		old, err := p.expected(ctx, w.Expect)
+		old, err := p.checkContent(ctx, w.Expect)
 		if err != nil {
 			return err
 		}
@@ -99,7 +100,7 @@ func (p *place) write(ctx context.Context, w Write, opts Options, sync func(*pla
 	}
 	defer p.unstage()
 	if w.Expect == "" {
-		if err := inTime(ctx, opts); err != nil {
+		if err := checkDeadline(ctx, opts); err != nil {
 			return err
 		}
 		return p.finish(p.parent.Link(p.temp, p.name), sync)
@@ -109,59 +110,59 @@ func (p *place) write(ctx context.Context, w Write, opts Options, sync func(*pla
 		return err
 	}
 	defer unlock()
-	if _, err := p.expected(ctx, w.Expect); err != nil {
+	if _, err := p.checkContent(ctx, w.Expect); err != nil {
 		return err
 	}
-	if err := inTime(ctx, opts); err != nil {
+	if err := checkDeadline(ctx, opts); err != nil {
 		return err
 	}
 	return p.finish(p.parent.Rename(p.temp, p.name), sync)
 }
 
-// inTime is the last question before the effect (W5).
-func inTime(ctx context.Context, opts Options) error {
+// checkDeadline is the last check before the link or rename (W5).
+func checkDeadline(ctx context.Context, opts Options) error {
 	if err := context.Cause(ctx); err != nil {
-		return &notWritten{fault: FaultDeadline, what: "cancelled before the effect", err: err}
+		return &notWrittenError{fault: FaultDeadline, message: "canceled before the file was written", err: err}
 	}
 	if !opts.Now().Before(opts.Deadline) {
-		return refuse(FaultDeadline, "the deadline was over before the effect")
+		return refuse(FaultDeadline, "the deadline passed before the file was written")
 	}
 	return nil
 }
 
-// finish turns the result of the link or rename into a proof (W6). An error
-// proves nothing by itself: over a network the answer alone may be lost.
-func (p *place) finish(moved error, sync func(*place) error) error {
-	if moved != nil {
-		if holds, err := p.holds(); err != nil || !holds && unsure(moved) {
-			return errors.Join(fmt.Errorf("place the file: %w", unnamed(moved)), err)
-		} else if !holds && errors.Is(moved, fs.ErrExist) {
-			return refuse(FaultExists, "a file has the name")
-		} else if !holds {
-			return failed("place the file", moved)
+// finish determines what the link or rename proves (W6). An error is not enough to prove failure,
+// because a network file system may have lost only the reply.
+func (p *target) finish(moveErr error, sync func(*target) error) error {
+	if moveErr != nil {
+		if inPlace, err := p.isStagedFile(); err != nil || !inPlace && isAmbiguous(moveErr) {
+			return errors.Join(fmt.Errorf("move the file into place: %w", withoutPath(moveErr)), err)
+		} else if !inPlace && errors.Is(moveErr, fs.ErrExist) {
+			return refuse(FaultExists, "the file already exists")
+		} else if !inPlace {
+			return ioError("move the file into place", moveErr)
 		}
 	}
-	p.unstage() // before the fsync, which then covers it
+	p.unstage() // before the fsync, so that the removal is durable too
 	return sync(p)
 }
 
-// unsure reports whether a failed link or rename may still come to be.
-func unsure(moved error) bool {
+// isAmbiguous reports whether a link or rename that failed with this error may still take effect.
+func isAmbiguous(moveErr error) bool {
 	for _, errno := range []unix.Errno{unix.EIO, unix.EINTR, unix.ESTALE, unix.ETIMEDOUT} {
-		if errors.Is(moved, errno) {
+		if errors.Is(moveErr, errno) {
 			return true
 		}
 	}
 	return false
 }
 
-func answer(err error, sum events.Digest) Answer {
-	var not *notWritten
+func answerFor(err error, sum events.Digest) Answer {
+	var notWritten *notWrittenError
 	switch {
 	case err == nil:
 		return Answer{Proof: Written, SHA256: sum}
-	case errors.As(err, &not):
-		return Answer{Proof: NotWritten, Fault: not.fault, Reason: events.ReasonNotSent, Detail: not.Error()}
+	case errors.As(err, &notWritten):
+		return Answer{Proof: NotWritten, Fault: notWritten.fault, Reason: events.ReasonNotSent, Detail: notWritten.Error()}
 	default:
 		return Answer{Proof: Lost, Reason: events.ReasonAdapterError, Detail: err.Error()}
 	}

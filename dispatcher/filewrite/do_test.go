@@ -20,17 +20,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func ample() Options { return Options{Now: time.Now, Deadline: time.Now().Add(time.Minute)} }
+func defaultOptions() Options { return Options{Now: time.Now, Deadline: time.Now().Add(time.Minute)} }
 
 func write(t *testing.T, w Write) Answer {
 	t.Helper()
-	return Do(context.Background(), w, ample())
+	return Do(context.Background(), w, defaultOptions())
 }
 
 func sum(s string) string { return string(events.DigestBytes([]byte(s))) }
 
-// tree is a root with a file beside it that nothing may touch.
-func tree(t *testing.T) (root, outside string) {
+// newRoot creates a root directory and a sibling directory that no write may touch.
+func newRoot(t *testing.T) (root, outside string) {
 	t.Helper()
 	base := t.TempDir()
 	root, outside = filepath.Join(base, "root"), filepath.Join(base, "outside")
@@ -53,11 +53,11 @@ func put(t *testing.T, path, content string) {
 func wantContent(t *testing.T, path, content string) {
 	t.Helper()
 	if got, err := os.ReadFile(path); err != nil || string(got) != content {
-		t.Fatalf("%s holds %q (%v), want %q", filepath.Base(path), got, err, content)
+		t.Fatalf("%s contains %q (%v), want %q", filepath.Base(path), got, err, content)
 	}
 }
 
-// wantNames checks the whole directory: no temporary file is left (W7).
+// wantNames checks the full directory listing, which also catches leftover temporary files (W7).
 func wantNames(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -88,7 +88,7 @@ func wantWritten(t *testing.T, got Answer, content string) {
 }
 
 func TestCreate(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	w := Write{Root: root, Path: "dir/a", Content: []byte("new")}
 	wantWritten(t, write(t, w), "new")
 	wantContent(t, filepath.Join(root, "dir/a"), "new")
@@ -96,7 +96,7 @@ func TestCreate(t *testing.T) {
 	wantContent(t, filepath.Join(root, "dir/a"), "new")
 	wantWritten(t, write(t, Write{Root: root, Path: "empty", Mode: 0o666}), "")
 	wantMode(t, filepath.Join(root, "dir/a"), 0o600)
-	wantMode(t, filepath.Join(root, "empty"), 0o666) // whatever the umask
+	wantMode(t, filepath.Join(root, "empty"), 0o666) // regardless of the umask
 	wantNames(t, filepath.Join(root, "dir"), "a")
 	wantNames(t, root, "dir", "empty")
 }
@@ -109,7 +109,7 @@ func wantMode(t *testing.T, path string, mode fs.FileMode) {
 }
 
 func TestReplace(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	path := filepath.Join(root, "a")
 	put(t, path, "old")
 	wantNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("other")}), FaultMismatch)
@@ -118,16 +118,16 @@ func TestReplace(t *testing.T) {
 	wantContent(t, path, "old")
 	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}), "new")
 	wantContent(t, path, "new")
-	wantMode(t, path, 0o640) // kept
+	wantMode(t, path, 0o640) // the mode is preserved
 	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: sum("new"), Mode: 0o644}), "newer")
 	wantMode(t, path, 0o644)
 	wantNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: sum("old")}), FaultMismatch)
 	wantNames(t, root, "a", "dir")
 }
 
-// A pipe must not block, nor a symbolic link be followed, by the comparison.
+// The comparison must not block on a FIFO or follow a symbolic link.
 func TestReplaceOnlyRegularFiles(t *testing.T) {
-	root, outside := tree(t)
+	root, outside := newRoot(t)
 	put(t, filepath.Join(root, "target"), "old")
 	for name, make := range map[string]func(string) error{
 		"pipe":    func(p string) error { return unix.Mkfifo(p, 0o600) },
@@ -148,7 +148,7 @@ func TestReplaceOnlyRegularFiles(t *testing.T) {
 
 // W1
 func TestEscapes(t *testing.T) {
-	root, outside := tree(t)
+	root, outside := newRoot(t)
 	for name, to := range map[string]string{"up": "../outside", "absolute": outside, "twice": "up", "within": "dir"} {
 		if err := os.Symlink(to, filepath.Join(root, name)); err != nil {
 			t.Fatal(err)
@@ -173,7 +173,7 @@ func TestEscapes(t *testing.T) {
 }
 
 func TestInvalid(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	for _, w := range []Write{
 		{Path: "a"}, {Root: root}, {Root: root, Path: "dir/"}, {Root: root, Path: "."}, {Root: root, Path: "dir/."}, {Root: root, Path: "a\x00b"},
 		{Root: root, Path: "a", Expect: "sum"}, {Root: root, Path: "a", Expect: strings.ToUpper(sum("a"))},
@@ -187,9 +187,9 @@ func TestInvalid(t *testing.T) {
 	wantNames(t, root, "dir")
 }
 
-// W2: one of many creators wins.
+// W2: exactly one of many concurrent creates succeeds.
 func TestCreatorsRace(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	won := race(t, 32, func(i int) (Write, Fault) {
 		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000)}, FaultExists
 	})
@@ -197,9 +197,9 @@ func TestCreatorsRace(t *testing.T) {
 	wantNames(t, root, "a", "dir")
 }
 
-// W3: one of many replacers that expect the same wins.
+// W3: exactly one of many concurrent replaces with the same precondition succeeds.
 func TestReplacersRace(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	won := race(t, 32, func(i int) (Write, Fault) {
 		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000), Expect: sum("old")}, FaultMismatch
@@ -208,7 +208,7 @@ func TestReplacersRace(t *testing.T) {
 	wantNames(t, root, "a", "dir")
 }
 
-// race returns which of n concurrent writes was the one that wrote.
+// race runs n writes concurrently and returns the index of the only successful write.
 func race(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 	t.Helper()
 	answers := make([]Answer, n)
@@ -218,7 +218,7 @@ func race(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 		all.Go(func() {
 			w, _ := of(i)
 			<-start
-			answers[i] = Do(context.Background(), w, ample())
+			answers[i] = Do(context.Background(), w, defaultOptions())
 		})
 	}
 	close(start)
@@ -231,23 +231,23 @@ func race(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 			continue
 		}
 		if won >= 0 {
-			t.Fatalf("writes %d and %d both say written", won, i)
+			t.Fatalf("writes %d and %d both succeeded", won, i)
 		}
 		wantWritten(t, got, string(w.Content))
 		won = i
 	}
 	if won < 0 {
-		t.Fatal("nobody wrote")
+		t.Fatal("no write succeeded")
 	}
 	return won
 }
 
-// W5: the last reading of the clock decides.
+// W5: the deadline is checked after staging.
 func TestDeadline(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: sum("old")}} {
-		opts := ample()
+		opts := defaultOptions()
 		opts.Now = func() time.Time {
 			wantStaged(t, root)
 			return opts.Deadline
@@ -255,14 +255,14 @@ func TestDeadline(t *testing.T) {
 		wantNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
 		ctx, cancel := context.WithCancelCause(context.Background())
 		cancel(errors.New("stop"))
-		wantNotWritten(t, Do(ctx, w, ample()), FaultDeadline)
+		wantNotWritten(t, Do(ctx, w, defaultOptions()), FaultDeadline)
 		wantNotWritten(t, Do(context.Background(), w, Options{Now: time.Now}), FaultDeadline)
 	}
 	wantContent(t, filepath.Join(root, "a"), "old")
 	wantNames(t, root, "a", "dir")
 }
 
-// wantStaged checks that a temporary file is there, and known as such (W7).
+// wantStaged checks that dir contains a temporary file that IsLeftover recognizes (W7).
 func wantStaged(t *testing.T, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -274,12 +274,12 @@ func wantStaged(t *testing.T, dir string) {
 			return
 		}
 	}
-	t.Fatal("no temporary file is known as such")
+	t.Fatal("no temporary file was found")
 }
 
-// W5: waiting for the lock ends at the deadline.
+// W5: the wait for the lock stops at the deadline.
 func TestLockHeldByAnother(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	dir, err := os.Open(root)
 	if err != nil {
@@ -299,9 +299,9 @@ func TestLockHeldByAnother(t *testing.T) {
 	wantWritten(t, write(t, w), "new")
 }
 
-// W3: a change between staging and the lock is seen.
+// W3: a change between staging and locking is detected.
 func TestChangedBeforeTheLock(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}
 	p, err := open(w)
@@ -314,7 +314,7 @@ func TestChangedBeforeTheLock(t *testing.T) {
 		t.Fatal(err)
 	}
 	answered := make(chan Answer)
-	go func() { answered <- Do(context.Background(), w, ample()) }()
+	go func() { answered <- Do(context.Background(), w, defaultOptions()) }()
 	for staged := false; !staged; {
 		entries, _ := os.ReadDir(root)
 		for _, e := range entries {
@@ -327,12 +327,12 @@ func TestChangedBeforeTheLock(t *testing.T) {
 	wantContent(t, filepath.Join(root, "a"), "changed")
 }
 
-// W6: after the link or rename a failed fsync is lost, never "not written".
+// W6: a failed fsync after the link or rename is Lost, never NotWritten.
 func TestDirectoryNotSynced(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: sum("old")}} {
-		got := do(context.Background(), w, ample(), func(*place) error { return unix.EIO })
+		got := do(context.Background(), w, defaultOptions(), func(*target) error { return unix.EIO })
 		if got.Proof != Lost || got.Reason != events.ReasonAdapterError || got.Fault != "" || got.SHA256 != "" {
 			t.Fatalf("%+v", got)
 		}
@@ -340,9 +340,9 @@ func TestDirectoryNotSynced(t *testing.T) {
 	wantNames(t, root, "a", "b", "dir")
 }
 
-// W6: what an error of link or rename proves depends on what has the name.
+// W6: after a failed link or rename, the result depends on the file that the name refers to.
 func TestFailedMove(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	w := Write{Root: root, Path: "a", Content: []byte("new")}
 	for name, c := range map[string]struct {
 		err   error
@@ -350,13 +350,13 @@ func TestFailedMove(t *testing.T) {
 		proof Proof
 		fault Fault
 	}{
-		"answer lost":    {unix.EIO, true, Written, ""},
-		"repeated":       {unix.EEXIST, true, Written, ""},
-		"taken":          {unix.EEXIST, false, NotWritten, FaultExists},
-		"no space":       {unix.ENOSPC, false, NotWritten, FaultIO},
-		"no hard links":  {unix.EPERM, false, NotWritten, FaultIO},
-		"device failing": {unix.EIO, false, Lost, ""},
-		"server away":    {unix.ESTALE, false, Lost, ""},
+		"reply lost":         {unix.EIO, true, Written, ""},
+		"repeated":           {unix.EEXIST, true, Written, ""},
+		"taken":              {unix.EEXIST, false, NotWritten, FaultExists},
+		"no space":           {unix.ENOSPC, false, NotWritten, FaultIO},
+		"no hard links":      {unix.EPERM, false, NotWritten, FaultIO},
+		"device failing":     {unix.EIO, false, Lost, ""},
+		"server unavailable": {unix.ESTALE, false, Lost, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w.Path = strings.ReplaceAll(name, " ", "-")
@@ -375,7 +375,7 @@ func TestFailedMove(t *testing.T) {
 				}
 			}
 			moved := &os.LinkError{Op: "linkat", Old: "hush", New: "hush", Err: c.err}
-			got := answer(p.finish(moved, (*place).sync), "sum")
+			got := answerFor(p.finish(moved, (*target).sync), "sum")
 			if got.Proof != c.proof || got.Fault != c.fault || strings.Contains(got.Detail, "hush") {
 				t.Fatalf("%+v", got)
 			}
@@ -383,9 +383,9 @@ func TestFailedMove(t *testing.T) {
 	}
 }
 
-// W7: leftovers of a crash, a hard link to the target among them, harm nothing.
+// W7: leftovers from a crash are harmless, including a hard link to the target.
 func TestLeftovers(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	if err := os.Link(filepath.Join(root, "a"), filepath.Join(root, ".effectd-CRASHED.tmp")); err != nil {
 		t.Fatal(err)

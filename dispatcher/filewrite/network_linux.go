@@ -8,18 +8,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// networks are the file systems that several machines may have mounted, by the magic
-// number that statfs gives them.
-var networks = map[uint32]bool{
+// networkFileSystems contains the statfs magic numbers of the file systems that several machines
+// can mount.
+var networkFileSystems = map[uint32]bool{
 	0x6969:     true, // NFS
 	0x517b:     true, // SMB 1
 	0xff534d42: true, // CIFS
 	0xfe534d42: true, // SMB 2 and 3
 	0x01021997: true, // 9p
-	0x65735546: true, // FUSE: of sshfs, GlusterFS and others it says no more
+	0x65735546: true, // FUSE, which includes sshfs and GlusterFS
 	0x00c36400: true, // Ceph
 	0x5346414f: true, // AFS
-	0x6b414653: true, // AFS of the kernel
+	0x6b414653: true, // in-kernel AFS
 	0x73757245: true, // Coda
 	0x0bd00bd0: true, // Lustre
 	0x47504653: true, // GPFS
@@ -27,37 +27,36 @@ var networks = map[uint32]bool{
 	0x20030528: true, // OrangeFS
 	0x7461636f: true, // OCFS2
 	0x01161970: true, // GFS2
-	0x786f4256: true, // shared folders of VirtualBox
+	0x786f4256: true, // VirtualBox shared folders
 }
 
-// onNetwork reports whether other machines may write to a directory. It is an error if
-// they may, and the mount keeps their locks or changes from this one.
+// onNetwork reports whether other machines can write to a directory. It returns an error if they
+// can and the mount hides their locks or changes from this machine.
 func onNetwork(dir *os.File) (bool, error) {
 	var system unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &system); err != nil {
-		return false, failed("look at the file system", err)
+		return false, ioError("stat the file system", err)
 	}
-	if !networks[uint32(system.Type)] {
+	if !networkFileSystems[uint32(system.Type)] {
 		return false, nil
 	}
 	var stat unix.Stat_t
 	if err := unix.Fstat(int(dir.Fd()), &stat); err != nil {
-		return false, failed("look at the directory", err)
+		return false, ioError("stat the directory", err)
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
-		return false, failed("look at the mounts", err)
+		return false, ioError("read the mount table", err)
 	}
-	if option := apart(string(mounts), unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))); option != "" { //nolint:unconvert // Dev has 32 bits on some machines
-		return false, refuse(FaultIO, "the directory is mounted with "+option+
-			", so that no lock reaches other machines: mount it without, or keep the file elsewhere")
+	if option := unsafeMountOption(string(mounts), unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))); option != "" { //nolint:unconvert // Dev has 32 bits on some machines
+		return false, refuse(FaultIO, "the directory is mounted with "+option+", so locks do not protect it from other machines; remount it without that option, or store the file elsewhere")
 	}
 	return true, nil
 }
 
-// apart returns the option by which a mount keeps locks on this machine, or shows old
-// names under a lock; empty if it has none.
-func apart(mounts string, major, minor uint32) string {
+// unsafeMountOption returns the mount option that keeps locks local or allows stale directory
+// entries under a lock, or "" if there is none.
+func unsafeMountOption(mounts string, major, minor uint32) string {
 	for line := range strings.Lines(mounts) {
 		mount, system, _ := strings.Cut(line, " - ")
 		fields, options := strings.Fields(mount), strings.Fields(system)
@@ -74,7 +73,7 @@ func apart(mounts string, major, minor uint32) string {
 	return ""
 }
 
-// lockRange takes the lock of the whole file, for this opening of it alone.
+// lockRange locks the whole file. The lock belongs to this open file description.
 func lockRange(file *os.File) error {
 	return unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
 }

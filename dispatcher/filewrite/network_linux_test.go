@@ -2,8 +2,8 @@ package filewrite
 
 import "testing"
 
-// A mount that keeps locks or changes on this machine is known by its options.
-func TestMountsApart(t *testing.T) {
+// Mount options that keep locks or changes local to this machine are detected.
+func TestUnsafeMountOptions(t *testing.T) {
 	const mounts = `22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/root rw,nolock
 40 22 0:50 / /srv/a rw,relatime shared:20 - nfs4 host:/a rw,vers=4.2,hard,local_lock=none,addr=192.0.2.1
 41 22 0:51 / /srv/b rw,relatime - nfs host:/b rw,vers=3,nolock,local_lock=all
@@ -13,7 +13,7 @@ func TestMountsApart(t *testing.T) {
 45 22 0:54 / /srv/f rw - nfs host:/f rw,local_lock=flock
 `
 	for minor, want := range map[uint32]string{50: "", 51: "nolock", 52: "nocto", 53: "nobrl", 5: "local_lock=posix", 54: "", 99: ""} {
-		if got := apart(mounts, 0, minor); got != want {
+		if got := unsafeMountOption(mounts, 0, minor); got != want {
 			t.Errorf("0:%d: %q, want %q", minor, got, want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// onNetwork knows no network file system here: the lock holds on this machine.
+// onNetwork always returns false on this system, so locks apply only to this machine.
 func onNetwork(*os.File) (bool, error) { return false, nil }
 
 func lockRange(file *os.File) error {

@@ -15,159 +15,159 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// place is a name in an open directory below the root. Once it is open, nothing
-// goes by way of the path any more.
-type place struct {
+// A target is a file name in an open directory under the root. Once the directory is open, its path
+// is never resolved again.
+type target struct {
 	parent *os.Root
 	dir    *os.File // the same directory, for flock and fsync
 	name   string
-	temp   string // "" when nothing is staged
+	temp   string // name of the temporary file; empty if none is staged
 	staged fs.FileInfo
 	// network reports whether other machines may write to the directory.
 	network func(dir *os.File) (bool, error)
 }
 
-func open(w Write) (*place, error) {
+func open(w Write) (*target, error) {
 	root, err := os.OpenRoot(w.Root)
 	if err != nil {
-		return nil, failed("open the root", err)
+		return nil, ioError("open the root", err)
 	}
 	defer root.Close()
 	parent, err := root.OpenRoot(filepath.Dir(w.Path))
 	if err != nil {
-		return nil, classed("open the directory", err)
+		return nil, classifyOpenError("open the directory", err)
 	}
 	dir, err := parent.Open(".")
 	if err != nil {
 		parent.Close()
-		return nil, failed("open the directory", err)
+		return nil, ioError("open the directory", err)
 	}
-	return &place{parent: parent, dir: dir, name: filepath.Base(w.Path), network: onNetwork}, nil
+	return &target{parent: parent, dir: dir, name: filepath.Base(w.Path), network: onNetwork}, nil
 }
 
-// classed tells an escape from other failures. The error of os.Root for it is
-// not exported, but is no errno.
-func classed(what string, err error) error {
+// classifyOpenError distinguishes a path that escapes the root from other errors. os.Root does not
+// export its escape error, but it is the only one that is not an errno.
+func classifyOpenError(op string, err error) error {
 	var errno unix.Errno
-	if e := unnamed(err); !errors.As(e, &errno) {
-		return &notWritten{fault: FaultEscape, what: what, err: e}
+	if e := withoutPath(err); !errors.As(e, &errno) {
+		return &notWrittenError{fault: FaultEscape, message: op, err: e}
 	}
-	return failed(what, err)
+	return ioError(op, err)
 }
 
-func (p *place) close() {
+func (p *target) close() {
 	p.dir.Close()
 	p.parent.Close()
 }
 
-// vacant refuses when anything has the name, a dangling symbolic link too.
-func (p *place) vacant() error {
+// checkAbsent returns an error if the name exists, even as a dangling symbolic link.
+func (p *target) checkAbsent() error {
 	_, err := p.parent.Lstat(p.name)
 	switch {
 	case err == nil:
-		return refuse(FaultExists, "a file has the name")
+		return refuse(FaultExists, "the file already exists")
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	default:
-		return failed("look at the name", err)
+		return ioError("stat the file", err)
 	}
 }
 
-// expected refuses unless a regular file with the expected content has the name.
-func (p *place) expected(ctx context.Context, digest string) (fs.FileInfo, error) {
+// checkContent returns an error unless the target is a regular file with the given digest.
+func (p *target) checkContent(ctx context.Context, digest string) (fs.FileInfo, error) {
 	seen, err := p.parent.Lstat(p.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, refuse(FaultAbsent, "no file has the name")
+		return nil, refuse(FaultAbsent, "the file does not exist")
 	case err != nil:
-		return nil, failed("look at the name", err)
+		return nil, ioError("stat the file", err)
 	case !seen.Mode().IsRegular():
-		return nil, refuse(FaultNotRegular, "what has the name is not a regular file")
+		return nil, refuse(FaultNotRegular, "the path is not a regular file")
 	}
-	// Without O_NONBLOCK a pipe that took the name meanwhile would block.
+	// Without O_NONBLOCK, the open would block if a FIFO had replaced the file in the meantime.
 	file, err := p.parent.OpenFile(p.name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, failed("open the file", err)
+		return nil, ioError("open the file", err)
 	}
 	defer file.Close()
 	opened, err := file.Stat()
 	if err != nil {
-		return nil, failed("look at the file", err)
+		return nil, ioError("stat the file", err)
 	}
 	if !os.SameFile(seen, opened) {
 		return nil, refuse(FaultMismatch, "the file is being replaced by another writer")
 	}
 	hash := sha256.New()
-	if _, err := io.Copy(hash, &cancellable{ctx, file}); err != nil {
+	if _, err := io.Copy(hash, &contextReader{ctx, file}); err != nil {
 		if ctx.Err() != nil {
-			return nil, refuse(FaultDeadline, "cancelled while the file was read")
+			return nil, refuse(FaultDeadline, "canceled while reading the file")
 		}
-		return nil, failed("read the file", err)
+		return nil, ioError("read the file", err)
 	}
 	if hex.EncodeToString(hash.Sum(nil)) != digest {
-		return nil, refuse(FaultMismatch, "the content is not the expected one")
+		return nil, refuse(FaultMismatch, "the file's content does not match the precondition")
 	}
 	return opened, nil
 }
 
-// cancellable ends a long read between two chunks.
-type cancellable struct {
+// A contextReader checks for cancellation before each read.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (c *cancellable) Read(b []byte) (int, error) {
+func (c *contextReader) Read(b []byte) (int, error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, err
 	}
 	return c.r.Read(b)
 }
 
-// stage writes the content, durably, beside the name.
-func (p *place) stage(w Write) error {
+// stage durably writes the content to a temporary file in the target's directory.
+func (p *target) stage(w Write) error {
 	temp := leftoverPrefix + rand.Text() + leftoverSuffix
 	file, err := p.parent.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return failed("create the temporary file", err)
+		return ioError("create the temporary file", err)
 	}
 	p.temp = temp
 	if err := errors.Join(p.fill(file, w), file.Close()); err != nil {
 		p.unstage()
-		return failed("write the temporary file", err)
+		return ioError("write the temporary file", err)
 	}
 	return nil
 }
 
-func (p *place) fill(file *os.File, w Write) error {
+func (p *target) fill(file *os.File, w Write) error {
 	if _, err := file.Write(w.Content); err != nil {
-		return unnamed(err)
+		return withoutPath(err)
 	}
 	mode := w.Mode
 	if mode == 0 {
 		mode = 0o600
 	}
 	if err := file.Chmod(mode); err != nil {
-		return unnamed(err)
+		return withoutPath(err)
 	}
 	if err := file.Sync(); err != nil {
-		return unnamed(err)
+		return withoutPath(err)
 	}
 	var err error
 	p.staged, err = file.Stat()
 	return err
 }
 
-// unstage removes the temporary file, if it is still there. What cannot be
-// removed is a leftover (W7).
-func (p *place) unstage() {
+// unstage removes the temporary file if it still exists. If that fails, the file becomes a leftover
+// (W7).
+func (p *target) unstage() {
 	if p.temp != "" {
 		_ = p.parent.Remove(p.temp)
 		p.temp = ""
 	}
 }
 
-// holds reports whether the name is that of the file staged here.
-func (p *place) holds() (bool, error) {
+// isStagedFile reports whether the target name refers to the staged file.
+func (p *target) isStagedFile() (bool, error) {
 	now, err := p.parent.Lstat(p.name)
 	switch {
 	case err == nil:
@@ -175,14 +175,14 @@ func (p *place) holds() (bool, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	default:
-		return false, fmt.Errorf("look at the result: %w", unnamed(err))
+		return false, fmt.Errorf("stat the file after moving it: %w", withoutPath(err))
 	}
 }
 
-// sync makes the name durable.
-func (p *place) sync() error {
+// sync makes the directory entry durable.
+func (p *target) sync() error {
 	if err := p.dir.Sync(); err != nil {
-		return fmt.Errorf("fsync of the directory: %w", unnamed(err))
+		return fmt.Errorf("fsync the directory: %w", withoutPath(err))
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-// proven is what the page calls an end.
-func proven(a Answer) string {
+// documentedOutcome converts a result to its wording in docs/adapters.md.
+func documentedOutcome(a Answer) string {
 	switch a.Proof {
 	case Written:
 		return prooftest.Succeeded
@@ -23,24 +23,24 @@ func proven(a Answer) string {
 	return prooftest.Unknown(a.Reason)
 }
 
-// Every end that the page names, with real files. What no file system does on demand
-// is put in the place of its answer.
-func TestProofs(t *testing.T) {
+// Every row of the table in docs/adapters.md is tested with real files. Errors that a file system
+// cannot produce on demand are injected.
+func TestDocumentedOutcomes(t *testing.T) {
 	writes := func(w Write) func(*testing.T) string {
 		return func(t *testing.T) string {
 			w := w
-			w.Root, _ = tree(t)
+			w.Root, _ = newRoot(t)
 			put(t, filepath.Join(w.Root, "a"), "old")
 			if err := os.Symlink("../outside", filepath.Join(w.Root, "up")); err != nil {
 				t.Fatal(err)
 			}
-			return proven(write(t, w))
+			return documentedOutcome(write(t, w))
 		}
 	}
 	moves := func(err error, moved bool) func(*testing.T) string {
 		return func(t *testing.T) string {
 			w := Write{Content: []byte("new"), Path: "b"}
-			w.Root, _ = tree(t)
+			w.Root, _ = newRoot(t)
 			p, failed := open(w)
 			if failed != nil {
 				t.Fatal(failed)
@@ -55,7 +55,7 @@ func TestProofs(t *testing.T) {
 					t.Fatal(failed)
 				}
 			}
-			return proven(answer(p.finish(&os.LinkError{Op: "linkat", Err: err}, (*place).sync), "sum"))
+			return documentedOutcome(answerFor(p.finish(&os.LinkError{Op: "linkat", Err: err}, (*target).sync), "sum"))
 		}
 	}
 	prooftest.Check(t, "file", map[string]func(*testing.T) string{
@@ -64,7 +64,7 @@ func TestProofs(t *testing.T) {
 		"to replace: the content is another": writes(Write{Path: "a", Expect: sum("older")}),
 		"to replace: it is no regular file":  writes(Write{Path: "dir", Expect: sum("old")}),
 		"to replace: the file system gives no lock that holds": func(*testing.T) string {
-			return proven(answer(classedLock(unix.ENOLCK), ""))
+			return documentedOutcome(answerFor(classifyLockError(unix.ENOLCK), ""))
 		},
 		"the path leads out of the root":                                        writes(Write{Path: "up/b"}),
 		"its directory is not there":                                            writes(Write{Path: "none/b"}),
@@ -74,26 +74,26 @@ func TestProofs(t *testing.T) {
 		"an error in the last step, but the name has the content":               moves(unix.EIO, true),
 		"the directory cannot be fsynced": func(t *testing.T) string {
 			w := Write{Path: "b"}
-			w.Root, _ = tree(t)
-			return proven(do(t.Context(), w, ample(), func(*place) error { return unix.EIO }))
+			w.Root, _ = newRoot(t)
+			return documentedOutcome(do(t.Context(), w, defaultOptions(), func(*target) error { return unix.EIO }))
 		},
 		"the deadline passes before the last step": func(t *testing.T) string {
 			w := Write{Path: "b"}
-			w.Root, _ = tree(t)
-			o := ample()
+			w.Root, _ = newRoot(t)
+			o := defaultOptions()
 			o.Now = func() time.Time { return o.Deadline }
-			return proven(Do(t.Context(), w, o))
+			return documentedOutcome(Do(t.Context(), w, o))
 		},
 		"the node stops before the last step": func(t *testing.T) string {
 			w := Write{Path: "b"}
-			w.Root, _ = tree(t)
+			w.Root, _ = newRoot(t)
 			ctx, stop := context.WithCancel(t.Context())
 			stop()
-			return proven(Do(ctx, w, ample()))
+			return documentedOutcome(Do(ctx, w, defaultOptions()))
 		},
 		"another writer holds the directory to the deadline": func(t *testing.T) string {
 			w := Write{Path: "a", Expect: sum("old")}
-			w.Root, _ = tree(t)
+			w.Root, _ = newRoot(t)
 			put(t, filepath.Join(w.Root, "a"), "old")
 			p, err := open(w)
 			if err != nil {
@@ -105,7 +105,7 @@ func TestProofs(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer unlock()
-			return proven(Do(t.Context(), w, Options{Now: time.Now, Deadline: time.Now().Add(50 * time.Millisecond)}))
+			return documentedOutcome(Do(t.Context(), w, Options{Now: time.Now, Deadline: time.Now().Add(50 * time.Millisecond)}))
 		},
 	})
 }

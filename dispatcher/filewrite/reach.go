@@ -10,16 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockName is the file whose byte-range lock excludes writers on other machines. It
-// lasts: were it removed while one holds it, another could lock a new one.
+// lockName is the file whose byte-range lock excludes writers on other machines. It is never
+// removed, because a second writer could then lock a new file while the first still holds the old.
 const lockName = ".effectd-lock"
 
-// lock takes the lock of the directory: flock, and on a network file system, where that
-// stays on this machine, a byte-range lock too, which the file server keeps.
-func (p *place) lock(ctx context.Context) (unlock func(), err error) {
+// lock locks the directory with flock. On a network file system, flock is local to this machine, so
+// lock also takes a byte-range lock, which the file server enforces.
+func (p *target) lock(ctx context.Context) (unlock func(), err error) {
 	fd := int(p.dir.Fd())
-	if err := hold(ctx, func() error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) }); err != nil {
-		return nil, classedLock(err)
+	if err := acquire(ctx, func() error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) }); err != nil {
+		return nil, classifyLockError(err)
 	}
 	free := func() { _ = unix.Flock(fd, unix.LOCK_UN) }
 	network, err := p.network(p.dir)
@@ -28,7 +28,7 @@ func (p *place) lock(ctx context.Context) (unlock func(), err error) {
 	}
 	var file *os.File
 	if err == nil {
-		file, err = p.lockAmongMachines(ctx)
+		file, err = p.lockAcrossMachines(ctx)
 	}
 	if err != nil {
 		free()
@@ -37,18 +37,18 @@ func (p *place) lock(ctx context.Context) (unlock func(), err error) {
 	return func() { file.Close(); free() }, nil
 }
 
-// lockAmongMachines returns the lock file, locked until it is closed.
-func (p *place) lockAmongMachines(ctx context.Context) (*os.File, error) {
+// lockAcrossMachines returns the lock file, which stays locked until it is closed.
+func (p *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 	for {
 		file, err := p.parent.OpenFile(lockName, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, 0o666)
 		if err != nil {
-			return nil, failed("open "+lockName+", which every node that replaces files here must be able to write", err)
+			return nil, ioError("open "+lockName+", which every node that replaces files here must be able to write", err)
 		}
-		if err := hold(ctx, func() error { return lockRange(file) }); err != nil {
+		if err := acquire(ctx, func() error { return lockRange(file) }); err != nil {
 			file.Close()
-			return nil, classedLock(err)
+			return nil, classifyLockError(err)
 		}
-		current, err := p.names(file)
+		current, err := p.isCurrentLockFile(file)
 		if err == nil && current {
 			return file, nil
 		}
@@ -59,34 +59,34 @@ func (p *place) lockAmongMachines(ctx context.Context) (*os.File, error) {
 	}
 }
 
-// names reports whether file still is the lock file. It asks the server: a client of NFS
-// looks at a directory anew when it is opened, and may until then show files that
-// another machine has replaced.
-func (p *place) names(file *os.File) (bool, error) {
+// isCurrentLockFile reports whether file is still the lock file. It reopens the directory first,
+// because an NFS client revalidates its cache on open and may otherwise show files that another
+// machine has replaced.
+func (p *target) isCurrentLockFile(file *os.File) (bool, error) {
 	dir, err := p.parent.Open(".")
 	if err != nil {
-		return false, failed("open the directory", err)
+		return false, ioError("open the directory", err)
 	}
 	dir.Close()
 	opened, err := file.Stat()
 	if err != nil {
-		return false, failed("look at "+lockName, err)
+		return false, ioError("stat "+lockName, err)
 	}
 	now, err := p.parent.Lstat(lockName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	case err != nil:
-		return false, failed("look at "+lockName, err)
+		return false, ioError("stat "+lockName, err)
 	case !now.Mode().IsRegular():
-		return false, refuse(FaultIO, lockName+" is not a regular file: remove it, and it is made anew")
+		return false, refuse(FaultIO, lockName+" is not a regular file; remove it, and it will be recreated")
 	}
 	return os.SameFile(now, opened), nil
 }
 
-// hold tries until the lock is taken. It polls, because a blocked lock cannot be
-// cancelled; holders keep it for one comparison and one move.
-func hold(ctx context.Context, try func() error) error {
+// acquire retries until it gets the lock. It polls, because a blocking lock call cannot be
+// canceled. Writers hold the lock only for one comparison and one rename.
+func acquire(ctx context.Context, try func() error) error {
 	for wait := time.Millisecond; ; wait = min(2*wait, 16*time.Millisecond) {
 		err := try()
 		if !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EACCES) && !errors.Is(err, unix.EINTR) {
@@ -100,11 +100,11 @@ func hold(ctx context.Context, try func() error) error {
 	}
 }
 
-// classedLock says why there is no lock.
-func classedLock(err error) error {
+// classifyLockError converts the error of a failed lock attempt.
+func classifyLockError(err error) error {
 	var errno unix.Errno
 	if !errors.As(err, &errno) {
-		return refuse(FaultDeadline, "cancelled while another writer held the directory")
+		return refuse(FaultDeadline, "canceled while another writer held the directory lock")
 	}
-	return failed("lock the directory: its file system must give locks, so mount it with them or keep the file elsewhere", err)
+	return ioError("lock the directory (mount its file system with lock support, or store the file elsewhere)", err)
 }

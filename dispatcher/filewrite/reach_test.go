@@ -15,20 +15,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// remote answers as a network file system does: flock on a directory holds nobody off.
-func remote(dir *os.File) (bool, error) {
+// fakeNetworkFS simulates a network file system, where flock on a directory excludes no other
+// machine.
+func fakeNetworkFS(dir *os.File) (bool, error) {
 	return true, unix.Flock(int(dir.Fd()), unix.LOCK_UN)
 }
 
-const counting = 40 // additions of each process
+const incrementsPerProcess = 40 // increments per process
 
-// TestCount is the other process of TestReplaceAmongMachines: it adds to a number.
-func TestCount(t *testing.T) {
+// TestIncrementSubprocess is the helper process of TestReplaceAcrossMachines. It increments a
+// counter.
+func TestIncrementSubprocess(t *testing.T) {
 	root := os.Getenv("FILEWRITE_TEST_ROOT")
 	if root == "" {
-		t.Skip("runs as a process of TestReplaceAmongMachines")
+		t.Skip("runs only as a subprocess of TestReplaceAcrossMachines")
 	}
-	for done := 0; done < counting; {
+	for done := 0; done < incrementsPerProcess; {
 		old, err := os.ReadFile(filepath.Join(root, "count"))
 		if err != nil {
 			t.Fatal(err)
@@ -37,8 +39,8 @@ func TestCount(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		opts := ample()
-		opts.network = remote
+		opts := defaultOptions()
+		opts.network = fakeNetworkFS
 		got := Do(context.Background(), Write{Root: root, Path: "count", Content: []byte(strconv.Itoa(n + 1)), Expect: sum(string(old))}, opts)
 		if got.Proof == Written {
 			done++
@@ -48,34 +50,34 @@ func TestCount(t *testing.T) {
 	}
 }
 
-// W3: where flock reaches no other machine, replacers still exclude each other.
-func TestReplaceAmongMachines(t *testing.T) {
-	root, _ := tree(t)
+// W3: replaces exclude each other even if flock does not work across machines.
+func TestReplaceAcrossMachines(t *testing.T) {
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "count"), "0")
 	const machines = 3
 	var all [machines]*exec.Cmd
-	var said [machines]bytes.Buffer
+	var output [machines]bytes.Buffer
 	for i := range all {
-		all[i] = exec.Command(os.Args[0], "-test.run=^TestCount$")
+		all[i] = exec.Command(os.Args[0], "-test.run=^TestIncrementSubprocess$")
 		all[i].Env = append(os.Environ(), "FILEWRITE_TEST_ROOT="+root)
-		all[i].Stdout, all[i].Stderr = &said[i], &said[i]
+		all[i].Stdout, all[i].Stderr = &output[i], &output[i]
 		if err := all[i].Start(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for i := range all {
 		if err := all[i].Wait(); err != nil {
-			t.Errorf("%v: %s", err, said[i].String())
+			t.Errorf("%v: %s", err, output[i].String())
 		}
 	}
-	wantContent(t, filepath.Join(root, "count"), strconv.Itoa(machines*counting))
+	wantContent(t, filepath.Join(root, "count"), strconv.Itoa(machines*incrementsPerProcess))
 	wantNames(t, root, lockName, "count", "dir")
 }
 
-// W5: waiting for another machine ends at the deadline too, and a lock file that was
-// removed is no lock.
+// W5: the wait for another machine's lock also stops at the deadline, and the lock file cannot be a
+// target.
 func TestLockHeldByAnotherMachine(t *testing.T) {
-	root, _ := tree(t)
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}
 	p, err := open(w)
@@ -83,12 +85,12 @@ func TestLockHeldByAnotherMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.close()
-	p.network = remote
+	p.network = fakeNetworkFS
 	unlock, err := p.lock(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
-	opts := Options{Now: time.Now, Deadline: time.Now().Add(50 * time.Millisecond), network: remote}
+	opts := Options{Now: time.Now, Deadline: time.Now().Add(50 * time.Millisecond), network: fakeNetworkFS}
 	wantNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
 	wantContent(t, filepath.Join(root, "a"), "old")
 	unlock()
@@ -97,26 +99,27 @@ func TestLockHeldByAnotherMachine(t *testing.T) {
 	wantNotWritten(t, write(t, Write{Root: root, Path: lockName, Expect: sum("")}), FaultInvalid)
 }
 
-// Where no lock can hold, nothing is replaced, and the answer says what to do.
-func TestNoLockAmongMachines(t *testing.T) {
-	root, _ := tree(t)
+// If no lock is available, nothing is replaced and the error suggests a fix.
+func TestNetworkLockUnavailable(t *testing.T) {
+	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	if err := os.Symlink("a", filepath.Join(root, lockName)); err != nil {
 		t.Fatal(err)
 	}
-	opts := ample()
-	opts.network = remote
+	opts := defaultOptions()
+	opts.network = fakeNetworkFS
 	got := Do(context.Background(), Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}, opts)
 	wantNotWritten(t, got, FaultIO)
 	if !strings.Contains(got.Detail, "remove it") {
-		t.Errorf("it says %q", got.Detail)
+		t.Errorf("detail is %q", got.Detail)
 	}
 	wantContent(t, filepath.Join(root, "a"), "old")
-	wantWritten(t, Do(context.Background(), Write{Root: root, Path: "new"}, opts), "") // creating needs no lock
+	// a create needs no lock
+	wantWritten(t, Do(context.Background(), Write{Root: root, Path: "new"}, opts), "")
 	for _, err := range []error{unix.ENOLCK, unix.EOPNOTSUPP, &fs.PathError{Err: unix.EINVAL}} {
-		got := answer(classedLock(err), "")
-		if wantNotWritten(t, got, FaultIO); !strings.Contains(got.Detail, "mount it with") {
-			t.Errorf("%v: it says %q", err, got.Detail)
+		got := answerFor(classifyLockError(err), "")
+		if wantNotWritten(t, got, FaultIO); !strings.Contains(got.Detail, "lock support") {
+			t.Errorf("%v: detail is %q", err, got.Detail)
 		}
 	}
 }

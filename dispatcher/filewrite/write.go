@@ -12,27 +12,27 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Write is one conditional write.
+// A Write describes one conditional write.
 type Write struct {
-	Root    string // directory; fixed by the contract
+	Root    string // root directory, fixed by the contract
 	Path    string // relative to the root; its directory must exist
 	Content []byte
-	// Expect is the SHA-256 of the content to be replaced, in lower-case
-	// hexadecimal. Empty means create: nothing may have the name.
+	// Expect is the SHA-256 of the content to replace, in lower-case hexadecimal. If it is empty,
+	// the file is created and must not exist yet.
 	Expect string
-	// Mode is the permission of the file. 0 means 0600, or the permission of the
-	// file that is replaced.
+	// Mode is the file's permission bits. Zero means 0600 for a new file, and the existing
+	// permissions for a replaced file.
 	Mode fs.FileMode
 }
 
-// Proof says what is proven about the write. The zero value proves nothing.
+// Proof records whether the file was provably written. The zero value proves nothing.
 type Proof int
 
-// What can be proven.
+// Values of [Proof].
 const (
-	Lost       Proof = iota // possibly written, possibly not durable
-	NotWritten              // no effect
-	Written                 // durable
+	Lost       Proof = iota // the file may have been written, and may not be durable
+	NotWritten              // the target is unchanged
+	Written                 // the file was written durably
 )
 
 func (p Proof) String() string {
@@ -46,63 +46,63 @@ func (p Proof) String() string {
 	}
 }
 
-// Fault says why a file was not written.
+// A Fault is the reason why a file was not written.
 type Fault string
 
-// The faults. Those of the precondition come first.
+// Values of [Fault]. The first four are precondition failures.
 const (
-	FaultExists     Fault = "exists"      // create: something has the name
-	FaultAbsent     Fault = "absent"      // replace: nothing has the name
-	FaultMismatch   Fault = "mismatch"    // replace: the content is another
-	FaultNotRegular Fault = "not_regular" // a directory, symbolic link or device has the name
-	FaultInvalid    Fault = "invalid"     // the write itself is malformed
-	FaultEscape     Fault = "escape"      // the path leads outside the root
-	FaultDeadline   Fault = "deadline"    // over, or cancelled, before the effect
-	FaultIO         Fault = "io"          // the file system refused before the effect
+	FaultExists     Fault = "exists"      // the file to create already exists
+	FaultAbsent     Fault = "absent"      // the file to replace does not exist
+	FaultMismatch   Fault = "mismatch"    // the file to replace has different content
+	FaultNotRegular Fault = "not_regular" // the target is a directory, symbolic link or device
+	FaultInvalid    Fault = "invalid"     // the Write is malformed
+	FaultEscape     Fault = "escape"      // the path escapes the root
+	FaultDeadline   Fault = "deadline"    // the deadline passed or the context was canceled
+	FaultIO         Fault = "io"          // a file system call failed before the target changed
 )
 
-// Answer is how a write ended.
+// An Answer is the result of a write.
 type Answer struct {
 	Proof  Proof
-	SHA256 events.Digest // of the content; Written only
-	Fault  Fault         // NotWritten only
-	Reason events.Reason // not_sent or adapter_error; empty when written
+	SHA256 events.Digest // digest of the content; only if Written
+	Fault  Fault         // only if NotWritten
+	Reason events.Reason // not_sent or adapter_error; empty if Written
 	Detail string
 }
 
-// Options bound a write.
+// Options configure a write.
 type Options struct {
-	// Deadline must come from Now, so that it carries a monotonic reading. The
-	// zero Deadline is over.
+	// Deadline must be derived from Now, so that it has a monotonic clock reading. The zero
+	// Deadline has already expired.
 	Deadline time.Time
-	// Now is the clock that is read before the effect.
+	// Now returns the current time. It is called immediately before the link or rename.
 	Now func() time.Time
 
-	network func(dir *os.File) (bool, error) // for tests: what the file system says
+	network func(dir *os.File) (bool, error) // replaces onNetwork in tests
 }
 
-// Validate reports why the write can never be made.
+// Validate returns an error if the write is malformed.
 func (w Write) Validate() error {
-	var faults []error
+	var errs []error
 	if w.Root == "" {
-		faults = append(faults, errors.New("root: missing"))
+		errs = append(errs, errors.New("root: missing"))
 	}
 	if strings.ContainsRune(w.Path, 0) || w.Path == "" || strings.HasSuffix(w.Path, "/") || filepath.Base(w.Path) == "." {
-		faults = append(faults, errors.New("path: does not name a file"))
+		errs = append(errs, errors.New("path: does not name a file"))
 	}
 	switch name := filepath.Base(w.Path); {
 	case IsLeftover(name):
-		faults = append(faults, errors.New("path: the name is reserved for temporary files"))
+		errs = append(errs, errors.New("path: the name is reserved for temporary files"))
 	case name == lockName:
-		faults = append(faults, errors.New("path: the name is reserved for the lock of its directory"))
+		errs = append(errs, errors.New("path: the name is reserved for the directory's lock file"))
 	}
 	if sum, err := hex.DecodeString(w.Expect); w.Expect != "" && (err != nil || len(sum) != 32 || strings.ToLower(w.Expect) != w.Expect) {
-		faults = append(faults, errors.New("expect: is not a SHA-256 in lower-case hexadecimal"))
+		errs = append(errs, errors.New("expect: not a SHA-256 in lower-case hexadecimal"))
 	}
 	if w.Mode&^fs.ModePerm != 0 {
-		faults = append(faults, errors.New("mode: has more than permission bits"))
+		errs = append(errs, errors.New("mode: only permission bits are allowed"))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 const (
@@ -110,8 +110,8 @@ const (
 	leftoverSuffix = ".tmp"
 )
 
-// IsLeftover reports whether name is that of a temporary file of this package.
-// One that no running write uses may be removed.
+// IsLeftover reports whether name is the name of one of this package's temporary files. Such a file
+// may be removed if no write in progress uses it.
 func IsLeftover(name string) bool {
 	return strings.HasPrefix(name, leftoverPrefix) && strings.HasSuffix(name, leftoverSuffix)
 }

@@ -15,8 +15,8 @@ func certificateError(c *Client) error {
 	return errors.New("TLS handshake: the server rejected the client certificate in tls.cert")
 }
 
-// certificateAlerts are the alerts of RFC 8446, 6.2, that are about the certificate of
-// the peer alone.
+// certificateAlerts are the alerts of RFC 8446, section 6.2, that concern only the peer's
+// certificate.
 var certificateAlerts = []tls.AlertError{
 	42,  // bad_certificate
 	43,  // unsupported_certificate
@@ -27,14 +27,16 @@ var certificateAlerts = []tls.AlertError{
 	116, // certificate_required
 }
 
-// refusesCertificate reports whether a server has aborted the handshake over the
-// certificate that it wanted of its client. With TLS 1.3 the client's part of the
-// handshake is over before the server has judged that, so the request may be on its way
-// already. The server reads no request before the handshake is over, and cannot ask for
-// a certificate later: this side does not offer post_handshake_auth (RFC 8446, 4.2.6).
-// The alert is authentic, since it comes under the keys of the handshake.
-func refusesCertificate(err error) bool {
-	var unanswered silent
+// isCertificateRejection reports whether the server aborted the handshake because of the client
+// certificate.
+//
+// In TLS 1.3, the client finishes its side of the handshake before the server verifies the
+// certificate, so the request may already be in flight. The server cannot have processed it: it
+// reads no request before the handshake completes, and it cannot request a certificate later
+// because this client does not offer post_handshake_auth (RFC 8446, section 4.2.6). The alert is
+// authentic, because the handshake keys protect it.
+func isCertificateRejection(err error) bool {
+	var unanswered noResponseError
 	var remote *net.OpError
 	if !errors.As(err, &unanswered) || !errors.As(err, &remote) || remote.Op != "remote error" || remote.Err == nil {
 		return false

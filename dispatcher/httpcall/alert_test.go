@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// strict is a service that wants a certificate of its clients.
-func strict(t *testing.T, version uint16, want tls.ClientAuthType) (*httptest.Server, Options, *atomic.Int64) {
+// newClientAuthServer starts a TLS server that requests a client certificate.
+func newClientAuthServer(t *testing.T, version uint16, want tls.ClientAuthType) (*httptest.Server, Options, *atomic.Int64) {
 	var requests atomic.Int64
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
@@ -22,22 +22,22 @@ func strict(t *testing.T, version uint16, want tls.ClientAuthType) (*httptest.Se
 	s.Config.ErrorLog = discard
 	s.StartTLS()
 	t.Cleanup(s.Close)
-	trusting := ample()
+	trusting := defaultOptions()
 	trusting.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
 	return s, trusting, &requests
 }
 
-// H3: a server that refuses its client for want of a certificate has read no request,
-// also where it says so behind the client's part of the handshake.
-func TestServerWantsCertificate(t *testing.T) {
+// H3: a server that rejects a client without a certificate has read no request, even if its alert
+// arrives after the client's side of the handshake.
+func TestServerRequiresCertificate(t *testing.T) {
 	for name, version := range map[string]uint16{"TLS 1.2": tls.VersionTLS12, "TLS 1.3": tls.VersionTLS13} {
 		t.Run(name, func(t *testing.T) {
-			s, trusting, requests := strict(t, version, tls.RequireAnyClientCert)
+			s, trusting, requests := newClientAuthServer(t, version, tls.RequireAnyClientCert)
 			large := post(s.URL)
-			large.Body = make([]byte, 16<<20) // more than the kernel takes: the write fails as well
+			large.Body = make([]byte, 16<<20) // exceeds the socket buffer, so the write fails too
 			for _, call := range []Call{post(s.URL), large} {
 				for range tiertest.Pick(3, 20, 20) {
-					want(t, do(t, call, trusting), NotSent, "not_sent")
+					wantResult(t, do(t, call, trusting), NotSent, "not_sent")
 				}
 			}
 			if n := requests.Load(); n != 0 {
@@ -47,18 +47,18 @@ func TestServerWantsCertificate(t *testing.T) {
 	}
 }
 
-// A server that would like a certificate, and goes on without one, is answered by.
-func TestServerDoesWithoutCertificate(t *testing.T) {
-	s, trusting, _ := strict(t, tls.VersionTLS13, tls.RequestClientCert)
-	want(t, do(t, post(s.URL), trusting), Answered, "")
+// A server that requests a certificate but does not require one responds normally.
+func TestOptionalClientCertificate(t *testing.T) {
+	s, trusting, _ := newClientAuthServer(t, tls.VersionTLS13, tls.RequestClientCert)
+	wantResult(t, do(t, post(s.URL), trusting), Answered, "")
 }
 
 // H3: before TLS 1.3 a completed handshake has accepted the certificate, so a later alert proves
 // nothing.
 func TestLateAlertCountsOnlyInTLS13(t *testing.T) {
 	for version, counts := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
-		s, trusting, _ := strict(t, version, tls.RequestClientCert)
-		_, to, _ := target(s.URL)
+		s, trusting, _ := newClientAuthServer(t, version, tls.RequestClientCert)
+		_, to, _ := parseTarget(s.URL)
 		conn, err := dial(t.Context(), to, trusting.withDefaults())
 		if err != nil {
 			t.Fatal(err)

@@ -11,30 +11,30 @@ import (
 	"time"
 )
 
-const ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
+const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
-// H4: complete answers of every kind.
+// H4: all kinds of complete responses are Answered.
 func TestAnswered(t *testing.T) {
 	for name, c := range map[string]struct {
 		text   string
 		status int
 		body   string
 	}{
-		"length":          {ok, 200, "ok"},
-		"chunked":         {"HTTP/1.1 201 Created\r\nTransfer-Encoding: chunked\r\n\r\n1\r\no\r\n1\r\nk\r\n0\r\n\r\n", 201, "ok"},
-		"trailer":         {"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n2\r\nok\r\n0\r\nX: y\r\n\r\n", 200, "ok"},
-		"no content":      {"HTTP/1.1 204 No Content\r\n\r\n", 204, ""},
-		"unauthorized":    {"HTTP/1.1 401 Unauthorized\r\nWWW-Authenticate: Basic\r\nContent-Length: 0\r\n\r\n", 401, ""},
-		"server error":    {"HTTP/1.1 500 No\r\nContent-Length: 4\r\n\r\noops", 500, "oops"},
-		"informational":   {"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n" + ok, 200, "ok"},
-		"not unpacked":    {"HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\nContent-Length: 2\r\n\r\n\x1f\x8b", 200, "\x1f\x8b"},
-		"old":             {"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok", 200, "ok"},
-		"no reason given": {"HTTP/1.1 200\r\nContent-Length: 2\r\n\r\nok", 200, "ok"},
+		"length":           {okResponse, 200, "ok"},
+		"chunked":          {"HTTP/1.1 201 Created\r\nTransfer-Encoding: chunked\r\n\r\n1\r\no\r\n1\r\nk\r\n0\r\n\r\n", 201, "ok"},
+		"trailer":          {"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n2\r\nok\r\n0\r\nX: y\r\n\r\n", 200, "ok"},
+		"no content":       {"HTTP/1.1 204 No Content\r\n\r\n", 204, ""},
+		"unauthorized":     {"HTTP/1.1 401 Unauthorized\r\nWWW-Authenticate: Basic\r\nContent-Length: 0\r\n\r\n", 401, ""},
+		"server error":     {"HTTP/1.1 500 No\r\nContent-Length: 4\r\n\r\noops", 500, "oops"},
+		"informational":    {"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n" + okResponse, 200, "ok"},
+		"not decompressed": {"HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\nContent-Length: 2\r\n\r\n\x1f\x8b", 200, "\x1f\x8b"},
+		"old":              {"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok", 200, "ok"},
+		"no reason given":  {"HTTP/1.1 200\r\nContent-Length: 2\r\n\r\nok", 200, "ok"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, answering(c.text))
-			got := do(t, post(s.url()), ample())
-			want(t, got, Answered, "")
+			s := serve(t, respondKeepOpen(c.text))
+			got := do(t, post(s.url()), defaultOptions())
+			wantResult(t, got, Answered, "")
 			if got.Status != c.status || string(got.Body) != c.body || s.requests.Load() != 1 {
 				t.Fatalf("status %d, body %q, %d requests", got.Status, got.Body, s.requests.Load())
 			}
@@ -42,12 +42,12 @@ func TestAnswered(t *testing.T) {
 	}
 }
 
-// H4: the end of the connection in order delimits a body; a reset does not.
-func TestBodyUntilTheEnd(t *testing.T) {
+// H4: a clean close delimits a body, but a reset does not.
+func TestBodyDelimitedByClose(t *testing.T) {
 	const text = "HTTP/1.1 200 OK\r\nX-A: 1\r\nx-a: 2\r\n\r\nok"
-	s := serve(t, closing(text))
-	got := do(t, post(s.url()), ample())
-	want(t, got, Answered, "")
+	s := serve(t, respondAndClose(text))
+	got := do(t, post(s.url()), defaultOptions())
+	wantResult(t, got, Answered, "")
 	if string(got.Body) != "ok" || got.Headers["x-a"] != "1, 2" {
 		t.Fatalf("%+v", got)
 	}
@@ -56,36 +56,37 @@ func TestBodyUntilTheEnd(t *testing.T) {
 		_, _ = io.WriteString(c, text)
 		reset(c)
 	})
-	want(t, do(t, post(s.url()), ample()), Lost, "response_lost")
+	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 }
 
-// H4: what was answered, but cannot be accepted.
-func TestNotAccepted(t *testing.T) {
+// H4: a malformed or oversized response is Lost.
+func TestInvalidResponses(t *testing.T) {
 	for name, c := range map[string]struct{ text, reason string }{
 		"garbage":          {"hush hush\r\n\r\n", "adapter_error"},
 		"other protocol":   {"SSH-2.0-OpenSSH_9.9 hush\r\n", "adapter_error"},
 		"version 2":        {"HTTP/2.0 200 OK\r\nContent-Length: 0\r\n\r\n", "adapter_error"},
 		"status":           {"HTTP/1.1 2000 OK\r\n\r\n", "adapter_error"},
 		"status 000":       {"HTTP/1.1 000 OK\r\n\r\n", "adapter_error"},
-		"upgrade":          {"HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n" + ok, "adapter_error"},
+		"upgrade":          {"HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n" + okResponse, "adapter_error"},
 		"two lengths":      {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\nhush", "adapter_error"},
 		"bad length":       {"HTTP/1.1 200 OK\r\nContent-Length: -2\r\n\r\nhush", "adapter_error"},
 		"bad coding":       {"HTTP/1.1 200 OK\r\nTransfer-Encoding: hush\r\n\r\nhush", "adapter_error"},
 		"bad chunk":        {"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nhush\r\n", "adapter_error"},
 		"bad header":       {"HTTP/1.1 200 OK\r\nhush\r\n\r\n", "adapter_error"},
-		"trailing garbage": {ok + "hush", "adapter_error"},
-		"second response":  {ok + ok, "adapter_error"},
+		"trailing garbage": {okResponse + "hush", "adapter_error"},
+		"second response":  {okResponse + okResponse, "adapter_error"},
 		"huge head":        {"HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", DefaultMaxHead) + "\r\n\r\n", "adapter_error"},
 		"endless 1xx":      {strings.Repeat("HTTP/1.1 103 Early Hints\r\n\r\n", DefaultMaxHead/28+1), "adapter_error"},
 		"huge body":        {fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", DefaultMaxBody+1, make([]byte, DefaultMaxBody+1)), "adapter_error"},
 		"huge chunks":      {fmt.Sprintf("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", DefaultMaxBody+1, make([]byte, DefaultMaxBody+1)), "adapter_error"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, answering(c.text)) // the connection stays: nothing here waits for its end
-			got := do(t, post(s.url()), ample())
-			want(t, got, Lost, c.reason)
+			// the connection stays open, so no case may wait for EOF
+			s := serve(t, respondKeepOpen(c.text))
+			got := do(t, post(s.url()), defaultOptions())
+			wantResult(t, got, Lost, c.reason)
 			if strings.Contains(got.Detail, "hush") {
-				t.Fatalf("the detail repeats the answer: %s", got.Detail)
+				t.Fatalf("the detail quotes the response: %s", got.Detail)
 			}
 			if s.requests.Load() != 1 {
 				t.Fatalf("%d requests", s.requests.Load())
@@ -94,23 +95,23 @@ func TestNotAccepted(t *testing.T) {
 	}
 }
 
-func TestBodyAtItsBound(t *testing.T) {
-	large := serve(t, answering(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", DefaultMaxBody, make([]byte, DefaultMaxBody))))
-	if got := do(t, post(large.url()), ample()); len(got.Body) != DefaultMaxBody {
+func TestBodyAtSizeLimit(t *testing.T) {
+	large := serve(t, respondKeepOpen(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", DefaultMaxBody, make([]byte, DefaultMaxBody))))
+	if got := do(t, post(large.url()), defaultOptions()); len(got.Body) != DefaultMaxBody {
 		t.Fatalf("%v, %d bytes: %s", got.Sent, len(got.Body), got.Detail)
 	}
-	s := serve(t, answering(ok))
-	opts := ample()
+	s := serve(t, respondKeepOpen(okResponse))
+	opts := defaultOptions()
 	opts.MaxBody = 2
-	want(t, do(t, post(s.url()), opts), Answered, "")
+	wantResult(t, do(t, post(s.url()), opts), Answered, "")
 	opts.MaxBody = 1
-	want(t, do(t, post(s.url()), opts), Lost, "adapter_error")
+	wantResult(t, do(t, post(s.url()), opts), Lost, "adapter_error")
 }
 
-// H4: no part of a delimited response is a response, however the reads fall.
+// H4: no prefix of a delimited response is complete, however the reads are split.
 func TestEveryPrefixIsLost(t *testing.T) {
 	for _, text := range []string{
-		ok,
+		okResponse,
 		"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 402 No\r\nContent-Length: 3\r\nContent-Type: a/b\r\n\r\n{}\n",
 		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3;x=y\r\nabc\r\n2\r\nde\r\n0\r\n\r\n",
 	} {
@@ -125,67 +126,67 @@ func TestEveryPrefixIsLost(t *testing.T) {
 	}
 }
 
-// H4: the same over real connections, once for each kind of cut.
-func TestCut(t *testing.T) {
+// H4: a truncated response is Lost on a real connection too.
+func TestTruncatedResponses(t *testing.T) {
 	for name, text := range map[string]string{
-		"nothing":    "",
-		"status":     "HTTP/1.1 20",
-		"head":       "HTTP/1.1 200 OK\r\nContent-Le",
-		"head ended": "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n",
-		"body":       "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no",
-		"chunk":      "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\no",
-		"last chunk": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n",
-		"1xx alone":  "HTTP/1.1 100 Continue\r\n\r\n",
+		"nothing":       "",
+		"status":        "HTTP/1.1 20",
+		"head":          "HTTP/1.1 200 OK\r\nContent-Le",
+		"complete head": "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n",
+		"body":          "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no",
+		"chunk":         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\no",
+		"last chunk":    "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n",
+		"only 1xx":      "HTTP/1.1 100 Continue\r\n\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, closing(text))
-			want(t, do(t, post(s.url()), ample()), Lost, "response_lost")
+			s := serve(t, respondAndClose(text))
+			wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 		})
 	}
 }
 
-// H3: reset before the request. The kernel takes no byte for a dead connection.
+// H3: after a reset, the kernel accepts no byte of the request.
 func TestResetBeforeTheFirstByte(t *testing.T) {
 	gone := make(chan struct{})
 	s := serve(t, func(_ *service, c *net.TCPConn) { reset(c); close(gone) })
-	opts := ample()
-	opts.Now = secondReading(func() time.Time { <-gone; return time.Now() })
-	want(t, do(t, post(s.url()), opts), NotSent, "not_sent")
+	opts := defaultOptions()
+	opts.Now = onSecondClockRead(func() time.Time { <-gone; return time.Now() })
+	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
 }
 
-// H3, H4: closed in order before the request. Either the end is seen first, and
-// nothing is sent, or the kernel takes the request, and it is lost.
+// H3, H4: the peer closes cleanly before the request. The result is NotSent if the close is noticed
+// first, and Lost if the kernel accepts the request.
 func TestClosedAfterAccept(t *testing.T) {
 	gone := make(chan struct{})
 	s := serve(t, func(_ *service, c *net.TCPConn) { c.Close(); close(gone) })
-	opts := ample()
-	opts.Now = secondReading(func() time.Time { <-gone; return time.Now() })
+	opts := defaultOptions()
+	opts.Now = onSecondClockRead(func() time.Time { <-gone; return time.Now() })
 	if got := do(t, post(s.url()), opts); got.Sent == NotSent {
-		want(t, got, NotSent, "not_sent")
-		if got.Detail != errEarly.Error() {
+		wantResult(t, got, NotSent, "not_sent")
+		if got.Detail != errClosedEarly.Error() {
 			t.Fatal(got.Detail)
 		}
 	} else {
-		want(t, got, Lost, "response_lost")
+		wantResult(t, got, Lost, "response_lost")
 	}
 }
 
-// H3: an answer that nobody asked for does not prove that the request was sent.
-func TestAnswerWithoutARequest(t *testing.T) {
+// H3: an unsolicited response does not prove that the request was sent.
+func TestUnsolicitedResponse(t *testing.T) {
 	gone := make(chan struct{})
-	s := serve(t, func(_ *service, c *net.TCPConn) { _, _ = io.WriteString(c, ok); c.Close(); close(gone) })
-	opts := ample()
-	opts.Now = secondReading(func() time.Time { <-gone; return opts.Deadline })
-	want(t, do(t, post(s.url()), opts), NotSent, "not_sent")
+	s := serve(t, func(_ *service, c *net.TCPConn) { _, _ = io.WriteString(c, okResponse); c.Close(); close(gone) })
+	opts := defaultOptions()
+	opts.Now = onSecondClockRead(func() time.Time { <-gone; return opts.Deadline })
+	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
 }
 
-// H4: reset after the request.
+// H4: a reset after the request is Lost.
 func TestResetAfterTheRequest(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) { s.request(c); reset(c) })
-	want(t, do(t, post(s.url()), ample()), Lost, "response_lost")
+	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 }
 
-// H4: reset while the request is being written.
+// H4: a reset while the request is being written is Lost.
 func TestResetInTheRequest(t *testing.T) {
 	s := serve(t, func(_ *service, c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, 1))
@@ -193,11 +194,11 @@ func TestResetInTheRequest(t *testing.T) {
 	})
 	call := post(s.url())
 	call.Body = make([]byte, 16<<20)
-	want(t, do(t, call, ample()), Lost, "response_lost")
+	wantResult(t, do(t, call, defaultOptions()), Lost, "response_lost")
 }
 
-// H4: an answer that comes before the request is complete is an answer.
-func TestAnswerBeforeTheWholeRequest(t *testing.T) {
+// H4: a response counts even if it arrives before the request is completely written.
+func TestEarlyResponse(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, 1))
 		_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n")
@@ -205,16 +206,16 @@ func TestAnswerBeforeTheWholeRequest(t *testing.T) {
 	})
 	call := post(s.url())
 	call.Body = make([]byte, 16<<20)
-	got := do(t, call, ample())
-	want(t, got, Answered, "")
+	got := do(t, call, defaultOptions())
+	wantResult(t, got, Answered, "")
 	if got.Status != 413 {
 		t.Fatalf("status %d", got.Status)
 	}
 }
 
-// H4: the parser bears anything, and what it accepts is within the bounds.
+// H4: the parser never panics, and accepts only responses within the limits.
 func FuzzReceive(f *testing.F) {
-	f.Add([]byte(ok))
+	f.Add([]byte(okResponse))
 	f.Add([]byte("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n"))
 	f.Add([]byte("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.0 200 OK\r\n\r\nok"))
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -10,83 +10,84 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Call is one request. URL is absolute, http or https, without user information.
+// A Call is one HTTP request. URL is an absolute http or https URL without user information.
 type Call struct {
 	Method string
 	URL    string
-	Header [][2]string // name and value, in the order of the contract
-	Body   []byte      // not retained
+	Header [][2]string // name and value pairs, in the order of the contract
+	Body   []byte      // not retained after the call
 }
 
-// Sent says what is proven about the request. The zero value proves nothing.
+// Sent records whether the request was provably sent. The zero value proves nothing.
 type Sent = sent.Sent
 
-// What can be proven.
+// Values of [Sent].
 const (
-	Lost     = sent.Lost     // possibly sent, and no complete answer
-	NotSent  = sent.NotSent  // no byte of the request left
+	Lost     = sent.Lost     // the request may have been sent, and no complete response arrived
+	NotSent  = sent.NotSent  // no byte of the request was sent
 	Answered = sent.Answered // a complete response was read
 )
 
-// Answer is how a call ended.
+// An Answer is the result of a call.
 type Answer struct {
 	Sent Sent
-	// Status is the final status code. With Lost it is what the head said before
-	// the rest was lost, or 0: it proves nothing.
-	Status  int
-	Headers map[string]string // names in lower case, repeated fields joined by ", "; Answered only
-	Body    []byte            // as the service encoded it; Answered only
-	Reason  events.Reason     // not_sent, or why it is lost; empty when answered
-	Detail  string            // the fault in words
-	// Partial is the beginning of a lost response whose head arrived. It proves nothing.
+	// Status is the final status code. If Sent is Lost, it is the status of the incomplete
+	// response, or 0, and proves nothing.
+	Status int
+	// keyed by lower-case name, with repeated fields joined by ", "; only if Answered
+	Headers map[string]string
+	Body    []byte        // not decompressed; only if Answered
+	Reason  events.Reason // not_sent, or the reason for Lost; empty if Answered
+	Detail  string        // description of the error
+	// Partial is the beginning of a lost response whose headers arrived. It proves nothing.
 	Partial *Partial
 }
 
-// Partial is a response as far as it was read.
+// Partial is the part of an incomplete response that was read.
 type Partial struct {
 	Headers map[string]string
 	Body    []byte
 }
 
-// Options bound a call.
+// Options configure a call.
 type Options struct {
-	// Deadline ends the call. It must come from Now, so that it carries a
-	// monotonic reading. The zero Deadline is over.
+	// Deadline is when the call is aborted. It must be derived from Now, so that it has a monotonic
+	// clock reading. The zero Deadline has already expired.
 	Deadline time.Time
-	// Now is the clock that is read before the first byte.
+	// Now returns the current time. It is called immediately before the first byte is written.
 	Now func() time.Time
 	// RootCAs verify the service unless the client has its own. If nil, the system's roots apply.
 	RootCAs *x509.CertPool
 	// Client opens the connection. If nil, the call connects directly and shares nothing.
 	Client *Client
-	// Shutdown is the cause of cancellation (context.Cause) that makes a lost call
+	// Shutdown is the cancellation cause (context.Cause) for which a lost call is reported as
 	// unknown(shutdown).
 	Shutdown error
-	// MaxHead bounds all response heads together, in bytes; 0 means 64 KiB.
+	// MaxHead limits the total size of all response headers, in bytes. Zero means 64 KiB.
 	MaxHead int64
-	// MaxBody bounds the response body, in bytes; 0 means 1 MiB.
+	// MaxBody limits the response body, in bytes. Zero means 1 MiB.
 	MaxBody int64
 }
 
-// The default bounds of a response.
+// Default size limits of a response.
 const (
 	DefaultMaxHead = 64 << 10
 	DefaultMaxBody = 1 << 20
 )
 
-// Validate reports every fault of the options.
+// Validate returns an error that lists every invalid option.
 func (o Options) Validate() error {
-	var faults []error
+	var errs []error
 	if o.Now == nil {
-		faults = append(faults, errors.New("now: a clock is required"))
+		errs = append(errs, errors.New("now: a clock is required"))
 	}
 	if o.MaxHead < 0 {
-		faults = append(faults, errors.New("max_head: negative"))
+		errs = append(errs, errors.New("max_head: must not be negative"))
 	}
 	if o.MaxBody < 0 {
-		faults = append(faults, errors.New("max_body: negative"))
+		errs = append(errs, errors.New("max_body: must not be negative"))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func (o Options) withDefaults() Options {

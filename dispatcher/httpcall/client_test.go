@@ -19,13 +19,13 @@ import (
 )
 
 func withClient(c *Client) Options {
-	opts := ample()
+	opts := defaultOptions()
 	opts.Client = c
 	return opts
 }
 
-// keepingAlive returns a client that reuses connections, and closes them when the test ends.
-func keepingAlive(t *testing.T) *Client {
+// newKeepAliveClient returns a client that reuses connections, and closes them when the test ends.
+func newKeepAliveClient(t *testing.T) *Client {
 	c := &Client{KeepAlive: time.Hour}
 	t.Cleanup(func() {
 		for _, state := range c.origins {
@@ -37,9 +37,9 @@ func keepingAlive(t *testing.T) *Client {
 	return c
 }
 
-// tlsState starts a service that responds with the state of its TLS connection. It returns a client
-// that trusts the service.
-func tlsState(t *testing.T, config *tls.Config) (*httptest.Server, *Client) {
+// newTLSStateServer starts a service that responds with the state of its TLS connection. It also
+// returns a client that trusts the service.
+func newTLSStateServer(t *testing.T, config *tls.Config) (*httptest.Server, *Client) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		state := map[bool]string{false: "full", true: "resumed"}[r.TLS.DidResume]
 		if len(r.TLS.PeerCertificates) > 0 {
@@ -55,7 +55,7 @@ func tlsState(t *testing.T, config *tls.Config) (*httptest.Server, *Client) {
 
 func wantBody(t *testing.T, got Answer, body string) {
 	t.Helper()
-	want(t, got, Answered, "")
+	wantResult(t, got, Answered, "")
 	if string(got.Body) != body {
 		t.Fatalf("got %q, want %q", got.Body, body)
 	}
@@ -64,24 +64,24 @@ func wantBody(t *testing.T, got Answer, body string) {
 // H10: a session is resumed by the client that established it, and by no other.
 func TestSessionsBelongToOneClient(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-		s, client := tlsState(t, &tls.Config{ClientAuth: tls.RequestClientCert, MaxVersion: version})
+		s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequestClientCert, MaxVersion: version})
 		client.Certificate = &s.TLS.Certificates[0]
 		wantBody(t, do(t, post(s.URL), withClient(client)), "full with certificate")
 		wantBody(t, do(t, post(s.URL), withClient(client)), "resumed with certificate")
 		wantBody(t, do(t, post(s.URL), withClient(&Client{RootCAs: client.RootCAs})), "full")
-		want(t, do(t, post(s.URL), withClient(&Client{RootCAs: x509.NewCertPool()})), NotSent, "not_sent")
+		wantResult(t, do(t, post(s.URL), withClient(&Client{RootCAs: x509.NewCertPool()})), NotSent, "not_sent")
 	}
 }
 
 func TestRejectedCertificate(t *testing.T) {
-	s, client := tlsState(t, &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool()})
+	s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool()})
 	client.Certificate = &s.TLS.Certificates[0]
 	got := do(t, post(s.URL), withClient(client))
-	if want(t, got, NotSent, "not_sent"); !strings.Contains(got.Detail, "rejected the client certificate") {
+	if wantResult(t, got, NotSent, "not_sent"); !strings.Contains(got.Detail, "rejected the client certificate") {
 		t.Error(got.Detail)
 	}
 	opts := withClient(client).withDefaults()
-	_, to, _ := target(s.URL)
+	_, to, _ := parseTarget(s.URL)
 	conn, err := dial(t.Context(), to, opts)
 	if err != nil {
 		t.Fatal(err)
@@ -93,14 +93,14 @@ func TestRejectedCertificate(t *testing.T) {
 
 // A connection that was opened ahead carries the request, although session tickets are pending.
 func TestConnectAhead(t *testing.T) {
-	s, client := tlsState(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert})
+	s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert})
 	client.Certificate = &s.TLS.Certificates[0]
 	conn, err := Connect(t.Context(), s.URL, withClient(client))
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Listener.Close()
-	wantBody(t, conn.Do(t.Context(), post(s.URL), ample()), "full with certificate")
+	wantBody(t, conn.Do(t.Context(), post(s.URL), defaultOptions()), "full with certificate")
 }
 
 // awaitReadable waits until the kernel has a byte, or the end of the stream, for the connection.
@@ -122,15 +122,15 @@ func TestConnectionClosedAheadIsReplaced(t *testing.T) {
 	var accepted atomic.Int64
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		if accepted.Add(1) > 1 {
-			closing(ok)(s, c)
+			respondAndClose(okResponse)(s, c)
 		}
 	})
-	conn, err := Connect(t.Context(), s.url(), ample())
+	conn, err := Connect(t.Context(), s.url(), defaultOptions())
 	if err != nil {
 		t.Fatal(err)
 	}
 	awaitReadable(t, conn.conn)
-	want(t, conn.Do(t.Context(), post(s.url()), ample()), Answered, "")
+	wantResult(t, conn.Do(t.Context(), post(s.url()), defaultOptions()), Answered, "")
 	if n := s.requests.Load(); n != 1 {
 		t.Errorf("%d requests", n)
 	}
@@ -144,13 +144,13 @@ func TestKeepAlive(t *testing.T) {
 		whileIdle   func(*net.TCPConn)
 		connections int
 	}{
-		"clean exchange":    {response: ok, idle: time.Hour - 1, connections: 1},
-		"idle too long":     {response: ok, idle: time.Hour, connections: 2},
+		"clean exchange":    {response: okResponse, idle: time.Hour - 1, connections: 1},
+		"idle too long":     {response: okResponse, idle: time.Hour, connections: 2},
 		"Connection: close": {response: "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n", connections: 2},
 		"HTTP/1.0":          {response: "HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n", connections: 2},
-		"trailing bytes":    {response: ok + "x", connections: 2},
-		"closed while idle": {response: ok, whileIdle: func(c *net.TCPConn) { _ = c.CloseWrite() }, connections: 2},
-		"pending response":  {response: ok, whileIdle: func(c *net.TCPConn) { _, _ = io.WriteString(c, ok) }, connections: 2},
+		"trailing bytes":    {response: okResponse + "x", connections: 2},
+		"closed while idle": {response: okResponse, whileIdle: func(c *net.TCPConn) { _ = c.CloseWrite() }, connections: 2},
+		"pending response":  {response: okResponse, whileIdle: func(c *net.TCPConn) { _, _ = io.WriteString(c, okResponse) }, connections: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			accepted := make(chan *net.TCPConn, 3)
@@ -160,16 +160,16 @@ func TestKeepAlive(t *testing.T) {
 					_, _ = io.WriteString(c, tc.response)
 				}
 			})
-			client, now := keepingAlive(t), time.Now()
+			client, now := newKeepAliveClient(t), time.Now()
 			opts := Options{Client: client, Now: func() time.Time { return now }, Deadline: now.Add(2 * time.Hour)}
 			first := do(t, post(s.url()), opts)
 			if tc.whileIdle != nil {
 				tc.whileIdle(<-accepted)
-				_, to, _ := target(s.url())
+				_, to, _ := parseTarget(s.url())
 				awaitReadable(t, client.stateOf(to).idle[0])
 			}
 			now = now.Add(tc.idle)
-			want(t, do(t, post(s.url()), opts), first.Sent, string(first.Reason))
+			wantResult(t, do(t, post(s.url()), opts), first.Sent, string(first.Reason))
 			if connections, requests := s.connections(), s.requests.Load(); connections != tc.connections || requests != 2 {
 				t.Errorf("%d requests on %d connections", requests, connections)
 			}
@@ -182,21 +182,21 @@ func TestKeepAlive(t *testing.T) {
 func lostOnReuse(t *testing.T) string {
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		if s.request(c) != nil {
-			_, _ = io.WriteString(c, ok)
+			_, _ = io.WriteString(c, okResponse)
 			s.request(c)
 		}
 	})
-	opts := withClient(keepingAlive(t))
-	want(t, do(t, post(s.url()), opts), Answered, "")
+	opts := withClient(newKeepAliveClient(t))
+	wantResult(t, do(t, post(s.url()), opts), Answered, "")
 	got := do(t, post(s.url()), opts)
 	if connections, requests := s.connections(), s.requests.Load(); connections != 1 || requests != 2 {
 		t.Errorf("%d requests on %d connections", requests, connections)
 	}
-	return proven(got)
+	return documentedOutcome(got)
 }
 
-// proxy starts a CONNECT proxy for the user "me" with the password "open".
-func proxy(t *testing.T) (*service, *url.URL) {
+// newProxy starts a CONNECT proxy for the user "me" with the password "open".
+func newProxy(t *testing.T) (*service, *url.URL) {
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		r, err := http.ReadRequest(bufio.NewReader(c))
 		if err != nil {
@@ -220,39 +220,39 @@ func proxy(t *testing.T) (*service, *url.URL) {
 }
 
 func TestProxy(t *testing.T) {
-	p, address := proxy(t)
-	secure, client := tlsState(t, nil)
+	p, address := newProxy(t)
+	secure, client := newTLSStateServer(t, nil)
 	client.Proxy, client.ProxyAuth = address, "me:open"
 	wantBody(t, do(t, post(secure.URL), withClient(client)), "full")
-	want(t, do(t, post(serve(t, closing(ok)).url()), withClient(client)), Answered, "")
-	want(t, do(t, post(serve(t, closing("")).url()), withClient(client)), Lost, "response_lost")
+	wantResult(t, do(t, post(serve(t, respondAndClose(okResponse)).url()), withClient(client)), Answered, "")
+	wantResult(t, do(t, post(serve(t, respondAndClose("")).url()), withClient(client)), Lost, "response_lost")
 	if n := p.requests.Load(); n != 3 {
 		t.Errorf("%d tunnels", n)
 	}
 }
 
 func refusedByProxy(t *testing.T) string {
-	_, address := proxy(t)
-	s := serve(t, closing(ok))
+	_, address := newProxy(t)
+	s := serve(t, respondAndClose(okResponse))
 	got := do(t, post(s.url()), withClient(&Client{Proxy: address, ProxyAuth: "me:wrong"}))
 	if n := s.connections(); n != 0 || !strings.Contains(got.Detail, "407") {
 		t.Errorf("%d connections: %s", n, got.Detail)
 	}
-	return proven(got)
+	return documentedOutcome(got)
 }
 
 func TestPartialResponse(t *testing.T) {
-	opts := ample()
+	opts := defaultOptions()
 	opts.MaxBody = 4
-	got := do(t, post(serve(t, answering("HTTP/1.1 200 OK\r\nX-Id: 7\r\nContent-Length: 9\r\n\r\n123456789")).url()), opts)
-	if want(t, got, Lost, "adapter_error"); string(got.Partial.Body) != "12345" || got.Partial.Headers["x-id"] != "7" {
+	got := do(t, post(serve(t, respondKeepOpen("HTTP/1.1 200 OK\r\nX-Id: 7\r\nContent-Length: 9\r\n\r\n123456789")).url()), opts)
+	if wantResult(t, got, Lost, "adapter_error"); string(got.Partial.Body) != "12345" || got.Partial.Headers["x-id"] != "7" {
 		t.Errorf("got %+v", got.Partial)
 	}
 }
 
 func TestHeadOfLargeObject(t *testing.T) {
-	s := serve(t, answering("HTTP/1.1 200 OK\r\nContent-Length: 5000000000\r\n\r\n"))
-	got := do(t, Call{Method: "HEAD", URL: s.url()}, ample())
+	s := serve(t, respondKeepOpen("HTTP/1.1 200 OK\r\nContent-Length: 5000000000\r\n\r\n"))
+	got := do(t, Call{Method: "HEAD", URL: s.url()}, defaultOptions())
 	if wantBody(t, got, ""); got.Headers["content-length"] != "5000000000" {
 		t.Errorf("got %v", got.Headers)
 	}

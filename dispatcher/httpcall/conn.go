@@ -22,7 +22,7 @@ func Connect(ctx context.Context, url string, opts Options) (*Conn, error) {
 		return nil, err
 	}
 	opts = opts.withDefaults()
-	_, to, err := target(url)
+	_, to, err := parseTarget(url)
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
@@ -34,14 +34,14 @@ func Connect(ctx context.Context, url string, opts Options) (*Conn, error) {
 		err = conn.awaitCertificateAlert(ctx, 2*opts.Now().Sub(began), opts)
 	}
 	if err != nil {
-		return nil, errors.New(detail(err.Error()))
+		return nil, errors.New(truncateDetail(err.Error()))
 	}
 	return &Conn{to: to, client: opts.Client, conn: conn}, nil
 }
 
-// Do is like [Do], but uses the open connection. If the peer has closed it in the meantime, Do opens
-// another one, which is safe because no byte of the request has been written. A nil Conn has no
-// open connection.
+// Do is like [Do], but uses the open connection. If the peer has closed it in the meantime, Do
+// opens another one, which is safe because no byte of the request has been written. A nil Conn has
+// no open connection.
 func (c *Conn) Do(ctx context.Context, call Call, opts Options) Answer {
 	if c != nil {
 		defer c.Close()
@@ -97,8 +97,8 @@ func (c *connection) awaitCertificateAlert(ctx context.Context, wait time.Durati
 		return nil
 	}
 	c.close(false)
-	if refusesCertificate(silent{err}) {
+	if isCertificateRejection(noResponseError{err}) {
 		return certificateError(opts.Client)
 	}
-	return errEarly
+	return errClosedEarly
 }

@@ -9,26 +9,26 @@ import (
 	"time"
 )
 
-var errDeadline = errors.New("the deadline was over before the first byte")
+var errDeadline = errors.New("the deadline passed before the first byte was sent")
 
-// past is a deadline that fails I/O at once.
-var past = time.Unix(1, 0)
+// pastDeadline makes pending and future I/O fail immediately.
+var pastDeadline = time.Unix(1, 0)
 
-// counted counts the bytes that the kernel accepted.
-type counted struct {
+// A countingConn counts the bytes that the kernel accepted.
+type countingConn struct {
 	net.Conn
-	taken atomic.Int64
+	written atomic.Int64
 	// polling makes Read fail with a timeout instead of waiting for bytes.
 	polling bool
 }
 
-func (c *counted) Write(b []byte) (int, error) {
+func (c *countingConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	c.taken.Add(int64(n))
+	c.written.Add(int64(n))
 	return n, err
 }
 
-func (c *counted) Read(b []byte) (int, error) {
+func (c *countingConn) Read(b []byte) (int, error) {
 	if c.polling {
 		return readPending(c.Conn, b)
 	}
@@ -37,10 +37,10 @@ func (c *counted) Read(b []byte) (int, error) {
 
 // A connection carries one request at a time.
 type connection struct {
-	tcp    *counted
-	stream net.Conn // tcp, or TLS over it
-	origin *originState
-	before int64 // bytes that the kernel accepted before the request
+	tcp           *countingConn
+	stream        net.Conn // tcp, or TLS over it
+	origin        *originState
+	writtenBefore int64 // bytes that the kernel accepted before the request
 	// certificateRequested is set if a TLS 1.3 server requested a client certificate and has not
 	// responded to a request since.
 	certificateRequested bool
@@ -68,7 +68,7 @@ func (c *connection) isUsable(opts Options) bool {
 // send writes the request, once. The check of the deadline is the last step before the first
 // byte (H2).
 func (c *connection) send(ctx context.Context, wire []byte, opts Options) error {
-	c.before = c.tcp.taken.Load()
+	c.writtenBefore = c.tcp.written.Load()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -81,13 +81,14 @@ func (c *connection) send(ctx context.Context, wire []byte, opts Options) error 
 
 // began reports whether the kernel accepted any byte since send started. Call it after send has
 // returned.
-func (c *connection) began() bool { return c.tcp.taken.Load() > c.before }
+func (c *connection) began() bool { return c.tcp.written.Load() > c.writtenBefore }
 
-func (c *connection) interrupt()      { _ = c.tcp.SetDeadline(past) }
-func (c *connection) interruptWrite() { _ = c.tcp.SetWriteDeadline(past) }
+func (c *connection) interrupt()      { _ = c.tcp.SetDeadline(pastDeadline) }
+func (c *connection) interruptWrite() { _ = c.tcp.SetWriteDeadline(pastDeadline) }
 
 // close resets the connection unless the exchange was complete, because a plain close would still
-// deliver the bytes that the kernel has buffered (H5). It skips TLS close_notify, which could block.
+// deliver the bytes that the kernel has buffered (H5). It skips TLS close_notify, which could
+// block.
 func (c *connection) close(complete bool) {
 	if tcp, ok := c.tcp.Conn.(*net.TCPConn); ok && !complete {
 		_ = tcp.SetLinger(0)

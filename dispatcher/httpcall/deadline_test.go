@@ -22,33 +22,33 @@ func (s *service) drainTCP(c *net.TCPConn) { s.drain(c) }
 func TestDeadlineBeforeTheFirstByte(t *testing.T) {
 	ended := make(chan struct{})
 	s := serve(t, func(s *service, c *net.TCPConn) { s.drain(c); close(ended) })
-	opts := ample()
-	opts.Now = secondReading(func() time.Time { return opts.Deadline })
-	want(t, do(t, post(s.url()), opts), NotSent, "not_sent")
+	opts := defaultOptions()
+	opts.Now = onSecondClockRead(func() time.Time { return opts.Deadline })
+	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
 	<-ended
 	if n := s.bytes.Load(); n != 0 {
-		t.Fatalf("%d bytes left after the deadline", n)
+		t.Fatalf("%d bytes were sent after the deadline", n)
 	}
 }
 
-// H2: over before the dial.
+// H2: the deadline has passed before the dial.
 func TestDeadlineBeforeTheDial(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
-	want(t, do(t, post(s.url()), within(-time.Nanosecond)), NotSent, "not_sent")
-	want(t, do(t, post(s.url()), Options{Now: time.Now}), NotSent, "not_sent")
+	wantResult(t, do(t, post(s.url()), within(-time.Nanosecond)), NotSent, "not_sent")
+	wantResult(t, do(t, post(s.url()), Options{Now: time.Now}), NotSent, "not_sent")
 	if n := s.connections(); n != 0 {
 		t.Fatalf("%d connections after the deadline", n)
 	}
 }
 
-// H3: the dial itself does not end in time.
+// H3: the dial times out.
 func TestDeadlineInTheDial(t *testing.T) {
-	address := deafPort(t)
-	want(t, do(t, post("http://"+address+"/"), within(50*time.Millisecond)), NotSent, "not_sent")
+	address := backloggedPort(t)
+	wantResult(t, do(t, post("http://"+address+"/"), within(50*time.Millisecond)), NotSent, "not_sent")
 }
 
-// deafPort listens without accepting and has its queue full.
-func deafPort(t *testing.T) string {
+// backloggedPort returns the address of a listener whose accept queue is full.
+func backloggedPort(t *testing.T) string {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -63,14 +63,15 @@ func deafPort(t *testing.T) string {
 		t.Fatal(err)
 	}
 	address := (&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: name.(*syscall.SockaddrInet4).Port}).String()
-	for patience, n := time.Minute, 0; n < 16; patience, n = 20*time.Millisecond, n+1 { // an empty queue takes one
+	// an empty queue accepts the first connection
+	for patience, n := time.Minute, 0; n < 16; patience, n = 20*time.Millisecond, n+1 {
 		c, err := net.DialTimeout("tcp", address, patience)
 		if err != nil {
 			return address
 		}
 		t.Cleanup(func() { c.Close() })
 	}
-	t.Skip("the queue of this system does not fill")
+	t.Skip("cannot fill the accept queue on this system")
 	return ""
 }
 
@@ -92,22 +93,22 @@ func TestSlowBody(t *testing.T) {
 		}
 	})
 	got := prooftest.Soon(func(d time.Duration) Answer { return do(t, post(s.url()), within(d)) }, func(a Answer) bool { return a.Status != 0 })
-	want(t, got, Lost, "timeout")
+	wantResult(t, got, Lost, "timeout")
 	if got.Status != 200 {
-		t.Fatalf("the head said 200, not %d", got.Status)
+		t.Fatalf("status is %d, want 200", got.Status)
 	}
 }
 
-// H4: no answer at all.
-func TestSilence(t *testing.T) {
+// H4: the service never responds.
+func TestNoResponse(t *testing.T) {
 	t.Parallel()
 	s := serve(t, (*service).drainTCP)
-	want(t, soon(t, post(s.url())), Lost, "timeout")
+	wantResult(t, doUntilTimeout(t, post(s.url())), Lost, "timeout")
 }
 
-// H5: a request that the service did not take until the deadline is not
-// delivered later: the connection is reset with what is still unsent.
-func TestUnreadRequestIsWithdrawn(t *testing.T) {
+// H5: a request that the service has not read by the deadline is not delivered later, because the
+// reset discards the unsent bytes.
+func TestUnreadRequestIsDiscarded(t *testing.T) {
 	t.Parallel()
 	const size = 16 << 20
 	over := make(chan struct{})
@@ -116,7 +117,7 @@ func TestUnreadRequestIsWithdrawn(t *testing.T) {
 		<-over
 		n, err := io.Copy(io.Discard, c)
 		if n == 0 && err == nil {
-			return // of a call that had no time to send
+			return // an earlier attempt that timed out before sending
 		}
 		if err == nil {
 			n = size
@@ -125,18 +126,18 @@ func TestUnreadRequestIsWithdrawn(t *testing.T) {
 	})
 	call := post(s.url())
 	call.Body = make([]byte, size)
-	got := soon(t, call)
+	got := doUntilTimeout(t, call)
 	close(over)
-	want(t, got, Lost, "timeout")
+	wantResult(t, got, Lost, "timeout")
 	if n := <-read; n >= size {
-		t.Fatalf("the connection ended in order after %d bytes", n)
+		t.Fatalf("the connection closed cleanly after %d bytes", n)
 	}
-	if !strings.Contains(got.Detail, "not written to its end") {
+	if !strings.Contains(got.Detail, "only partly written") {
 		t.Fatal(got.Detail)
 	}
 }
 
-// H4: cancellation after the first byte is unknown, by its cause.
+// H4: cancellation after the first byte is Lost, and its cause determines the reason.
 func TestCancelledAfterTheFirstByte(t *testing.T) {
 	stop := errors.New("stop")
 	for name, c := range map[string]struct {
@@ -150,9 +151,9 @@ func TestCancelledAfterTheFirstByte(t *testing.T) {
 				cancel(c.cause)
 				s.drain(conn)
 			})
-			opts := ample()
+			opts := defaultOptions()
 			opts.Shutdown = stop
-			want(t, doUnder(t, ctx, post(s.url()), opts), Lost, c.reason)
+			wantResult(t, doWithContext(t, ctx, post(s.url()), opts), Lost, c.reason)
 		})
 	}
 }
@@ -162,9 +163,9 @@ func TestCancelledBeforeTheFirstByte(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(errors.New("stop"))
-	want(t, doUnder(t, ctx, post(s.url()), ample()), NotSent, "not_sent")
+	wantResult(t, doWithContext(t, ctx, post(s.url()), defaultOptions()), NotSent, "not_sent")
 	ctx, late := context.WithCancel(context.Background())
-	opts := ample()
-	opts.Now = secondReading(func() time.Time { late(); return opts.Deadline })
-	want(t, doUnder(t, ctx, post(s.url()), opts), NotSent, "not_sent")
+	opts := defaultOptions()
+	opts.Now = onSecondClockRead(func() time.Time { late(); return opts.Deadline })
+	wantResult(t, doWithContext(t, ctx, post(s.url()), opts), NotSent, "not_sent")
 }

@@ -25,7 +25,7 @@ func dial(ctx context.Context, to origin, opts Options) (*connection, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", step, err)
 	}
-	tcp := &counted{Conn: raw}
+	tcp := &countingConn{Conn: raw}
 	c := &connection{tcp: tcp, stream: tcp, origin: client.stateOf(to)}
 	if err = raw.SetDeadline(opts.Deadline); err != nil {
 		err = fmt.Errorf("set the deadline: %w", err)
@@ -53,18 +53,18 @@ func (c *connection) tunnel(ctx context.Context, to origin, opts Options) error 
 	if _, err := c.stream.Write([]byte(request + "\r\n")); err != nil {
 		return fmt.Errorf("CONNECT through the proxy: %w", err)
 	}
-	in := &bounded{r: c.stream, left: opts.MaxHead}
+	in := &limitedReader{r: c.stream, left: opts.MaxHead}
 	buffer := bufio.NewReader(in)
-	response, err := head(buffer, http.MethodConnect)
+	response, err := readFinalHead(buffer, http.MethodConnect)
 	switch {
 	case err != nil:
-		return fmt.Errorf("CONNECT through the proxy: %w", explain(in, err))
+		return fmt.Errorf("CONNECT through the proxy: %w", classifyReadError(in, err))
 	case response.StatusCode == http.StatusProxyAuthRequired:
 		return errors.New("the proxy refused CONNECT with status 407; check proxy_auth")
 	case response.StatusCode > 299:
 		return fmt.Errorf("the proxy refused CONNECT with status %d", response.StatusCode)
 	case buffer.Buffered() > 0:
-		return fmt.Errorf("CONNECT through the proxy: %w", errGarbage)
+		return fmt.Errorf("CONNECT through the proxy: %w", errTrailingBytes)
 	}
 	return nil
 }

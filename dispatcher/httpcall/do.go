@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Do sends the call once and reports what is proven (H1 to H10). It returns by the deadline, or
-// soon after ctx is canceled.
+// Do sends the request at most once and returns the proven result (H1 to H10). It returns by the
+// deadline, or soon after ctx is canceled.
 func Do(ctx context.Context, call Call, opts Options) Answer { return send(ctx, nil, call, opts) }
 
 // send uses the connection that was opened ahead, if there is one and it is still usable.
@@ -45,18 +45,18 @@ func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	return answer
 }
 
-// An ending is the state in which an exchange leaves its connection.
-type ending int
+// A connState is the state in which an exchange leaves its connection.
+type connState int
 
 const (
-	broken   ending = iota // the request or the response is incomplete
-	finished               // both are complete, and the service closes the connection
-	reusable               // both are complete, and the service keeps the connection open
+	broken   connState = iota // the request or the response is incomplete
+	finished                  // both are complete, and the service closes the connection
+	reusable                  // both are complete, and the service keeps the connection open
 )
 
 // exchange writes the request and reads the response concurrently, because a service may respond
 // before it has read the whole request.
-func exchange(ctx context.Context, conn *connection, r *request, opts Options) (Answer, ending) {
+func exchange(ctx context.Context, conn *connection, r *request, opts Options) (Answer, connState) {
 	written := make(chan error, 1)
 	go func() {
 		err := conn.send(ctx, r.wire, opts)
@@ -67,25 +67,25 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 	}()
 	answer, closes, err := receive(conn.stream, r.method, opts)
 	conn.interruptWrite()
-	unwritten := <-written
+	writeErr := <-written
 	switch {
-	case conn.certificateRequested && refusesCertificate(err):
+	case conn.certificateRequested && isCertificateRejection(err):
 		conn.origin.certificateAccepted.Store(false)
 		return notSent(certificateError(opts.Client)), broken
 	case !conn.began():
-		if errors.Is(unwritten, os.ErrDeadlineExceeded) && ctx.Err() == nil {
-			unwritten = errEarly // by interruptWrite
+		if errors.Is(writeErr, os.ErrDeadlineExceeded) && ctx.Err() == nil {
+			writeErr = errClosedEarly // the timeout came from interruptWrite
 		}
-		return notSent(unwritten), broken
+		return notSent(writeErr), broken
 	case err != nil:
-		failed := lost(ctx, answer.Status, err, unwritten, opts)
+		failed := lost(ctx, answer.Status, err, writeErr, opts)
 		failed.Partial = answer.Partial
 		return failed, broken
 	}
 	conn.certificateRequested = false
 	conn.origin.certificateAccepted.Store(true)
 	switch {
-	case unwritten != nil:
+	case writeErr != nil:
 		return answer, broken
 	case closes:
 		return answer, finished
@@ -94,42 +94,42 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 }
 
 func notSent(err error) Answer {
-	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: detail(err.Error())}
+	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: truncateDetail(err.Error())}
 }
 
-func lost(ctx context.Context, status int, err, unwritten error, opts Options) Answer {
+func lost(ctx context.Context, status int, err, writeErr error, opts Options) Answer {
 	a := Answer{Sent: Lost, Status: status, Reason: events.ReasonResponseLost, Detail: err.Error()}
-	var f fault
+	var f responseError
 	switch {
 	case errors.As(err, &f):
 		a.Reason = events.ReasonAdapterError
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		a.Reason, a.Detail = interrupted(ctx, opts)
+		a.Reason, a.Detail = interruptReason(ctx, opts)
 	}
-	if unwritten != nil {
-		a.Detail += "; the request was not written to its end"
+	if writeErr != nil {
+		a.Detail += "; the request was only partly written"
 	}
-	a.Detail = detail(a.Detail)
+	a.Detail = truncateDetail(a.Detail)
 	return a
 }
 
-// interrupted says who ended an exchange that was cut off from this side.
-func interrupted(ctx context.Context, opts Options) (events.Reason, string) {
+// interruptReason returns the reason why this side interrupted an exchange.
+func interruptReason(ctx context.Context, opts Options) (events.Reason, string) {
 	switch cause := context.Cause(ctx); {
 	case opts.Shutdown != nil && errors.Is(cause, opts.Shutdown):
-		return events.ReasonShutdown, "shut down before the answer was complete"
+		return events.ReasonShutdown, "the node shut down before the response was complete"
 	case errors.Is(ctx.Err(), context.Canceled):
-		return events.ReasonAdapterError, "cancelled before the answer was complete"
+		return events.ReasonAdapterError, "canceled before the response was complete"
 	default:
-		return events.ReasonTimeout, "the deadline passed before the answer was complete"
+		return events.ReasonTimeout, "the deadline passed before the response was complete"
 	}
 }
 
-// detail bounds a text that may quote a peer, such as the names of a certificate.
-func detail(s string) string {
-	const most = 300
-	if len(s) > most {
-		s = s[:most] + "…"
+// truncateDetail truncates a message that may quote the peer, such as the names in a certificate.
+func truncateDetail(s string) string {
+	const limit = 300
+	if len(s) > limit {
+		s = s[:limit] + "…"
 	}
 	return strings.ToValidUTF8(s, "\uFFFD")
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// request is a call in the form in which it goes over the wire.
+// A request is a call encoded in wire format.
 type request struct {
 	origin
 	method string
@@ -34,19 +34,19 @@ func originOf(u *url.URL) origin {
 	return o
 }
 
-// Validate reports why the call cannot be sent at all, without any value of it.
+// Validate returns an error if the call cannot be encoded. The error includes no request values.
 func (c Call) Validate() error {
 	_, err := encode(c, false)
 	return err
 }
 
-// encode builds the whole request before anything is dialled, so that whatever
-// cannot be built was not sent.
+// encode builds the whole request before dialing, so an encoding error proves that nothing was
+// sent.
 func encode(c Call, keepAlive bool) (*request, error) {
-	if !validToken(c.Method) || c.Method == http.MethodConnect {
-		return nil, errors.New("method: not usable")
+	if !isToken(c.Method) || c.Method == http.MethodConnect {
+		return nil, errors.New("method: invalid or not supported")
 	}
-	u, to, err := target(c.URL)
+	u, to, err := parseTarget(c.URL)
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
@@ -61,12 +61,12 @@ func encode(c Call, keepAlive bool) (*request, error) {
 	}
 	wire := bytes.NewBuffer(make([]byte, 0, len(c.Body)+len(c.URL)+1024))
 	if err := req.Write(wire); err != nil {
-		return nil, errors.New("request: not encodable")
+		return nil, errors.New("request: cannot be encoded")
 	}
 	return &request{origin: to, method: c.Method, wire: wire.Bytes()}, nil
 }
 
-func target(raw string) (*url.URL, origin, error) {
+func parseTarget(raw string) (*url.URL, origin, error) {
 	u, err := url.Parse(raw)
 	switch {
 	case err != nil:
@@ -75,9 +75,9 @@ func target(raw string) (*url.URL, origin, error) {
 		err = errors.New("scheme is not http or https")
 	case u.User != nil:
 		err = errors.New("user information is not allowed")
-	case u.Hostname() == "" || !visible(u.Hostname()):
+	case u.Hostname() == "" || !isVisibleASCII(u.Hostname()):
 		err = errors.New("host is missing or not ASCII")
-	case !visible(u.RequestURI()):
+	case !isVisibleASCII(u.RequestURI()):
 		err = errors.New("path or query is not escaped")
 	default:
 		return u, originOf(u), nil
@@ -85,8 +85,8 @@ func target(raw string) (*url.URL, origin, error) {
 	return nil, origin{}, err
 }
 
-// reserved header fields frame or route the message: a contract may not set them.
-var reserved = map[string]bool{
+// reservedHeaders frame or route the message, so a contract must not set them.
+var reservedHeaders = map[string]bool{
 	"Connection": true, "Content-Length": true, "Expect": true, "Host": true, "Keep-Alive": true,
 	"Proxy-Authorization": true, "Proxy-Connection": true, "Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true,
 }
@@ -97,11 +97,11 @@ func headerOf(fields [][2]string) (http.Header, error) {
 	for _, field := range fields {
 		name := http.CanonicalHeaderKey(field[0])
 		switch {
-		case !validToken(field[0]):
+		case !isToken(field[0]):
 			return nil, errors.New("header: a name is malformed")
-		case reserved[name]:
-			return nil, fmt.Errorf("header %s: is not the contract's to set", name)
-		case !validValue(field[1]):
+		case reservedHeaders[name]:
+			return nil, fmt.Errorf("header %s: reserved, so a contract cannot set it", name)
+		case !isValidHeaderValue(field[1]):
 			return nil, fmt.Errorf("header %s: the value has control characters", name)
 		}
 		given[name] = append(given[name], field[1])
@@ -112,14 +112,14 @@ func headerOf(fields [][2]string) (http.Header, error) {
 	return header, nil
 }
 
-// readOnce hides the type of its reader: nothing can rewind it.
+// readOnce hides the type of its reader, so that net/http cannot rewind it.
 type readOnce struct{ r *bytes.Reader }
 
 func (b readOnce) Read(p []byte) (int, error) { return b.r.Read(p) }
 func (readOnce) Close() error                 { return nil }
 
-// validToken reports whether s is a token of RFC 9110, 5.6.2.
-func validToken(s string) bool {
+// isToken reports whether s is a token of RFC 9110, section 5.6.2.
+func isToken(s string) bool {
 	for i := range len(s) {
 		c := s[i]
 		alphanumeric := c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
@@ -130,7 +130,7 @@ func validToken(s string) bool {
 	return s != ""
 }
 
-func validValue(s string) bool {
+func isValidHeaderValue(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' && c != '\t' || c == 0x7f {
 			return false
@@ -139,8 +139,8 @@ func validValue(s string) bool {
 	return true
 }
 
-// visible reports whether s is printable ASCII without spaces.
-func visible(s string) bool {
+// isVisibleASCII reports whether s is printable ASCII without spaces.
+func isVisibleASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] <= ' ' || s[i] >= 0x7f {
 			return false

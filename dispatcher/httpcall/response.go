@@ -11,38 +11,38 @@ import (
 	"sync"
 )
 
-// fault is an answer that was read but cannot be accepted.
-type fault string
+// A responseError describes a response that was received but is not acceptable.
+type responseError string
 
-func (f fault) Error() string { return string(f) }
+func (f responseError) Error() string { return string(f) }
 
 const (
-	errMalformed fault = "the response is not well-formed HTTP/1.x"
-	errHeadSize  fault = "the response head is above its bound"
-	errBodySize  fault = "the response body is above its bound"
-	errGarbage   fault = "bytes follow the end of the response"
+	errMalformed     responseError = "the response is not well-formed HTTP/1.x"
+	errHeadSize      responseError = "the response headers exceed the size limit"
+	errBodySize      responseError = "the response body exceeds the size limit"
+	errTrailingBytes responseError = "unexpected bytes follow the end of the response"
 )
 
-// errEnded: the connection ended before the response was complete.
-var errEnded = errors.New("the connection ended before the response was complete")
+// errTruncated is returned when the connection closes before the response is complete.
+var errTruncated = errors.New("the connection closed before the response was complete")
 
-// errEarly: the service ended its side before the request was begun.
-var errEarly = errors.New("the service answered or left before the first byte")
+// errClosedEarly is returned when the service responds or disconnects before the request is sent.
+var errClosedEarly = errors.New("the service responded or disconnected before the first byte was sent")
 
-// bounded reads at most left bytes and remembers how the connection failed.
-type bounded struct {
-	r      io.Reader
-	left   int64
-	began  bool  // a byte of an answer came
-	failed error // of the connection
+// A limitedReader reads at most left bytes and records the connection's error.
+type limitedReader struct {
+	r     io.Reader
+	left  int64
+	began bool  // at least one response byte arrived
+	err   error // the connection's read error
 }
 
-// silent is how a connection failed on which no byte of an answer had come.
-type silent struct{ error }
+// A noResponseError is a connection error that occurred before any response byte arrived.
+type noResponseError struct{ error }
 
-func (s silent) Unwrap() error { return s.error }
+func (s noResponseError) Unwrap() error { return s.error }
 
-func (b *bounded) Read(p []byte) (int, error) {
+func (b *limitedReader) Read(p []byte) (int, error) {
 	if b.left <= 0 {
 		return 0, errHeadSize
 	}
@@ -50,25 +50,25 @@ func (b *bounded) Read(p []byte) (int, error) {
 	b.left -= int64(n)
 	b.began = b.began || n > 0
 	if err != nil {
-		b.failed = err
+		b.err = err
 	}
 	return n, err
 }
 
-// readers are used again: the buffer of one is larger than most answers.
+// readers pools buffered readers, because a buffer is larger than most responses.
 var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
 // receive reads one complete final response, and reports whether the service closes the connection
 // after it. If it fails after the head, the answer has the status and the partial response.
 func receive(conn io.Reader, method string, opts Options) (answer Answer, closes bool, err error) {
-	in := &bounded{r: conn, left: opts.MaxHead}
+	in := &limitedReader{r: conn, left: opts.MaxHead}
 	buffer := readers.Get().(*bufio.Reader)
 	buffer.Reset(in)
 	defer readers.Put(buffer)
 	defer buffer.Reset(nil)
-	response, err := head(buffer, method)
+	response, err := readFinalHead(buffer, method)
 	if err != nil {
-		return Answer{}, true, explain(in, err)
+		return Answer{}, true, classifyReadError(in, err)
 	}
 	answer.Status = response.StatusCode
 	in.left = math.MaxInt64
@@ -77,9 +77,9 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 	case int64(len(body)) > opts.MaxBody:
 		err = errBodySize
 	case err != nil:
-		err = explain(in, err)
+		err = classifyReadError(in, err)
 	case buffer.Buffered() > 0:
-		err = errGarbage
+		err = errTrailingBytes
 	}
 	if err != nil {
 		answer.Partial = &Partial{Headers: headers(response.Header), Body: body}
@@ -89,8 +89,8 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 	return answer, response.Close, nil
 }
 
-// head reads past informational responses to the head of the final one.
-func head(buffer *bufio.Reader, method string) (*http.Response, error) {
+// readFinalHead skips informational responses and returns the final response with its body unread.
+func readFinalHead(buffer *bufio.Reader, method string) (*http.Response, error) {
 	for {
 		response, err := http.ReadResponse(buffer, &http.Request{Method: method})
 		if err != nil {
@@ -106,21 +106,21 @@ func head(buffer *bufio.Reader, method string) (*http.Response, error) {
 	}
 }
 
-// explain says whether the connection or the response failed. Errors of the
-// parser repeat the input, so they are replaced.
-func explain(in *bounded, err error) error {
-	var f fault
+// classifyReadError distinguishes a connection failure from a malformed response. It replaces
+// parser errors, because they quote the input.
+func classifyReadError(in *limitedReader, err error) error {
+	var f responseError
 	switch {
 	case errors.As(err, &f):
 		return f
-	case in.failed == nil:
+	case in.err == nil:
 		return errMalformed
-	case errors.Is(in.failed, io.EOF):
-		return errEnded
+	case errors.Is(in.err, io.EOF):
+		return errTruncated
 	}
-	err = fmt.Errorf("read the response: %w", in.failed)
+	err = fmt.Errorf("read the response: %w", in.err)
 	if !in.began {
-		return silent{err}
+		return noResponseError{err}
 	}
 	return err
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// H1, H6: what goes over the wire, byte for byte.
+// H1, H6: the request has exactly the expected bytes.
 func TestRequestOnTheWire(t *testing.T) {
 	const body = `{"amount":5}`
 	got := make(chan string, 1)
@@ -27,7 +27,7 @@ func TestRequestOnTheWire(t *testing.T) {
 	})
 	call := post(s.url() + "?a=b%20c")
 	call.Header = append(call.Header, [2]string{"x-trace", "1"}, [2]string{"X-Trace", "2"})
-	want(t, do(t, call, ample()), Answered, "")
+	wantResult(t, do(t, call, defaultOptions()), Answered, "")
 	expected := strings.Join([]string{
 		"POST /charges?a=b%20c HTTP/1.1", "Host: " + s.listener.Addr().String(), "User-Agent: effectd",
 		"Connection: close", "Content-Length: 12", "Accept-Encoding: identity", "Content-Type: application/json",
@@ -37,18 +37,18 @@ func TestRequestOnTheWire(t *testing.T) {
 	}
 }
 
-// H1: Go's own client sends this request twice, because the key makes it replayable.
-func TestClosedWithoutAnswerIsSentOnce(t *testing.T) {
+// H1: net/http would send this request twice, because the idempotency key makes it replayable.
+func TestCloseWithoutResponseIsNotRetried(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) { s.request(c) })
 	for range 3 { // a pool would reuse a connection from the second call on
-		want(t, do(t, post(s.url()), ample()), Lost, "response_lost")
+		wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 	}
 	if r, c := s.requests.Load(), s.connections(); r != 3 || c != 3 {
 		t.Fatalf("3 calls made %d requests on %d connections", r, c)
 	}
 }
 
-// H1: connections are not reused, though the service would keep them.
+// H1: connections are not reused by default, even if the service keeps them open.
 func TestKeepAliveIsNotUsed(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		for s.request(c) != nil {
@@ -56,48 +56,48 @@ func TestKeepAliveIsNotUsed(t *testing.T) {
 		}
 	})
 	for range 3 {
-		want(t, do(t, post(s.url()), ample()), Answered, "")
+		wantResult(t, do(t, post(s.url()), defaultOptions()), Answered, "")
 	}
 	if r, c := s.requests.Load(), s.connections(); r != 3 || c != 3 {
 		t.Fatalf("3 calls made %d requests on %d connections", r, c)
 	}
 }
 
-// H6: a redirect is an answer.
+// H6: a redirect is returned as the response.
 func TestRedirectIsNotFollowed(t *testing.T) {
-	other := serve(t, closing("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
-	s := serve(t, closing("HTTP/1.1 307 Temporary Redirect\r\nLocation: "+other.url()+"\r\nContent-Length: 0\r\n\r\n"))
-	got := do(t, post(s.url()), ample())
-	want(t, got, Answered, "")
+	other := serve(t, respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
+	s := serve(t, respondAndClose("HTTP/1.1 307 Temporary Redirect\r\nLocation: "+other.url()+"\r\nContent-Length: 0\r\n\r\n"))
+	got := do(t, post(s.url()), defaultOptions())
+	wantResult(t, got, Answered, "")
 	if got.Status != 307 || got.Headers["location"] != other.url() || other.connections() != 0 || s.requests.Load() != 1 {
 		t.Fatalf("status %d, %d requests", got.Status, s.requests.Load())
 	}
 }
 
-// H6: no proxy from the environment. 0.0.0.0 reaches the loopback service, but
-// is not exempt from proxies as 127.0.0.1 is.
-func TestProxyOfTheEnvironmentIsIgnored(t *testing.T) {
-	proxy := serve(t, closing("HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n"))
+// H6: proxy environment variables are ignored. 0.0.0.0 reaches the loopback service, but unlike
+// 127.0.0.1 it is not exempt from proxying.
+func TestProxyEnvironmentIsIgnored(t *testing.T) {
+	proxy := serve(t, respondAndClose("HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n"))
 	for _, name := range []string{"HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "ALL_PROXY"} {
 		t.Setenv(name, "http://"+proxy.listener.Addr().String())
 	}
-	s := serve(t, closing("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
-	got := do(t, post(strings.Replace(s.url(), "127.0.0.1", "0.0.0.0", 1)), ample())
-	want(t, got, Answered, "")
+	s := serve(t, respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
+	got := do(t, post(strings.Replace(s.url(), "127.0.0.1", "0.0.0.0", 1)), defaultOptions())
+	wantResult(t, got, Answered, "")
 	if got.Status != 200 || proxy.connections() != 0 {
-		t.Fatalf("status %d by way of the proxy", got.Status)
+		t.Fatalf("status %d; the request went through the proxy", got.Status)
 	}
 }
 
-// H3: nothing listens.
+// H3: a refused connection is NotSent.
 func TestRefusedPort(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	listener.Close()
-	got := do(t, post("http://"+listener.Addr().String()), ample())
-	want(t, got, NotSent, "not_sent")
+	got := do(t, post("http://"+listener.Addr().String()), defaultOptions())
+	wantResult(t, got, NotSent, "not_sent")
 	if !strings.Contains(got.Detail, "refused") {
 		t.Fatal(got.Detail)
 	}
@@ -120,69 +120,69 @@ func tlsService(t *testing.T) (*httptest.Server, *atomic.Int64) {
 // H3: a certificate that does not verify stops the call before the request.
 func TestTLS(t *testing.T) {
 	s, requests := tlsService(t)
-	trusting := ample()
+	trusting := defaultOptions()
 	trusting.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
-	want(t, do(t, post(s.URL), ample()), NotSent, "not_sent")
-	want(t, do(t, post(strings.Replace(s.URL, "127.0.0.1", "localhost", 1)), trusting), NotSent, "not_sent")
+	wantResult(t, do(t, post(s.URL), defaultOptions()), NotSent, "not_sent")
+	wantResult(t, do(t, post(strings.Replace(s.URL, "127.0.0.1", "localhost", 1)), trusting), NotSent, "not_sent")
 	if n := requests.Load(); n != 0 {
-		t.Fatalf("%d requests in spite of the certificate", n)
+		t.Fatalf("%d requests despite the invalid certificate", n)
 	}
 	got := do(t, post(s.URL), trusting)
-	want(t, got, Answered, "")
+	wantResult(t, got, Answered, "")
 	if string(got.Body) != "HTTP/1.1" || requests.Load() != 1 {
 		t.Fatalf("%s, %d requests", got.Body, requests.Load())
 	}
-	if plain := do(t, post(strings.Replace(s.URL, "https", "http", 1)), ample()); plain.Sent == NotSent {
-		t.Fatal("plain text sent to a TLS port left nevertheless")
+	if plain := do(t, post(strings.Replace(s.URL, "https", "http", 1)), defaultOptions()); plain.Sent == NotSent {
+		t.Fatal("plain text that was written to a TLS port is reported as NotSent")
 	}
 }
 
-// H2, H3: under TLS the handshake bytes are not the request.
+// H2, H3: handshake bytes do not count as part of the request.
 func TestDeadlineAfterTheHandshake(t *testing.T) {
 	s, requests := tlsService(t)
-	opts := ample()
+	opts := defaultOptions()
 	opts.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
-	opts.Now = secondReading(func() time.Time { return opts.Deadline })
-	want(t, do(t, post(s.URL), opts), NotSent, "not_sent")
+	opts.Now = onSecondClockRead(func() time.Time { return opts.Deadline })
+	wantResult(t, do(t, post(s.URL), opts), NotSent, "not_sent")
 	if n := requests.Load(); n != 0 {
 		t.Fatalf("%d requests after the deadline", n)
 	}
 }
 
-// H3: a handshake that never ends.
+// H3: a handshake that times out is NotSent.
 func TestDeadlineInTheHandshake(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
-	want(t, do(t, post(strings.Replace(s.url(), "http", "https", 1)), within(50*time.Millisecond)), NotSent, "not_sent")
+	wantResult(t, do(t, post(strings.Replace(s.url(), "http", "https", 1)), within(50*time.Millisecond)), NotSent, "not_sent")
 }
 
-// H3: not buildable, and the fault is named without its value.
-func TestNotBuildable(t *testing.T) {
+// H3: a call that cannot be encoded is NotSent, and the error omits its values.
+func TestInvalidCalls(t *testing.T) {
 	header := func(name, value string) Call {
 		return Call{Method: "POST", URL: "http://127.0.0.1:1/", Header: [][2]string{{name, value}}}
 	}
 	for name, call := range map[string]Call{
-		"method":         {Method: "PO ST", URL: "http://127.0.0.1:1/"},
-		"connect":        {Method: "CONNECT", URL: "http://127.0.0.1:1/"},
-		"no method":      {URL: "http://127.0.0.1:1/"},
-		"scheme":         {Method: "GET", URL: "ftp://127.0.0.1/hush"},
-		"relative":       {Method: "GET", URL: "/hush"},
-		"user":           {Method: "GET", URL: "http://hush:hush@127.0.0.1:1/"},
-		"parse":          {Method: "GET", URL: "http://127.0.0.1:1/%zzhush"},
-		"split":          {Method: "GET", URL: "http://127.0.0.1:1/?a=hush HTTP/1.1"},
-		"line end":       {Method: "GET", URL: "http://127.0.0.1:1/?a=hush\r\nX: y"},
-		"header name":    header("hush hush", "x"),
-		"header value":   header("X-A", "hush\r\nX-B: y"),
-		"framing":        header("content-length", "hush"),
-		"chunked":        header("Transfer-Encoding", "hush"),
-		"expect":         header("Expect", "100-continue"),
-		"host":           header("Host", "hush"),
-		"unicode host":   {Method: "GET", URL: "http://hush\u00e9.test/"},
-		"empty":          {},
-		"header without": {Method: "GET", URL: "http://127.0.0.1:1/", Header: [][2]string{{"", "hush"}}},
+		"method":            {Method: "PO ST", URL: "http://127.0.0.1:1/"},
+		"connect":           {Method: "CONNECT", URL: "http://127.0.0.1:1/"},
+		"no method":         {URL: "http://127.0.0.1:1/"},
+		"scheme":            {Method: "GET", URL: "ftp://127.0.0.1/hush"},
+		"relative":          {Method: "GET", URL: "/hush"},
+		"user":              {Method: "GET", URL: "http://hush:hush@127.0.0.1:1/"},
+		"parse":             {Method: "GET", URL: "http://127.0.0.1:1/%zzhush"},
+		"split":             {Method: "GET", URL: "http://127.0.0.1:1/?a=hush HTTP/1.1"},
+		"line end":          {Method: "GET", URL: "http://127.0.0.1:1/?a=hush\r\nX: y"},
+		"header name":       header("hush hush", "x"),
+		"header value":      header("X-A", "hush\r\nX-B: y"),
+		"framing":           header("content-length", "hush"),
+		"chunked":           header("Transfer-Encoding", "hush"),
+		"expect":            header("Expect", "100-continue"),
+		"host":              header("Host", "hush"),
+		"unicode host":      {Method: "GET", URL: "http://hush\u00e9.test/"},
+		"empty":             {},
+		"empty header name": {Method: "GET", URL: "http://127.0.0.1:1/", Header: [][2]string{{"", "hush"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := do(t, call, ample())
-			want(t, got, NotSent, "not_sent")
+			got := do(t, call, defaultOptions())
+			wantResult(t, got, NotSent, "not_sent")
 			if strings.Contains(got.Detail, "hush") || strings.Contains(got.Detail, "refused") || call.Validate() == nil {
 				t.Fatal(got.Detail)
 			}
@@ -195,8 +195,8 @@ func TestNotBuildable(t *testing.T) {
 
 func TestOptionsWithoutAClock(t *testing.T) {
 	got := do(t, post("http://127.0.0.1:1/"), Options{Deadline: time.Now().Add(time.Hour), MaxBody: -1})
-	want(t, got, NotSent, "not_sent")
+	wantResult(t, got, NotSent, "not_sent")
 	if !strings.Contains(got.Detail, "now:") || !strings.Contains(got.Detail, "max_body:") {
-		t.Fatalf("not every fault is named: %s", got.Detail)
+		t.Fatalf("not every invalid option is reported: %s", got.Detail)
 	}
 }

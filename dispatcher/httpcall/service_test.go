@@ -19,12 +19,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// service is a raw TCP server that counts what reaches it.
+// A service is a raw TCP server that counts connections, requests and bytes.
 type service struct {
 	t        *testing.T
 	listener net.Listener
-	requests atomic.Int64 // heads read by request
-	bytes    atomic.Int64 // read by drain
+	requests atomic.Int64 // counted by request
+	bytes    atomic.Int64 // counted by drain
 	done     chan struct{}
 
 	mu    sync.Mutex
@@ -70,8 +70,8 @@ func (s *service) arrived(peer string) {
 	s.seen = make(chan struct{})
 }
 
-// connections counts what has come so far. Connections are accepted in their
-// order, so one of our own that was accepted proves that all before it were.
+// connections returns the number of connections so far. It dials a marker connection and waits for
+// it, because connections are accepted in order.
 func (s *service) connections() int {
 	s.t.Helper()
 	own, err := net.Dial("tcp", s.listener.Addr().String())
@@ -92,7 +92,7 @@ func (s *service) connections() int {
 
 func (s *service) url() string { return "http://" + s.listener.Addr().String() + "/charges" }
 
-// request reads one request whole; nil when the connection ended.
+// request reads one complete request. It returns nil if the connection closes.
 func (s *service) request(c net.Conn) *http.Request {
 	r, err := http.ReadRequest(bufio.NewReader(c))
 	if err != nil {
@@ -115,8 +115,8 @@ func reset(c *net.TCPConn) {
 	_ = c.Close()
 }
 
-// answering replies text to each request, and keeps the connection open.
-func answering(text string) func(*service, *net.TCPConn) {
+// respondKeepOpen returns a handler that responds with text and keeps the connection open.
+func respondKeepOpen(text string) func(*service, *net.TCPConn) {
 	return func(s *service, c *net.TCPConn) {
 		if s.request(c) != nil {
 			_, _ = io.WriteString(c, text)
@@ -125,8 +125,8 @@ func answering(text string) func(*service, *net.TCPConn) {
 	}
 }
 
-// closing replies text to each request and ends the connection in order.
-func closing(text string) func(*service, *net.TCPConn) {
+// respondAndClose returns a handler that responds with text and closes the connection cleanly.
+func respondAndClose(text string) func(*service, *net.TCPConn) {
 	return func(s *service, c *net.TCPConn) {
 		if s.request(c) != nil {
 			_, _ = io.WriteString(c, text)
@@ -136,14 +136,14 @@ func closing(text string) func(*service, *net.TCPConn) {
 
 func within(d time.Duration) Options { return Options{Now: time.Now, Deadline: time.Now().Add(d)} }
 
-// soon makes a call whose deadline comes while the service has it: with more time, if a
-// busy machine was late with that.
-func soon(t *testing.T, call Call) Answer {
+// doUntilTimeout makes a call that times out after the request was sent. On a busy machine it
+// retries with a longer timeout.
+func doUntilTimeout(t *testing.T, call Call) Answer {
 	t.Helper()
 	return prooftest.Soon(func(d time.Duration) Answer { return do(t, call, within(d)) }, func(a Answer) bool { return a.Sent != NotSent })
 }
 
-func ample() Options { return within(time.Minute) }
+func defaultOptions() Options { return within(time.Minute) }
 
 func post(url string) Call {
 	return Call{Method: "POST", URL: url, Body: []byte(`{"amount":5}`),
@@ -152,21 +152,21 @@ func post(url string) Call {
 
 func do(t *testing.T, call Call, opts Options) Answer {
 	t.Helper()
-	return doUnder(t, context.Background(), call, opts)
+	return doWithContext(t, context.Background(), call, opts)
 }
 
-// doUnder also checks that the call waited for an ample deadline in no case.
-func doUnder(t *testing.T, ctx context.Context, call Call, opts Options) Answer {
+// doWithContext makes a call and fails the test if the call blocks until a distant deadline.
+func doWithContext(t *testing.T, ctx context.Context, call Call, opts Options) Answer {
 	t.Helper()
-	ample := time.Until(opts.Deadline) > 10*time.Second
+	isDistant := time.Until(opts.Deadline) > 10*time.Second
 	got := Do(ctx, call, opts)
-	if ample && !time.Now().Before(opts.Deadline) {
-		t.Fatalf("waited for the deadline, then said %v %q (%s)", got.Sent, got.Reason, got.Detail)
+	if isDistant && !time.Now().Before(opts.Deadline) {
+		t.Fatalf("blocked until the deadline, then returned %v %q (%s)", got.Sent, got.Reason, got.Detail)
 	}
 	return got
 }
 
-func want(t *testing.T, got Answer, sent Sent, reason string) {
+func wantResult(t *testing.T, got Answer, sent Sent, reason string) {
 	t.Helper()
 	if got.Sent != sent || string(got.Reason) != reason {
 		t.Fatalf("got %v %q (status %d: %s), want %v %q", got.Sent, got.Reason, got.Status, got.Detail, sent, reason)
@@ -175,13 +175,13 @@ func want(t *testing.T, got Answer, sent Sent, reason string) {
 		t.Fatalf("%v with detail %q", sent, got.Detail)
 	}
 	if sent != Answered && (got.Body != nil || got.Headers != nil) {
-		t.Fatalf("%v carries an answer", sent)
+		t.Fatalf("%v has a body or headers", sent)
 	}
 }
 
-// secondReading is a clock whose second reading, the one before the first byte,
-// runs at first; the readings are real unless it returns another time.
-func secondReading(at func() time.Time) func() time.Time {
+// onSecondClockRead returns a clock that calls at for its second reading, which is the check before
+// the first byte. All other readings return the real time.
+func onSecondClockRead(at func() time.Time) func() time.Time {
 	var n atomic.Int64
 	return func() time.Time {
 		if n.Add(1) == 2 {

@@ -12,69 +12,70 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Call is one request to executors.
+// A Call is one request to an operation's executors.
 type Call struct {
 	Subject  string
-	EffectID events.EffectID // that the reply must name
+	EffectID events.EffectID // the reply must contain this ID
 	Header   nats.Header
 	Body     []byte
 }
 
-// Sent says what is proven about the request. The zero value proves nothing.
+// Sent records whether the request was provably delivered. The zero value proves nothing.
 type Sent = sent.Sent
 
-// What can be proven.
+// Values of [Sent].
 const (
-	Lost     = sent.Lost     // possibly given to an executor, and no answer
-	NotSent  = sent.NotSent  // given to nobody
-	Answered = sent.Answered // an executor answered
+	// an executor may have received the request, and no valid reply arrived
+	Lost     = sent.Lost
+	NotSent  = sent.NotSent  // no executor received the request
+	Answered = sent.Answered // an executor replied
 )
 
-// Answer is how a call ended.
+// An Answer is the result of a call.
 type Answer struct {
 	Sent    Sent
-	Status  int64             // as the executor says; Answered only
-	Headers map[string]string // of the reply, names in lower case; Answered only
-	Body    []byte            // the whole reply; Answered only
-	Reason  events.Reason     // not_sent, or why it is lost; empty when answered
-	Detail  string            // the fault in words
+	Status  int64             // status reported by the executor; only if Answered
+	Headers map[string]string // reply headers, keyed by lower-case name; only if Answered
+	Body    []byte            // the whole reply; only if Answered
+	Reason  events.Reason     // not_sent, or the reason for Lost; empty if Answered
+	Detail  string            // description of the error
 }
 
-// Options bound a call.
+// Options configure a call.
 type Options struct {
-	// Connect opens a connection that may publish the subject and read inboxes below
-	// its own prefix. It must pass the options on.
+	// Connect opens a connection that may publish to the subject and subscribe to inboxes under its
+	// prefix. It must apply the given options.
 	Connect func(context.Context, ...nats.Option) (*nats.Conn, error)
-	// Deadline ends the call. It must come from Now, so that it carries a monotonic
-	// reading. The zero Deadline is over.
+	// Deadline is when the call is aborted. It must be derived from Now, so that it has a monotonic
+	// clock reading. The zero Deadline has already expired.
 	Deadline time.Time
-	// Now is the clock that is read before the publish.
+	// Now returns the current time. It is called immediately before the publish.
 	Now func() time.Time
-	// Shutdown is the cause of cancellation (context.Cause) that makes a lost call
+	// Shutdown is the cancellation cause (context.Cause) for which a lost call is reported as
 	// unknown(shutdown).
 	Shutdown error
-	// MaxBody bounds the reply, in bytes; 0 means 1 MiB.
+	// MaxBody limits the reply, in bytes. Zero means 1 MiB.
 	MaxBody int
 }
 
-// DefaultMaxBody bounds a reply, in bytes.
+// DefaultMaxBody is the default size limit of a reply, in bytes.
 const DefaultMaxBody = 1 << 20
 
-// Validate reports every fault of the options.
+// Validate returns an error that lists every invalid option.
 func (o Options) Validate() error {
-	var faults []error
+	var errs []error
 	if o.Connect == nil {
-		faults = append(faults, errors.New("connect: a connection is required"))
+		errs = append(errs, errors.New("connect: a connection is required"))
 	}
 	if o.Now == nil {
-		faults = append(faults, errors.New("now: a clock is required"))
+		errs = append(errs, errors.New("now: a clock is required"))
 	}
 	if o.MaxBody < 0 {
-		faults = append(faults, errors.New("max_body: negative"))
+		errs = append(errs, errors.New("max_body: must not be negative"))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-// inbox is a reply subject that nobody can guess (N6): 128 random bits below the
-// connection's own prefix.
-func inbox(nc *nats.Conn) string { return nc.NewInbox() + "." + rand.Text() }
+// newInbox returns an unguessable reply subject (N6), with 128 random bits under the connection's
+// inbox prefix.
+func newInbox(nc *nats.Conn) string { return nc.NewInbox() + "." + rand.Text() }

@@ -7,37 +7,36 @@ import (
 	"testing"
 )
 
-// dam is a way to the server, for one connection, that holds back everything from the
-// request on until it is opened; then it passes on what it can still read. Its machine
-// takes little of what it does not read.
-type dam struct {
+// A stallingProxy forwards one connection to the server. It stops reading at the request until open
+// is called, and then forwards whatever it can still read. Its receive buffer is small.
+type stallingProxy struct {
 	url     string
-	stalled chan struct{} // closed once it holds back
+	stalled chan struct{} // closed when the proxy stops reading
 	open    func()
-	over    chan struct{} // closed when it has passed on all that it will
+	done    chan struct{} // closed when the proxy has finished forwarding
 }
 
-func newDam(t *testing.T, server string) *dam {
+func newStallingProxy(t *testing.T, server string) *stallingProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	opened := make(chan struct{})
-	d := &dam{url: "nats://" + l.Addr().String(), stalled: make(chan struct{}), open: sync.OnceFunc(func() { close(opened) }), over: make(chan struct{})}
+	d := &stallingProxy{url: "nats://" + l.Addr().String(), stalled: make(chan struct{}), open: sync.OnceFunc(func() { close(opened) }), done: make(chan struct{})}
 	go func() {
-		defer close(d.over)
+		defer close(d.done)
 		d.serve(l, server, opened)
 	}()
 	t.Cleanup(func() {
 		d.open()
 		_ = l.Close()
-		<-d.over
+		<-d.done
 	})
 	return d
 }
 
-func (d *dam) serve(l net.Listener, server string, opened <-chan struct{}) {
+func (d *stallingProxy) serve(l net.Listener, server string, opened <-chan struct{}) {
 	client, err := l.Accept()
 	if err != nil {
 		return
@@ -51,7 +50,7 @@ func (d *dam) serve(l net.Listener, server string, opened <-chan struct{}) {
 		return
 	}
 	defer up.Close()
-	go pass(client, up)
+	go forward(client, up)
 	for buf, seen := make([]byte, 64<<10), []byte(nil); ; {
 		n, err := client.Read(buf)
 		if err != nil {
@@ -62,15 +61,15 @@ func (d *dam) serve(l net.Listener, server string, opened <-chan struct{}) {
 		}
 		seen = append(seen, buf[:n]...)
 		if _, after, found := bytes.Cut(seen, []byte("SUB ")); found && bytes.Contains(after, []byte("PING")) {
-			break // the next is the request
+			break // the request comes next
 		}
 	}
 	close(d.stalled)
 	<-opened
-	pass(up, client)
+	forward(up, client)
 }
 
-func pass(to, from net.Conn) {
+func forward(to, from net.Conn) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)

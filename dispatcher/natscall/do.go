@@ -13,13 +13,13 @@ import (
 )
 
 var (
-	errDeadline = errors.New("the deadline was over before the publish")
-	errNobody   = errors.New("no executor serves the operation")
-	errRefused  = errors.New("the NATS server refuses the request")
+	errDeadline   = errors.New("the deadline passed before the request was published")
+	errNoExecutor = errors.New("no executor serves the operation")
+	errRefused    = errors.New("the NATS server denied permission for the request")
 )
 
-// Do makes the call and says what is proven (N1 to N7). It returns by the
-// deadline, or soon after ctx is cancelled.
+// Do publishes the request at most once and returns the proven result (N1 to N7). It returns by the
+// deadline, or soon after ctx is canceled.
 func Do(ctx context.Context, call Call, opts Options) Answer {
 	if err := opts.Validate(); err != nil {
 		return notSent(err)
@@ -30,46 +30,46 @@ func Do(ctx context.Context, call Call, opts Options) Answer {
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
-	l := &line{}
-	defer context.AfterFunc(ctx, l.end)()
+	l := &socket{}
+	defer context.AfterFunc(ctx, l.abort)()
 	s, err := open(ctx, l, opts)
 	if err != nil {
 		return notSent(err)
 	}
 	defer s.close()
-	return s.ask(ctx, call, opts)
+	return s.request(ctx, call, opts)
 }
 
-// session is a connection with an inbox, ready to ask once.
+// A session is a connection with a subscribed inbox, ready for one request.
 type session struct {
-	line    *line
+	socket  *socket
 	nc      *nats.Conn
 	replies *nats.Subscription
 }
 
-// open does whatever can be done before the publish, so that it fails before it.
-func open(ctx context.Context, l *line, opts Options) (*session, error) {
-	// Its end is no news: each call ends its own.
-	nc, err := opts.Connect(ctx, nats.NoReconnect(), l.tap, nats.DisconnectErrHandler(nil),
+// open connects and subscribes, so that as many failures as possible occur before the publish.
+func open(ctx context.Context, l *socket, opts Options) (*session, error) {
+	// Disconnects are not logged, because each call closes its connection.
+	nc, err := opts.Connect(ctx, nats.NoReconnect(), l.install, nats.DisconnectErrHandler(nil),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
-		l.end()
+		l.abort()
 		return nil, fmt.Errorf("connect: %w", err)
 	}
-	s := &session{line: l, nc: nc}
-	if s.replies, err = nc.SubscribeSync(inbox(nc)); err == nil {
-		err = s.settle(ctx)
+	s := &session{socket: l, nc: nc}
+	if s.replies, err = nc.SubscribeSync(newInbox(nc)); err == nil {
+		err = s.flush(ctx)
 	}
 	if err != nil {
 		s.close()
-		return nil, fmt.Errorf("subscribe the inbox: %w", err)
+		return nil, fmt.Errorf("subscribe to the inbox: %w", err)
 	}
 	return s, nil
 }
 
-// settle waits until the server has taken all that was written, and says whether it
-// refused any of it.
-func (s *session) settle(ctx context.Context) error {
+// flush waits until the server has processed everything that was written. It returns errRefused
+// after a permission violation.
+func (s *session) flush(ctx context.Context) error {
 	if err := s.nc.FlushWithContext(ctx); err != nil {
 		return err
 	}
@@ -79,16 +79,16 @@ func (s *session) settle(ctx context.Context) error {
 	return nil
 }
 
-// close drops the connection. The line is cut first: the library writes what it
-// still holds when it closes.
+// close drops the connection. It aborts the socket first, because the client library flushes its
+// buffer on close.
 func (s *session) close() {
-	s.line.end()
+	s.socket.abort()
 	s.nc.Close()
 }
 
-// ask publishes once and waits for the answer.
-func (s *session) ask(ctx context.Context, call Call, opts Options) Answer {
-	before := s.line.taken.Load()
+// request publishes once and waits for the reply.
+func (s *session) request(ctx context.Context, call Call, opts Options) Answer {
+	before := s.socket.written.Load()
 	if ctx.Err() != nil {
 		return notSent(context.Cause(ctx))
 	}
@@ -97,14 +97,14 @@ func (s *session) ask(ctx context.Context, call Call, opts Options) Answer {
 	}
 	err := s.nc.PublishMsg(&nats.Msg{Subject: call.Subject, Reply: s.replies.Subject, Header: call.Header, Data: call.Body})
 	if err == nil {
-		err = s.settle(ctx)
+		err = s.flush(ctx)
 	}
 	if errors.Is(err, errRefused) {
 		return notSent(err)
 	}
 	if err != nil {
-		s.close() // nobody writes any more: what was taken is final
-		if s.line.taken.Load() == before {
+		s.close() // stop all writes, so that the byte count is final
+		if s.socket.written.Load() == before {
 			return notSent(err)
 		}
 		return lost(ctx, err, 0, opts)
@@ -112,62 +112,62 @@ func (s *session) ask(ctx context.Context, call Call, opts Options) Answer {
 	return s.wait(ctx, call.EffectID, opts)
 }
 
-// wait reads the inbox until a reply is an answer.
+// wait reads the inbox until a reply for the effect arrives.
 func (s *session) wait(ctx context.Context, id events.EffectID, opts Options) Answer {
 	for foreign := 0; ; foreign++ {
 		m, err := s.replies.NextMsgWithContext(ctx)
 		if foreign == 0 && errors.Is(err, nats.ErrNoResponders) {
-			return notSent(errNobody)
+			return notSent(errNoExecutor)
 		}
 		if err != nil {
 			return lost(ctx, err, foreign, opts)
 		}
 		if len(m.Data) > opts.MaxBody {
-			return unreadable("the reply is above its bound")
+			return invalidReply("the reply exceeds the size limit")
 		}
-		r := read(m.Data)
+		r := parseReply(m.Data)
 		if r.effect != id {
 			continue // N4
 		}
-		if !r.stated {
-			return unreadable("the reply has no status")
+		if !r.hasStatus {
+			return invalidReply("the reply has no status")
 		}
 		return Answer{Sent: Answered, Status: r.status, Headers: headers(m.Header), Body: m.Data}
 	}
 }
 
 func notSent(err error) Answer {
-	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: detail(err.Error())}
+	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: truncateDetail(err.Error())}
 }
 
-func unreadable(why string) Answer {
+func invalidReply(why string) Answer {
 	return Answer{Sent: Lost, Reason: events.ReasonAdapterError, Detail: why}
 }
 
-// lost says why no answer came after the publish.
+// lost returns the result for a request that may have been published and has no reply.
 func lost(ctx context.Context, err error, foreign int, opts Options) Answer {
 	a := Answer{Sent: Lost, Reason: events.ReasonResponseLost, Detail: err.Error()}
 	switch cause := context.Cause(ctx); {
 	case ctx.Err() == nil:
 	case opts.Shutdown != nil && errors.Is(cause, opts.Shutdown):
-		a.Reason, a.Detail = events.ReasonShutdown, "shut down before an executor answered"
+		a.Reason, a.Detail = events.ReasonShutdown, "the node shut down before an executor replied"
 	case errors.Is(ctx.Err(), context.Canceled):
-		a.Reason, a.Detail = events.ReasonAdapterError, "cancelled before an executor answered"
+		a.Reason, a.Detail = events.ReasonAdapterError, "canceled before an executor replied"
 	default:
-		a.Reason, a.Detail = events.ReasonTimeout, "no executor answered by the deadline"
+		a.Reason, a.Detail = events.ReasonTimeout, "no executor replied by the deadline"
 	}
 	if foreign > 0 {
-		a.Detail += fmt.Sprintf("; replies that do not name the effect: %d", foreign)
+		a.Detail += fmt.Sprintf("; replies ignored because they lack this effect's id: %d", foreign)
 	}
-	a.Detail = detail(a.Detail)
+	a.Detail = truncateDetail(a.Detail)
 	return a
 }
 
-// detail bounds a text that may quote a peer.
-func detail(s string) string {
-	const most = 300
-	if len(s) > most {
-		s = s[:most] + "…"
+// truncateDetail truncates a message that may quote the peer.
+func truncateDetail(s string) string {
+	const limit = 300
+	if len(s) > limit {
+		s = s[:limit] + "…"
 	}
 	return strings.ToValidUTF8(s, "\uFFFD")
 }

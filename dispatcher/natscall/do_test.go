@@ -21,17 +21,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is what any wait may take before it is a failure.
-const patience = 3 * time.Minute
+// testTimeout limits every wait in these tests.
+const testTimeout = 3 * time.Minute
 
 const subject = "effects.exec.main.job"
 
-// start runs a NATS server. User "mute" may not publish, user "deaf" may not read,
+// startServer runs a NATS server. User "mute" may not publish, user "deaf" may not subscribe, and
 // user "asker" may do both.
-func start(t *testing.T) *server.Server {
+func startServer(t *testing.T) *server.Server {
 	t.Helper()
 	allow := func(subjects ...string) *server.SubjectPermission { return &server.SubjectPermission{Allow: subjects} }
-	return startWith(t, &server.Options{MaxPayload: 2 << 20, JetStream: true, StoreDir: t.TempDir(),
+	return startServerWith(t, &server.Options{MaxPayload: 2 << 20, JetStream: true, StoreDir: t.TempDir(),
 		Users: []*server.User{
 			{Username: "asker", Password: "p"},
 			{Username: "mute", Password: "p", Permissions: &server.Permissions{Publish: allow("other")}},
@@ -39,23 +39,23 @@ func start(t *testing.T) *server.Server {
 		}})
 }
 
-func startWith(t *testing.T, o *server.Options) *server.Server {
+func startServerWith(t *testing.T, o *server.Options) *server.Server {
 	t.Helper()
-	o.Host, o.Port, o.NoSigs, o.NoLog, o.AuthTimeout = "127.0.0.1", server.RANDOM_PORT, true, true, patience.Seconds()
+	o.Host, o.Port, o.NoSigs, o.NoLog, o.AuthTimeout = "127.0.0.1", server.RANDOM_PORT, true, true, testTimeout.Seconds()
 	s, err := server.NewServer(o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Start()
-	if !s.ReadyForConnections(patience) {
-		t.Fatal("the server does not start")
+	if !s.ReadyForConnections(testTimeout) {
+		t.Fatal("the server did not start")
 	}
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
 	return s
 }
 
 func options(s *server.Server, user string) Options {
-	return Options{Now: time.Now, Deadline: time.Now().Add(patience), Shutdown: errStop,
+	return Options{Now: time.Now, Deadline: time.Now().Add(testTimeout), Shutdown: errStop,
 		Connect: func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
 			return nats.Connect(s.ClientURL(), append([]nats.Option{nats.UserInfo(user, "p"), nats.Timeout(time.Minute)}, opts...)...)
 		}}
@@ -63,47 +63,47 @@ func options(s *server.Server, user string) Options {
 
 var errStop = errors.New("stop")
 
-// executor serves the operation in the queue group; asked counts what it got.
-func executor(t *testing.T, s *server.Server, serve func(*nats.Msg)) (asked *atomic.Int64) {
+// executor serves the operation in the queue group and counts the requests that it receives.
+func executor(t *testing.T, s *server.Server, serve func(*nats.Msg)) (requests *atomic.Int64) {
 	t.Helper()
 	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo("asker", "p"), nats.NoReconnect(), nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	asked = &atomic.Int64{}
-	if _, err := nc.QueueSubscribe(subject, "executors", func(m *nats.Msg) { asked.Add(1); serve(m) }); err != nil {
+	requests = &atomic.Int64{}
+	if _, err := nc.QueueSubscribe(subject, "executors", func(m *nats.Msg) { requests.Add(1); serve(m) }); err != nil {
 		t.Fatal(err)
 	}
 	if err := nc.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	return asked
+	return requests
 }
 
-func says(body string) func(*nats.Msg) { return func(m *nats.Msg) { _ = m.Respond([]byte(body)) } }
+func replyWith(body string) func(*nats.Msg) { return func(m *nats.Msg) { _ = m.Respond([]byte(body)) } }
 
-const done = `{"effect_id":"E1","status":200}`
+const successReply = `{"effect_id":"E1","status":200}`
 
 func call() Call { return Call{Subject: subject, EffectID: "E1", Body: []byte(`{"effect_id":"E1"}`)} }
 
-// ended checks how a call ended, and that nobody was asked more often than once.
-func ended(t *testing.T, a Answer, sent Sent, reason events.Reason, says string) {
+// wantResult checks the status, reason and detail of a call's result.
+func wantResult(t *testing.T, a Answer, sent Sent, reason events.Reason, detail string) {
 	t.Helper()
-	if a.Sent != sent || a.Reason != reason || !strings.Contains(a.Detail, says) {
-		t.Fatalf("%+v, want %s %s %q", a, sent, reason, says)
+	if a.Sent != sent || a.Reason != reason || !strings.Contains(a.Detail, detail) {
+		t.Fatalf("%+v, want %s %s %q", a, sent, reason, detail)
 	}
 }
 
-func count(t *testing.T, asked *atomic.Int64, want int64) {
+func wantRequests(t *testing.T, requests *atomic.Int64, want int64) {
 	t.Helper()
-	if got := asked.Load(); got != want {
-		t.Fatalf("executors were asked %d times, want %d", got, want)
+	if got := requests.Load(); got != want {
+		t.Fatalf("executors received %d requests, want %d", got, want)
 	}
 }
 
-// second does something when the clock is read immediately before the publish.
-func second(o *Options, then func() time.Time) {
+// onSecondClockRead calls then for the clock reading immediately before the publish.
+func onSecondClockRead(o *Options, then func() time.Time) {
 	reads := 0
 	o.Now = func() time.Time {
 		if reads++; reads == 2 {
@@ -113,29 +113,29 @@ func second(o *Options, then func() time.Time) {
 	}
 }
 
-// N1: of many executors one is asked, whatever it takes on: one operation, or all.
-func TestOneOfMany(t *testing.T) {
-	s := start(t)
+// N1: exactly one of several executors receives each request.
+func TestOneExecutorPerRequest(t *testing.T) {
+	s := startServer(t)
 	var asked []*atomic.Int64
 	for range 3 {
-		asked = append(asked, executor(t, s, says(done)))
+		asked = append(asked, executor(t, s, replyWith(successReply)))
 	}
 	for range 20 {
 		a := Do(t.Context(), call(), options(s, "asker"))
-		ended(t, a, Answered, "", "")
-		if a.Status != 200 || string(a.Body) != done {
+		wantResult(t, a, Answered, "", "")
+		if a.Status != 200 || string(a.Body) != successReply {
 			t.Fatalf("%+v", a)
 		}
 	}
 	if total := asked[0].Load() + asked[1].Load() + asked[2].Load(); total != 20 {
-		t.Fatalf("asked %d times for 20 effects", total)
+		t.Fatalf("got %d requests for 20 effects", total)
 	}
 }
 
-// captured: N4, a stream that captures the subject acknowledges every request. That
-// is no answer, neither with an executor nor without one.
-func captured(t *testing.T) string {
-	s := start(t)
+// capturedByStream tests N4. A stream that captures the subject acknowledges every request, but its
+// ack is not a reply, whether or not an executor exists.
+func capturedByStream(t *testing.T) string {
+	s := startServer(t)
 	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo("asker", "p"), nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
@@ -148,43 +148,45 @@ func captured(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alone := soon(t, call(), options(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "effect: 1") })
-	ended(t, alone, Lost, events.ReasonTimeout, "do not name the effect: 1")
+	withoutExecutor := doUntilTimeout(t, call(), options(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
+	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "lack this effect's id: 1")
 	asked := executor(t, s, func(m *nats.Msg) {
-		time.AfterFunc(100*time.Millisecond, func() { _ = m.Respond([]byte(done)) }) // after the acknowledgement
+		// after the stream's ack
+		time.AfterFunc(100*time.Millisecond, func() { _ = m.Respond([]byte(successReply)) })
 	})
-	ended(t, Do(t.Context(), call(), options(s, "asker")), Answered, "", "")
-	count(t, asked, 1)
-	return proven(alone)
+	wantResult(t, Do(t.Context(), call(), options(s, "asker")), Answered, "", "")
+	wantRequests(t, asked, 1)
+	return documentedOutcome(withoutExecutor)
 }
 
-// N5: a server that stands still and goes on after the deadline gets nothing more of
-// what had not reached its machine by then.
+// N5: a stalled server that resumes after the deadline receives no bytes that were still buffered
+// on the client.
 func TestNothingAfterDeadline(t *testing.T) {
-	s := start(t)
-	asked := executor(t, s, says(done))
-	var d *dam
+	s := startServer(t)
+	asked := executor(t, s, replyWith(successReply))
+	var d *stallingProxy
 	o := options(s, "asker")
 	o.Connect = func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
-		d = newDam(t, s.Addr().String())
+		d = newStallingProxy(t, s.Addr().String())
 		return nats.Connect(d.url, append([]nats.Option{nats.UserInfo("asker", "p")}, opts...)...)
 	}
 	large := call()
 	large.Body = bytes.Repeat([]byte(" "), 64<<10)
-	ended(t, soon(t, large, o, wasSent), Lost, events.ReasonTimeout, "")
+	wantResult(t, doUntilTimeout(t, large, o, wasSent), Lost, events.ReasonTimeout, "")
 	<-d.stalled
 	before := s.NumClients()
 	d.open()
-	<-d.over
-	for s.NumClients() == before { // it reads to the end of the connection
+	<-d.done
+	for s.NumClients() == before { // wait until the server has read to EOF
 		<-time.After(time.Millisecond)
 	}
-	ended(t, Do(t.Context(), call(), options(s, "asker")), Answered, "", "") // comes after whatever was passed on
-	count(t, asked, 1)
+	// ordered after any forwarded bytes
+	wantResult(t, Do(t.Context(), call(), options(s, "asker")), Answered, "", "")
+	wantRequests(t, asked, 1)
 }
 
-// soon makes a call whose deadline comes once that much was reached.
-func soon(t *testing.T, c Call, o Options, reached func(Answer) bool) Answer {
+// doUntilTimeout makes a call that times out only after reached is true.
+func doUntilTimeout(t *testing.T, c Call, o Options, reached func(Answer) bool) Answer {
 	t.Helper()
 	return prooftest.Soon(func(within time.Duration) Answer {
 		o.Deadline = time.Now().Add(within)
@@ -194,9 +196,9 @@ func soon(t *testing.T, c Call, o Options, reached func(Answer) bool) Answer {
 
 func wasSent(a Answer) bool { return a.Sent != NotSent }
 
-// A reply carries headers of its own.
+// Reply headers are returned with lower-case names.
 func TestReplyHeaders(t *testing.T) {
-	s := start(t)
+	s := startServer(t)
 	executor(t, s, func(m *nats.Msg) {
 		_ = m.RespondMsg(&nats.Msg{Data: []byte(`{"effect_id":"E1","status":409,"why":"x"}`), Header: nats.Header{"Retry-After": {"7"}}})
 	})
@@ -210,8 +212,8 @@ func TestOptionsValidate(t *testing.T) {
 	if err := (Options{MaxBody: -1}).Validate(); err == nil || strings.Count(err.Error(), "\n") != 2 {
 		t.Fatal(err)
 	}
-	ended(t, Do(t.Context(), call(), Options{}), NotSent, events.ReasonNotSent, "clock")
+	wantResult(t, Do(t.Context(), call(), Options{}), NotSent, events.ReasonNotSent, "clock")
 	if fmt.Sprint(NotSent, Lost, Answered) != "not sent lost answered" {
-		t.Fatal("words")
+		t.Fatal("unexpected String values")
 	}
 }

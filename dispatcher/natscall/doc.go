@@ -1,50 +1,47 @@
-// Package natscall asks the executors of an operation to do one effect, once, and
-// says what is proven about it.
+// Package natscall sends an effect to an operation's executors at most once and reports the proven
+// result.
 //
-//	Do ── connect ── subscribe an inbox ──┬── deadline? ── one publish ──▶ queue group of executors
-//	                                      └── the reply that names the effect ◀── one of them
+//	Do ── connect ── subscribe to an inbox ──┬── deadline? ── one publish ──▶ executor queue group
+//	                                         └── reply with the effect ID ◀── one executor
 //
-// Every send has a connection of its own, without reconnect. A connection that is
-// shared has a buffer, and a client library that fills it while the server is away
-// empties it when the server is back: the request goes out after its deadline.
-// Here nothing outlives the call, and the bytes that the kernel took are counted.
+// Every send uses a dedicated connection that never reconnects. A shared connection buffers
+// messages while the server is unavailable and flushes them later, so a request could be sent after
+// its deadline. Here nothing outlives the call, and the bytes that the kernel accepted are counted.
 //
 // Invariants:
 //
 //	N1  One call publishes at most once, on a connection that nothing else uses.
-//	N2  The deadline is read from the monotonic clock immediately before the publish.
-//	N3  NotSent only if the server provably passed the request to nobody: no byte of
-//	    it left, the server refused it, or it had no one to give it to.
-//	N4  Only a reply that names the effect and has a status is an answer. What else
-//	    comes to the inbox, such as the acknowledgement of a stream that captures the
-//	    subject, is none: the call goes on waiting.
-//	N5  At the deadline the connection is reset: what this machine still holds is
-//	    thrown away, and never delivered.
-//	N6  The inbox cannot be guessed: an executor answers what it was asked alone.
-//	N7  Details name the fault, never a value of the request or of the answer.
+//	N2  The deadline is checked on the monotonic clock immediately before the publish.
+//	N3  The result is NotSent only if the server provably delivered the request to no
+//	    subscriber: no byte was sent, the server refused it, or there were no responders.
+//	N4  Only a reply with the effect ID and a status is valid. The call ignores messages
+//	    without that ID, such as the ack of a stream that captures the subject.
+//	N5  At the deadline the connection is reset, so bytes that this machine has buffered
+//	    are discarded and never delivered.
+//	N6  The inbox is unguessable, so an executor can reply only to requests it received.
+//	N7  Details describe the error, but never include request or reply values.
 //
-// What each end proves:
+// Results by cause:
 //
-//	what happened                                   answer                 why
-//	no connection: refused, TLS, key not known      NotSent                nothing was published
-//	the inbox is refused                            NotSent                checked before the publish
-//	deadline or cancellation before the publish     NotSent                checked before it (N2)
-//	the request is larger than the server takes     NotSent                the client refuses it by the server's bound
-//	the connection ended, no byte was taken         NotSent                counted (N3)
-//	the server refuses the publish                  NotSent                it drops what it refuses
-//	no responders                                   NotSent                the server had nobody to give it to
-//	the connection ended after the publish          Lost response_lost     an executor may have it
-//	no reply by the deadline                        Lost timeout           an executor may have it, now or later
-//	cancelled after the publish                     Lost shutdown          by the cause of [Options.Shutdown]
-//	                                                Lost adapter_error     by any other cause
-//	only replies that do not name the effect        Lost timeout           none of them is an answer (N4)
-//	a reply without a status, or above its bound    Lost adapter_error     not readable as an answer
-//	the executor died                               Lost timeout           the server does not tell
-//	a reply with effect id and status               Answered               the contract says what it means
+//	cause                                        result              reason
+//	connection, TLS or authentication failure    NotSent             nothing was published
+//	the inbox subscription is refused            NotSent             checked before the publish
+//	deadline or cancellation before the publish  NotSent             checked before the publish (N2)
+//	the request exceeds the server's size limit  NotSent             the client library rejects it
+//	the connection closes after 0 bytes          NotSent             bytes are counted (N3)
+//	the server refuses the publish               NotSent             it drops refused messages
+//	no responders                                NotSent             the server had no subscriber
+//	the connection closes after the publish      Lost response_lost  an executor may have it
+//	no reply by the deadline                     Lost timeout        an executor may still get it
+//	cancellation after the publish               Lost shutdown       the cause is [Options.Shutdown]
+//	                                             Lost adapter_error  any other cause
+//	only replies without the effect ID           Lost timeout        they are ignored (N4)
+//	a reply has no status or is too large        Lost adapter_error  not a valid reply
+//	the executor dies                            Lost timeout        the server does not report it
+//	a reply with the effect ID and a status      Answered            the contract interprets it
 //
-// What remains: a server that stands still has what its machine took before the
-// deadline, and one may hold a request back for a slow executor. Both deliver it after
-// the deadline, which is why the request names its deadline. A subscriber
-// outside of the queue group would do the effect a second time: the permissions of
-// executors allow the one queue group only.
+// Limitations: a stalled server may have received the request before the deadline, and a server may
+// buffer a request for a slow executor. Both can deliver it late, which is why the request includes
+// its deadline. A subscriber outside the queue group would perform the effect a second time, so
+// executors are permitted to subscribe only in that queue group.
 package natscall

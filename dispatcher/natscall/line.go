@@ -9,20 +9,20 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// line is the one connection of a call, below the client library. It counts the
-// bytes that were taken, and can be cut so that nothing more goes out.
-type line struct {
-	dialer nats.CustomDialer
-	server nats.InProcessConnProvider
-	taken  atomic.Int64
+// A socket is the network connection underneath a call's NATS client. It counts the bytes written,
+// and can be aborted so that nothing more is sent.
+type socket struct {
+	dialer  nats.CustomDialer
+	server  nats.InProcessConnProvider
+	written atomic.Int64
 
-	mu  sync.Mutex
-	raw net.Conn
-	cut bool
+	mu      sync.Mutex
+	raw     net.Conn
+	aborted bool
 }
 
-// tap has the library connect through l, in this process or over the network.
-func (l *line) tap(o *nats.Options) error {
+// install is a nats.Option that routes the client's in-process or network connection through l.
+func (l *socket) install(o *nats.Options) error {
 	if o.InProcessServer != nil {
 		l.server, o.InProcessServer = o.InProcessServer, l
 		return nil
@@ -36,32 +36,32 @@ func (l *line) tap(o *nats.Options) error {
 }
 
 // InProcessConn implements [nats.InProcessConnProvider].
-func (l *line) InProcessConn() (net.Conn, error) { return l.hold(l.server.InProcessConn()) }
+func (l *socket) InProcessConn() (net.Conn, error) { return l.track(l.server.InProcessConn()) }
 
 // Dial implements [nats.CustomDialer].
-func (l *line) Dial(network, address string) (net.Conn, error) {
-	return l.hold(l.dialer.Dial(network, address))
+func (l *socket) Dial(network, address string) (net.Conn, error) {
+	return l.track(l.dialer.Dial(network, address))
 }
 
-func (l *line) hold(c net.Conn, err error) (net.Conn, error) {
+func (l *socket) track(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cut {
+	if l.aborted {
 		_ = c.Close()
 		return nil, net.ErrClosed
 	}
 	l.raw = c
-	return &counted{Conn: c, taken: &l.taken}, nil
+	return &countingConn{Conn: c, written: &l.written}, nil
 }
 
-// end cuts the line: what the kernel still holds is thrown away (N5).
-func (l *line) end() {
+// abort closes the socket and discards the bytes that the kernel has buffered (N5).
+func (l *socket) abort() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cut = true
+	l.aborted = true
 	if l.raw == nil {
 		return
 	}
@@ -72,14 +72,14 @@ func (l *line) end() {
 	_ = l.raw.Close()
 }
 
-// counted counts the bytes that were taken.
-type counted struct {
+// A countingConn counts the bytes that the kernel accepted.
+type countingConn struct {
 	net.Conn
-	taken *atomic.Int64
+	written *atomic.Int64
 }
 
-func (c *counted) Write(b []byte) (int, error) {
+func (c *countingConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	c.taken.Add(int64(n))
+	c.written.Add(int64(n))
 	return n, err
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// reply is what a message to the inbox says of itself.
+// A reply contains the fields that identify a message in the inbox.
 type reply struct {
-	effect events.EffectID // empty: it names none
-	status int64
-	stated bool // it has a status
+	effect    events.EffectID // empty if the message has no effect ID
+	status    int64
+	hasStatus bool // the message has a numeric status
 }
 
-// read takes a message for what it can be read as.
-func read(body []byte) reply {
+// parseReply parses a message leniently. A malformed message yields the zero reply.
+func parseReply(body []byte) reply {
 	var r struct {
 		EffectID jsontext.Value `json:"effect_id"`
 		Status   jsontext.Value `json:"status"`
@@ -30,7 +30,7 @@ func read(body []byte) reply {
 	if err := json.Unmarshal(r.EffectID, &out.effect); err != nil {
 		return reply{}
 	}
-	out.stated = json.Unmarshal(r.Status, &out.status) == nil && r.Status.Kind() == '0'
+	out.hasStatus = json.Unmarshal(r.Status, &out.status) == nil && r.Status.Kind() == '0'
 	return out
 }
 

@@ -1,5 +1,5 @@
-// Package prooftest holds the page about adapters to what they do: every row of its
-// tables is shown by a test, and says what that test has found.
+// Package prooftest verifies the failure tables in docs/adapters.md. Every row must have a test,
+// and the row must state the outcome that the test observes.
 package prooftest
 
 import (
@@ -12,20 +12,20 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// What a row can say, beside [Unknown].
+// Outcomes that a row can state, in addition to [Unknown].
 const (
 	NoEffect  = "no_effect"
 	Answer    = "the answer"
 	Succeeded = "succeeded"
 )
 
-// Unknown is what a row says where nothing is proven.
+// Unknown returns the outcome text of a row in which nothing is proven.
 func Unknown(why events.Reason) string { return "unknown, " + string(why) }
 
 var row = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| ([^|]+) \|$`)
 
-// Check runs a test for each row of an adapter's table; they have the same names. A
-// test returns what it found to be proven.
+// Check runs one test for each row of an adapter's table. Tests are keyed by the row's first column
+// and return the outcome that they observed.
 func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "adapters.md"))
@@ -34,27 +34,27 @@ func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) str
 	}
 	_, table, found := strings.Cut(string(text), "\n### What failures of `"+adapter+"` prove\n")
 	if !found {
-		t.Fatal("the page has no table of " + adapter)
+		t.Fatal("docs/adapters.md has no table for " + adapter)
 	}
 	table, _, _ = strings.Cut(table, "\n#")
 	rows := row.FindAllStringSubmatch(table, -1)
 	if len(rows) < 3 {
 		t.Fatal("the table has no rows")
 	}
-	says := map[string]string{}
-	for _, r := range rows[2:] { // behind the head
-		says[r[1]] = strings.ReplaceAll(r[2], "`", "")
+	documented := map[string]string{}
+	for _, r := range rows[2:] { // skip the header and the separator
+		documented[r[1]] = strings.ReplaceAll(r[2], "`", "")
 		if tests[r[1]] == nil {
-			t.Errorf("no test shows the row: %s", r[1])
+			t.Errorf("no test covers the row: %s", r[1])
 		}
 	}
-	for what, test := range tests {
-		t.Run(what, func(t *testing.T) {
-			if says[what] == "" {
-				t.Fatal("the page has no such row")
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			if documented[name] == "" {
+				t.Fatal("docs/adapters.md has no row for this test")
 			}
-			if proven := test(t); proven != says[what] {
-				t.Errorf("the page says %q, it is %q", says[what], proven)
+			if proven := test(t); proven != documented[name] {
+				t.Errorf("documented outcome is %q, observed %q", documented[name], proven)
 			}
 		})
 	}

@@ -2,8 +2,8 @@ package prooftest
 
 import "time"
 
-// Soon makes a call whose deadline is to come after something was reached. On a busy
-// machine it may come before: then the call is made again, with twice the time.
+// Soon runs a call that must reach a certain point before its deadline. On a busy machine the
+// deadline may come first, so Soon retries with twice the timeout until reached returns true.
 func Soon[A any](call func(within time.Duration) A, reached func(A) bool) A {
 	for within := 300 * time.Millisecond; ; within *= 2 {
 		if a := call(within); reached(a) || within > time.Minute {

@@ -1,36 +1,35 @@
-// Package spool keeps, on disk, the results that could not be appended to the
-// log, until they can be. It is the only way in which a proven outcome survives
-// both a ledger that is away and the end of the process; it is empty otherwise.
+// Package spool stores results on disk until they can be appended to the log. It is the only way
+// for a proven outcome to survive a process exit while the ledger is unavailable. Normally it is
+// empty.
 //
-// The room of a result is on the disk before its effect is claimed: a file of slots
-// that are written in place, so that a result is kept when the disk has not one free
-// byte.
+// Space for a result is allocated before its effect is claimed. The spool is a file of slots that
+// are overwritten in place, so a result can be stored even if the disk is full.
 //
-//	slots: │ head, record │ head, record │ head, record │ …   the head says whether there is a record
+//	slots: │ header, record │ header, record │ …   the header marks a slot as used or free
 //
-//	before a claim   Reserve ──▶ a free slot, or more of them: written and fsynced
-//	append failed    Slot.Put ── record, fsync ─▶ head, fsync
-//	at start         Open ── All ──▶ records in the order of their claims, and the damaged
-//	appended         Remove ── head, fsync ──▶ the slot is free
+//	before a claim   Reserve ──▶ a free slot; new slots are written and fsynced if needed
+//	append failed    Slot.Put ── record, fsync ─▶ header, fsync
+//	at start         Open ── All ──▶ records in claim order, and a list of damaged records
+//	appended         Remove ── header, fsync ──▶ the slot is free
 //
-// Files named ID.result hold records of earlier versions of the program, which made one
-// for each. They are given and removed like all others.
+// Earlier versions stored each record in a separate file named ID.result. Those records are read
+// and removed like any others.
 //
 // Invariants:
 //
-//	S1  A record whose Put returned nil is given by All, equal, after any crash,
-//	    until its Remove was called. One whose Put failed is given whole or not at
-//	    all.
-//	S2  A record whose Remove returned nil is never given again.
-//	S3  A record is given only if its bytes are the canonical form of a record of
-//	    that name with the right checksum. Anything else in the directory is
-//	    reported by name, counted, and left as it is.
-//	S4  Who holds a slot can put a record within [MaxRecord] into it without any new
-//	    block, name or open file. Slots and files together never exceed the bound.
-//	S5  One effect has one result: another record under its name is refused.
-//	S6  Only *.tmp, which earlier versions wrote, is ever dropped unread: no Put of it
-//	    has returned nil.
+//	S1  After Put returns nil, All returns the same record until Remove is called, even
+//	    after a crash. After a failed Put, All returns the whole record or nothing.
+//	S2  After Remove returns nil, the record is never returned again.
+//	S3  A record is returned only if its bytes are canonical and its name and checksum
+//	    match. Anything else in the directory is reported by name, counted and left
+//	    untouched.
+//	S4  A reserved slot can store a record of up to [MaxRecord] bytes without allocating a
+//	    block, directory entry or file descriptor. Slots and files together never exceed
+//	    the size limit.
+//	S5  An effect has one result. A different record for the same effect is rejected.
+//	S6  Only the *.tmp files of earlier versions are deleted unread. They belong to Put
+//	    calls that never succeeded.
 //
-// The directory holds nonces and evidence: it is created with mode 0700. One
-// process at a time may have it open.
+// The directory contains nonces and evidence, so it is created with mode 0700. Only one process may
+// have it open at a time.
 package spool

@@ -5,8 +5,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writeInPlace asks a file system that copies on write to overwrite an empty file in place
-// from now on: else a full disk takes no change of it. Others need no asking, and refuse.
+// writeInPlace disables copy-on-write for an empty file, because the file could otherwise not be
+// overwritten on a full disk. File systems without copy-on-write reject the flag, which is ignored.
 func writeInPlace(f vfs.File) {
 	const noCopyOnWrite = 0x00800000 // FS_NOCOW_FL of linux/fs.h
 	if f.Fd() == vfs.InvalidFd {

@@ -10,9 +10,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A whole record of a later version is no damaged one, and a damaged one is of no version.
+// An intact record from a later version is reported as newer, but a corrupted version number is
+// not.
 func TestNewerRecord(t *testing.T) {
-	_, body, err := seal(record(1))
+	_, body, err := encodeRecord(record(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,14 +25,14 @@ func TestNewerRecord(t *testing.T) {
 	later["v"], later["more"] = events.Format+1, "x"
 	later["checksum"] = events.DigestOf(later)
 	name := nameOf(record(1).EffectID)
-	if _, err := unseal(name, events.CanonicalOf(later)); !errors.Is(err, events.ErrNewer) {
-		t.Errorf("whole: %v", err)
+	if _, err := decodeRecord(name, events.CanonicalOf(later)); !errors.Is(err, events.ErrNewer) {
+		t.Errorf("intact record: %v", err)
 	}
 	flipped := strings.Replace(string(body), `"v":1`, `"v":9`, 1)
-	if _, err := unseal(name, []byte(flipped)); err == nil || errors.Is(err, events.ErrNewer) {
-		t.Errorf("flipped: %v", err)
+	if _, err := decodeRecord(name, []byte(flipped)); err == nil || errors.Is(err, events.ErrNewer) {
+		t.Errorf("corrupted version: %v", err)
 	}
-	mem := disk(t)
+	mem := newMemFS(t)
 	mustOpen(t, mem, 1<<20)
 	write(t, mem, name, string(events.CanonicalOf(later)))
 	if _, damaged, err := mustOpen(t, mem, 1<<20).All(); err != nil || len(damaged) != 1 || !damaged[0].Newer {

@@ -11,15 +11,15 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Record is one result that waits for the ledger.
+// A Record is a result that has not been appended to the log yet.
 type Record struct {
 	V            int             `json:"v"`
 	EffectID     events.EffectID `json:"effect_id"`
 	IntentSHA256 events.Digest   `json:"intent_sha256"`
-	Claim        events.Position `json:"claim"` // of the dispatched event
-	Nonce        string          `json:"nonce"` // of the claim; the log has its digest alone
+	Claim        events.Position `json:"claim"` // position of the dispatched event
+	Nonce        string          `json:"nonce"` // nonce of the claim; the log has only its digest
 	Result       events.Raw      `json:"result"`
-	// Checksum is the digest of the rest. Put sets it, and V.
+	// Checksum is the digest of the other fields. Put sets both Checksum and V.
 	Checksum events.Digest `json:"checksum,omitzero"`
 }
 
@@ -28,10 +28,10 @@ const (
 	tempSuffix   = ".tmp"
 )
 
-// seal completes a record and encodes it.
-func seal(r Record) (Record, []byte, error) {
-	if !validID(r.EffectID) {
-		return r, nil, errors.New("effect_id: cannot name a file")
+// encodeRecord sets the version and checksum of a record and encodes it.
+func encodeRecord(r Record) (Record, []byte, error) {
+	if !isValidID(r.EffectID) {
+		return r, nil, errors.New("effect_id: not a valid effect id")
 	}
 	result, err := events.Canonicalize(r.Result)
 	if err != nil {
@@ -42,41 +42,41 @@ func seal(r Record) (Record, []byte, error) {
 	return r, events.CanonicalOf(r), nil
 }
 
-// unseal decodes what seal encoded, and nothing else (S3). Its errors name the
-// fault without the bytes.
-func unseal(name string, body []byte) (Record, error) {
+// decodeRecord accepts only the exact output of encodeRecord (S3). Its errors never quote the
+// input.
+func decodeRecord(name string, body []byte) (Record, error) {
 	var r Record
-	if err := newer(body); err != nil {
+	if err := checkNewer(body); err != nil {
 		return Record{}, err
 	}
 	if err := json.Unmarshal(body, &r, json.RejectUnknownMembers(true)); err != nil {
-		return Record{}, errors.New("not a record")
+		return Record{}, errors.New("not a valid spool record")
 	}
-	again, encoded, err := seal(r)
+	resealed, encoded, err := encodeRecord(r)
 	switch {
 	case err != nil:
 		return Record{}, err
 	case r.V != events.Format:
 		return Record{}, fmt.Errorf("unknown version %d", r.V)
-	case r.Checksum != again.Checksum:
+	case r.Checksum != resealed.Checksum:
 		return Record{}, errors.New("checksum does not match")
 	case !bytes.Equal(body, encoded):
 		return Record{}, errors.New("not in canonical form")
 	case name != nameOf(r.EffectID):
-		return Record{}, errors.New("the record of another name")
+		return Record{}, errors.New("the record belongs to a different effect")
 	}
-	return again, nil
+	return resealed, nil
 }
 
-// newer wraps [events.ErrNewer] for a whole record of a later version: its checksum is made
-// like that of every other.
-func newer(body []byte) error {
+// checkNewer returns an error that wraps [events.ErrNewer] if body is an intact record from a later
+// version. All versions compute the checksum in the same way.
+func checkNewer(body []byte) error {
 	err := events.Newer(body, events.Format)
 	if err == nil {
 		return nil
 	}
 	members := map[string]jsontext.Value{}
-	_ = json.Unmarshal(body, &members) // then there is no checksum
+	_ = json.Unmarshal(body, &members) // on error, the checksum comparison fails
 	sum := members["checksum"]
 	delete(members, "checksum")
 	if string(sum) != `"`+string(events.DigestOf(members))+`"` {
@@ -87,14 +87,14 @@ func newer(body []byte) error {
 
 func nameOf(id events.EffectID) string { return string(id) + resultSuffix }
 
-// idOf is the effect that a file name stands for.
+// idOf returns the effect ID in a record's file name.
 func idOf(name string) (events.EffectID, bool) {
 	id, ok := strings.CutSuffix(name, resultSuffix)
-	return events.EffectID(id), ok && validID(events.EffectID(id))
+	return events.EffectID(id), ok && isValidID(events.EffectID(id))
 }
 
-// validID reports whether an id is of the characters of a ULID.
-func validID(id events.EffectID) bool {
+// isValidID reports whether id contains only digits and upper-case letters, like a ULID.
+func isValidID(id events.EffectID) bool {
 	for i := range len(id) {
 		if c := id[i]; (c < '0' || c > '9') && (c < 'A' || c > 'Z') {
 			return false

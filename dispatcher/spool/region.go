@@ -14,35 +14,35 @@ import (
 )
 
 const (
-	// FileName is the file of slots in the directory of a spool.
+	// FileName is the name of the slot file in the spool directory.
 	FileName = "slots"
-	// slotSize is what a slot takes on the disk.
+	// slotSize is the size of a slot on disk, in bytes.
 	slotSize = 32 << 10
-	// headSize is the largest sector and page that storage writes as one: a head is
-	// never torn with its record or with another slot.
-	headSize = 4 << 10
-	// MaxRecord is the largest encoded record, in bytes.
-	MaxRecord = slotSize - headSize
+	// headerSize is the largest sector or page size that storage writes as a unit, so a torn write
+	// of a header cannot damage its record or another slot.
+	headerSize = 4 << 10
+	// MaxRecord is the maximum size of an encoded record, in bytes.
+	MaxRecord = slotSize - headerSize
 )
 
-// head says what a slot holds; the zero value: nothing.
-type head struct {
+// A slotHeader describes the record in a slot. The zero value marks a free slot.
+type slotHeader struct {
 	V        int             `json:"v"`
 	EffectID events.EffectID `json:"effect_id,omitzero"`
-	Bytes    int             `json:"bytes,omitzero"` // of the record
+	Bytes    int             `json:"bytes,omitzero"` // size of the record
 }
 
-// encode gives a head its checksum and its full size.
-func (h head) encode() []byte {
+// encode returns the header with its checksum, padded to headerSize.
+func (h slotHeader) encode() []byte {
 	h.V = events.Format
-	block := bytes.Repeat([]byte{' '}, headSize)
+	block := bytes.Repeat([]byte{' '}, headerSize)
 	copy(block[sha256.Size:], events.CanonicalOf(h))
 	sum := sha256.Sum256(block[sha256.Size:])
 	copy(block, sum[:])
 	return block
 }
 
-func decodeHead(block []byte) (h head, intact bool) {
+func decodeHeader(block []byte) (h slotHeader, intact bool) {
 	if sum := sha256.Sum256(block[sha256.Size:]); !bytes.Equal(sum[:], block[:sha256.Size]) {
 		return h, false
 	}
@@ -50,21 +50,21 @@ func decodeHead(block []byte) (h head, intact bool) {
 	return h, err == nil && h.V == events.Format && h.Bytes >= 0 && h.Bytes <= MaxRecord
 }
 
-// region is the file of slots. Writes to different slots may run at the same time.
-type region struct {
+// A slotFile is the file that contains the slots. Different slots may be written concurrently.
+type slotFile struct {
 	file vfs.File
-	len  int // slots that are made
+	len  int // number of allocated slots
 }
 
-// openRegion opens the file, durably there, and returns the head of each slot; nil stands
-// for one that is damaged. Each is written once more: after an fsync that failed, a file
-// system may show what is not on the disk.
-func openRegion(fs vfs.FS, path string) (r *region, heads []*head, err error) {
+// openSlotFile opens or creates the file and returns the header of each slot, or nil for a damaged
+// header. It rewrites and fsyncs the intact headers, because after a failed fsync the page cache
+// may contain data that is not on disk.
+func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, err error) {
 	file, err := fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, nil, err
 	}
-	r = &region{file: file}
+	r = &slotFile{file: file}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, file.Close())
@@ -77,55 +77,55 @@ func openRegion(fs vfs.FS, path string) (r *region, heads []*head, err error) {
 	if info.Size() == 0 {
 		writeInPlace(file)
 	}
-	// What a crash left of growing: if a slot behind it has a head, its blocks are there.
-	unmade := append(make([]byte, headSize), filler)
-	block := make([]byte, len(unmade))
+	// A crash during grow leaves slots without headers. Their blocks are allocated if a later slot
+	// has a header.
+	headerless := append(make([]byte, headerSize), filler)
+	block := make([]byte, len(headerless))
 	for i := range int(info.Size() / slotSize) {
 		if _, err := file.ReadAt(block, int64(i)*slotSize); err != nil {
 			return nil, nil, fmt.Errorf("read slot %d: %w", i, err)
 		}
-		h, intact := decodeHead(block[:headSize])
+		h, intact := decodeHeader(block[:headerSize])
 		switch {
 		case intact:
-			heads = append(heads, &h)
-		case bytes.Equal(block, unmade):
-			heads = append(heads, &head{})
+			headers = append(headers, &h)
+		case bytes.Equal(block, headerless):
+			headers = append(headers, &slotHeader{})
 			continue
 		default:
-			heads = append(heads, nil)
+			headers = append(headers, nil)
 			if bytes.Equal(block, make([]byte, len(block))) {
 				continue
 			}
 		}
 		r.len = i + 1
 	}
-	heads = heads[:r.len]
-	for i, h := range heads {
+	headers = headers[:r.len]
+	for i, h := range headers {
 		if h != nil {
 			if _, err := file.WriteAt(h.encode(), int64(i)*slotSize); err != nil {
 				return nil, nil, fmt.Errorf("write slot %d: %w", i, err)
 			}
 		}
 	}
-	return r, heads, file.Sync()
+	return r, headers, file.Sync()
 }
 
-// filler is what a record is not written over yet: no zeros, which a copy or a file system
-// might leave out.
+// filler pads unused record space. It is not zero, because a copy or a file system might turn zeros
+// into holes.
 const filler = ' '
 
-// grow makes n more slots: their blocks are on the disk before a head says that they are
-// slots.
-func (r *region) grow(n int) error {
+// grow allocates n more slots. It makes their blocks durable before it writes their headers.
+func (r *slotFile) grow(n int) error {
 	record := bytes.Repeat([]byte{filler}, slotSize)
-	clear(record[:headSize])
+	clear(record[:headerSize])
 	if _, err := r.file.WriteAt(bytes.Repeat(record, n), int64(r.len)*slotSize); err != nil {
 		return err
 	}
 	if err := r.file.Sync(); err != nil {
 		return err
 	}
-	free := head{}.encode()
+	free := slotHeader{}.encode()
 	for i := range n {
 		if _, err := r.file.WriteAt(free, int64(r.len+i)*slotSize); err != nil {
 			return err
@@ -138,36 +138,36 @@ func (r *region) grow(n int) error {
 	return nil
 }
 
-// write puts a record into a slot that has none. It counts once the head says so.
-func (r *region) write(slot int, body []byte) error {
-	if _, err := r.file.WriteAt(body, int64(slot)*slotSize+headSize); err != nil {
+// write stores a record in a free slot. The record becomes valid when its header is written.
+func (r *slotFile) write(slot int, body []byte) error {
+	if _, err := r.file.WriteAt(body, int64(slot)*slotSize+headerSize); err != nil {
 		return err
 	}
 	return r.file.SyncData()
 }
 
-// say writes the head of a slot.
-func (r *region) say(slot int, h head) error {
+// writeHeader durably writes the header of a slot.
+func (r *slotFile) writeHeader(slot int, h slotHeader) error {
 	if _, err := r.file.WriteAt(h.encode(), int64(slot)*slotSize); err != nil {
 		return err
 	}
 	return r.file.SyncData()
 }
 
-// read gives the record of a slot.
-func (r *region) read(slot int) (Record, error) {
+// read returns the record in a slot.
+func (r *slotFile) read(slot int) (Record, error) {
 	content := make([]byte, slotSize)
 	if _, err := r.file.ReadAt(content, int64(slot)*slotSize); err != nil && !errors.Is(err, io.EOF) {
-		return Record{}, errUnread
+		return Record{}, errUnreadable
 	}
-	h, intact := decodeHead(content[:headSize])
-	if sum := sha256.Sum256(content[sha256.Size:headSize]); !intact && bytes.Equal(sum[:], content[:sha256.Size]) {
-		if err := events.Newer(content[sha256.Size:headSize], events.Format); err != nil {
+	h, intact := decodeHeader(content[:headerSize])
+	if sum := sha256.Sum256(content[sha256.Size:headerSize]); !intact && bytes.Equal(sum[:], content[:sha256.Size]) {
+		if err := events.Newer(content[sha256.Size:headerSize], events.Format); err != nil {
 			return Record{}, err
 		}
 	}
 	if !intact {
-		return Record{}, errors.New("its head is damaged")
+		return Record{}, errors.New("the slot header is damaged")
 	}
-	return unseal(nameOf(h.EffectID), content[headSize:headSize+h.Bytes])
+	return decodeRecord(nameOf(h.EffectID), content[headerSize:headerSize+h.Bytes])
 }

@@ -7,19 +7,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// growBy is how many slots are made at a time: claims that come together wait for one
-// fsync.
+// growBy is the number of slots allocated at a time, so that concurrent claims share one fsync.
 const growBy = 16
 
-// Slot is room for one record, on the disk (S4). Release gives it back.
+// A Slot is disk space that is reserved for one record (S4). Call Release to return it.
 type Slot struct {
 	spool *Spool
-	place int
-	ended bool // it was given back, or has a record; under spool.space
+	index int
+	done  bool // the slot was released or contains a record; guarded by spool.space
 }
 
-// Reserve gives a slot, or returns [ErrFull]: the bound is reached, or the disk has no
-// room for one more.
+// Reserve returns a free slot. It returns [ErrFull] if the size limit is reached or the disk has no
+// space for another slot.
 func (s *Spool) Reserve() (*Slot, error) {
 	s.space.Lock()
 	defer s.space.Unlock()
@@ -29,34 +28,34 @@ func (s *Spool) Reserve() (*Slot, error) {
 		}
 	}
 	last := len(s.free) - 1
-	place := s.free[last]
+	index := s.free[last]
 	s.free = s.free[:last]
-	return &Slot{spool: s, place: place}, nil
+	return &Slot{spool: s, index: index}, nil
 }
 
-// Release gives the slot back, unless it has a record: then [Spool.Remove] does. Only the
-// first call counts.
+// Release frees the slot unless it contains a record, in which case [Spool.Remove] frees it. Only
+// the first call has an effect.
 func (l *Slot) Release() {
 	l.spool.space.Lock()
 	defer l.spool.space.Unlock()
-	if !l.ended {
-		l.ended = true
-		l.spool.free = append(l.spool.free, l.place)
+	if !l.done {
+		l.done = true
+		l.spool.free = append(l.spool.free, l.index)
 	}
 }
 
-// keeps says that the slot has a record, or may have one.
-func (l *Slot) keeps() {
+// markUsed records that the slot contains, or may contain, a record.
+func (l *Slot) markUsed() {
 	l.spool.space.Lock()
 	defer l.spool.space.Unlock()
-	l.ended = true
+	l.done = true
 }
 
-// Put stores a record durably (S1). A record that is there already is not
-// written again. After an error the same record may be put again.
+// Put stores a record durably (S1). It does not rewrite a record that is already stored. After an
+// error, Put may be retried with the same record.
 func (l *Slot) Put(r Record) error {
 	s := l.spool
-	r, body, err := seal(r)
+	r, body, err := encodeRecord(r)
 	if err == nil && len(body) > MaxRecord {
 		err = ErrTooLarge
 	}
@@ -66,37 +65,37 @@ func (l *Slot) Put(r Record) error {
 	s.files.Lock()
 	defer s.files.Unlock()
 	name := nameOf(r.EffectID)
-	before, known := s.held[name]
-	place := l.place
+	before, known := s.index[name]
+	index := l.index
 	switch {
 	case known && before.checksum != r.Checksum:
 		return fmt.Errorf("spool: put %s: %w", r.EffectID, ErrExists)
 	case known && before.durable:
 		return nil
 	case known:
-		place = before.slot
+		index = before.slot
 	}
-	if err := s.region.write(place, body); err != nil {
+	if err := s.slots.write(index, body); err != nil {
 		return fmt.Errorf("spool: put %s: %w", r.EffectID, err)
 	}
 	if !known {
-		l.keeps()
+		l.markUsed()
 	}
-	s.held[name] = held{checksum: r.Checksum, slot: place}
-	if err := s.region.say(place, head{EffectID: r.EffectID, Bytes: len(body)}); err != nil {
+	s.index[name] = indexEntry{checksum: r.Checksum, slot: index}
+	if err := s.slots.writeHeader(index, slotHeader{EffectID: r.EffectID, Bytes: len(body)}); err != nil {
 		return fmt.Errorf("spool: put %s: %w", r.EffectID, err)
 	}
-	s.held[name] = held{checksum: r.Checksum, slot: place, durable: true}
+	s.index[name] = indexEntry{checksum: r.Checksum, slot: index, durable: true}
 	return nil
 }
 
-// grow makes more slots. The caller holds space.
+// grow allocates more slots. The caller holds s.space.
 func (s *Spool) grow() error {
-	n := min(growBy, (s.max-s.used)/slotSize-int64(s.region.len))
+	n := min(growBy, (s.max-s.used)/slotSize-int64(s.slots.len))
 	if n < 1 {
-		return errors.New("its bound is reached")
+		return errors.New("the size limit is reached")
 	}
-	// A file system that has no notion of its room is not bounded by it.
+	// If the file system does not report its free space, only the size limit applies.
 	switch usage, err := s.fs.GetDiskUsage(s.dir); {
 	case errors.Is(err, vfs.ErrUnsupported):
 	case err != nil:
@@ -107,8 +106,8 @@ func (s *Spool) grow() error {
 	if n < 1 {
 		return errors.New("the disk is full")
 	}
-	first := s.region.len
-	if err := s.region.grow(int(n)); err != nil {
+	first := s.slots.len
+	if err := s.slots.grow(int(n)); err != nil {
 		return err
 	}
 	for i := range int(n) {
@@ -117,19 +116,19 @@ func (s *Spool) grow() error {
 	return nil
 }
 
-// gone gives back the room of a removed record.
-func (s *Spool) gone(h held) {
+// reclaim frees the space of a removed record.
+func (s *Spool) reclaim(h indexEntry) {
 	s.space.Lock()
 	defer s.space.Unlock()
-	if h.slot == ownFile {
+	if h.slot == separateFile {
 		s.used -= h.bytes
 		return
 	}
 	s.free = append(s.free, h.slot)
 }
 
-// onDisk is the room of a file in whole blocks.
-func onDisk(bytes int64) int64 {
+// roundToBlocks rounds a file size up to whole blocks.
+func roundToBlocks(bytes int64) int64 {
 	const block = 4 << 10
 	return (bytes + block - 1) / block * block
 }

@@ -16,60 +16,61 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// What a caller can decide on.
+// Errors that callers can test for with errors.Is.
 var (
-	// ErrFull: no room for one more record. Take no claim now.
+	// ErrFull is returned when there is no space for another record. The caller must not claim an
+	// effect.
 	ErrFull = errors.New("spool is full")
-	// ErrTooLarge: the encoded record is above [MaxRecord].
+	// ErrTooLarge is returned when the encoded record exceeds [MaxRecord].
 	ErrTooLarge = errors.New("record is too large")
-	// ErrExists: the effect has another record, perhaps a damaged one.
-	ErrExists = errors.New("effect has another record")
+	// ErrExists is returned when the effect already has a different record, which may be damaged.
+	ErrExists = errors.New("the effect already has a different record")
 )
 
-// Spool is an open spool. Its methods may be called concurrently.
+// A Spool is an open spool directory. It is safe for concurrent use.
 type Spool struct {
 	fs  vfs.FS
 	dir string
 	max int64
 
-	files  sync.Mutex // held for all I/O but that which makes slots
-	held   map[string]held
-	region *region
+	files sync.Mutex // held for all I/O except allocating slots
+	index map[string]indexEntry
+	slots *slotFile
 
-	space sync.Mutex // comes after files; guards region.len too
-	free  []int      // slots that nobody has
-	used  int64      // bytes of other files, in whole blocks
+	space sync.Mutex // acquired after files; also guards slots.len
+	free  []int      // indexes of the free slots
+	used  int64      // size of the other files, rounded up to whole blocks
 }
 
-// held is a record, or what could not be read as one.
-type held struct {
-	checksum events.Digest // "" when damaged
-	slot     int           // or ownFile
-	bytes    int64         // of its own file
+// An indexEntry locates a stored record, which may be damaged.
+type indexEntry struct {
+	checksum events.Digest // empty if the record is damaged
+	slot     int           // slot index, or separateFile
+	bytes    int64         // size on disk, if the record is in a separate file
 	durable  bool
 }
 
-// ownFile is the place of what is not in a slot.
-const ownFile = -1
+// separateFile is the slot index of a record that is not stored in a slot.
+const separateFile = -1
 
-// Damaged is a file that is not a whole record. It stays where it is until a
-// person removes it.
+// Damaged describes a file or slot that does not contain a valid record. It stays in place until an
+// operator removes it.
 type Damaged struct {
 	Name   string
 	Reason string
-	// Newer: it is whole, and of a later version of the program, which reads it.
+	// Newer is true if the record is intact but needs a later version of effectd.
 	Newer bool
 }
 
 func (d Damaged) Error() string { return fmt.Sprintf("spool file %s: %s", d.Name, d.Reason) }
 
-// Open opens the spool in dir, creating the directory. maxBytes bounds slots and files
-// together; it must have room for at least one. The caller closes it.
+// Open opens the spool in dir and creates the directory if needed. maxBytes limits the total size
+// of slots and files, and must allow at least one slot. The caller must close the spool.
 func Open(fs vfs.FS, dir string, maxBytes int64) (*Spool, error) {
 	if maxBytes < slotSize {
 		return nil, fmt.Errorf("spool: max_bytes: must be at least %d", slotSize)
 	}
-	s := &Spool{fs: fs, dir: dir, max: maxBytes, held: map[string]held{}}
+	s := &Spool{fs: fs, dir: dir, max: maxBytes, index: map[string]indexEntry{}}
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("spool: create the directory: %w", err)
 	}
@@ -91,42 +92,42 @@ func Open(fs vfs.FS, dir string, maxBytes int64) (*Spool, error) {
 			continue
 		}
 		record, size, _ := s.readFile(name)
-		s.held[name] = held{checksum: record.Checksum, slot: ownFile, bytes: onDisk(size), durable: true}
-		s.used += onDisk(size)
+		s.index[name] = indexEntry{checksum: record.Checksum, slot: separateFile, bytes: roundToBlocks(size), durable: true}
+		s.used += roundToBlocks(size)
 	}
 	if err := s.openSlots(); err != nil {
 		return nil, fmt.Errorf("spool: %s: %w", FileName, err)
 	}
-	// A record of a Put that failed may have been seen, but not be durable.
+	// A record from a failed Put may be visible without being durable.
 	if err := s.syncDir(dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("spool: %w", err), s.Close())
 	}
 	s.space.Lock()
 	defer s.space.Unlock()
 	if len(s.free) == 0 {
-		_ = s.grow() // else the first claim does, or says why not
+		_ = s.grow() // on failure, the first Reserve retries and reports the error
 	}
 	return s, nil
 }
 
-// openSlots finds the records in the slots. More slots than the bound has room for are
-// given up, if none has a record.
+// openSlots indexes the records in the slots. If the file exceeds the size limit and contains no
+// record, openSlots recreates it.
 func (s *Spool) openSlots() error {
 	path := s.path(FileName)
-	r, heads, err := openRegion(s.fs, path)
+	r, heads, err := openSlotFile(s.fs, path)
 	if err != nil {
 		return err
 	}
-	s.region = r
+	s.slots = r
 	for i, h := range heads {
 		switch {
 		case h == nil:
-			s.held[slotName(i)] = held{slot: i, durable: true}
+			s.index[slotName(i)] = indexEntry{slot: i, durable: true}
 		case h.EffectID == "":
 			s.free = append(s.free, i)
 		default:
 			record, _ := r.read(i)
-			s.held[nameOf(h.EffectID)] = held{checksum: record.Checksum, slot: i, durable: true}
+			s.index[nameOf(h.EffectID)] = indexEntry{checksum: record.Checksum, slot: i, durable: true}
 		}
 	}
 	if int64(r.len)*slotSize <= s.max || len(s.free) < r.len {
@@ -136,14 +137,14 @@ func (s *Spool) openSlots() error {
 	if err := errors.Join(r.file.Close(), s.fs.Remove(path)); err != nil {
 		return err
 	}
-	s.region, _, err = openRegion(s.fs, path)
+	s.slots, _, err = openSlotFile(s.fs, path)
 	return err
 }
 
-// Close closes the spool. Nobody may be using it.
-func (s *Spool) Close() error { return s.region.file.Close() }
+// Close closes the spool. It must not be called while other methods are running.
+func (s *Spool) Close() error { return s.slots.file.Close() }
 
-// Put reserves a slot for a record and puts it there, see [Slot.Put].
+// Put reserves a slot and stores the record in it. See [Slot.Put].
 func (s *Spool) Put(r Record) error {
 	slot, err := s.Reserve()
 	if err != nil {
@@ -153,29 +154,29 @@ func (s *Spool) Put(r Record) error {
 	return slot.Put(r)
 }
 
-// All reads every record, in the order of their claims, and names what is
-// damaged (S3). An error means that the directory cannot be read at all.
+// All returns every valid record in claim order, and lists the damaged records (S3). An error means
+// that the directory cannot be read at all.
 func (s *Spool) All() ([]Record, []Damaged, error) {
 	s.files.Lock()
 	defer s.files.Unlock()
 	var records []Record
 	var damaged []Damaged
-	for _, name := range slices.Sorted(maps.Keys(s.held)) {
-		file := s.held[name]
+	for _, name := range slices.Sorted(maps.Keys(s.index)) {
+		file := s.index[name]
 		record, err := s.read(name, file)
 		if err != nil && !file.durable {
-			continue // of a Put that failed
+			continue // left by a failed Put
 		}
 		if err != nil {
-			if file.slot != ownFile {
+			if file.slot != separateFile {
 				name = slotName(file.slot)
 			}
 			damaged = append(damaged, Damaged{Name: name, Reason: err.Error(), Newer: errors.Is(err, events.ErrNewer)})
 			continue
 		}
-		if file.checksum == "" { // readable only now
+		if file.checksum == "" { // an earlier read failed
 			file.checksum = record.Checksum
-			s.held[name] = file
+			s.index[name] = file
 		}
 		records = append(records, record)
 	}
@@ -185,46 +186,46 @@ func (s *Spool) All() ([]Record, []Damaged, error) {
 	return records, damaged, nil
 }
 
-// Remove drops the record of an effect, durably (S2). One that is not there is
-// removed already; a damaged one is refused.
+// Remove durably deletes an effect's record (S2). It returns nil if there is no such record, and an
+// error if the record is damaged.
 func (s *Spool) Remove(id events.EffectID) error {
 	s.files.Lock()
 	defer s.files.Unlock()
 	name := nameOf(id)
-	file, known := s.held[name]
+	file, known := s.index[name]
 	if !known {
 		return nil
 	}
 	if file.checksum == "" {
-		return fmt.Errorf("spool: remove: %w", Damaged{Name: name, Reason: "only a person may remove it"})
+		return fmt.Errorf("spool: remove: %w", Damaged{Name: name, Reason: "the record is damaged and must be removed manually"})
 	}
 	var err error
-	if file.slot != ownFile {
-		err = s.region.say(file.slot, head{})
+	if file.slot != separateFile {
+		err = s.slots.writeHeader(file.slot, slotHeader{})
 	} else if err = s.fs.Remove(s.path(name)); err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = s.syncDir(s.dir)
 	}
 	if err != nil {
 		return fmt.Errorf("spool: remove %s: %w", id, err)
 	}
-	delete(s.held, name)
-	s.gone(file)
+	delete(s.index, name)
+	s.reclaim(file)
 	return nil
 }
 
-// Len is the number of records held, damaged ones included.
+// Len returns the number of stored records, including damaged records.
 func (s *Spool) Len() int {
 	s.files.Lock()
 	defer s.files.Unlock()
-	return len(s.held)
+	return len(s.index)
 }
 
-// Bytes is what the records that are held take of the bound.
+// Bytes returns how much of the size limit the stored records use.
 func (s *Spool) Bytes() (n int64) {
 	s.files.Lock()
 	defer s.files.Unlock()
-	for _, h := range s.held {
-		if h.slot == ownFile {
+	for _, h := range s.index {
+		if h.slot == separateFile {
 			n += h.bytes
 		} else {
 			n += slotSize
@@ -237,45 +238,45 @@ func (s *Spool) path(name string) string { return s.fs.PathJoin(s.dir, name) }
 
 func slotName(i int) string { return fmt.Sprintf("%s: slot %d", FileName, i) }
 
-// errUnread: what is there may be a record.
-var errUnread = errors.New("cannot be read")
+// errUnreadable is returned for an I/O error. The data may still be a valid record.
+var errUnreadable = errors.New("cannot be read")
 
-// read gives the record that a name stands for.
-func (s *Spool) read(name string, h held) (r Record, err error) {
-	if h.slot == ownFile {
+// read returns the record with the given name.
+func (s *Spool) read(name string, h indexEntry) (r Record, err error) {
+	if h.slot == separateFile {
 		r, _, err = s.readFile(name)
 		return r, err
 	}
-	r, err = s.region.read(h.slot)
+	r, err = s.slots.read(h.slot)
 	if err == nil && nameOf(r.EffectID) != name {
-		err = errors.New("the record of another name")
+		err = errors.New("the record belongs to a different effect")
 	}
 	return r, err
 }
 
-// readFile gives a record that has a file of its own, and the size of that.
+// readFile returns a record that is stored in a separate file, and the file's size.
 func (s *Spool) readFile(name string) (r Record, size int64, err error) {
 	info, err := s.fs.Stat(s.path(name))
 	if err != nil {
-		return r, slotSize, errUnread
+		return r, slotSize, errUnreadable
 	}
 	size = info.Size()
 	if _, ok := idOf(name); !ok || info.IsDir() {
-		return r, size, errors.New("not a file of the spool")
+		return r, size, errors.New("not a spool record file")
 	}
 	file, err := s.fs.Open(s.path(name))
 	if err != nil {
-		return r, size, errUnread
+		return r, size, errUnreadable
 	}
 	defer file.Close()
 	body, err := io.ReadAll(io.LimitReader(file, slotSize+1))
 	if err != nil {
-		return r, size, errUnread
+		return r, size, errUnreadable
 	}
 	if len(body) > slotSize {
 		return r, size, ErrTooLarge
 	}
-	r, err = unseal(name, body)
+	r, err = decodeRecord(name, body)
 	return r, size, err
 }
 
@@ -285,7 +286,7 @@ func (s *Spool) syncDir(name string) error {
 		return fmt.Errorf("open the directory: %w", err)
 	}
 	if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
-		return fmt.Errorf("fsync of the directory: %w", err)
+		return fmt.Errorf("fsync the directory: %w", err)
 	}
 	return nil
 }

@@ -22,8 +22,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const dir = "/data/spool"
 
-// disk is a memory disk with the directory of the spool's parent on it.
-func disk(t testing.TB) *vfs.MemFS {
+// newMemFS returns an in-memory file system that contains the spool's parent directory.
+func newMemFS(t testing.TB) *vfs.MemFS {
 	t.Helper()
 	mem := vfs.NewCrashableMem()
 	err := mem.MkdirAll("/data", 0o700)
@@ -44,7 +44,7 @@ func mustOpen(t testing.TB, fs vfs.FS, max int64) *Spool {
 	return s
 }
 
-// record is the n-th record; the claims run against the order of the names.
+// record returns the n-th test record. Claim order is the reverse of name order.
 func record(n int) Record {
 	return Record{
 		EffectID:     events.EffectID(fmt.Sprintf("01J%023d", n)),
@@ -71,13 +71,13 @@ func all(t testing.TB, s *Spool) ([]Record, []Damaged) {
 	return records, damaged
 }
 
-// wantRecords compares as stored: sealed, in the order of the claims.
+// wantRecords checks that the spool contains exactly the expected records, in claim order.
 func wantRecords(t testing.TB, s *Spool, expected ...Record) {
 	t.Helper()
 	records, damaged := all(t, s)
 	var sealed []Record
 	for _, r := range expected {
-		r, _, err := seal(r)
+		r, _, err := encodeRecord(r)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,14 +98,14 @@ func reserve(t testing.TB, s *Spool) *Slot {
 }
 
 func TestPutAllRemove(t *testing.T) {
-	mem := disk(t)
+	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
 	wantRecords(t, s)
 	mustPut(t, s, record(1))
 	mustPut(t, s, record(2))
-	mustPut(t, s, record(1))                // again: nothing new
-	wantRecords(t, s, record(2), record(1)) // S1: by claim
-	s = mustOpen(t, mem, 1<<20)             // and after the process ended
+	mustPut(t, s, record(1))                // a repeated Put is a no-op
+	wantRecords(t, s, record(2), record(1)) // S1: in claim order
+	s = mustOpen(t, mem, 1<<20)             // simulate a restart
 	wantRecords(t, s, record(2), record(1)) //
 	if err := s.Remove(record(2).EffectID); err != nil {
 		t.Fatal(err)
@@ -115,14 +115,14 @@ func TestPutAllRemove(t *testing.T) {
 	}
 	wantRecords(t, s, record(1))
 	if s.Len() != 1 {
-		t.Fatalf("%d files held", s.Len())
+		t.Fatalf("got %d records, want 1", s.Len())
 	}
 	wantRecords(t, mustOpen(t, mem, 1<<20), record(1))
 }
 
 // S5
 func TestAnotherResultIsRefused(t *testing.T) {
-	mem := disk(t)
+	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
 	mustPut(t, s, record(1))
 	other := record(1)
@@ -136,8 +136,8 @@ func TestAnotherResultIsRefused(t *testing.T) {
 	}
 }
 
-func TestRecordsThatCannotBeKept(t *testing.T) {
-	s := mustOpen(t, disk(t), 1<<20)
+func TestInvalidRecordsAreRejected(t *testing.T) {
+	s := mustOpen(t, newMemFS(t), 1<<20)
 	for name, change := range map[string]func(*Record){
 		"path":     func(r *Record) { r.EffectID = "../escape" },
 		"empty":    func(r *Record) { r.EffectID = "" },
@@ -151,21 +151,21 @@ func TestRecordsThatCannotBeKept(t *testing.T) {
 		}
 	}
 	wantRecords(t, s)
-	if _, err := Open(disk(t), dir, slotSize-1); err == nil {
-		t.Fatal("a spool without room for one record")
+	if _, err := Open(newMemFS(t), dir, slotSize-1); err == nil {
+		t.Fatal("opened a spool that is too small for one record")
 	}
 }
 
-// S4: slots and records share the bound; what is reserved can be put.
-func TestReserveWithinTheBound(t *testing.T) {
-	mem := disk(t)
+// S4: slots and records share the size limit, and a reserved slot can always be filled.
+func TestReserveRespectsSizeLimit(t *testing.T) {
+	mem := newMemFS(t)
 	s := mustOpen(t, mem, 3*slotSize)
 	slots := []*Slot{reserve(t, s), reserve(t, s), reserve(t, s)}
 	if _, err := s.Reserve(); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
 	slots[0].Release()
-	slots[0].Release() // counts once
+	slots[0].Release() // a second Release is a no-op
 	slots[0] = reserve(t, s)
 	if _, err := s.Reserve(); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
@@ -185,7 +185,7 @@ func TestReserveWithinTheBound(t *testing.T) {
 		if err := s.Put(record(9)); !errors.Is(err, ErrFull) {
 			t.Fatal(err)
 		}
-		s = mustOpen(t, mem, 3*slotSize) // the records count again
+		s = mustOpen(t, mem, 3*slotSize) // the records still count after a restart
 	}
 	if err := s.Remove(record(0).EffectID); err != nil {
 		t.Fatal(err)
@@ -193,10 +193,9 @@ func TestReserveWithinTheBound(t *testing.T) {
 	reserve(t, s).Release()
 }
 
-// A smaller bound than before gives up the slots that are free; one with a record has
-// none given up.
-func TestSmallerBound(t *testing.T) {
-	mem := disk(t)
+// Lowering the size limit shrinks the slot file, but only once it contains no record.
+func TestLoweredSizeLimit(t *testing.T) {
+	mem := newMemFS(t)
 	s := mustOpen(t, mem, 10*slotSize)
 	slots := make([]*Slot, 10)
 	for i := range slots {
@@ -219,7 +218,7 @@ func TestSmallerBound(t *testing.T) {
 }
 
 func TestReserveIsConcurrent(t *testing.T) {
-	s := mustOpen(t, disk(t), 8*slotSize)
+	s := mustOpen(t, newMemFS(t), 8*slotSize)
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
@@ -239,10 +238,9 @@ func TestReserveIsConcurrent(t *testing.T) {
 	}
 }
 
-// S4: what is reserved is on the disk: a record needs no more of it, and no name, nor
-// does its removal. No slot is given without room for it.
+// S4: on a full disk, reserved slots can still be written and freed, but no new slot is allocated.
 func TestFullDisk(t *testing.T) {
-	mem, full := disk(t), false
+	mem, full := newMemFS(t), false
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 2*slotSize + 100, TotalBytes: 1 << 30})
 	noRoom := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		grows := op.Kind == errorfs.OpFileWriteAt && op.Offset >= 2*slotSize
@@ -274,13 +272,13 @@ func TestFullDisk(t *testing.T) {
 	}
 	full = false
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 100 * slotSize, TotalBytes: 1 << 30})
-	reserve(t, s) // there is room again
+	reserve(t, s) // space is available again
 }
 
-// S4: a disk that cannot be looked at, or takes nothing, has no room.
-func TestReserveWithoutSight(t *testing.T) {
+// S4: Reserve returns ErrFull if the disk usage cannot be read or a write fails.
+func TestReserveOnDiskError(t *testing.T) {
 	for _, kind := range []errorfs.OpKind{errorfs.OpGetDiskUsage, errorfs.OpFileWriteAt} {
-		s := mustOpen(t, errorfs.Wrap(disk(t), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		s := mustOpen(t, errorfs.Wrap(newMemFS(t), errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind == kind {
 				return errorfs.ErrInjected
 			}
@@ -292,12 +290,12 @@ func TestReserveWithoutSight(t *testing.T) {
 	}
 }
 
-// What an earlier version stored, a file for each record, is given and removed.
-func TestRecordsInFiles(t *testing.T) {
-	mem := disk(t)
+// The per-record files of earlier versions can be read and removed.
+func TestLegacyRecordFiles(t *testing.T) {
+	mem := newMemFS(t)
 	mustOpen(t, mem, 1<<20)
 	for _, n := range []int{1, 2} {
-		_, body, err := seal(record(n))
+		_, body, err := encodeRecord(record(n))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -305,7 +303,7 @@ func TestRecordsInFiles(t *testing.T) {
 	}
 	write(t, mem, string(record(3).EffectID)+".tmp", "torn")
 	s := mustOpen(t, mem, 1<<20)
-	mustPut(t, s, record(1)) // it is there
+	mustPut(t, s, record(1)) // already stored
 	mustPut(t, s, record(3))
 	wantRecords(t, s, record(3), record(2), record(1))
 	for _, n := range []int{1, 2, 3} {
@@ -319,7 +317,7 @@ func TestRecordsInFiles(t *testing.T) {
 	}
 }
 
-// write puts a file into the directory of the spool.
+// write creates a file in the spool directory.
 func write(t testing.TB, mem *vfs.MemFS, name, content string) {
 	t.Helper()
 	f, err := mem.Create(mem.PathJoin(dir, name), vfs.WriteCategoryUnspecified)
@@ -332,9 +330,9 @@ func write(t testing.TB, mem *vfs.MemFS, name, content string) {
 	}
 }
 
-// S3: whatever bit flips, the record is not given, and its file is named and kept.
+// S3: flipping any bit or truncating a record makes it invalid.
 func TestDamage(t *testing.T) {
-	_, body, err := seal(record(1))
+	_, body, err := encodeRecord(record(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -343,25 +341,25 @@ func TestDamage(t *testing.T) {
 		for bit := range 8 {
 			flipped := append([]byte(nil), body...)
 			flipped[i] ^= 1 << bit
-			if r, err := unseal(name, flipped); err == nil {
+			if r, err := decodeRecord(name, flipped); err == nil {
 				t.Fatalf("bit %d of byte %d: %+v", bit, i, r)
 			}
 		}
-		if _, err := unseal(name, body[:i]); err == nil {
-			t.Fatalf("%d bytes are a record", i)
+		if _, err := decodeRecord(name, body[:i]); err == nil {
+			t.Fatalf("a prefix of %d bytes was accepted", i)
 		}
 	}
-	if _, err := unseal(nameOf(record(2).EffectID), body); err == nil {
-		t.Fatal("the record of another name is given")
+	if _, err := decodeRecord(nameOf(record(2).EffectID), body); err == nil {
+		t.Fatal("a record was accepted under another name")
 	}
-	if _, err := unseal(name, append(body, '\n')); err == nil {
-		t.Fatal("bytes after the record")
+	if _, err := decodeRecord(name, append(body, '\n')); err == nil {
+		t.Fatal("a record with trailing bytes was accepted")
 	}
 }
 
 // S3: damaged and foreign files are reported at every start, and never removed.
 func TestDamagedFilesStay(t *testing.T) {
-	mem := disk(t)
+	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
 	mustPut(t, s, record(1))
 	damaged := nameOf(record(2).EffectID)
@@ -383,20 +381,19 @@ func TestDamagedFilesStay(t *testing.T) {
 	}
 }
 
-// S3: whatever byte of a slot with a record is damaged, the record is not given, the slot
-// is named and never used again, and the others serve.
+// S3: a slot with a damaged byte is reported and never reused, and the other slots still work.
 func TestDamagedSlotsStay(t *testing.T) {
-	for _, at := range []int64{0, 40, headSize - 1, headSize, headSize + 100} {
-		mem := disk(t)
+	for _, at := range []int64{0, 40, headerSize - 1, headerSize, headerSize + 100} {
+		mem := newMemFS(t)
 		s := mustOpen(t, mem, 1<<20)
 		mustPut(t, s, record(1))
 		mustPut(t, s, record(2))
-		place := s.held[nameOf(record(1).EffectID)].slot
+		place := s.index[nameOf(record(1).EffectID)].slot
 		block := make([]byte, 1)
 		offset := int64(place)*slotSize + at
-		_, err := s.region.file.ReadAt(block, offset)
+		_, err := s.slots.file.ReadAt(block, offset)
 		block[0] ^= 1
-		_, written := s.region.file.WriteAt(block, offset)
+		_, written := s.slots.file.WriteAt(block, offset)
 		if err := errors.Join(err, written); err != nil {
 			t.Fatal(err)
 		}
@@ -413,9 +410,9 @@ func TestDamagedSlotsStay(t *testing.T) {
 	}
 }
 
-// S3: a record that could not be read at the start is one once it can be.
+// S3: a record that is temporarily unreadable is returned once reads succeed.
 func TestReadableLater(t *testing.T) {
-	mem, failing := disk(t), false
+	mem, failing := newMemFS(t), false
 	mustPut(t, mustOpen(t, mem, 1<<20), record(1))
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if failing && op.Kind == errorfs.OpFileReadAt {
@@ -429,7 +426,7 @@ func TestReadableLater(t *testing.T) {
 		t.Fatalf("%v, damaged %v", records, damaged)
 	}
 	if _, err := Open(fs, dir, 1<<20); err == nil {
-		t.Fatal("a spool that cannot be read is empty")
+		t.Fatal("Open succeeded although the spool is unreadable")
 	}
 	failing = false
 	wantRecords(t, s, record(1))
@@ -439,7 +436,7 @@ func TestReadableLater(t *testing.T) {
 	wantRecords(t, s)
 }
 
-// The real file system, with real fsyncs.
+// The spool works on the real file system, with real fsyncs.
 func TestOnDisk(t *testing.T) {
 	path := t.TempDir() + "/spool"
 	s, err := Open(vfs.Default, path, 1<<20)

@@ -6,19 +6,19 @@ input:                           # JSON Schema 2020-12 for the payload
   required: [account, amount]
   additionalProperties: false
   properties: {account: {type: string}, amount: {type: integer, minimum: 1}}
-resource: account/${payload.account}   # the actual target; ${…} is CEL, escaped for where it stands
+resource: account/${payload.account}   # the actual target; ${…} is CEL, escaped for its position
 exposes: [account, amount]       # payload fields that policy and approvers see; every field used in resource or url must be here
 cost: {usd_cents: payload.amount}      # CEL, the upper bound per unit: integer, finite, not negative
-expires: 10m                     # longest life of a binding
-timeout: 2s                      # of the one send
-concurrency: 32                  # sends at a time
+expires: 10m                     # maximum lifetime of a binding
+timeout: 2s                      # timeout of the send
+concurrency: 32                  # maximum concurrent sends
 payload: plain                   # or protected (14)
 adapter:
   kind: http                     # http | nats | exec | file
   method: POST
   url: http://127.0.0.1:8099/charges   # the host is literal
   headers: {Content-Type: application/json, Authorization: "Bearer ${secret.CHARGE_TOKEN}"}
-  body: payload                  # CEL giving JSON; default: payload
+  body: payload                  # CEL that evaluates to JSON; default: payload
 secrets: [CHARGE_TOKEN]          # in headers and body only, never in a URL; from environment or `secrets/NAME` in the configuration directory, read at send time, never stored
 precondition: {header: If-Match, from: precondition.etag}
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}

@@ -1,5 +1,5 @@
 # A template for a card payment service with idempotency keys. It describes no particular service, so
-# test its promises with "effectd operation probe". For Stripe, start from stripe-payment.
+# test its guarantees with "effectd operation probe". For Stripe, start from stripe-payment.
 name: card-payment
 version: 1
 description: Charge a customer's card.
@@ -21,7 +21,7 @@ adapter:
   headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
   body: '{"customer": payload.customer, "amount": payload.amount, "currency": "usd", "metadata": {"effect": idempotency_key}}'
 secrets: [PAYMENTS_KEY]
-# To be probed: the service charges once for a key, and rejects the key with other parameters.
+# Verify with a probe: the service charges once for a key, and rejects the key with other parameters.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
   - when: response.status == 200 && response.json.status == "succeeded"
@@ -38,7 +38,7 @@ reconcile:
   query:
     url: https://payments.example/v1/charges?effect=${idempotency_key}
     headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
-  # A service may ignore a filter that it does not know, so every rule compares the key.
+  # A service may ignore an unsupported filter, so every rule compares the key.
   rules:
     - when: response.status == 200 && response.json.data.exists(c, c.metadata.effect == idempotency_key && c.status == "succeeded")
       outcome: succeeded

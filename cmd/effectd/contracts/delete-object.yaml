@@ -1,5 +1,5 @@
-# A template for deleting a stored object, if it is still the one that the producer has seen. It
-# describes no particular service, so test its promises with "effectd operation probe". For Amazon S3,
+# A template for deleting a stored object, if it has not changed since the producer read it. It
+# describes no particular service, so test its guarantees with "effectd operation probe". For Amazon S3,
 # start from s3-delete.
 name: delete-object
 version: 1
@@ -20,7 +20,7 @@ adapter:
   headers: {Authorization: "Bearer ${secret.STORAGE_KEY}"}
   body: none
 secrets: [STORAGE_KEY]
-# To be probed: a store that ignores If-Match on DELETE, as MinIO does, destroys a newer object.
+# Verify with a probe: a store that ignores If-Match on DELETE, as MinIO does, destroys a newer object.
 precondition: {header: If-Match, from: precondition.etag, required: true}
 outcomes:
   - {when: response.status == 204, outcome: succeeded, means: completed}
@@ -33,7 +33,7 @@ reconcile:
     method: HEAD
     url: https://storage.example/bucket/${payload.name}
     headers: {Authorization: "Bearer ${secret.STORAGE_KEY}"}
-  # The query only informs the operator. A missing object may have been deleted by somebody else, and
+  # The query only informs the operator. A missing object may have been deleted by another client, and
   # an object with the same ETag may have been stored again.
   rules:
     - {when: response.status == 200 && response.headers.etag == precondition.etag, not_found: true}

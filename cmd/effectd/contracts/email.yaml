@@ -1,5 +1,5 @@
 # A template for a mail service with idempotency keys. It describes no particular service, so test its
-# promises with "effectd operation probe". For Resend, start from resend-email.
+# guarantees with "effectd operation probe". For Resend, start from resend-email.
 name: email
 version: 1
 description: Send an e-mail.
@@ -22,8 +22,8 @@ adapter:
   headers: {Authorization: "Bearer ${secret.MAIL_KEY}"}
   body: '{"from": "effects@yours.example", "to": [payload.to], "subject": payload.subject, "text": payload.text}'
 secrets: [MAIL_KEY]
-# To be probed: many mail services, such as Mailpit, ignore the key, and resubmit_same_key then sends a
-# second message. For those, remove idempotency and reconcile.
+# Verify with a probe: many mail services, such as Mailpit, ignore the key, and resubmit_same_key
+# then sends a second message. For those, remove idempotency and reconcile.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id}

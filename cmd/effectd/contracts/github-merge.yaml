@@ -1,4 +1,4 @@
-# Merges a pull request on GitHub, if its head is still the commit that the producer has seen:
+# Merges a pull request on GitHub, if its head has not changed since the producer read it:
 # --precondition '{"sha": "…"}'.
 #
 # Sources:
@@ -45,7 +45,7 @@ outcomes:
     outcome: no_effect
     retry: true
   # 409: the head does not match. 405: the merge cannot be performed. [merge] If you put a proxy that
-  # repeats PUT requests in front of your own server, remove 405: it also answers a second merge.
+  # repeats PUT requests in front of your own server, remove 405: a second merge also gets it.
   - when: response.status in [401, 403, 404, 405, 409, 422] && !response.json.message.lowerAscii().contains("already")
     outcome: no_effect
     result: '{"message": response.json.message}'

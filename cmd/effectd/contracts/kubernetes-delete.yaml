@@ -1,4 +1,4 @@
-# Deletes a pod, if it is still the one that the producer has seen: --precondition '{"uid": "…"}', and
+# Deletes a pod, unless it was replaced after the producer read it: --precondition '{"uid": "…"}', and
 # optionally "resource_version". Replace the server in both URLs. For another kind of object, replace
 # "api/v1" and "pods" too.
 #
@@ -60,8 +60,8 @@ reconcile:
     url: https://kubernetes.default.svc/api/v1/namespaces/${payload.namespace}/pods/${payload.name}
     headers: {Authorization: "Bearer ${secret.KUBE_TOKEN}"}
   rules:
-    # The accepted deletion has finished. Without a provider_ref the response was lost, and somebody
-    # else may have deleted the object.
+    # The accepted deletion has finished. Without a provider_ref the response was lost, and another
+    # client may have deleted the object.
     - when: >-
         provider_ref != "" && (response.status == 200 && response.json.metadata.uid != provider_ref
         || response.status == 404 && response.json.reason == "NotFound" && response.json.details.name == payload.name)

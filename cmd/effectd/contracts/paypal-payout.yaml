@@ -1,4 +1,4 @@
-# Pays one recipient through PayPal Payouts. The three URLs name PayPal's sandbox; the live host is
+# Pays one recipient through PayPal Payouts. The three URLs point to PayPal's sandbox; the live host is
 # api-m.paypal.com. The cost does not include PayPal's fee.
 #
 # Sources:
@@ -47,8 +47,8 @@ outcomes:
     outcome: failed
     provider_ref: response.json.batch_header.payout_batch_id
     cost: {usd_cents: "0"}
-  # The error for a duplicate sender_batch_id links to the original payout. [api] The document does
-  # not say which member has the link, so the rule searches the text.
+  # The error for a duplicate sender_batch_id links to the original payout. [api] The API document does
+  # not specify which member has the link, so the rule searches the text.
   - when: >-
       response.status == 400 && response.text.lowerAscii().contains("sender_batch_id")
       && response.text.matches('/v1/payments/payouts/[A-Z0-9]+"')

@@ -1,5 +1,5 @@
 # A template for refunding a charge that card-payment made on this ledger. It describes no particular
-# service, so test its promises with "effectd operation probe". For Stripe, start from stripe-refund.
+# service, so test its guarantees with "effectd operation probe". For Stripe, start from stripe-refund.
 name: refund
 version: 1
 description: Give a customer money back.
@@ -20,10 +20,10 @@ adapter:
   method: POST
   url: https://payments.example/v1/refunds
   headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
-  # The service's id of the charge comes from the effect that approvers see, not from the producer.
+  # The service's charge id comes from the effect that approvers see, not from the producer.
   body: '{"charge": references.charge.provider_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
 secrets: [PAYMENTS_KEY]
-# To be probed: the service refunds once for a key, and rejects the key with other parameters.
+# Verify with a probe: the service refunds once for a key, and rejects the key with other parameters.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
   # A refund that has succeeded at the service can still fail at the customer's bank.
@@ -40,7 +40,7 @@ reconcile:
   query:
     url: https://payments.example/v1/refunds?effect=${idempotency_key}
     headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
-  # A service may ignore a filter that it does not know, so every rule compares the key.
+  # A service may ignore an unsupported filter, so every rule compares the key.
   rules:
     - when: >-
         response.status == 200 && response.json.data.exists(r, r.metadata.effect == idempotency_key

@@ -1,4 +1,4 @@
-# Sends an email through Resend. Replace the "from" address with one of your verified domain. The
+# Sends an email through Resend. Replace the "from" address with an address in your verified domain. The
 # query needs a key with full access.
 #
 # Sources:

@@ -1,4 +1,4 @@
-# Deletes an object from an S3 bucket, if it is still the one that the producer has seen:
+# Deletes an object from an S3 bucket, if it has not changed since the producer read it:
 # --precondition '{"etag": "\"…\""}'. Replace the bucket and the region in both URLs and in auth. The
 # credentials need s3:DeleteObject and s3:GetObject.
 #
@@ -48,9 +48,9 @@ reconcile:
   query:
     method: HEAD
     url: https://your-bucket.s3.us-east-1.amazonaws.com/${payload.key}
-  # A missing object proves nothing, because somebody else may have deleted it. Neither does the same
+  # A missing object proves nothing, because another client may have deleted it. Neither does the same
   # ETag, because the same bytes may have been stored again. In a versioned bucket, add "version_id"
-  # to the precondition: if that version is still the current one, nothing was deleted.
+  # to the precondition: if that version is still current, nothing was deleted.
   rules:
     - when: >-
         response.status == 200 && precondition.?version_id.orValue("null") != "null"

@@ -61,7 +61,7 @@ outcomes:
   - when: response.status == 429 && has(response.json.error.type) && !has(response.json.error.payment_intent)
     outcome: no_effect
     retry: true
-  # Content errors. An idempotency_error is not one, because an earlier request used the key. [errors]
+  # Content errors. They exclude idempotency_error, because an earlier request used the key. [errors]
   - when: >-
       response.status in [400, 401, 403, 404] && response.json.error.type == "invalid_request_error"
       && !has(response.json.error.payment_intent)

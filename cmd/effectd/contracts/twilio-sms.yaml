@@ -1,5 +1,5 @@
 # Sends a text message through Twilio. Replace the account SID in both URLs, and the From number.
-# Twilio's document declares no idempotency key, and no way to list messages by a key, so only an
+# Twilio's API has no idempotency key, and no way to list messages by a key, so only an
 # operator can settle an effect whose response was lost.
 #
 # Sources:

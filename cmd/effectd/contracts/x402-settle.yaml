@@ -1,4 +1,4 @@
-# Has an x402 facilitator settle a signed payment: protocol version 2, scheme "exact". Replace the URL.
+# Settles a signed payment through an x402 facilitator (version 2, scheme "exact"). Replace the URL.
 # The network and the asset are USDC on the Base Sepolia test network; replace them together.
 #
 # The core protocol has no query and no idempotency key. Only an operator can settle an unknown effect,
@@ -43,9 +43,9 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: response.json.transaction
-  # A failure with a transaction was broadcast. One without may have been too, because the facilitator
-  # drops the hash if its wait for the receipt fails. [facilitator] So only the errors of
-  # verification count. [spec 9]
+  # A failed payment with a transaction hash was broadcast. Without a hash it may have been too,
+  # because the facilitator drops the hash if its wait for the receipt fails. [facilitator] So only
+  # verification errors prove no_effect. [spec 9]
   - when: >-
       response.status in [200, 400] && response.json.success == false && response.json.?transaction.orValue("") == ""
       && response.json.errorReason in ["insufficient_funds", "invalid_network", "invalid_payload",

@@ -27,8 +27,9 @@ type OAuth struct {
 	Scopes   []string
 
 	ClientID, ClientSecret string
-	InBody                 bool        // send the client's credentials in the form instead of the Authorization header
-	Params                 [][2]string // additional form parameters
+	// send the client's credentials in the form instead of the Authorization header
+	InBody bool
+	Params [][2]string // additional form parameters
 
 	Issuer, Subject, Audience string
 	PrivateKey                string // RSA, in PEM

@@ -24,8 +24,8 @@ type SigV4 struct {
 	AccessKeyID, SecretAccessKey, SessionToken string
 }
 
-// Sign returns a signed copy of the call, and the signature. The copy's URL is in the canonical form
-// that was signed, so that every verifier computes the same signature.
+// Sign returns a signed copy of the call, and the signature. The copy's URL is in the canonical
+// form that was signed, so that every verifier computes the same signature.
 func (s SigV4) Sign(ctx context.Context, call httpcall.Call, now time.Time) (signed httpcall.Call, signature string, err error) {
 	u, err := url.Parse(call.URL)
 	if err != nil {

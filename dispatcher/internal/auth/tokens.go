@@ -83,7 +83,8 @@ func (s *TokenSource) Drop(token string) {
 	}
 }
 
-// Recent returns the latest tokens, including dropped ones, because a response may echo any of them.
+// Recent returns the latest tokens, including dropped ones, because a response may echo any of
+// them.
 func (s *TokenSource) Recent() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

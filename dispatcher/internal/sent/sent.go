@@ -1,14 +1,14 @@
-// Package sent says what is proven about one send, whatever carries it.
+// Package sent defines the delivery status that all transports report for a send.
 package sent
 
-// Sent is what is proven about a send. The zero value proves nothing.
+// Sent records whether a request was provably sent. The zero value proves nothing.
 type Sent int
 
-// What can be proven. Each adapter says what it takes for that.
+// Values of [Sent]. Each adapter documents the evidence that it requires for them.
 const (
-	Lost     Sent = iota // possibly sent, and no complete answer
-	NotSent              // nobody has got anything of it
-	Answered             // a complete answer was read
+	Lost     Sent = iota // the request may have been sent, and no complete response arrived
+	NotSent              // no receiver got any part of the request
+	Answered             // a complete response was read
 )
 
 func (s Sent) String() string {
