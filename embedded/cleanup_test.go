@@ -65,7 +65,7 @@ func TestSuccessRequiresCleanup(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantUnknown(t, e, events.ReasonUnclassified)
-	if !strings.Contains(e.Unknown.Evidence.Detail, "cleanup.hold is not over") {
+	if !strings.Contains(e.Unknown.Evidence.Detail, "cleanup.hold is not true") {
 		t.Error(show(e))
 	}
 	if !regexp.MustCompile(`^"[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}"$`).MatchString(e.KeySent) {

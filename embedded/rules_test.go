@@ -127,7 +127,7 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	// as an editor briefly leaves it while saving
 	for _, emptied := range []string{"", "// @id(\"gone\")\n"} {
 		r.write("policy.cedar", emptied)
-		r.wantReloadError("no policy at all")
+		r.wantReloadError("contains no policy")
 	}
 	r.write("policy.cedar", observeOnly)
 	first := strings.ReplaceAll(chargeContract, "URL", s.URL)

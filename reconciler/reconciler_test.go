@@ -256,7 +256,7 @@ func TestUnanswered(t *testing.T) {
 		{429, ``, "busy", true},
 		{503, `{"id":"1"}`, "(503); it failed", true},
 		{200, `<html>sign in</html>`, "it sent no JSON", true},
-		{200, `{"state":"who knows"}`, "provider_ref is no reference", false},
+		{200, `{"state":"who knows"}`, "provider_ref is not a valid reference", false},
 		{204, ``, "no rule", false},
 		{404, `{}`, "does not know the effect", false},
 	} {

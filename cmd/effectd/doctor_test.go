@@ -116,11 +116,11 @@ func TestDoctorChecksPinnedPrograms(t *testing.T) {
 	if err := os.Chmod(program, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	says("the program may not be executed") // not even by root
+	says("no permission to execute the program") // not even by root
 	if err := os.WriteFile(program, []byte(text+"#\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	says("the program is not the one")
+	says("the program's SHA-256 differs")
 	if err := os.Remove(program); err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func TestPolicyLimitCannotBeBypassed(t *testing.T) {
 	writeTo(t, dir, "operations/note.yaml", plainNote)
 	writeTo(t, dir, "policy.cedar", payPolicy)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "memo has no value for pay without memo") {
+	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "memo cannot be evaluated for pay when memo is absent") {
 		t.Error(r.out)
 	}
 	serve(t, dir)

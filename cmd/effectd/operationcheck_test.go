@@ -26,7 +26,7 @@ func TestOperationCheck(t *testing.T) {
 	if r := effectd(t, "operation", "check", file).want(t, 1); !inOrder(r.out, file+":6:", "cost.usd_cents: not an integer from 0 to 2^53−1 for a payload with amount 20.5", "round it up") {
 		t.Error(r.out)
 	}
-	if r := effectd(t, "operation", "check", filepath.Join(dir, "bad.yaml"), filepath.Join(dir, "good.yaml")).want(t, 1); !inOrder(r.out, "bad.yaml:3:", "minLength: checks nothing of type number", "pay v1") {
+	if r := effectd(t, "operation", "check", filepath.Join(dir, "bad.yaml"), filepath.Join(dir, "good.yaml")).want(t, 1); !inOrder(r.out, "bad.yaml:3:", "minLength: has no effect on type number", "pay v1") {
 		t.Error(r.out)
 	}
 	k := decodeJSON[checkResult](t, effectd(t, "operation", "check", file, "--json").want(t, 1))

@@ -30,7 +30,7 @@ permit (principal in Role::"operator", action == Action::"observe", resource);
 	}
 	renamed := strings.NewReplacer("amount", "total", "version: 1", "version: 2").Replace(payContract)
 	writeTo(t, dir, "operations/pay2.yaml", renamed)
-	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "large has no value for pay because it has no amount") {
+	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "large cannot be evaluated for pay because it has no field amount") {
 		t.Error(r.out)
 	}
 	do("policy", "apply").want(t, 0)

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-// documentedOutcome converts a result to its wording in docs/adapters.md.
+// documentedOutcome converts a result to its wording in docs/reference/adapters.md.
 func documentedOutcome(a Answer) string {
 	switch a.Sent {
 	case NotSent:
@@ -21,7 +21,7 @@ func documentedOutcome(a Answer) string {
 	return prooftest.Unknown(a.Reason)
 }
 
-// Every row of the table in docs/adapters.md is tested with a real program.
+// Every row of the table in docs/reference/adapters.md is tested with a real program.
 func TestDocumentedOutcomes(t *testing.T) { forEachContainment(t, testDocumentedOutcomes) }
 
 func testDocumentedOutcomes(t *testing.T, do doFunc) {

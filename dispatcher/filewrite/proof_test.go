@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-// documentedOutcome converts a result to its wording in docs/adapters.md.
+// documentedOutcome converts a result to its wording in docs/reference/adapters.md.
 func documentedOutcome(a Answer) string {
 	switch a.Proof {
 	case Written:
@@ -23,7 +23,7 @@ func documentedOutcome(a Answer) string {
 	return prooftest.Unknown(a.Reason)
 }
 
-// Every row of the table in docs/adapters.md is tested with real files. Errors that a file system
+// Every row of the table in docs/reference/adapters.md is tested with real files. Errors that a file system
 // cannot produce on demand are injected.
 func TestDocumentedOutcomes(t *testing.T) {
 	writes := func(w Write) func(*testing.T) string {

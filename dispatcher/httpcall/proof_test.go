@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-// documentedOutcome converts a result to its wording in docs/adapters.md.
+// documentedOutcome converts a result to its wording in docs/reference/adapters.md.
 func documentedOutcome(a Answer) string {
 	switch a.Sent {
 	case NotSent:
@@ -27,7 +27,7 @@ func documentedOutcome(a Answer) string {
 	return prooftest.Unknown(a.Reason)
 }
 
-// Every row of the table in docs/adapters.md is tested with a real service.
+// Every row of the table in docs/reference/adapters.md is tested with a real service.
 func TestDocumentedOutcomes(t *testing.T) {
 	at := func(handle func(*service, *net.TCPConn)) func(*testing.T) string {
 		return func(t *testing.T) string {

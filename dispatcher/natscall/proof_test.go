@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// documentedOutcome converts a result to its wording in docs/adapters.md.
+// documentedOutcome converts a result to its wording in docs/reference/adapters.md.
 func documentedOutcome(a Answer) string {
 	switch a.Sent {
 	case NotSent:
@@ -30,7 +30,7 @@ func documentedOutcome(a Answer) string {
 	return prooftest.Unknown(a.Reason)
 }
 
-// Every row of the table in docs/adapters.md is tested with real servers and executors.
+// Every row of the table in docs/reference/adapters.md is tested with real servers and executors.
 func TestDocumentedOutcomes(t *testing.T) {
 	rows := map[string]func(*testing.T) string{
 		"a reply with effect id and status": func(t *testing.T) string {

@@ -1,4 +1,4 @@
-// Package prooftest verifies the failure tables in docs/adapters.md. Every row must have a test,
+// Package prooftest verifies the failure tables in docs/reference/adapters.md. Every row must have a test,
 // and the row must state the outcome that the test observes.
 package prooftest
 
@@ -34,7 +34,7 @@ func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) str
 	}
 	_, table, found := strings.Cut(string(text), "\n### What failures of `"+adapter+"` prove\n")
 	if !found {
-		t.Fatal("docs/adapters.md has no table for " + adapter)
+		t.Fatal("docs/reference/adapters.md has no table for " + adapter)
 	}
 	table, _, _ = strings.Cut(table, "\n#")
 	rows := row.FindAllStringSubmatch(table, -1)
@@ -51,7 +51,7 @@ func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) str
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			if documented[name] == "" {
-				t.Fatal("docs/adapters.md has no row for this test")
+				t.Fatal("docs/reference/adapters.md has no row for this test")
 			}
 			if proven := test(t); proven != documented[name] {
 				t.Errorf("documented outcome is %q, observed %q", documented[name], proven)
