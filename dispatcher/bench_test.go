@@ -223,7 +223,7 @@ func (b *harness) awaitSettled(id events.EffectID) *events.Settled {
 
 func (b *harness) effect(id events.EffectID) *aggregate.Effect { return b.ledger.State().Effect(id) }
 
-func (b *harness) eventually(what string, condition func() bool) {
+func (b *harness) eventually(description string, condition func() bool) {
 	b.Helper()
 	tick, timeout := time.NewTicker(time.Millisecond), time.NewTimer(testTimeout)
 	defer tick.Stop()
@@ -232,19 +232,19 @@ func (b *harness) eventually(what string, condition func() bool) {
 		select {
 		case <-tick.C:
 		case <-timeout.C:
-			b.Fatalf("timed out after %s waiting until %s", testTimeout, what)
+			b.Fatalf("timed out after %s waiting until %s", testTimeout, description)
 		}
 	}
 }
 
 // receive waits for a value from a channel.
-func receive[T any](t testing.TB, what string, from <-chan T) T {
+func receive[T any](t testing.TB, description string, from <-chan T) T {
 	t.Helper()
 	select {
 	case v := <-from:
 		return v
 	case <-time.After(testTimeout):
-		t.Fatalf("timed out after %s waiting for: %s", testTimeout, what)
+		t.Fatalf("timed out after %s waiting for: %s", testTimeout, description)
 		panic("unreachable")
 	}
 }

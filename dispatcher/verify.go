@@ -18,8 +18,8 @@ func verify(s *aggregate.State, e *aggregate.Effect) error {
 	receipt := a.Receipt
 	receipt.ReceiptID = ""
 	for _, check := range []struct {
-		what string
-		ok   bool
+		field string
+		ok    bool
 	}{
 		{"payload_sha256", p.PayloadRef != "" || events.DigestBytes(p.Payload) == p.Binding.PayloadSHA256},
 		{"context_sha256", events.DigestOf(&p.Context) == p.Binding.ContextSHA256},
@@ -31,7 +31,7 @@ func verify(s *aggregate.State, e *aggregate.Effect) error {
 		{"store_fingerprint", s.Head().Pinned(receipt.StoreFingerprint)},
 	} {
 		if !check.ok {
-			return fmt.Errorf("effect %s at %s: %s does not match the record", e.ID, a.Position, check.what)
+			return fmt.Errorf("effect %s at %s: %s does not match the record", e.ID, a.Position, check.field)
 		}
 	}
 	return nil

@@ -16,7 +16,7 @@ func TestVerify(t *testing.T) {
 	if err := verify(w.State, good); err != nil {
 		t.Fatal(err)
 	}
-	for what, change := range map[string]func(e *aggregate.Effect, permit *events.Permit){
+	for field, change := range map[string]func(e *aggregate.Effect, permit *events.Permit){
 		"payload_sha256": func(e *aggregate.Effect, _ *events.Permit) {
 			e.Prepared.Payload = events.Raw(`{"account":"a","amount":1}`)
 		},
@@ -35,8 +35,8 @@ func TestVerify(t *testing.T) {
 		e, prepared, admission, permit := *good, *good.Prepared, *good.Admission, *good.Permit
 		e.Prepared, e.Admission, e.Permit = &prepared, &admission, &permit
 		change(&e, &permit)
-		if err := verify(w.State, &e); err == nil || !strings.Contains(err.Error(), ": "+what+" does not match") {
-			t.Errorf("%s: %v", what, err)
+		if err := verify(w.State, &e); err == nil || !strings.Contains(err.Error(), ": "+field+" does not match") {
+			t.Errorf("%s: %v", field, err)
 		}
 	}
 	e := *good

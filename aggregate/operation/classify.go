@@ -120,7 +120,7 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 }
 
 // read returns false if the rule does not match or cannot be evaluated (O6). Cost and result are
-// not part of the match, because an invalid value does not undo what happened.
+// not part of the match, because an invalid value does not change the outcome.
 func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	match, err := r.when.eval(v)
 	if errors.As(err, new(interpreter.EvalCancelledError)) {

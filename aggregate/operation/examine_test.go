@@ -33,8 +33,8 @@ func TestExamineValidContracts(t *testing.T) {
 			"response.status == 200 && size(response.json.items) > 0", "'response.json.items[0].key == idempotency_key'").Replace(chargeText(t)),
 		"file": "name: x\nversion: 1\ninput: {type: object, required: [page], properties: {page: {type: string, minLength: 1, maxLength: 200}}}\nresource: ${payload.page}\nexposes: [page]\nadapter: {kind: file, root: /srv, path: \"${payload.page}.html\", content: payload.page}\nprecondition: {from: precondition.sha256}\n",
 	} {
-		x, says := examineText(t, text)
-		if says != "" || x.Payloads < 1 || x.Rules == 0 && name != "file" || len(x.Untried) > 0 {
+		x, got := examineText(t, text)
+		if got != "" || x.Payloads < 1 || x.Rules == 0 && name != "file" || len(x.Untried) > 0 {
 			t.Errorf("%s: %+v", name, x)
 		}
 	}

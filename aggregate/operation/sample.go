@@ -297,7 +297,7 @@ func (m sampleBuilder) vary(v any, path string, depth int, schemas []*jsonschema
 	}
 	more = true
 	emit := func(v any, about string) { more = more && yield(v, about) }
-	describe := func(what string) string { return strings.TrimSpace(path + " " + what) }
+	describe := func(change string) string { return strings.TrimSpace(path + " " + change) }
 	switch v := v.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(v)) {

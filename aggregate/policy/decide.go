@@ -123,8 +123,8 @@ const (
 func Loggable(errors []events.PolicyError) []events.PolicyError {
 	out := slices.Clone(errors[:min(len(errors), maxErrors)])
 	for i := range out {
-		if says := out[i].Says; len(says) > maxErrorLength {
-			out[i].Says = strings.ToValidUTF8(says[:maxErrorLength], "") + "…"
+		if message := out[i].Says; len(message) > maxErrorLength {
+			out[i].Says = strings.ToValidUTF8(message[:maxErrorLength], "") + "…"
 		}
 	}
 	return out

@@ -92,7 +92,7 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 	cases := []struct {
 		condition string
 		forbids   bool
-		says      string
+		message   string
 	}{
 		{`context.payload.memo == "x"`, true, "context.payload.memo is absent"},
 		{`!(context.payload.memo == "x")`, true, "context.payload.memo is absent"},
@@ -120,11 +120,11 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 	}
 	for _, tc := range cases {
 		d := mustParse(t, forbidIf+tc.condition+" };").Decide(newRequest(closed))
-		says := ""
+		message := ""
 		for _, e := range d.Failed {
-			says += e.Says
+			message += e.Says
 		}
-		if d.Allow == tc.forbids || says != tc.says {
+		if d.Allow == tc.forbids || message != tc.message {
 			t.Errorf("%s: got %+v", tc.condition, d)
 		}
 		for _, action := range actions { // the action must not matter
@@ -133,7 +133,7 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 			}
 		}
 		// A permit that cannot be evaluated never allows.
-		if permit := mustParse(t, "permit (principal, action, resource) when { "+tc.condition+" };").Decide(newRequest(closed)); permit.Allow && tc.says != "" {
+		if permit := mustParse(t, "permit (principal, action, resource) when { "+tc.condition+" };").Decide(newRequest(closed)); permit.Allow && tc.message != "" {
 			t.Errorf("%s permits", tc.condition)
 		}
 	}

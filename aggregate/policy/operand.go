@@ -197,7 +197,7 @@ func (x *evaluation) record(n ast.NodeTypeRecord) (types.Value, *evalError) {
 }
 
 // evalSetMethod evaluates isEmpty, contains, containsAll or containsAny.
-func evalSetMethod(operator string, in, what types.Value) (types.Value, *evalError) {
+func evalSetMethod(operator string, in, arg types.Value) (types.Value, *evalError) {
 	set, ok := in.(types.Set)
 	if !ok {
 		return nil, newEvalError(operator, " cannot be applied to ", typeOf(in))
@@ -206,11 +206,11 @@ func evalSetMethod(operator string, in, what types.Value) (types.Value, *evalErr
 	case "isEmpty":
 		return types.Boolean(set.Len() == 0), nil
 	case "contains":
-		return types.Boolean(setContains(set, what)), nil
+		return types.Boolean(setContains(set, arg)), nil
 	}
-	items, ok := what.(types.Set)
+	items, ok := arg.(types.Set)
 	if !ok {
-		return nil, newEvalError(operator, " needs a set as its argument, not ", typeOf(what))
+		return nil, newEvalError(operator, " needs a set as its argument, not ", typeOf(arg))
 	}
 	all, some := true, false
 	for item := range items.All() {

@@ -19,8 +19,8 @@ func isSupports(n ast.IsNode) bool {
 func readsSupports(tree *ast.Policy) (reads bool) {
 	for _, c := range tree.Conditions {
 		ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
-			has, asks := n.(ast.NodeTypeHas)
-			reads = reads || isSupports(n) || asks && has.Value == "supports"
+			has, isHas := n.(ast.NodeTypeHas)
+			reads = reads || isSupports(n) || isHas && has.Value == "supports"
 			return true
 		})
 	}

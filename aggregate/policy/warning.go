@@ -39,11 +39,11 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 						return operations[slices.Index(payloads, p)].Name == o.Name && !p.Lacks(field)
 					})
 				}
-				for _, says := range unsafeReads(tree, o, payloads[i], had) {
-					out.add(line, "%s cannot be evaluated for %s %s; such a forbid denies the request, and such a permit is ignored", n.id, o.Name, says)
+				for _, message := range unsafeReads(tree, o, payloads[i], had) {
+					out.add(line, "%s cannot be evaluated for %s %s; such a forbid denies the request, and such a permit is ignored", n.id, o.Name, message)
 				}
-				for _, says := range typeMismatches(tree, payloads[i]) {
-					out.add(line, "%s compares %s; for %s they are never equal", n.id, says, o.Name)
+				for _, message := range typeMismatches(tree, payloads[i]) {
+					out.add(line, "%s compares %s; for %s they are never equal", n.id, message, o.Name)
 				}
 			}
 		}

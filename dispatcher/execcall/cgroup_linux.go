@@ -81,8 +81,8 @@ func cgroupOf(groups, mounts string) (string, error) {
 		}
 	}
 	for line := range strings.Lines(mounts) {
-		what, kind, _ := strings.Cut(line, " - ")
-		fields := strings.Fields(what)
+		mount, kind, _ := strings.Cut(line, " - ")
+		fields := strings.Fields(mount)
 		if !strings.HasPrefix(kind, "cgroup2 ") || len(fields) < 5 {
 			continue
 		}

@@ -59,7 +59,7 @@ func (b *limitedReader) Read(p []byte) (int, error) {
 var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
 // receive reads one complete final response, and reports whether the service closes the connection
-// after it. If it fails after the head, the answer has the status and the partial response.
+// after it. If it fails after the headers, the result has the status and the partial response.
 func receive(conn io.Reader, method string, opts Options) (answer Answer, closes bool, err error) {
 	in := &limitedReader{r: conn, left: opts.MaxHead}
 	buffer := readers.Get().(*bufio.Reader)

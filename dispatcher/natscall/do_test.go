@@ -116,9 +116,9 @@ func onSecondClockRead(o *Options, then func() time.Time) {
 // N1: exactly one of several executors receives each request.
 func TestOneExecutorPerRequest(t *testing.T) {
 	s := startServer(t)
-	var asked []*atomic.Int64
+	var requests []*atomic.Int64
 	for range 3 {
-		asked = append(asked, executor(t, s, replyWith(successReply)))
+		requests = append(requests, executor(t, s, replyWith(successReply)))
 	}
 	for range 20 {
 		a := Do(t.Context(), call(), options(s, "asker"))
@@ -127,7 +127,7 @@ func TestOneExecutorPerRequest(t *testing.T) {
 			t.Fatalf("%+v", a)
 		}
 	}
-	if total := asked[0].Load() + asked[1].Load() + asked[2].Load(); total != 20 {
+	if total := requests[0].Load() + requests[1].Load() + requests[2].Load(); total != 20 {
 		t.Fatalf("got %d requests for 20 effects", total)
 	}
 }
@@ -150,12 +150,12 @@ func capturedByStream(t *testing.T) string {
 	}
 	withoutExecutor := doUntilTimeout(t, call(), options(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
 	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "lack this effect's id: 1")
-	asked := executor(t, s, func(m *nats.Msg) {
+	requests := executor(t, s, func(m *nats.Msg) {
 		// after the stream's ack
 		time.AfterFunc(100*time.Millisecond, func() { _ = m.Respond([]byte(successReply)) })
 	})
 	wantResult(t, Do(t.Context(), call(), options(s, "asker")), Answered, "", "")
-	wantRequests(t, asked, 1)
+	wantRequests(t, requests, 1)
 	return documentedOutcome(withoutExecutor)
 }
 
@@ -163,7 +163,7 @@ func capturedByStream(t *testing.T) string {
 // on the client.
 func TestNothingAfterDeadline(t *testing.T) {
 	s := startServer(t)
-	asked := executor(t, s, replyWith(successReply))
+	requests := executor(t, s, replyWith(successReply))
 	var d *stallingProxy
 	o := options(s, "asker")
 	o.Connect = func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
@@ -182,7 +182,7 @@ func TestNothingAfterDeadline(t *testing.T) {
 	}
 	// ordered after any forwarded bytes
 	wantResult(t, Do(t.Context(), call(), options(s, "asker")), Answered, "", "")
-	wantRequests(t, asked, 1)
+	wantRequests(t, requests, 1)
 }
 
 // doUntilTimeout makes a call that times out only after reached is true.

@@ -1,5 +1,5 @@
-// Package prooftest verifies the failure tables in docs/reference/adapters.md. Every row must have a test,
-// and the row must state the outcome that the test observes.
+// Package prooftest verifies the failure tables in docs/reference/adapters.md. Every row must have
+// a test, and the row must state the outcome that the test observes.
 package prooftest
 
 import (
