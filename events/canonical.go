@@ -58,8 +58,8 @@ func Canonicalize(raw []byte) (Raw, error) {
 	if isPlainJSON(raw) {
 		return bytes.Clone(raw), nil
 	}
-	if fault, offset := outOfBounds(raw, MaxDepth); fault != "" {
-		return nil, locate(raw, fault, offset)
+	if problem, offset := outOfBounds(raw, MaxDepth); problem != "" {
+		return nil, locate(raw, problem, offset)
 	}
 	out, err := jsontext.AppendFormat(nil, raw, canonicalText)
 	if err != nil {

@@ -61,13 +61,13 @@ func TestCanonicalizeRefuses(t *testing.T) {
 		{"\"\n\"", "malformed", ""}, {`"a`, "truncated", ""}, {`"\x"`, "escape", ""}, {`]`, "malformed", ""},
 	} {
 		_, err := Canonicalize([]byte(c.in))
-		var fault *InvalidJSON
-		if !errors.Is(err, ErrInvalidJSON) || !errors.As(err, &fault) {
+		var invalid *InvalidJSON
+		if !errors.Is(err, ErrInvalidJSON) || !errors.As(err, &invalid) {
 			t.Errorf("%.40s: %v", c.in, err)
 			continue
 		}
-		if !strings.Contains(fault.What, c.what) || c.at != "" && string(fault.At) != c.at {
-			t.Errorf("%.40s: %q at %q, want %q at %q", c.in, fault.What, fault.At, c.what, c.at)
+		if !strings.Contains(invalid.What, c.what) || c.at != "" && string(invalid.At) != c.at {
+			t.Errorf("%.40s: %q at %q, want %q at %q", c.in, invalid.What, invalid.At, c.what, c.at)
 		}
 	}
 }
@@ -178,8 +178,8 @@ func TestIsPlainJSON(t *testing.T) {
 }
 
 func checkPlain(t rapid.TB, raw []byte) {
-	if fault, _ := outOfBounds(raw, MaxDepth); fault != "" {
-		t.Fatalf("%s: %s", raw, fault)
+	if invalid, _ := outOfBounds(raw, MaxDepth); invalid != "" {
+		t.Fatalf("%s: %s", raw, invalid)
 	}
 	if want, err := jsontext.AppendFormat(nil, raw, canonicalText); err != nil || string(want) != string(raw) {
 		t.Fatalf("%s is %s, %v", raw, want, err)

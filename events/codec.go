@@ -159,7 +159,7 @@ func openGeneric(body []byte) (Stored, error) {
 		}
 	}
 	s := SealEncoded(e, encoded)
-	if fault, _ := outOfBounds(body, math.MaxInt); fault != "" || !bytes.Equal(s.Body, body) {
+	if problem, _ := outOfBounds(body, math.MaxInt); problem != "" || !bytes.Equal(s.Body, body) {
 		return Stored{}, fmt.Errorf("%w: not in canonical form", ErrCorrupt)
 	}
 	s.Body = body

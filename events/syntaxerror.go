@@ -28,8 +28,8 @@ func describeSyntaxError(before, rest []byte) string {
 	case next == '`':
 		return "malformed: remove the code fence"
 	}
-	if says := Lookalike(string(next)); says != "" {
-		return "malformed: " + says
+	if hint := Lookalike(string(next)); hint != "" {
+		return "malformed: " + hint
 	}
 	return "truncated or malformed"
 }

@@ -26,7 +26,7 @@ func TestPlainText(t *testing.T) {
 
 // Common editing mistakes in JSON get a specific message and location.
 func TestSyntaxErrorMessages(t *testing.T) {
-	for text, says := range map[string]string{
+	for text, wantText := range map[string]string{
 		"":                 "the input is empty",
 		"{\"a\": 1,\n}":    "trailing comma (line 2, column 1)",
 		"// one\n{}":       "JSON does not allow comments (line 1, column 1)",
@@ -37,7 +37,7 @@ func TestSyntaxErrorMessages(t *testing.T) {
 		"{\"a\":\u200b1}":  "remove the invisible character U+200B",
 		`{"a": ’x’}`:       "’ (U+2019) is used instead of '",
 	} {
-		if _, err := Canonicalize([]byte(text)); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := Canonicalize([]byte(text)); err == nil || !strings.Contains(err.Error(), wantText) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

@@ -66,9 +66,9 @@ func (l *backlog) full() bool { return l.events >= 2*storeEvents || l.bytes >= 2
 func (p *Projection) takeBacklog() (*aggregate.State, backlog) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
-	late := p.backlog
+	pending := p.backlog
 	p.backlog = backlog{}
-	return p.State(), late
+	return p.State(), pending
 }
 
 // drain stores the backlog, or discards it if the store has failed (P6).

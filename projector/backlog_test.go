@@ -128,19 +128,19 @@ func (s snapshot) checkRecord(k recordName) error {
 
 // checkAll compares every record with its row, and checks the indexes.
 func (s snapshot) checkAll() error {
-	var faults []error
+	var errs []error
 	records := 0
 	s.state.EachRecord(func(k recordName, _ []byte) {
 		records++
-		faults = append(faults, s.checkRecord(k))
+		errs = append(errs, s.checkRecord(k))
 	})
 	for _, kind := range aggregate.Kinds() {
-		faults = append(faults, scan(s.rows, []byte{byte(kind)}, func(_, _ []byte) error { records--; return nil }))
+		errs = append(errs, scan(s.rows, []byte{byte(kind)}, func(_, _ []byte) error { records--; return nil }))
 	}
 	if records != 0 {
-		faults = append(faults, fmt.Errorf("the rows lack %d records", records))
+		errs = append(errs, fmt.Errorf("the rows lack %d records", records))
 	}
-	return errors.Join(append(faults, check(s.rows, s.state))...)
+	return errors.Join(append(errs, check(s.rows, s.state))...)
 }
 
 // P1: a crash loses the whole backlog, never part of it.
@@ -174,19 +174,19 @@ func TestBacklogIsBounded(t *testing.T) {
 	w.fill(190, 33)
 	p := open(t, "p", vfs.NewMem())
 	defer func() { _ = p.Close() }()
-	most := 0
+	peak := 0
 	bounded := func() {
 		t.Helper()
 		for _, e := range w.entries[p.State().Seq():][:90] {
 			apply(t, p, e)
-			if most = max(most, p.backlog.events); p.backlog.full() || len(p.backlog.entries) == 0 && len(p.backlog.touched) > 0 {
+			if peak = max(peak, p.backlog.events); p.backlog.full() || len(p.backlog.entries) == 0 && len(p.backlog.touched) > 0 {
 				t.Fatalf("%d events are not stored", p.backlog.events)
 			}
 		}
 	}
 	bounded()
-	if p.stored.Seq() == 0 || !(most >= storeEvents) {
-		t.Errorf("stored at entry %d, with a backlog of %d events at most", p.stored.Seq(), most)
+	if p.stored.Seq() == 0 || !(peak >= storeEvents) {
+		t.Errorf("stored at entry %d, with a backlog of %d events at most", p.stored.Seq(), peak)
 	}
 	p.monitor.set(errors.New("injected failure"))
 	bounded()

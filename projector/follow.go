@@ -13,7 +13,7 @@ import (
 
 // reader reads entries from the log.
 type reader interface {
-	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 }
 
 // log is the subset of [eventlog.Log] that the projection uses.

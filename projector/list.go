@@ -58,14 +58,14 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	return &out.List, nil
 }
 
-func pageLimit(asked int64, otherwise int) (int, *wire.Error) {
+func pageLimit(requested int64, fallback int) (int, *wire.Error) {
 	switch {
-	case asked == 0:
-		return otherwise, nil
-	case asked > maxPage:
+	case requested == 0:
+		return fallback, nil
+	case requested > maxPage:
 		return 0, wire.FieldError(wire.InvalidRequest, "limit", "want an integer from 1 to 500")
 	}
-	return int(asked), nil
+	return int(requested), nil
 }
 
 // A pageBuilder fills a page. Both methods return false when the page is full.
@@ -79,17 +79,17 @@ type pageBuilder interface {
 func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.State) pageBuilder) *wire.Error {
 	err := q.projection.snapshot(func(s snapshot) error {
 		page := begin(s.state)
-		var fault error
+		var readErr error
 		err := newest(s.rows, f.spans(before), func(id events.EffectID) bool {
 			if !s.state.InMemory(id) {
 				out, err := f.rulesOut(s.rows, id)
-				if fault = err; out || err != nil {
+				if readErr = err; out || err != nil {
 					return err == nil && page.skip(id)
 				}
 			}
 			return page.add(id)
 		})
-		return errors.Join(err, fault)
+		return errors.Join(err, readErr)
 	})
 	if err != nil && q.projection.Fault() != nil { // the store has failed, so list from memory
 		s := q.projection.State()

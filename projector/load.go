@@ -76,20 +76,20 @@ func isEmpty(db *pebble.DB) (bool, error) {
 // detects missing rows.
 func check(db pebble.Reader, s *aggregate.State) error {
 	var size, rows int64
-	whole := true
+	complete := true
 	s.EachEffect(func(e *aggregate.Effect) bool {
 		size += e.Size
-		whole = s.Task(e.Tenant, e.TaskID()) != nil && s.Run(e.Tenant, e.Prepared.Context.RunID) != nil
-		return whole
+		complete = s.Task(e.Tenant, e.TaskID()) != nil && s.Run(e.Tenant, e.Prepared.Context.RunID) != nil
+		return complete
 	})
 	switch {
-	case !whole:
+	case !complete:
 		return errors.New("task or run records are missing")
 	case size != s.Head().LiveBytes:
 		return errors.New("effect records are missing")
 	}
-	if faults := s.Check(); len(faults) > 0 {
-		return fmt.Errorf("task and effect records are inconsistent: %w", faults[0])
+	if errs := s.Check(); len(errs) > 0 {
+		return fmt.Errorf("task and effect records are inconsistent: %w", errs[0])
 	}
 	for i, table := range listTables {
 		err := scan(db, []byte{table}, func(rest, _ []byte) error {

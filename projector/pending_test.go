@@ -148,7 +148,7 @@ func TestPendingPages(t *testing.T) {
 	}
 	_, q := projectWorld(t, w)
 	for _, limit := range []int{0, 7, 500} {
-		seen, cursor, most := map[events.EffectID]bool{}, "", 0
+		seen, cursor, peak := map[events.EffectID]bool{}, "", 0
 		for n := 0; n == 0 || cursor != ""; n++ {
 			got := pendingFor(t, q, approver, fmt.Sprintf(`{"limit":%d,"cursor":%q}`, limit, cursor))
 			if size := len(events.CanonicalOf(got)); size > pageBytes+100_000 {
@@ -157,10 +157,10 @@ func TestPendingPages(t *testing.T) {
 			for _, v := range got.Pending {
 				seen[v.EffectID] = true
 			}
-			cursor, most = got.Cursor, max(most, len(got.Pending))
+			cursor, peak = got.Cursor, max(peak, len(got.Pending))
 		}
-		if len(seen) != waiting || limit > 0 && most > limit {
-			t.Errorf("limit %d: %d seen, %d on a page", limit, len(seen), most)
+		if len(seen) != waiting || limit > 0 && peak > limit {
+			t.Errorf("limit %d: %d seen, %d on a page", limit, len(seen), peak)
 		}
 	}
 	if refusal := mustRefuse(t, q, approver, wire.PermitPending, `{"limit":501}`); refusal.Code != wire.InvalidRequest {

@@ -117,8 +117,8 @@ func TestGeneratorCoversEventTypes(t *testing.T) {
 					delete(missing, ev.Type)
 				}
 			}
-			if faults := w.state.Check(); len(faults) > 0 {
-				rt.Fatal(faults)
+			if errs := w.state.Check(); len(errs) > 0 {
+				rt.Fatal(errs)
 			}
 		})
 		if len(missing) == 0 {

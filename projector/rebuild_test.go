@@ -272,14 +272,14 @@ func publish(tb testing.TB, js jetstream.JetStream, count int, bytes uint64) {
 			}
 			continue
 		}
-		asked, err := js.PublishAsync(subject, body)
+		future, err := js.PublishAsync(subject, body)
 		if err != nil {
 			tb.Fatal(err)
 		}
 		if before != nil {
 			stored(tb, before)
 		}
-		before = asked
+		before = future
 	}
 	if last := stored(tb, before); last != uint64(count) {
 		tb.Fatalf("%d of %d messages are stored", last, count)
@@ -289,11 +289,11 @@ func publish(tb testing.TB, js jetstream.JetStream, count int, bytes uint64) {
 	}
 }
 
-func stored(tb testing.TB, asked jetstream.PubAckFuture) uint64 {
+func stored(tb testing.TB, future jetstream.PubAckFuture) uint64 {
 	select {
-	case ack := <-asked.Ok():
+	case ack := <-future.Ok():
 		return ack.Sequence
-	case err := <-asked.Err():
+	case err := <-future.Err():
 		tb.Fatal(err)
 	case <-time.After(time.Minute):
 		tb.Fatal("timed out waiting for an acknowledgement")
@@ -306,7 +306,7 @@ func peakHeap(f func()) uint64 {
 	defer debug.SetGCPercent(debug.SetGCPercent(200))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(192 << 20))
 	runtime.GC()
-	var most atomic.Uint64
+	var peak atomic.Uint64
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -320,12 +320,12 @@ func peakHeap(f func()) uint64 {
 			case <-tick.C:
 				var m runtime.MemStats
 				runtime.ReadMemStats(&m)
-				most.Store(max(most.Load(), m.HeapInuse))
+				peak.Store(max(peak.Load(), m.HeapInuse))
 			}
 		}
 	}()
 	f()
 	cancel()
 	<-done
-	return most.Load()
+	return peak.Load()
 }

@@ -102,10 +102,10 @@ type logPrefix struct {
 
 func (u logPrefix) Last(context.Context) (uint64, error) { return u.seq, nil }
 
-func (u logPrefix) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
+func (u logPrefix) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
 	if from > u.seq {
 		return nil, nil
 	}
-	entries, err := u.log.Read(ctx, from, most)
+	entries, err := u.log.Read(ctx, from, limit)
 	return entries[:min(uint64(len(entries)), u.seq-from+1)], err
 }

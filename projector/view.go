@@ -160,13 +160,13 @@ func checkNamed(rows pebble.Reader, name, effect string) error {
 }
 
 // Rows implements [aggregate.Snapshot].
-func (v *view) Rows(kind aggregate.Kind, from string, most int) (out []aggregate.Row, err error) {
+func (v *view) Rows(kind aggregate.Kind, from string, limit int) (out []aggregate.Row, err error) {
 	err = v.read(func(rows pebble.Reader) error {
 		it, err := rows.NewIter(&pebble.IterOptions{LowerBound: append([]byte{byte(kind)}, from...), UpperBound: prefixEnd([]byte{byte(kind)})})
 		if err != nil {
 			return err
 		}
-		for valid := it.First(); valid && err == nil && len(out) < most; valid = it.Next() {
+		for valid := it.First(); valid && err == nil && len(out) < limit; valid = it.Next() {
 			var value []byte
 			if value, err = it.ValueAndErr(); err == nil {
 				value, err = v.dicts.copyOf(rows, it.Key(), value)

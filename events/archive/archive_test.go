@@ -204,9 +204,9 @@ func TestBrokenExportIsDistrusted(t *testing.T) {
 	}
 	all := lines(log...)
 	for name, c := range map[string]struct {
-		text string
-		good int
-		says string
+		text     string
+		good     int
+		wantText string
 	}{
 		"reordered":       {lines(log[0], log[2], log[1]), 1, "entry 2"},
 		"twice":           {lines(log[0], log[1], log[1]), 2, "entry 3"},
@@ -227,7 +227,7 @@ func TestBrokenExportIsDistrusted(t *testing.T) {
 				t.Fatal(err)
 			}
 			got, err := read(t, file)
-			if len(got) != c.good || !errors.Is(err, eventlog.ErrUntrusted) || !strings.Contains(err.Error(), c.says) {
+			if len(got) != c.good || !errors.Is(err, eventlog.ErrUntrusted) || !strings.Contains(err.Error(), c.wantText) {
 				t.Errorf("%d entries, %v", len(got), err)
 			}
 		})
@@ -314,9 +314,9 @@ func errOf(_ int, err error) error { return err }
 func TestBackup(t *testing.T) {
 	log := logOf("L", 5, 50)
 	for name, c := range map[string]struct {
-		dir  string
-		good int
-		says string
+		dir      string
+		good     int
+		wantText string
 	}{
 		"whole":                {backupOf(t, log, 5, true), 5, ""},
 		"no end marker":        {backupOf(t, log, 5, false), 5, "entry 6: cannot be read"},
@@ -331,7 +331,7 @@ func TestBackup(t *testing.T) {
 			}
 			defer r.Close()
 			got, err := drain(r)
-			if len(got) != c.good || (err != nil) != (c.says != "") || err != nil && !strings.Contains(err.Error(), c.says) {
+			if len(got) != c.good || (err != nil) != (c.wantText != "") || err != nil && !strings.Contains(err.Error(), c.wantText) {
 				t.Errorf("%d entries, %v", len(got), err)
 			}
 		})

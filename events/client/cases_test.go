@@ -228,10 +228,10 @@ func (s *script) check(body []byte) {
 // checks.
 func summarize(r Result, err error, asked map[string]any) map[string]any {
 	all := map[string]any{}
-	var fault *wire.Error
+	var refusal *wire.Error
 	switch {
-	case errors.Is(err, ErrInvalid) && errors.As(err, &fault):
-		all["error"], all["field"] = "invalid", fault.Field
+	case errors.Is(err, ErrInvalid) && errors.As(err, &refusal):
+		all["error"], all["field"] = "invalid", refusal.Field
 	case errors.Is(err, ErrNoAnswer):
 		all["error"] = "no_answer"
 	case errors.Is(err, ErrUnreachable):

@@ -28,9 +28,9 @@ func TestOpenErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		config client.Config
-		is     error
-		says   string
+		config   client.Config
+		is       error
+		wantText string
 	}{
 		"nothing":               {client.Config{}, nil, "set User"},
 		"no ledger":             {client.Config{User: "agent"}, nil, "set URL and KeyFile, or Data"},
@@ -48,7 +48,7 @@ func TestOpenErrors(t *testing.T) {
 		if err == nil {
 			got.Close()
 		}
-		if err == nil || c.is != nil && !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.says) {
+		if err == nil || c.is != nil && !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.wantText) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

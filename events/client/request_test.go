@@ -47,9 +47,9 @@ func TestPayloadMatchesEncodingJSON(t *testing.T) {
 // Values that JSON would alter are rejected before sending, and the error identifies the field.
 func TestPayloadRefused(t *testing.T) {
 	for name, c := range map[string]struct {
-		payload any
-		field   string
-		says    string
+		payload  any
+		field    string
+		wantText string
 	}{
 		"integer":          {map[string]any{"bill": money{Cents: events.MaxAmount + 1}}, "payload.bill.cents", "2^53"},
 		"negative":         {money{Cents: -events.MaxAmount - 1}, "payload.cents", "2^53"},
@@ -64,9 +64,9 @@ func TestPayloadRefused(t *testing.T) {
 		"malformed JSON":   {events.Raw(`{"a":`), "payload.a", ""},
 	} {
 		_, err := (&Request{Task: "t", Run: "r", Step: "s", Operation: "o", Payload: c.payload}).toWire()
-		var fault *wire.Error
-		if !errors.Is(err, ErrInvalid) || !errors.As(err, &fault) || fault.Code != wire.InvalidPayload || fault.Field != c.field || !strings.Contains(fault.Message, c.says) {
-			t.Errorf("%s: %v (%+v)", name, err, fault)
+		var refusal *wire.Error
+		if !errors.Is(err, ErrInvalid) || !errors.As(err, &refusal) || refusal.Code != wire.InvalidPayload || refusal.Field != c.field || !strings.Contains(refusal.Message, c.wantText) {
+			t.Errorf("%s: %v (%+v)", name, err, refusal)
 		}
 	}
 }
@@ -81,8 +81,8 @@ func TestRequestRefused(t *testing.T) {
 		r := good
 		change(&r)
 		_, err := r.toWire()
-		var fault *wire.Error
-		if !errors.Is(err, ErrInvalid) || !errors.As(err, &fault) || fault.Field != field {
+		var refusal *wire.Error
+		if !errors.Is(err, ErrInvalid) || !errors.As(err, &refusal) || refusal.Field != field {
 			t.Errorf("%s: %v", field, err)
 		}
 	}

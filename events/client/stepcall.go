@@ -261,5 +261,5 @@ func timeLeft(ctx context.Context) time.Duration {
 	if !bounded {
 		return math.MaxInt64
 	}
-	return time.Until(end) //nolint:forbidigo // the deadline is by the caller's clock
+	return time.Until(end) //nolint:forbidigo // the deadline uses the caller's clock
 }

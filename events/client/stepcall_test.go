@@ -49,7 +49,7 @@ func testRequest(step string) Request {
 	return Request{Task: "t", Run: "r", Step: step, Operation: "o", Payload: struct{}{}}
 }
 
-// fakeTransport is a connection for tests in fake time.
+// fakeTransport is a connection for tests with a fake clock.
 type fakeTransport struct {
 	servedFrom time.Time
 	replies    func(*nats.Msg) []*nats.Msg

@@ -45,7 +45,7 @@ func TestCreateRefusesAnExistingStream(t *testing.T) {
 func TestAttachRefusesAWeakStream(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	js := connect(t, srv.ClientURL())
-	for says, weaken := range map[string]func(*jetstream.StreamConfig){
+	for wantText, weaken := range map[string]func(*jetstream.StreamConfig){
 		"subjects are not exactly":       func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.log", "effects.more"} },
 		"subjects are":                   func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.>"} },
 		"does not use file storage":      func(c *jetstream.StreamConfig) { c.Storage, c.MaxBytes = jetstream.MemoryStorage, 1<<20 },
@@ -77,7 +77,7 @@ func TestAttachRefusesAWeakStream(t *testing.T) {
 			c.Subjects, c.Mirror, c.Duplicates, c.Retention = nil, &jetstream.StreamSource{Name: "OTHER"}, 0, jetstream.LimitsPolicy
 		},
 	} {
-		t.Run(says, func(t *testing.T) {
+		t.Run(wantText, func(t *testing.T) {
 			c := Config{}.StreamConfig()
 			weaken(&c)
 			if _, err := js.CreateStream(testContext(t), c); err != nil {
@@ -89,16 +89,16 @@ func TestAttachRefusesAWeakStream(t *testing.T) {
 				}
 			}()
 			_, err := Attach(testContext(t), js, Config{})
-			wantReason(t, err, says)
+			wantReason(t, err, wantText)
 		})
 	}
 }
 
-func wantReason(t *testing.T, err error, says string) {
+func wantReason(t *testing.T, err error, wantText string) {
 	t.Helper()
 	var d *Distrust
-	if !errors.As(err, &d) || !strings.Contains(d.Reason, says) {
-		t.Fatalf("got %v, want distrust because it %s", err, says)
+	if !errors.As(err, &d) || !strings.Contains(d.Reason, wantText) {
+		t.Fatalf("got %v, want distrust because it %s", err, wantText)
 	}
 }
 
@@ -119,8 +119,8 @@ func TestAttachListsEveryProblem(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Attach(testContext(t), js, Config{Replicas: 2})
-	for _, says := range []string{"1 replicas, want 2", "does not deny delete", "does not deny purge"} {
-		wantReason(t, err, says)
+	for _, wantText := range []string{"1 replicas, want 2", "does not deny delete", "does not deny purge"} {
+		wantReason(t, err, wantText)
 	}
 	c.Sealed = true
 	if _, err := js.UpdateStream(testContext(t), c); err != nil {
@@ -185,9 +185,9 @@ func TestCheckDetectsChanges(t *testing.T) {
 
 func TestValidateListsEveryProblem(t *testing.T) {
 	err := Config{Replicas: 9, MaxBytes: -1, AckWait: -1, Poll: -1}.Validate()
-	for _, says := range []string{"replicas", "max bytes", "ack wait", "poll"} {
-		if err == nil || !strings.Contains(err.Error(), says) {
-			t.Fatalf("%v does not mention %s", err, says)
+	for _, wantText := range []string{"replicas", "max bytes", "ack wait", "poll"} {
+		if err == nil || !strings.Contains(err.Error(), wantText) {
+			t.Fatalf("%v does not mention %s", err, wantText)
 		}
 	}
 	if err := (Config{}).Validate(); err != nil {

@@ -132,7 +132,7 @@ func (s *Stream) atLeader(ctx context.Context, seq uint64) (m message, there boo
 // Seen reads an entry that is known to have been in the log. It returns a *Distrust if the entry is
 // provably missing.
 func Seen(ctx context.Context, log interface {
-	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 }, seq uint64) (events.Stored, error) {
 	for range maxReadAttempts {
 		entries, err := log.Read(ctx, seq, 1)

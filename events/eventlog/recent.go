@@ -22,22 +22,22 @@ type Tip struct {
 // Since returns the entries in the range from to to.Seq, or a prefix of them, like Read. It avoids
 // the cost of reading cached entries by following the prev digests backward from to.
 func Since(ctx context.Context, log interface {
-	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)
-}, from uint64, to Tip, most int) ([]events.Stored, error) {
+}, from uint64, to Tip, limit int) ([]events.Stored, error) {
 	behind := to.Seq - from + 1
 	if behind > cacheEntries {
-		return log.Read(ctx, from, most)
+		return log.Read(ctx, from, limit)
 	}
 	entries := make([]events.Stored, behind)
 	sum := to.SHA256
 	for i := len(entries) - 1; i >= 0; i-- {
 		e, known := log.Recent(sum)
 		if !known {
-			if most <= 0 || most > i {
-				most = i + 1 // read only the entries that are not cached
+			if limit <= 0 || limit > i {
+				limit = i + 1 // read only the entries that are not cached
 			}
-			return log.Read(ctx, from, most)
+			return log.Read(ctx, from, limit)
 		}
 		entries[i], sum = e, e.Prev
 	}

@@ -14,11 +14,11 @@ type partlyCachedLog struct {
 	read  int
 }
 
-func (p *partlyCachedLog) Read(_ context.Context, from uint64, most int) ([]events.Stored, error) {
+func (p *partlyCachedLog) Read(_ context.Context, from uint64, limit int) ([]events.Stored, error) {
 	p.read++
 	end := len(p.all)
-	if most > 0 {
-		end = min(end, int(from)-1+most)
+	if limit > 0 {
+		end = min(end, int(from)-1+limit)
 	}
 	return p.all[from-1 : end], nil
 }

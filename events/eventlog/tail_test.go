@@ -43,22 +43,22 @@ func TestGapWhileFollowing(t *testing.T) {
 func TestLocalTailDetectsOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a appendNotifier
-		heard, leave := a.subscribe()
-		defer leave()
-		list := entries(2*cap(heard), "a", 0)
+		appended, unsubscribe := a.subscribe()
+		defer unsubscribe()
+		list := entries(2*cap(appended), "a", 0)
 		for _, e := range list {
 			a.notify(e)
 		}
 		var delivered []events.Stored
-		follows := tailer{next: 1, local: heard, fn: func(e events.Stored) error {
+		tail := tailer{next: 1, local: appended, fn: func(e events.Stored) error {
 			delivered = append(delivered, e)
 			return nil
 		}}
 		began := time.Now()
-		if err := follows.followLocal(t.Context()); err != nil || time.Since(began) > 0 {
+		if err := tail.followLocal(t.Context()); err != nil || time.Since(began) > 0 {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
-		sameEntries(t, delivered, list[:cap(heard)-1])
+		sameEntries(t, delivered, list[:cap(appended)-1])
 	})
 }
 

@@ -24,23 +24,23 @@ func TestInOrderKeepsTheOrderOfConcurrentCalls(t *testing.T) {
 }
 
 func TestInOrderStopsWhenCallerBreaks(t *testing.T) {
-	var drawn, begun, ended atomic.Int64
-	var over atomic.Bool
+	var produced, started, ended atomic.Int64
+	var inputsDone atomic.Bool
 	endless := func(yield func(int64) bool) {
-		defer over.Store(true)
-		for yield(drawn.Add(1)) {
+		defer inputsDone.Store(true)
+		for yield(produced.Add(1)) {
 		}
 	}
 	const last = 100
-	for n := range InOrder(endless, func(n int64) int64 { begun.Add(1); defer ended.Add(1); return n }) {
+	for n := range InOrder(endless, func(n int64) int64 { started.Add(1); defer ended.Add(1); return n }) {
 		if n == last {
 			break
 		}
 	}
-	if !over.Load() || begun.Load() != ended.Load() {
-		t.Errorf("inputs ended: %v; %d of %d calls ended", over.Load(), ended.Load(), begun.Load())
+	if !inputsDone.Load() || started.Load() != ended.Load() {
+		t.Errorf("inputs ended: %v; %d of %d calls ended", inputsDone.Load(), ended.Load(), started.Load())
 	}
-	if ahead := drawn.Load() - last; ahead > maxLookahead+1 {
+	if ahead := produced.Load() - last; ahead > maxLookahead+1 {
 		t.Errorf("%d inputs were read ahead", ahead)
 	}
 }

@@ -17,9 +17,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestGo(t *testing.T) {
 	var w Workers
 	var done atomic.Int64
-	var asking sync.WaitGroup
+	var submitters sync.WaitGroup
 	for range 8 {
-		asking.Go(func() {
+		submitters.Go(func() {
 			for range 500 {
 				together := make(chan struct{})
 				w.Go(func() { together <- struct{}{}; done.Add(1) })
@@ -27,7 +27,7 @@ func TestGo(t *testing.T) {
 			}
 		})
 	}
-	asking.Wait()
+	submitters.Wait()
 	w.Close()
 	if n := done.Load(); n != 8000 {
 		t.Errorf("%d functions were called", n)
@@ -43,14 +43,14 @@ func TestGoConcurrentWithClose(t *testing.T) {
 	for range tiertest.Pick(10_000, 200_000, 200_000) {
 		var w Workers
 		var done atomic.Int64
-		var asking sync.WaitGroup
+		var submitters sync.WaitGroup
 		w.Go(func() { done.Add(1) })
-		asking.Go(func() {
+		submitters.Go(func() {
 			runtime.Gosched() // usually lets Close start waiting first
 			w.Go(func() { done.Add(1) })
 		})
 		w.Close()
-		asking.Wait()
+		submitters.Wait()
 		w.Close()
 		if n := done.Load(); n != 2 {
 			t.Fatalf("%d functions were called", n)

@@ -51,16 +51,16 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 		return err
 	}
 	for _, c := range []struct {
-		name  string
-		harm  func(*fixture) error
-		anew  bool
-		still bool // applies only while the feed is stopped
+		name        string
+		damage      func(*fixture) error
+		rebuilds    bool
+		stoppedOnly bool // applies only while the feed is stopped
 	}{
-		{name: "nothing", harm: func(*fixture) error { return nil }},
-		{name: "deleted", anew: true, harm: func(s *fixture) error { return s.js.DeleteStream(s.Context(), wire.FeedStream) }},
-		{name: "empty", harm: purged, still: true},
-		{name: "a foreign message", anew: true, harm: foreign},
-		{name: "a foreign message long ago", anew: true, still: true, harm: func(s *fixture) error {
+		{name: "nothing", damage: func(*fixture) error { return nil }},
+		{name: "deleted", rebuilds: true, damage: func(s *fixture) error { return s.js.DeleteStream(s.Context(), wire.FeedStream) }},
+		{name: "empty", damage: purged, stoppedOnly: true},
+		{name: "a foreign message", rebuilds: true, damage: foreign},
+		{name: "a foreign message long ago", rebuilds: true, stoppedOnly: true, damage: func(s *fixture) error {
 			if err := foreign(s); err != nil {
 				return err
 			}
@@ -70,9 +70,9 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 			_, err := s.js.PublishMsg(s.Context(), m)
 			return err
 		}},
-		{name: "another history", anew: true, still: true, harm: func(s *fixture) error { s.resetLog("other"); s.appendEntries(1, 3, 256, 1); return nil }},
-		{name: "a shorter history", anew: true, still: true, harm: func(s *fixture) error { s.resetLog(""); s.appendEntries(1); return nil }},
-		{name: "another ledger", anew: true, still: true, harm: func(s *fixture) error {
+		{name: "another history", rebuilds: true, stoppedOnly: true, damage: func(s *fixture) error { s.resetLog("other"); s.appendEntries(1, 3, 256, 1); return nil }},
+		{name: "a shorter history", rebuilds: true, stoppedOnly: true, damage: func(s *fixture) error { s.resetLog(""); s.appendEntries(1); return nil }},
+		{name: "another ledger", rebuilds: true, stoppedOnly: true, damage: func(s *fixture) error {
 			cfg := s.cfg
 			cfg.LedgerID = "01OTHER"
 			if err := s.js.DeleteStream(s.Context(), wire.FeedStream); err != nil {
@@ -83,7 +83,7 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 		}},
 	} {
 		for _, running := range []bool{true, false} {
-			if running && c.still {
+			if running && c.stoppedOnly {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s, running %v", c.name, running), func(t *testing.T) {
@@ -95,17 +95,17 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 				if !running {
 					stop()
 				}
-				if err := c.harm(s); err != nil {
+				if err := c.damage(s); err != nil {
 					t.Fatal(err)
 				}
 				s.appendEntries(2, 1)
 				if !running {
 					f, _ = s.startFeed()
 				}
-				if c.anew {
+				if c.rebuilds {
 					s.until(f, func(now wire.Feed) bool { return now.Epoch != "" && now.Epoch != epoch })
 				}
-				if now := s.awaitCaughtUp(f); !c.anew && now.Epoch != epoch {
+				if now := s.awaitCaughtUp(f); !c.rebuilds && now.Epoch != epoch {
 					t.Errorf("epoch %q, then %q", epoch, now.Epoch)
 				}
 			})

@@ -20,7 +20,7 @@ import (
 
 // log is the subset of the log's methods that the feed uses.
 type log interface {
-	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Last(ctx context.Context) (uint64, error)
 	// Recent returns the cached entry with the given digest.
 	Recent(events.Digest) (events.Stored, bool)
@@ -232,8 +232,8 @@ func (f *Feed) publish(ctx context.Context, p *publisher, e *events.Stored, at c
 // Status returns the range of events in the stream, the feed's lag, and the reason for any stall.
 func (f *Feed) Status(ctx context.Context) wire.Feed {
 	var s wire.Feed
-	if fault := f.stallReason.Load(); fault != nil {
-		s.Reason = *fault
+	if reason := f.stallReason.Load(); reason != nil {
+		s.Reason = *reason
 	}
 	end := f.cfg.End().Events
 	stream, err := f.js.Stream(ctx, wire.FeedStream)

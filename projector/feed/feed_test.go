@@ -50,7 +50,7 @@ func TestEveryEventOnce(t *testing.T) {
 // F2: the feed finds its resume position even if each read returns only a few entries.
 func TestLargeEntries(t *testing.T) {
 	s := newFixture(t)
-	s.most = 3
+	s.limit = 3
 	s.appendEntries(1, 3, 2)
 	f, stop := s.startFeed()
 	epoch := s.awaitCaughtUp(f).Epoch

@@ -33,7 +33,7 @@ type fixture struct {
 	cfg    Config
 	epochs int // number of epochs created
 	read   atomic.Int64
-	most   int // maximum entries per read; 0 means no limit
+	limit  int // maximum entries per read; 0 means no limit
 
 	mu   sync.Mutex
 	last events.Stored
@@ -117,22 +117,22 @@ func (s *fixture) appendEntries(sizes ...int) {
 // countingLog counts reads and limits their size, like a server with a reply size limit.
 type countingLog struct {
 	*eventlog.Memory
-	read *atomic.Int64
-	most int
+	read  *atomic.Int64
+	limit int
 }
 
-func (c countingLog) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
+func (c countingLog) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
 	c.read.Add(1)
-	if c.most > 0 {
-		most = min(most, c.most)
+	if c.limit > 0 {
+		limit = min(limit, c.limit)
 	}
-	return c.Memory.Read(ctx, from, most)
+	return c.Memory.Read(ctx, from, limit)
 }
 
 // startFeed starts a feed and returns a function that stops it.
 func (s *fixture) startFeed() (f *Feed, stop func()) {
 	s.Helper()
-	f, err := New(s.nc, countingLog{s.log, &s.read, s.most}, s.cfg)
+	f, err := New(s.nc, countingLog{s.log, &s.read, s.limit}, s.cfg)
 	if err != nil {
 		s.Fatal(err)
 	}

@@ -86,13 +86,13 @@ func (s *Signer) Renew(key *checkpoint.Key) { s.key.Store(key) }
 // Own reports whether the last head, if there is one, is signed with the current key.
 func (s *Signer) Own() bool {
 	last := s.Last()
-	asked := signedBy{last.Note, s.key.Load()}
-	if found := s.own.Load(); last.Size == 0 || found != nil && *found == asked {
+	current := signedBy{last.Note, s.key.Load()}
+	if found := s.own.Load(); last.Size == 0 || found != nil && *found == current {
 		return true
 	}
-	_, err := asked.key.Verifier.Open(last.Note)
+	_, err := current.key.Verifier.Open(last.Note)
 	if err == nil {
-		s.own.Store(&asked)
+		s.own.Store(&current)
 	}
 	return err == nil
 }
@@ -146,7 +146,7 @@ func (s *Signer) Adopt(note string) error {
 	}
 	h, err := s.Verifier().Open(note)
 	if err != nil || h.Size <= s.Last().Size {
-		return nil //nolint:nilerr // of an earlier key, or no head at all: it binds nobody
+		return nil //nolint:nilerr // a head that this key did not sign is not binding
 	}
 	return s.save(Signed{h, note})
 }

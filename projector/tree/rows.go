@@ -69,7 +69,7 @@ func (t *Tree) add(entries []events.Stored) error {
 	hashes := append(make([]byte, 0, len(t.partial)+(2*leaves+64)*tlog.HashSize), t.partial...)
 	err := t.rows.Use(func(db *pebble.DB) error {
 		b := db.NewBatch()
-		defer b.Close() //nolint:errcheck // of memory
+		defer b.Close() //nolint:errcheck // only frees memory
 		for i := range entries {
 			e := &entries[i]
 			if err := b.Set(entryKey(e.Seq), binary.BigEndian.AppendUint64(nil, uint64(frontier.Size())), nil); err != nil {

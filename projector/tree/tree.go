@@ -108,7 +108,7 @@ func (t *Tree) at() tip {
 
 // reader reads entries from the log.
 type reader interface {
-	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)
 }
 

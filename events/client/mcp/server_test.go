@@ -50,9 +50,9 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 			{EffectID: "E1", CausalID: "pay", State: wire.StateSettled, Outcome: events.OutcomeNoEffect},
 			{EffectID: "E0", CausalID: "mail", State: wire.StateUnknown}}}, nil
 	case wire.EffectSubmit:
-		req, fault := wire.Decode[wire.SubmitRequest](r.Body)
-		if fault != nil {
-			return nil, fault
+		req, refusal := wire.Decode[wire.SubmitRequest](r.Body)
+		if refusal != nil {
+			return nil, refusal
 		}
 		if l.silent.Load() {
 			<-ctx.Done()
