@@ -21,7 +21,7 @@ type gateway struct {
 	http   *http.Client
 
 	mu       sync.Mutex
-	begun    map[string]int // started sends per key
+	started  map[string]int // started sends per key
 	done     map[string]int // sends per key that the service responded to
 	dropNext bool           // drop the next response to a send
 }
@@ -34,7 +34,7 @@ const (
 
 func openGateway(s send, t *trap) (*gateway, error) {
 	g := &gateway{origin: url.URL{Scheme: s.url.Scheme, Host: s.url.Host}, method: s.method, key: s.key, trap: t,
-		begun: map[string]int{}, done: map[string]int{}}
+		started: map[string]int{}, done: map[string]int{}}
 	g.http = &http.Client{Timeout: serviceTimeout, Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	var err error
@@ -54,7 +54,7 @@ func (g *gateway) dropNextResponse() {
 func (g *gateway) sends(key string) (begun, done int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.begun[key], g.done[key]
+	return g.started[key], g.done[key]
 }
 
 // serve handles one request. The node observes an injected fault only as a closed connection.
@@ -75,7 +75,7 @@ func (g *gateway) serve(node net.Conn) {
 
 func (g *gateway) send(node net.Conn, request *http.Request, key string) {
 	g.mu.Lock()
-	g.begun[key]++
+	g.started[key]++
 	g.mu.Unlock()
 	if g.trap.hold(Asked) {
 		return

@@ -33,7 +33,7 @@ func TestJudge(t *testing.T) {
 		"never recorded":            {wire.Effect{}, 0, 0, Lost},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &harness{gateway: &gateway{begun: map[string]int{"k": c.sends}, done: map[string]int{"k": c.served}}}
+			w := &harness{gateway: &gateway{started: map[string]int{"k": c.sends}, done: map[string]int{"k": c.served}}}
 			var got Tried
 			got.judge(c.x, w)
 			if got.Verdict != c.want {

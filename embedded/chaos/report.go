@@ -143,12 +143,12 @@ func (r *Report) Passed() bool {
 }
 
 func (r *Report) add(t Tried) {
-	fresh := t.Reached
+	isNewBoundary := t.Reached
 	for i := range r.Tried {
-		fresh = fresh && !(r.Tried[i].Reached && r.Tried[i].Boundary == t.Boundary)
+		isNewBoundary = isNewBoundary && !(r.Tried[i].Reached && r.Tried[i].Boundary == t.Boundary)
 	}
 	r.Tried = append(r.Tried, t)
-	r.Boundaries += boolToInt(fresh)
+	r.Boundaries += boolToInt(isNewBoundary)
 	r.Struck += boolToInt(t.Reached)
 	r.NotReached += boolToInt(!t.Reached)
 	r.Effects += boolToInt(t.EffectID != "")

@@ -44,7 +44,7 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 // fails or ctx is canceled.
 func (w *harness) try(ctx context.Context, t trial, n int) (Tried, error) {
 	tried := Tried{Boundary: t.at, Fault: t.fault}
-	trial, cancel := context.WithTimeout(ctx, trialTimeout)
+	trialCtx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	run, step := events.RunID(taskID), events.CausalID(fmt.Sprintf("trial-%d", n+1))
 	request := wire.PrepareRequest{TaskID: taskID, Operation: w.contract.Name, Payload: w.opts.Payload, Precondition: w.opts.Precondition,
@@ -52,7 +52,7 @@ func (w *harness) try(ctx context.Context, t trial, n int) (Tried, error) {
 	if t.during != phaseSend {
 		w.gateway.dropNextResponse()
 	}
-	x, err := w.driveEffect(trial, t, request, &tried)
+	x, err := w.driveEffect(trialCtx, t, request, &tried)
 	w.trap.release() // release any late arrival
 	switch {
 	case ctx.Err() != nil:

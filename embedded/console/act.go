@@ -73,8 +73,8 @@ func (v *visit) findAction(name string) *action {
 // Actions returns the actions that the user may apply to effects in the same state as x.
 func (p *page) Actions(x *wire.Effect) (all []action) {
 	for _, d := range actions {
-		mute := d.Name == "reconcile" && x.Operation != "" && !p.supports(x)["query"]
-		if d.Name != "resubmit" && d.Name != "settle" && p.may(d.Verb) && d.appliesTo(x) && p.past == nil && !mute {
+		unqueryable := d.Name == "reconcile" && x.Operation != "" && !p.supports(x)["query"]
+		if d.Name != "resubmit" && d.Name != "settle" && p.may(d.Verb) && d.appliesTo(x) && p.past == nil && !unqueryable {
 			all = append(all, d)
 		}
 	}

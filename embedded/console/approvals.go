@@ -9,12 +9,12 @@ import (
 
 // approvalsPage lists the effects that await approval.
 type approvalsPage struct {
-	Signs   bool // the user is an approver
-	Items   []wire.Pending
-	Older   string
-	Chosen  []events.EffectID                // effects to combine in one command
-	Waiting group                            // shown to users who are not approvers
-	Denied  map[events.EffectID]*wire.Effect // earlier denials of the same payload
+	Signs    bool // the user is an approver
+	Items    []wire.Pending
+	Older    string
+	Selected []events.EffectID                // effects to combine in one command
+	Waiting  group                            // shown to users who are not approvers
+	Denied   map[events.EffectID]*wire.Effect // earlier denials of the same payload
 }
 
 // Cost returns the maximum amount that x can charge to its budget.
@@ -47,7 +47,7 @@ func (v *visit) approvals() {
 	// only pending IDs may reach the command, never arbitrary URL input
 	for _, x := range body.Items {
 		if slices.Contains(q["effect"], string(x.EffectID)) {
-			body.Chosen = append(body.Chosen, x.EffectID)
+			body.Selected = append(body.Selected, x.EffectID)
 		}
 	}
 	v.show("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})

@@ -34,8 +34,8 @@ func parseFilter(q url.Values) wire.ListRequest {
 			Reason: events.Reason(q.Get("reason")), Principal: events.Principal(q.Get("principal")), Subject: q.Get("subject")}}
 }
 
-// Acts returns the available bulk actions. They require a list that is filtered by state.
-func (b effectsPage) Acts(p *page) []action {
+// BulkActions returns the available bulk actions. They require a list that is filtered by state.
+func (b effectsPage) BulkActions(p *page) []action {
 	if b.Filter.State == "" || len(b.Items) == 0 {
 		return nil
 	}

@@ -57,8 +57,8 @@ func Link(ctx context.Context, c *http.Client, console string, user events.Actor
 	if err != nil {
 		return "", err
 	}
-	made, err := post[link](ctx, c, console+linkPath, events.CanonicalOf(signed))
-	return console + made.Path, err
+	issued, err := post[link](ctx, c, console+linkPath, events.CanonicalOf(signed))
+	return console + issued.Path, err
 }
 
 func post[Reply any](ctx context.Context, c *http.Client, to string, body []byte) (reply Reply, err error) {
@@ -98,26 +98,26 @@ func (s *Console) challenge(w http.ResponseWriter, _ *http.Request) {
 func (s *Console) link(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 16<<10))
 	var signed policy.Signed
-	var wanted signInStatement
+	var statement signInStatement
 	if err == nil {
 		err = json.Unmarshal(body, &signed, json.RejectUnknownMembers(true))
 	}
 	if err == nil {
-		err = json.Unmarshal([]byte(signed.Statement), &wanted, json.RejectUnknownMembers(true))
+		err = json.Unmarshal([]byte(signed.Statement), &statement, json.RejectUnknownMembers(true))
 	}
-	if err != nil || wanted.V != 1 || wanted.Purpose != purpose {
+	if err != nil || statement.V != 1 || statement.Purpose != purpose {
 		http.Error(w, "invalid or unsupported sign-in request; use the same effectd version as the node", http.StatusBadRequest)
 		return
 	}
-	tenant, principal, _ := strings.Cut(string(wanted.User), "/")
-	user, known := s.node.State().User(wanted.User)
+	tenant, principal, _ := strings.Cut(string(statement.User), "/")
+	user, known := s.node.State().User(statement.User)
 	switch {
-	case wanted.Console != r.Host:
+	case statement.Console != r.Host:
 		http.Error(w, "the sign-in request was signed for a different console", http.StatusForbidden)
-	case !s.sessions.consumeChallenge(wanted.Challenge):
+	case !s.sessions.consumeChallenge(statement.Challenge):
 		http.Error(w, "the sign-in challenge has expired or was already used; try again", http.StatusForbidden)
 	case !known || user.Expired(s.node.Now()) || !isSignedBy(signed, user.PublicKey):
-		http.Error(w, "this key is not a valid key of user "+string(wanted.User), http.StatusForbidden)
+		http.Error(w, "this key is not a valid key of user "+string(statement.User), http.StatusForbidden)
 	default:
 		secret, ok := s.sessions.offer(endpoint.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)}, user.PublicKey)
 		if !ok {

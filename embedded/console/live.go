@@ -83,43 +83,43 @@ func (v *visit) live() {
 	id := events.EffectID(v.r.URL.Query().Get("effect"))
 	send := func(format string, args ...any) { _, _ = fmt.Fprintf(v.w, format, args...); out.Flush() }
 	send("retry: 2000\n: the ledger is at %d\n\n", v.seq)
-	has := markOf(v.node.State(), id)
+	current := markOf(v.node.State(), id)
 	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
 	// changed while the page was loading or disconnected (C9)
-	missed := err == nil && after < has.seq
-	for last := time.Now(); missed || v.waitForChange(ctx, id, has); last, missed = time.Now(), false {
+	missed := err == nil && after < current.seq
+	for last := time.Now(); missed || v.waitForChange(ctx, id, current); last, missed = time.Now(), false {
 		// the session may have ended
 		if !wait.For(ctx, v.followers.refreshInterval()-time.Since(last)) || v.visit(v.w, v.r) == nil {
 			return
 		}
 		// taken before notifying, so the refreshed page is at least this new
-		has = markOf(v.node.State(), id)
-		send("data: %d\n\n", has.seq)
+		current = markOf(v.node.State(), id)
+		send("data: %d\n\n", current.seq)
 	}
 }
 
 // A mark is a lower bound on the ledger state that a page reflects.
 type mark struct {
 	seq uint64
-	// written is the total size of the effect's events, which grows with each event. It is 0 if the
-	// effect does not exist.
-	written int64
+	// effectSize is the total size of the effect's events, which grows with each event. It is 0 if
+	// the effect does not exist.
+	effectSize int64
 }
 
 func markOf(s *aggregate.State, id events.EffectID) mark {
 	m := mark{seq: s.Seq()}
 	if e := s.Effect(id); e != nil {
-		m.written = e.Size
+		m.effectSize = e.Size
 	}
 	return m
 }
 
 // waitForChange blocks until the page is stale or maxRefreshInterval has passed. It returns false
 // if the stream should close.
-func (v *visit) waitForChange(ctx context.Context, id events.EffectID, has mark) bool {
+func (v *visit) waitForChange(ctx context.Context, id events.EffectID, current mark) bool {
 	ctx, cancel := context.WithTimeout(ctx, maxRefreshInterval)
 	defer cancel()
-	for now := has; ; wait.For(ctx, pollInterval) {
+	for now := current; ; wait.For(ctx, pollInterval) {
 		err := v.node.Await(ctx, now.seq+1)
 		now = markOf(v.node.State(), id)
 		switch {
@@ -127,7 +127,7 @@ func (v *visit) waitForChange(ctx context.Context, id events.EffectID, has mark)
 			return errors.Is(ctx.Err(), context.DeadlineExceeded)
 		case err != nil:
 			return false
-		case id == "" || now.written != has.written:
+		case id == "" || now.effectSize != current.effectSize:
 			return true
 		}
 	}

@@ -41,9 +41,9 @@ const (
 // oldestInState returns the effects in a state that the user may see, longest-waiting first.
 func (v *visit) oldestInState(in wire.State) group {
 	g, s, now := group{Held: events.Amounts{}}, v.state(), v.now()
-	looked := 0
+	scanned := 0
 	s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
-		if looked++; looked > maxCounted {
+		if scanned++; scanned > maxCounted {
 			g.More = true
 			return false
 		}
@@ -84,8 +84,8 @@ func (b budget) SpentPercent() int64 { return percent(b.Spent, b.Max) }
 // Left formats the amount that is neither spent nor reserved.
 func (b budget) Left() string { return amount(b.Unit, b.Max-b.Spent-b.Held) }
 
-// Holding formats the amount that unsettled effects have reserved.
-func (b budget) Holding() string { return amount(b.Unit, b.Held) }
+// Reserved formats the amount that unsettled effects have reserved.
+func (b budget) Reserved() string { return amount(b.Unit, b.Held) }
 
 // All formats the total budget.
 func (b budget) All() string { return amount(b.Unit, b.Max) }

@@ -16,16 +16,16 @@ type noEffectPage struct {
 	Statement string
 }
 
-// Exactly returns the statement to be signed, for display.
-func (p noEffectPage) Exactly() events.Raw { return events.Raw(p.Statement) }
+// RawStatement returns the statement to be signed, for display.
+func (p noEffectPage) RawStatement() events.Raw { return events.Raw(p.Statement) }
 
 // settleNoEffect shows the statement for a no_effect settlement. If the form includes a signature,
 // it settles the effect instead.
 func (v *visit) settleNoEffect() {
 	id, form := events.EffectID(v.r.PathValue("id")), v.r.PostForm
 	r := wire.SettleRequest{EffectID: id, Outcome: events.OutcomeNoEffect, Evidence: parseEvidence(form), Statement: form.Get("statement")}
-	if by := parseWebAuthn(v.r); by.Signature != "" {
-		r.WebAuthn = &by
+	if assertion := parseWebAuthn(v.r); assertion.Signature != "" {
+		r.WebAuthn = &assertion
 		x, refusal := call[*wire.Effect](v, wire.EffectSettle, r)
 		if refusal != nil {
 			v.session.setNotice(&notice{Text: policy.Legible(refusal.Error())})

@@ -34,7 +34,7 @@ func (o operationRow) Guarantees() (all []string) {
 
 // A tally counts effects by outcome.
 type tally struct {
-	Good, Bad, Unknown, Over, Open int64
+	Good, Bad, Unknown, NoEffect, Open int64
 }
 
 func (t *tally) add(x *wire.Effect) {
@@ -46,14 +46,14 @@ func (t *tally) add(x *wire.Effect) {
 	case "unknown":
 		t.Unknown++
 	case "over":
-		t.Over++
+		t.NoEffect++
 	default:
 		t.Open++
 	}
 }
 
 // All returns the total count.
-func (t tally) All() int64 { return t.Good + t.Bad + t.Unknown + t.Over + t.Open }
+func (t tally) All() int64 { return t.Good + t.Bad + t.Unknown + t.NoEffect + t.Open }
 
 // Parts returns the consecutive segments of a stacked bar of width 100.
 func (t tally) Parts() (all []part) {
@@ -61,7 +61,7 @@ func (t tally) Parts() (all []part) {
 	for _, p := range []struct {
 		kind string
 		n    int64
-	}{{"good", t.Good}, {"open", t.Open}, {"over", t.Over}, {"bad", t.Bad}, {"unknown", t.Unknown}} {
+	}{{"good", t.Good}, {"open", t.Open}, {"over", t.NoEffect}, {"bad", t.Bad}, {"unknown", t.Unknown}} {
 		if p.n > 0 {
 			width := 100 * float64(p.n) / float64(t.All())
 			all = append(all, part{p.kind, from, width, p.n})
@@ -128,13 +128,13 @@ func latestVersions(all []*aggregate.Operation) (out []*aggregate.Operation) {
 // operationPage shows one contract and the outcomes of its recent effects.
 type operationPage struct {
 	operationRow
-	Text    string
-	Slots   int // maximum concurrent sends
-	Sending int64
-	Columns []column // outcomes over time
-	From    events.Instant
-	Median  time.Duration // median duration
-	P90     time.Duration // 90th percentile duration
+	Text     string
+	MaxSends int // maximum concurrent sends
+	Sending  int64
+	Columns  []column // outcomes over time
+	From     events.Instant
+	Median   time.Duration // median duration
+	P90      time.Duration // 90th percentile duration
 }
 
 // A column is one time bucket of the chart.
@@ -160,7 +160,7 @@ func (v *visit) operation() {
 		return
 	}
 	o := all[i]
-	body := operationPage{operationRow: operationRow{Operation: s.OperationView(o)}, Text: o.Contract.Text, Slots: o.Contract.Concurrency}
+	body := operationPage{operationRow: operationRow{Operation: s.OperationView(o)}, Text: o.Contract.Text, MaxSends: o.Contract.Concurrency}
 	list, refusal := v.list(wire.ListRequest{Operation: name, Limit: recentEffects})
 	if refusal == nil {
 		body.summarize(list.Items, v.now())
@@ -176,7 +176,7 @@ func (p *operationPage) summarize(items []*wire.Effect, now events.Instant) {
 	p.From = items[len(items)-1].CreatedAt
 	span := max(now.Sub(p.From), time.Second)
 	p.Columns = make([]column, columns)
-	var took []time.Duration
+	var durations []time.Duration
 	highest := int64(1)
 	for _, x := range items {
 		p.Recent.add(x)
@@ -184,7 +184,7 @@ func (p *operationPage) summarize(items []*wire.Effect, now events.Instant) {
 			p.Sending++
 		}
 		if x.State == wire.StateSettled && x.Receipt != nil {
-			took = append(took, x.UpdatedAt.Sub(x.Receipt.CommittedAt))
+			durations = append(durations, x.UpdatedAt.Sub(x.Receipt.CommittedAt))
 		}
 		c := &p.Columns[min(columns-1, int(float64(columns)*float64(x.CreatedAt.Sub(p.From))/float64(span)))]
 		c.add(x)
@@ -199,7 +199,7 @@ func (p *operationPage) summarize(items []*wire.Effect, now events.Instant) {
 			c.Bars = append(c.Bars, part)
 		}
 	}
-	if slices.Sort(took); len(took) > 0 {
-		p.Median, p.P90 = took[len(took)/2], took[len(took)*9/10]
+	if slices.Sort(durations); len(durations) > 0 {
+		p.Median, p.P90 = durations[len(durations)/2], durations[len(durations)*9/10]
 	}
 }

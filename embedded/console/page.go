@@ -124,8 +124,8 @@ func (p *page) Entries() []navEntry {
 	return all
 }
 
-// Follows returns the URL of the event stream that triggers the page's refreshes.
-func (p *page) Follows() string {
+// LiveURL returns the URL of the event stream that triggers the page's refreshes.
+func (p *page) LiveURL() string {
 	return p.To("/live", "after", p.seq, "effect", p.r.PathValue("id"))
 }
 
@@ -185,8 +185,8 @@ func (p *page) Name() string {
 
 // Others returns the other users who are signed in with this browser.
 func (p *page) Others() (all []events.Actor) {
-	for _, mate := range p.sessions.siblings(p.session) {
-		all = append(all, mate.name())
+	for _, sibling := range p.sessions.siblings(p.session) {
+		all = append(all, sibling.name())
 	}
 	return all
 }

@@ -108,9 +108,9 @@ func (s *Console) passkeyChallenge(w http.ResponseWriter, r *http.Request) {
 func (s *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	text, signed := r.PostFormValue("statement"), parseWebAuthn(r)
-	var wanted signInStatement
-	err := json.Unmarshal([]byte(text), &wanted, json.RejectUnknownMembers(true))
-	if err != nil || wanted.V != 1 || wanted.Purpose != purpose || wanted.Console != r.Host || !s.sessions.consumeChallenge(wanted.Challenge) {
+	var statement signInStatement
+	err := json.Unmarshal([]byte(text), &statement, json.RejectUnknownMembers(true))
+	if err != nil || statement.V != 1 || statement.Purpose != purpose || statement.Console != r.Host || !s.sessions.consumeChallenge(statement.Challenge) {
 		s.signedOut(w, http.StatusForbidden, "The sign-in request has expired or was signed for another site. Sign in again.")
 		return
 	}
@@ -120,13 +120,13 @@ func (s *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
 		s.signedOut(w, http.StatusForbidden, "This passkey is not registered with the ledger. Ask the ledger's owner for an invitation.")
 		return
 	}
-	has := state.Passkeys(user)
-	i := slices.IndexFunc(has, func(p events.Passkey) bool { return p.ID == signed.CredentialID })
-	if at := has[i].Origin; at != s.origin(r) {
+	passkeys := state.Passkeys(user)
+	i := slices.IndexFunc(passkeys, func(p events.Passkey) bool { return p.ID == signed.CredentialID })
+	if at := passkeys[i].Origin; at != s.origin(r) {
 		s.signedOut(w, http.StatusForbidden, "This passkey was registered on "+at+" and works only there. Sign in there or, if the console has moved, ask the ledger's owner for a new invitation.")
 		return
 	}
-	if err := policy.VerifyPasskey(text, signed, has[i]); err != nil {
+	if err := policy.VerifyPasskey(text, signed, passkeys[i]); err != nil {
 		s.signedOut(w, http.StatusForbidden, "Sign-in failed: "+policy.Legible(err.Error()))
 		return
 	}

@@ -70,7 +70,7 @@ type history struct {
 
 // moment returns the cached moment for at, or creates one and initializes it with begin. The moment
 // may not be ready yet.
-func (h *history) moment(at string, begin func(*moment)) *moment {
+func (h *history) moment(at string, initMoment func(*moment)) *moment {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	i := slices.IndexFunc(h.cache, func(m *moment) bool { return m.at == at })
@@ -80,7 +80,7 @@ func (h *history) moment(at string, begin func(*moment)) *moment {
 		h.cache = slices.Delete(h.cache, i, i+1)
 	} else {
 		m = &moment{at: at, ready: make(chan struct{})}
-		begin(m)
+		initMoment(m)
 		go h.fold(m)
 		if len(h.cache) == maxMoments {
 			h.cache = slices.Delete(h.cache, 0, 1)

@@ -63,17 +63,17 @@ func (v *visit) runTrial(p *policyPage) bool {
 	for _, o := range v.node.State().Operations() {
 		known = append(known, policy.Operation{Name: o.Contract.Name, Exposes: o.Contract.Exposes, Units: o.Contract.Units})
 	}
-	other, err := policy.Parse([]byte(p.Text), known)
+	candidate, err := policy.Parse([]byte(p.Text), known)
 	if err != nil {
-		var faults policy.Faults
-		if errors.As(err, &faults) {
-			err = faults.In("policy")
+		var errs policy.Faults
+		if errors.As(err, &errs) {
+			err = errs.In("policy")
 		}
 		p.Err = err
 		return true
 	}
 	name := "policy " + string(v.who.Tenant) + " " + string(events.DigestBytes([]byte(p.Text)))
-	begin := func(m *moment) { m.trial = replay.Try(other, replay.Point{}, replay.Part{Tenant: v.who.Tenant}) }
+	begin := func(m *moment) { m.trial = replay.Try(candidate, replay.Point{}, replay.Part{Tenant: v.who.Tenant}) }
 	m := v.history.moment(name, begin)
 	if m.isStale(v.node.State().Seq()) {
 		v.history.forget(m)

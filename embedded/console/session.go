@@ -145,8 +145,8 @@ func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 	if before := s.open[cookie]; before != nil && !now.After(before.until) {
 		x.browser = before.browser
 	}
-	for k, mate := range s.open {
-		if mate.browser == x.browser && mate.who == x.who {
+	for k, sibling := range s.open {
+		if sibling.browser == x.browser && sibling.who == x.who {
 			delete(s.open, k)
 		}
 	}

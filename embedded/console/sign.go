@@ -17,7 +17,7 @@ type signPage struct {
 	Deny      bool
 	Stated    []wire.Stated // one statement per effect
 	Statement string        // the statement to be signed
-	Gone      int           // number of selected effects that are no longer pending
+	Skipped   int           // number of selected effects that are no longer pending
 }
 
 // sign serves the signing page. Nothing on it is truncated, so the signer sees all signed data.
@@ -36,7 +36,7 @@ func (v *visit) sign() {
 			return
 		}
 		if len(list.Pending) == 0 {
-			body.Gone++
+			body.Skipped++
 			continue
 		}
 		x := list.Pending[0]
@@ -118,8 +118,8 @@ func (v *visit) denials(of []wire.Pending) map[events.EffectID]*wire.Effect {
 // submitSigned submits an approval or denial that was signed with a passkey.
 func (v *visit) submitSigned() {
 	form := v.r.PostForm
-	by := parseWebAuthn(v.r)
-	r := wire.ApprovalRequest{Statement: form.Get("statement"), WebAuthn: &by}
+	assertion := parseWebAuthn(v.r)
+	r := wire.ApprovalRequest{Statement: form.Get("statement"), WebAuthn: &assertion}
 	verb, label := wire.PermitApprove, "Approve"
 	if form.Get("do") == "deny" {
 		verb, label = wire.PermitDeny, "Deny"
@@ -141,11 +141,11 @@ func (v *visit) submitSigned() {
 		v.redirect("/effects/" + url.PathEscape(ids[0]))
 		return
 	}
-	several := make([]wire.Stated, len(ids))
+	stated := make([]wire.Stated, len(ids))
 	for i := range ids {
-		several[i] = wire.Stated{EffectID: events.EffectID(ids[i]), Statement: texts[i]}
+		stated[i] = wire.Stated{EffectID: events.EffectID(ids[i]), Statement: texts[i]}
 	}
-	r.Effects = &several
+	r.Effects = &stated
 	all, refusal := call[*wire.Decisions](v, verb, r)
 	if refusal != nil {
 		v.refuse(refusal)
@@ -155,7 +155,7 @@ func (v *visit) submitSigned() {
 	for i, x := range all.Items {
 		e := actionResult{x.Effect, x.Error}
 		if e.Effect == nil {
-			e.Effect = &wire.Effect{EffectID: several[i].EffectID}
+			e.Effect = &wire.Effect{EffectID: stated[i].EffectID}
 		}
 		if e.Refusal == nil {
 			body.Done++
@@ -184,8 +184,8 @@ func (p signPage) Total() events.Amounts {
 	return sum
 }
 
-// Of returns the statement of the nth effect, for display.
-func (p signPage) Of(n int) events.Raw { return events.Raw(p.Stated[n].Statement) }
+// StatementAt returns the statement of the nth effect, for display.
+func (p signPage) StatementAt(n int) events.Raw { return events.Raw(p.Stated[n].Statement) }
 
-// Exactly returns the statement to be signed, for display.
-func (p signPage) Exactly() events.Raw { return events.Raw(p.Statement) }
+// RawStatement returns the statement to be signed, for display.
+func (p signPage) RawStatement() events.Raw { return events.Raw(p.Statement) }

@@ -57,9 +57,9 @@ func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, secret strin
 
 // switchUser switches to another user who is signed in with the same browser.
 func (v *visit) switchUser() {
-	for _, mate := range v.sessions.siblings(v.session) {
-		if string(mate.name()) == v.r.PostFormValue("user") {
-			v.setCookie(v.w, v.r, mate.secret, mate.until.Sub(v.sessions.now()))
+	for _, sibling := range v.sessions.siblings(v.session) {
+		if string(sibling.name()) == v.r.PostFormValue("user") {
+			v.setCookie(v.w, v.r, sibling.secret, sibling.until.Sub(v.sessions.now()))
 			v.redirect("/")
 			return
 		}

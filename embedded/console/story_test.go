@@ -90,7 +90,8 @@ func TestPagesAreAccessible(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
 	b := chromium(w)
-	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js") // if it is missing, the test skips at the end
+	// if it is missing, the test skips at the end
+	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
 	w.payUnknown("r", "long", strings.Repeat("A long name without a gap", 40), 10)
 	waits, err := w.as("approver").Pending(t.Context(), wire.PendingRequest{Limit: 1})
 	if err != nil || len(waits.Pending) != 1 {

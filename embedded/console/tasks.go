@@ -18,9 +18,9 @@ type tasksPage struct {
 // A taskRow is one task in the tree.
 type taskRow struct {
 	*wire.Task
-	Depth   int
-	Budgets []budget
-	Over    bool // closed or expired
+	Depth    int
+	Budgets  []budget
+	Finished bool // closed or expired
 }
 
 // tasks serves the task tree.
@@ -43,31 +43,31 @@ func (v *visit) tasks() {
 // tree orders tasks depth-first, with open tasks first. A task whose parent is not in the list
 // becomes a root.
 func (v *visit) tree(tasks []*wire.Task) (rows []taskRow) {
-	below, there := map[events.TaskID][]*wire.Task{}, map[events.TaskID]bool{}
+	children, present := map[events.TaskID][]*wire.Task{}, map[events.TaskID]bool{}
 	for _, t := range tasks {
-		there[t.TaskID] = true
+		present[t.TaskID] = true
 	}
 	for _, t := range tasks {
 		parent := t.Parent
-		if !there[parent] {
+		if !present[parent] {
 			parent = ""
 		}
-		below[parent] = append(below[parent], t)
+		children[parent] = append(children[parent], t)
 	}
 	now := v.now()
-	over := func(t *wire.Task) bool { return t.Closed != nil || t.ExpiresAt <= now }
-	var draw func(events.TaskID, int)
-	draw = func(parent events.TaskID, depth int) {
+	isFinished := func(t *wire.Task) bool { return t.Closed != nil || t.ExpiresAt <= now }
+	var walk func(events.TaskID, int)
+	walk = func(parent events.TaskID, depth int) {
 		for _, last := range []bool{false, true} {
-			for _, t := range below[parent] {
-				if over(t) == last {
+			for _, t := range children[parent] {
+				if isFinished(t) == last {
 					rows = append(rows, taskRow{t, depth, budgetsOf(t), last})
-					draw(t.TaskID, depth+1)
+					walk(t.TaskID, depth+1)
 				}
 			}
 		}
 	}
-	draw("", 0)
+	walk("", 0)
 	return rows
 }
 

@@ -93,12 +93,12 @@ func call[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error)
 	if user, known := v.node.State().User(v.caller().Actor()); !known || user.Identity() != v.user.Identity() {
 		return none, wire.NotInTable()
 	}
-	answer, refusal := v.node.Ask(endpoint.Request{Caller: v.who, Verb: verb, Subject: wire.APISubject(v.who.Tenant, v.who.Principal, verb), Body: events.CanonicalOf(request)})
+	result, refusal := v.node.Ask(endpoint.Request{Caller: v.who, Verb: verb, Subject: wire.APISubject(v.who.Tenant, v.who.Principal, verb), Body: events.CanonicalOf(request)})
 	if refusal != nil {
 		return none, refusal
 	}
-	reply, ok := answer.(Reply)
-	if text, remote := answer.(events.Raw); remote {
+	reply, ok := result.(Reply)
+	if text, remote := result.(events.Raw); remote {
 		ok = json.Unmarshal(text, &reply) == nil
 	}
 	if !ok { // a bug, or the leader runs another version

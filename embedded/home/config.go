@@ -145,7 +145,7 @@ func (c Config) NamesLimits() bool { return c.limited }
 // Validate checks the configuration and returns all errors joined.
 func (c Config) Validate() error {
 	var errs []error
-	within := func(key string, v, least, most int64) {
+	checkRange := func(key string, v, least, most int64) {
 		if v != 0 && (v < least || v > most) {
 			errs = append(errs, fmt.Errorf("%s: must be between %d and %d", key, least, most))
 		}
@@ -162,16 +162,16 @@ func (c Config) Validate() error {
 	if c.Compression != "" && c.Compression != "none" && c.Compression != CompressionS2 {
 		errs = append(errs, errors.New("compression: must be none or s2"))
 	}
-	within("limits.effect_records", c.Limits.EffectRecords, 1, maxRecords)
-	within("limits.live_bytes", int64(c.Limits.LiveBytes), mib, 1<<40)
-	within("limits.record_bytes", int64(c.Limits.RecordBytes), 4*kib, maxRecordBytes)
-	within("limits.log_bytes", int64(c.Limits.LogBytes), minLogBytes, 1<<50)
-	within("limits.prepared_per_principal", c.Limits.PreparedPerPrincipal, 1, maxRecords)
-	within("response_bytes", int64(c.ResponseBytes), 4*mib, 1<<50)
-	within("limits.requests_in_flight", c.Limits.RequestsInFlight, 1, 1<<20)
+	checkRange("limits.effect_records", c.Limits.EffectRecords, 1, maxRecords)
+	checkRange("limits.live_bytes", int64(c.Limits.LiveBytes), mib, 1<<40)
+	checkRange("limits.record_bytes", int64(c.Limits.RecordBytes), 4*kib, maxRecordBytes)
+	checkRange("limits.log_bytes", int64(c.Limits.LogBytes), minLogBytes, 1<<50)
+	checkRange("limits.prepared_per_principal", c.Limits.PreparedPerPrincipal, 1, maxRecords)
+	checkRange("response_bytes", int64(c.ResponseBytes), 4*mib, 1<<50)
+	checkRange("limits.requests_in_flight", c.Limits.RequestsInFlight, 1, 1<<20)
 	for key, v := range map[string]Size{"disk_reserve": c.DiskReserve, "spool_bytes": c.SpoolBytes, "feed_bytes": c.FeedBytes,
 		"denial_bytes": c.DenialBytes, "request_bytes": c.RequestBytes, "payload_bytes": c.PayloadBytes} {
-		within(key, int64(v), mib, 1<<50)
+		checkRange(key, int64(v), mib, 1<<50)
 	}
 	for _, d := range []struct {
 		key         string
@@ -197,8 +197,8 @@ func (c Config) Validate() error {
 	if err := c.Console.validate(); err != nil {
 		errs = append(errs, err)
 	}
-	within("checkpoint_events", c.CheckpointEvents, 1, events.MaxAmount)
-	within("replicas", int64(c.Replicas), 1, 5)
+	checkRange("checkpoint_events", c.CheckpointEvents, 1, events.MaxAmount)
+	checkRange("replicas", int64(c.Replicas), 1, 5)
 	if (c.TLS.Cert == "") != (c.TLS.Key == "") {
 		errs = append(errs, errors.New("tls: cert and key must be set together"))
 	}

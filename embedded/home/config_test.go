@@ -58,7 +58,7 @@ func TestParseConfig(t *testing.T) {
 }
 
 func TestConfigErrors(t *testing.T) {
-	for text, says := range map[string]string{
+	for text, wantErr := range map[string]string{
 		"node: a\nlimts: {}\n":                      `effectd.yaml:2:1: unknown field "limts"`,
 		"limits:\n  profile: local\n  effects: 3\n": `effectd.yaml:3:3: unknown field "effects"`,
 		"permit_ttl: 300\n":                         "effectd.yaml:1:13: expected a duration",
@@ -91,8 +91,8 @@ func TestConfigErrors(t *testing.T) {
 		"console: {url: 'https://-a-.example'}\n":   "console.url: \"-a-.example\" is not a valid host name",
 	} {
 		_, err := ParseConfig("effectd.yaml", []byte(text))
-		if err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%q: %v, want %q", text, err, says)
+		if err == nil || !strings.Contains(err.Error(), wantErr) {
+			t.Errorf("%q: %v, want %q", text, err, wantErr)
 		}
 	}
 	// All errors are reported together.

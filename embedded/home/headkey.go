@@ -64,9 +64,9 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 		return "", nil
 	}
 	defer clear(former)
-	aside := h.HeadKeyFile() + ".until-" + at.Time().UTC().Format("20060102T150405Z")
+	archive := h.HeadKeyFile() + ".until-" + at.Time().UTC().Format("20060102T150405Z")
 	if err == nil {
-		err = atomicfile.Write(aside, former, secretMode)
+		err = atomicfile.Write(archive, former, secretMode)
 	}
 	if err != nil {
 		return "", fmt.Errorf("archive head signing key: %w", err)
@@ -103,9 +103,9 @@ func (h *Home) FormerHeadKey(renewed string) error {
 	if err != nil {
 		return err
 	}
-	aside, err := filepath.Glob(h.HeadKeyFile() + ".until-*") // sorted by time
-	if err == nil && len(aside) > 0 {
-		err = os.Rename(aside[len(aside)-1], h.HeadKeyFile())
+	archives, err := filepath.Glob(h.HeadKeyFile() + ".until-*") // sorted by time
+	if err == nil && len(archives) > 0 {
+		err = os.Rename(archives[len(archives)-1], h.HeadKeyFile())
 	}
 	if err != nil {
 		return fmt.Errorf("restore head signing key: %w", err)

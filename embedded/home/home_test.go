@@ -121,9 +121,9 @@ func TestLock(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	said := make([]byte, 6)
-	if _, err := out.Read(said); err != nil || string(said) != "locked" {
-		t.Fatalf("child: %q %v", said, err)
+	output := make([]byte, 6)
+	if _, err := out.Read(output); err != nil || string(output) != "locked" {
+		t.Fatalf("child: %q %v", output, err)
 	}
 	if _, err := Acquire(dir); !errors.Is(err, ErrLocked) {
 		t.Errorf("while another holds it: %v", err)

@@ -74,10 +74,10 @@ func (h *Home) LedgerKeyFile() (string, error) {
 		return "", err
 	}
 	defer unlock()
-	beside := filepath.Join(h.dir, filepath.Base(file))
-	for _, made := range []string{file, beside} {
-		if exists(made) {
-			return made, nil
+	fallback := filepath.Join(h.dir, filepath.Base(file))
+	for _, existing := range []string{file, fallback} {
+		if exists(existing) {
+			return existing, nil
 		}
 	}
 	seed, _, err := newSeed()
@@ -88,7 +88,7 @@ func (h *Home) LedgerKeyFile() (string, error) {
 	if writeSeed(file, seed) == nil {
 		return file, nil
 	}
-	return beside, writeSeed(beside, seed)
+	return fallback, writeSeed(fallback, seed)
 }
 
 // newSeed generates a user nkey. The caller must clear the seed.

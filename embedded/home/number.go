@@ -34,19 +34,19 @@ func checkIntegers(file string, text []byte) error {
 			ast.Walk(n, d.Body)
 		}
 	}
-	if n.wrong == nil {
+	if n.invalid == nil {
 		return nil
 	}
-	at := n.wrong.GetToken()
+	at := n.invalid.GetToken()
 	return fmt.Errorf("%s:%d:%d: the number %s is ambiguous; use plain digits, such as 20000", file, at.Position.Line, at.Position.Column, at.Value)
 }
 
 // numberChecker finds the first number that is not a plain integer.
-type numberChecker struct{ wrong ast.Node }
+type numberChecker struct{ invalid ast.Node }
 
 // Visit implements [ast.Visitor].
 func (n *numberChecker) Visit(node ast.Node) ast.Visitor {
-	if n.wrong != nil {
+	if n.invalid != nil {
 		return nil
 	}
 	switch node := node.(type) {
@@ -59,7 +59,7 @@ func (n *numberChecker) Visit(node ast.Node) ast.Visitor {
 			return n
 		}
 		if text := at.Value; number.MatchString(text) && !integerPattern.MatchString(text) {
-			n.wrong = node
+			n.invalid = node
 		}
 	}
 	return n

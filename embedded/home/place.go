@@ -65,7 +65,7 @@ func (h *Home) PlaceFile() string { return filepath.Join(h.dir, "place.json") }
 
 // Place returns the directory's recorded and current locations. If they differ detectably, apart
 // describes the difference. A directory with no recorded location is treated as unmoved.
-func (h *Home) Place(c Config) (was, is Place, apart string, err error) {
+func (h *Home) Place(c Config) (was, is Place, difference string, err error) {
 	if is, err = h.currentPlace(c); err != nil {
 		return was, is, "", err
 	}
@@ -80,12 +80,12 @@ func (h *Home) Place(c Config) (was, is Place, apart string, err error) {
 		return was, is, "", fmt.Errorf("cannot parse %s: %w", h.PlaceFile(), errors.Join(err, errors.New("expected version 1")))
 	}
 	is.Born, is.Anchor, is.Confirmed = birthTime(h.PlaceFile()), birthTime(h.anchorFile()), was.Confirmed
-	apart = was.difference(is)
+	difference = was.difference(is)
 	// a name cannot distinguish the source of a move from its destination
-	if apart == "" && exists(movedFile(h.dir)) {
-		apart = was.unnamed().difference(is.unnamed())
+	if difference == "" && exists(movedFile(h.dir)) {
+		difference = was.unnamed().difference(is.unnamed())
 	}
-	return was, is, apart, nil
+	return was, is, difference, nil
 }
 
 // currentPlace returns the directory's current location.
@@ -191,7 +191,8 @@ func (h *Home) Lose(c Config, since events.Instant) error {
 
 func (h *Home) writePlace(is Place) error {
 	err := atomicfile.Replace(h.PlaceFile(), fileMode, func(f *os.File) error {
-		is.Born, is.Anchor = birthTime(f.Name()), birthTime(h.anchorFile()) // a rename keeps the creation time
+		// a rename keeps the creation time
+		is.Born, is.Anchor = birthTime(f.Name()), birthTime(h.anchorFile())
 		text, err := json.Marshal(is)
 		if err == nil {
 			_, err = f.Write(append(text, '\n'))

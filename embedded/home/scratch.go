@@ -24,16 +24,16 @@ type Scratch struct {
 // its final name only after it is locked, so that no other process treats it as abandoned.
 func NewScratch() (*Scratch, error) {
 	removeAbandoned()
-	made, err := os.MkdirTemp("", "effectd-new-")
+	tmp, err := os.MkdirTemp("", "effectd-new-")
 	if err != nil {
 		return nil, err
 	}
-	s := &Scratch{dir: filepath.Join(filepath.Dir(made), scratchPrefix+filepath.Base(made)[len("effectd-new-"):])}
-	if s.lock, err = Acquire(made); err == nil {
-		err = errors.Join(os.Mkdir(filepath.Join(made, "store"), dirMode), os.Rename(made, s.dir))
+	s := &Scratch{dir: filepath.Join(filepath.Dir(tmp), scratchPrefix+filepath.Base(tmp)[len("effectd-new-"):])}
+	if s.lock, err = Acquire(tmp); err == nil {
+		err = errors.Join(os.Mkdir(filepath.Join(tmp, "store"), dirMode), os.Rename(tmp, s.dir))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("create temporary directory: %w", errors.Join(err, os.RemoveAll(made)))
+		return nil, fmt.Errorf("create temporary directory: %w", errors.Join(err, os.RemoveAll(tmp)))
 	}
 	return s, nil
 }

@@ -21,9 +21,9 @@ func ReadText(file string) ([]byte, error) {
 // plainText is like [ReadText] for content that has already been read.
 func plainText(file string, saved []byte) ([]byte, error) {
 	text, err := events.PlainText(saved)
-	var letter *events.NotUTF8Error
-	if errors.As(err, &letter) {
-		return nil, fmt.Errorf("%s:%d: %s", file, letter.Line, letter.Says())
+	var notUTF8 *events.NotUTF8Error
+	if errors.As(err, &notUTF8) {
+		return nil, fmt.Errorf("%s:%d: %s", file, notUTF8.Line, notUTF8.Says())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)

@@ -178,25 +178,25 @@ func (h *Home) RemoveUser(t events.Tenant, p events.Principal) error {
 }
 
 // TakeOut is the first half of [Home.RemoveUser]. It removes the user but keeps the seed.
-func (h *Home) TakeOut(t events.Tenant, p events.Principal) (gone events.User, err error) {
+func (h *Home) TakeOut(t events.Tenant, p events.Principal) (removed events.User, err error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
-		return gone, err
+		return removed, err
 	}
 	defer unlock()
 	users, err := h.Users()
 	if err != nil {
-		return gone, err
+		return removed, err
 	}
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.Tenant == t && u.Principal == p })
 	if i < 0 {
-		return gone, fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
+		return removed, fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
 	}
-	gone = users[i]
-	if gone.Role == events.RoleOperator && !hasOperator(slices.Delete(slices.Clone(users), i, i+1), t) {
-		return gone, fmt.Errorf("%s/%s is %w", t, p, ErrLastOperator)
+	removed = users[i]
+	if removed.Role == events.RoleOperator && !hasOperator(slices.Delete(slices.Clone(users), i, i+1), t) {
+		return removed, fmt.Errorf("%s/%s is %w", t, p, ErrLastOperator)
 	}
-	return gone, h.writeUsers(slices.Delete(users, i, i+1))
+	return removed, h.writeUsers(slices.Delete(users, i, i+1))
 }
 
 // PutBack undoes [Home.TakeOut].
@@ -250,8 +250,8 @@ func saveBackup(file string) error {
 }
 
 // DeleteKey deletes the seed of a removed user.
-func (h *Home) DeleteKey(gone events.User) error {
-	if file := h.findSeedFile(gone); file != "" {
+func (h *Home) DeleteKey(removed events.User) error {
+	if file := h.findSeedFile(removed); file != "" {
 		return removeFile(file)
 	}
 	return nil

@@ -12,7 +12,7 @@ func TestParseRejectsExcessiveExpansion(t *testing.T) {
 	for i := 1; i < 30; i++ {
 		laughs += fmt.Sprintf("a%d: &a%d [%s*a%d]\n", i, i, strings.Repeat(fmt.Sprintf("*a%d, ", i-1), 8), i-1)
 	}
-	for says, text := range map[string]string{
+	for wantErr, text := range map[string]string{
 		"x.yaml:1:101: nested more than 100 levels deep":             strings.Repeat("[", 50<<10),
 		"x.yaml:1:254: nested more than 100 levels deep":             "a: [" + strings.Repeat("{b: [", 10<<10),
 		"x.yaml:2:201: nested more than 100 levels deep":             "a:\n" + strings.Repeat("- ", 25<<10),
@@ -20,8 +20,8 @@ func TestParseRejectsExcessiveExpansion(t *testing.T) {
 		"aliases expand to more than 1048576 bytes":                  laughs,
 	} {
 		var v any
-		if err := ParseYAML("x.yaml", []byte(text), &v); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("got %.200v, want %s", err, says)
+		if err := ParseYAML("x.yaml", []byte(text), &v); err == nil || !strings.Contains(err.Error(), wantErr) {
+			t.Errorf("got %.200v, want %s", err, wantErr)
 		}
 	}
 }

@@ -87,9 +87,10 @@ type serviceExport struct {
 // permissions restrict them further.
 func exports() []serviceExport {
 	out := []serviceExport{
-		{subject: "effects.api.>", threshold: "24h"}, // a reply may wait until the effect is terminal
-		{subject: wire.AuthorityPattern},             // executors check their authority
-		{subject: wire.RequestPrefix + ">"},          // the intake stream stores these requests
+		// a reply may wait until the effect is terminal
+		{subject: "effects.api.>", threshold: "24h"},
+		{subject: wire.AuthorityPattern},    // executors check their authority
+		{subject: wire.RequestPrefix + ">"}, // the intake stream stores these requests
 		{subject: monitorSubject, stream: true},
 		{subject: jetStreamAPI + "INFO"},
 		{subject: jetStreamAPI + "STREAM.NAMES"},

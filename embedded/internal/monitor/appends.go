@@ -47,7 +47,8 @@ func (a *Appends) Problems(last uint64) []Problem {
 	switch waited := time.Since(a.pending); {
 	case !a.pending.IsZero() && waited > maxLogSilence:
 		cause = "an append has not been acknowledged for " + formatDuration(waited)
-	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalMemory: // an unready node gets no requests
+	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalMemory:
+		// an unready node gets no requests
 		cause = fmt.Sprintf("the last append failed at %s (%v)", formatTime(a.failed), a.cause)
 	default:
 		return nil

@@ -51,25 +51,25 @@ func (t notifiedAt) write(file string) error {
 // Conditions sends notifications about ongoing conditions until ctx is canceled. Every node reports
 // an untrusted ledger. Only the leader reports budgets and failing operations.
 func (n *Notifier) Conditions(ctx context.Context) {
-	was, err := readNotifiedAt(n.File)
+	notified, err := readNotifiedAt(n.File)
 	if err != nil {
 		n.Logger.Warn("cannot read the notification history; notifications may be repeated", "error", err)
-		was = notifiedAt{}
+		notified = notifiedAt{}
 	}
 	for ; ctx.Err() == nil; wait.For(ctx, pollInterval) {
 		changed := false
 		for key, notice := range n.currentConditions() {
-			if time.Since(was[key]) < repeatInterval {
+			if time.Since(notified[key]) < repeatInterval {
 				continue
 			}
 			if n.post(ctx, notice) != nil {
 				continue
 			}
-			was[key], changed = time.Now(), true
+			notified[key], changed = time.Now(), true
 		}
 		if changed {
-			maps.DeleteFunc(was, func(_ string, at time.Time) bool { return time.Since(at) >= repeatInterval })
-			if err := was.write(n.File); err != nil {
+			maps.DeleteFunc(notified, func(_ string, at time.Time) bool { return time.Since(at) >= repeatInterval })
+			if err := notified.write(n.File); err != nil {
 				n.Logger.Warn("cannot save the notification history; notifications may be repeated after a restart", "error", err)
 			}
 		}

@@ -133,7 +133,8 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 			return err
 		}
 		var failed error
-		late := time.Now().Add(ackWait / 2) // later, the server could redeliver a message during its post
+		// later, the server could redeliver a message during its post
+		late := time.Now().Add(ackWait / 2)
 		for m := range batch.Messages() {
 			if failed != nil || ctx.Err() != nil || time.Now().After(late) {
 				_ = m.NakWithDelay(minBackoff) // without a delay, this same fetch receives it again
@@ -191,8 +192,8 @@ func (n *Notifier) about(ev *events.Event) (*Notice, time.Duration) {
 		}
 		return nil, 0
 	}
-	waits := map[events.Type]wire.State{events.TypePrepared: wire.StatePrepared, events.TypeUnknown: wire.StateUnknown, events.TypeRefused: wire.StateRefused}
-	if e.State != waits[ev.Type] || ev.Type == events.TypeRefused && e.Refused.Reason == events.ReasonWithdrawn {
+	expectedState := map[events.Type]wire.State{events.TypePrepared: wire.StatePrepared, events.TypeUnknown: wire.StateUnknown, events.TypeRefused: wire.StateRefused}
+	if e.State != expectedState[ev.Type] || ev.Type == events.TypeRefused && e.Refused.Reason == events.ReasonWithdrawn {
 		return nil, 0
 	}
 	if left := n.MinAge - n.Now().Sub(ev.Time); left > 0 && ev.Type != events.TypeRefused {

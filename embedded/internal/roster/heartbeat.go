@@ -7,13 +7,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// due is a request that this node must act on now.
-type due struct {
+// assignment is a request that this node must act on now.
+type assignment struct {
 	act  func(Duty)
 	duty Duty
 }
 
-func act(all []due) {
+func act(all []assignment) {
 	for _, d := range all {
 		d.act(d.duty)
 	}
@@ -25,14 +25,14 @@ func (r *Roster) Tick() {
 	r.mu.Lock()
 	r.detectStall()
 	now := r.now()
-	var mine []due
+	var mine []assignment
 	for id, q := range r.kept {
-		there, waited := r.isAlive(q.assignee), now.Sub(q.assignedAt)
-		if waited > r.timers.keep || there && r.nodes[q.assignee].noHeartbeats && waited > r.timers.missed {
+		alive, waited := r.isAlive(q.assignee), now.Sub(q.assignedAt)
+		if waited > r.timers.keep || alive && r.nodes[q.assignee].noHeartbeats && waited > r.timers.missed {
 			delete(r.kept, id)
 			continue
 		}
-		if there && (q.taken || waited <= r.timers.missed || q.assignee == r.successor) {
+		if alive && (q.taken || waited <= r.timers.missed || q.assignee == r.successor) {
 			continue
 		}
 		if q.Command && q.duty == Serve {
@@ -53,10 +53,10 @@ func (r *Roster) Tick() {
 }
 
 // claim assigns a kept request to this node.
-func (r *Roster) claim(q *request) due {
+func (r *Roster) claim(q *request) assignment {
 	delete(r.kept, q.ID)
 	r.take(q.ID)
-	return due{q.Act, q.duty}
+	return assignment{q.Act, q.duty}
 }
 
 // detectStall checks whether this process has stalled. If so, it extends all timeouts, because
@@ -270,8 +270,8 @@ func (r *Roster) TakeOver(from events.Incarnation, taken []ID) {
 }
 
 // inherit claims the commands that another node has not taken.
-func (r *Roster) inherit(from events.Incarnation) []due {
-	var mine []due
+func (r *Roster) inherit(from events.Incarnation) []assignment {
+	var mine []assignment
 	for _, q := range r.kept {
 		if q.Command && q.duty == Serve && q.assignee == from && !q.taken {
 			mine = append(mine, r.claim(q))

@@ -186,10 +186,10 @@ func (r *Roster) hasPeers() bool {
 // same choice, and requests are spread evenly.
 func (r *Roster) pick(id ID, exclude events.Incarnation) events.Incarnation {
 	var best events.Incarnation
-	var most uint64
+	var maxWeight uint64
 	consider := func(i events.Incarnation) {
-		if weight := mix(digest(string(i)) ^ uint64(id)); best == "" || weight > most {
-			best, most = i, weight
+		if weight := mix(digest(string(i)) ^ uint64(id)); best == "" || weight > maxWeight {
+			best, maxWeight = i, weight
 		}
 	}
 	for i, n := range r.nodes {
