@@ -102,7 +102,7 @@ func (v *visit) refuse(e *wire.Error) {
 
 // notFound renders the 404 page.
 func (v *visit) notFound() {
-	v.render(v.w, http.StatusNotFound, "nowhere", &page{Title: "No such page", visit: v})
+	v.render(v.w, http.StatusNotFound, "notfound", &page{Title: "No such page", visit: v})
 }
 
 // A navEntry is a link in the navigation bar.

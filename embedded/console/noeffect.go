@@ -42,5 +42,5 @@ func (v *visit) settleNoEffect() {
 	}
 	s := policy.Settlement{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
 		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: v.caller().Actor(), IssuedAt: v.node.Now(), Nonce: newNonce()}
-	v.show("nothing", page{Title: "Nothing happened", Here: "/effects", Body: noEffectPage{Effect: x, Form: form, Evidence: r.Evidence, Statement: s.Text()}})
+	v.show("noeffect", page{Title: "Nothing happened", Here: "/effects", Body: noEffectPage{Effect: x, Form: form, Evidence: r.Evidence, Statement: s.Text()}})
 }

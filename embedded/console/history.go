@@ -210,7 +210,7 @@ func (v *visit) loadPast() bool {
 	select {
 	case <-m.ready:
 	case <-time.After(progressPageDelay):
-		v.render(v.w, http.StatusOK, "traveling", &page{Title: "Reading the log", visit: v, Body: m.Progress(v.node.State().Seq())})
+		v.render(v.w, http.StatusOK, "replaying", &page{Title: "Reading the log", visit: v, Body: m.Progress(v.node.State().Seq())})
 		return false
 	}
 	if m.err != nil {
