@@ -6,45 +6,45 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide issues the permit of an effect that waits for approval, by a signature
-// over exactly its binding.
+// decide issues the permit for an effect that is waiting for approval. The signature must cover
+// exactly the effect's binding.
 func (c Approve) decide(t *draft) *wire.Error {
-	e, user, refusal := t.approvable(c.Caller, c.EffectID)
+	e, user, refusal := t.approvableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
 	c.Signed = c.Signed.By(t.keys(user, c.Signed))
-	statement, refusal := t.statement(c.Caller, user, e, c.Signed, policy.DecisionApprove)
+	statement, refusal := t.verifyStatement(c.Caller, user, e, c.Signed, policy.DecisionApprove)
 	if refusal != nil {
 		return refusal
 	}
-	e = t.lapse(e)
+	e = t.recordLapse(e)
 	switch {
 	case e.State == wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
-	case e.Permit != nil && e.Permit.Authorization.Kind == events.AuthorizationApproval: // the first one stands
+	case e.Permit != nil && e.Permit.Authorization.Kind == events.AuthorizationApproval:
+		// the first approval wins
 		t.d.Repeat = true
 		return nil
 	case e.State != wire.StatePrepared:
-		return notWaiting()
+		return notWaitingError()
 	}
-	if reason := t.s.ended(e, t.in.At); reason != "" {
+	if reason := t.s.endReason(e, t.in.At); reason != "" {
 		t.end(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}
-	if t.lacks(c.Credential, t.s.contract(&e.Prepared.Binding).Contract) {
+	if t.requestCredential(c.Credential, t.s.contract(&e.Prepared.Binding).Contract) {
 		return nil
 	}
-	e = t.about(e, c.Actor(), events.Permitted{Permit: *t.approvalPermit(e, c, statement)})
+	e = t.emitFor(e, c.Actor(), events.Permitted{Permit: *t.approvalPermit(e, c, statement)})
 	if e.Prepared.OnPermit == events.OnPermitAdmit {
-		_ = t.consume(e) // or else the record says why not
+		_ = t.consume(e) // a refusal is recorded in the log
 	}
 	return nil
 }
 
-// admitError is why the approval of an effect that it should admit does not. A log of
-// format 1 does not say; what decides it is the state, so it is found again wherever the
-// permit is folded.
+// admitError returns the reason why an approval fails to admit its effect, or nil. Log format 1
+// does not record the reason, so it is recomputed from the state whenever the permit is folded.
 func (s *State) admitError(e *Effect) *wire.AdmitError {
 	if e.Permit.Authorization.Kind != events.AuthorizationApproval || e.Prepared.OnPermit != events.OnPermitAdmit {
 		return nil
@@ -53,17 +53,17 @@ func (s *State) admitError(e *Effect) *wire.AdmitError {
 	if refusal == nil {
 		return nil
 	}
-	return &wire.AdmitError{Code: refusal.Code, Message: fielded(refusal.Field, refusal.Message)}
+	return &wire.AdmitError{Code: refusal.Code, Message: withField(refusal.Field, refusal.Message)}
 }
 
-// approvalPermit is the permit that a checked approval leads to.
+// approvalPermit builds the permit for a verified approval.
 func (t *draft) approvalPermit(e *Effect, c Approve, statement policy.Statement) *events.Permit {
 	producer, _ := t.s.User(e.Actor())
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	seen := t.s.policyContext(e, contract)
-	decision, request := t.s.ask(policy.ActionRequestApproval, producer, contract, seen)
-	if !decision.Allow { // then policy has come to allow the commit itself
-		decision, request = t.s.ask(policy.ActionCommit, producer, contract, seen)
+	decision, request := t.s.authorize(policy.ActionRequestApproval, producer, contract, seen)
+	if !decision.Allow { // the policy has since changed to allow the commit directly
+		decision, request = t.s.authorize(policy.ActionCommit, producer, contract, seen)
 	}
 	permit := t.permit(e, t.s.ancestry(e.Tenant, e.TaskID()), c.Credential, events.Authorization{
 		V: events.Format, Kind: events.AuthorizationApproval, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
@@ -78,17 +78,17 @@ func (t *draft) approvalPermit(e *Effect, c Approve, statement policy.Statement)
 	return permit
 }
 
-// decide ends an effect that waits for approval.
+// decide refuses an effect that is waiting for approval.
 func (c Deny) decide(t *draft) *wire.Error {
-	e, user, refusal := t.approvable(c.Caller, c.EffectID)
+	e, user, refusal := t.approvableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
 	c.Signed = c.Signed.By(t.keys(user, c.Signed))
-	if _, err := t.statement(c.Caller, user, e, c.Signed, policy.DecisionDeny); err != nil {
+	if _, err := t.verifyStatement(c.Caller, user, e, c.Signed, policy.DecisionDeny); err != nil {
 		return err
 	}
-	e = t.lapse(e)
+	e = t.recordLapse(e)
 	switch {
 	case e.State == wire.StateRefused && e.Refused.Reason == events.ReasonApprovalDenied:
 		t.d.Repeat = true
@@ -96,21 +96,21 @@ func (c Deny) decide(t *draft) *wire.Error {
 	case e.State == wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case e.State != wire.StatePrepared:
-		return notWaiting()
+		return notWaitingError()
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.about(e, c.Actor(), events.Refused{Reason: events.ReasonApprovalDenied, Detail: c.Reason, By: c.Actor(),
+	t.emitFor(e, c.Actor(), events.Refused{Reason: events.ReasonApprovalDenied, Detail: c.Reason, By: c.Actor(),
 		Statement: c.Signed.Statement, Signature: c.Signed.Signature, PublicKey: c.Signed.PublicKey,
 		WebAuthn: c.Signed.WebAuthn, Batch: c.Signed.Batch})
 	return nil
 }
 
-// maxApprovers bounds how many of those who may approve an effect are named.
+// maxApprovers limits the number of approvers that a reply lists.
 const maxApprovers = 16
 
-// approvers are who may approve an effect, as far as they are named.
+// approvers returns up to maxApprovers users who may approve an effect.
 func (s *State) approvers(e *Effect, at events.Instant) (out []events.Actor) {
 	for _, u := range s.Users() {
 		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(at) && !e.ownedBy(u) && len(out) < maxApprovers {
@@ -120,25 +120,25 @@ func (s *State) approvers(e *Effect, at events.Instant) (out []events.Actor) {
 	return out
 }
 
-func notWaiting() *wire.Error {
-	return wire.NewError(wire.IllegalTransition, "the effect does not wait for approval")
+func notWaitingError() *wire.Error {
+	return wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
 }
 
-func (t *draft) approvable(c Caller, id events.EffectID) (*Effect, events.User, *wire.Error) {
+func (t *draft) approvableEffect(c Caller, id events.EffectID) (*Effect, events.User, *wire.Error) {
 	user, refusal := t.user(c, events.RoleApprover)
 	if refusal != nil {
 		return nil, user, refusal
 	}
-	e, refusal := t.inTenant(c, id)
+	e, refusal := t.tenantEffect(c, id)
 	if refusal == nil && e.ownedBy(user) {
-		refusal = wire.NewError(wire.SelfApproval, "nobody approves an effect of their own")
+		refusal = wire.NewError(wire.SelfApproval, "you cannot approve or deny your own effect")
 	}
 	return e, user, refusal
 }
 
-// statement checks a signed decision field by field against the effect. Nobody can
-// have signed it before the effect was prepared.
-func (t *draft) statement(c Caller, user events.User, e *Effect, signed policy.Signed, decision string) (policy.Statement, *wire.Error) {
+// verifyStatement checks a signed decision against the effect, field by field. The statement must
+// not predate the effect.
+func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed policy.Signed, decision string) (policy.Statement, *wire.Error) {
 	got, err := policy.Verify(signed, t.keys(user, signed), t.s.statementAbout(e, decision, c.Actor(), t.in.At), e.CreatedAt)
 	if err != nil {
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
@@ -146,7 +146,7 @@ func (t *draft) statement(c Caller, user events.User, e *Effect, signed policy.S
 	return got, nil
 }
 
-// statementAbout is what an approver signs.
+// statementAbout builds the statement that an approver signs.
 func (s *State) statementAbout(e *Effect, decision string, approver events.Actor, issued events.Instant) policy.Statement {
 	b := &e.Prepared.Binding
 	return policy.Statement{V: events.Format, LedgerID: s.head.LedgerID, EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,

@@ -5,9 +5,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Authority tells an executor of an operation whether the authority of an effect that it
-// is at work on still stands. Only who was given the secret of the claim learns anything:
-// for anybody else there is no such effect.
+// Authority tells an executor whether the effect that it is working on is still authorized. Unless
+// the caller presents the claim's nonce, it reports that the effect does not exist.
 func (s *State) Authority(t events.Tenant, o events.OperationName, r wire.AuthorityRequest, at events.Instant) (*wire.Authority, *wire.Error) {
 	e := s.Effect(r.EffectID)
 	if e == nil || e.Claim == nil || e.Tenant != t || e.Operation() != o || DigestNonce(r.Claim) != e.Claim.NonceSHA256 {
@@ -16,16 +15,16 @@ func (s *State) Authority(t events.Tenant, o events.OperationName, r wire.Author
 	chain, run := s.ancestry(t, e.TaskID()), s.Run(t, e.Prepared.Context.RunID)
 	a := &wire.Authority{EffectID: e.ID, Deadline: e.Claim.deadline(), Position: s.head.Last,
 		Claim: e.State == wire.StateDispatched && at < e.Claim.deadline(),
-		Task:  len(chain) > 0 && s.taskEnded(chain, at) == "",
+		Task:  len(chain) > 0 && s.taskEndReason(chain, at) == "",
 		Run:   run != nil && !run.Cancelled && run.Outcome == ""}
-	a.Reason = s.closed(e, at)
+	a.Reason = s.closeReason(e, at)
 	switch {
 	case !a.Claim:
 		a.Reason = events.ReasonExpired
 	case a.Reason != "":
 	case !a.Run:
 		a.Reason = events.ReasonRunFinished
-	case s.forbidden(e, at):
+	case s.isForbidden(e, at):
 		a.Reason = events.ReasonPolicyDenied
 	}
 	a.Stands = a.Reason == ""

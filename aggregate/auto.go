@@ -7,16 +7,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// autoAfter is how long the ledger waits before each attempt that it makes by
-// itself, counted from what came before. They are fewer than [MaxAttempts]: some are
-// left to a person.
-var autoAfter = [...]time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute}
+// autoDelays are the delays before the automatic reconciliation attempts, each measured from the
+// previous attempt or the end of the settling window. There are fewer than [MaxAttempts], so that
+// some attempts remain for operators.
+var autoDelays = [...]time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute}
 
-// MaxAutoAttempts is how often the ledger asks about an effect by itself.
-const MaxAutoAttempts = len(autoAfter)
+// MaxAutoAttempts is the maximum number of automatic reconciliation attempts for an effect.
+const MaxAutoAttempts = len(autoDelays)
 
-// AutoAttempt starts the next attempt of the ledger itself on an effect whose
-// contract allows it (SPEC 9).
+// AutoAttempt starts the next automatic reconciliation attempt for an effect whose contract allows
+// it (SPEC 9).
 type AutoAttempt struct {
 	EffectID   events.EffectID
 	Dispatcher events.Dispatcher
@@ -33,21 +33,21 @@ func (c AutoAttempt) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// NextAuto is the effect about which the ledger asks next by itself, and when; zero
-// if there is none.
+// NextAuto returns the effect with the earliest automatic attempt, and the time at which it is due.
+// It returns zero values if none is scheduled.
 func (s *State) NextAuto() (events.EffectID, events.Instant) {
 	_, id, _ := s.auto.Min()
-	return id, first(s.auto)
+	return id, earliest(s.auto)
 }
 
-// autoAt is when the ledger may ask about an effect by itself; zero for never.
+// autoAt returns the time of an effect's next automatic attempt, or zero if there is none.
 func (s *State) autoAt(e *Effect) events.Instant {
 	switch {
 	case e == nil || e.Running() != nil:
 		return 0
 	case e.Polling != nil:
 		return e.Polling.Next
-	case e.State != wire.StateUnknown || e.tried() >= MaxAttempts:
+	case e.State != wire.StateUnknown || e.countedAttempts() >= MaxAttempts:
 		return 0
 	}
 	o := s.contract(&e.Prepared.Binding)
@@ -64,5 +64,5 @@ func (s *State) autoAt(e *Effect) events.Instant {
 	if made >= MaxAutoAttempts {
 		return 0
 	}
-	return from.Add(autoAfter[made])
+	return from.Add(autoDelays[made])
 }

@@ -11,10 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reserve computes what an effect holds in its task and every ancestor, or says
-// what the budgets lack. It looks at the effect's own task first, then at its
-// ancestors up to the root; in each at one unit after the other, by name, and there
-// at the budget before the exposure. The first lack is the answer.
+// reserve computes an effect's reservation in its task and every ancestor, or returns the first
+// shortfall. It checks tasks from the effect's own up to the root, units in name order, and the
+// budget before the exposure cap. See [draft.admission] before rewording its errors.
 func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wire.Error) {
 	lines := linesFor(e, chain)
 	for i, task := range chain {
@@ -29,17 +28,17 @@ func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wi
 			}
 		}
 	}
-	return byTask(lines), nil
+	return sortLines(lines), nil
 }
 
-// reservationLines is what an effect holds in its task and every ancestor.
+// reservationLines returns an effect's reservation in its task and every ancestor, in log order.
 func reservationLines(e *Effect, chain []*Task) []events.ReservationLine {
-	return byTask(linesFor(e, chain))
+	return sortLines(linesFor(e, chain))
 }
 
-// linesFor is what an effect needs in one task of a chain after the other, unit by unit.
+// linesFor returns an effect's reservation lines, ordered by position in chain and then by unit.
 func linesFor(e *Effect, chain []*Task) (lines []events.ReservationLine) {
-	amounts := needs(e)
+	amounts := requiredAmounts(e)
 	units := sortedUnits(amounts)
 	lines = slices.Grow(lines, len(chain)*len(units))
 	for _, task := range chain {
@@ -50,15 +49,15 @@ func linesFor(e *Effect, chain []*Task) (lines []events.ReservationLine) {
 	return lines
 }
 
-// byTask sorts lines as the log has them.
-func byTask(lines []events.ReservationLine) []events.ReservationLine {
+// sortLines sorts lines into log order, which is by task id and then by unit.
+func sortLines(lines []events.ReservationLine) []events.ReservationLine {
 	slices.SortFunc(lines, func(a, b events.ReservationLine) int {
 		return cmp.Or(cmp.Compare(a.TaskID, b.TaskID), cmp.Compare(a.Unit, b.Unit))
 	})
 	return lines
 }
 
-// exceeded says what the task lacks for an effect.
+// exceeded returns the error for an effect that the task's budget cannot cover.
 func (t *Task) exceeded(u events.Unit, want int64) *wire.Error {
 	account, budgeted := t.Accounts[u]
 	text := fmt.Sprintf("task %s has %d left and the effect may cost %d", t.ID, account.free(), want)
@@ -68,7 +67,7 @@ func (t *Task) exceeded(u events.Unit, want int64) *wire.Error {
 	return wire.FieldError(wire.BudgetExceeded, string(u), text)
 }
 
-// units names what the task has budgets in, as many as a message should.
+// units lists the first few units that the task has budgets for, for use in a message.
 func (t *Task) units() string {
 	const most = 8
 	var names []string
@@ -82,8 +81,8 @@ func (t *Task) units() string {
 	return strings.Join(names, ", ")
 }
 
-// needs is what the admission of an effect reserves at every level.
-func needs(e *Effect) events.Amounts {
+// requiredAmounts returns the amounts that admitting an effect reserves in each task of its chain.
+func requiredAmounts(e *Effect) events.Amounts {
 	amounts := maps.Clone(e.Prepared.Binding.MaxCost)
 	if amounts == nil {
 		amounts = events.Amounts{}
@@ -92,7 +91,7 @@ func needs(e *Effect) events.Amounts {
 	return amounts
 }
 
-// available is what a task and its ancestors leave of a unit: the least of them.
+// available returns the smallest free amount of a unit in a task and its ancestors.
 func available(chain []*Task, u events.Unit) int64 {
 	left := events.MaxAmount
 	for _, t := range chain {
@@ -101,8 +100,8 @@ func available(chain []*Task, u events.Unit) int64 {
 	return max(0, left)
 }
 
-// charge turns what was measured into what is charged: a unit that was not
-// measured costs its maximum, and so does one whose measure is no amount.
+// charge converts the measured cost into the charged cost. A unit whose measurement is missing or
+// invalid is charged at its maximum.
 func charge(e *Effect, r Result) (cost, overrun events.Amounts, invalid bool) {
 	if r.Outcome == events.OutcomeNoEffect {
 		return events.Amounts{}, nil, false
@@ -132,8 +131,8 @@ func charge(e *Effect, r Result) (cost, overrun events.Amounts, invalid bool) {
 	return cost, overrun, invalid
 }
 
-// spentOn is what an outcome spends: its cost, and one of "effects" unless it is
-// no_effect.
+// spentOn returns the amounts that an outcome spends, which are its cost and, unless it is
+// no_effect, one unit of "effects".
 func spentOn(o events.Outcome, cost events.Amounts) events.Amounts {
 	if o == events.OutcomeNoEffect {
 		return cost
@@ -146,13 +145,13 @@ func spentOn(o events.Outcome, cost events.Amounts) events.Amounts {
 	return spent
 }
 
-// hold adds a reservation to the accounts; sign −1 frees it.
-func (s *State) hold(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
+// addReserved adds a reservation to the accounts, or releases it if sign is -1.
+func (s *State) addReserved(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
 	s.eachLine(tenant, lines, func(a *Account, amount int64) { a.Reserved += sign * amount })
 }
 
-// doubt marks a reservation as held by an unknown effect; sign −1 unmarks it.
-func (s *State) doubt(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
+// addUnknown marks a reservation as held by an unknown effect, or unmarks it if sign is -1.
+func (s *State) addUnknown(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
 	s.eachLine(tenant, lines, func(a *Account, amount int64) { a.Unknown += sign * amount })
 }
 
@@ -188,11 +187,11 @@ func (s *State) spend(tenant events.Tenant, id events.TaskID, cost, overrun even
 	}
 }
 
-// saturated keeps a sum an amount: services may state any cost, again and again,
-// and an account that wraps around would be free again.
+// saturated caps a sum at the maximum amount. Services can report any cost repeatedly, and an
+// account that overflowed would have free budget again.
 func saturated(sum int64) int64 { return min(sum, events.MaxAmount) }
 
-// changeTask replaces the record of a task by a changed copy.
+// changeTask replaces a task's record with a copy modified by f.
 func (s *State) changeTask(tenant events.Tenant, id events.TaskID, f func(*Task)) {
 	old := s.Task(tenant, id)
 	if old == nil {

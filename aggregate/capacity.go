@@ -8,20 +8,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What the live state keeps free for the longest events that must still come of an effect
-// (A9). A log of format 1 keeps nothing.
+// Bytes that the live state reserves for the largest events that an effect may still need (A9). Log
+// format 1 reserves nothing.
 const (
-	endBytes     = 4 << 10                 // that an effect ended before its admission, and why
-	claimBytes   = 2 << 10                 // its claim
-	doubtBytes   = 1<<10 + doubtProof      // that nothing is proven yet; or the end of an attempt
-	settledBytes = 2<<10 + settledProof    // its outcome, or what became of an accepted job
-	costBytes    = 200                     // of each unit that an outcome measures
-	doubtProof   = 3 << 10                 // of evidence that settles nothing, encoded
-	settledProof = MaxEvidence + (2 << 10) // of what settles, encoded
+	endBytes        = 4 << 10                 // a refusal before admission, with its reason
+	claimBytes      = 2 << 10                 // a claim
+	unknownBytes    = 1<<10 + maxUnknownProof // an unknown event, or the end of an attempt
+	settledBytes    = 2<<10 + maxSettledProof // a settlement, or the completion of an accepted job
+	costBytes       = 200                     // per measured unit
+	maxUnknownProof = 3 << 10                 // encoded inconclusive evidence
+	maxSettledProof = MaxEvidence + (2 << 10) // encoded conclusive evidence
 )
 
-// later is the room that an effect needs for what must still be recorded of it.
-func (e *Effect) later() int64 {
+// reservedSpace returns the number of bytes that the effect's future events may need.
+func (e *Effect) reservedSpace() int64 {
 	if e == nil {
 		return 0
 	}
@@ -30,15 +30,15 @@ func (e *Effect) later() int64 {
 	settled := settledBytes + ids + costBytes*int64(len(e.Prepared.Binding.MaxCost)) + e.resultSpace()
 	running := int64(0)
 	if e.Running() != nil {
-		running = doubtBytes + ids
+		running = unknownBytes + ids
 	}
 	switch e.State {
 	case wire.StatePrepared, wire.StatePermitted:
 		return endBytes + ids
 	case wire.StateAdmitted:
-		return claimBytes + 2*ids + doubtBytes + ids + settled
+		return claimBytes + 2*ids + unknownBytes + ids + settled
 	case wire.StateDispatched:
-		return doubtBytes + ids + settled
+		return unknownBytes + ids + settled
 	case wire.StateUnknown:
 		return running + settled
 	case wire.StateSettled:
@@ -61,19 +61,18 @@ func (e *Effect) resultSpace() int64 {
 	return events.MaxResult + memberBytes
 }
 
-// Held is what counts against the limit of live bytes: the records, and the room that is
-// kept for those that are not over.
+// Held returns the bytes that count against the live-bytes limit, which are the records plus the
+// space reserved for unfinished effects.
 func (s *State) Held() int64 {
 	if s.Format() < 2 {
 		return s.head.LiveBytes
 	}
-	return s.head.LiveBytes + s.kept
+	return s.head.LiveBytes + s.reservedSpace
 }
 
-// mostHeld is what a command may leave of live bytes, if it adds any. New work leaves a
-// sixteenth to attempts, acknowledgements and contradictions, of which there is no telling
-// how many come.
-func (s *State) mostHeld(c Command) int64 {
+// maxHeld returns the limit on [State.Held] for a command that increases it. New work leaves a
+// sixteenth free for attempts, acknowledgements and contradictions, whose number is unpredictable.
+func (s *State) maxHeld(c Command) int64 {
 	limit := s.head.Limits.LiveBytes
 	if limit <= 0 || s.Format() < 2 {
 		return math.MaxInt64
@@ -81,9 +80,9 @@ func (s *State) mostHeld(c Command) int64 {
 	switch c.(type) {
 	case Prepare, Admit, Approve:
 		return limit - limit/16
-	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // they only end something
+	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // these only end existing work
 		return math.MaxInt64
-	case Report, EndAttempt: // what a service answered is never dropped (SPEC 5)
+	case Report, EndAttempt: // a service's response is never dropped (SPEC 5)
 		return math.MaxInt64
 	default:
 		return limit
@@ -96,39 +95,40 @@ func (s *State) mayFill() bool {
 	if record <= 0 {
 		record = math.MaxInt64 / 8
 	}
-	most := s.mostHeld(Prepare{})
-	return most != math.MaxInt64 && s.Held() > most-4*record-4*(settledProof+events.MaxSealedResult)
+	most := s.maxHeld(Prepare{})
+	return most != math.MaxInt64 && s.Held() > most-4*record-4*(maxSettledProof+events.MaxSealedResult)
 }
 
-// decideWithinCapacity decides a command, and refuses it if it would leave more than there is room
-// for: then nothing of it stays.
+// decideWithinCapacity decides a command. If the result would exceed the capacity, it rolls back
+// the state and refuses the command.
 func (s *State) decideWithinCapacity(c Command, in Input) Decision {
 	before := s.fork()
 	d := s.decide(c, in)
-	if held := s.Held(); held <= before.Held() || held <= s.mostHeld(c) {
+	if held := s.Held(); held <= before.Held() || held <= s.maxHeld(c) {
 		return d
 	}
 	*s = before
-	return s.Decide(RefuseForRoom{Of: c, Why: noLiveRoom()}, in)
+	return s.Decide(RefuseForRoom{Of: c, Why: liveBytesError()}, in)
 }
 
-func noLiveRoom() *wire.Error {
-	return wire.NewError(wire.CapacityExhausted, "the ledger holds its maximum of live effect bytes, with what it keeps free to settle the effects that are not over")
+func liveBytesError() *wire.Error {
+	return wire.NewError(wire.CapacityExhausted, "the ledger has reached its limit of live effect bytes, which includes the "+
+		"space reserved for settling open effects")
 }
 
-// admissionRoom is what the admission of an effect will keep.
-func (s *State) admissionRoom(e *Effect) int64 {
+// admissionSpace returns the number of bytes that admitting an effect will reserve.
+func (s *State) admissionSpace(e *Effect) int64 {
 	if s.Format() < 2 {
 		return 0
 	}
 	expectsResult := s.contract(&e.Prepared.Binding).Contract.HasResult()
-	return (&Effect{State: wire.StateAdmitted, Prepared: e.Prepared, ExpectsResult: expectsResult}).later()
+	return (&Effect{State: wire.StateAdmitted, Prepared: e.Prepared, ExpectsResult: expectsResult}).reservedSpace()
 }
 
-// fork returns the state as it is, and goes on on a branch.
+// fork returns the current state and switches s to a branch of it.
 func (s *State) fork() State {
 	before, next := *s, s.Branch()
-	next.touched, next.unread = maps.Clone(s.touched), s.unread
+	next.touched, next.readErr = maps.Clone(s.touched), s.readErr
 	*s = *next
 	return before
 }
@@ -136,9 +136,9 @@ func (s *State) fork() State {
 // bounded returns a result about e without the parts that the log must not or cannot store.
 func (s *State) bounded(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
-	r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // they have their own limits
+	r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // these have separate limits
 	if r = r.bounded(); s.Format() >= 2 {
-		r = r.within(settledProof)
+		r = r.within(maxSettledProof)
 	}
 	switch {
 	case !e.ExpectsResult:
@@ -150,24 +150,24 @@ func (s *State) bounded(e *Effect, r Result) Result {
 	return r
 }
 
-// passing is a result as it is kept of what settles nothing by itself.
-func (s *State) passing(r Result) Result {
+// trimInconclusive trims a result for storage in an event that settles nothing.
+func (s *State) trimInconclusive(r Result) Result {
 	if s.Format() < 2 {
 		return r
 	}
 	r.ProviderRef = ""
-	return r.within(doubtProof)
+	return r.within(maxUnknownProof)
 }
 
-// sizeOf is how many bytes a value takes in the log.
+// sizeOf returns the encoded size of a value in the log.
 func sizeOf(v any) (size int) {
 	events.UseCanonical(v, func(b []byte) { size = len(b) })
 	return size
 }
 
-// within is a result whose evidence and reference are not longer than so many bytes,
-// encoded. What they prove stays.
-func (r Result) within(most int) Result {
+// within drops parts of the evidence and the provider reference until they encode to at most limit
+// bytes. It keeps the outcome.
+func (r Result) within(limit int) Result {
 	e := &r.Evidence
 	for _, shorten := range []func(){
 		func() { e.Result, e.ResultSealed = nil, "" },
@@ -176,7 +176,7 @@ func (r Result) within(most int) Result {
 		func() { e.Reference, e.Rule = "", "" },
 		func() { r.ProviderRef = "" },
 	} {
-		if sizeOf(e)+sizeOf(&r.ProviderRef) <= most {
+		if sizeOf(e)+sizeOf(&r.ProviderRef) <= limit {
 			break
 		}
 		shorten()

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide gives the one right to send. It checks again all that admission
-// checked, except the budget, which is held.
+// decide grants the exclusive right to send. It repeats every admission check except the budget,
+// which is already reserved.
 func (c ClaimEffect) decide(t *draft) *wire.Error {
 	e := t.s.Effect(c.EffectID)
 	if e == nil || e.Admission == nil || e.IntentSHA256() != c.IntentSHA256 {
@@ -22,15 +22,16 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		return nil
 	}
 	if t.s.incarnationEnded(c.Dispatcher) {
-		// Its claim would count as ended at once, whatever it then sends.
-		return wire.NewError(wire.NotDispatching, "the log does not know this life of the node yet, or a later one")
+		// The claim would immediately count as orphaned, even while the node is sending.
+		return wire.NewError(wire.NotDispatching, "this incarnation of the node is not in the log yet, or has been superseded")
 	}
-	if reason := t.s.ended(e, t.in.At); reason != "" {
+	if reason := t.s.endReason(e, t.in.At); reason != "" {
 		t.end(e, events.SystemActor, reason)
 		return nil
 	}
-	if e.anotherCredential(c.CredentialSHA256) {
-		t.endFor(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation was changed after the permit; what is asked for again is permitted with the new one")
+	if e.hasOtherCredential(c.CredentialSHA256) {
+		t.endWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation changed after the permit "+
+			"was issued; a new request is permitted with the new secret")
 		return nil
 	}
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,
@@ -42,7 +43,7 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		}
 		claim.IdempotencyUntil = firstClaim.Add(i.Retention)
 	}
-	t.about(e, events.SystemActor, claim)
+	t.emitFor(e, events.SystemActor, claim)
 	t.d.Claimed = true
 	return nil
 }
@@ -57,39 +58,39 @@ func (c Abandon) decide(t *draft) *wire.Error {
 	if e.State != wire.StateAdmitted {
 		return nil
 	}
-	t.about(e, events.SystemActor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: events.ReasonUnsendable,
+	t.emitFor(e, events.SystemActor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: events.ReasonUnsendable,
 		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: c.Detail}, Cost: events.Amounts{}})
 	t.d.Repeat = false
 	return nil
 }
 
-// decide records what the claimed send proved.
+// decide records the result of a claimed send.
 func (c Report) decide(t *draft) *wire.Error {
 	e := t.s.Effect(c.EffectID)
 	if e == nil || e.Claim == nil || e.IntentSHA256() != c.IntentSHA256 {
 		return wire.NoSuchEffect()
 	}
 	if DigestNonce(c.Nonce) != e.Claim.NonceSHA256 {
-		return wire.NewError(wire.Forbidden, "the report is not from the claim's winner")
+		return wire.NewError(wire.Forbidden, "the report does not come from the dispatcher that won the claim")
 	}
 	t.d.EffectID, t.d.Repeat = e.ID, true
-	over := c.Result.over()
+	over := c.Result.isQuiescent()
 	if t.s.Format() < 2 {
 		c.Result.Evidence.Cleanup = nil
 	}
-	c.Result = t.founded(e, t.s.bounded(e, c.Result))
-	passing := t.s.passing(c.Result).Evidence
-	known := e.knows(c.Result.Evidence) || e.knows(passing)
+	c.Result = t.enforceDemands(e, t.s.bounded(e, c.Result))
+	passing := t.s.trimInconclusive(c.Result).Evidence
+	known := e.hasEvidence(c.Result.Evidence) || e.hasEvidence(passing)
 	switch {
 	case c.Result.Outcome != events.OutcomeUnknown:
-		t.prove(e, events.SystemActor, c.Result, settleAs{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
+		t.prove(e, events.SystemActor, c.Result, settleOptions{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
 	case e.State == wire.StateDispatched:
-		t.about(e, events.SystemActor, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
+		t.emitFor(e, events.SystemActor, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
 			AuditIncomplete: c.AuditIncomplete})
 		t.d.Repeat = false
 	}
 	if c.AuditIncomplete && (!known || t.wasUnconfirmed(e, c.Result)) {
-		t.spooled(t.s.Effect(e.ID), c.Result.Outcome, passing)
+		t.markSpooled(t.s.Effect(e.ID), c.Result.Outcome, passing)
 	}
 	return nil
 }
@@ -106,41 +107,41 @@ func (t *draft) wasUnconfirmed(e *Effect, r Result) bool {
 	return t.s.Format() >= 3 && !t.s.incarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxUnconfirmed
 }
 
-// spooled marks an effect whose result has waited outside of the log, if what the result
-// led to does not say so already.
-func (t *draft) spooled(e *Effect, o events.Outcome, evidence events.Evidence) {
+// markSpooled records that an effect's result was spooled outside the log, unless the effect is
+// already marked.
+func (t *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidence) {
 	if t.s.Format() < 2 || e.AuditIncomplete() {
 		return
 	}
-	t.about(e, events.SystemActor, events.Spooled{Outcome: o, Evidence: evidence})
+	t.emitFor(e, events.SystemActor, events.Spooled{Outcome: o, Evidence: evidence})
 	t.d.Repeat = false
 }
 
-// knows reports whether the log had the evidence of a result in time: then what waited
-// outside of it is a copy.
-func (e *Effect) knows(evidence events.Evidence) bool {
+// hasEvidence reports whether the log already contains the evidence, in which case a spooled result
+// is only a duplicate.
+func (e *Effect) hasEvidence(evidence events.Evidence) bool {
 	return e.Unknown != nil && e.Unknown.Evidence != nil && sameEvidence(*e.Unknown.Evidence, evidence) ||
 		e.Settled != nil && sameEvidence(e.Settled.Evidence, evidence) ||
 		slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return sameEvidence(c.Evidence, evidence) })
 }
 
-// settleAs is how evidence came.
-type settleAs struct {
+// settleOptions describe how the evidence arrived.
+type settleOptions struct {
 	late            bool
 	auditIncomplete bool
 	attempt         events.AttemptID
-	signed          *events.Settled // statement, signature and public key of an operator
+	signed          *events.Settled // the operator's statement, signature and public key
 }
 
-// prove settles by typed evidence. The first settle wins; evidence that agrees
-// with it changes nothing, evidence that does not is appended as contradicted.
-func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleAs) {
+// prove settles an effect with typed evidence. The first settlement wins. Later evidence changes
+// nothing if it agrees, and is recorded as a contradiction if it does not.
+func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if e.State == wire.StateSettled {
 		t.contradict(e, actor, r)
 		return
 	}
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
-		e = t.about(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
+		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	cost, overrun, invalid := charge(e, r)
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
@@ -152,12 +153,12 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleAs) {
 		settled.Statement, settled.Signature, settled.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		settled.WebAuthn = as.signed.WebAuthn
 	}
-	t.about(e, actor, settled)
+	t.emitFor(e, actor, settled)
 	t.d.Repeat = false
 }
 
-// contradict records evidence that does not agree with the settled outcome; cost
-// that it proves beyond what was charged is charged as overrun.
+// contradict records evidence that disagrees with the settled outcome. Any additional cost that it
+// proves is charged as overrun.
 func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
 	if e.agrees(r) {
 		return
@@ -178,12 +179,12 @@ func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
 			extra[u] = more
 		}
 	}
-	t.about(e, actor, events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Cost: extra})
+	t.emitFor(e, actor, events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Cost: extra})
 	t.d.Repeat = false
 	t.endUnclaimedAttempt(e)
 }
 
-// spent is what a settled effect has cost its tasks so far.
+// spent returns the total that a settled effect has cost its tasks so far.
 func (e *Effect) spent() events.Amounts {
 	total := events.Amounts{}
 	maps.Copy(total, spentOn(e.Settled.Outcome, e.Settled.Cost))
@@ -200,7 +201,8 @@ func (e *Effect) spent() events.Amounts {
 	return total
 }
 
-// sameEvidence compares evidence; the time of a document is when it was brought.
+// sameEvidence reports whether a and b are equal. It ignores the time of an operator's evidence,
+// which is only the time of submission.
 func sameEvidence(a, b events.Evidence) bool {
 	if a.Source == sourceOperator && b.Source == sourceOperator {
 		a.At, b.At = 0, 0
@@ -208,31 +210,32 @@ func sameEvidence(a, b events.Evidence) bool {
 	return events.DigestOf(a) == events.DigestOf(b)
 }
 
-// lost ends the claim of a dispatcher that will not report in time.
-func (t *draft) lost(e *Effect) {
+// markLost makes an effect unknown because its dispatcher will not report in time.
+func (t *draft) markLost(e *Effect) {
 	ended := t.s.incarnationEnded(e.Claim.Dispatcher)
 	detail := "no report by the deadline"
 	if ended {
 		detail = "the claiming process has ended"
 	}
-	t.about(e, events.SystemActor, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended,
+	t.emitFor(e, events.SystemActor, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended,
 		Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}})
 }
 
-// incarnationEnded reports whether the log knows a later life of the same node: one
-// process per data directory, so the earlier one is gone.
+// incarnationEnded reports whether the log contains a later incarnation of the same node. Only one
+// process can use a data directory, so the earlier incarnation has exited.
 func (s *State) incarnationEnded(d events.Dispatcher) bool {
 	_, ended := s.endedAt(d)
 	return ended
 }
 
-// endedAt is by when a life of a node has provably ended.
+// endedAt returns the time by which an incarnation had provably exited, and false if the log does
+// not prove that it has.
 func (s *State) endedAt(d events.Dispatcher) (events.Instant, bool) {
 	now, known := s.head.Nodes[d.Node]
 	return now.Since, known && now.Incarnation != d.Incarnation
 }
 
-// deadline is when the claim's send must be over.
+// deadline returns the time by which the claimed send must finish.
 func (c *Claim) deadline() events.Instant {
 	return c.At.Add(time.Duration(c.DeadlineMS) * time.Millisecond)
 }

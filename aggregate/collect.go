@@ -7,12 +7,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxCollected is the most records that one decision removes, so that it holds up
-// nobody and its own record stays small.
+// MaxCollected is the maximum number of records that one decision removes. It keeps the decision
+// fast and its event small.
 const MaxCollected = 256
 
-// decide removes terminal records whose whole horizon has passed, those first
-// whose horizon passed first. What is open, unknown or held has no horizon.
+// decide removes terminal records whose horizon has passed, oldest horizon first. Open and unknown
+// effects have no horizon.
 func (c Collect) decide(t *draft) *wire.Error {
 	about := system
 	if c.Caller != (Caller{}) {
@@ -23,7 +23,7 @@ func (c Collect) decide(t *draft) *wire.Error {
 	}
 	var gone []events.EffectID
 	end := dueKey(t.in.At, "")
-	for k, id := range t.s.past() {
+	for k, id := range t.s.byHorizon() {
 		if k >= end || len(gone) == min(c.Limit, MaxCollected) {
 			break
 		}
@@ -35,12 +35,11 @@ func (c Collect) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// horizon is when nothing can refer to a terminal record any more: binding and
-// task have expired, and the service has forgotten the key. Zero for a record
-// that is not terminal. It changes with the record alone: no task changes its
-// expiry.
+// horizon returns the time after which nothing can refer to a terminal record, because its binding
+// and task have expired and the service has forgotten its key. It returns zero for other records.
+// The horizon changes only when the record does, because a task's expiry is fixed.
 func (s *State) horizon(e *Effect) events.Instant {
-	if e == nil || !e.over() {
+	if e == nil || !e.isFinished() {
 		return 0
 	}
 	at := max(e.Prepared.Binding.ExpiresAt, e.UpdatedAt)
@@ -53,15 +52,15 @@ func (s *State) horizon(e *Effect) events.Instant {
 	return at
 }
 
-// past gives the effects that are over, those first whose horizon passes first, each with the
-// key of an index by instant.
-func (s *State) past() iter.Seq2[string, events.EffectID] {
+// byHorizon yields the terminal effects in order of their horizons, each with its time-index key.
+func (s *State) byHorizon() iter.Seq2[string, events.EffectID] {
 	return func(yield func(string, events.EffectID) bool) {
-		it := s.over.Iter()
+		it := s.horizons.Iter()
 		more := it.First()
 		for r := range s.rows(KindHorizon, "") {
 			id := events.EffectID(r.ID[8:])
-			if _, held := s.effects.Get(string(id)); held { // what is in memory stands in the index there
+			// the in-memory index covers this effect
+			if _, held := s.effects.Get(string(id)); held {
 				continue
 			}
 			for ; more && it.Key() < r.ID; more = it.Next() {
@@ -81,10 +80,9 @@ func (s *State) past() iter.Seq2[string, events.EffectID] {
 	}
 }
 
-// NextCollectable is when the horizon of the next terminal record passes; zero if
-// there is none.
+// NextCollectable returns the earliest horizon of any terminal record, or zero if there is none.
 func (s *State) NextCollectable() events.Instant {
-	for k := range s.past() {
+	for k := range s.byHorizon() {
 		return instantOf(k)
 	}
 	return 0
@@ -93,11 +91,12 @@ func (s *State) NextCollectable() events.Instant {
 // Collectable counts the terminal records whose horizon has passed at an instant.
 func (s *State) Collectable(at events.Instant) (n int64) { return s.CollectableAt(at)[0] }
 
-// CollectableAt is [State.Collectable] for each of some instants, the earliest first.
+// CollectableAt returns [State.Collectable] for each of the given instants, which must be in
+// ascending order.
 func (s *State) CollectableAt(at ...events.Instant) []int64 {
 	n := make([]int64, len(at))
 	last := dueKey(at[len(at)-1], "")
-	for k := range s.past() {
+	for k := range s.byHorizon() {
 		if k >= last {
 			break
 		}
@@ -111,12 +110,11 @@ func (s *State) CollectableAt(at ...events.Instant) []int64 {
 	return n
 }
 
-// Crowded reports whether three quarters of the records or of their bytes are
-// used: then the ledger collects by itself. Until then everything stays to be
-// looked at.
+// Crowded reports whether three quarters of the record limit or the byte limit are used. The ledger
+// collects automatically only then, so that records stay available for inspection.
 func (s *State) Crowded() bool {
 	l := s.head.Limits
-	return crowded(s.records, l.EffectRecords) || crowded(s.Held(), l.LiveBytes)
+	return isCrowded(s.records, l.EffectRecords) || isCrowded(s.Held(), l.LiveBytes)
 }
 
-func crowded(used, limit int64) bool { return limit > 0 && used >= limit-limit/4 }
+func isCrowded(used, limit int64) bool { return limit > 0 && used >= limit-limit/4 }

@@ -7,112 +7,115 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Command is one wish, decided on a state. Who asks is what the NATS server
-// enforced, never what a body says.
+// A Command is a request to change the ledger. [State.Decide] evaluates it and either emits events
+// or refuses it. The caller's identity comes from the NATS subject, which the server authorizes,
+// and never from the request body.
 //
 //sumtype:decl
 type Command interface {
 	decide(*draft) *wire.Error
 }
 
-// Caller is the principal that asks.
+// Caller is the principal that submits a command.
 type Caller struct {
 	Tenant    events.Tenant
 	Principal events.Principal
 }
 
-// Actor names the caller in events.
+// Actor returns the caller's name as it appears in events.
 func (c Caller) Actor() events.Actor { return events.ActorOf(c.Tenant, c.Principal) }
 
-// Commands of the ledger itself and its owner.
+// Commands issued by the ledger or its owner.
 type (
 	// OpenLedger creates the ledger, or records that a writer takes over.
 	OpenLedger struct {
 		LedgerID    events.LedgerID
-		Writer      events.Incarnation // this life of the node's process
+		Writer      events.Incarnation // this incarnation of the node
 		Node        string
 		Program     string
-		Limits      events.Limits // of a new ledger; and, in a log of format 1, from now on
+		Limits      events.Limits // used for a new ledger, and on every open in log format 1
 		Fingerprint events.Digest
-		Store       events.Store // a log of format 1 does not say it
-		// Upgrade has the log go on in the newest format that this program writes. Programs
-		// that do not know it cannot follow the log any more. A new log begins with it.
+		Store       events.Store // not recorded in log format 1
+		// Upgrade switches the log to the newest format that this program writes. Older programs
+		// can then no longer read the log. A new log always starts in the newest format.
 		Upgrade bool
 	}
-	// EnterStandby records a life of a node that does not lead. Its process holds the lock
-	// of the node's data directory, which proves that earlier lives are over.
+	// EnterStandby records a standby's incarnation. Its process holds the lock on the node's data
+	// directory, which proves that earlier incarnations have exited.
 	EnterStandby struct {
 		Node        string
 		Incarnation events.Incarnation
 		Program     string
 	}
-	// RegisterOperation admits a contract version. Contract must be Text compiled.
+	// RegisterOperation registers a contract version. Contract must be compiled from its Text.
 	RegisterOperation struct{ Contract *operation.Contract }
-	// RetireOperation ends a version for new effects.
+	// RetireOperation stops a version from accepting new effects.
 	RetireOperation struct {
 		Name    events.OperationName
 		Version int64
 	}
-	// ChangePolicy replaces the owner's policy; the same text changes nothing.
+	// ChangePolicy replaces the owner's policy. An identical text is a no-op.
 	ChangePolicy struct {
 		Text string
-		// Replaces is the revision that the text was made from: no other is replaced.
-		// Zero: whichever is in force.
+		// Replaces is the revision that Text is based on. The command is refused if another
+		// revision is in force. Zero disables the check.
 		Replaces int64
 	}
-	// ChangeAccess replaces the principal table; an equal one changes nothing.
+	// ChangeAccess replaces the user list. An identical list is a no-op.
 	ChangeAccess struct {
 		Users    []events.User
-		Replaces int64 // as that of ChangePolicy
+		Replaces int64 // see [ChangePolicy.Replaces]
 	}
-	// ChangeKey says that a key of the ledger itself has another one in its place.
+	// ChangeKey records the rotation of one of the ledger's own keys.
 	ChangeKey struct{ events.KeyChanged }
-	// AddPasskey registers a passkey of a user, who was invited as UserID. It takes its time from the
-	// decision.
+	// AddPasskey registers a passkey for the user who was invited as UserID. The passkey's AddedAt
+	// is set to the time of the decision.
 	AddPasskey struct {
 		User    events.Actor
 		UserID  string
 		Passkey events.Passkey
 	}
-	// RemovePasskey ends one; without it nothing changes.
+	// RemovePasskey removes a passkey. It is a no-op if the user does not have the passkey.
 	RemovePasskey struct {
 		User events.Actor
 		ID   string
 	}
-	// ConfirmPlace has the ledger go on where it is now, by its owner's word.
+	// ConfirmPlace records the owner's confirmation that the ledger may resume in its current
+	// location.
 	ConfirmPlace struct {
 		Place          events.PlaceConfirmed
 		HistoryMissing bool
-		Since          events.Instant // of the last entry before what is missing
+		Since          events.Instant // time of the last entry before the gap
 	}
-	// LoseTrack makes effects unknown that may have been sent elsewhere; at most Limit.
+	// LoseTrack marks up to Limit effects as unknown because another copy of the ledger may have
+	// sent them.
 	LoseTrack struct{ Limit int }
-	// ChangeLimits replaces the bounds of the ledger; equal ones change nothing.
+	// ChangeLimits replaces the ledger's limits. Identical limits are a no-op.
 	ChangeLimits struct {
 		Limits   events.Limits
-		Replaces int64 // as that of ChangePolicy
+		Replaces int64 // see [ChangePolicy.Replaces]
 	}
-	// Sweep does what is due by ledger time: expiries, lost dispatchers,
-	// interrupted attempts; and, with Recheck, ends what a change of the rules ended.
-	// At most Limit effects are touched, and a bounded number looked at.
+	// Sweep records expiries, lost dispatchers and interrupted attempts that are due at ledger
+	// time. With Recheck, it also ends effects that a rule change has invalidated. It changes at
+	// most Limit effects and examines a bounded number.
 	Sweep struct {
 		Limit   int
 		Recheck bool
-		// From is where a bounded recheck goes on; see [Decision.Next].
+		// From is the effect at which a recheck resumes; see [Decision.Next].
 		From events.EffectID
 	}
-	// Collect removes terminal records whose horizon has passed from the live
-	// state; at most Limit, and [MaxCollected]. Without a caller the ledger itself
-	// does.
+	// Collect removes terminal records whose horizon has passed from the live state. It removes at
+	// most Limit records, and never more than [MaxCollected]. A zero Caller means the ledger
+	// itself.
 	Collect struct {
 		Caller
 		Limit int
 	}
 )
 
-// Commands of principals.
+// Commands issued by principals.
 type (
-	// OpenTask opens a root or a child.
+	// OpenTask opens a root task or a child task.
 	OpenTask struct {
 		Caller
 		Request   wire.TaskOpenRequest
@@ -124,19 +127,19 @@ type (
 		TaskID events.TaskID
 		Reason string
 	}
-	// Prepare binds one effect; with Admit it is admitted as soon as permitted.
+	// Prepare binds one effect. If Admit is set, the effect is admitted as soon as it is permitted.
 	Prepare struct {
 		Caller
 		Request       wire.PrepareRequest // Payload and Precondition in canonical form
 		RequestSHA256 events.Digest
-		ExpiresAt     events.Instant // zero: not asked for
-		Queued        events.Instant // since when the request has waited; zero: it has not
+		ExpiresAt     events.Instant // zero if the request sets no expiry
+		Queued        events.Instant // when the request was queued; zero if it was not
 		Payload       operation.Payload
-		Sealing       Sealing    // of a payload that may be protected
-		Reading       Reading    // of what the contract shows before commitment
-		Credential    Credential // that a permit binds
+		Sealing       Sealing    // needed if the payload is protected
+		Reading       Reading    // the preview, if the contract has one
+		Credential    Credential // the credential that the permit binds
 		Admit         bool
-		Traceparent   string // names the span of the request; empty: none
+		Traceparent   string // the request's span; may be empty
 		Tracestate    string // accompanies Traceparent
 		// Retry creates the next attempt of the step if its latest attempt is retryable.
 		Retry bool
@@ -151,27 +154,27 @@ type (
 		Caller
 		Request wire.AdmitRequest
 	}
-	// Withdraw ends one's own effect before its claim.
+	// Withdraw ends the caller's own effect before it is claimed.
 	Withdraw struct {
 		Caller
 		EffectID events.EffectID
 		Reason   string
 	}
-	// Approve and Deny carry a signed statement.
+	// Approve permits an effect that is waiting for approval, based on a signed statement.
 	Approve struct {
 		Caller
 		EffectID   events.EffectID
 		Signed     policy.Signed
-		Credential Credential // that the permit binds
+		Credential Credential // the credential that the permit binds
 	}
-	// Deny ends an effect that waits for approval.
+	// Deny refuses an effect that is waiting for approval, based on a signed statement.
 	Deny struct {
 		Caller
 		EffectID events.EffectID
 		Signed   policy.Signed
-		Reason   string // in words, not signed
+		Reason   string // free text, not covered by the signature
 	}
-	// Revoke ends an effect of the tenant before its claim.
+	// Revoke ends any effect of the caller's tenant before it is claimed.
 	Revoke struct {
 		Caller
 		EffectID events.EffectID
@@ -181,15 +184,15 @@ type (
 	StartAttempt struct {
 		Caller
 		EffectID   events.EffectID
-		Method     events.Method // zero: query
-		DeadlineMS int64         // zero: 30 s
+		Method     events.Method // defaults to query
+		DeadlineMS int64         // defaults to 30 s
 		Dispatcher events.Dispatcher
 		// CredentialSHA256 is the fingerprint of the credential a resubmission would use.
 		CredentialSHA256 events.Digest
 	}
-	// SettleByOperator states the outcome of an unknown effect. Evidence.Named is
-	// the operator's whole evidence document in canonical form: a signed statement
-	// names its digest.
+	// SettleByOperator records an operator's outcome for an unknown effect. Evidence.Named is the
+	// operator's complete evidence document in canonical form. A signed statement contains its
+	// digest.
 	SettleByOperator struct {
 		Caller
 		EffectID events.EffectID
@@ -197,19 +200,19 @@ type (
 		Evidence events.Evidence
 		Signed   *policy.Signed
 	}
-	// Acknowledge accepts the risk of an unknown effect; it proves nothing.
+	// Acknowledge accepts the risk of an unknown effect. It proves nothing about the outcome.
 	Acknowledge struct {
 		Caller
 		EffectID events.EffectID
 		Reason   string
 	}
-	// CancelRun ends admissions in a run.
+	// CancelRun stops further admissions in a run.
 	CancelRun struct {
 		Caller
 		RunID  events.RunID
 		Reason string
 	}
-	// FinishRun records the one outcome of a run.
+	// FinishRun records the final outcome of a run.
 	FinishRun struct {
 		Caller
 		RunID   events.RunID
@@ -217,9 +220,9 @@ type (
 	}
 )
 
-// Commands of dispatchers and reconcilers.
+// Commands issued by dispatchers and reconcilers.
 type (
-	// ClaimEffect asks for the one right to send.
+	// ClaimEffect requests the exclusive right to send an effect.
 	ClaimEffect struct {
 		EffectID         events.EffectID
 		IntentSHA256     events.Digest
@@ -228,14 +231,14 @@ type (
 		DeadlineMS       int64
 		CredentialSHA256 events.Digest
 	}
-	// Abandon settles an admitted effect as no_effect: before any claim it was
-	// found that it cannot be sent.
+	// Abandon settles an admitted effect as no_effect because it was found to be unsendable before
+	// it was claimed.
 	Abandon struct {
 		EffectID     events.EffectID
 		IntentSHA256 events.Digest
 		Detail       string
 	}
-	// Report says what the claimed send proved. Nonce is the claim's secret.
+	// Report carries the result of a claimed send. Nonce is the claim's secret.
 	Report struct {
 		EffectID        events.EffectID
 		IntentSHA256    events.Digest
@@ -243,14 +246,15 @@ type (
 		Result          Result
 		AuditIncomplete bool
 	}
-	// EndAttempt says what an attempt proved.
+	// EndAttempt carries the result of a reconciliation attempt.
 	EndAttempt struct {
 		EffectID  events.EffectID
 		AttemptID events.AttemptID
-		// NotFound: the service answered that it knows nothing of the effect. It
-		// settles only under the conditions of SPEC 9.
+		// NotFound reports that the service has no record of the effect. That settles the effect
+		// only under the conditions of SPEC 9.
 		NotFound bool
-		// Unanswered: the service did not answer the question, so that it does not count.
+		// Unanswered reports that the service gave no usable response, so the attempt does not
+		// count.
 		Unanswered bool
 		Result     Result
 	}

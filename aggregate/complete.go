@@ -7,57 +7,56 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Completion is what became of a job that the service had accepted, and when the log
-// learned of it.
+// Completion is the final result of a job that the service had accepted, with the time at which it
+// was logged.
 type Completion struct {
 	events.Completed
 	At events.Instant `json:"at"`
 }
 
-// Accepted reports whether the service took a job of which it is not known that it is
-// over: what settled the effect says nothing about its end.
+// Accepted reports whether the service accepted a job whose final result is not known yet.
 func (e *Effect) Accepted() bool {
 	return e != nil && e.State == wire.StateSettled && e.Settled.Means == events.MeansAccepted && e.Completion == nil
 }
 
-// completable reports whether evidence may still complete an effect. A log of the first
-// format has no record for it.
-func (s *State) completable(e *Effect) bool { return e.Accepted() && s.Format() >= 2 }
+// isCompletable reports whether evidence may still complete an effect. Log format 1 has no event
+// for a completion.
+func (s *State) isCompletable(e *Effect) bool { return e.Accepted() && s.Format() >= 2 }
 
-// completes reports whether a result says what became of an accepted job: that it is
-// still accepted does not.
-func (r Result) completes() bool {
+// isFinal reports whether a result gives the final outcome of an accepted job. A result that only
+// repeats the acceptance does not.
+func (r Result) isFinal() bool {
 	return r.Outcome != events.OutcomeUnknown && r.Means != events.MeansAccepted
 }
 
-// agrees reports whether a result says of a settled effect what the log has. That the
-// job was accepted is compared with the settled outcome, its end with the completion.
+// agrees reports whether a result is consistent with a settled effect. An acceptance is compared
+// with the settled outcome, and a final result with the completion.
 func (e *Effect) agrees(r Result) bool {
-	if e.Completion != nil && r.completes() {
+	if e.Completion != nil && r.isFinal() {
 		return r.Outcome == e.Completion.Outcome
 	}
 	return r.Outcome == e.Settled.Outcome
 }
 
-// complete records what became of an accepted job, once. The outcome of the effect
-// stays; nothing that was charged is given back.
-func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleAs) {
+// complete records the final result of an accepted job, once. The effect's outcome does not change,
+// and nothing is refunded.
+func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
-		e = t.about(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
+		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
-	completed := events.Completed{AttemptID: as.attempt, Cost: further(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
+	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason}
 	if as.signed != nil {
 		completed.Statement, completed.Signature, completed.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		completed.WebAuthn = as.signed.WebAuthn
 	}
-	t.about(e, actor, completed)
+	t.emitFor(e, actor, completed)
 	t.d.Repeat = false
 }
 
-// further is what a completion costs beyond what was charged. A unit that it does not
-// measure costs what it did when the job was accepted; an invalid measure, the maximum.
-func further(e *Effect, r Result) events.Amounts {
+// additionalCost returns the cost of a completion beyond the amounts already charged. An unmeasured
+// unit adds nothing, and an invalid measurement is charged at the maximum.
+func additionalCost(e *Effect, r Result) events.Amounts {
 	cost := r.Cost
 	if r.CostInvalid {
 		cost, _, _ = charge(e, r)
@@ -74,9 +73,9 @@ func further(e *Effect, r Result) events.Amounts {
 	return out
 }
 
-// tried is how many of its maximum of attempts an effect has had: those that the service
-// answered, to learn its outcome or, once it is accepted, its end.
-func (e *Effect) tried() (n int) {
+// countedAttempts returns the number of attempts that count toward [MaxAttempts]. Polls and
+// unanswered attempts do not count, and the count restarts when a job is accepted.
+func (e *Effect) countedAttempts() (n int) {
 	for i := range e.Attempts {
 		if a := &e.Attempts[i]; !a.Unanswered && !a.isPoll() && a.Completing == (e.State == wire.StateSettled) {
 			n++

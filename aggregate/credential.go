@@ -5,18 +5,18 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Credential is what the rules are told of the secrets that a send would show the service:
-// a keyed fingerprint, never the secrets. A permit binds it, so that what was permitted
-// for one account is not sent with the token of another. The rules ask for it, with
-// [Decision.Credential], when all else permits the effect.
+// Credential identifies the secrets that a send would present to the service. It is a keyed
+// fingerprint and never contains the secrets. A permit binds it, so that an effect permitted for
+// one account is not sent with another account's token. The rules request it through
+// [Decision.Credential] once everything else permits the effect.
 type Credential struct {
-	By     events.Digest // the contract that names the secrets
-	SHA256 events.Digest // empty if this program has no key for it
+	By     events.Digest // digest of the contract that lists the secrets
+	SHA256 events.Digest // empty if this node has no fingerprint key
 }
 
-// lacks asks for the credential of a contract, if a permit has to bind one that is not
-// given. Logs of the first format bind none.
-func (t *draft) lacks(given Credential, contract *operation.Contract) bool {
+// requestCredential sets [Decision.Credential] and returns true if the permit must bind a
+// credential that was not given. Permits in log format 1 bind none.
+func (t *draft) requestCredential(given Credential, contract *operation.Contract) bool {
 	if t.s.Format() < 2 || !contract.ShowsSecrets() || given.By == contract.Digest {
 		return false
 	}
@@ -24,16 +24,16 @@ func (t *draft) lacks(given Credential, contract *operation.Contract) bool {
 	return true
 }
 
-// bound is what a permit says of a credential.
-func (t *draft) bound(given Credential, contract *operation.Contract) events.Digest {
+// boundCredential returns the fingerprint that a permit records, or "".
+func (t *draft) boundCredential(given Credential, contract *operation.Contract) events.Digest {
 	if t.s.Format() < 2 || given.By != contract.Digest {
 		return ""
 	}
 	return given.SHA256
 }
 
-// anotherCredential reports whether a claim would show another secret than the permit
-// was issued for.
-func (e *Effect) anotherCredential(claimed events.Digest) bool {
+// hasOtherCredential reports whether a claim would use different secrets than the permit was issued
+// for.
+func (e *Effect) hasOtherCredential(claimed events.Digest) bool {
 	return e.Permit.CredentialSHA256 != "" && e.Permit.CredentialSHA256 != claimed
 }

@@ -9,64 +9,63 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// Input is what decide needs from the world.
+// Input contains the external values that a decision depends on.
 type Input struct {
 	At events.Instant // ledger time
-	// ID is where fresh ids start: the k-th id of the decision is ID + k.
+	// ID is the base for new ids. The k-th id of the decision is ID + k.
 	ID ulid.ULID
-	// Seq and Index are where the first event of the decision will stand.
+	// Seq and Index are the log position of the decision's first event.
 	Seq   uint64
 	Index int
-	// Buffer, if there is one, is what [Decision.Encoded] is appended to and points into. Else
-	// each event gets memory of its own.
+	// Buffer, if not nil, receives the encoded events, and [Decision.Encoded] points into it.
+	// Otherwise each event is allocated separately.
 	Buffer *[]byte
 }
 
-// Decision is what a command leads to. Events and Refusal may both be there: a
-// request can end an effect and be refused.
+// Decision is the result of a command. It can have both Events and a Refusal, because a refused
+// request can end an effect.
 type Decision struct {
 	Events  []events.Event
 	Encoded [][]byte // canonical form of each event
 	Refusal *wire.Error
-	// What the reply is about; the state after the events holds it.
+	// The subject of the reply. Look it up in the state after the events are applied.
 	EffectID  events.EffectID
 	AttemptID events.AttemptID
 	TaskID    events.TaskID
 	RunID     events.RunID
-	// Collected is what is left of the effect that a repeated request names, if it
-	// has left the live state.
+	// Collected is the remaining record of a repeated request's effect, if that effect has been
+	// collected.
 	Collected *Causal
-	// Repeat: the request created nothing.
+	// Repeat reports that the request created nothing.
 	Repeat bool
-	// Frozen: a repeat whose context differs from the sealed one; it advances
-	// nothing, so there is nothing to wait for.
+	// Frozen reports a repeated request whose context differs from the sealed context. It does not
+	// advance the effect, so the caller has nothing to wait for.
 	Frozen bool
-	// Seal: the payload is protected, and [Prepare.Sealing] lacks what the rules want
-	// next. Nothing was decided.
+	// Seal reports that the payload is protected and [Prepare.Sealing] needs its next step. Nothing
+	// was decided.
 	Seal bool
 	// SealAs is the digest under which the payload must be stored. It is set for a retry, which
 	// shares the sealed payload of the first attempt.
 	SealAs events.Digest
 	// References are the values that the expressions of Preview read.
 	References events.References
-	// Preview: the service is to be asked by this contract first, for
-	// [Prepare.Reading]. Nothing was decided.
+	// Preview, if set, is the contract whose preview must be fetched into [Prepare.Reading] first.
+	// Nothing was decided.
 	Preview *operation.Contract
-	// Credential: the permit has to bind the secrets that this contract shows the service,
-	// and [Credential] was not given for it. Nothing was decided.
+	// Credential, if set, is the contract whose [Credential] the permit must bind but the command
+	// lacks. Nothing was decided.
 	Credential *operation.Contract
-	// Claimed: this command, and no other, is the claim's winner.
+	// Claimed reports that this command won the claim.
 	Claimed bool
-	// Next is where a bounded recheck goes on; empty when it is complete.
+	// Next is the effect at which a recheck resumes. It is empty when the recheck is complete.
 	Next events.EffectID
 	// ID is the last id used.
 	ID ulid.ULID
 }
 
-// Decide decides a command on the state and evolves the state by the events it
-// leads to, so that the next command is decided on what this one leaves. With
-// equal state, command and input the decision is equal. No event means that the
-// state is unchanged.
+// Decide evaluates a command and applies the resulting events to the state, so that the next
+// command sees them. It is deterministic in the state, the command and the input. If there are no
+// events, the state is unchanged.
 func (s *State) Decide(c Command, in Input) Decision {
 	if s.mayFill() {
 		return s.decideWithinCapacity(c, in)
@@ -81,18 +80,18 @@ func (s *State) decide(c Command, in Input) Decision {
 	return t.d
 }
 
-// draft is one decision being made.
+// A draft is a decision in progress.
 type draft struct {
 	s  *State
 	in Input
 	d  Decision
 
-	verdict *verdict // about the effect that this decision prepares, if any
+	verdict *verdict // for the effect that this decision prepares, if any
 }
 
-// id draws the next fresh id.
+// id returns the next unused id.
 func (t *draft) id() string {
-	for i := len(t.d.ID) - 1; i >= 6; i-- { // the 80 bits behind the time
+	for i := len(t.d.ID) - 1; i >= 6; i-- { // the 80 bits after the timestamp
 		t.d.ID[i]++
 		if t.d.ID[i] != 0 {
 			break
@@ -101,7 +100,7 @@ func (t *draft) id() string {
 	return t.d.ID.String()
 }
 
-// subject is what the common fields of an event are about.
+// subject supplies the common fields of an event.
 type subject struct {
 	tenant    events.Tenant
 	actor     events.Actor
@@ -111,30 +110,30 @@ type subject struct {
 	run       events.RunID
 }
 
-// emit appends an event and evolves the state by it.
+// emit appends an event to the decision and applies it to the state.
 func (t *draft) emit(about subject, data events.Data) {
 	t.push(t.compose(about, data))
 }
 
-// composed is an event with its canonical form, not yet part of the decision.
-type composed struct {
+// encodedEvent is an event with its canonical form, not yet part of the decision.
+type encodedEvent struct {
 	event   events.Event
 	encoded []byte
 }
 
-// compose encodes an event, so that its size can be judged before it comes to be.
-func (t *draft) compose(about subject, data events.Data) composed {
+// compose encodes an event, so that its size can be checked before it is emitted.
+func (t *draft) compose(about subject, data events.Data) encodedEvent {
 	ev := t.event(about, data)
 	ev.ID = events.EventID(t.id())
 	if t.in.Buffer == nil {
-		return composed{ev, events.CanonicalOf(&ev)}
+		return encodedEvent{ev, events.CanonicalOf(&ev)}
 	}
 	begin := len(*t.in.Buffer)
 	*t.in.Buffer = events.AppendCanonical(*t.in.Buffer, &ev)
-	return composed{ev, slices.Clip((*t.in.Buffer)[begin:])}
+	return encodedEvent{ev, slices.Clip((*t.in.Buffer)[begin:])}
 }
 
-// event is what emit appends, without its id.
+// event builds an event without an id.
 func (t *draft) event(about subject, data events.Data) events.Event {
 	ev := events.Event{V: events.Format, Type: data.Type(), Time: t.in.At, Tenant: about.tenant, Actor: about.actor, Operation: about.operation, TaskID: about.task, RunID: about.run, Data: data}
 	if e := about.effect; e != nil {
@@ -147,34 +146,35 @@ func (t *draft) event(about subject, data events.Data) events.Event {
 	return ev
 }
 
-// size is how large the record of an event would be at most, with its envelope.
+// size returns an upper bound on the encoded size of an event, including its envelope.
 func (t *draft) size(about subject, data events.Data) int64 {
 	ev := t.event(about, data)
 	ev.ID, ev.Time = "00000000000000000000000000", 1<<62+1
 	return int64(sizeOf(&ev))
 }
 
-// exceeds reports whether a record of this size is over the limit of the ledger.
+// exceeds reports whether size is above the ledger's record limit.
 func (t *draft) exceeds(size int64) bool {
 	limit := t.s.head.Limits.RecordBytes
 	return limit > 0 && size > limit
 }
 
-// push makes an event part of the decision and evolves the state by it.
-func (t *draft) push(c composed) {
+// push appends an encoded event to the decision and applies it to the state.
+func (t *draft) push(c encodedEvent) {
 	pos := events.Position{Seq: t.in.Seq, Index: t.in.Index + len(t.d.Events)}
 	t.d.Events = append(t.d.Events, c.event)
 	t.d.Encoded = append(t.d.Encoded, c.encoded)
 	t.s.evolve(&c.event, pos, t.in.At, len(c.encoded))
 }
 
-// about emits an event about an effect and returns its new record.
-func (t *draft) about(e *Effect, actor events.Actor, data events.Data) *Effect {
+// emitFor emits an event for an effect and returns the effect's new record.
+func (t *draft) emitFor(e *Effect, actor events.Actor, data events.Data) *Effect {
 	t.emit(subject{actor: actor, effect: e}, data)
 	return t.s.Effect(e.ID)
 }
 
-// user is the caller's row in the logged table, if it has one of the roles.
+// user returns the caller's entry in the user list. It refuses a caller that is unknown, has
+// expired or has none of the roles.
 func (t *draft) user(c Caller, roles ...events.Role) (events.User, *wire.Error) {
 	u, ok := t.s.User(c.Actor())
 	if !ok {
@@ -188,11 +188,11 @@ func (t *draft) user(c Caller, roles ...events.Role) (events.User, *wire.Error) 
 			return u, nil
 		}
 	}
-	return u, wire.NewError(wire.Forbidden, "the role "+string(u.Role)+" may not do this")
+	return u, wire.NewError(wire.Forbidden, "the role "+string(u.Role)+" is not allowed to do this")
 }
 
-// own is the caller's own effect; somebody else's does not exist for the caller.
-func (t *draft) own(c Caller, id events.EffectID) (*Effect, *wire.Error) {
+// ownEffect returns one of the caller's own effects. Other effects are reported as nonexistent.
+func (t *draft) ownEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	e := t.s.Effect(id)
 	if e == nil || e.Tenant != c.Tenant || e.Principal != c.Principal || !t.s.Owned(e) {
 		return nil, wire.NoSuchEffect()
@@ -201,8 +201,8 @@ func (t *draft) own(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	return e, nil
 }
 
-// inTenant is any effect of the caller's tenant.
-func (t *draft) inTenant(c Caller, id events.EffectID) (*Effect, *wire.Error) {
+// tenantEffect returns an effect of the caller's tenant.
+func (t *draft) tenantEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	e := t.s.Effect(id)
 	if e == nil || e.Tenant != c.Tenant {
 		return nil, wire.NoSuchEffect()
@@ -211,20 +211,20 @@ func (t *draft) inTenant(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	return e, nil
 }
 
-// MaxReason bounds the reason that a principal gives, in bytes.
+// MaxReason is the maximum length in bytes of a reason that a principal gives.
 const MaxReason = 1024
 
 func checkReason(reason string) *wire.Error {
 	if len(reason) > MaxReason {
-		return wire.FieldError(wire.InvalidRequest, "reason", "it is longer than 1024 bytes")
+		return wire.FieldError(wire.InvalidRequest, "reason", "must not be longer than 1024 bytes")
 	}
 	return nil
 }
 
-// RefusalError is the error that answers for an effect that ended in refused.
+// RefusalError returns the error for an effect that was refused for the given reason.
 func RefusalError(r events.Reason) *wire.Error { return wire.RefusalError(r) }
 
-// DigestNonce is what the log holds of a claim's nonce.
+// DigestNonce returns the digest that the log stores in place of a claim's nonce.
 func DigestNonce(nonce string) events.Digest {
 	return events.DigestBytes([]byte(nonce))
 }

@@ -2,9 +2,9 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// lacks names what evidence of a success lacks that the contract demands; empty if it has
-// all, or speaks of no success.
-func (s *State) lacks(e *Effect, o events.Outcome, m events.Means, named events.Raw) string {
+// missingEvidence returns the name of a member that the contract demands of a success and the
+// evidence lacks. It returns "" if nothing is missing or the outcome is not a success.
+func (s *State) missingEvidence(e *Effect, o events.Outcome, m events.Means, named events.Raw) string {
 	op := s.contract(&e.Prepared.Binding)
 	if o != events.OutcomeSucceeded || op == nil {
 		return ""
@@ -12,10 +12,11 @@ func (s *State) lacks(e *Effect, o events.Outcome, m events.Means, named events.
 	return op.Contract.Lacking(m, named)
 }
 
-// founded is a result that proves no success without what the contract demands of one,
-// whoever reports it.
-func (t *draft) founded(e *Effect, r Result) Result {
-	lacks := t.s.lacks(e, r.Outcome, r.Means, r.Evidence.Named)
+// enforceDemands makes a reported success inconclusive if it lacks evidence that the contract
+// demands, regardless of its source. Do not reword the detail, because a replayed result is
+// recognized by comparing its evidence with the log.
+func (t *draft) enforceDemands(e *Effect, r Result) Result {
+	lacks := t.s.missingEvidence(e, r.Outcome, r.Means, r.Evidence.Named)
 	if lacks == "" {
 		return r
 	}

@@ -16,18 +16,20 @@ type Effect struct {
 	State     wire.State       `json:"state"`
 	Prepared  *events.Prepared `json:"prepared"` // never changed once it is set
 
-	Permit       *events.Permit   `json:"permit,omitzero"`
-	PermitSHA256 events.Digest    `json:"permit_sha256,omitzero"`
-	AdmitError   *wire.AdmitError `json:"admit_error,omitzero"` // why its approval did not admit it; in a log of format 1
-	NotAdmitted  *NotAdmitted     `json:"not_admitted,omitzero"`
-	Admission    *Admission       `json:"admission,omitzero"`
-	Claim        *Claim           `json:"claim,omitzero"`
-	Unknown      *Unknown         `json:"unknown,omitzero"`
-	Attempts     []Attempt        `json:"attempts,omitempty"`
-	Settled      *events.Settled  `json:"settled,omitzero"`
-	Completion   *Completion      `json:"completion,omitzero"`
-	Refused      *events.Refused  `json:"refused,omitzero"`
-	Spooled      bool             `json:"spooled,omitzero"` // a result came that had waited outside of the log, and decided nothing
+	Permit       *events.Permit `json:"permit,omitzero"`
+	PermitSHA256 events.Digest  `json:"permit_sha256,omitzero"`
+	// why the approval did not admit the effect; log format 1 only
+	AdmitError  *wire.AdmitError `json:"admit_error,omitzero"`
+	NotAdmitted *NotAdmitted     `json:"not_admitted,omitzero"`
+	Admission   *Admission       `json:"admission,omitzero"`
+	Claim       *Claim           `json:"claim,omitzero"`
+	Unknown     *Unknown         `json:"unknown,omitzero"`
+	Attempts    []Attempt        `json:"attempts,omitempty"`
+	Settled     *events.Settled  `json:"settled,omitzero"`
+	Completion  *Completion      `json:"completion,omitzero"`
+	Refused     *events.Refused  `json:"refused,omitzero"`
+	// a spooled result arrived and changed nothing
+	Spooled bool `json:"spooled,omitzero"`
 
 	Acknowledged *wire.Acknowledged    `json:"acknowledged,omitzero"`
 	Contradicted []events.Contradicted `json:"contradicted,omitempty"`
@@ -40,8 +42,8 @@ type Effect struct {
 
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`
-	Position  events.Position `json:"position"` // of its last event
-	Size      int64           `json:"size"`     // encoded bytes of its events
+	Position  events.Position `json:"position"` // position of the last event
+	Size      int64           `json:"size"`     // encoded size of all events
 }
 
 // Admission is the record that consumed the permit.
@@ -52,44 +54,45 @@ type Admission struct {
 	Receipt      events.Receipt  `json:"receipt"`
 }
 
-// Claim is the one dispatcher's right to send.
+// Claim is one dispatcher's exclusive right to send an effect.
 type Claim struct {
 	events.Dispatched
 	Position events.Position `json:"position"`
 	At       events.Instant  `json:"at"`
 }
 
-// Unknown is why nothing is proven, and since when.
+// Unknown records why and since when an effect's outcome is unknown.
 type Unknown struct {
 	events.Unknown
 	Since events.Instant `json:"since"`
 }
 
-// Attempt is one reconciliation attempt; no Result while it runs.
+// Attempt is one reconciliation attempt. Result is empty while it is running.
 type Attempt struct {
 	events.ReconcileStarted
-	StartedAt  events.Instant       `json:"started_at"`
-	Started    events.Position      `json:"started,omitzero"` // none in a log of format 1
-	Result     events.AttemptResult `json:"result,omitzero"`
-	Completing bool                 `json:"completing,omitzero"` // it asks what became of an accepted job
-	Unanswered bool                 `json:"unanswered,omitzero"`
-	Evidence   *events.Evidence     `json:"evidence,omitzero"` // of an inconclusive one; since format 2
+	StartedAt events.Instant       `json:"started_at"`
+	Started   events.Position      `json:"started,omitzero"` // zero in log format 1
+	Result    events.AttemptResult `json:"result,omitzero"`
+	// queries the final result of an accepted job
+	Completing bool `json:"completing,omitzero"`
+	Unanswered bool `json:"unanswered,omitzero"`
+	// set if inconclusive; since format 2
+	Evidence *events.Evidence `json:"evidence,omitzero"`
 }
 
-// Grace is how long after a deadline the ledger still waits for the report of
-// who had it.
+// Grace is how long after a deadline the ledger still waits for the report.
 const Grace = 2 * time.Second
 
-// TaskID is the task that pays.
+// TaskID returns the task that pays for the effect.
 func (e *Effect) TaskID() events.TaskID { return e.Prepared.Binding.TaskID }
 
-// Operation is the kind of effect.
+// Operation returns the name of the effect's operation.
 func (e *Effect) Operation() events.OperationName { return e.Prepared.Binding.Operation }
 
-// Actor is the producer.
+// Actor returns the effect's producer.
 func (e *Effect) Actor() events.Actor { return events.ActorOf(e.Tenant, e.Principal) }
 
-// IntentSHA256 is empty before the admission.
+// IntentSHA256 returns the digest of the intent, or "" before admission.
 func (e *Effect) IntentSHA256() events.Digest {
 	if e.Admission == nil {
 		return ""
@@ -153,7 +156,7 @@ func (e *Effect) resultEvidence() *events.Evidence {
 
 func hasResult(e *events.Evidence) bool { return len(e.Result) > 0 || e.ResultSealed != "" }
 
-// ExpiresAt is when the authority that the effect has or waits for ends.
+// ExpiresAt returns the expiry of the permit or, if there is no permit, of the binding.
 func (e *Effect) ExpiresAt() events.Instant {
 	if e.Permit != nil {
 		return e.Permit.ExpiresAt
@@ -161,12 +164,12 @@ func (e *Effect) ExpiresAt() events.Instant {
 	return e.Prepared.Binding.ExpiresAt
 }
 
-// AuditIncomplete reports whether a result of the effect has waited outside of the log.
+// AuditIncomplete reports whether a result of the effect was spooled outside the log.
 func (e *Effect) AuditIncomplete() bool {
 	return e.Spooled || e.Unknown != nil && e.Unknown.AuditIncomplete || e.Settled != nil && e.Settled.AuditIncomplete
 }
 
-// Running returns the attempt that has not ended; nil if none.
+// Running returns the running reconciliation attempt, or nil.
 func (e *Effect) Running() *Attempt {
 	if n := len(e.Attempts); n > 0 && e.Attempts[n-1].Result == "" {
 		return &e.Attempts[n-1]
@@ -174,10 +177,10 @@ func (e *Effect) Running() *Attempt {
 	return nil
 }
 
-// What follows says no of a record that is not there.
+// The following predicates return false for a nil effect.
 
-// holds reports whether the reservation is held: admitted, dispatched, unknown.
-func (e *Effect) holds() bool {
+// holdsReservation reports whether the effect is admitted, dispatched or unknown.
+func (e *Effect) holdsReservation() bool {
 	return e != nil && (e.State == wire.StateAdmitted || e.State == wire.StateDispatched || e.State == wire.StateUnknown)
 }
 
@@ -191,13 +194,12 @@ func (e *Effect) beforeClaim() bool {
 	return e.beforeAdmission() || e != nil && e.State == wire.StateAdmitted
 }
 
-// revocable reports whether a change of the rules can end something about the effect: itself,
-// or an attempt that runs.
-func (e *Effect) revocable() bool {
+// isRevocable reports whether a rule change can end the effect or its running attempt.
+func (e *Effect) isRevocable() bool {
 	return e.beforeClaim() || e != nil && e.Running() != nil
 }
 
-// dueAt is when the ledger itself must act on the effect; zero for never.
+// dueAt returns the time at which the ledger must sweep the effect, or zero for never.
 func (e *Effect) dueAt() events.Instant {
 	if e == nil {
 		return 0
@@ -221,8 +223,8 @@ func dueKey(at events.Instant, id events.EffectID) string {
 	return string(b[:]) + string(id)
 }
 
-// Causal is what a (tenant, run_id, causal_id) names. Outcome and State are kept
-// here once the effect is collected.
+// Causal maps a (tenant, run_id, causal_id) to its effect. It keeps the effect's Outcome and State
+// after the effect is collected.
 type Causal struct {
 	Tenant        events.Tenant    `json:"tenant"`
 	RunID         events.RunID     `json:"run_id"`
@@ -245,7 +247,7 @@ type Causal struct {
 	changed      uint64
 }
 
-// causal is what the run and causal id of an effect name as long as it has a record.
+// causal returns the [Causal] of an effect that has not been collected.
 func (e *Effect) causal() *Causal {
 	c := &e.Prepared.Context
 	return &Causal{Tenant: e.Tenant, RunID: c.RunID, CausalID: c.CausalID, EffectID: e.ID, Principal: e.Principal, RequestSHA256: e.Prepared.RequestSHA256,
@@ -256,8 +258,10 @@ func (e *Effect) causalKey() string {
 	return causalKey(e.Tenant, e.Prepared.Context.RunID, e.Prepared.Context.CausalID)
 }
 
-// over reports whether nothing is done about an effect any more unless somebody asks for it.
-func (e *Effect) over() bool { return e.State.Terminal() && e.Running() == nil && e.Polling == nil }
+// isFinished reports whether the effect is terminal and has no running attempt or scheduled poll.
+func (e *Effect) isFinished() bool {
+	return e.State.Terminal() && e.Running() == nil && e.Polling == nil
+}
 
 // Run is the record of one invocation.
 type Run struct {
@@ -266,8 +270,8 @@ type Run struct {
 	Principal events.Principal  `json:"principal"`
 	Cancelled bool              `json:"cancelled,omitzero"`
 	Outcome   events.RunOutcome `json:"outcome,omitzero"`
-	Opened    events.Position   `json:"opened,omitzero"` // none in a log of format 1
+	Opened    events.Position   `json:"opened,omitzero"` // zero in log format 1
 	Position  events.Position   `json:"position"`
 
-	recent recent
+	hints runHints
 }

@@ -8,44 +8,46 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide settles by an operator's word, with evidence.
+// decide settles an effect with the outcome and evidence that an operator provides.
 func (c SettleByOperator) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	e, refusal := t.overseen(c.Caller, user, c.EffectID, policy.ActionSettle)
+	e, refusal := t.operatorEffect(c.Caller, user, c.EffectID, policy.ActionSettle)
 	if refusal != nil {
 		return refusal
 	}
-	completable := t.s.completable(e)
+	completable := t.s.isCompletable(e)
 	if e.State == wire.StateSettled && !completable && e.agrees(Result{Outcome: c.Outcome}) {
 		t.d.Repeat = true
 		return nil
 	}
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
-		return wire.NewError(wire.IllegalTransition, "only an unknown effect is settled by an operator")
+		return wire.NewError(wire.IllegalTransition, "an operator can settle only an unknown effect")
 	}
 	evidence := c.Evidence
 	evidence.Source, evidence.Who, evidence.At = sourceOperator, c.Actor(), t.in.At
 	evidence.SHA256 = events.DigestBytes(evidence.Named)
 	if n := len(evidence.Named); n > MaxEvidence {
-		return wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf("it has %d bytes, and may have %d: keep the document elsewhere, and name it as the reference", n, MaxEvidence))
+		return wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf("the document has %d bytes, but the limit is %d; "+
+			"store it elsewhere and give its location as the reference", n, MaxEvidence))
 	}
-	if len(events.CanonicalOf(evidence)) > settledProof {
-		return wire.FieldError(wire.RecordTooLarge, "evidence.reference", "it is too long to be kept beside the document")
+	if len(events.CanonicalOf(evidence)) > maxSettledProof {
+		return wire.FieldError(wire.RecordTooLarge, "evidence.reference", "is too long to be stored together with the document")
 	}
-	if lacks := t.s.lacks(e, c.Outcome, "", evidence.Named); lacks != "" {
-		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation wants it of every success: a text under audit, true under cleanup")
+	if lacks := t.s.missingEvidence(e, c.Outcome, "", evidence.Named); lacks != "" {
+		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this for every success: audit "+
+			"must be a string, and cleanup must be true")
 	}
 	if c.Signed != nil {
 		signed := c.Signed.By(t.keys(user, *c.Signed))
 		c.Signed = &signed
 	}
-	if refusal := c.signature(t, user, e, evidence.SHA256); refusal != nil {
+	if refusal := c.verifySignature(t, user, e, evidence.SHA256); refusal != nil {
 		return refusal
 	}
-	as := settleAs{}
+	as := settleOptions{}
 	if c.Signed != nil {
 		as.signed = &events.Settled{Statement: c.Signed.Statement, Signature: c.Signed.Signature, PublicKey: c.Signed.PublicKey, WebAuthn: c.Signed.WebAuthn}
 	}
@@ -54,17 +56,17 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 		t.complete(e, c.Actor(), result, as)
 		return nil
 	}
-	t.d.Repeat = true // of evidence against a completion that is there already
+	t.d.Repeat = true // in case the evidence against an existing completion is a duplicate
 	t.prove(e, c.Actor(), result, as)
 	return nil
 }
 
-// sourceOperator is the source of evidence that an operator brings.
+// sourceOperator is the source of evidence that an operator submits.
 const sourceOperator = "operator"
 
-// signature checks the operator's signed statement: no_effect must have one, and
-// one that is there must be right.
-func (c SettleByOperator) signature(t *draft, user events.User, e *Effect, evidence events.Digest) *wire.Error {
+// verifySignature verifies the operator's signed statement, if there is one. The outcome no_effect
+// requires a statement.
+func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect, evidence events.Digest) *wire.Error {
 	if c.Signed == nil {
 		if c.Outcome == events.OutcomeNoEffect {
 			return wire.FieldError(wire.ApprovalInvalid, "statement", "no_effect must be signed by the operator")
@@ -80,13 +82,13 @@ func (c SettleByOperator) signature(t *draft, user events.User, e *Effect, evide
 	return nil
 }
 
-// decide accepts a risk; it proves nothing and frees nothing.
+// decide records that an operator accepts the risk. It settles nothing and releases no budget.
 func (c Acknowledge) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	e, refusal := t.overseen(c.Caller, user, c.EffectID, policy.ActionAcknowledge)
+	e, refusal := t.operatorEffect(c.Caller, user, c.EffectID, policy.ActionAcknowledge)
 	if refusal != nil {
 		return refusal
 	}
@@ -95,11 +97,11 @@ func (c Acknowledge) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	case e.State != wire.StateUnknown:
-		return wire.NewError(wire.IllegalTransition, "only an unknown effect is acknowledged")
+		return wire.NewError(wire.IllegalTransition, "only an unknown effect can be acknowledged")
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.about(e, c.Actor(), events.Acknowledged{By: c.Actor(), Reason: c.Reason})
+	t.emitFor(e, c.Actor(), events.Acknowledged{By: c.Actor(), Reason: c.Reason})
 	return nil
 }

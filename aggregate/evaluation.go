@@ -34,10 +34,10 @@ type terms struct {
 
 // A verdict is the policy's decision about a new effect.
 type verdict struct {
-	commit  policy.Decision
-	request events.Raw           // the logged request, if commit is allowed
-	asks    *policy.Request      // set if the effect waits for an approval
-	errors  []events.PolicyError // set if the effect is denied
+	commit          policy.Decision
+	request         events.Raw           // the logged request, if commit is allowed
+	approvalRequest *policy.Request      // set if the effect waits for an approval
+	errors          []events.PolicyError // set if the effect is denied
 }
 
 // Evaluate returns c with the results of validating its payload, of the contract's expressions and
@@ -136,12 +136,12 @@ func (c Prepare) verdictOn(s *State, user events.User, e *Effect, contract *oper
 	}
 	seen := s.policyContext(e, contract)
 	seen.Payload, seen.Exposed = contract.Exposed(c.Payload), nil
-	commit, request := s.ask(policy.ActionCommit, user, contract, seen)
+	commit, request := s.authorize(policy.ActionCommit, user, contract, seen)
 	if commit.Allow {
 		return &verdict{commit: commit, request: request.JSON()}
 	}
-	if asked, request := s.ask(policy.ActionRequestApproval, user, contract, seen); asked.Allow {
-		return &verdict{asks: &request}
+	if asked, request := s.authorize(policy.ActionRequestApproval, user, contract, seen); asked.Allow {
+		return &verdict{approvalRequest: &request}
 	}
 	if s.Format() < 2 || s.rules.policy == nil {
 		return &verdict{}

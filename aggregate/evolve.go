@@ -18,7 +18,7 @@ func (s *State) Apply(e *events.Stored) {
 	s.Seal(e.Seq, e.SHA256, e.Time)
 }
 
-// ApplyEvent folds the i-th event of an entry; after the last one comes Seal.
+// ApplyEvent folds the i-th event of an entry. Call [State.Seal] after the last event.
 func (s *State) ApplyEvent(e *events.Stored, i int) {
 	s.evolve(&e.Events[i], events.Position{Seq: e.Seq, Index: i}, e.Time, e.Sizes[i])
 }
@@ -29,8 +29,8 @@ func (s *State) Seal(seq uint64, sha events.Digest, at events.Instant) {
 	s.touch(KindHead, "")
 }
 
-// evolve folds one event. It never fails: an event about something that does not
-// exist changes nothing, and verify names it.
+// evolve folds one event, and never fails. An event about a nonexistent record changes nothing, and
+// verify reports it.
 func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.Instant, size int) {
 	s.head.Last = pos
 	s.head.Events++
@@ -65,7 +65,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.head.Retractions++
 	case events.AccessChanged:
 		if s.Format() >= 2 {
-			s.setRules(s.rules.succeeding(d, pos, ev.Time))
+			s.setRules(s.rules.withTenures(d, pos, ev.Time))
 		}
 		s.setRules(s.rules.withUsers(d))
 		s.head.Retractions++
@@ -96,7 +96,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 
 func (s *State) openTask(ev *events.Event, pos events.Position, d events.TaskOpened) {
 	t := &Task{Tenant: ev.Tenant, ID: ev.TaskID, Parent: d.Parent, OpenedBy: ev.Actor, Holders: d.Holders, ExpiresAt: d.ExpiresAt, LivesMS: d.ExpiresInMS,
-		Exposure: d.Exposure, Accounts: map[events.Unit]Account{}, Opened: s.told(pos), Position: pos, Depth: 1, Require: d.Require}
+		Exposure: d.Exposure, Accounts: map[events.Unit]Account{}, Opened: s.identityPosition(pos), Position: pos, Depth: 1, Require: d.Require}
 	if parent := s.Task(ev.Tenant, d.Parent); parent != nil {
 		t.Depth = parent.Depth + 1
 	}
@@ -110,7 +110,7 @@ func (s *State) openTask(ev *events.Event, pos events.Position, d events.TaskOpe
 
 func (s *State) changeRun(ev *events.Event, pos events.Position, p events.Principal, f func(*Run)) {
 	key := runKey(ev.Tenant, ev.RunID)
-	r := Run{Tenant: ev.Tenant, ID: ev.RunID, Principal: p, Opened: s.told(pos), recent: begun()}
+	r := Run{Tenant: ev.Tenant, ID: ev.RunID, Principal: p, Opened: s.identityPosition(pos), hints: newRunHints()}
 	if old := s.Run(ev.Tenant, ev.RunID); old != nil {
 		r = *old
 	}
@@ -129,18 +129,18 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	}
 	s.causal.Set(e.causalKey(), e.causal())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
-		s.changeRun(ev, pos, e.Principal, func(r *Run) { r.recent.use(d.Context.CausalID, pos.Seq) })
-	} else { // it is asked for again and again, and what is stored of it stays
+		s.changeRun(ev, pos, e.Principal, func(r *Run) { r.hints.use(d.Context.CausalID, pos.Seq) })
+	} else { // only the in-memory hints change, so the stored record is not touched
 		run := *old
-		run.recent.use(d.Context.CausalID, pos.Seq)
+		run.hints.use(d.Context.CausalID, pos.Seq)
 		s.runs.Set(runKey(run.Tenant, run.ID), &run)
 	}
 	s.replace(nil, e, size)
 }
 
-// changeEffect folds an event of an effect that exists.
+// changeEffect folds an event about an existing effect.
 func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime events.Instant, size int) {
-	old := s.recall(ev.EffectID)
+	old := s.loadForUpdate(ev.EffectID)
 	if old == nil {
 		return
 	}
@@ -149,7 +149,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		e.State, e.Permit, e.PermitSHA256 = wire.StatePermitted, &d.Permit, events.DigestOf(&d.Permit)
-		if s.Format() < 2 { // later ones record why an approval does not admit
+		if s.Format() < 2 { // later formats record the refusal in an event
 			e.AdmitError = s.admitError(&e)
 		}
 	case events.Refused:
@@ -157,22 +157,22 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	case events.Admitted:
 		e.State = wire.StateAdmitted
 		e.Admission = &Admission{Position: pos, IntentSHA256: ev.IntentSHA256, Intent: d.Intent, Receipt: s.receipt(ev, pos, entryTime)}
-		s.hold(e.Tenant, d.Reservation, +1)
+		s.addReserved(e.Tenant, d.Reservation, +1)
 	case events.Dispatched:
 		e.State, e.Claim = wire.StateDispatched, &Claim{Dispatched: d, Position: pos, At: ev.Time}
 	case events.Settled:
 		s.settle(old, &e, d)
 		e.Polling = s.startPolling(&e, ev.Time)
-		s.head.answered(old, ev, d.Reason, &d.Evidence)
+		s.head.trackFailure(old, ev, d.Reason, &d.Evidence)
 	case events.Unknown:
 		e.State, e.Unknown = wire.StateUnknown, &Unknown{Unknown: d, Since: ev.Time}
 		if d.Reservation != nil {
-			s.hold(e.Tenant, d.Reservation.Lines, +1)
+			s.addReserved(e.Tenant, d.Reservation.Lines, +1)
 		}
-		s.doubt(e.Tenant, e.lines(), +1)
-		s.head.answered(old, ev, d.Reason, d.Evidence)
+		s.addUnknown(e.Tenant, e.lines(), +1)
+		s.head.trackFailure(old, ev, d.Reason, d.Evidence)
 	case events.ReconcileStarted:
-		a := Attempt{ReconcileStarted: d, StartedAt: ev.Time, Started: s.told(pos), Completing: e.State == wire.StateSettled}
+		a := Attempt{ReconcileStarted: d, StartedAt: ev.Time, Started: s.identityPosition(pos), Completing: e.State == wire.StateSettled}
 		e.Attempts = append(slices.Clone(e.Attempts), a)
 		if a.isPoll() {
 			e.Polling = e.Polling.after(ev.Time)
@@ -191,27 +191,27 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	case events.Completed:
 		e.Completion, e.Polling = &Completion{Completed: d, At: ev.Time}, nil
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
-	default: // not about one effect: folded by evolve
+	default: // not about a single effect, so evolve folds it
 		return
 	}
 	s.replace(old, &e, size)
 }
 
-// settle frees the whole reservation and charges the cost.
+// settle releases the whole reservation and charges the cost.
 func (s *State) settle(old, e *Effect, d events.Settled) {
 	e.State, e.Settled = wire.StateSettled, &d
-	if !old.holds() {
+	if !old.holdsReservation() {
 		return
 	}
 	if old.State == wire.StateUnknown {
-		s.doubt(e.Tenant, e.lines(), -1)
+		s.addUnknown(e.Tenant, e.lines(), -1)
 	}
-	s.hold(e.Tenant, e.lines(), -1)
+	s.addReserved(e.Tenant, e.lines(), -1)
 	s.spend(e.Tenant, e.TaskID(), spentOn(d.Outcome, d.Cost), d.Overrun)
 }
 
-// lines is what an effect holds: the reservation of its admission, or of the one that it may
-// have had elsewhere.
+// lines returns the effect's reservation. It comes from the admission or, if another copy of the
+// ledger may have admitted the effect, from the unknown event.
 func (e *Effect) lines() []events.ReservationLine {
 	switch {
 	case e.Admission != nil:
@@ -222,7 +222,7 @@ func (e *Effect) lines() []events.ReservationLine {
 	return nil
 }
 
-// receipt proves an admission by its place in the log.
+// receipt builds the receipt that proves an admission by its log position.
 func (s *State) receipt(ev *events.Event, pos events.Position, committed events.Instant) events.Receipt {
 	r := events.Receipt{V: events.Format, EffectID: ev.EffectID, IntentSHA256: ev.IntentSHA256, RunID: ev.RunID, CausalID: ev.CausalID,
 		Stream: wire.LogStream, DurablePosition: pos, StoreFingerprint: s.head.Fingerprint, CommittedAt: committed}
@@ -230,7 +230,7 @@ func (s *State) receipt(ev *events.Event, pos events.Position, committed events.
 	return r
 }
 
-// replace stores the new record of an effect and keeps every index with it.
+// replace stores the new record of an effect and updates every index.
 func (s *State) replace(old, e *Effect, size int) {
 	e.Size += int64(size)
 	s.head.LiveBytes += int64(size)
@@ -241,45 +241,45 @@ func (s *State) replace(old, e *Effect, size int) {
 	s.touch(KindEffect, string(e.ID))
 }
 
-// reindex moves an effect in the derived indexes from what it was to what it is;
-// nil before it exists and after.
-func (s *State) reindex(was, is *Effect) {
-	move(s.due, was, was.dueAt(), is, is.dueAt())
-	move(s.over, was, s.horizon(was), is, s.horizon(is))
-	move(s.auto, was, s.autoAt(was), is, s.autoAt(is))
-	if from, to := was.revocable(), is.revocable(); from && !to {
-		s.open.Delete(string(was.ID))
+// reindex updates the derived indexes for a changed effect. before is nil for a new effect, and
+// after is nil for a collected effect.
+func (s *State) reindex(before, after *Effect) {
+	move(s.due, before, before.dueAt(), after, after.dueAt())
+	move(s.horizons, before, s.horizon(before), after, s.horizon(after))
+	move(s.auto, before, s.autoAt(before), after, s.autoAt(after))
+	if from, to := before.isRevocable(), after.isRevocable(); from && !to {
+		s.open.Delete(string(before.ID))
 	} else if to && !from {
-		s.open.Set(string(is.ID), is.ID)
+		s.open.Set(string(after.ID), after.ID)
 	}
-	s.wait(was, is)
-	s.kept += is.later() - was.later()
-	if was.holds() {
+	s.updateAgeIndex(before, after)
+	s.reservedSpace += after.reservedSpace() - before.reservedSpace()
+	if before.holdsReservation() {
 		s.holding--
-		s.resultSpace -= was.resultSpace()
+		s.resultSpace -= before.resultSpace()
 	}
-	if is.holds() {
+	if after.holdsReservation() {
 		s.holding++
-		s.resultSpace += is.resultSpace()
+		s.resultSpace += after.resultSpace()
 	}
-	s.countBacklog(was, is)
-	if from, to := was.beforeAdmission(), is.beforeAdmission(); from && !to {
-		s.countPrepared(was, -1)
+	s.countBacklog(before, after)
+	if from, to := before.beforeAdmission(), after.beforeAdmission(); from && !to {
+		s.countPrepared(before, -1)
 	} else if to && !from {
-		s.countPrepared(is, +1)
+		s.countPrepared(after, +1)
 	}
 }
 
-// move keeps an index by instant; an instant of zero is not in it.
-func move(index *btree.Map[string, events.EffectID], was *Effect, from events.Instant, is *Effect, to events.Instant) {
+// move updates an effect's entry in a time index. A zero instant means no entry.
+func move(index *btree.Map[string, events.EffectID], before *Effect, from events.Instant, after *Effect, to events.Instant) {
 	if from == to {
 		return
 	}
 	if from != 0 {
-		index.Delete(dueKey(from, was.ID))
+		index.Delete(dueKey(from, before.ID))
 	}
 	if to != 0 {
-		index.Set(dueKey(to, is.ID), is.ID)
+		index.Set(dueKey(to, after.ID), after.ID)
 	}
 }
 
@@ -289,7 +289,7 @@ func (s *State) countPrepared(e *Effect, n int64) {
 	s.prepared.Set(key, count+n)
 }
 
-// collect removes terminal records; what their run and causal id name stays.
+// collect removes terminal records, and keeps their [Causal] records.
 func (s *State) collect(ids []events.EffectID) {
 	for _, id := range ids {
 		e := s.Effect(id)
@@ -301,11 +301,11 @@ func (s *State) collect(ids []events.EffectID) {
 		if s.snapshot == nil {
 			s.effects.Delete(string(id))
 		} else {
-			s.bury(id, e.State, s.head.Last)
+			s.addTombstone(id, e.State, s.head.Last)
 		}
 		s.head.LiveBytes -= e.Size
 		s.touch(KindEffect, string(id))
-		left := e.ending().kept(s.Format())
+		left := e.ending().afterCollection(s.Format())
 		s.tally(e, e.ending(), left)
 		c := e.causal()
 		c.State, c.Outcome, c.Completion, c.Accepted, c.AuditIncomplete = left.State, left.Outcome, left.Completion, left.Accepted, left.AuditIncomplete

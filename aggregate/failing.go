@@ -10,35 +10,37 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Failing is how the last sends of an operation went, one after the other, with none between
-// them that its service answered as the contract expects.
+// Failing describes the consecutive failed sends of an operation since its service last responded
+// as the contract expects.
 type Failing struct {
 	Sends  int64          `json:"sends"`
 	Since  events.Instant `json:"since"`
 	Last   events.Instant `json:"last"`
-	Status int64          `json:"status,omitzero"` // of the last answer, if there was one
-	Detail string         `json:"detail,omitzero"` // of the last one, in words
+	Status int64          `json:"status,omitzero"` // status of the last response, if any
+	Detail string         `json:"detail,omitzero"` // description of the last failure
 }
 
-// An operation counts as failing once so many sends in a row have failed, until one works or
-// nobody has asked for so long.
+// An operation counts as failing after failureThreshold consecutive failed sends, until a send
+// succeeds or failureTTL passes without a send.
 const (
-	failsAfter     = 3
-	failsForgotten = time.Hour
-	mostDetail     = 200 // bytes
+	failureThreshold = 3
+	failureTTL       = time.Hour
+	maxFailureDetail = 200 // bytes
 )
 
-// answered notes what the end of a send says of its service.
-func (h *Head) answered(was *Effect, ev *events.Event, reason events.Reason, proof *events.Evidence) {
+// trackFailure updates [Head.Failing] with the result of a send.
+func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason, proof *events.Evidence) {
 	proof = cmp.Or(proof, &events.Evidence{})
 	switch {
-	case was.State != wire.StateDispatched && reason != events.ReasonUnsendable: // no send has ended
+	case was.State != wire.StateDispatched && reason != events.ReasonUnsendable:
+		// not the result of a send
 		return
-	case reason == events.ReasonDispatcherLost, reason == events.ReasonShutdown, reason == events.ReasonHistoryMissing: // nothing that the service did
+	case reason == events.ReasonDispatcherLost, reason == events.ReasonShutdown, reason == events.ReasonHistoryMissing:
+		// not caused by the service
 		return
 	}
 	before, known := h.Failing[ev.Operation]
-	works := reason == events.ReasonClassified && !refusesAll(proof.Status)
+	works := reason == events.ReasonClassified && !isServiceFailure(proof.Status)
 	if works && !known {
 		return
 	}
@@ -47,28 +49,28 @@ func (h *Head) answered(was *Effect, ev *events.Event, reason events.Reason, pro
 		delete(h.Failing, ev.Operation)
 		return
 	}
-	if !known || ev.Time.Sub(before.Last) > failsForgotten {
+	if !known || ev.Time.Sub(before.Last) > failureTTL {
 		before = Failing{Since: ev.Time}
 	}
 	if h.Failing == nil {
 		h.Failing = map[events.OperationName]Failing{}
 	}
 	detail := cmp.Or(proof.Detail, string(reason))
-	detail = strings.ToValidUTF8(detail[:min(len(detail), mostDetail)], "") // the head is stored with every entry
+	detail = strings.ToValidUTF8(detail[:min(len(detail), maxFailureDetail)], "") // the head is stored with every entry
 	h.Failing[ev.Operation] = Failing{Sends: before.Sends + 1, Since: before.Since, Last: ev.Time, Status: proof.Status, Detail: detail}
 }
 
-// refusesAll reports whether a status is about who asks, or about the service itself, and not
-// about what was asked for.
-func refusesAll(status int64) bool {
+// isServiceFailure reports whether an HTTP status concerns the credentials or the service itself,
+// rather than the individual request.
+func isServiceFailure(status int64) bool {
 	return status == 401 || status == 403 || status == 407 || status == 429 || 500 <= status && status < 600
 }
 
-// FailingAt are the operations of which nothing has worked lately.
+// FailingAt returns the operations that count as failing at the given time.
 func (h Head) FailingAt(at events.Instant) map[events.OperationName]Failing {
 	all := map[events.OperationName]Failing{}
 	for name, f := range h.Failing {
-		if f.Sends >= failsAfter && at.Sub(f.Last) <= failsForgotten {
+		if f.Sends >= failureThreshold && at.Sub(f.Last) <= failureTTL {
 			all[name] = f
 		}
 	}

@@ -10,41 +10,45 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Gap is what a ledger does not know of itself: another copy of it may have gone on, or a
-// part of its log is lost (A9).
+// Gap describes history that is missing from the log, because another copy of the ledger may have
+// kept running or part of the log was lost (A9).
 type Gap struct {
-	Position  events.Position `json:"position"`           // of the event that says so: what was open there may have been sent
-	From      events.Instant  `json:"from"`               // of the last entry before the gap
-	Store     events.Digest   `json:"store"`              // fingerprint of the one that goes on behind it
-	Confirmed bool            `json:"confirmed,omitzero"` // somebody has the ledger go on
-	Since     events.Instant  `json:"since,omitzero"`     // of its being confirmed
-	// Allowed are operations that take new effects though nobody would notice a second one,
-	// behind this gap or an earlier one.
+	// of the event that records the gap; effects open there may have been sent
+	Position events.Position `json:"position"`
+	From     events.Instant  `json:"from"` // time of the last entry before the gap
+	// fingerprint of the store used after the gap
+	Store events.Digest `json:"store"`
+	// the owner confirmed that the ledger may resume
+	Confirmed bool           `json:"confirmed,omitzero"`
+	Since     events.Instant `json:"since,omitzero"` // time of the confirmation
+	// Allowed lists the operations that accept new effects after this gap or an earlier one, even
+	// though a duplicate would go undetected.
 	Allowed []events.OperationName `json:"allowed,omitempty"`
-	// OtherKeys: what is missing was done in format 1, which gave the same request another key.
+	// OtherKeys reports that the missing history used format 1, which derives a different
+	// idempotency key for the same request.
 	OtherKeys bool `json:"other_keys,omitzero"`
-	// Before is the gap before this one: it is still there.
+	// Before is the previous gap, which still applies.
 	Before *Gap `json:"before,omitzero"`
 }
 
-// decide says in the log where the ledger goes on.
+// decide records the location in which the ledger resumes.
 func (c ConfirmPlace) decide(t *draft) *wire.Error {
 	h := t.s.head
 	if t.s.Format() < 2 {
 		if c.HistoryMissing || len(c.Place.Allowed) > 0 {
-			return wire.NewError(wire.Unsupported, "the log cannot say in format 1 that a part of its history is missing: effectd ledger upgrade")
+			return wire.NewError(wire.Unsupported, "log format 1 cannot record missing history; run effectd ledger upgrade")
 		}
-		return nil // where it goes on is for people alone
+		return nil // the location is only informational
 	}
-	said := events.LedgerRecovered{Confirmed: &c.Place, From: "place", LastGood: h.Last, OldFingerprint: h.Fingerprint, NewFingerprint: h.Fingerprint}
+	recovered := events.LedgerRecovered{Confirmed: &c.Place, From: "place", LastGood: h.Last, OldFingerprint: h.Fingerprint, NewFingerprint: h.Fingerprint}
 	if c.HistoryMissing {
-		said.HistoryMissing, said.Since = true, c.Since
+		recovered.HistoryMissing, recovered.Since = true, c.Since
 	}
-	t.emit(system, said)
+	t.emit(system, recovered)
 	return nil
 }
 
-// recovered pins another store, or another place, and keeps what may be missing.
+// recovered pins a new store or location, and records any missing history.
 func (s *State) recovered(ev *events.Event, pos events.Position, d *events.LedgerRecovered) {
 	if d.NewFingerprint != d.OldFingerprint {
 		s.head.Former = append(slices.Clip(s.head.Former), d.OldFingerprint)
@@ -71,8 +75,8 @@ func (s *State) recovered(ev *events.Event, pos events.Position, d *events.Ledge
 	s.head.Gap = &next
 }
 
-// gapSince is the last gap if the history was missing since a time. One that is not confirmed
-// yet is part of it: nothing was done behind it.
+// gapSince returns the gap for history that is missing since the given time. It absorbs an
+// unconfirmed previous gap, because nothing was written after that gap.
 func (s *State) gapSince(from events.Instant) *Gap {
 	gap := &Gap{From: from, Before: s.head.Gap}
 	if last := s.head.Gap; last != nil {
@@ -84,8 +88,8 @@ func (s *State) gapSince(from events.Instant) *Gap {
 	return gap
 }
 
-// astray reports whether an effect that is open here may have been sent elsewhere.
-func (s *State) astray(e *Effect) bool {
+// isAstray reports whether an open effect may have been sent by another copy of the ledger.
+func (s *State) isAstray(e *Effect) bool {
 	return s.head.Gap != nil && (e.beforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position) &&
 		!s.IsInadmissible(e)
 }
@@ -97,7 +101,7 @@ func (s *State) IsInadmissible(e *Effect) bool {
 	if s.Format() < 3 || !e.beforeAdmission() {
 		return false
 	}
-	amounts := needs(e)
+	amounts := requiredAmounts(e)
 	for _, task := range s.ancestry(e.Tenant, e.TaskID()) {
 		for unit, want := range amounts {
 			// Another copy may have admitted the effect before it learned of an overrun.
@@ -110,13 +114,13 @@ func (s *State) IsInadmissible(e *Effect) bool {
 	return false
 }
 
-// Astray lists effects that are open here and may have been sent elsewhere, up to a limit.
+// Astray returns up to limit open effects that another copy of the ledger may have sent.
 func (s *State) Astray(limit int) (out []events.EffectID) {
 	if s.head.Gap == nil {
 		return nil
 	}
-	s.due.Scan(func(_ string, id events.EffectID) bool { // every open effect is due some time
-		if s.astray(s.Effect(id)) {
+	s.due.Scan(func(_ string, id events.EffectID) bool { // every open effect has a due time
+		if s.isAstray(s.Effect(id)) {
 			out = append(out, id)
 		}
 		return len(out) < limit
@@ -124,47 +128,47 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 	return out
 }
 
-// decide makes unknown what may have been sent elsewhere. It holds its maximum, whatever the
-// budget has left: the other ledger may have spent it.
+// decide marks effects as unknown that another copy of the ledger may have sent. Each reserves its
+// maximum cost even if that exceeds the budget, because the other copy may have spent it.
 func (c LoseTrack) decide(t *draft) *wire.Error {
 	for _, id := range t.s.Astray(c.Limit) {
 		e := t.s.Effect(id)
 		unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
-			Detail: "it was open where the history of this ledger ends: it may have been sent since"}}
+			Detail: "the effect was open when a gap in the ledger's history began, so it may have been sent"}}
 		if e.Admission == nil {
 			unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.id()),
 				Lines: reservationLines(e, t.s.ancestry(e.Tenant, e.TaskID()))}
 		}
-		t.about(e, events.SystemActor, unknown)
+		t.emitFor(e, events.SystemActor, unknown)
 	}
 	return nil
 }
 
-// Never is when something ends that does not.
+// Never is an instant that is never reached.
 const Never events.Instant = math.MaxInt64
 
-// Recognized is until when the service of an operation recognizes each request that may be
-// missing in the history: later it could do one again, so it takes no new effects. That is when
-// the gap begins if the service promises nothing, and [Never] where nothing is missing or the
-// owner has allowed the operation.
+// Recognized returns the time until which an operation's service deduplicates requests from the
+// missing history. After that time the operation accepts no new effects, because the service could
+// repeat one. The result is the start of the gap if the service guarantees nothing, and [Never] if
+// there is no gap or the owner has allowed the operation.
 func (s *State) Recognized(c *operation.Contract) events.Instant {
 	return s.head.Gap.recognized(c, Never)
 }
 
-// WouldRecognize is [State.Recognized] if the history was missing since a time, and these
-// operations were allowed.
+// WouldRecognize returns the value of [State.Recognized] if history were missing since the given
+// time and the given operations were allowed.
 func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
 	gap := s.gapSince(since)
 	gap.Allowed = allowed
 	return gap.recognized(c, Never)
 }
 
-// recognized asks the last gap first: who allows an operation there knows of those before it.
-// That is said of new requests. One that was asked for before has waited in the queue, which a
-// copy has as well: the other ledger may have taken it.
-func (g *Gap) recognized(c *operation.Contract, asked events.Instant) events.Instant {
+// recognized checks the newest gap first, because allowing an operation there also covers earlier
+// gaps. That applies only to requests made after the confirmation. An earlier request was in the
+// queue, which a copy of the ledger also has and may have processed.
+func (g *Gap) recognized(c *operation.Contract, requested events.Instant) events.Instant {
 	until := Never
-	for ; g != nil && (asked < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
+	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From
 		if i := c.Idempotency; !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
 			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0)) // a send takes time, and clocks differ

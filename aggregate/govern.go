@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// system is the ledger itself as the subject of an event.
+// system is the subject of events that the ledger itself emits.
 var system = subject{tenant: events.SystemTenant, actor: events.SystemActor}
 
 // decide creates the ledger or records that a writer takes over.
@@ -19,9 +19,9 @@ func (c OpenLedger) decide(t *draft) *wire.Error {
 	h := t.s.head
 	switch {
 	case h.LedgerID != "" && h.LedgerID != c.LedgerID:
-		return wire.NewError(wire.LedgerUntrusted, "the log belongs to another ledger")
+		return wire.NewError(wire.LedgerUntrusted, "the log belongs to a different ledger")
 	case h.Fingerprint != "" && h.Fingerprint != c.Fingerprint:
-		return wire.NewError(wire.LedgerUntrusted, "the store has another fingerprint than the log")
+		return wire.NewError(wire.LedgerUntrusted, "the store's fingerprint does not match the fingerprint in the log")
 	}
 	format := h.Format
 	if c.Upgrade || h.LedgerID == "" {
@@ -39,7 +39,7 @@ func (c OpenLedger) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// decide replaces the limits of the ledger. Nothing that is there goes, whatever they are.
+// decide replaces the ledger's limits. Lowering a limit never removes existing records.
 func (c ChangeLimits) decide(t *draft) *wire.Error {
 	h := t.s.head
 	switch {
@@ -47,20 +47,20 @@ func (c ChangeLimits) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	case t.s.Format() < 2:
-		return wire.NewError(wire.Unsupported, "the log is in an earlier format: effectd ledger upgrade")
+		return wire.NewError(wire.Unsupported, "changing the limits needs log format 2; run effectd ledger upgrade")
 	}
-	if refusal := stillIn(h.LimitsRevision, c.Replaces, "limits"); refusal != nil {
+	if refusal := checkRevision(h.LimitsRevision, c.Replaces, "limits"); refusal != nil {
 		return refusal
 	}
 	t.emit(system, events.LimitsChanged{Limits: c.Limits, Revision: h.LimitsRevision + 1})
 	return nil
 }
 
-// decide records a change of the ledger's own keys, once.
+// decide records a rotation of one of the ledger's keys, unless it is already recorded.
 func (c ChangeKey) decide(t *draft) *wire.Error {
 	h := t.s.head
 	if t.s.Format() < 2 {
-		return wire.NewError(wire.Unsupported, "the log is in an earlier format, which does not know changed keys: effectd ledger upgrade")
+		return wire.NewError(wire.Unsupported, "rotating a key needs log format 2; run effectd ledger upgrade")
 	}
 	if t.d.Repeat = slices.Contains(h.Keys, c.KeyChanged); !t.d.Repeat {
 		t.emit(system, c.KeyChanged)
@@ -68,30 +68,30 @@ func (c ChangeKey) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// decide makes a life of a node known, so that it may claim. Who leads cannot have begun
-// anew: then two processes run as one node.
+// decide records a standby's incarnation, so that it may claim effects. It refuses the leader's
+// node name, because two processes would then be running as one node.
 func (c EnterStandby) decide(t *draft) *wire.Error {
 	h := t.s.head
 	switch known := h.Nodes[c.Node]; {
 	case t.s.Format() < 2:
-		return wire.NewError(wire.Unsupported, "the log is in an earlier format: effectd ledger upgrade")
+		return wire.NewError(wire.Unsupported, "a standby needs log format 2; run effectd ledger upgrade")
 	case known.Incarnation == c.Incarnation:
 		t.d.Repeat = true
 		return nil
 	case known.Incarnation != "" && known == h.Writer():
-		return wire.NewError(wire.NotDispatching, "the node of this name leads the ledger: another process runs as this node")
+		return wire.NewError(wire.NotDispatching, "the leader has the same node name, so another process is running as this node")
 	}
 	t.emit(system, events.LedgerOpened{Format: h.Format, LedgerID: h.LedgerID, Writer: c.Incarnation, Node: c.Node, Program: c.Program,
 		Limits: h.Limits, Standby: true, StoreFingerprint: h.Fingerprint})
 	return nil
 }
 
-// decide admits a contract version; one that is registered never changes.
+// decide registers a contract version. A registered version is immutable.
 func (c RegisterOperation) decide(t *draft) *wire.Error {
 	name, version := c.Contract.Name, c.Contract.Version
 	if known := t.s.Operation(name, version); known != nil {
 		if known.Contract.Digest != c.Contract.Digest {
-			return wire.FieldError(wire.InvalidRequest, "version", "operation "+string(name)+" is registered with another contract under this version: give it a new version")
+			return wire.FieldError(wire.InvalidRequest, "version", "this version of operation "+string(name)+" is already registered with a different contract; give it a new version")
 		}
 		t.d.Repeat = true
 		return nil
@@ -102,10 +102,11 @@ func (c RegisterOperation) decide(t *draft) *wire.Error {
 	}
 	about := system
 	about.operation = name
-	return t.enact(about, "operation", events.OperationRegistered{Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
+	return t.emitRules(about, "operation", events.OperationRegistered{Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
 }
 
-// decide ends a version for new effects; alone, however many effects use it.
+// decide retires a version. It emits a single event, regardless of how many effects use the
+// version.
 func (c RetireOperation) decide(t *draft) *wire.Error {
 	known := t.s.Operation(c.Name, c.Version)
 	if known == nil || c.Version == 0 {
@@ -136,37 +137,40 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())
 	}
 	if parsed.ReadsGuarantees() && t.s.Format() < 2 {
-		return wire.FieldError(wire.Unsupported, "policy", "it reads context.supports, and the log is in an earlier format: effectd ledger upgrade")
+		return wire.FieldError(wire.Unsupported, "policy", "a policy that reads context.supports needs log format 2; run "+
+			"effectd ledger upgrade")
 	}
-	if refusal := stillIn(t.s.rules.revision, c.Replaces, "policy"); refusal != nil {
+	if refusal := checkRevision(t.s.rules.revision, c.Replaces, "policy"); refusal != nil {
 		return refusal
 	}
-	return t.enact(system, "policy", events.PolicyChanged{Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
+	return t.emitRules(system, "policy", events.PolicyChanged{Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
 }
 
-// stillIn refuses to replace a revision that another one has replaced already.
-func stillIn(force, replaces int64, field string) *wire.Error {
-	if replaces != 0 && replaces != force {
-		return wire.FieldError(wire.IllegalTransition, field, fmt.Sprintf("it was made from revision %d, and revision %d is in force", replaces, force))
+// checkRevision refuses a change that is based on a superseded revision.
+func checkRevision(current, replaces int64, field string) *wire.Error {
+	if replaces != 0 && replaces != current {
+		return wire.FieldError(wire.IllegalTransition, field, fmt.Sprintf("the change is based on revision %d, but the "+
+			"current revision is %d", replaces, current))
 	}
 	return nil
 }
 
-// MaxRules is the largest record of a policy, a table of users or a contract, in bytes: with
-// its entry it is one message of the NATS server, which takes 2 MiB.
+// MaxRules is the maximum size in bytes of the event for a policy, a user list or a contract. The
+// entry that contains it must fit in one NATS message of 2 MiB.
 const MaxRules = 2<<20 - 4<<10
 
-// enact appends a new part of the rules, if a message can hold it.
-func (t *draft) enact(about subject, field string, d events.Data) *wire.Error {
+// emitRules emits a rule change, or refuses it if it exceeds [MaxRules].
+func (t *draft) emitRules(about subject, field string, d events.Data) *wire.Error {
 	c := t.compose(about, d)
 	if size := len(c.encoded); size > MaxRules {
-		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf("its record has %d bytes, and one entry of the log takes %d", size, MaxRules))
+		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf("the encoded record has %d bytes, but a log entry is "+
+			"limited to %d", size, MaxRules))
 	}
 	t.push(c)
 	return nil
 }
 
-// decide replaces the principal table.
+// decide replaces the user list.
 func (c ChangeAccess) decide(t *draft) *wire.Error {
 	users := slices.Clone(c.Users)
 	slices.SortFunc(users, func(a, b events.User) int {
@@ -182,23 +186,24 @@ func (c ChangeAccess) decide(t *draft) *wire.Error {
 	if refusal := t.s.checkIdentities(users); refusal != nil {
 		return refusal
 	}
-	if refusal := stillIn(t.s.rules.access.Revision, c.Replaces, "users"); refusal != nil {
+	if refusal := checkRevision(t.s.rules.access.Revision, c.Replaces, "users"); refusal != nil {
 		return refusal
 	}
-	return t.enact(system, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})
+	return t.emitRules(system, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})
 }
 
-// checkUsers refuses a sorted table that could not say who is who.
+// checkUsers refuses a sorted user list that has an invalid name, an unknown role or a duplicate.
 func checkUsers(users []events.User) *wire.Error {
 	roles := []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
 	for i, u := range users {
 		switch {
 		case !events.ValidToken(string(u.Tenant)), !events.ValidToken(string(u.Principal)), u.Principal == events.SystemPrincipal:
-			return wire.FieldError(wire.InvalidRequest, "users", "tenant and principal are tokens, and not the reserved ones")
+			return wire.FieldError(wire.InvalidRequest, "users", "tenant and principal names must be valid tokens and must "+
+				"not be reserved names")
 		case !slices.Contains(roles, u.Role):
-			return wire.FieldError(wire.InvalidRequest, "users", "role "+string(u.Role)+" is not known")
+			return wire.FieldError(wire.InvalidRequest, "users", "unknown role "+string(u.Role))
 		case i > 0 && u.Tenant == users[i-1].Tenant && u.Principal == users[i-1].Principal:
-			return wire.FieldError(wire.InvalidRequest, "users", "principal "+string(u.Principal)+" is there twice")
+			return wire.FieldError(wire.InvalidRequest, "users", "principal "+string(u.Principal)+" is listed twice")
 		}
 	}
 	return nil

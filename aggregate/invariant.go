@@ -10,46 +10,47 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Check recomputes A1, A5 and A6 from the effects and says every way in which
-// the accounts of the tasks differ. Costs of collected effects are not in the
-// effects any more, so spent amounts are checked while nothing was collected.
+// Check recomputes A1, A5 and A6 from the effects and returns every discrepancy in the task
+// accounts. It checks spent amounts only if nothing has been collected, because the costs of
+// collected effects are no longer available.
 func (s *State) Check() []error {
-	var faults []error
+	var errs []error
 	want := map[string]map[events.Unit]Account{}
 	collected := false
-	for _, c := range every(s, s.causal, KindCausal, "") {
+	for _, c := range mergedRecords(s, s.causal, KindCausal, "") {
 		collected = collected || c.Collected
 	}
 	counted := New()
 	s.EachEffect(func(e *Effect) bool {
-		s.expect(want, e)
+		s.addExpected(want, e)
 		counted.count(nil, e)
-		counted.wait(nil, e)
+		counted.updateAgeIndex(nil, e)
 		return true
 	})
 	if !reflect.DeepEqual(s.totals.Values(), counted.totals.Values()) || s.records != counted.records || !slices.Equal(s.since.Keys(), counted.since.Keys()) {
-		faults = append(faults, errors.New("the sums of the effects are not those of the effects"))
+		errs = append(errs, errors.New("the stored totals do not match the effects"))
 	}
 	s.EachTask(func(t *Task) bool {
 		for u, got := range t.Accounts {
 			expected := want[taskKey(t.Tenant, t.ID)][u]
 			if got.Reserved != expected.Reserved || got.Unknown != expected.Unknown || !collected && got.Spent != expected.Spent {
-				faults = append(faults, fmt.Errorf("task %s unit %s: account %+v, effects say %+v", t.ID, u, got, expected))
+				errs = append(errs, fmt.Errorf("task %s unit %s: account is %+v, but the effects sum to %+v", t.ID, u, got, expected))
 			}
 			if got.Reserved < 0 || got.Unknown < 0 || got.Unknown > got.Reserved {
-				faults = append(faults, fmt.Errorf("task %s unit %s: impossible account %+v", t.ID, u, got))
+				errs = append(errs, fmt.Errorf("task %s unit %s: impossible account %+v", t.ID, u, got))
 			}
-			if s.head.Gap == nil && got.Reserved+got.Spent-got.Overrun > got.Max { // behind a gap, what may have been spent elsewhere is held too
-				faults = append(faults, fmt.Errorf("task %s unit %s: reserved %d + spent %d exceed %d without overrun", t.ID, u, got.Reserved, got.Spent, got.Max))
+			// after a gap, possible spending by another copy is reserved too
+			if s.head.Gap == nil && got.Reserved+got.Spent-got.Overrun > got.Max {
+				errs = append(errs, fmt.Errorf("task %s unit %s: reserved %d + spent %d exceed %d without overrun", t.ID, u, got.Reserved, got.Spent, got.Max))
 			}
 		}
 		return true
 	})
-	return faults
+	return errs
 }
 
-// expect adds what one effect must hold and have spent in every task above it.
-func (s *State) expect(want map[string]map[events.Unit]Account, e *Effect) {
+// addExpected adds an effect's reserved and spent amounts to want, for its task and every ancestor.
+func (s *State) addExpected(want map[string]map[events.Unit]Account, e *Effect) {
 	add := func(id events.TaskID, u events.Unit, f func(*Account)) {
 		key := taskKey(e.Tenant, id)
 		if want[key] == nil {
@@ -59,7 +60,7 @@ func (s *State) expect(want map[string]map[events.Unit]Account, e *Effect) {
 		f(&a)
 		want[key][u] = a
 	}
-	if e.holds() {
+	if e.holdsReservation() {
 		for _, l := range e.lines() {
 			add(l.TaskID, l.Unit, func(a *Account) {
 				a.Reserved += l.Amount

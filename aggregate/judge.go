@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// JudgeBy asks the logged policy, and another one in its place, what they make of an
-// effect that was prepared just now; all other rules are the logged ones.
+// JudgeBy evaluates a newly prepared effect under the logged policy and under other. All remaining
+// rules are the logged ones. failed lists the policies in other that could not be evaluated.
 func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire.Verdict, failed []events.PolicyError) {
 	logged, otherwise = denied(), denied()
 	user, _ := s.User(e.Actor())
@@ -17,13 +17,13 @@ func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire
 	}
 	seen := s.policyContext(e, op.Contract)
 	for _, action := range []string{policy.ActionCommit, policy.ActionRequestApproval} {
-		decision, request := s.ask(action, user, op.Contract, seen)
-		hear(&logged, action, decision)
+		decision, request := s.authorize(action, user, op.Contract, seen)
+		mergeVerdict(&logged, action, decision)
 		decision = other.Decide(request)
-		if otherwise.Decision == deny { // else nobody asks
+		if otherwise.Decision == deny { // otherwise this action would not be evaluated
 			failed = append(failed, decision.Failed...)
 		}
-		hear(&otherwise, action, decision)
+		mergeVerdict(&otherwise, action, decision)
 	}
 	return logged, otherwise, failed
 }
@@ -41,9 +41,9 @@ const deny = "deny"
 
 func denied() wire.Verdict { return wire.Verdict{Decision: deny, Determining: []string{}} }
 
-// hear adds the answer about the next action: the first that is allowed is the
-// verdict; until then, whatever forbids.
-func hear(v *wire.Verdict, action string, d policy.Decision) {
+// mergeVerdict adds the decision for the next action to v. The first allowed action becomes the
+// verdict. Until then, v keeps the first policies that forbid an action.
+func mergeVerdict(v *wire.Verdict, action string, d policy.Decision) {
 	switch {
 	case v.Decision != deny:
 	case d.Allow:

@@ -2,10 +2,9 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// idempotencyKey is derived from the name that the request has, so that whoever is asked
-// the same again, though it does not remember, asks the service with the same key: a
-// restored ledger, a moved one, a copy. Ledgers of the first format derive it from the
-// effect that they made.
+// idempotencyKey derives the key from the ledger, tenant, run and causal id. A restored, moved or
+// copied ledger that has no record of a request therefore sends it with the same key. Log format 1
+// derives the key from the effect id and the payload.
 func (s *State) idempotencyKey(id events.EffectID, payload events.Digest, c *events.Context) events.IdempotencyKey {
 	if s.Format() < 2 {
 		return keyOf(struct {

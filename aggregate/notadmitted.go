@@ -9,21 +9,22 @@ import (
 type NotAdmitted struct {
 	events.AdmissionRefused
 	At    events.Instant `json:"at"`
-	Times int            `json:"times"` // that the reason was another one than before
+	Times int            `json:"times"` // number of recorded refusals
 }
 
-// MaxAdmissionRefusals bounds what a producer can write by asking again: as many
-// refusals of one effect are recorded, and none for the same reason as the one before.
+// MaxAdmissionRefusals is the maximum number of refusals recorded for one effect, so that a
+// retrying producer cannot fill the log. A refusal with the same reason as the previous one is not
+// recorded.
 const MaxAdmissionRefusals = 8
 
-// refuseAdmission records why a permitted effect is not admitted, so that it can be seen
-// when it has expired meanwhile. It returns the refusal.
+// refuseAdmission records why a permitted effect was not admitted, so that the reason is still
+// visible after the effect expires. It returns the refusal.
 func (t *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
 	last := e.NotAdmitted
 	if t.s.Format() < 2 || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
 		return why
 	}
-	t.about(e, events.SystemActor, events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message})
+	t.emitFor(e, events.SystemActor, events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message})
 	t.d.Repeat = false
 	return why
 }
@@ -37,28 +38,28 @@ func (e *Effect) notAdmitted(d events.AdmissionRefused, at events.Instant) {
 	e.NotAdmitted = &NotAdmitted{AdmissionRefused: d, At: at, Times: times}
 }
 
-// admitErrorView is why an effect in this state was not admitted; nil if it was, or was
-// never refused.
+// admitErrorView returns the reason why an effect was not admitted, or nil if it was admitted or
+// admission was never refused.
 func (e *Effect) admitErrorView(shown wire.State) *wire.AdmitError {
 	if shown != wire.StatePermitted && shown != wire.StateRefused {
 		return nil
 	}
 	if n := e.NotAdmitted; n != nil {
-		return &wire.AdmitError{Code: wire.Code(n.Code), Message: fielded(n.Field, n.Message), At: n.At}
+		return &wire.AdmitError{Code: wire.Code(n.Code), Message: withField(n.Field, n.Message), At: n.At}
 	}
 	return e.AdmitError
 }
 
-// fielded is a message with the field that it is about.
-func fielded(field, message string) string {
+// withField prefixes a message with the name of its field.
+func withField(field, message string) string {
 	if field == "" {
 		return message
 	}
 	return field + ": " + message
 }
 
-// RefuseForRoom refuses a command for which the ledger has no room, and records that
-// where the command would have admitted an effect.
+// RefuseForRoom refuses a command for which the ledger lacks capacity. If the command would have
+// admitted an effect, the refusal is recorded.
 type RefuseForRoom struct {
 	Of  Command
 	Why *wire.Error
@@ -78,7 +79,7 @@ func (c RefuseForRoom) decide(t *draft) *wire.Error {
 				e = t.s.Effect(attempts.latest().EffectID)
 			}
 		}
-	default: // it admits nothing
+	default: // other commands admit nothing
 	}
 	if e == nil || e.State != wire.StatePermitted {
 		return c.Why

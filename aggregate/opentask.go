@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide opens a root (operator) or a child of a task that the caller holds.
+// decide opens a root task, which requires an operator, or a child of a task that the caller holds.
 func (c OpenTask) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
@@ -18,14 +18,14 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	}
 	r := &c.Request
 	if user.Role == events.RoleProducer && r.Parent == "" {
-		return wire.FieldError(wire.Forbidden, "parent", "a producer opens only children of a task it holds")
+		return wire.FieldError(wire.Forbidden, "parent", "a producer can open only children of a task that it holds")
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
 		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require}
 	if t.s.Format() >= 2 {
 		opened.ExpiresInMS = r.ExpiresInMS
 	}
-	if refusal := t.mayRequire(r.Require); refusal != nil {
+	if refusal := t.checkRequireFormat(r.Require); refusal != nil {
 		return refusal
 	}
 	if len(opened.Holders) == 0 {
@@ -36,7 +36,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	}
 	for i, h := range opened.Holders {
 		if tenant, principal, _ := strings.Cut(string(h), "/"); tenant != string(c.Tenant) || !events.ValidToken(principal) {
-			return wire.FieldError(wire.InvalidRequest, "holders", "entry "+strconv.Itoa(i)+" is not <tenant>/<principal> of this tenant")
+			return wire.FieldError(wire.InvalidRequest, "holders", "entry "+strconv.Itoa(i)+" must be <tenant>/<principal> with the caller's tenant")
 		}
 	}
 	if _, named := opened.Budgets[UnitEffects]; !named {
@@ -46,34 +46,35 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		opened.ExpiresAt = min(opened.ExpiresAt, parent.ExpiresAt)
 	}
 	known := t.s.Task(c.Tenant, r.TaskID)
-	if known != nil && known.equals(&opened) && (user.Role == events.RoleOperator || t.s.opened(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
+	if known != nil && known.equals(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
 		if current := t.s.holders(known); len(current) < len(known.Holders) {
-			return wire.FieldError(wire.TaskExists, "holders", "the task was opened for a former user of a name: open one with another task_id for who has the name now")
+			return wire.FieldError(wire.TaskExists, "holders", "the task was opened for a former user with the same name; "+
+				"open a task with a different task_id for the current user")
 		}
 		t.d.TaskID, t.d.Repeat = r.TaskID, true
 		return nil
 	}
-	if refusal := c.underParent(t, user, &opened); refusal != nil {
+	if refusal := c.checkParent(t, user, &opened); refusal != nil {
 		return refusal
 	}
 	if known != nil {
-		return wire.FieldError(wire.TaskExists, "task_id", "another task has this id")
+		return wire.FieldError(wire.TaskExists, "task_id", "a different task already has this id")
 	}
 	if c.ExpiresAt <= t.in.At {
-		return wire.FieldError(wire.Expired, "expires_at", "it is not in the future of ledger time")
+		return wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
 	about := subject{tenant: c.Tenant, actor: c.Actor(), task: r.TaskID}
 	if t.exceeds(t.size(about, opened)) {
-		return wire.NewError(wire.RecordTooLarge, "the encoded record exceeds the limit of the ledger")
+		return wire.NewError(wire.RecordTooLarge, "the encoded record exceeds the ledger's record size limit")
 	}
 	t.d.TaskID = r.TaskID
 	t.emit(about, opened)
 	return nil
 }
 
-// underParent checks that a child is opened under a task that is alive, and does
-// not widen it. Its expiry is cut to the parent's already.
-func (c OpenTask) underParent(t *draft, user events.User, opened *events.TaskOpened) *wire.Error {
+// checkParent checks that the parent is open and that the child does not exceed its budgets or
+// holders. The child's expiry has already been capped at the parent's.
+func (c OpenTask) checkParent(t *draft, user events.User, opened *events.TaskOpened) *wire.Error {
 	if c.Request.Parent == "" {
 		return nil
 	}
@@ -82,20 +83,20 @@ func (c OpenTask) underParent(t *draft, user events.User, opened *events.TaskOpe
 		return wire.NoSuchTask("parent")
 	}
 	if len(chain) >= MaxTaskDepth {
-		return wire.FieldError(wire.InvalidRequest, "parent", "the task tree is at its greatest depth")
+		return wire.FieldError(wire.InvalidRequest, "parent", "the task tree has reached its maximum depth")
 	}
-	if refusal := t.alive(chain, "parent"); refusal != nil {
+	if refusal := t.checkTaskOpen(chain, "parent"); refusal != nil {
 		return refusal
 	}
 	parent := chain[0]
 	for _, u := range sortedUnits(opened.Budgets) {
 		if opened.Budgets[u] > parent.Accounts[u].Max {
-			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), "a child has no more than its parent")
+			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), "a child task's budget cannot exceed its parent's")
 		}
 	}
 	for _, h := range opened.Holders {
 		if user.Role == events.RoleProducer && !t.s.Holds(parent, h) {
-			return wire.FieldError(wire.InvalidRequest, "holders", "a child's holders are holders of its parent")
+			return wire.FieldError(wire.InvalidRequest, "holders", "every holder of a child task must also hold its parent")
 		}
 	}
 	return nil
@@ -131,19 +132,19 @@ func (t *Task) equals(o *events.TaskOpened) bool {
 	return true
 }
 
-// decide ends the authority of a task and its descendants; alone, however many
-// effects are below it.
+// decide closes a task and its descendants. It emits a single event, regardless of how many effects
+// are below the task.
 func (c CloseTask) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
 	task := t.s.Task(c.Tenant, c.TaskID)
-	if task == nil || user.Role == events.RoleProducer && !t.s.Holds(task, c.Actor()) && !t.s.opened(task, c.Actor()) {
+	if task == nil || user.Role == events.RoleProducer && !t.s.Holds(task, c.Actor()) && !t.s.isOpener(task, c.Actor()) {
 		return wire.NoSuchTask("task_id")
 	}
 	if user.Role == events.RoleProducer && task.Parent == "" {
-		return wire.FieldError(wire.Forbidden, "task_id", "a root task is closed by an operator")
+		return wire.FieldError(wire.Forbidden, "task_id", "only an operator can close a root task")
 	}
 	t.d.TaskID = task.ID
 	if task.Closed != nil {

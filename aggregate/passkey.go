@@ -9,18 +9,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxPasskeys is how many passkeys a user may have.
+// MaxPasskeys is the maximum number of passkeys per user.
 const MaxPasskeys = 16
 
-// Passkeys are those that a user has. Never change them.
+// Passkeys returns a user's passkeys. The caller must not modify them.
 func (s *State) Passkeys(u events.User) []events.Passkey { return s.rules.passkeys[u.Identity()] }
 
-// keys are what a user may have signed with.
+// keys returns the keys that a user may sign with.
 func (t *draft) keys(u events.User, s policy.Signed) policy.Keys {
 	return policy.Keys{Public: u.KeyNamed(s.PublicKey, t.in.At), Passkeys: t.s.Passkeys(u)}
 }
 
-// HolderOf is the user who has a passkey, by its id.
+// HolderOf returns the user who owns the passkey with the given id.
 func (s *State) HolderOf(passkey string) (events.User, bool) {
 	for _, u := range s.Users() {
 		if slices.ContainsFunc(s.rules.passkeys[u.Identity()], func(p events.Passkey) bool { return p.ID == passkey }) {
@@ -30,17 +30,17 @@ func (s *State) HolderOf(passkey string) (events.User, bool) {
 	return events.User{}, false
 }
 
-// decide gives a user one passkey more.
+// decide adds a passkey to a user.
 func (c AddPasskey) decide(t *draft) *wire.Error {
 	if t.s.Format() < 2 {
-		return wire.NewError(wire.Unsupported, "the log is in an earlier format, which knows no passkeys: upgrade it by effectd ledger upgrade once every node runs this version")
+		return wire.NewError(wire.Unsupported, "passkeys need log format 2; run effectd ledger upgrade once every node runs this version")
 	}
 	u, known := t.s.User(c.User)
 	switch {
 	case !known || u.Identity() != c.UserID:
-		return wire.FieldError(wire.InvalidRequest, "user", string(c.User)+" is not the user who was invited: make another invitation")
+		return wire.FieldError(wire.InvalidRequest, "user", string(c.User)+" is not the user who was invited; create a new invitation")
 	case !Signs(u.Role):
-		return wire.FieldError(wire.InvalidRequest, "user", "only approvers and operators sign")
+		return wire.FieldError(wire.InvalidRequest, "user", "only approvers and operators can have passkeys")
 	}
 	if err := policy.CheckPasskey(c.Passkey); err != nil {
 		return wire.FieldError(wire.InvalidRequest, "passkey", err.Error())
@@ -51,10 +51,10 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 			t.d.Repeat = true
 			return nil
 		}
-		return wire.FieldError(wire.InvalidRequest, "passkey", "it is registered already, for "+string(events.ActorOf(holder.Tenant, holder.Principal)))
+		return wire.FieldError(wire.InvalidRequest, "passkey", "is already registered for "+string(events.ActorOf(holder.Tenant, holder.Principal)))
 	}
 	if len(has) >= MaxPasskeys {
-		return wire.FieldError(wire.InvalidRequest, "passkey", "the user has 16 passkeys: remove one first")
+		return wire.FieldError(wire.InvalidRequest, "passkey", "the user already has 16 passkeys; remove one first")
 	}
 	added := c.Passkey
 	added.AddedAt = t.in.At
@@ -65,7 +65,7 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 // Signs reports whether a role signs statements.
 func Signs(r events.Role) bool { return r == events.RoleApprover || r == events.RoleOperator }
 
-// decide takes a passkey from a user, who may have lost the device.
+// decide removes a user's passkey, for example after the device is lost.
 func (c RemovePasskey) decide(t *draft) *wire.Error {
 	u, known := t.s.User(c.User)
 	if !known {
@@ -81,16 +81,16 @@ func (c RemovePasskey) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// signedBy reports whether a permit was signed with a key that is or was a user's, or with a passkey that
-// the user still has.
+// signedBy reports whether a permit was signed with a current or former key of u, or with a passkey
+// that u still has.
 func (l *rules) signedBy(u events.User, p *events.Permit) bool {
 	if p.WebAuthn == nil {
-		return l.had(u, p.PublicKey)
+		return l.ownsKey(u, p.PublicKey)
 	}
 	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == p.PublicKey })
 }
 
-// withPasskeys gives a user the passkeys that the log names.
+// withPasskeys returns rules in which the user has the passkeys listed in d.
 func (l *rules) withPasskeys(d events.PasskeysChanged) *rules {
 	u, known := l.users[d.User]
 	if !known {
@@ -108,8 +108,8 @@ func (l *rules) withPasskeys(d events.PasskeysChanged) *rules {
 	return &n
 }
 
-// withoutStrangers takes the passkeys from those who are not in the table of users any more.
-func (l *rules) withoutStrangers() *rules {
+// withoutOrphanedPasskeys returns rules without the passkeys of removed users.
+func (l *rules) withoutOrphanedPasskeys() *rules {
 	if len(l.passkeys) == 0 {
 		return l
 	}

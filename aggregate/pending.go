@@ -10,12 +10,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Pending is what an approver is shown of an effect as of ledger time at, with
-// both statements ready to sign; nil unless it waits for an approval that this
-// approver may give.
+// Pending returns an approver's view of an effect at the given ledger time, with both statements
+// ready to sign. It returns nil unless the effect is waiting for an approval that the caller may
+// give.
 func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	approver, known := s.User(c.Actor())
-	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.ownedBy(approver) || s.ended(e, at) != "" {
+	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.ownedBy(approver) || s.endReason(e, at) != "" {
 		return nil
 	}
 	producer, _ := s.User(e.Actor())
@@ -23,7 +23,7 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	seen := s.policyContext(e, contract)
 	return &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposed(seen),
 		References: s.referenced(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
-		Reason: s.whyApproval(producer, contract, seen), Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
+		Reason: s.approvalReason(producer, contract, seen), Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
 		Statement:     s.statementAbout(e, policy.DecisionApprove, c.Actor(), at).Text(),
 		DenyStatement: s.statementAbout(e, policy.DecisionDeny, c.Actor(), at).Text()}
 }
@@ -36,27 +36,27 @@ func exposed(seen policy.Context) events.Raw {
 	return events.CanonicalOf(fields)
 }
 
-// whyApproval is why an effect waits, in the words of the policies that forbid
-// its commit or let it ask; without such words it names them.
-func (s *State) whyApproval(producer events.User, contract *operation.Contract, seen policy.Context) string {
-	commit, _ := s.ask(policy.ActionCommit, producer, contract, seen)
+// approvalReason explains why an effect needs approval. It uses the reasons given by the
+// determining policies or, if they give none, their names.
+func (s *State) approvalReason(producer events.User, contract *operation.Contract, seen policy.Context) string {
+	commit, _ := s.authorize(policy.ActionCommit, producer, contract, seen)
 	if commit.Allow {
-		return "by now the policy allows it without an approval"
+		return "the current policy allows this effect without approval"
 	}
 	if failed := ErrorWords(s.loggable(commit.Failed)); failed != "" {
 		return failed
 	}
-	asks, _ := s.ask(policy.ActionRequestApproval, producer, contract, seen)
-	if reason := s.rules.policy.Reason(slices.Concat(commit.Determining, asks.Determining)); reason != "" {
+	approval, _ := s.authorize(policy.ActionRequestApproval, producer, contract, seen)
+	if reason := s.rules.policy.Reason(slices.Concat(commit.Determining, approval.Determining)); reason != "" {
 		return reason
 	}
 	if len(commit.Determining) > 0 {
-		return "forbidden without an approval by " + strings.Join(commit.Determining, ", ")
+		return "forbidden without approval by " + strings.Join(commit.Determining, ", ")
 	}
-	return "allowed with an approval by " + strings.Join(asks.Determining, ", ")
+	return "allowed with approval by " + strings.Join(approval.Determining, ", ")
 }
 
-// ErrorWords says which policies could not be evaluated, and why; empty if all could.
+// ErrorWords describes the policies that could not be evaluated. It returns "" if there are none.
 func ErrorWords(errors []events.PolicyError) string {
 	out := make([]string, len(errors))
 	for i, e := range errors {
@@ -65,10 +65,10 @@ func ErrorWords(errors []events.PolicyError) string {
 	return strings.Join(out, "; ")
 }
 
-// budgetChange is what the admission of an effect does to what its task has left.
+// budgetChange returns the task's available budget before and after the effect is admitted.
 func (s *State) budgetChange(e *Effect) map[events.Unit]wire.BudgetChange {
 	chain, out := s.ancestry(e.Tenant, e.TaskID()), map[events.Unit]wire.BudgetChange{}
-	for u, amount := range needs(e) {
+	for u, amount := range requiredAmounts(e) {
 		before := available(chain, u)
 		out[u] = wire.BudgetChange{Before: before, After: before - amount}
 	}

@@ -20,13 +20,14 @@ func (t *draft) policyPermit(e *Effect, chain []*Task, secrets Credential) *even
 	})
 }
 
-// permit builds the one-use authority for exactly this effect and binding.
+// permit builds the single-use permit for exactly this effect and binding.
 func (t *draft) permit(e *Effect, chain []*Task, secrets Credential, a events.Authorization) *events.Permit {
 	expires := e.Prepared.Binding.ExpiresAt
 	if ttl := t.s.head.Limits.PermitTTLMS; ttl > 0 {
 		expires = min(expires, t.in.At.Add(time.Duration(ttl)*time.Millisecond))
 	}
-	if user, _ := t.s.User(e.Actor()); user.ExpiresAt != 0 { // it may be earlier than when the effect was prepared
+	// the expiry may have moved since the effect was prepared
+	if user, _ := t.s.User(e.Actor()); user.ExpiresAt != 0 {
 		expires = min(expires, user.ExpiresAt)
 	}
 	for _, task := range chain {
@@ -36,11 +37,11 @@ func (t *draft) permit(e *Effect, chain []*Task, secrets Credential, a events.Au
 	if i := contract.Idempotency; i != nil && i.Retention > 0 {
 		expires = min(expires, t.in.At.Add(i.Retention))
 	}
-	return &events.Permit{V: events.Format, ID: events.PermitID(t.id()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, CredentialSHA256: t.bound(secrets, contract),
+	return &events.Permit{V: events.Format, ID: events.PermitID(t.id()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, CredentialSHA256: t.boundCredential(secrets, contract),
 		Authorization: a, MaxCost: e.Prepared.Binding.MaxCost, ExpiresAt: expires}
 }
 
-// policyContext is what policy sees of an effect: exposed payload fields only.
+// policyContext returns the policy's view of an effect, which includes only exposed payload fields.
 func (s *State) policyContext(e *Effect, contract *operation.Contract) policy.Context {
 	b, versions := &e.Prepared.Binding, s.versions(contract.Name)
 	return policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,

@@ -11,15 +11,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide binds one effect exactly, asks the owner's policy for its permit and,
-// with Admit, admits it.
+// decide binds an effect, evaluates the policy for its permit and, if Admit is set, admits it.
 func (c Prepare) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
-	if c.Queued != 0 && !t.s.asked(c.Actor(), c.Queued) {
-		return wire.NewError(wire.Forbidden, "a former user of this name has asked for it")
+	if c.Queued != 0 && !t.s.isRequester(c.Actor(), c.Queued) {
+		return wire.NewError(wire.Forbidden, "the request was queued by a former user with the same name")
 	}
 	if c.Retry && t.s.Format() < 3 {
 		return wire.FieldError(wire.Unsupported, "retry", "retries need log format 3; run effectd ledger upgrade")
@@ -31,14 +30,15 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	case known.Principal != c.Principal:
 		return wire.NoSuchRun()
 	case known.Retry != nil:
-		return wire.FieldError(wire.BindingMismatch, "causal_id", "this is the name of a retry; submit under the step's original causal_id")
+		return wire.FieldError(wire.BindingMismatch, "causal_id", "this name belongs to a retry; submit under the step's "+
+			"original causal_id")
 	}
 	attempts := t.s.step(known)
 	if !c.matches(t.s, attempts) {
 		if t.d.Seal = c.Sealing.PayloadSHA256 == "" && t.s.Protects(c.Request.Operation); t.d.Seal {
 			return nil
 		}
-		return wire.FieldError(wire.BindingMismatch, "causal_id", "run_id and causal_id name another request")
+		return wire.FieldError(wire.BindingMismatch, "causal_id", "run_id and causal_id are already used by a different request")
 	}
 	if previous := t.s.retried(c, attempts, t.in.At); previous != nil {
 		return c.retry(t, user, previous, len(attempts))
@@ -48,7 +48,7 @@ func (c Prepare) decide(t *draft) *wire.Error {
 
 // create prepares a new effect, which is a step's first attempt or a retry.
 func (c Prepare) create(t *draft, user events.User) *wire.Error {
-	if refusal := t.runTakes(c.Caller, *c.Request.RunID); refusal != nil {
+	if refusal := t.checkRunOpen(c.Caller, *c.Request.RunID); refusal != nil {
 		return refusal
 	}
 	chain, refusal := t.heldTask(c.Caller, c.Request.TaskID)
@@ -77,7 +77,7 @@ func (c Prepare) repeat(t *draft, latest *Causal) *wire.Error {
 	if t.d.Frozen = !t.s.Owned(e) || !sealedEqual(&e.Prepared.Context, c.Request.SealedContext); t.d.Frozen {
 		return nil
 	}
-	switch e = t.lapse(e); e.State {
+	switch e = t.recordLapse(e); e.State {
 	case wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case wire.StatePermitted:
@@ -86,8 +86,8 @@ func (c Prepare) repeat(t *draft, latest *Causal) *wire.Error {
 	return nil
 }
 
-// runTakes checks that a run may get another effect from the caller.
-func (t *draft) runTakes(c Caller, id events.RunID) *wire.Error {
+// checkRunOpen checks that the caller may add an effect to a run.
+func (t *draft) checkRunOpen(c Caller, id events.RunID) *wire.Error {
 	run := t.s.Run(c.Tenant, id)
 	switch {
 	case run == nil:
@@ -97,33 +97,33 @@ func (t *draft) runTakes(c Caller, id events.RunID) *wire.Error {
 	case run.Cancelled:
 		return wire.FieldError(wire.RunCancelled, "run_id", "the run was cancelled")
 	case run.Outcome != "":
-		return wire.FieldError(wire.RunFinished, "run_id", "the run has its outcome")
+		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished")
 	}
 	return nil
 }
 
-// heldTask is the ancestry of a task that the caller may use now.
+// heldTask returns the ancestry of a task, if the caller may currently use it.
 func (t *draft) heldTask(c Caller, id events.TaskID) ([]*Task, *wire.Error) {
 	chain := t.s.ancestry(c.Tenant, id)
 	if len(chain) == 0 || !t.s.Holds(chain[0], c.Actor()) {
 		return nil, wire.NoSuchTask("task_id")
 	}
-	return chain, t.alive(chain, "task_id")
+	return chain, t.checkTaskOpen(chain, "task_id")
 }
 
-// alive refuses a task that gives no authority any more.
-func (t *draft) alive(chain []*Task, field string) *wire.Error {
-	switch t.s.taskEnded(chain, t.in.At) {
+// checkTaskOpen refuses a task if it or an ancestor is closed or expired.
+func (t *draft) checkTaskOpen(chain []*Task, field string) *wire.Error {
+	switch t.s.taskEndReason(chain, t.in.At) {
 	case events.ReasonTaskClosed:
-		return wire.FieldError(wire.TaskClosed, field, "the task, or an ancestor of it, is closed")
+		return wire.FieldError(wire.TaskClosed, field, "the task or one of its ancestors is closed")
 	case events.ReasonExpired:
-		return wire.FieldError(wire.Expired, field, "the task, or an ancestor of it, is expired")
+		return wire.FieldError(wire.Expired, field, "the task or one of its ancestors has expired")
 	}
 	return nil
 }
 
-// taskEnded says why a task gives no authority any more; empty if it does.
-func (s *State) taskEnded(chain []*Task, at events.Instant) events.Reason {
+// taskEndReason returns the reason why a task no longer grants authority, or "" if it still does.
+func (s *State) taskEndReason(chain []*Task, at events.Instant) events.Reason {
 	for _, task := range chain {
 		if task.Closed != nil {
 			return events.ReasonTaskClosed
@@ -137,7 +137,7 @@ func (s *State) taskEnded(chain []*Task, at events.Instant) events.Reason {
 	return ""
 }
 
-// bind builds the exact binding, or says which field of the request forbids it.
+// bind builds the binding, or returns an error that identifies the offending request field.
 func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepared, *wire.Error) {
 	r := &c.Request
 	op := t.s.Operation(r.Operation, r.Version)
@@ -150,27 +150,27 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 		return nil, wire.FieldError(wire.OperationRetired, "operation", "the operation version is retired")
 	}
 	if r.Subject != nil && t.s.Format() < 2 {
-		return nil, wire.FieldError(wire.Unsupported, "subject", "the log cannot hold it in format 1: effectd ledger upgrade")
+		return nil, wire.FieldError(wire.Unsupported, "subject", "needs log format 2; run effectd ledger upgrade")
 	}
 	recognized := t.s.Recognized(op.Contract)
 	if recognized <= t.in.At {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "a part of the ledger's history is missing, and the service may do again what was done there: "+
-			"the owner allows that by name, with effectd ledger confirm-place --allow "+string(op.Contract.Name))
+		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so the service could repeat an effect from that period; the owner can accept this risk with effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
 	if c.Queued != 0 && t.s.head.Gap.recognized(op.Contract, c.Queued) <= t.in.At {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "it waited in the queue when a part of the ledger's history was lost, and may have been done since: "+
-			"find out from the service, and ask for it again if it was not")
+		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was queued when part of the ledger's history "+
+			"was lost, so it may already have taken effect; check with the service, and resubmit it only if it has not")
 	}
-	if t.exceeds(int64(len(r.Payload))) { // before what else would be wrong with one so long
-		return nil, wire.FieldError(wire.RecordTooLarge, "payload", "it exceeds the limit of the ledger for a record")
+	// report an oversized payload before any other problem with it
+	if t.exceeds(int64(len(r.Payload))) {
+		return nil, wire.FieldError(wire.RecordTooLarge, "payload", "exceeds the ledger's record size limit")
 	}
 	contract := op.Contract
-	wanted := wantedOf(r.Require, chain)
-	if refusal := t.mayRequire(wanted); refusal != nil {
+	wanted := requiredGuarantees(r.Require, chain)
+	if refusal := t.checkRequireFormat(wanted); refusal != nil {
 		return nil, refusal
 	}
 	if lacks := contract.Withholds(wanted); len(lacks) > 0 {
-		return nil, wire.FieldError(wire.Unsupported, "operation", withheld(contract, lacks, chain))
+		return nil, wire.FieldError(wire.Unsupported, "operation", describeMissing(contract, lacks, chain))
 	}
 	if t.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""; t.d.Seal {
 		return nil, nil
@@ -195,17 +195,18 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	if r.MaxCost != nil {
 		for _, u := range sortedUnits(bound) {
 			if bound[u] > r.MaxCost[u] {
-				return nil, wire.FieldError(wire.BudgetExceeded, "max_cost."+string(u), "the bound of the operation is higher")
+				return nil, wire.FieldError(wire.BudgetExceeded, "max_cost."+string(u), "is lower than the operation's maximum cost "+
+					"for this payload")
 			}
 		}
 	}
 	expires := min(c.expiry(t, user, contract.Lifetime(r.Precondition != nil), chain), recognized)
 	if expires <= t.in.At {
-		return nil, wire.FieldError(wire.Expired, "expires_at", "it is not in the future of ledger time")
+		return nil, wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
 	ctx := t.s.sealContext(user, r.SealedContext)
 	id := events.EffectID(t.id())
-	prepared := c.keep(contract)
+	prepared := c.payloadFields(contract)
 	payloadSHA256 := prepared.Binding.PayloadSHA256
 	prepared.Binding = events.Binding{
 		V: events.Format, EffectID: id,
@@ -231,8 +232,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	return prepared, nil
 }
 
-// expiry is the earliest of what the request, the contract, the user's own time and the tasks
-// allow.
+// expiry returns the earliest of the expiries of the request, the contract, the user and the tasks.
 func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain []*Task) events.Instant {
 	at := t.in.At.Add(longest)
 	if c.ExpiresAt != 0 {
@@ -247,41 +247,43 @@ func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain
 	return at
 }
 
-// record appends what policy makes of the binding.
+// record evaluates the policy for a binding and emits the resulting events.
 func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
 	t.verdict = c.verdictOn(t.s, user, about, t.s.contract(&p.Binding).Contract)
-	permit, asks := t.policyPermit(about, chain, c.Credential), t.verdict.asks
-	var unread *operation.Contract
-	if asks != nil || permit != nil && !c.Admit { // somebody will look at it before it is committed
-		unread = c.preview(t, user, about)
+	permit, approvalRequest := t.policyPermit(about, chain, c.Credential), t.verdict.approvalRequest
+	var needsPreview *operation.Contract
+	// the effect will be reviewed before it is committed
+	if approvalRequest != nil || permit != nil && !c.Admit {
+		needsPreview = c.preview(t, user, about)
 	}
-	prepared, permitted := t.compose(subject{actor: c.Actor(), effect: about}, *p), composed{}
+	prepared, permitted := t.compose(subject{actor: c.Actor(), effect: about}, *p), encodedEvent{}
 	if permit != nil {
 		permitted = t.compose(subject{actor: events.SystemActor, effect: about}, events.Permitted{Permit: *permit})
 	}
-	if refusal := t.roomFor(about, int64(len(prepared.encoded)), int64(len(permitted.encoded)), asks); refusal != nil {
+	if refusal := t.checkCapacity(about, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest); refusal != nil {
 		return refusal
 	}
-	if unread != nil {
-		t.d.Preview, t.d.References = unread, p.Binding.References
+	if needsPreview != nil {
+		t.d.Preview, t.d.References = needsPreview, p.Binding.References
 		return nil
 	}
-	if permit != nil && t.lacks(c.Credential, t.s.contract(&p.Binding).Contract) {
+	if permit != nil && t.requestCredential(c.Credential, t.s.contract(&p.Binding).Contract) {
 		return nil
 	}
 	if p.PayloadRef != "" {
-		denied := permit == nil && asks == nil // nobody will ever need its payload
+		denied := permit == nil && approvalRequest == nil // the payload will never be needed
 		if t.d.Seal = !c.Sealing.Stored && !denied; t.d.Seal {
 			return nil
 		}
 	}
-	t.d.Events, t.d.Encoded = slices.Grow(t.d.Events, 3), slices.Grow(t.d.Encoded, 3) // usually it is permitted and admitted, too
+	// usually prepared, permitted and admitted
+	t.d.Events, t.d.Encoded = slices.Grow(t.d.Events, 3), slices.Grow(t.d.Encoded, 3)
 	t.push(prepared)
 	e := t.s.Effect(about.ID)
 	t.d.EffectID = e.ID
 	switch {
-	case asks != nil:
+	case approvalRequest != nil:
 		return nil
 	case permit == nil:
 		t.end(e, events.SystemActor, events.ReasonPolicyDenied)
@@ -292,41 +294,40 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 	}
 	t.push(permitted)
 	if c.Admit {
-		return t.consume(t.s.Effect(e.ID)) // all else that admission wants was checked just now
+		return t.consume(t.s.Effect(e.ID)) // the other admission checks have just passed
 	}
 	return nil
 }
 
-// roomFor checks limits and quotas before a record comes to be, of so many bytes as
-// it is prepared and permitted. Nothing live is ever removed to make room, and what
-// follows the permit is never refused for want of it.
-func (t *draft) roomFor(e *Effect, prepared, permitted int64, asks *policy.Request) *wire.Error {
-	limits, live := t.s.head.Limits, t.s.Held()+prepared+permitted+t.s.admissionRoom(e)
+// checkCapacity checks the limits and quotas for a new effect, given the sizes of its prepared and
+// permitted events. Live records are never removed to free space, and the events after the permit
+// are never refused for lack of space.
+func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequest *policy.Request) *wire.Error {
+	limits, live := t.s.head.Limits, t.s.Held()+prepared+permitted+t.s.admissionSpace(e)
 	largest := max(prepared, permitted)
-	if asks != nil { // the approval to come quotes the request, and a statement within a string
+	if approvalRequest != nil { // the approval will contain the policy request and an escaped statement
 		statement := t.s.statementAbout(e, policy.DecisionApprove, "", 0).Text()
-		largest = max(largest, int64(len(asks.JSON())+2*len(statement)+8192))
+		largest = max(largest, int64(len(approvalRequest.JSON())+2*len(statement)+8192))
 	}
 	switch {
 	case t.exceeds(largest):
-		return wire.FieldError(wire.RecordTooLarge, "payload", "the encoded record exceeds the limit of the ledger")
+		return wire.FieldError(wire.RecordTooLarge, "payload", "the encoded record exceeds the ledger's record size limit")
 	case limits.EffectRecords > 0 && t.s.records >= limits.EffectRecords:
-		return wire.NewError(wire.CapacityExhausted, "the ledger holds its maximum of effect records")
+		return wire.NewError(wire.CapacityExhausted, "the ledger has reached its limit of effect records")
 	case limits.LiveBytes > 0 && live > limits.LiveBytes-t.s.backlogReserve(e.Actor()):
-		return noLiveRoom()
+		return liveBytesError()
 	}
 	held, _ := t.s.prepared.Get(string(e.Actor()))
 	if limits.PreparedPerPrincipal > 0 && held >= limits.PreparedPerPrincipal {
-		return wire.NewError(wire.QuotaExceeded, "the principal holds its maximum of prepared effects")
+		return wire.NewError(wire.QuotaExceeded, "the principal has reached its limit of prepared effects")
 	}
 	return nil
 }
 
-// authentication is how the NATS server knows every principal.
+// authentication is the method by which the NATS server authenticates every principal.
 var authentication = events.Auth{Source: "nkey", Strength: "signature"}
 
-// sealContext joins identity from the logged table with provenance from the
-// request.
+// sealContext combines the identity from the user list with the provenance from the request.
 func (s *State) sealContext(u events.User, c wire.SealedContext) events.Context {
 	ctx := events.Context{V: events.Format, Tenant: u.Tenant, Principal: u.Principal,
 		Auth: authentication, RunID: *c.RunID, CausalID: *c.CausalID}
@@ -344,8 +345,8 @@ func (s *State) sealContext(u events.User, c wire.SealedContext) events.Context 
 	return ctx
 }
 
-// sealedEqual reports whether every sealed field stands in the request, equal;
-// absent differs from present.
+// sealedEqual reports whether the request repeats every sealed field exactly. An absent field
+// differs from a present one.
 func sealedEqual(ctx *events.Context, c wire.SealedContext) bool {
 	same := func(sealed string, given *string) bool {
 		return given == nil && sealed == "" || given != nil && sealed != "" && *given == sealed

@@ -6,27 +6,27 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Reading is what a service has shown of an effect that is about to be bound (SPEC
-// 13). The rules ask for it, with [Decision.Preview], when all else allows the effect
-// and somebody will look at it before it is committed.
+// Reading is a service's preview of an effect that is about to be bound (SPEC 13). The rules
+// request it through [Decision.Preview] if the effect is otherwise allowed and will be reviewed
+// before it is committed.
 type Reading struct {
-	By     events.Digest // the contract that says what is read
+	By     events.Digest // digest of the contract that defines the preview
 	At     events.Instant
 	Shown  events.Raw
-	SHA256 events.Digest // of the answer
-	Failed string        // why nothing is shown
+	SHA256 events.Digest // digest of the response
+	Failed string        // why there is no preview
 }
 
-// preview puts beside the binding what the service has shown, or why it shows
-// nothing: that forbids no effect, since whoever decides about it is told. The
-// contract that it returns has to be read by first.
+// preview attaches the preview, or the reason why there is none, to the prepared event. A missing
+// preview does not block the effect, because the reviewer sees the reason. If the preview has yet
+// to be fetched, it returns the contract to fetch it with.
 func (c Prepare) preview(t *draft, user events.User, e *Effect) *operation.Contract {
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	if contract.Preview == nil {
 		return nil
 	}
 	r := c.Reading
-	if allowed, _ := t.s.ask(policy.ActionPreview, user, contract, t.s.policyContext(e, contract)); !allowed.Allow {
+	if allowed, _ := t.s.authorize(policy.ActionPreview, user, contract, t.s.policyContext(e, contract)); !allowed.Allow {
 		r = Reading{By: contract.Digest, At: t.in.At, Failed: NotPreviewed}
 	}
 	if r.By != contract.Digest {
@@ -39,5 +39,5 @@ func (c Prepare) preview(t *draft, user events.User, e *Effect) *operation.Contr
 	return nil
 }
 
-// NotPreviewed is why the service was not asked.
+// NotPreviewed is the reason recorded when the policy forbids the preview.
 const NotPreviewed = "the policy does not let the producer preview it"

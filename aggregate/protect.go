@@ -9,23 +9,24 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Sealing is what the rules are told of a protected payload, which it sees but does
-// not keep (SPEC 14). It asks for it, with [Decision.Seal], in two steps: first for
-// the digests, then, when all else allows the effect, for the durable copy.
+// Sealing describes a protected payload, which the rules see but do not store (SPEC 14). The rules
+// request it through [Decision.Seal] in two steps. The first computes the digests. The second
+// stores the payload durably, once everything else allows the effect.
 type Sealing struct {
-	PayloadSHA256 events.Digest // salted: nobody can try payloads against the log
-	RequestSHA256 events.Digest // of the request with that digest
-	// Former are what RequestSHA256 would have been under the keys before: the request may be a
-	// repeated one.
+	PayloadSHA256 events.Digest // salted, so that payloads cannot be guessed from the log
+	RequestSHA256 events.Digest // digest of the request, computed with PayloadSHA256
+	// Former are the values of RequestSHA256 under the former keys, for recognizing a repeated
+	// request.
 	Former []events.Digest
 	// FormerPayloads are the values of PayloadSHA256 under the former keys.
 	FormerPayloads []events.Digest
-	Stored         bool // the sealed payload is durable where [wire.PayloadSubject] says
+	Stored         bool // the sealed payload is durable under [wire.PayloadSubject]
 }
 
-// keep is what a prepared event holds of its payload: all, or, if it is protected,
-// a salted digest, the reference and what the owner exposes.
-func (c Prepare) keep(contract *operation.Contract) *events.Prepared {
+// payloadFields returns a prepared event with only its payload fields set. A plain payload is
+// stored whole. For a protected payload, the event has a salted digest, a reference and the exposed
+// fields.
+func (c Prepare) payloadFields(contract *operation.Contract) *events.Prepared {
 	if contract.Payload != operation.PayloadProtected {
 		return &events.Prepared{Binding: events.Binding{PayloadSHA256: events.DigestBytes(c.Request.Payload)},
 			RequestSHA256: c.RequestSHA256, Payload: c.Request.Payload}
@@ -35,14 +36,14 @@ func (c Prepare) keep(contract *operation.Contract) *events.Prepared {
 		Exposed: events.CanonicalOf(contract.Exposed(c.Payload))}
 }
 
-// PlainPayload is the payload that the log holds; an error if it does not hold it.
+// PlainPayload returns the payload stored in the log. It fails if the payload is protected.
 func (e *Effect) PlainPayload() (operation.Payload, error) {
 	if e.Prepared.PayloadRef != "" {
-		return operation.Payload{}, errors.New("the payload is protected, and not in the log")
+		return operation.Payload{}, errors.New("the payload is protected and is not stored in the log")
 	}
 	payload, err := operation.ParsePayload(e.Prepared.Payload)
 	if err != nil {
-		return payload, errors.New("the payload does not parse")
+		return payload, errors.New("cannot parse the payload")
 	}
 	return e.WithReferences(payload), nil
 }
@@ -55,8 +56,8 @@ func (e *Effect) WithReferences(payload operation.Payload) operation.Payload {
 	return payload
 }
 
-// Protects reports whether any version of an operation has protected payloads; without
-// a name, whether any operation has.
+// Protects reports whether any version of an operation has protected payloads. If name is empty, it
+// checks all operations.
 func (s *State) Protects(name events.OperationName) bool {
 	versions := s.rules.versions[name]
 	if name == "" {

@@ -6,37 +6,37 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// recent is what a state knows of a run that it has held in memory since the run began. It is
-// never stored, and only spares reads of the snapshot that would find nothing: the zero value
-// knows nothing, so everything is read.
-type recent struct {
-	// unused is a Bloom filter of the causal ids of the run, inverted: each clears two bits.
+// runHints describe a run that has been in memory since it started. They are never stored, and only
+// avoid snapshot reads that would find nothing. The zero value has no information, so every read
+// goes to the snapshot.
+type runHints struct {
+	// unused is an inverted Bloom filter of the run's causal ids. Each id clears two bits.
 	unused    [4]uint64
-	untallied bool   // none of its effects has ended
-	asked     uint64 // the last entry that gave it an effect
+	untallied bool   // no effect of the run has ended
+	lastUsed  uint64 // the last entry that added an effect to the run
 }
 
-// begun is what is known of a run that has no effect yet.
-func begun() recent {
+// newRunHints returns the hints for a run without effects.
+func newRunHints() runHints {
 	const all = ^uint64(0)
-	return recent{unused: [...]uint64{all, all, all, all}, untallied: true}
+	return runHints{unused: [...]uint64{all, all, all, all}, untallied: true}
 }
 
-// bitsOf is the place of a causal id in the filter.
+// bitsOf returns the position of a causal id in the filter.
 func bitsOf(id events.CausalID) (word uint32, bits uint64) {
 	h := crc32.ChecksumIEEE([]byte(id))
 	return h % 4, 1<<(h>>8%64) | 1<<(h>>16%64)
 }
 
-// use notes that an entry names an effect of the run so.
-func (r *recent) use(id events.CausalID, seq uint64) {
+// use records that entry seq added an effect with the given causal id.
+func (r *runHints) use(id events.CausalID, seq uint64) {
 	word, bits := bitsOf(id)
 	r.unused[word] &^= bits
-	r.asked = seq
+	r.lastUsed = seq
 }
 
-// lacks reports whether the run surely has no effect of this name (A4).
-func (r *recent) lacks(id events.CausalID) bool {
+// lacks reports whether the run definitely has no effect with this causal id (A4).
+func (r *runHints) lacks(id events.CausalID) bool {
 	word, bits := bitsOf(id)
 	return r.unused[word]&bits != 0
 }

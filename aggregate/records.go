@@ -18,26 +18,26 @@ import (
 // Kind is the kind of a stored record.
 type Kind byte
 
-// The kinds of records that make up a state, in the order in which they are
-// loaded.
+// The kinds of records that make up a state. See [Kinds] for the loading order.
 const (
 	KindHead   Kind = 'h'
 	KindRules  Kind = 'l'
 	KindTask   Kind = 't'
 	KindRun    Kind = 'r'
-	KindCausal Kind = 'c' // of collected effects only; the others follow from the effects
+	KindCausal Kind = 'c' // collected effects only; the rest is derived from the effects
 	KindEffect Kind = 'e'
-	KindTotal  Kind = 's' // KindTotal and KindTally follow from the log, but not from the other records
-	KindTally  Kind = 'y'
+	// KindTotal and KindTally can be derived from the log, but not from the other records
+	KindTotal Kind = 's'
+	KindTally Kind = 'y'
 )
 
-// The kinds of rows that lead to records of a state that does not hold all of them.
+// The kinds of index rows, which locate records that are not in memory.
 const (
-	KindName     Kind = 'N' // run and causal id: has the effect
-	KindOpen     Kind = 'A' // effects that are not over
-	KindHorizon  Kind = 'H' // horizon, effect: of those that are
-	KindOpenTask Kind = 'U' // expiry, task: of those that are not closed
-	KindSealed   Kind = 'Y' // reference to a protected payload, effect
+	KindName     Kind = 'N' // maps run and causal id to the effect id
+	KindOpen     Kind = 'A' // unfinished effects
+	KindHorizon  Kind = 'H' // (horizon, effect) of finished effects
+	KindOpenTask Kind = 'U' // (expiry, task) of tasks that are not closed
+	KindSealed   Kind = 'Y' // (protected payload reference, effect)
 )
 
 // Kinds lists every kind of record in loading order.
@@ -45,7 +45,7 @@ func Kinds() []Kind {
 	return []Kind{KindHead, KindRules, KindTotal, KindTally, KindTask, KindRun, KindCausal, KindEffect}
 }
 
-// Key names one record of the state.
+// Key identifies one record of the state.
 type Key struct {
 	Kind Kind
 	ID   string
@@ -63,7 +63,7 @@ func (s *State) Touched() []Key {
 	return out
 }
 
-// ClearTouched forgets what was touched: it has been stored.
+// ClearTouched resets the set of touched records. Call it after storing them.
 func (s *State) ClearTouched() { s.touched = map[Key]struct{}{} }
 
 // rulesRecord is the stored form of the rules.
@@ -80,17 +80,17 @@ type operationRecord struct {
 	Name events.OperationName `json:"name"`
 	events.OperationRegistered
 	Retired bool `json:"retired,omitzero"`
-	Format  int  `json:"format,omitzero"` // of the log then; 0 is the first
+	Format  int  `json:"format,omitzero"` // log format at registration; 0 means format 1
 }
 
-// Record encodes a record; false if the state does not hold it (any more).
+// Record returns an encoded record, or false if the state has no such record.
 func (s *State) Record(k Key) (value []byte, held bool) {
 	held = s.UseRecord(k, func(b []byte) { value = bytes.Clone(b) })
 	return value, held
 }
 
-// UseRecord calls use with what [State.Record] returns, which must not be kept, if the state holds
-// the record.
+// UseRecord calls use with an encoded record and reports whether the record exists. use must not
+// retain the bytes.
 func (s *State) UseRecord(k Key, use func([]byte)) bool {
 	switch k.Kind {
 	case KindHead:
@@ -113,7 +113,7 @@ func (s *State) UseRecord(k Key, use func([]byte)) bool {
 		return useRecord(t, use)
 	case KindTally:
 		return useRecord(find(s, s.tallies, k.Kind, k.ID), use)
-	default: // leads to a record
+	default: // an index row
 	}
 	return false
 }
@@ -125,7 +125,7 @@ func useRecord[T any](v *T, use func([]byte)) bool {
 	return v != nil
 }
 
-// Leads are the rows that lead to a record, as long as the state holds it.
+// Leads returns the index rows that point to a record, or nil if the record does not exist.
 func (s *State) Leads(k Key) (all []Key) {
 	switch k.Kind {
 	case KindEffect:
@@ -145,7 +145,7 @@ func (s *State) Leads(k Key) (all []Key) {
 		if t := find(s, s.tasks, k.Kind, k.ID); t != nil && t.Closed == nil {
 			all = append(all, Key{KindOpenTask, dueKey(t.ExpiresAt, "") + k.ID})
 		}
-	default: // is found by its own id
+	default: // found directly by its id
 	}
 	return all
 }
@@ -155,7 +155,7 @@ func (s *State) rulesRecord() rulesRecord {
 	for _, o := range s.Operations() {
 		format := o.Contract.Format
 		if format == 1 {
-			format = 0 // as projections of the first version have it
+			format = 0 // matches the projections of version 0.1.0
 		}
 		l.Operations = append(l.Operations, operationRecord{Name: o.Contract.Name, Retired: o.Retired, Format: format,
 			OperationRegistered: events.OperationRegistered{Version: o.Contract.Version, Digest: o.Contract.Digest, Contract: o.Contract.Text}})
@@ -163,8 +163,7 @@ func (s *State) rulesRecord() rulesRecord {
 	return l
 }
 
-// Load adds a stored record to a state made by [New]. Records come in the order
-// of [Kinds].
+// Load adds a stored record to a state created by [New]. Load records in the order of [Kinds].
 func (s *State) Load(k Key, value []byte) error {
 	var err error
 	switch k.Kind {
@@ -220,8 +219,8 @@ func (s *State) loadRules(value []byte) error {
 	})
 }
 
-// compileAll compiles contracts on every processor. Whoever compiles one of them again gets
-// what is there, while the caller keeps it.
+// compileAll compiles contracts in parallel. While the caller keeps the result alive, compiling the
+// same contract again hits the cache.
 func compileAll(all []operationRecord) []*operation.Contract {
 	out, workers := make([]*operation.Contract, len(all)), runtime.GOMAXPROCS(0)
 	var working sync.WaitGroup
@@ -251,56 +250,57 @@ func (s *State) EachRecord(f func(Key, []byte)) {
 	s.eachRecord(func(k Key, b []byte) { f(k, bytes.Clone(b)) })
 }
 
-// eachRecord is [State.EachRecord] with bytes that must not be kept.
+// eachRecord is like [State.EachRecord], but f must not retain the bytes.
 func (s *State) eachRecord(f func(Key, []byte)) {
-	give := func(k Key) { s.UseRecord(k, func(b []byte) { f(k, b) }) }
-	give(Key{Kind: KindHead})
-	give(Key{Kind: KindRules})
-	s.totals.Scan(func(id string, _ *Total) bool { give(Key{KindTotal, id}); return true })
-	recordsOf(s, s.tallies, KindTally, give, f)
-	recordsOf(s, s.tasks, KindTask, give, f)
-	recordsOf(s, s.runs, KindRun, give, f)
-	recordsOf(s, s.causal, KindCausal, give, f)
-	recordsOf(s, s.effects, KindEffect, give, f)
+	visit := func(k Key) { s.UseRecord(k, func(b []byte) { f(k, b) }) }
+	visit(Key{Kind: KindHead})
+	visit(Key{Kind: KindRules})
+	s.totals.Scan(func(id string, _ *Total) bool { visit(Key{KindTotal, id}); return true })
+	recordsOf(s, s.tallies, KindTally, visit, f)
+	recordsOf(s, s.tasks, KindTask, visit, f)
+	recordsOf(s, s.runs, KindRun, visit, f)
+	recordsOf(s, s.causal, KindCausal, visit, f)
+	recordsOf(s, s.effects, KindEffect, visit, f)
 }
 
-// recordsOf gives the records of a kind in the order of their ids: those in memory by their
-// keys, the others as they are stored.
-func recordsOf[T any](s *State, held *btree.Map[string, *T], kind Kind, give func(Key), f func(Key, []byte)) {
+// recordsOf visits the records of a kind in id order. It calls visit with the key of each record in
+// memory, and f with the stored bytes of the others.
+func recordsOf[T any](s *State, held *btree.Map[string, *T], kind Kind, visit func(Key), f func(Key, []byte)) {
 	it := held.Iter()
 	more := it.First()
 	for r := range s.allRows(kind) {
 		for ; more && it.Key() < r.ID; more = it.Next() {
-			give(Key{kind, it.Key()})
+			visit(Key{kind, it.Key()})
 		}
-		if !more || it.Key() != r.ID { // in memory it may have changed
+		if !more || it.Key() != r.ID { // the copy in memory may be newer
 			f(Key{kind, r.ID}, r.Value)
 		}
 	}
 	for ; more; more = it.Next() {
-		give(Key{kind, it.Key()})
+		visit(Key{kind, it.Key()})
 	}
 }
 
-// Digest is the SHA-256 over every record in loading order, but for what sums up the log beside
-// them: equal states, equal digests, in every version. The records are hashed on every processor.
+// Digest returns the SHA-256 of all records in loading order, excluding totals, tallies and
+// [Head.Failing]. Equal states have equal digests in every version. The records are hashed in
+// parallel.
 func (s *State) Digest() events.Digest {
 	all := sha256.New()
-	for lines := range workers.InOrder(s.digested, digestLines) {
+	for lines := range workers.InOrder(s.digestBatches, digestLines) {
 		all.Write(lines)
 	}
 	return events.Digest(hex.EncodeToString(all.Sum(nil)))
 }
 
-// encodedRecords are some records, with their values one behind the other.
+// encodedRecords is a batch of records whose values are concatenated.
 type encodedRecords struct {
 	keys   []Key
-	ends   []int // of each value
+	ends   []int // end offset of each value
 	values []byte
 }
 
-// digested gives the records that [State.Digest] covers, some at a time.
-func (s *State) digested(yield func(encodedRecords) bool) {
+// digestBatches yields the records that [State.Digest] covers, in batches.
+func (s *State) digestBatches(yield func(encodedRecords) bool) {
 	var part encodedRecords
 	wanted := true
 	s.eachRecord(func(k Key, b []byte) {
@@ -314,7 +314,7 @@ func (s *State) digested(yield func(encodedRecords) bool) {
 		}
 		part.values = append(part.values, b...)
 		part.keys, part.ends = append(part.keys, k), append(part.ends, len(part.values))
-		if len(part.keys) == rowsTogether {
+		if len(part.keys) == rowsPerPage {
 			wanted = yield(part)
 			part = encodedRecords{values: make([]byte, 0, len(part.values)+len(part.values)/8)}
 		}
@@ -324,7 +324,7 @@ func (s *State) digested(yield func(encodedRecords) bool) {
 	}
 }
 
-// digestLines is what the digest of a state has of each record: its key, and the digest of its value.
+// digestLines returns the key and the value digest of each record, as input to the state digest.
 func digestLines(part encodedRecords) (lines []byte) {
 	begin := 0
 	for i, k := range part.keys {

@@ -7,13 +7,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// RecoverLedger records that the log was put into another store, because the one
-// before was damaged. It is the first thing that is written there.
+// RecoverLedger records that the log was copied from a damaged store into a new one. It is the
+// first command written to the new store.
 type RecoverLedger struct {
-	From        string // what the entries were taken from
+	From        string // the source of the recovered entries
 	Fingerprint events.Digest
-	// HistoryMissing: what the ledger did behind the end of the log is lost, or may have been
-	// done by another copy of it.
+	// HistoryMissing reports that entries after the end of the log were lost, or may have been
+	// written by another copy of the ledger.
 	HistoryMissing bool
 }
 
@@ -21,7 +21,7 @@ type RecoverLedger struct {
 func (c RecoverLedger) decide(t *draft) *wire.Error {
 	h := t.s.head
 	if h.LedgerID == "" || h.Fingerprint == c.Fingerprint {
-		return wire.NewError(wire.LedgerUntrusted, "there is no other store that could have been recovered from")
+		return wire.NewError(wire.LedgerUntrusted, "cannot record a recovery: the log is empty or already belongs to this store")
 	}
 	recovered := events.LedgerRecovered{From: c.From, LastGood: h.Last, OldFingerprint: h.Fingerprint, NewFingerprint: c.Fingerprint}
 	if c.HistoryMissing && t.s.Format() >= 2 {
@@ -31,8 +31,8 @@ func (c RecoverLedger) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// Pinned reports whether a fingerprint is that of the ledger's store, or of one that
-// it was recovered from.
+// Pinned reports whether a fingerprint belongs to the ledger's current store or to a store that it
+// was recovered from.
 func (h Head) Pinned(store events.Digest) bool {
 	return h.Fingerprint == store || slices.Contains(h.Former, store)
 }

@@ -17,7 +17,8 @@ func (t *draft) references(c Prepare, contract *operation.Contract) (events.Refe
 	for _, r := range contract.References(contract.Exposed(c.Payload)) {
 		named := t.s.Effect(r.Effect)
 		if !t.s.MaySee(c.Caller, named) {
-			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "it names no effect of yours that the ledger still holds")
+			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "does not refer to one of your effects, or "+
+				"that effect has been collected")
 		}
 		if !contract.ReadsReferences() {
 			continue
@@ -38,7 +39,7 @@ func (t *draft) references(c Prepare, contract *operation.Contract) (events.Refe
 	return all, nil
 }
 
-// referenced shows the effects that the payload of another one names.
+// referenced returns views of the effects that the payload of e refers to.
 func (s *State) referenced(e *Effect, contract *operation.Contract, at events.Instant) (out []wire.Referenced) {
 	for _, r := range contract.References(contract.ExposedOf(e.Prepared)) {
 		shown := wire.Referenced{Field: r.Field, EffectID: r.Effect}

@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// wantedOf is what a request and every task above it want of the contract, in order, each
-// once: no child asks for less than its ancestors.
-func wantedOf(request []events.Guarantee, chain []*Task) []events.Guarantee {
+// requiredGuarantees returns the sorted union of the guarantees that a request and its tasks
+// require. A child task therefore never requires less than its ancestors.
+func requiredGuarantees(request []events.Guarantee, chain []*Task) []events.Guarantee {
 	all := slices.Clone(request)
 	for _, task := range chain {
 		all = append(all, task.Require...)
@@ -21,31 +21,30 @@ func wantedOf(request []events.Guarantee, chain []*Task) []events.Guarantee {
 	return slices.Compact(all)
 }
 
-// withheld says what a contract does not guarantee, and who wants it.
-func withheld(c *operation.Contract, lacks []events.Guarantee, chain []*Task) string {
-	says := make([]string, len(lacks))
+// describeMissing lists the guarantees that a contract lacks, and the tasks that require them.
+func describeMissing(c *operation.Contract, lacks []events.Guarantee, chain []*Task) string {
+	parts := make([]string, len(lacks))
 	for i, g := range lacks {
-		says[i] = string(g)
+		parts[i] = string(g)
 		for _, task := range chain {
 			if slices.Contains(task.Require, g) {
-				says[i] += " (required by task " + string(task.ID) + ")"
+				parts[i] += " (required by task " + string(task.ID) + ")"
 				break
 			}
 		}
 	}
-	return fmt.Sprintf("%s v%d does not guarantee %s", c.Name, c.Version, strings.Join(says, ", "))
+	return fmt.Sprintf("%s v%d does not guarantee %s", c.Name, c.Version, strings.Join(parts, ", "))
 }
 
-// mayRequire refuses what an earlier format of the log cannot hold.
-func (t *draft) mayRequire(wanted []events.Guarantee) *wire.Error {
+// checkRequireFormat refuses required guarantees if the log format cannot record them.
+func (t *draft) checkRequireFormat(wanted []events.Guarantee) *wire.Error {
 	if len(wanted) > 0 && t.s.Format() < 2 {
-		return wire.FieldError(wire.Unsupported, "require", "the log is in an earlier format: effectd ledger upgrade")
+		return wire.FieldError(wire.Unsupported, "require", "needs log format 2; run effectd ledger upgrade")
 	}
 	return nil
 }
 
-// supports is what policy sees of the guarantees of a contract. In a log of the first
-// format it sees none.
+// supports returns the contract's guarantees as the policy sees them. In log format 1 it sees none.
 func (s *State) supports(c *operation.Contract) []events.Guarantee {
 	if s.Format() < 2 {
 		return nil

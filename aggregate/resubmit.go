@@ -7,65 +7,67 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A resubmission may be the first request that reaches the service. So it needs what a
-// claim needs, when it is authorized and again right before it is sent. Only the times
-// of permit and binding are not asked: the operator's authority stands in their place,
-// and the service's memory bounds it.
+// A resubmission may be the first request that reaches the service, so it must pass the checks of a
+// claim, both when it is authorized and just before it is sent. The expiries of the permit and the
+// binding are exempt. The operator's authority replaces them, and the service's key retention
+// limits it.
 
-// mayResubmit checks the authority of the effect and of the operator who asks.
-func (s *State) mayResubmit(e *Effect, operator events.User, at events.Instant) *wire.Error {
+// checkResubmitAuthority checks the authority of the effect and of the requesting operator.
+func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at events.Instant) *wire.Error {
 	o := s.contract(&e.Prepared.Binding)
 	if o == nil {
 		return wire.NewError(wire.ReconciliationUnsupported, "the contract is not registered")
 	}
-	if allowed, _ := s.ask(policy.ActionResubmit, operator, o.Contract, s.policyContext(e, o.Contract)); !allowed.Allow {
-		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmit: it may be the first request that arrives, so Action::"resubmit" is permitted by itself`)
+	if allowed, _ := s.authorize(policy.ActionResubmit, operator, o.Contract, s.policyContext(e, o.Contract)); !allowed.Allow {
+		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmit; it must permit Action::"resubmit" separately, because a resubmission may be the first request to reach the service`)
 	}
-	reason := s.closed(e, at)
+	reason := s.closeReason(e, at)
 	if run := s.Run(e.Tenant, e.Prepared.Context.RunID); reason == "" && run != nil && run.Outcome == events.RunOutcomeCancelled {
 		reason = events.ReasonRunCancelled
 	}
-	if reason == "" && s.forbidden(e, at) {
-		return wire.FieldError(wire.PolicyDenied, "method", "the owner's policy does not allow the effect any more: ask the service with query, or settle it by evidence")
+	if reason == "" && s.isForbidden(e, at) {
+		return wire.FieldError(wire.PolicyDenied, "method", "the owner's policy no longer allows the effect; reconcile it "+
+			"with the query method, or settle it with evidence")
 	}
 	if reason == "" {
 		return nil
 	}
 	refusal := RefusalError(reason)
-	return wire.FieldError(refusal.Code, "method", refusal.Message+": ask the service with query, or settle it by evidence")
+	return wire.FieldError(refusal.Code, "method", refusal.Message+"; reconcile it with the query method, or settle it with evidence")
 }
 
-// resubmittable is what a contract and a claim must have for the same key to go out
-// again within a deadline.
-func (t *draft) resubmittable(e *Effect, c *operation.Contract, deadline events.Instant, credential events.Digest) *wire.Error {
+// checkResubmittable checks that the contract and the claim allow sending the same key again before
+// the deadline.
+func (t *draft) checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instant, credential events.Digest) *wire.Error {
 	switch {
 	case !c.Supports()["resubmit_same_key"]:
 		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation does not declare same-key resubmission")
 	case e.Claim == nil || e.Unknown.Reason == events.ReasonHistoryMissing:
-		return wire.FieldError(wire.ReconciliationUnsupported, "method", "it may have been sent by another copy of the ledger: ask the service")
+		return wire.FieldError(wire.ReconciliationUnsupported, "method", "another copy of the ledger may have sent the "+
+			"effect; query the service instead")
 	case e.Claim.CredentialSHA256 != credential:
-		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the credential is not the claim's")
+		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation's secrets have changed since the effect was sent")
 	case deadline.Add(resubmitMargin) >= e.Claim.IdempotencyUntil:
-		return wire.FieldError(wire.IdempotencyWindowExpired, "method", "the service may have forgotten the key")
+		return wire.FieldError(wire.IdempotencyWindowExpired, "method", "the service may have forgotten the idempotency key")
 	}
 	return nil
 }
 
-// Revoked says what has ended the authority of an attempt that runs, in words; empty if
-// nothing has. What the ledger asks by itself is the contract's to allow.
+// Revoked explains why the running attempt has lost its authority, or returns "" if it has not. An
+// automatic attempt is authorized by the contract and is never revoked.
 func (s *State) Revoked(e *Effect, at events.Instant) string {
 	a := e.Running()
 	if a == nil || a.AuthorizedBy == events.SystemActor {
 		return ""
 	}
 	operator, known := s.User(a.AuthorizedBy)
-	if !known || operator.Expired(at) || operator.Role != events.RoleOperator || !s.has(a.AuthorizedBy, a.Started) {
-		return "who authorized the attempt is no operator any more"
+	if !known || operator.Expired(at) || operator.Role != events.RoleOperator || !s.isOwnerSince(a.AuthorizedBy, a.Started) {
+		return "the user who authorized the attempt is no longer an operator"
 	}
 	if a.Method != events.MethodResubmitSameKey {
 		return ""
 	}
-	if refusal := s.mayResubmit(e, operator, at); refusal != nil {
+	if refusal := s.checkResubmitAuthority(e, operator, at); refusal != nil {
 		return refusal.Message
 	}
 	return ""

@@ -7,26 +7,27 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Result is what a send, a query or a resubmission proved. The zero Outcome
-// proves nothing; Reason then says why.
+// Result is the result of a send, a query or a resubmission. A zero Outcome means that nothing is
+// proven, and Reason then explains why.
 type Result struct {
-	Outcome     events.Outcome  `json:"outcome"`
-	Means       events.Means    `json:"means,omitzero"`
-	Reason      events.Reason   `json:"reason"`
-	Evidence    events.Evidence `json:"evidence"`
-	Cost        events.Amounts  `json:"cost,omitempty"` // measured, per unit; a unit that is absent was not measured
-	CostInvalid bool            `json:"cost_invalid,omitzero"`
-	ProviderRef string          `json:"provider_ref,omitzero"`
+	Outcome  events.Outcome  `json:"outcome"`
+	Means    events.Means    `json:"means,omitzero"`
+	Reason   events.Reason   `json:"reason"`
+	Evidence events.Evidence `json:"evidence"`
+	// measured cost; unmeasured units are absent
+	Cost        events.Amounts `json:"cost,omitempty"`
+	CostInvalid bool           `json:"cost_invalid,omitzero"`
+	ProviderRef string         `json:"provider_ref,omitzero"`
 	// Retry reports that the matched rule, which Evidence.Rule identifies, has "retry: true".
 	Retry bool `json:"retry,omitzero"`
 	// RetryAfterMS is the delay that the service requested, or 0.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 }
 
-// In is the result as a log of a format can hold it. What a program may have left alive
-// is never left out: who cannot read that does not take the result.
+// In returns the result without the members that the given log format cannot store. It always keeps
+// a report of surviving processes, so that a reader that cannot parse it rejects the result.
 func (r Result) In(format int) Result {
-	if format < 2 && r.over() {
+	if format < 2 && r.isQuiescent() {
 		r.Evidence.Cleanup = nil
 	}
 	if format < 3 {
@@ -50,24 +51,24 @@ func isEmbeddable(result events.Raw) bool {
 	return err == nil && string(canonical) == nested
 }
 
-// over reports whether nothing that was sent, or started, can act any more.
-func (r Result) over() bool { return r.Evidence.Cleanup == nil || r.Evidence.Cleanup.Over }
+// isQuiescent reports whether no request or process of the send can still act.
+func (r Result) isQuiescent() bool { return r.Evidence.Cleanup == nil || r.Evidence.Cleanup.Over }
 
-// NotSent is the error of a request of which it is proven that no byte of it left.
+// NotSent is the error for a request of which provably no byte was sent.
 type NotSent string
 
 func (e NotSent) Error() string { return string(e) }
 
-// Kept is what may be kept of a result: no secret, and of a protected payload nothing
-// that its contract does not expose. With a protected payload, Evidence.Result may still contain
-// hidden fields, so the caller must move it into Evidence.ResultSealed.
+// Kept returns the part of a result that may be stored. It removes secrets and the hidden fields of
+// a protected payload. Evidence.Result may still contain hidden fields, so the caller must move it
+// into Evidence.ResultSealed.
 func (r Result) Kept(c *operation.Contract, p operation.Payload, secrets []string) Result {
 	r = r.Scrubbed(secrets)
 	if c.Payload == operation.PayloadProtected {
 		result := r.Evidence.Result
 		r = r.Scrubbed(c.Hidden(p))
 		r.Evidence.Result = result
-		r.Evidence.SHA256 = "" // of an answer, or a file: whoever guesses the payload could tell by it
+		r.Evidence.SHA256 = "" // the digest of a response or file could confirm a guessed payload
 	}
 	return r
 }
@@ -84,7 +85,7 @@ func (r Result) Scrubbed(secrets []string) Result {
 			continue
 		}
 		quoted := string(events.CanonicalOf(secret))
-		quoted = quoted[1 : len(quoted)-1] // as it stands inside a JSON string
+		quoted = quoted[1 : len(quoted)-1] // as it appears inside a JSON string
 		r.ProviderRef = strings.ReplaceAll(r.ProviderRef, secret, scrubbed)
 		r.Evidence.Detail = strings.ReplaceAll(r.Evidence.Detail, secret, scrubbed)
 		if len(r.Evidence.Named) > 0 {
@@ -99,8 +100,8 @@ func (r Result) Scrubbed(secrets []string) Result {
 
 const scrubbed = "[secret]"
 
-// scrubJSON replaces a value inside canonical JSON; if that would break the
-// form, nothing of it is kept.
+// scrubJSON replaces a secret inside canonical JSON. If the result would be invalid, it replaces
+// the whole document.
 func scrubJSON(raw events.Raw, quoted string) events.Raw {
 	out, err := events.Canonicalize([]byte(strings.ReplaceAll(string(raw), quoted, scrubbed)))
 	if err != nil {
@@ -109,19 +110,18 @@ func scrubJSON(raw events.Raw, quoted string) events.Raw {
 	return out
 }
 
-// maxWords bounds each text of the evidence of a result, in bytes.
-const maxWords = 1 << 10
+// maxEvidenceString is the maximum length in bytes of each string in a result's evidence.
+const maxEvidenceString = 1 << 10
 
-// bounded is the result with no more evidence than a record takes, whoever
-// reported it: what is admitted can always be settled (SPEC 13, 14). What it
-// proves stays.
+// bounded truncates a result's evidence to fit in a record, so that an admitted effect can always
+// be settled (SPEC 13, 14). It keeps the outcome.
 func (r Result) bounded() Result {
 	for _, text := range []*string{&r.Evidence.Detail, &r.Evidence.Reference, &r.Evidence.Rule, &r.Evidence.Source} {
-		if len(*text) > maxWords {
-			*text = strings.ToValidUTF8((*text)[:maxWords], "")
+		if len(*text) > maxEvidenceString {
+			*text = strings.ToValidUTF8((*text)[:maxEvidenceString], "")
 		}
 	}
-	if len(r.ProviderRef) > MaxEvidence { // a part of it would name something else
+	if len(r.ProviderRef) > MaxEvidence { // a truncated reference would identify something else
 		r.ProviderRef = ""
 	}
 	if len(r.Evidence.Named) > MaxEvidence {

@@ -71,7 +71,7 @@ func (s *State) endedRetryably(e *Effect, at events.Instant) bool {
 	case e.Refused != nil:
 		return e.Refused.Reason == events.ReasonExpired && e.Permit != nil
 	case e.State == wire.StatePermitted:
-		return s.lapsed(e, at) == events.ReasonExpired
+		return s.lapseReason(e, at) == events.ReasonExpired
 	case e.Settled == nil || e.Settled.Outcome != events.OutcomeNoEffect:
 		return false
 	case e.Settled.AttemptID == "" && e.wasResubmitted():
@@ -180,7 +180,7 @@ func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wir
 		return wire.FieldError(wire.BindingMismatch, "causal_id",
 			fmt.Sprintf("cannot retry the step: another step of the run uses the name of attempt %d", n+1))
 	}
-	c.previous = t.lapse(previous)
+	c.previous = t.recordLapse(previous)
 	b := &previous.Prepared.Binding
 	c.Request.CausalID, c.Request.Version = &name, b.OperationVersion
 	if previous.Prepared.PayloadRef != "" { // the key may have been rotated since
@@ -206,7 +206,7 @@ func (e *Effect) nextRetry() *events.Retry {
 func (t *draft) endUnclaimedAttempt(e *Effect) {
 	latest := t.s.Effect(t.s.step(e.causal()).latest().EffectID)
 	if latest.beforeClaim() {
-		latest = t.lapse(latest)
+		latest = t.recordLapse(latest)
 	}
 	if latest.beforeClaim() {
 		t.end(latest, events.SystemActor, events.ReasonContradicted)

@@ -10,17 +10,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// rules is what decides: contracts, policy and principals in the version that the
-// log holds. It is immutable.
+// rules contains the logged contracts, policy and users. It is immutable.
 type rules struct {
 	users    map[events.Actor]events.User
 	access   events.AccessChanged
-	former   map[events.Actor][]Tenure             // in their order; of format 2 on
-	keys     map[string]string                     // that users have given up, each with whose it was; of format 2 on
-	passkeys map[string][]events.Passkey           // of each user, by its identity; of format 2 on
+	former   map[events.Actor][]Tenure             // oldest first; since format 2
+	keys     map[string]string                     // retired keys and their users; since format 2
+	passkeys map[string][]events.Passkey           // by user identity; since format 2
 	versions map[events.OperationName][]*Operation // by version, oldest first
 	revision int64
-	digest   events.Digest // of the policy text
+	digest   events.Digest // digest of the policy text
 	text     string
 	policy   *policy.Policy
 }
@@ -31,16 +30,16 @@ type Operation struct {
 	Retired  bool
 }
 
-// User returns the row of a principal in the logged table.
+// User returns a principal's entry in the logged user list.
 func (s *State) User(a events.Actor) (events.User, bool) {
 	u, ok := s.rules.users[a]
 	return u, ok
 }
 
-// Users returns the logged principal table. Never change it.
+// Users returns the logged user list. The caller must not modify it.
 func (s *State) Users() []events.User { return s.rules.access.Users }
 
-// AccessRevision is the revision of the principal table.
+// AccessRevision returns the revision of the user list.
 func (s *State) AccessRevision() int64 { return s.rules.access.Revision }
 
 // Policy returns the text, digest and revision of the owner's policy.
@@ -57,8 +56,8 @@ func (s *State) Operations() []*Operation {
 	return out
 }
 
-// Operation returns one version, or the newest that is not retired for version
-// 0; nil if there is none.
+// Operation returns the given version of an operation, or nil if there is none. Version 0 selects
+// the newest version that is not retired.
 func (s *State) Operation(name events.OperationName, version int64) *Operation {
 	vs := s.rules.versions[name]
 	for i := len(vs) - 1; i >= 0; i-- {
@@ -69,8 +68,7 @@ func (s *State) Operation(name events.OperationName, version int64) *Operation {
 	return nil
 }
 
-// contract returns the exact contract that a binding names; nil if the log does
-// not hold it.
+// contract returns the exact contract that a binding refers to, or nil if it is not in the log.
 func (s *State) contract(b *events.Binding) *Operation {
 	o := s.Operation(b.Operation, b.OperationVersion)
 	if o == nil || o.Contract.Digest != b.OperationDigest {
@@ -86,11 +84,11 @@ func (l *rules) withUsers(d events.AccessChanged) *rules {
 	for _, u := range d.Users {
 		n.users[events.ActorOf(u.Tenant, u.Principal)] = u
 	}
-	return n.withoutStrangers()
+	return n.withoutOrphanedPasskeys()
 }
 
-// withPolicy keeps a policy that does not parse as one that allows nothing: the
-// log is the truth even when it holds what this program cannot use.
+// withPolicy returns rules with a new policy. A policy that does not parse allows nothing, because
+// the log is authoritative even if this program cannot use its contents.
 func (l *rules) withPolicy(d events.PolicyChanged) *rules {
 	n := *l
 	n.revision, n.digest, n.text = d.Revision, d.PolicySHA256, d.Policy
@@ -98,8 +96,8 @@ func (l *rules) withPolicy(d events.PolicyChanged) *rules {
 	return &n
 }
 
-// withOperation adds a version, registered in a log of this format. A contract that does
-// not compile is left out: nothing can be bound to it.
+// withOperation returns rules with a version that was registered in the given log format. A
+// contract that does not compile is skipped, so nothing can be bound to it.
 func (l *rules) withOperation(format int, name events.OperationName, d events.OperationRegistered) *rules {
 	c, err := operation.CompileIn(format, contractName(name, d.Version), []byte(d.Contract))
 	if err != nil || c.Digest != d.Digest {
@@ -113,7 +111,7 @@ func (l *rules) withOperation(format int, name events.OperationName, d events.Op
 	return &n
 }
 
-// contractName is how errors name a contract of the log.
+// contractName returns the name of a logged contract for use in errors.
 func contractName(name events.OperationName, version int64) string {
 	return fmt.Sprintf("%s/%d", name, version)
 }
@@ -131,7 +129,7 @@ func (l *rules) retire(name events.OperationName, version int64) *rules {
 	return &n
 }
 
-// versions are all that an operation has had, the retired ones too.
+// versions returns all versions of an operation, including retired ones.
 func (s *State) versions(name events.OperationName) (all operation.Versions) {
 	for _, o := range s.rules.versions[name] {
 		all = append(all, o.Contract)
@@ -139,8 +137,8 @@ func (s *State) versions(name events.OperationName) (all operation.Versions) {
 	return all
 }
 
-// ask puts one question to the owner's policy.
-func (s *State) ask(action string, who events.User, o *operation.Contract, c policy.Context) (policy.Decision, policy.Request) {
+// authorize evaluates the owner's policy for one action.
+func (s *State) authorize(action string, who events.User, o *operation.Contract, c policy.Context) (policy.Decision, policy.Request) {
 	r := policy.Request{Action: action, Tenant: who.Tenant, Principal: who.Principal, Role: who.Role, Operation: o.Name, Context: c}
 	if s.rules.policy == nil {
 		return policy.Decision{}, r
@@ -148,11 +146,11 @@ func (s *State) ask(action string, who events.User, o *operation.Contract, c pol
 	return s.rules.policy.DecideIn(s.Format(), r), r
 }
 
-// MayAsk reports whether policy may let a producer commit some effect of an operation, or ask for its
-// approval. Where it says no, that is so whatever the payload.
+// MayAsk reports whether the policy could let a producer commit, or request approval for, some
+// effect of an operation. A false result holds for every payload.
 func (s *State) MayAsk(who events.User, o *Operation) bool {
 	k := o.Contract
-	if s.Format() < 2 { // there Cedar alone decides, and skips what cannot be evaluated
+	if s.Format() < 2 { // format 1 uses plain Cedar, which skips policies that fail to evaluate
 		return true
 	}
 	costs := make(events.Amounts, len(k.Units))
@@ -167,7 +165,7 @@ func (s *State) MayAsk(who events.User, o *Operation) bool {
 	})
 }
 
-// loggable is what of a decision's errors the log can hold.
+// loggable returns the policy errors in the form that the log can store.
 func (s *State) loggable(errors []events.PolicyError) []events.PolicyError {
 	if s.Format() < 2 {
 		return nil
@@ -175,14 +173,13 @@ func (s *State) loggable(errors []events.PolicyError) []events.PolicyError {
 	return policy.Loggable(errors)
 }
 
-// policyErrors are the policies that had no value when an effect was decided about, as
-// the log keeps them.
+// policyErrors returns the policies that fail to evaluate for an effect, in their logged form.
 func (s *State) policyErrors(e *Effect) []events.PolicyError {
 	user, _ := s.User(e.Actor())
 	contract := s.contract(&e.Prepared.Binding)
 	if s.Format() < 2 || contract == nil || s.rules.policy == nil {
 		return nil
 	}
-	_, r := s.ask(policy.ActionCommit, user, contract.Contract, s.policyContext(e, contract.Contract))
+	_, r := s.authorize(policy.ActionCommit, user, contract.Contract, s.policyContext(e, contract.Contract))
 	return s.rules.policy.Failures(r)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide ends admissions in a run.
+// decide stops further admissions in a run.
 func (c CancelRun) decide(t *draft) *wire.Error {
 	run, refusal := t.ownRun(c.Caller, c.RunID)
 	if refusal != nil {
@@ -17,12 +17,13 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 	switch {
 	case !run.Cancelled && run.Outcome == events.RunOutcomeCancelled && t.s.hasUnclaimed(c.Tenant, c.RunID, t.in.At):
 		// Before format 3, finishing a run as cancelled did not end its admitted effects.
-		return wire.FieldError(wire.RunFinished, "run_id", "the run was finished without being cancelled, and has admitted effects that can still be sent: withdraw each of them")
+		return wire.FieldError(wire.RunFinished, "run_id", "the run was finished without being cancelled, and has admitted "+
+			"effects that can still be sent; withdraw each of them")
 	case run.Cancelled || run.Outcome == events.RunOutcomeCancelled:
 		t.d.Repeat = true
 		return nil
 	case run.Outcome != "":
-		return wire.FieldError(wire.RunFinished, "run_id", "the run has its outcome")
+		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished")
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
@@ -45,16 +46,16 @@ func (c FinishRun) decide(t *draft) *wire.Error {
 	}
 	switch {
 	case c.Outcome == "":
-		return wire.FieldError(wire.InvalidRequest, "outcome", "it is required")
+		return wire.FieldError(wire.InvalidRequest, "outcome", "is required")
 	case run.Outcome == c.Outcome:
 		t.d.Repeat = true
 		return nil
 	case run.Outcome != "":
-		return wire.FieldError(wire.RunFinished, "run_id", "the run has another outcome")
+		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished with a different outcome")
 	case run.Cancelled && c.Outcome != events.RunOutcomeCancelled:
-		return wire.FieldError(wire.RunCancelled, "outcome", "a cancelled run ends as cancelled only")
+		return wire.FieldError(wire.RunCancelled, "outcome", "a cancelled run can finish only as cancelled")
 	}
-	if refusal := t.disproved(c); refusal != nil {
+	if refusal := t.checkRunOutcome(c); refusal != nil {
 		return refusal
 	}
 	about := subject{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}
@@ -77,10 +78,10 @@ func (t *draft) ownRun(c Caller, id events.RunID) (*Run, *wire.Error) {
 	return run, nil
 }
 
-// disproved says what the log has against the outcome that a run is to have. What its
-// producer says of the run beyond that is its own.
-func (t *draft) disproved(c FinishRun) *wire.Error {
-	run := summary{ends: map[events.Outcome]int64{}}
+// checkRunOutcome refuses a run outcome that the log contradicts. Any other outcome is the
+// producer's choice.
+func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
+	run := runSummary{ends: map[events.Outcome]int64{}}
 	for _, e := range t.s.endings(c.Tenant, c.RunID, t.in.At) {
 		run.add(e)
 	}
@@ -91,26 +92,27 @@ func (t *draft) disproved(c FinishRun) *wire.Error {
 	case t.s.Format() < 2:
 		return nil
 	case c.Outcome == events.RunSucceeded && run.incomplete > 0:
-		return against(wire.OutcomeMismatch, "the result of an effect has waited outside of the log, so the run does not count as succeeded")
+		return against(wire.OutcomeMismatch, "the run cannot finish as succeeded, because the result of one of its effects "+
+			"was spooled outside the log")
 	case c.Outcome == events.RunSucceeded && run.ends[events.OutcomeSucceeded] == 0 && run.ends[events.OutcomeFailed]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "an effect of the run has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:
-		return against(wire.RunUnresolved, "an effect of the run may have happened, or may yet")
+		return against(wire.RunUnresolved, "an effect of the run may have happened or may still happen")
 	case c.Outcome == events.RunRejected && run.ends[events.OutcomeSucceeded]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "an effect of the run has happened")
 	}
 	return nil
 }
 
-// summary counts what the log has of the effects of a run.
-type summary struct {
+// runSummary counts the effects of a run.
+type runSummary struct {
 	open       int64 // neither settled nor refused
-	held       int64 // of them admitted, dispatched or unknown
-	incomplete int64 // a result has waited outside of the log
+	held       int64 // admitted, dispatched or unknown
+	incomplete int64 // a result was spooled outside the log
 	ends       map[events.Outcome]int64
 }
 
-func (r *summary) add(e Ending) {
+func (r *runSummary) add(e Ending) {
 	switch e.State {
 	case wire.StateSettled, wire.StateRefused:
 	case wire.StateAdmitted, wire.StateDispatched, wire.StateUnknown:
@@ -122,11 +124,11 @@ func (r *summary) add(e Ending) {
 	if e.AuditIncomplete {
 		r.incomplete += e.Effects
 	}
-	r.ends[e.end()] += e.Effects
+	r.ends[e.finalOutcome()] += e.Effects
 }
 
-// endings say how the effects of a run have ended, and how those stand at ledger time at that
-// have not: one that has lapsed is refused.
+// endings counts the effects of a run by state and outcome at the given ledger time. A lapsed
+// effect counts as refused.
 func (s *State) endings(tenant events.Tenant, run events.RunID, at events.Instant) []Ending {
 	var all Tally
 	if t := find(s, s.tallies, KindTally, runKey(tenant, run)); t != nil {
@@ -138,8 +140,8 @@ func (s *State) endings(tenant events.Tenant, run events.RunID, at events.Instan
 			return false
 		}
 		if e, held := s.effects.Get(string(c.EffectID)); held && !e.State.Terminal() {
-			is := e.standing()
-			if e.beforeAdmission() && s.lapsed(e, at) != "" {
+			is := e.status()
+			if e.beforeAdmission() && s.lapseReason(e, at) != "" {
 				is.State = wire.StateRefused
 			}
 			all.count(is, 1)

@@ -14,7 +14,7 @@ func (s *State) ExposedOnly(c Caller, e *Effect) (fields events.Raw, limited boo
 		return nil, false
 	}
 	context := s.policyContext(e, op.Contract)
-	if d, _ := s.ask(policy.ActionObserve, user, op.Contract, context); d.Allow && s.rules.policy.ShowsPayload(d.Determining) {
+	if d, _ := s.authorize(policy.ActionObserve, user, op.Contract, context); d.Allow && s.rules.policy.ShowsPayload(d.Determining) {
 		return nil, false
 	}
 	return exposed(context), true

@@ -12,110 +12,114 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Snapshot holds the records of a state as they were stored behind one entry, and never
-// changes. A state reads there what it does not keep in memory.
+// A Snapshot is an immutable copy of a state's records as of one entry. A state reads from it the
+// records that are not in memory.
 type Snapshot interface {
-	// At is the entry behind which the records were stored, and its digest.
+	// At returns the sequence number and digest of the last entry that the snapshot includes.
 	At() (seq uint64, sha256 events.Digest)
-	// Record is a record as [State.Record] gives it, or the effect that a [KindName] has;
-	// nil if there is none.
+	// Record returns a record in the encoding of [State.Record], or the effect id for a [KindName]
+	// key. It returns nil if there is none.
 	Record(Key) ([]byte, error)
-	// Rows gives at most so many rows of a kind, in the order of their ids, from an id on.
+	// Rows returns a limited number of rows of a kind in id order, starting at from.
 	Rows(kind Kind, from string, most int) ([]Row, error)
 }
 
-// Row is a stored record, or what leads to one: that has no value.
+// Row is a stored record or an index row. An index row has no value.
 type Row struct {
 	ID    string
 	Value []byte
 }
 
-// Resident is how many records that are over a state keeps in memory before it evicts them.
+// Resident is the number of finished records that a state keeps in memory before it evicts them.
 const Resident = 4096
 
-// Evict has a state read from a snapshot of the same log what is over and stands there, and
-// forget it, once it holds more than so many records that it did not hold after it last did
-// so. Until then it needs no snapshot. Nothing that the state says changes by it.
-func (s *State) Evict(to Snapshot, most int) {
+// Evict drops finished records from memory if the snapshot, which must be of the same log, contains
+// them. The state reads them from the snapshot from then on. Evict drops nothing until the state
+// has grown by more than limit records since the last eviction. It never changes the result of a
+// read.
+func (s *State) Evict(to Snapshot, limit int) {
 	seq, sha256 := to.At()
 	switch {
-	case seq == 0, seq > s.head.Seq, seq == s.head.Seq && sha256 != s.head.SHA256: // it knows what this state does not
+	case seq == 0, seq > s.head.Seq, seq == s.head.Seq && sha256 != s.head.SHA256:
+		// the snapshot is ahead of this state, or has diverged
 		return
 	case s.snapshot != nil:
-		if before, _ := s.snapshot.At(); seq < before { // what was evicted may have changed behind it
+		// an older snapshot may have stale copies of evicted records
+		if before, _ := s.snapshot.At(); seq < before {
 			return
 		}
 		s.snapshot = to
 	}
-	if s.resident()-s.floor <= most {
+	if s.resident()-s.floor <= limit {
 		return
 	}
-	if s.snapshot == nil { // it may still have what was collected since
-		for _, c := range chosen(s.causal, func(c *Causal) bool { return c.Collected && c.changed > seq }) {
-			s.bury(c.EffectID, c.State, events.Position{Seq: c.changed})
+	if s.snapshot == nil { // the snapshot may still contain effects that were collected since
+		for _, c := range selectRecords(s.causal, func(c *Causal) bool { return c.Collected && c.changed > seq }) {
+			s.addTombstone(c.EffectID, c.State, events.Position{Seq: c.changed})
 		}
 	}
 	s.snapshot = to
-	for _, e := range chosen(s.effects, func(e *Effect) bool { return e.over() && e.Position.Seq <= seq }) {
+	for _, e := range selectRecords(s.effects, func(e *Effect) bool { return e.isFinished() && e.Position.Seq <= seq }) {
 		if e.Prepared != nil {
 			s.causal.Delete(e.causalKey())
 		}
 		s.effects.Delete(string(e.ID))
 	}
-	s.forgetHorizons()
-	for _, c := range chosen(s.causal, func(c *Causal) bool { return c.Collected && c.changed <= seq }) {
+	s.pruneHorizons()
+	for _, c := range selectRecords(s.causal, func(c *Causal) bool { return c.Collected && c.changed <= seq }) {
 		s.causal.Delete(causalKey(c.Tenant, c.RunID, c.CausalID))
 	}
-	rested := s.evicted // a run that is at work stays until the next time: its next step would read it again
-	if most == 0 {
-		rested = seq
+	// keep an active run for one more round, since its next step would reload it
+	idleSince := s.evicted
+	if limit == 0 {
+		idleSince = seq
 	}
-	for _, r := range chosen(s.runs, func(r *Run) bool { return max(r.Position.Seq, r.recent.asked) <= rested }) {
+	for _, r := range selectRecords(s.runs, func(r *Run) bool { return max(r.Position.Seq, r.hints.lastUsed) <= idleSince }) {
 		s.runs.Delete(runKey(r.Tenant, r.ID))
 	}
-	for _, t := range chosen(s.tallies, func(t *Tally) bool { return t.changed <= rested }) {
+	for _, t := range selectRecords(s.tallies, func(t *Tally) bool { return t.changed <= idleSince }) {
 		s.tallies.Delete(runKey(t.Tenant, t.RunID))
 	}
-	for _, t := range chosen(s.tasks, func(t *Task) bool { return (t.Closed != nil || t.ExpiresAt <= s.head.Time) && t.changed <= seq }) {
+	for _, t := range selectRecords(s.tasks, func(t *Task) bool { return (t.Closed != nil || t.ExpiresAt <= s.head.Time) && t.changed <= seq }) {
 		s.tasks.Delete(taskKey(t.Tenant, t.ID))
 	}
 	s.floor, s.evicted = s.resident(), seq
 }
 
-// bury has an effect that was collected not be looked for in a snapshot that may still have it.
-func (s *State) bury(id events.EffectID, last wire.State, at events.Position) {
+// addTombstone hides a collected effect that the snapshot may still contain.
+func (s *State) addTombstone(id events.EffectID, last wire.State, at events.Position) {
 	s.effects.Set(string(id), &Effect{ID: id, State: last, Position: at})
 }
 
-// forgetHorizons removes from the index what is not in memory any more. It reads nothing: an
-// index that a failed read had left wrong would stay so.
-func (s *State) forgetHorizons() {
+// pruneHorizons removes evicted effects from the horizon index. It does not read the snapshot,
+// because a failed read would corrupt the index permanently.
+func (s *State) pruneHorizons() {
 	var gone []string
-	s.over.Scan(func(k string, id events.EffectID) bool {
+	s.horizons.Scan(func(k string, id events.EffectID) bool {
 		if _, held := s.effects.Get(string(id)); !held {
 			gone = append(gone, k)
 		}
 		return true
 	})
 	for _, k := range gone {
-		s.over.Delete(k)
+		s.horizons.Delete(k)
 	}
 }
 
-// Evicted reports whether the state reads from a snapshot what it does not hold.
+// Evicted reports whether the state reads evicted records from a snapshot.
 func (s *State) Evicted() bool { return s.snapshot != nil }
 
-// InMemory reports whether the state holds the record of an effect itself.
+// InMemory reports whether an effect's record is in memory.
 func (s *State) InMemory(id events.EffectID) bool {
 	_, held := s.effects.Get(string(id))
 	return held
 }
 
-// Any reports whether the state holds any record but its head.
+// Any reports whether the state has any record other than its head.
 func (s *State) Any() bool { return s.resident() > 0 || s.records > 0 || len(s.rules.users) > 0 }
 
-// recall is [State.Effect] for an effect that will change: it is taken into memory again.
-func (s *State) recall(id events.EffectID) *Effect {
+// loadForUpdate is like [State.Effect], but also loads an evicted effect back into memory.
+func (s *State) loadForUpdate(id events.EffectID) *Effect {
 	if e, held := s.effects.Get(string(id)); held && e.Prepared != nil {
 		return e
 	}
@@ -126,12 +130,12 @@ func (s *State) recall(id events.EffectID) *Effect {
 	return e
 }
 
-// resident is how many records are in memory, of those that can be evicted.
+// resident returns the number of evictable records in memory.
 func (s *State) resident() int {
 	return s.effects.Len() + s.runs.Len() + s.tallies.Len() + s.tasks.Len() + s.causal.Len()
 }
 
-func chosen[T any](of *btree.Map[string, *T], evict func(*T) bool) (all []*T) {
+func selectRecords[T any](of *btree.Map[string, *T], evict func(*T) bool) (all []*T) {
 	of.Scan(func(_ string, v *T) bool {
 		if evict(v) {
 			all = append(all, v)
@@ -141,70 +145,70 @@ func chosen[T any](of *btree.Map[string, *T], evict func(*T) bool) (all []*T) {
 	return all
 }
 
-// unread keeps why a state could not read a record that is not in memory: what was concluded
-// from its absence is worth nothing.
-type unread struct{ first atomic.Pointer[error] }
+// readFailure stores the first error from reading an evicted record. Such an error invalidates
+// every conclusion drawn from the record's absence.
+type readFailure struct{ first atomic.Pointer[error] }
 
-func (u *unread) set(err error) { u.first.CompareAndSwap(nil, &err) }
+func (u *readFailure) set(err error) { u.first.CompareAndSwap(nil, &err) }
 
-// Unread is why a record could not be read since the state was branched; nil if every one
-// could. Then nothing that was decided on the state, folded into it or read from it counts.
+// Unread returns the first error from reading a record since the state was branched. After an
+// error, discard everything that was decided on, folded into or read from the state.
 func (s *State) Unread() error {
-	if err := s.unread.first.Load(); err != nil {
+	if err := s.readErr.first.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// Reading is the same state, to be read alone, with an Unread of its own: what others could not
-// read does not count there.
+// Reading returns a read-only view of the state with a separate [State.Unread], which the failures
+// of other readers do not affect.
 func (s *State) Reading() *State {
 	r := *s
-	r.unread = new(unread)
+	r.readErr = new(readFailure)
 	return &r
 }
 
-// stored reads a record that is not in memory; nil if there is none.
+// stored reads a record from the snapshot. It returns nil if there is none.
 func (s *State) stored(k Key) []byte {
 	if s.snapshot == nil {
 		return nil
 	}
 	value, err := s.snapshot.Record(k)
 	if err != nil {
-		s.unread.set(err)
+		s.readErr.set(err)
 	}
 	return value
 }
 
-// find returns a record, wherever it is; nil if there is none.
+// find returns a record from memory or the snapshot, or nil if there is none.
 func find[T any](s *State, held *btree.Map[string, *T], kind Kind, id string) *T {
 	if v, ok := held.Get(id); ok {
 		return v
 	}
-	return decoded[T](s, s.stored(Key{kind, id}))
+	return decodeRecord[T](s, s.stored(Key{kind, id}))
 }
 
-func decoded[T any](s *State, value []byte) *T {
+func decodeRecord[T any](s *State, value []byte) *T {
 	if value == nil {
 		return nil
 	}
 	v := new(T)
 	if err := events.ReadCanonical(value, v); err != nil {
-		s.unread.set(err)
+		s.readErr.set(err)
 		return nil
 	}
 	return v
 }
 
-const rowsTogether = 256
+const rowsPerPage = 256
 
-// rows gives what the snapshot has of a kind, from an id on.
+// rows yields the snapshot's rows of a kind, starting at the given id.
 func (s *State) rows(kind Kind, from string) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for more := s.snapshot != nil; more; {
-			rows, err := s.snapshot.Rows(kind, from, rowsTogether)
+			rows, err := s.snapshot.Rows(kind, from, rowsPerPage)
 			if err != nil {
-				s.unread.set(err)
+				s.readErr.set(err)
 				return
 			}
 			for _, r := range rows {
@@ -213,12 +217,12 @@ func (s *State) rows(kind Kind, from string) iter.Seq[Row] {
 				}
 				from = r.ID + "\x00"
 			}
-			more = len(rows) == rowsTogether
+			more = len(rows) == rowsPerPage
 		}
 	}
 }
 
-// allRows gives all rows of a kind, and reads the next while the caller uses the last.
+// allRows yields all rows of a kind, and prefetches the next page.
 func (s *State) allRows(kind Kind) iter.Seq[Row] {
 	type page struct {
 		rows []Row
@@ -227,7 +231,7 @@ func (s *State) allRows(kind Kind) iter.Seq[Row] {
 	read := func(from string) <-chan page {
 		found := make(chan page, 1)
 		go func() {
-			rows, err := s.snapshot.Rows(kind, from, rowsTogether)
+			rows, err := s.snapshot.Rows(kind, from, rowsPerPage)
 			found <- page{rows, err}
 		}()
 		return found
@@ -239,11 +243,11 @@ func (s *State) allRows(kind Kind) iter.Seq[Row] {
 		for next := read(""); next != nil; {
 			p := <-next
 			if next = nil; p.err != nil {
-				s.unread.set(p.err)
+				s.readErr.set(p.err)
 				return
 			}
-			if len(p.rows) == rowsTogether {
-				next = read(p.rows[rowsTogether-1].ID + "\x00")
+			if len(p.rows) == rowsPerPage {
+				next = read(p.rows[rowsPerPage-1].ID + "\x00")
 			}
 			for _, r := range p.rows {
 				if !yield(r) {
@@ -254,8 +258,9 @@ func (s *State) allRows(kind Kind) iter.Seq[Row] {
 	}
 }
 
-// every gives the records of a kind, in memory or not, in the order of their ids, from one on.
-func every[T any](s *State, held *btree.Map[string, *T], kind Kind, from string) iter.Seq2[string, *T] {
+// mergedRecords yields the records of a kind from memory and the snapshot in id order, starting at
+// the given id.
+func mergedRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, from string) iter.Seq2[string, *T] {
 	return func(yield func(string, *T) bool) {
 		it := held.Iter()
 		more := it.Seek(from)
@@ -265,10 +270,10 @@ func every[T any](s *State, held *btree.Map[string, *T], kind Kind, from string)
 					return
 				}
 			}
-			if more && it.Key() == r.ID { // in memory it may have changed
+			if more && it.Key() == r.ID { // the copy in memory may be newer
 				continue
 			}
-			if v := decoded[T](s, r.Value); v != nil && !yield(r.ID, v) {
+			if v := decodeRecord[T](s, r.Value); v != nil && !yield(r.ID, v) {
 				return
 			}
 		}
@@ -280,8 +285,7 @@ func every[T any](s *State, held *btree.Map[string, *T], kind Kind, from string)
 	}
 }
 
-// EachSealed calls f for every effect whose protected payload stands under one of the
-// references that are keys of a map.
+// EachSealed calls f for every effect whose protected payload reference is a key of refs.
 func (s *State) EachSealed(refs map[string]bool, f func(*Effect)) {
 	s.effects.Scan(func(_ string, e *Effect) bool {
 		if e.Prepared != nil && e.Prepared.PayloadRef != "" {
@@ -307,16 +311,16 @@ func (s *State) EachSealed(refs map[string]bool, f func(*Effect)) {
 	}
 }
 
-// Restore makes a state of what a snapshot holds. If that is more than so many records, only
-// those stay in memory that are not over.
-func Restore(from Snapshot, most int) (*State, error) {
+// Restore creates a state from a snapshot. If the snapshot has more than limit records, only the
+// unfinished records are loaded into memory.
+func Restore(from Snapshot, limit int) (*State, error) {
 	s := New()
 	for _, kind := range []Kind{KindHead, KindRules, KindTotal} {
 		if err := s.loadRows(from, kind); err != nil {
 			return nil, err
 		}
 	}
-	if few, err := fewer(from, most); err != nil {
+	if few, err := hasAtMost(from, limit); err != nil {
 		return nil, err
 	} else if few {
 		for _, kind := range Kinds()[3:] {
@@ -329,7 +333,7 @@ func Restore(from Snapshot, most int) (*State, error) {
 	s.snapshot = from
 	open := int64(0)
 	for r := range s.rows(KindOpen, "") {
-		if e := decoded[Effect](s, s.stored(Key{KindEffect, r.ID})); e != nil {
+		if e := decodeRecord[Effect](s, s.stored(Key{KindEffect, r.ID})); e != nil {
 			s.loadEffect(e)
 			if !e.State.Terminal() {
 				open++
@@ -337,12 +341,12 @@ func Restore(from Snapshot, most int) (*State, error) {
 		}
 	}
 	s.EachTotal(func(t *Total) bool { open -= t.Open(); return true })
-	if open != 0 && s.Unread() == nil { // what is not found here is never ended, nor sent
-		return nil, errors.New("effects that are not over are missing")
+	if open != 0 && s.Unread() == nil { // a missing effect would never be sent or ended
+		return nil, errors.New("the snapshot is missing records of open effects")
 	}
 	for r := range s.rows(KindOpenTask, dueKey(s.head.Time, "")) {
 		id := r.ID[8:]
-		if t := decoded[Task](s, s.stored(Key{KindTask, id})); t != nil {
+		if t := decodeRecord[Task](s, s.stored(Key{KindTask, id})); t != nil {
 			s.tasks.Set(id, t)
 		}
 	}
@@ -361,12 +365,12 @@ func (s *State) loadRows(from Snapshot, kind Kind) error {
 	return s.Unread()
 }
 
-// fewer reports whether a snapshot has at most so many records that may be over.
-func fewer(from Snapshot, most int) (bool, error) {
+// hasAtMost reports whether a snapshot has at most limit evictable records.
+func hasAtMost(from Snapshot, limit int) (bool, error) {
 	n := 0
 	for _, kind := range Kinds()[3:] {
-		rows, err := from.Rows(kind, "", most+1-n)
-		if n += len(rows); err != nil || n > most {
+		rows, err := from.Rows(kind, "", limit+1-n)
+		if n += len(rows); err != nil || n > limit {
 			return false, err
 		}
 	}

@@ -7,22 +7,22 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// wait keeps since when an effect that is not over has been in its state; nil before it exists
-// and after.
-func (s *State) wait(was, is *Effect) {
-	if was != nil && is != nil && was.State == is.State {
+// updateAgeIndex tracks when each open effect entered its state. before is nil for a new effect,
+// and after is nil for a collected effect.
+func (s *State) updateAgeIndex(before, after *Effect) {
+	if before != nil && after != nil && before.State == after.State {
 		return
 	}
-	if at := was.since(); at != 0 {
-		s.since.Delete(sinceKey(was.State, at, was.ID))
+	if at := before.since(); at != 0 {
+		s.since.Delete(sinceKey(before.State, at, before.ID))
 	}
-	if at := is.since(); at != 0 {
-		s.since.Set(sinceKey(is.State, at, is.ID), is.ID)
+	if at := after.since(); at != 0 {
+		s.since.Set(sinceKey(after.State, at, after.ID), after.ID)
 	}
 }
 
-// since is when an effect that is not over has come into its state; what is permitted counts
-// from when it was asked for.
+// since returns the time at which an open effect entered its state. For a permitted effect, it
+// returns the time at which the effect was prepared.
 func (e *Effect) since() events.Instant {
 	if e == nil {
 		return 0
@@ -44,8 +44,8 @@ func sinceKey(s wire.State, at events.Instant, id events.EffectID) string {
 	return string(s) + "\x00" + dueKey(at, id)
 }
 
-// Longest calls f for the effects in a state that is not the last one, those that have been in
-// it longest first, until f returns false.
+// Longest calls f for the effects in a non-terminal state, longest-waiting first, until f returns
+// false.
 func (s *State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) {
 	prefix := string(in) + "\x00"
 	s.since.Ascend(prefix, func(key string, id events.EffectID) bool {

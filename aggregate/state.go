@@ -9,78 +9,81 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// State is the live state after entry Seq. What is over may be in a [Snapshot] alone: nothing
-// that the state says depends on that. While nobody changes it, any number of goroutines may read
-// and branch it; [State.Branch] gives one that may be changed.
+// State is the live state after entry Seq. Finished records may be stored only in a [Snapshot],
+// which does not affect any result. Any number of goroutines may read and branch a state while none
+// modifies it. Use [State.Branch] to get a state that may be modified.
 type State struct {
-	head        Head
-	rules       *rules // immutable; replaced when the log changes it
-	tasks       *btree.Map[string, *Task]
-	effects     *btree.Map[string, *Effect]
-	causal      *btree.Map[string, *Causal]
-	runs        *btree.Map[string, *Run]
-	due         *btree.Map[string, events.EffectID] // (instant, effect): when the ledger itself must act
-	over        *btree.Map[string, events.EffectID] // (horizon, effect) of terminal effects in memory: what can be collected, and when
-	auto        *btree.Map[string, events.EffectID] // (instant, effect): when the ledger asks by itself about an unknown effect
-	open        *btree.Map[string, events.EffectID] // effects before their claim or with a running attempt: what a change of the rules can end
-	prepared    *btree.Map[string, int64]           // live prepared effects per principal
-	backlog     *btree.Map[string, int64]           // unsettled effects per principal
-	since       *btree.Map[string, events.EffectID] // (state, instant, effect) of those that are not over: which have been there longest
-	totals      *btree.Map[string, *Total]
-	tallies     *btree.Map[string, *Tally]
-	records     int64            // effects that have a record
-	holding     int              // effects that hold a reservation
-	kept        int64            // bytes for what must still be recorded of effects
-	resultSpace int64            // bytes for the results of the effects that hold a reservation
-	touched     map[Key]struct{} // records changed since Branch
+	head    Head
+	rules   *rules // immutable; replaced when the log changes it
+	tasks   *btree.Map[string, *Task]
+	effects *btree.Map[string, *Effect]
+	causal  *btree.Map[string, *Causal]
+	runs    *btree.Map[string, *Run]
+	due     *btree.Map[string, events.EffectID] // (due time, effect) for sweeps
+	// (horizon, effect) of finished effects in memory
+	horizons *btree.Map[string, events.EffectID]
+	auto     *btree.Map[string, events.EffectID] // (due time, effect) for automatic attempts
+	// effects that a rule change can affect; see isRevocable
+	open          *btree.Map[string, events.EffectID]
+	prepared      *btree.Map[string, int64]           // live prepared effects per principal
+	backlog       *btree.Map[string, int64]           // unsettled effects per principal
+	since         *btree.Map[string, events.EffectID] // (state, entry time, effect) of open effects
+	totals        *btree.Map[string, *Total]
+	tallies       *btree.Map[string, *Tally]
+	records       int64            // number of effect records
+	holding       int              // number of effects that hold a reservation
+	reservedSpace int64            // bytes reserved for future events
+	resultSpace   int64            // bytes for the results of the effects that hold a reservation
+	touched       map[Key]struct{} // records changed since Branch
 
-	// branching is held while the trees are copied: a copy writes to its origin too. All states
-	// that come from one have the same lock, since [State.Reading] shares the trees.
-	branching *sync.Mutex
+	// branchMu is held while the trees are copied, because copying also writes to the original. All
+	// derived states share the lock, because [State.Reading] shares the trees.
+	branchMu *sync.Mutex
 
-	snapshot Snapshot // of what is not in memory; nil: everything is
-	unread   *unread
-	floor    int    // records in memory when some were last evicted
-	evicted  uint64 // the entry of the snapshot then
+	snapshot Snapshot // source of evicted records; nil if all are in memory
+	readErr  *readFailure
+	floor    int    // records in memory after the last eviction
+	evicted  uint64 // the snapshot's sequence number at the last eviction
 }
 
-// Head is what the ledger is and how far the state has come.
+// Head contains the ledger's identity and settings, and the state's position in the log.
 type Head struct {
-	Format      int             `json:"format,omitzero"` // of the entries of the log; see [State.Format]
+	Format      int             `json:"format,omitzero"` // log format; see [State.Format]
 	Seq         uint64          `json:"seq"`
-	SHA256      events.Digest   `json:"sha256"` // of entry Seq
+	SHA256      events.Digest   `json:"sha256"` // digest of entry Seq
 	LedgerID    events.LedgerID `json:"ledger_id"`
 	Fingerprint events.Digest   `json:"fingerprint"`
-	Store       events.Store    `json:"store,omitzero"` // as who leads has found it; zero in a log of format 1
-	// Former are the fingerprints of the stores that were lost and recovered from:
-	// receipts of what was admitted there name them.
+	// as observed by the leader; zero in log format 1
+	Store events.Store `json:"store,omitzero"`
+	// Former are the fingerprints of the stores that the ledger was recovered from. Receipts of
+	// earlier admissions contain them.
 	Former []events.Digest `json:"former,omitzero"`
-	// Upgraded is when a log of format 1 went on in a later one; 0 if it did not.
+	// Upgraded is the time at which the log was upgraded from format 1, or 0.
 	Upgraded events.Instant `json:"upgraded,omitzero"`
-	// Gap is what the ledger may have done last that is not in its log; nil if nothing.
+	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
-	// Keys are the changes of the ledger's own keys, in their order.
+	// Keys are the rotations of the ledger's own keys, oldest first.
 	Keys   []events.KeyChanged `json:"keys,omitempty"`
-	Time   events.Instant      `json:"time"` // of entry Seq
+	Time   events.Instant      `json:"time"` // time of entry Seq
 	Limits events.Limits       `json:"limits"`
-	// LimitsRevision counts the changes of the limits, from 1; 0 in a log of format 1.
+	// LimitsRevision is the revision of the limits, starting at 1. It is 0 in log format 1.
 	LimitsRevision int64 `json:"limits_revision,omitzero"`
-	// Nodes holds the last life of each node that the log knows. A claim of an
-	// earlier one has provably ended (one process per node).
+	// Nodes contains the latest logged incarnation of each node. Each node runs one process at a
+	// time, so a claim by an earlier incarnation has provably ended.
 	Nodes map[string]Life `json:"nodes"`
 	// Retractions counts the events that can end effects before their claim:
 	// closed tasks, cancelled runs, changed policies, retired operations.
 	Retractions int64 `json:"retractions"`
-	LiveBytes   int64 `json:"live_bytes"` // encoded records of the live effects
+	LiveBytes   int64 `json:"live_bytes"` // encoded size of the live effects' events
 	// Failing are the operations whose last send failed; see [Head.FailingAt].
 	Failing map[events.OperationName]Failing `json:"failing,omitempty"`
-	// Positions of the last event, to name the position of a reply.
+	// Last is the position of the last event, which replies report.
 	Last events.Position `json:"last"`
-	// Events counts those of the log up to here: the number of the last one in the feed.
+	// Events is the number of events so far, which is also the feed's number for the last event.
 	Events uint64 `json:"events"`
 }
 
-// HeadKey is the public key that signs the heads; empty if it is the one that the ledger began with.
+// HeadKey returns the public key that signs heads, or "" if the original key was never rotated.
 func (h Head) HeadKey() (key string) {
 	for _, c := range h.Keys {
 		if c.Key == events.KeyOfHeads {
@@ -90,8 +93,8 @@ func (h Head) HeadKey() (key string) {
 	return key
 }
 
-// Writer is the leader: the life of a node that took the ledger over last. The log alone
-// decides who leads; nodes only choose when to take over.
+// Writer returns the leader, which is the incarnation that took over the ledger last. Only the log
+// determines the leader. Nodes merely choose when to take over.
 func (h Head) Writer() (last Life) {
 	for _, l := range h.Nodes {
 		if !l.Standby && l.Follows(last) {
@@ -101,7 +104,7 @@ func (h Head) Writer() (last Life) {
 	return last
 }
 
-// Succeeded reports whether a life has opened the ledger, and another one after it.
+// Succeeded reports whether an incarnation was the leader and has been superseded.
 func (h Head) Succeeded(i events.Incarnation) bool {
 	for _, l := range h.Nodes {
 		if l.Incarnation == i && !l.Standby {
@@ -111,23 +114,24 @@ func (h Head) Succeeded(i events.Incarnation) bool {
 	return false
 }
 
-// Follows reports whether a life took the ledger over after another one. Of two
-// openings at one instant everybody takes the same for the later.
+// Follows reports whether l took over the ledger after other. Ties are broken by incarnation, so
+// that all nodes agree.
 func (l Life) Follows(other Life) bool {
 	return l.Since > other.Since || l.Since == other.Since && l.Incarnation > other.Incarnation
 }
 
-// Life is one life of a node's process, and since when the log knows it.
+// Life is one incarnation of a node, with the time at which the log recorded it.
 type Life struct {
 	Incarnation events.Incarnation `json:"incarnation"`
 	Since       events.Instant     `json:"since"`
-	Standby     bool               `json:"standby,omitzero"` // it has not led yet
+	Standby     bool               `json:"standby,omitzero"` // has not been the leader yet
 }
 
-// degree is that of the trees. A branch copies each node that it changes, so they are small.
+// degree is the degree of the B-trees. It is small because a branch copies every node that it
+// changes.
 const degree = 8
 
-// New is the state before the first entry.
+// New returns the state before the first entry.
 func New() *State {
 	return &State{
 		head:     Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
@@ -137,7 +141,7 @@ func New() *State {
 		causal:   btree.NewMap[string, *Causal](degree),
 		runs:     btree.NewMap[string, *Run](degree),
 		due:      btree.NewMap[string, events.EffectID](degree),
-		over:     btree.NewMap[string, events.EffectID](degree),
+		horizons: btree.NewMap[string, events.EffectID](degree),
 		auto:     btree.NewMap[string, events.EffectID](degree),
 		open:     btree.NewMap[string, events.EffectID](degree),
 		prepared: btree.NewMap[string, int64](degree),
@@ -146,76 +150,73 @@ func New() *State {
 		totals:   btree.NewMap[string, *Total](degree),
 		tallies:  btree.NewMap[string, *Tally](degree),
 		touched:  map[Key]struct{}{},
-		unread:   new(unread),
+		readErr:  new(readFailure),
 
-		branching: new(sync.Mutex),
+		branchMu: new(sync.Mutex),
 	}
 }
 
-// Branch returns a state that starts equal and changes independently, in
-// constant time. Another goroutine may use it while the origin changes: no
-// record that both have is ever changed, only replaced.
+// Branch returns an independent copy of the state in constant time. Another goroutine may use the
+// copy while the original changes, because shared records are replaced and never modified.
 func (s *State) Branch() *State {
-	s.branching.Lock()
-	defer s.branching.Unlock()
+	s.branchMu.Lock()
+	defer s.branchMu.Unlock()
 	b := *s
 	b.tasks, b.effects, b.causal, b.runs = s.tasks.Copy(), s.effects.Copy(), s.causal.Copy(), s.runs.Copy()
-	b.due, b.over, b.auto, b.open, b.prepared = s.due.Copy(), s.over.Copy(), s.auto.Copy(), s.open.Copy(), s.prepared.Copy()
+	b.due, b.horizons, b.auto, b.open, b.prepared = s.due.Copy(), s.horizons.Copy(), s.auto.Copy(), s.open.Copy(), s.prepared.Copy()
 	b.since, b.totals, b.tallies = s.since.Copy(), s.totals.Copy(), s.tallies.Copy()
 	b.backlog = s.backlog.Copy()
-	b.touched, b.unread = map[Key]struct{}{}, new(unread)
+	b.touched, b.readErr = map[Key]struct{}{}, new(readFailure)
 	return &b
 }
 
-// BranchTouched is [State.Branch] with what was touched, which is forgotten here.
+// BranchTouched is like [State.Branch], but moves the set of touched records to the branch.
 func (s *State) BranchTouched() *State {
 	b := s.Branch()
 	b.touched, s.touched = s.touched, b.touched
 	return b
 }
 
-// Head returns what the ledger is and how far the state has come.
+// Head returns the state's head.
 func (s *State) Head() Head { return s.head }
 
-// Format is the format of entries that the ledger writes: what it decides may hold the
-// events and members of that format, and follows its rules. Every later reader judges it
-// by them.
+// Format returns the log format that the ledger writes. It determines the events and members that
+// decisions may use, and the rules by which readers verify them.
 func (s *State) Format() int { return max(s.head.Format, 1) }
 
-// Seq is the sequence of the last entry applied.
+// Seq returns the sequence number of the last entry applied.
 func (s *State) Seq() uint64 { return s.head.Seq }
 
-// Effect returns the record of an effect; nil if there is none. The record is
-// shared: never change it.
+// Effect returns the record of an effect, or nil. The record is shared and must not be modified.
 func (s *State) Effect(id events.EffectID) *Effect {
 	e := find(s, s.effects, KindEffect, string(id))
-	if e == nil || e.Prepared == nil { // collected, and still in the snapshot
+	if e == nil || e.Prepared == nil { // a tombstone for a collected effect
 		return nil
 	}
 	return e
 }
 
-// Task returns the record of a task; nil if there is none. Never change it.
+// Task returns the record of a task, or nil. The record must not be modified.
 func (s *State) Task(tenant events.Tenant, id events.TaskID) *Task {
 	return find(s, s.tasks, KindTask, taskKey(tenant, id))
 }
 
-// Run returns the record of a run; nil if there is none. Never change it.
+// Run returns the record of a run, or nil. The record must not be modified.
 func (s *State) Run(tenant events.Tenant, id events.RunID) *Run {
 	return find(s, s.runs, KindRun, runKey(tenant, id))
 }
 
-// Causal returns what (tenant, run_id, causal_id) names; nil if nothing.
+// Causal returns the record for (tenant, run_id, causal_id), or nil.
 func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.CausalID) *Causal {
 	key := causalKey(tenant, run, causal)
 	if c, held := s.causal.Get(key); held {
 		return c
 	}
-	if r, held := s.runs.Get(runKey(tenant, run)); held && r.recent.lacks(causal) {
+	if r, held := s.runs.Get(runKey(tenant, run)); held && r.hints.lacks(causal) {
 		return nil
 	}
 	id := s.stored(Key{KindName, key})
-	if id == nil { // most are new
+	if id == nil { // the common case, since most ids are new
 		return nil
 	}
 	if c := find(s, s.causal, KindCausal, key); c != nil {
@@ -230,7 +231,7 @@ func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.Cau
 // EachEffect calls f for every live effect in the order of their ids until f
 // returns false.
 func (s *State) EachEffect(f func(*Effect) bool) {
-	for _, e := range every(s, s.effects, KindEffect, "") {
+	for _, e := range mergedRecords(s, s.effects, KindEffect, "") {
 		if e.Prepared != nil && !f(e) {
 			return
 		}
@@ -239,7 +240,7 @@ func (s *State) EachEffect(f func(*Effect) bool) {
 
 // EachTask calls f for every task until f returns false.
 func (s *State) EachTask(f func(*Task) bool) {
-	for _, t := range every(s, s.tasks, KindTask, "") {
+	for _, t := range mergedRecords(s, s.tasks, KindTask, "") {
 		if !f(t) {
 			return
 		}
@@ -254,37 +255,37 @@ func (s *State) EachOpenTask(at events.Instant, f func(*Task) bool) {
 
 // EachRun calls f for every run until f returns false.
 func (s *State) EachRun(f func(*Run) bool) {
-	for _, r := range every(s, s.runs, KindRun, "") {
+	for _, r := range mergedRecords(s, s.runs, KindRun, "") {
 		if !f(r) {
 			return
 		}
 	}
 }
 
-// TasksAfter calls f for the tasks of a tenant in the order of their ids, behind
-// one of them, until f returns false.
+// TasksAfter calls f for a tenant's tasks in id order, starting after the given id, until f returns
+// false.
 func (s *State) TasksAfter(tenant events.Tenant, id events.TaskID, f func(*Task) bool) {
-	for _, t := range every(s, s.tasks, KindTask, taskKey(tenant, id)) {
+	for _, t := range mergedRecords(s, s.tasks, KindTask, taskKey(tenant, id)) {
 		if t.Tenant != tenant || t.ID != id && !f(t) {
 			return
 		}
 	}
 }
 
-// Holding is the number of effects that hold a reservation: admitted, dispatched
-// and unknown ones.
+// Holding returns the number of effects that hold a reservation, which are the admitted, dispatched
+// and unknown effects.
 func (s *State) Holding() int { return s.holding }
 
 // ResultSpace returns the number of bytes that the results of unsettled effects can add to the log.
 func (s *State) ResultSpace() int64 { return s.resultSpace }
 
-// Open is the number of effects that a change of the rules can still end, or an attempt on them.
+// Open returns the number of effects that are unclaimed or have a running attempt.
 func (s *State) Open() int { return s.open.Len() }
 
-// EffectCount is the number of live effect records.
+// EffectCount returns the number of live effect records.
 func (s *State) EffectCount() int { return int(s.records) }
 
-// Keys of the maps. NUL cannot stand in an identifier, so no two names collide.
+// Map keys. Identifiers cannot contain NUL, so keys never collide.
 
 func taskKey(t events.Tenant, id events.TaskID) string { return string(t) + "\x00" + string(id) }
 func runKey(t events.Tenant, id events.RunID) string   { return string(t) + "\x00" + string(id) }
@@ -293,13 +294,13 @@ func causalKey(t events.Tenant, run events.RunID, causal events.CausalID) string
 	return string(t) + "\x00" + string(run) + "\x00" + string(causal)
 }
 
-// CausalOf finds what names an effect that may have left the live state; nil if
-// nothing does. It scans: only for what is not in the live state.
+// CausalOf returns the [Causal] of a live or collected effect, or nil. For an effect that is not
+// live, it scans all records.
 func (s *State) CausalOf(id events.EffectID) *Causal {
 	if e := s.Effect(id); e != nil {
 		return e.causal()
 	}
-	for _, c := range every(s, s.causal, KindCausal, "") {
+	for _, c := range mergedRecords(s, s.causal, KindCausal, "") {
 		if c.EffectID == id {
 			return c
 		}
@@ -313,14 +314,14 @@ func Follows(s *State, e *events.Stored) error {
 	case e.Seq != s.head.Seq+1:
 		return fmt.Errorf("entry %d does not follow entry %d", e.Seq, s.head.Seq)
 	case e.Prev != s.head.SHA256:
-		return fmt.Errorf("entry %d does not chain to entry %d", e.Seq, s.head.Seq)
+		return fmt.Errorf("entry %d does not contain the hash of entry %d", e.Seq, s.head.Seq)
 	case s.head.LedgerID != "" && e.LedgerID != s.head.LedgerID:
-		return fmt.Errorf("entry %d belongs to another ledger", e.Seq)
+		return fmt.Errorf("entry %d belongs to a different ledger", e.Seq)
 	}
 	return nil
 }
 
-// MostEvents is the most events that a command leads to.
+// MostEvents returns the maximum number of events that a command can emit.
 func MostEvents(c Command) int {
 	if sweep, ok := c.(Sweep); ok {
 		return 2*sweep.Limit + 1

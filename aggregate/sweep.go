@@ -8,14 +8,13 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// NextDue is the earliest instant at which the ledger itself must act; zero if
-// there is none.
+// NextDue returns the earliest time at which a sweep is due, or zero if none is.
 func (s *State) NextDue() events.Instant {
-	return first(s.due)
+	return earliest(s.due)
 }
 
-// first is the earliest instant of an index by instant; zero if it is empty.
-func first(index *btree.Map[string, events.EffectID]) events.Instant {
+// earliest returns the earliest instant in a time index, or zero if the index is empty.
+func earliest(index *btree.Map[string, events.EffectID]) events.Instant {
 	k, _, ok := index.Min()
 	if !ok {
 		return 0
@@ -23,7 +22,7 @@ func first(index *btree.Map[string, events.EffectID]) events.Instant {
 	return instantOf(k)
 }
 
-// instantOf is the instant of a key of an index by instant.
+// instantOf returns the instant in a time-index key.
 func instantOf(k string) events.Instant {
 	return events.Instant(binary.BigEndian.Uint64([]byte(k[:8])))
 }
@@ -33,7 +32,7 @@ func instantOf(k string) events.Instant {
 func (s *State) Orphans() []events.EffectID {
 	var out []events.EffectID
 	s.due.Scan(func(_ string, id events.EffectID) bool {
-		if s.orphaned(s.Effect(id)) {
+		if s.isOrphaned(s.Effect(id)) {
 			out = append(out, id)
 		}
 		return true
@@ -41,7 +40,7 @@ func (s *State) Orphans() []events.EffectID {
 	return out
 }
 
-func (s *State) orphaned(e *Effect) bool {
+func (s *State) isOrphaned(e *Effect) bool {
 	switch {
 	case e == nil:
 		return false
@@ -53,34 +52,34 @@ func (s *State) orphaned(e *Effect) bool {
 	return false
 }
 
-// looksPerEnd is how many effects a recheck looks at, for each that it may end,
-// before others have their turn: most of them are as right as before.
-const looksPerEnd = 8
+// checksPerEnd is the number of effects that a recheck examines for each one that it may end,
+// before it yields to other commands. Most effects are unaffected by a rule change.
+const checksPerEnd = 8
 
-// decide does what time or a change of the rules has made due.
+// decide ends the effects and attempts that are overdue or that a rule change has invalidated.
 func (c Sweep) decide(t *draft) *wire.Error {
 	left := c.Limit
 	for _, id := range t.s.dueBy(t.in.At, left) {
-		t.overdue(t.s.Effect(id))
+		t.expire(t.s.Effect(id))
 		left--
 	}
 	if !c.Recheck {
 		return nil
 	}
-	looks := looksPerEnd * c.Limit
+	checks := checksPerEnd * c.Limit
 	t.s.open.Copy().Ascend(string(c.From), func(_ string, id events.EffectID) bool {
-		if left <= 0 || looks <= 0 {
+		if left <= 0 || checks <= 0 {
 			t.d.Next = id
 			return false
 		}
-		looks--
+		checks--
 		e := t.s.Effect(id)
 		if e.Running() != nil {
 			if why := t.s.Revoked(e, t.in.At); why != "" {
 				t.interrupt(e, why)
 				left--
 			}
-		} else if reason := t.s.ended(e, t.in.At); reason != "" {
+		} else if reason := t.s.endReason(e, t.in.At); reason != "" {
 			t.end(e, events.SystemActor, reason)
 			left--
 		}
@@ -89,7 +88,7 @@ func (c Sweep) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// dueBy lists at most limit effects on which the ledger must act.
+// dueBy returns at most limit effects that are due at the given time.
 func (s *State) dueBy(at events.Instant, limit int) []events.EffectID {
 	var out []events.EffectID
 	end := dueKey(at, "\xff")
@@ -103,23 +102,23 @@ func (s *State) dueBy(at events.Instant, limit int) []events.EffectID {
 	return out
 }
 
-// overdue acts on one effect whose time has come.
-func (t *draft) overdue(e *Effect) {
+// expire ends an overdue effect, claim or attempt.
+func (t *draft) expire(e *Effect) {
 	switch e.State {
 	case wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted:
 		t.end(e, events.SystemActor, events.ReasonExpired)
 	case wire.StateDispatched:
-		t.lost(e)
+		t.markLost(e)
 	case wire.StateUnknown, wire.StateSettled:
 		t.interrupt(e, "the attempt was interrupted")
 	}
 }
 
-// interrupt ends an attempt that nobody will end any more. A question counts only once it
-// is answered; what may have been sent again counts.
+// interrupt ends an abandoned attempt as inconclusive. An interrupted query does not count toward
+// the limit. An interrupted resubmission does, because it may have been sent.
 func (t *draft) interrupt(e *Effect, why string) {
 	a := e.Running()
-	t.about(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
+	t.emitFor(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
 		Unanswered: t.s.Format() >= 2 && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: why}})
 }
 
@@ -130,15 +129,15 @@ type Orphaned struct{ EffectID events.EffectID }
 func (c Orphaned) decide(t *draft) *wire.Error {
 	e := t.s.Effect(c.EffectID)
 	t.d.EffectID = c.EffectID
-	if !t.s.orphaned(e) {
+	if !t.s.isOrphaned(e) {
 		t.d.Repeat = true
 		return nil
 	}
-	t.overdue(e)
+	t.expire(e)
 	return nil
 }
 
-// ReadBarrier decides nothing: its outcome has the state at the end of the log.
+// ReadBarrier is a no-op command. Its outcome contains the state at the end of the log.
 type ReadBarrier struct{}
 
 func (ReadBarrier) decide(t *draft) *wire.Error {

@@ -8,32 +8,34 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxTaskDepth is the longest chain from a task to its root, both included.
+// MaxTaskDepth is the maximum length of the chain from a task to its root, inclusive.
 const MaxTaskDepth = 16
 
-// DefaultEffects is the budget of unit "effects" where a task names none.
+// DefaultEffects is the budget in the unit "effects" for a task that specifies none.
 const DefaultEffects = 1000
 
-// UnitEffects counts admissions.
+// UnitEffects is the budget unit that counts admissions.
 const UnitEffects events.Unit = "effects"
 
 // Task is the live record of one node of a task tree.
 type Task struct {
-	Tenant    events.Tenant           `json:"tenant"`
-	ID        events.TaskID           `json:"id"`
-	Parent    events.TaskID           `json:"parent,omitzero"`
-	OpenedBy  events.Actor            `json:"opened_by"`
-	Holders   []events.Actor          `json:"holders"`
-	ExpiresAt events.Instant          `json:"expires_at"`
-	LivesMS   int64                   `json:"lives_ms,omitzero"` // if it was asked for by its length
-	Exposure  events.Amounts          `json:"exposure,omitempty"`
-	Accounts  map[events.Unit]Account `json:"accounts"`
-	Closed    *wire.TaskClosure       `json:"closed,omitzero"`
-	Opened    events.Position         `json:"opened,omitzero"` // none in a log of format 1
-	Position  events.Position         `json:"position"`
-	Depth     int                     `json:"depth"`
-	Require   []events.Guarantee      `json:"require,omitempty"` // of every contract that is used in it, or below
-	changed   uint64                  // by this entry
+	Tenant    events.Tenant  `json:"tenant"`
+	ID        events.TaskID  `json:"id"`
+	Parent    events.TaskID  `json:"parent,omitzero"`
+	OpenedBy  events.Actor   `json:"opened_by"`
+	Holders   []events.Actor `json:"holders"`
+	ExpiresAt events.Instant `json:"expires_at"`
+	// set if the expiry was requested as a duration
+	LivesMS  int64                   `json:"lives_ms,omitzero"`
+	Exposure events.Amounts          `json:"exposure,omitempty"`
+	Accounts map[events.Unit]Account `json:"accounts"`
+	Closed   *wire.TaskClosure       `json:"closed,omitzero"`
+	Opened   events.Position         `json:"opened,omitzero"` // zero in log format 1
+	Position events.Position         `json:"position"`
+	Depth    int                     `json:"depth"`
+	// guarantees required in this task and its descendants
+	Require []events.Guarantee `json:"require,omitempty"`
+	changed uint64             // sequence number of the last change
 }
 
 // Account is the budget of one unit. Reserved includes Unknown, the part that
@@ -47,20 +49,20 @@ type Account struct {
 	Overrun  int64 `json:"overrun,omitzero"`
 }
 
-// free is what can still be reserved; negative after an overrun.
+// free returns the amount that can still be reserved. It can be negative after an overrun.
 func (a Account) free() int64 { return a.Max - a.Reserved - a.Spent }
 
 // Holds reports whether a principal may use the task.
 func (t *Task) Holds(a events.Actor) bool { return slices.Contains(t.Holders, a) }
 
-// clone returns a record that may be changed.
+// clone returns a copy that may be modified.
 func (t *Task) clone() *Task {
 	c := *t
 	c.Accounts = maps.Clone(t.Accounts)
 	return &c
 }
 
-// Under reports whether a task is another one or a descendant of it.
+// Under reports whether t is the task with the given id or one of its descendants.
 func (s *State) Under(t *Task, id events.TaskID) bool {
 	return slices.ContainsFunc(s.ancestry(t.Tenant, t.ID), func(a *Task) bool { return a.ID == id })
 }

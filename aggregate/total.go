@@ -9,8 +9,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Total sums up the effects that a principal has asked for by one operation, as long as they
-// have records.
+// Total counts the live effects of one principal and operation.
 type Total struct {
 	Tenant     events.Tenant        `json:"tenant"`
 	Principal  events.Principal     `json:"principal"`
@@ -22,11 +21,12 @@ type Total struct {
 	Dispatched int64                `json:"dispatched,omitzero"`
 	Unknown    int64                `json:"unknown,omitzero"`
 	Settled    int64                `json:"settled,omitzero"`
-	Protected  int64                `json:"protected,omitzero"` // their payloads are
-	Bytes      int64                `json:"bytes"`              // of their events
+	Protected  int64                `json:"protected,omitzero"` // effects with protected payloads
+	// encoded size of the effects' events
+	Bytes int64 `json:"bytes"`
 }
 
-// In is how many of the effects are in a state.
+// In returns the number of effects in a state.
 func (t *Total) In(s wire.State) int64 { return *t.in(s) }
 
 func (t *Total) in(s wire.State) *int64 {
@@ -48,10 +48,10 @@ func (t *Total) in(s wire.State) *int64 {
 	}
 }
 
-// Open is how many of the effects are not over.
+// Open returns the number of non-terminal effects.
 func (t *Total) Open() int64 { return t.Prepared + t.Permitted + t.Admitted + t.Dispatched + t.Unknown }
 
-// Records is how many effects there are.
+// Records returns the number of effects in all states.
 func (t *Total) Records() int64 { return t.Open() + t.Refused + t.Settled }
 
 func (t *Total) add(e *Effect, n int64) {
@@ -62,21 +62,21 @@ func (t *Total) add(e *Effect, n int64) {
 	}
 }
 
-// count sums up an effect as what it is, and no more as what it was; nil before it exists and
-// after.
-func (s *State) count(was, is *Effect) {
-	e := cmp.Or(is, was)
+// count updates the totals for a changed effect. before is nil for a new effect, and after is nil
+// for a collected effect.
+func (s *State) count(before, after *Effect) {
+	e := cmp.Or(after, before)
 	t := Total{Tenant: e.Tenant, Principal: e.Principal, Operation: e.Operation()}
 	key := strings.Join([]string{string(t.Tenant), string(t.Principal), string(t.Operation)}, "\x00")
-	if before, ok := s.totals.Get(key); ok {
-		t = *before
+	if existing, ok := s.totals.Get(key); ok {
+		t = *existing
 	}
-	if was != nil {
-		t.add(was, -1)
+	if before != nil {
+		t.add(before, -1)
 		s.records--
 	}
-	if is != nil {
-		t.add(is, +1)
+	if after != nil {
+		t.add(after, +1)
 		s.records++
 	}
 	if t.Records() == 0 {
@@ -92,8 +92,8 @@ func (s *State) EachTotal(f func(*Total) bool) {
 	s.totals.Scan(func(_ string, t *Total) bool { return f(t) })
 }
 
-// EachCount calls f for every operation and every state that effects of it are in, with their
-// number, until f returns false.
+// EachCount calls f with the number of effects for each operation and state that has any, until f
+// returns false.
 func (s *State) EachCount(f func(events.OperationName, wire.State, int64) bool) {
 	sums := map[events.OperationName]*Total{}
 	var names []events.OperationName
@@ -118,29 +118,30 @@ func (s *State) EachCount(f func(events.OperationName, wire.State, int64) bool) 
 	}
 }
 
-// Ending is how effects of a run have ended, and how many of them have.
+// Ending counts the effects of a run that have the same state and outcome.
 type Ending struct {
 	State           wire.State     `json:"state"`
 	Outcome         events.Outcome `json:"outcome,omitzero"`
-	Completion      events.Outcome `json:"completion,omitzero"` // of an accepted job
+	Completion      events.Outcome `json:"completion,omitzero"` // final outcome of an accepted job
 	Accepted        bool           `json:"accepted,omitzero"`
 	AuditIncomplete bool           `json:"audit_incomplete,omitzero"`
 	Effects         int64          `json:"effects"`
 }
 
-// end is what became of the effects: of an accepted job that is over, its end.
-func (e *Ending) end() events.Outcome { return cmp.Or(e.Completion, e.Outcome) }
+// finalOutcome returns the outcome of the completion if there is one, and otherwise the settled
+// outcome.
+func (e *Ending) finalOutcome() events.Outcome { return cmp.Or(e.Completion, e.Outcome) }
 
-// Tally is what became of the effects of a run that are over.
+// Tally counts the terminal effects of a run.
 type Tally struct {
 	Tenant  events.Tenant `json:"tenant"`
 	RunID   events.RunID  `json:"run_id"`
 	Endings []Ending      `json:"endings"`
-	changed uint64        // by this entry
+	changed uint64        // sequence number of the last change
 }
 
-// standing is an effect as its run counts it.
-func (e *Effect) standing() Ending {
+// status returns the [Ending] under which the effect's run counts it.
+func (e *Effect) status() Ending {
 	is := Ending{State: e.State, Accepted: e.Accepted(), AuditIncomplete: e.AuditIncomplete()}
 	if e.Settled != nil {
 		is.Outcome = e.Settled.Outcome
@@ -151,24 +152,24 @@ func (e *Effect) standing() Ending {
 	return is
 }
 
-// ending is how an effect has ended; zero while it has not.
+// ending returns the status of a terminal effect, and the zero value otherwise.
 func (e *Effect) ending() Ending {
 	if e == nil || !e.State.Terminal() {
 		return Ending{}
 	}
-	return e.standing()
+	return e.status()
 }
 
-// kept is what a run keeps of an ending once the effect is collected: in a log of the first
-// format, less.
-func (e Ending) kept(format int) Ending {
+// afterCollection returns the ending that a run keeps for a collected effect. Log format 1 keeps
+// fewer fields.
+func (e Ending) afterCollection(format int) Ending {
 	if format < 2 {
 		e.Accepted, e.AuditIncomplete = false, false
 	}
 	return e
 }
 
-// tally counts in its run how an effect has ended, and no more how it was said to have.
+// tally moves an effect from one ending to another in its run's tally.
 func (s *State) tally(e *Effect, before, now Ending) {
 	if before == now {
 		return
@@ -176,9 +177,9 @@ func (s *State) tally(e *Effect, before, now Ending) {
 	run := e.Prepared.Context.RunID
 	key := runKey(e.Tenant, run)
 	next := &Tally{Tenant: e.Tenant, RunID: run, changed: s.head.Last.Seq}
-	if r, held := s.runs.Get(key); held && r.recent.untallied {
+	if r, held := s.runs.Get(key); held && r.hints.untallied {
 		tallied := *r
-		tallied.recent.untallied = false
+		tallied.hints.untallied = false
 		s.runs.Set(key, &tallied)
 	} else if t := find(s, s.tallies, KindTally, key); t != nil {
 		next.Endings = slices.Clone(t.Endings)

@@ -10,35 +10,34 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Trace is a digest of a state and of the way there: of the trace before the last
-// entry, and of every record that the entry changed. Two folds have the same trace as
-// long as they agree; from the entry on at which they part, theirs differ for ever. It
-// costs what an entry changed, not what the state holds.
+// Trace is a running digest of a state's history. It covers the previous trace and every record
+// that the last entry changed. Two folds have equal traces until they diverge, and different traces
+// from then on. Its cost depends on the size of the change, not of the state.
 type Trace [16]byte
 
-// Trace continues a trace by the records that changed since the state was branched or
-// [State.ClearTouched], and returns them.
+// Trace extends a trace with the records that changed since the state was branched or
+// [State.ClearTouched] was called. It also returns their keys.
 func (s *State) Trace(before Trace) (Trace, []Key) {
 	touched := s.Touched()
 	slices.SortFunc(touched, func(a, b Key) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
-	room := sketches.Get().(*sketch)
-	defer sketches.Put(room)
-	all := append((*room)[:0], before[:]...)
+	buf := sketches.Get().(*sketch)
+	defer sketches.Put(buf)
+	all := append((*buf)[:0], before[:]...)
 	for _, k := range touched {
-		if k.Kind == KindTotal || k.Kind == KindTally { // they sum up the others
+		if k.Kind == KindTotal || k.Kind == KindTally { // derived from the other records
 			continue
 		}
 		all = s.sketch(append(all, byte(k.Kind)).text(k.ID), k)
 	}
-	*room = all
+	*buf = all
 	sum := sha256.Sum256(all)
 	return Trace(sum[:len(before)]), touched
 }
 
 var sketches = sync.Pool{New: func() any { return new(sketch) }}
 
-// sketch is a record in short: everything that the fold computes, and of what it
-// took over from events the digests. Texts stand behind their lengths.
+// sketch is a compact encoding of a record. It contains the values that the fold computes, and
+// digests of the data copied from events. Strings are length-prefixed.
 type sketch []byte
 
 func (b sketch) text(s string) sketch {
@@ -73,7 +72,7 @@ func (b sketch) amounts(a events.Amounts) sketch {
 	return b
 }
 
-// sketch appends a record; nothing for one that is gone.
+// sketch appends the sketch of a record, or nothing if the record was removed.
 func (s *State) sketch(b sketch, k Key) sketch {
 	switch k.Kind {
 	case KindHead:
@@ -91,7 +90,7 @@ func (s *State) sketch(b sketch, k Key) sketch {
 		if e := s.Effect(events.EffectID(k.ID)); e != nil {
 			return b.effect(e)
 		}
-	default: // rules and what is collected
+	default: // rules and collected effects
 		record, _ := s.Record(k)
 		return b.text(string(record))
 	}

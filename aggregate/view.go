@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// View is the reply about an effect as of ledger time at: what time, a closed
-// task or a cancelled run has ended shows as ended before the log says so.
+// View returns the reply for an effect at the given ledger time. An effect that has expired, or
+// whose task or run was closed, appears as ended even before the log records that.
 func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	p := e.Prepared
 	v := &wire.Effect{
@@ -42,7 +42,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	if d := e.Settled; d != nil {
 		evidence := d.Evidence
-		evidence.ResultSealed = "" // the node opens it into Result
+		evidence.ResultSealed = "" // the node decrypts it into Result
 		v.Outcome, v.Means, v.Reason, v.Evidence, v.ProviderRef = d.Outcome, d.Means, d.Reason, &evidence, d.ProviderRef
 		v.Cost, v.Overrun, v.CostInvalid, v.Late = d.Cost, d.Overrun, d.CostInvalid, d.Late
 	}
@@ -64,12 +64,12 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	return v
 }
 
-// showLapse shows at once what the ledger will record by itself within seconds.
+// showLapse shows a lapsed effect as refused before the next sweep records that.
 func (s *State) showLapse(e *Effect, v *wire.Effect, at events.Instant) {
 	if !e.beforeAdmission() {
 		return
 	}
-	if reason := s.lapsed(e, at); reason != "" {
+	if reason := s.lapseReason(e, at); reason != "" {
 		v.State, v.Reason = wire.StateRefused, reason
 	}
 }
@@ -94,7 +94,7 @@ func permitView(e *Effect, v *wire.Effect) *wire.Permit {
 	return p
 }
 
-// CollectedView is what remains of an effect that left the live state.
+// CollectedView returns the reply for a collected effect.
 func (s *State) CollectedView(c *Causal) *wire.Effect {
 	v := &wire.Effect{EffectID: c.EffectID, State: c.State, Outcome: c.Outcome, RunID: c.RunID, CausalID: c.CausalID,
 		Tenant: c.Tenant, Principal: c.Principal, Position: s.head.Last}
@@ -107,7 +107,7 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 	return v
 }
 
-// TaskView is the reply about a task.
+// TaskView returns the reply for a task.
 func (s *State) TaskView(t *Task) *wire.Task {
 	v := &wire.Task{TaskID: t.ID, Parent: t.Parent, Holders: s.holders(t), ExpiresAt: t.ExpiresAt, Closed: t.Closed, Exposure: t.Exposure, Require: t.Require,
 		Budgets: map[events.Unit]wire.Budget{}, Position: s.head.Last}
@@ -118,17 +118,17 @@ func (s *State) TaskView(t *Task) *wire.Task {
 	return v
 }
 
-// RunView is the reply about a run as of ledger time at: it counts effects in the
-// states that [State.View] shows.
+// RunView returns the reply for a run at the given ledger time. It counts effects in the states
+// that [State.View] shows.
 func (s *State) RunView(r *Run, at events.Instant) *wire.Run {
 	v := &wire.Run{RunID: r.ID, Principal: r.Principal, Outcome: r.Outcome, Cancelled: r.Cancelled, Effects: map[wire.State]int64{}, Position: s.head.Last}
 	if r.Cancelled {
-		v.Outcome = events.RunOutcomeCancelled // the only one it can have
+		v.Outcome = events.RunOutcomeCancelled // the only possible outcome
 	}
 	for _, e := range s.endings(r.Tenant, r.ID, at) {
 		v.Effects[e.State] += e.Effects
-		v.Outcomes = counted(v.Outcomes, e.Outcome, e.Effects)
-		v.Completions = counted(v.Completions, e.Completion, e.Effects)
+		v.Outcomes = addCount(v.Outcomes, e.Outcome, e.Effects)
+		v.Completions = addCount(v.Completions, e.Completion, e.Effects)
 		if e.Accepted {
 			v.Accepted += e.Effects
 		}
@@ -139,8 +139,8 @@ func (s *State) RunView(r *Run, at events.Instant) *wire.Run {
 	return v
 }
 
-// counted counts so many more of an outcome, if there is one.
-func counted(in map[events.Outcome]int64, o events.Outcome, n int64) map[events.Outcome]int64 {
+// addCount adds n to the count of an outcome, unless the outcome is empty.
+func addCount(in map[events.Outcome]int64, o events.Outcome, n int64) map[events.Outcome]int64 {
 	if o == "" {
 		return in
 	}
@@ -151,7 +151,7 @@ func counted(in map[events.Outcome]int64, o events.Outcome, n int64) map[events.
 	return in
 }
 
-// OperationView is the reply about a contract version.
+// OperationView returns the reply for a contract version.
 func (s *State) OperationView(o *Operation) wire.Operation {
 	v := o.View()
 	if until := s.Recognized(o.Contract); until != Never {
@@ -160,7 +160,7 @@ func (s *State) OperationView(o *Operation) wire.Operation {
 	return v
 }
 
-// View is [State.OperationView] without until when the operation takes new effects.
+// View is like [State.OperationView], but does not set Until.
 //
 // Deprecated: use [State.OperationView].
 func (o *Operation) View() wire.Operation {
@@ -169,9 +169,9 @@ func (o *Operation) View() wire.Operation {
 		Adapter: k.Kind, Retired: o.Retired, Input: k.Input, Units: k.Units, Cost: k.BoundText(), Outcomes: k.Classifies(), Supports: k.Supports()}
 }
 
-// MaySee reports whether a principal may read an effect: its producer; and,
-// where policy lets them observe, the operators, auditors and approvers of the
-// tenant. For anybody else it does not exist.
+// MaySee reports whether a principal may read an effect. Its producer always may. The tenant's
+// operators, auditors and approvers may if the policy allows observe. For all other callers, the
+// effect must appear not to exist.
 func (s *State) MaySee(c Caller, e *Effect) bool {
 	user, known := s.User(c.Actor())
 	if !known || e == nil || e.Tenant != c.Tenant {
@@ -185,18 +185,18 @@ func (s *State) MaySee(c Caller, e *Effect) bool {
 		if op == nil {
 			return true
 		}
-		allowed, _ := s.ask(policy.ActionObserve, user, op.Contract, s.policyContext(e, op.Contract))
+		allowed, _ := s.authorize(policy.ActionObserve, user, op.Contract, s.policyContext(e, op.Contract))
 		return allowed.Allow
 	}
 	return false
 }
 
-// MaySeeTask reports whether a principal may read a task: its holders, who opened
-// it, and the operators and auditors of the tenant.
+// MaySeeTask reports whether a principal may read a task. Its holders, its opener and the tenant's
+// operators and auditors may.
 func (s *State) MaySeeTask(c Caller, t *Task) bool {
 	user, known := s.User(c.Actor())
 	if !known || t == nil || t.Tenant != c.Tenant {
 		return false
 	}
-	return s.Holds(t, c.Actor()) || s.opened(t, c.Actor()) || user.Role == events.RoleOperator || user.Role == events.RoleAuditor
+	return s.Holds(t, c.Actor()) || s.isOpener(t, c.Actor()) || user.Role == events.RoleOperator || user.Role == events.RoleAuditor
 }

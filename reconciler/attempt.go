@@ -26,7 +26,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
 	c := r.contract(e)
 	if c == nil {
-		evidence.Detail = "the contract of the binding is not in the log"
+		evidence.Detail = "the binding's contract is not in the log"
 		return r.inconclusive(evidence), false, true
 	}
 	now, _ := r.ledger.Now()
@@ -36,7 +36,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 	if err == nil && isQuery {
 		found, err = r.query(ctx, q)
 	} else if err == nil {
-		found, err = r.again(ctx, q)
+		found, err = r.resubmit(ctx, q)
 	}
 	if err != nil {
 		evidence.Detail = err.Error()
@@ -72,28 +72,28 @@ func (r *Reconciler) query(ctx context.Context, q *inquiry) (operation.Finding, 
 	rendered := false
 	found, err := q.contract.RunQuery(q.input, func(call operation.Call) (operation.Response, error) {
 		rendered = true
-		if err := r.stands(q.effect); err != nil {
+		if err := r.checkAuthority(q.effect); err != nil {
 			return operation.Response{}, err
 		}
 		return r.cfg.Asker.Ask(ctx, call, q.deadline)
 	})
 	if err != nil && !rendered {
-		err = errors.New("the query cannot be rendered: " + err.Error())
+		err = errors.New("cannot render the query: " + err.Error())
 	}
 	return found, err
 }
 
-// again sends the same request under the same key (R4).
-func (r *Reconciler) again(ctx context.Context, q *inquiry) (found operation.Finding, err error) {
+// resubmit sends the same request under the same key (R4).
+func (r *Reconciler) resubmit(ctx context.Context, q *inquiry) (found operation.Finding, err error) {
 	e, c := q.effect, q.contract
 	if r.credential(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
-		return found, aggregate.NotSent("the credential is not the claim's any more, so nothing was sent")
+		return found, aggregate.NotSent("the operation's secrets have changed since the claim, so nothing was sent")
 	}
 	head := r.ledger.State().Head()
 	if err := r.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
 		return found, aggregate.NotSent("the anchor could not be written, so nothing was sent")
 	}
-	if err := r.stands(e); err != nil {
+	if err := r.checkAuthority(e); err != nil {
 		return found, err
 	}
 	if found.Response, err = r.cfg.Asker.Again(ctx, e, q.input.Payload, c, q.secrets.Value, q.deadline); err == nil {
@@ -107,18 +107,19 @@ func (r *Reconciler) conclude(q *inquiry, found operation.Finding, evidence even
 	response, verdict := found.Response, found.Verdict
 	evidence.Status, evidence.SHA256 = response.Status, events.DigestBytes(response.Body)
 	switch {
-	case !found.Matched && isQuery && unanswers(response.Status, verdict):
-		evidence.Detail = noAnswer(response.Status)
+	case !found.Matched && isQuery && isUnanswered(response.Status, verdict):
+		evidence.Detail = describeUnanswered(response.Status)
 		return r.inconclusive(evidence), false, true
 	case !found.Matched:
 		evidence.Detail = verdict.NoMatch()
 		return r.inconclusive(evidence), false, false
 	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.sameAccount(q.effect, q.contract, q.secrets):
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service does not know the effect, but was asked with other secrets than it was sent with, which may be another account's: "+
-			"put those back and ask again, or state what happened"
+		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect, but the query used "+
+			"different secrets than the send, which may belong to another account; restore the original secrets and "+
+			"reconcile again, or settle the effect with evidence"
 		return r.inconclusive(evidence), false, true
 	case verdict.NotFound:
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service does not know the effect"
+		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect"
 		return r.inconclusive(evidence), true, false
 	}
 	evidence.At = events.InstantOf(r.cfg.Now())
@@ -142,9 +143,9 @@ func (r *Reconciler) keepResponse(q *inquiry, response operation.Response, trunc
 	}, truncated)
 }
 
-// stands checks, right before a service is reached, that an attempt still has the authority that it
-// was started with (R7).
-func (r *Reconciler) stands(e *aggregate.Effect) error {
+// checkAuthority checks, just before the service is contacted, that the attempt is still running
+// and authorized (R7).
+func (r *Reconciler) checkAuthority(e *aggregate.Effect) error {
 	state := r.ledger.State().Reading()
 	at, _ := r.ledger.Now()
 	now := state.Effect(e.ID)
@@ -155,7 +156,7 @@ func (r *Reconciler) stands(e *aggregate.Effect) error {
 		return aggregate.NotSent("nothing was sent: " + why)
 	}
 	if state.Unread() != nil { // a canceled run would look like an open one
-		return aggregate.NotSent("a record that may have ended the authority of the attempt cannot be read, so nothing was sent")
+		return aggregate.NotSent("cannot read a record that is needed to check the attempt's authority, so nothing was sent")
 	}
 	return nil
 }

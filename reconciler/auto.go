@@ -10,14 +10,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// atOnce bounds the attempts that the ledger makes by itself at a time.
-const atOnce = 4
+// maxConcurrentAuto limits the number of concurrent automatic attempts.
+const maxConcurrentAuto = 4
 
-// Run makes, until ctx ends, the attempts that contracts let the ledger make by
-// itself, when they are due (R5). Every says how often it looks.
+// Run starts automatic attempts when they are due (R5), until ctx is canceled. every is the polling
+// interval.
 func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 	var running errgroup.Group
-	running.SetLimit(atOnce)
+	running.SetLimit(maxConcurrentAuto)
 	defer func() { _ = running.Wait() }()
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -30,17 +30,18 @@ func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 		for id := r.due(); id != "" && ctx.Err() == nil; id = r.due() {
 			o, err := r.ledger.Do(ctx, events.SystemActor, aggregate.AutoAttempt{EffectID: id, Dispatcher: r.cfg.Self})
 			if err != nil || o.AttemptID == "" {
-				break // the next look may find it otherwise
+				break // retry on the next tick
 			}
 			running.Go(func() error {
-				_, _ = r.Attempt(ctx, id, o.AttemptID) // what is not recorded ends as interrupted
+				// if the result is not recorded, a sweep ends the attempt as interrupted
+				_, _ = r.Attempt(ctx, id, o.AttemptID)
 				return nil
 			})
 		}
 	}
 }
 
-// due is an effect about which the ledger must ask now; empty if there is none.
+// due returns an effect whose automatic attempt is due, or "" if there is none.
 func (r *Reconciler) due() events.EffectID {
 	id, at := r.ledger.State().NextAuto()
 	if now, trusted := r.ledger.Now(); !trusted || at == 0 || at > now {

@@ -1,31 +1,29 @@
-// Package reconciler carries out one bounded, authorized attempt to find out what
-// became of an unknown effect: it asks the service, or sends the same request again
-// under the same key where the contract proves that to be safe.
+// Package reconciler runs bounded, authorized attempts to determine the outcome of an unknown
+// effect. An attempt queries the service or, if the contract makes that safe, resubmits the same
+// request under the same key.
 //
-//	reconcile-started (authorized, deadline) ──▶ query ───────────────▶ service ──▶ reconcile-ended ──▶ settled, if it proves
+//	reconcile-started (authorized, deadline) ──▶ query ───────────────▶ service ──▶ reconcile-ended ──▶ settled, if conclusive
 //	                                        └──▶ anchor ──▶ same key ──▶
 //
-// It also reads what a contract shows before commitment: the one other question to a
-// service that is no send.
+// It also fetches previews, which are the only other read-only requests to a service.
 //
 // Invariants:
 //
-//	R1  An attempt is carried out only after its start is in the log, by the
-//	    process that the log names, before its deadline.
-//	R2  Only an answer that a rule of the contract matches is conclusive; "not
-//	    found" only under the conditions that the rules check.
+//	R1  An attempt runs only after its start is in the log, only in the process that
+//	    the log specifies, and only before its deadline.
+//	R2  Only a response that matches a rule of the contract is conclusive. "Not found"
+//	    is conclusive only under the conditions that the ledger's rules check.
 //	R3  An interrupted attempt ends as inconclusive.
-//	R4  The same key goes out again only with the secrets of the claim, and only once
-//	    the start is marked in the anchor. What becomes of that request proves nothing
-//	    but by its answer.
-//	R5  By itself the ledger asks only what the contract lets it, a few at a time, and
-//	    as often as the rules let it.
-//	R6  A preview is read only when the rules ask for it, never while the writer waits,
-//	    and in bounded time: it is shown, or it is said why not.
-//	R7  A service is reached only while the attempt runs and who authorized it still
-//	    may: that is asked right before.
-//	R8  An attempt whose question the service did not answer does not count. One that
-//	    may have sent again always does.
+//	R4  A resubmission is sent only with the claim's secrets, and only after its start
+//	    is marked in the anchor. Only its response can prove an outcome.
+//	R5  Automatic attempts run only if the contract allows them, a few at a time, and
+//	    no more often than the rules allow.
+//	R6  A preview is fetched only when the rules request it, never while the writer
+//	    waits, and with a timeout. The result is the preview or the reason for its absence.
+//	R7  The service is contacted only while the attempt is running and its operator is
+//	    still authorized. This is checked just before each request.
+//	R8  A query without a usable response does not count toward the limit. An attempt
+//	    that may have resubmitted the request always counts.
 //	R9  A query reads at most 20 pages, all from its own origin, and never concludes "not found"
 //	    while pages remain.
 package reconciler

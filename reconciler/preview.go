@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Preview asks a service what the contract shows before commitment (R6). Why it
-// shows nothing is an answer as well.
+// Preview fetches a contract's preview from the service (R6). On failure, the result contains the
+// reason.
 func (r *Reconciler) Preview(ctx context.Context, c *operation.Contract, p aggregate.Prepare) aggregate.Reading {
 	held := c.Hold(r.cfg.Secret)
 	ctx, cancel := context.WithTimeout(ctx, c.Preview.Timeout)
@@ -40,7 +40,7 @@ func (r *Reconciler) preview(ctx context.Context, c *operation.Contract, in oper
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-ctx.Done():
-		return nil, "", errors.New("the service has not answered those that were asked before")
+		return nil, "", errors.New("timed out waiting for earlier previews from the service to finish")
 	}
 	answer, err := r.cfg.Asker.Ask(ctx, call, deadline)
 	if err != nil {

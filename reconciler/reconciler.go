@@ -15,17 +15,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config of a reconciler.
+// Config configures a [Reconciler].
 type Config struct {
-	Self events.Dispatcher // this node and this life of its process
+	Self events.Dispatcher // this node and its incarnation
 	Now  func() time.Time
 	// Secret returns the value of a secret. For a rotation it is also called with NAME.previous and
 	// NAME_PREVIOUS.
 	Secret func(name string) (string, bool)
-	// CredentialKey makes the fingerprints of secrets. Every node of the ledger has the same.
+	// CredentialKey is the key for fingerprinting secrets. All nodes of a ledger share it.
 	CredentialKey []byte
-	Asker         asker
-	// Payload gives what an effect has sent, wherever it is kept. Nil: what the log holds.
+	Asker         serviceClient
+	// Payload returns an effect's payload. If nil, only payloads in the log are available.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
 	// ResultSealer returns the function that seals the result of a protected effect. If nil, such
 	// results are dropped.
@@ -35,20 +35,20 @@ type Config struct {
 	// returns the response without secrets, and is slow for a large body. KeepResponse must not
 	// block, so it calls scrub in the background. If nil, no response is kept.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
-	// Tracer makes the spans of attempts. Nil: none.
+	// Tracer creates the spans of attempts. If nil, there are no spans.
 	Tracer trace.Tracer
 }
 
-// asker reaches a service. An error means that no complete response arrived. The response is then
-// the part that was read, if any.
-type asker interface {
-	// Ask sends a read.
+// serviceClient sends requests to a service. An error means that no complete response arrived. The
+// response is then the part that was read, if any.
+type serviceClient interface {
+	// Ask sends a read-only request.
 	Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error)
-	// Again sends what the effect has sent, under the same key.
+	// Again resends the effect's request under the same key.
 	Again(ctx context.Context, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error)
 }
 
-// decider is the ledger as the reconciler needs it.
+// decider is the subset of the ledger that the reconciler uses.
 type decider interface {
 	Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error)
 	State() *aggregate.State
@@ -60,12 +60,12 @@ type marker interface {
 	Mark(ctx context.Context, seq uint64, sha events.Digest) error
 }
 
-// Reconciler carries out attempts.
+// A Reconciler runs reconciliation attempts and fetches previews.
 type Reconciler struct {
 	cfg    Config
 	ledger decider
 	anchor marker
-	// previews holds the slots of each contract, by digest: as many as it has for sends.
+	// previews maps each contract's digest to a semaphore sized by the contract's concurrency.
 	previews sync.Map
 }
 
@@ -80,14 +80,13 @@ func New(cfg Config, l decider, m marker) *Reconciler {
 	return &Reconciler{cfg: cfg, ledger: l, anchor: m}
 }
 
-// Fingerprint is that of what a send by a contract would show the service now: a permit
-// binds it.
+// Fingerprint returns the fingerprint of the secrets that a send under the contract would use now.
+// A permit binds it.
 func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
 	return c.Fingerprint(r.cfg.CredentialKey, r.cfg.Secret)
 }
 
-// Credential is the fingerprint of what a resubmission of an effect would show the
-// service now.
+// Credential returns the fingerprint of the secrets that a resubmission of an effect would use now.
 func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	if e := r.ledger.State().Effect(id); e != nil && e.Claim != nil {
 		if c := r.contract(e); c != nil {
@@ -110,8 +109,8 @@ func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operati
 	return held
 }
 
-// credential is the fingerprint in the form that the claim has it in: those of the first
-// log format have no key.
+// credential returns the fingerprint in the same form as the claim's. Claims in log format 1 use an
+// unkeyed fingerprint.
 func (r *Reconciler) credential(e *aggregate.Effect, c *operation.Contract, secret func(string) (string, bool)) events.Digest {
 	if first := c.Credential(secret); first == e.Claim.CredentialSHA256 {
 		return first
@@ -119,8 +118,8 @@ func (r *Reconciler) credential(e *aggregate.Effect, c *operation.Contract, secr
 	return c.Fingerprint(r.cfg.CredentialKey, secret)
 }
 
-// sameAccount reports whether a query shows the service the secrets that the effect was sent
-// with, or permitted for: another account knows nothing of it.
+// sameAccount reports whether a query uses the secrets that the effect was sent or permitted with.
+// A different account would have no record of the effect.
 func (r *Reconciler) sameAccount(e *aggregate.Effect, c *operation.Contract, held operation.Held) bool {
 	switch {
 	case !c.AsksWithSecrets():
@@ -132,7 +131,7 @@ func (r *Reconciler) sameAccount(e *aggregate.Effect, c *operation.Contract, hel
 	}
 }
 
-// contract is that of an effect's binding; nil if the log does not have it.
+// contract returns the contract of an effect's binding, or nil if it is not in the log.
 func (r *Reconciler) contract(e *aggregate.Effect) *operation.Contract {
 	b := &e.Prepared.Binding
 	if o := r.ledger.State().Operation(b.Operation, b.OperationVersion); o != nil && o.Contract.Digest == b.OperationDigest {
@@ -141,8 +140,7 @@ func (r *Reconciler) contract(e *aggregate.Effect) *operation.Contract {
 	return nil
 }
 
-// Attempt carries out an attempt that the log has started, and returns the
-// effect as it then stands.
+// Attempt runs an attempt whose start is in the log, and returns the resulting view of the effect.
 func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error) {
 	e := r.ledger.State().Effect(id)
 	end := aggregate.EndAttempt{EffectID: id, AttemptID: attempt}
@@ -154,7 +152,7 @@ func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt ev
 			span.End()
 		}
 	}
-	// The end of an attempt is bookkeeping: it outlives the request.
+	// Record the end of the attempt even if the request was canceled.
 	o, err := r.ledger.Do(context.WithoutCancel(ctx), events.SystemActor, end)
 	if err != nil {
 		return nil, err
@@ -164,16 +162,16 @@ func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt ev
 	}
 	now := o.State.Effect(id)
 	if now == nil {
-		return nil, wire.NewError(wire.LedgerUnavailable, "the effect cannot be read at present: ask for it again")
+		return nil, wire.NewError(wire.LedgerUnavailable, "the effect cannot be read right now; look it up again later")
 	}
 	v := o.State.View(now, o.At)
-	told(v, &end)
+	addEvidence(v, &end)
 	return v, nil
 }
 
-// told has the reply say what an inconclusive attempt saw, also where the state of the
-// ledger does not keep it.
-func told(v *wire.Effect, end *aggregate.EndAttempt) {
+// addEvidence adds an inconclusive attempt's evidence to the reply, in case the ledger's state does
+// not keep it.
+func addEvidence(v *wire.Effect, end *aggregate.EndAttempt) {
 	for i := range v.Attempts {
 		if a := &v.Attempts[i]; a.AttemptID == end.AttemptID && a.Result == events.AttemptInconclusive && a.Evidence == nil {
 			a.Evidence = &end.Result.Evidence

@@ -7,30 +7,29 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// unanswers reports whether an answer that no rule of the contract matches is none to the
-// question: the service did not let it in, was busy or failed, or has something else at
-// that address. What it answers with success counts, unless it is a page where the rules
-// read JSON.
-func unanswers(status int64, v operation.Verdict) bool {
+// isUnanswered reports whether a response that matched no rule failed to answer the query. That is
+// the case for any status other than 2xx, and for a body that is not JSON although the rules read
+// JSON.
+func isUnanswered(status int64, v operation.Verdict) bool {
 	return status < 200 || status > 299 || v.Garbled
 }
 
-// noAnswer says what stood in the way of a question, and what to look at.
-func noAnswer(status int64) string {
-	look := "look at the service, and ask again"
+// describeUnanswered explains why a query was not answered, and suggests the next step.
+func describeUnanswered(status int64) string {
+	hint := "check the service and reconcile again"
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusProxyAuthRequired:
-		look = "it did not accept the credentials: look at the secrets of the operation"
+		hint = "it rejected the credentials, so check the operation's secrets"
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed, status == http.StatusGone:
-		look = "no rule of the contract reads that: is the address of the query right?"
+		hint = "no rule of the contract matches this status, so check the query's URL"
 	case status == http.StatusTooManyRequests:
-		look = "it is busy: ask again later"
+		hint = "it is busy, so reconcile again later"
 	case status >= 500:
-		look = "it failed: ask again later"
+		hint = "it reported a server error, so reconcile again later"
 	case status >= 300 && status < 400:
-		look = "it points elsewhere, which is not followed: is the address of the query right?"
+		hint = "it sent a redirect, which is not followed, so check the query's URL"
 	case status >= 200 && status < 300:
-		look = "it sent no JSON, which the rules of the contract read: is the address of the query right?"
+		hint = "the contract's rules expect JSON but the response is not JSON, so check the query's URL"
 	}
-	return fmt.Sprintf("the service did not answer the question (%d); %s", status, look)
+	return fmt.Sprintf("the service did not answer the query (%d); %s", status, hint)
 }

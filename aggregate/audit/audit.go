@@ -9,35 +9,35 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Audit reads one log, in order. It is not safe for concurrent use.
+// An Audit verifies one log in order. It is not safe for concurrent use.
 type Audit struct {
-	report Report
-	state  *aggregate.State // behind the last entry
-	before before           // the event that is being checked
-	head   head
-	rules  rules
-	books  books
-	runs   records[run]
-	lives  records[life]
-	store  *stored
-	part   bool // the log does not begin at entry 1
-	want   expected
+	report    Report
+	state     *aggregate.State // after the last entry
+	before    priorState       // the state before the current event
+	head      head
+	rules     rules
+	books     books
+	runs      records[run]
+	effects   records[effectRecord]
+	store     *spillStore
+	isPartial bool // the log does not begin at entry 1
+	want      expectedHead
 
-	rulings []ruling // what made the rules
-	again   uint64   // the entry behind which the audit was saved, until it was seen again; 0: none
-	past    place    // until then, the last entry that was seen again
-	earlier place    // what an earlier audit has seen of the log
+	ruleChanges []ruleChange // all rule changes so far
+	resumeSeq   uint64       // the entry at which the audit was saved; 0 once it has been reread
+	lastReread  entryRef     // the last entry reread while resuming
+	earlier     entryRef     // the last entry that an earlier audit verified
 
-	at  events.Position // of the event that is being checked
-	now events.Instant  // its entry's time
+	at  events.Position // position of the current event
+	now events.Instant  // time of the current entry
 }
 
 // New returns an audit that expects entry 1.
 func New() *Audit {
-	store := new(stored)
+	store := new(spillStore)
 	a := &Audit{state: aggregate.New(), head: newHead(), rules: newRules(), books: books{}, store: store,
-		runs: newRecords(store, "run ", (*run).resting), lives: newRecords(store, "effect ", (*life).resting)}
-	a.lives.lighten, a.lives.restore = a.lighten, a.restore
+		runs: newRecords(store, "run ", (*run).isIdle), effects: newRecords(store, "effect ", (*effectRecord).isIdle)}
+	a.effects.compact, a.effects.restore = a.compact, a.restore
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {
 		a.report.Rules[i].Name = ruleNames[i]
@@ -45,23 +45,22 @@ func New() *Audit {
 	return a
 }
 
-// State is the fold of all entries; it changes with the next one.
+// State returns the fold of all entries so far. The next entry modifies it.
 func (a *Audit) State() *aggregate.State { return a.state }
 
-// Report says what was found so far. State is the fold of all entries; it
-// changes with the next one.
+// Report returns the findings so far. The next entry modifies the report's State.
 func (a *Audit) Report() Report {
 	r := a.report
 	r.Rules = append([]Rule(nil), a.report.Rules...)
-	a.shorter(&r)
-	a.unreached(&r)
-	if a.part {
+	a.reportTruncation(&r)
+	a.reportUnreachedHead(&r)
+	if a.isPartial {
 		return r
 	}
 	if r.State = a.state; r.Before == 0 {
 		r.Digest = a.state.Digest()
 	}
-	for _, l := range a.lives.held {
+	for _, l := range a.effects.inMemory {
 		if l.Admitted && l.Stage != settled {
 			r.Open++
 		}
@@ -69,8 +68,8 @@ func (a *Audit) Report() Report {
 	return r
 }
 
-// Body checks the stored bytes of the next entry. Bytes that no writer writes
-// are a finding, and the audit goes on behind them.
+// Body checks the stored bytes of the next entry. If they cannot be decoded, it records a finding
+// and continues after them.
 func (a *Audit) Body(body []byte) {
 	e, err := events.Open(body)
 	if err == nil {
@@ -78,16 +77,16 @@ func (a *Audit) Body(body []byte) {
 		return
 	}
 	a.at = events.Position{Seq: a.head.Seq + 1}
-	if a.again != 0 {
-		a.at.Seq = a.past.Seq + 1
+	if a.resumeSeq != 0 {
+		a.at.Seq = a.lastReread.Seq + 1
 	}
 	code := CorruptEntry
 	if errors.Is(err, events.ErrNewer) || strings.Contains(err.Error(), "version") {
 		code = UnknownVersion
 	}
 	a.check(ruleLedger, false, code, err.Error())
-	if a.again != 0 { // the log that was verified has something else there
-		a.past = place{a.at.Seq, events.DigestBytes(body)}
+	if a.resumeSeq != 0 { // the previously verified log had a different entry here
+		a.lastReread = entryRef{a.at.Seq, events.DigestBytes(body)}
 		return
 	}
 	a.report.Entries++
@@ -101,15 +100,15 @@ func (a *Audit) Entry(stored events.Stored) {
 	a.Next(d)
 }
 
-// Next is [Audit.Entry] for an entry that was digested beforehand.
+// Next is like [Audit.Entry] for an entry that [Digest] has already processed.
 func (a *Audit) Next(d Digested) {
 	e := &d.Stored
-	if a.at = (events.Position{Seq: e.Seq}); a.repeated(e) {
+	if a.at = (events.Position{Seq: e.Seq}); a.recheckVerified(e) {
 		return
 	}
 	a.report.Entries++
 	a.now = e.Time
-	if a.part {
+	if a.isPartial {
 		a.partial(&d)
 		return
 	}
@@ -126,21 +125,21 @@ func (a *Audit) Next(d Digested) {
 	folded()
 	a.checkLazy(ruleLedger, e.V == a.head.Format, UnknownVersion,
 		func() string {
-			return fmt.Sprintf("the entry is of format %d, the log is in format %d", e.V, a.head.Format)
+			return fmt.Sprintf("the entry has format %d, but the log is in format %d", e.V, a.head.Format)
 		})
 	a.compareHead(e)
 	a.state.Seal(e.Seq, e.SHA256, e.Time)
 	a.compare(e)
-	a.lives.relieve()
-	a.runs.relieve()
-	a.store.relieve(a.state)
+	a.effects.evict()
+	a.runs.evict()
+	a.store.evict(a.state)
 }
 
-// event checks one event and keeps what later ones build on.
-func (a *Audit) event(ev *events.Event, s *sums) {
+// event checks one event and records the facts that later checks need.
+func (a *Audit) event(ev *events.Event, s *eventDigests) {
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened, events.LedgerRecovered, events.OperationRegistered, events.OperationRetired, events.PolicyChanged, events.AccessChanged, events.LimitsChanged, events.KeyChanged, events.PasskeysChanged:
-		a.rulings = append(a.rulings, ruling{a.at.Seq, events.CanonicalOf(ev)})
+		a.ruleChanges = append(a.ruleChanges, ruleChange{a.at.Seq, events.CanonicalOf(ev)})
 		a.govern(ev)
 	case events.TaskOpened:
 		a.taskOpened(ev, d)
@@ -159,8 +158,7 @@ func (a *Audit) event(ev *events.Event, s *sums) {
 	}
 }
 
-// check counts one check of a rule, and keeps what it finds. It reports whether
-// all is well.
+// check counts one check of a rule, and records a finding if ok is false. It returns ok.
 func (a *Audit) check(r ruleID, ok bool, code Code, message string) bool {
 	rule := &a.report.Rules[r]
 	rule.Checked++
@@ -178,11 +176,11 @@ func (a *Audit) check(r ruleID, ok bool, code Code, message string) bool {
 	return false
 }
 
-// checkLazy is [Audit.check] for a message that is only put together if it is needed.
+// checkLazy is like [Audit.check], but builds the message only if the check fails.
 func (a *Audit) checkLazy(r ruleID, ok bool, code Code, message func() string) {
-	says := ""
+	text := ""
 	if !ok {
-		says = message()
+		text = message()
 	}
-	a.check(r, ok, code, says)
+	a.check(r, ok, code, text)
 }

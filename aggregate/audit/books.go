@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// books are the accounts of every task, kept from the log alone.
+// books contains the accounts of every task, computed from the log independently of the fold.
 type books map[taskKey]*task
 
 type taskKey struct {
@@ -17,18 +17,19 @@ type taskKey struct {
 	id     events.TaskID
 }
 
-// task is one node, with its accounts.
+// task is one node of a task tree, with its accounts.
 type task struct {
 	Parent   events.TaskID            `json:"parent,omitzero"`
-	Holders  map[events.Actor]int     `json:"holders"` // and which user of the name
+	Holders  map[events.Actor]int     `json:"holders"` // maps each holder to its user generation
 	By       events.Actor             `json:"by"`
-	Opener   int                      `json:"opener"` // which user of that name
+	Opener   int                      `json:"opener"` // user generation of By
 	Expires  events.Instant           `json:"expires"`
 	Closed   bool                     `json:"closed,omitzero"`
 	Exposure events.Amounts           `json:"exposure,omitzero"`
 	Accounts map[events.Unit]*account `json:"accounts"`
-	Beyond   events.Amounts           `json:"beyond,omitzero"` // held without an admission, for what another copy of the ledger may have spent
-	Require  []events.Guarantee       `json:"require,omitempty"`
+	// reserved without an admission, because another copy of the ledger may have spent it
+	Beyond  events.Amounts     `json:"beyond,omitzero"`
+	Require []events.Guarantee `json:"require,omitempty"`
 }
 
 type account struct {
@@ -46,7 +47,7 @@ func (t *task) account(u events.Unit) *account {
 	return t.Accounts[u]
 }
 
-// chain is a task and its ancestors, the task first; nil if one does not exist.
+// chain returns a task followed by its ancestors, or nil if any of them does not exist.
 func (b books) chain(tenant events.Tenant, id events.TaskID) (ids []events.TaskID, tasks []*task) {
 	for id != "" {
 		t := b[taskKey{tenant, id}]
@@ -59,8 +60,8 @@ func (b books) chain(tenant events.Tenant, id events.TaskID) (ids []events.TaskI
 	return ids, tasks
 }
 
-// alive says why a task gives no authority at a time, or "".
-func alive(tasks []*task, at events.Instant) events.Reason {
+// taskEndReason returns the reason why a task grants no authority at the given time, or "".
+func taskEndReason(tasks []*task, at events.Instant) events.Reason {
 	for _, t := range tasks {
 		if t.Closed {
 			return events.ReasonTaskClosed
@@ -74,18 +75,19 @@ func alive(tasks []*task, at events.Instant) events.Reason {
 	return ""
 }
 
-// reservation checks that an admission holds exactly its bound, and one of
-// "effects", in the task and every ancestor, and that there was room for it.
-func (a *Audit) reservation(e *life, lines []events.ReservationLine) {
+// reservation checks that an admission reserves exactly its maximum cost and one unit of "effects"
+// in the task and every ancestor, and that the budgets cover it.
+func (a *Audit) reservation(e *effectRecord, lines []events.ReservationLine) {
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
-	for i, l := range a.bound(e) {
-		a.room(tasks[i/(len(e.Prepared.Binding.MaxCost)+1)], l.TaskID, l.Unit, l.Amount)
+	for i, l := range a.expectedLines(e) {
+		a.checkBudget(tasks[i/(len(e.Prepared.Binding.MaxCost)+1)], l.TaskID, l.Unit, l.Amount)
 	}
-	a.holds(e, lines)
+	a.reserve(e, lines)
 }
 
-// bound is what an effect holds at most in its task and every ancestor, one after the other.
-func (a *Audit) bound(e *life) (want []events.ReservationLine) {
+// expectedLines returns the reservation that an effect needs, task by task from its own to the
+// root.
+func (a *Audit) expectedLines(e *effectRecord) (want []events.ReservationLine) {
 	b := &e.Prepared.Binding
 	ids, _ := a.books.chain(e.Tenant, b.TaskID)
 	for _, id := range ids {
@@ -97,29 +99,30 @@ func (a *Audit) bound(e *life) (want []events.ReservationLine) {
 	return want
 }
 
-// holds checks that an effect holds exactly its bound, and has the books hold it.
-func (a *Audit) holds(e *life, lines []events.ReservationLine) {
-	want := a.bound(e)
+// reserve checks that lines are exactly the effect's expected reservation, and adds them to the
+// books.
+func (a *Audit) reserve(e *effectRecord, lines []events.ReservationLine) {
+	want := a.expectedLines(e)
 	slices.SortFunc(want, func(x, y events.ReservationLine) int {
 		return cmp.Or(cmp.Compare(x.TaskID, y.TaskID), cmp.Compare(x.Unit, y.Unit))
 	})
 	a.check(ruleReservations, len(want) > 0 && slices.Equal(want, lines), ReservationWrong,
-		"the reservation is not the bound, in the task and every ancestor")
+		"the reservation does not equal the maximum cost in the task and every ancestor")
 	e.Lines = lines
 	a.books.add(e.Tenant, lines, func(c *account, n int64) { c.Reserved += n })
 }
 
-// room checks one account before it is reserved from.
-func (a *Audit) room(t *task, id events.TaskID, u events.Unit, amount int64) {
+// checkBudget checks that one account can cover a reservation.
+func (a *Audit) checkBudget(t *task, id events.TaskID, u events.Unit, amount int64) {
 	var c account
 	if known := t.Accounts[u]; known != nil {
 		c = *known
 	}
 	a.checkLazy(ruleBudget, c.Reserved+c.Spent+amount <= c.Max, BudgetOverdrawn,
-		func() string { return fmt.Sprintf("task %s has less %s left than is reserved", id, u) })
+		func() string { return fmt.Sprintf("task %s has too little %s left for the reservation", id, u) })
 	if limit, capped := t.Exposure[u]; capped {
 		a.checkLazy(ruleBudget, c.Reserved+amount <= limit, ExposureOverdrawn,
-			func() string { return fmt.Sprintf("task %s is exposed beyond its cap of %s", id, u) })
+			func() string { return fmt.Sprintf("task %s exceeds its exposure cap for %s", id, u) })
 	}
 }
 
@@ -132,7 +135,7 @@ func (b books) add(tenant events.Tenant, lines []events.ReservationLine, f func(
 }
 
 // charge spends a cost in the task and every ancestor.
-func (a *Audit) charge(e *life, cost, overrun events.Amounts) {
+func (a *Audit) charge(e *effectRecord, cost, overrun events.Amounts) {
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for _, t := range tasks {
 		for u, amount := range cost {
@@ -143,21 +146,21 @@ func (a *Audit) charge(e *life, cost, overrun events.Amounts) {
 	}
 }
 
-// balanced checks the invariant of SPEC 10 in every account above an effect.
-func (a *Audit) balanced(e *life) {
+// checkBalances checks the invariant of SPEC 10 in every account of an effect's task and its
+// ancestors.
+func (a *Audit) checkBalances(e *effectRecord) {
 	ids, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for i, t := range tasks {
 		for u, c := range t.Accounts {
 			a.checkLazy(ruleBudget, c.Reserved >= 0 && c.Reserved+c.Spent-c.Overrun-t.Beyond[u] <= c.Max, BudgetOverdrawn,
 				func() string {
-					return fmt.Sprintf("task %s: reserved and spent %s exceed the budget without recorded overrun", ids[i], u)
+					return fmt.Sprintf("task %s: reserved and spent %s exceed the budget without a recorded overrun", ids[i], u)
 				})
 		}
 	}
 }
 
-// compare holds the folded state against the books, for the tasks that an entry
-// is about.
+// compare checks the folded state against the books, for the tasks that an entry affects.
 func (a *Audit) compare(e *events.Stored) {
 	seen := map[taskKey]bool{}
 	for i := range e.Events {
@@ -183,5 +186,7 @@ func (a *Audit) compareTask(key taskKey) {
 		same = same && len(folded.Accounts) == len(own.Accounts)
 	}
 	a.checkLazy(ruleBudget, same, BooksDiffer,
-		func() string { return fmt.Sprintf("task %s: the fold has other accounts than the log", key.id) })
+		func() string {
+			return fmt.Sprintf("task %s: the folded state's accounts differ from the accounts computed from the log", key.id)
+		})
 }

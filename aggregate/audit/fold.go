@@ -5,57 +5,60 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// before is what the ledger knew before an event.
-type before struct {
+// priorState is the ledger's state before the current event.
+type priorState struct {
 	state *aggregate.State // before the entry, or before the event
-	since map[name]bool    // what requests of the same entry were called, where the state is that before the entry
+	// names used earlier in the entry; nil unless state is from before the entry
+	usedInEntry map[causalName]bool
 }
 
-type name struct {
+type causalName struct {
 	tenant events.Tenant
 	run    events.RunID
 	causal events.CausalID
 }
 
-// names reports whether an effect before this event has a name. The name is taken from then on.
-func (b *before) names(t events.Tenant, r events.RunID, c events.CausalID) bool {
-	if b.since == nil {
+// useName marks a causal id as used, and reports whether an earlier effect had already used it.
+func (b *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID) bool {
+	if b.usedInEntry == nil {
 		return b.state.Causal(t, r, c) != nil
 	}
-	n := name{t, r, c}
-	known := b.since[n] || b.state.Causal(t, r, c) != nil
-	b.since[n] = true
+	n := causalName{t, r, c}
+	known := b.usedInEntry[n] || b.state.Causal(t, r, c) != nil
+	b.usedInEntry[n] = true
 	return known
 }
 
-// beside is how many events an entry has that is folded on another processor.
-const beside = 16
+// minConcurrentEvents is the number of events at which an entry is folded on a separate goroutine.
+const minConcurrentEvents = 16
 
-// fold has the state go on by an entry while that is checked. The caller calls apply behind each
-// event, and then folded.
+// fold applies an entry to the state while the entry is being checked. The caller must call apply
+// after each event, and folded after the last.
 func (a *Audit) fold(e *events.Stored) (apply func(int), folded func()) {
-	apart := len(e.Events) >= beside
+	concurrent := len(e.Events) >= minConcurrentEvents
 	for i := range e.Events {
-		if _, recovered := e.Events[i].Data.(events.LedgerRecovered); recovered { // what comes behind it is judged by it
-			apart = false
+		// later events are checked against its result
+		if _, recovered := e.Events[i].Data.(events.LedgerRecovered); recovered {
+			concurrent = false
 		}
 	}
-	if !apart {
-		a.before = before{state: a.state}
+	if !concurrent {
+		a.before = priorState{state: a.state}
 		return func(i int) { a.state.ApplyEvent(e, i) }, func() {}
 	}
-	a.before = before{state: a.state.Branch(), since: map[name]bool{}}
-	over := make(chan struct{})
+	a.before = priorState{state: a.state.Branch(), usedInEntry: map[causalName]bool{}}
+	done := make(chan struct{})
 	go func() {
-		defer close(over)
+		defer close(done)
 		for i := range e.Events {
 			a.state.ApplyEvent(e, i)
 		}
 	}()
 	return func(int) {}, func() {
-		<-over
-		if a.store.failed == nil {
-			a.store.failed = a.before.state.Unread() // the state behind the entry does not know of it
+		<-done
+		if a.store.err == nil {
+			// the state after the entry does not see this error
+			a.store.err = a.before.state.Unread()
 		}
 	}
 }

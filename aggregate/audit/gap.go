@@ -2,22 +2,22 @@ package audit
 
 import "github.com/effectd/effectd/events"
 
-// strand marks what was open where the history has a gap: it can only become unknown. What is
-// over stays as it is, in memory or not.
-func (a *Audit) strand() {
+// markAstray marks the effects that are open at a gap in the history. They can only become unknown.
+// Terminal effects are unaffected, whether or not they are in memory.
+func (a *Audit) markAstray() {
 	a.head.Gaps++
-	for _, e := range a.lives.held {
+	for _, e := range a.effects.inMemory {
 		e.Astray = e.Astray || e.Stage < unknown
 	}
 }
 
 // isInadmissible reports whether no copy of the ledger can have admitted an effect. From format 3
 // on, such an effect stays as it is after a gap.
-func (a *Audit) isInadmissible(e *life) bool {
+func (a *Audit) isInadmissible(e *effectRecord) bool {
 	if a.head.Format < 3 || e.Admitted {
 		return false
 	}
-	for _, l := range a.bound(e) {
+	for _, l := range a.expectedLines(e) {
 		t := a.books[taskKey{e.Tenant, l.TaskID}]
 		if t == nil {
 			continue
@@ -33,28 +33,32 @@ func (a *Audit) isInadmissible(e *life) bool {
 	return false
 }
 
-// lostTrack reports whether an event makes an effect unknown because of a gap.
-func lostTrack(ev *events.Event) bool {
+// isGapUnknown reports whether an event makes an effect unknown because of a gap.
+func isGapUnknown(ev *events.Event) bool {
 	d, ok := ev.Data.(events.Unknown)
 	return ok && d.Reason == events.ReasonHistoryMissing
 }
 
-// lostTrack checks what an unknown effect holds that may have been sent elsewhere.
-func (a *Audit) lostTrack(e *life, d events.Unknown) {
+// checkUnknownReservation checks the reservation in an unknown event. Only an unadmitted effect
+// that another copy of the ledger may have sent has one.
+func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 	if d.Reason != events.ReasonHistoryMissing {
-		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "an unknown effect holds more than its admission")
+		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the unknown event has a reservation in addition "+
+			"to the admission's")
 		return
 	}
-	a.check(ruleTransitions, e.Astray, IllegalTransition, "no history was missing when the effect was open")
+	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open at a gap in the history")
 	e.Astray, e.Lost = false, true
 	if e.Admitted {
-		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "an unknown effect holds more than its admission")
+		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the unknown event has a reservation in addition "+
+			"to the admission's")
 		return
 	}
-	if !a.check(ruleReservations, d.Reservation != nil, ReservationWrong, "what may have been sent elsewhere holds nothing") {
+	if !a.check(ruleReservations, d.Reservation != nil, ReservationWrong, "another copy of the ledger may have sent the "+
+		"effect, but it has no reservation") {
 		return
 	}
-	a.holds(e, d.Reservation.Lines)
+	a.reserve(e, d.Reservation.Lines)
 	for _, l := range d.Reservation.Lines {
 		if t := a.books[taskKey{e.Tenant, l.TaskID}]; t != nil {
 			if t.Beyond == nil {

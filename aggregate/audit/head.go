@@ -8,71 +8,73 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// expected is the signed head that a log is held against, if one is.
-type expected struct {
-	head    checkpoint.Head // size 0: none
-	tree    checkpoint.Frontier
-	reached bool
-	grows   bool // the tree is needed behind the head, too
-	// verified is how many events an earlier audit has checked. A head of those is compared with
-	// what that has stored, or not at all if this is another log.
+// expectedHead is the signed head, if any, that the log is verified against.
+type expectedHead struct {
+	head     checkpoint.Head // Size is 0 if there is none
+	tree     checkpoint.Frontier
+	reached  bool
+	keepTree bool // the tree is also needed after the head
+	// verified is the number of events that an earlier audit checked. A head within that range is
+	// compared with the stored sums, unless this is a different log.
 	verified int64
 }
 
-// Expect holds the log against a head that its ledger signed. It is called before the
+// Expect makes the audit verify the log against a head that its ledger signed. Call it before the
 // first entry.
 func (a *Audit) Expect(h checkpoint.Head) { a.want.head = h }
 
-// WillSave has the audit remember what [Audit.Save] needs. It is called before the first entry.
-func (a *Audit) WillSave() { a.want.grows = true }
+// WillSave makes the audit retain the data that [Audit.Save] needs. Call it before the first entry.
+func (a *Audit) WillSave() { a.want.keepTree = true }
 
-// compareHead finds, where the head is of, whether this is the log that was signed:
-// with that everything before it is, whoever chained it anew.
+// compareHead compares the log with the signed head once the log reaches it. A match proves all
+// earlier entries, even against an attacker who recomputed the chain.
 func (a *Audit) compareHead(e *events.Stored) {
 	s := &a.want
-	if !s.grows && (s.head.Size == 0 || s.reached) {
+	if !s.keepTree && (s.head.Size == 0 || s.reached) {
 		return
 	}
 	for _, body := range checkpoint.Bodies(e) {
 		s.tree.Add(body)
 	}
 	meets := s.head.Size > s.verified && !s.reached && s.tree.Size() >= s.head.Size
-	if !meets && !s.grows {
+	if !meets && !s.keepTree {
 		return
 	}
 	here := headSum(checkpoint.Head{LedgerID: e.LedgerID, Size: s.tree.Size(), Root: s.tree.Root(), Position: a.at, Entry: e.SHA256, Time: e.Time})
 	if meets {
-		a.meetsHead(bytes.Equal(here, headSum(s.head)))
+		a.recordHeadMatch(bytes.Equal(here, headSum(s.head)))
 	}
-	if s.grows && a.store.works() { // a later audit may be held against a head of this entry
-		a.store.failed = a.store.Put(headKey(s.tree.Size()), here)
+	if s.keepTree && a.store.isUsable() { // a later audit may be given a head for this entry
+		a.store.err = a.store.Put(headKey(s.tree.Size()), here)
 	}
 }
 
-// headKey is where the store has the [headSum] of the entry that ends with the event of a number.
+// headKey returns the store key for the [headSum] of the entry that ends with event number size.
 func headKey(size int64) string { return fmt.Sprintf("head %016x", size) }
 
-// headSum is a digest of all that a head says of the log.
+// headSum returns a digest of all fields of a head that describe the log.
 func headSum(h checkpoint.Head) []byte {
 	return []byte(events.DigestBytes(fmt.Appendf(nil, "%q %d %s %s %q %d", h.LedgerID, h.Size, h.Root, h.Position, h.Entry, h.Time)))
 }
 
-// meetsHead records whether the log is what the head says.
-func (a *Audit) meetsHead(same bool) {
+// recordHeadMatch records whether the log matches the signed head.
+func (a *Audit) recordHeadMatch(same bool) {
 	s := &a.want
 	s.reached = true
-	a.check(ruleHead, same, HeadMismatch, fmt.Sprintf("the log up to here is not the one that was signed at %s: it differs here or before", s.head.Position))
+	a.check(ruleHead, same, HeadMismatch, fmt.Sprintf("the log does not match the head that was signed at %s; it differs at "+
+		"or before this position", s.head.Position))
 }
 
-// unreached adds to a report that the log ends before the head.
-func (a *Audit) unreached(r *Report) {
+// reportUnreachedHead adds a finding to r if the log ends before the signed head.
+func (a *Audit) reportUnreachedHead(r *Report) {
 	if a.want.head.Size == 0 || a.want.reached || a.want.head.Size <= a.want.verified && r.First != nil {
 		return
 	}
-	f := &Finding{Code: HeadMismatch, Position: a.at, Message: fmt.Sprintf("the log ends here with event %d; a head of %d was signed, up to %s",
+	f := &Finding{Code: HeadMismatch, Position: a.at, Message: fmt.Sprintf("the log ends after %d events, but the signed "+
+		"head covers %d events, up to %s",
 		a.report.Events, a.want.head.Size, a.want.head.Position)}
-	if a.part {
-		f.Message = "only a log from its first entry on can be held against a signed head"
+	if a.isPartial {
+		f.Message = "a log can be verified against a signed head only if it starts at entry 1"
 	}
 	r.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead], Checked: 1, Violations: 1, First: f}
 	if r.First == nil {

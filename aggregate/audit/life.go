@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// stage is where an effect stands (SPEC 5).
+// stage is the lifecycle state of an effect (SPEC 5).
 type stage int
 
 const (
@@ -19,18 +19,18 @@ const (
 	unknown
 	settled
 	refused
-	same // as before
+	unchanged // in a transition, keeps the current stage
 )
 
-var stageNames = [...]string{"prepared", "permitted", "admitted", "dispatched", "unknown", "settled", "refused", "as before"}
+var stageNames = [...]string{"prepared", "permitted", "admitted", "dispatched", "unknown", "settled", "refused", "unchanged"}
 
 func (s stage) String() string { return stageNames[s] }
 
-// life is what the audit keeps of one effect until it is collected.
-type life struct {
+// effectRecord is the audit's record of one effect, kept until the effect is collected.
+type effectRecord struct {
 	ID       events.EffectID          `json:"id"`
 	Tenant   events.Tenant            `json:"tenant"`
-	Owner    int                      `json:"owner"` // which user of the producer's name
+	Owner    int                      `json:"owner"` // user generation of the producer's name
 	Stage    stage                    `json:"stage"`
 	Prepared events.Prepared          `json:"prepared,omitzero"`
 	Since    events.Instant           `json:"since"` // when it was prepared
@@ -39,64 +39,71 @@ type life struct {
 
 	Admitted bool               `json:"admitted,omitzero"`
 	Intent   events.Digest      `json:"intent,omitzero"`
-	Receipt  events.Receipt     `json:"receipt,omitzero"` // of the admission, with its id
+	Receipt  events.Receipt     `json:"receipt,omitzero"` // the admission's receipt, with its id
 	Claim    *events.Dispatched `json:"claim,omitzero"`
 	Claimed  events.Instant     `json:"claimed,omitzero"`
 
-	Running    events.AttemptID  `json:"running,omitzero"`    // attempt that has not ended
-	Conclusive events.AttemptID  `json:"conclusive,omitzero"` // attempt that ended so and has not settled yet
-	Attempts   int               `json:"attempts,omitzero"`   // that count, since it was settled if it is
-	Auto       int               `json:"auto,omitzero"`       // of them by the ledger itself
-	Settled    *events.Settled   `json:"settled,omitzero"`
-	Completed  *events.Completed `json:"completed,omitzero"`
-	Charged    events.Amounts    `json:"charged"`
-	Acked      bool              `json:"acked,omitzero"`
-	Astray     bool              `json:"astray,omitzero"`     // it was open where the history has a gap
-	Lost       bool              `json:"lost,omitzero"`       // and is unknown since
-	Incomplete bool              `json:"incomplete,omitzero"` // a result has waited outside of the log
+	Running events.AttemptID `json:"running,omitzero"` // the running attempt
+	// a conclusive attempt whose outcome is not recorded yet
+	Conclusive events.AttemptID `json:"conclusive,omitzero"`
+	// counted attempts; reset at settlement
+	Attempts  int               `json:"attempts,omitzero"`
+	Auto      int               `json:"auto,omitzero"` // automatic attempts
+	Settled   *events.Settled   `json:"settled,omitzero"`
+	Completed *events.Completed `json:"completed,omitzero"`
+	Charged   events.Amounts    `json:"charged"`
+	Acked     bool              `json:"acked,omitzero"`
+	Astray    bool              `json:"astray,omitzero"` // open at a gap in the history
+	Lost      bool              `json:"lost,omitzero"`   // unknown because of a gap
+	// a result was spooled outside the log
+	Incomplete bool `json:"incomplete,omitzero"`
 
-	Format      int           `json:"format"`        // of the log when it was prepared
-	Gaps        int           `json:"gaps,omitzero"` // in the history when it was prepared
+	Format      int           `json:"format"`        // log format when the effect was prepared
+	Gaps        int           `json:"gaps,omitzero"` // number of gaps when the effect was prepared
 	Refused     events.Reason `json:"refused,omitzero"`
 	Resubmitted bool          `json:"resubmitted,omitzero"` // a resubmission may have reached the service
-	Method      events.Method `json:"method,omitzero"`      // of the latest reconciliation attempt
-	Retried     bool          `json:"retried,omitzero"`     // it has a later attempt
+	// method of the latest reconciliation attempt
+	Method  events.Method `json:"method,omitzero"`
+	Retried bool          `json:"retried,omitzero"` // a later attempt exists
 
 	PollUntil events.Instant `json:"poll_until,omitzero"` // zero if no poll is left
-	LastPoll  events.Instant `json:"last_poll,omitzero"`  // or the acceptance
-	Polls     int            `json:"polls,omitzero"`
-	Polling   bool           `json:"polling,omitzero"` // the running attempt is a poll
+	// time of the last poll, or of the acceptance
+	LastPoll events.Instant `json:"last_poll,omitzero"`
+	Polls    int            `json:"polls,omitzero"`
+	Polling  bool           `json:"polling,omitzero"` // the running attempt is a poll
 
-	Seen  seen `json:"seen,omitzero"`  // by its run
-	Light bool `json:"light,omitzero"` // in the store: see [Audit.lighten]
+	Seen  countedStatus `json:"seen,omitzero"`  // as last counted by its run
+	Light bool          `json:"light,omitzero"` // stored in compact form; see [Audit.compact]
 
-	fields map[string]any // what policy sees of the payload, once it was read and until a permit is checked
+	fields map[string]any // exposed payload fields, cached until the permit is checked
 
-	permitSums permitSums // of Permit; not stored, and made anew when empty
+	permitSums permitDigests // digests of Permit; not stored, and recomputed if empty
 
-	Refusal  events.AdmissionRefused `json:"refusal,omitzero"` // the last one
+	Refusal  events.AdmissionRefused `json:"refusal,omitzero"` // the latest admission refusal
 	Refusals int                     `json:"refusals,omitzero"`
 }
 
-// exposed is what policy sees of the payload.
-func (e *life) exposed(c *contract) map[string]any {
+// exposed returns the payload fields that the policy sees.
+func (e *effectRecord) exposed(c *contract) map[string]any {
 	if e.fields == nil {
 		e.fields = c.ExposedOf(&e.Prepared)
 	}
 	return e.fields
 }
 
-// resting reports whether nothing happens to an effect any more but what comes late.
-func (e *life) resting() bool { return e.Stage == settled || e.Stage == refused && !e.Admitted }
+// isIdle reports whether only late events can still change the effect.
+func (e *effectRecord) isIdle() bool { return e.Stage == settled || e.Stage == refused && !e.Admitted }
 
-func (e *life) actor() events.Actor { return events.ActorOf(e.Tenant, e.Prepared.Context.Principal) }
+func (e *effectRecord) actor() events.Actor {
+	return events.ActorOf(e.Tenant, e.Prepared.Context.Principal)
+}
 
-// legal names the stages in which an event about an effect may stand, and the
-// stage that it leads to.
-var legal = map[events.Type]struct {
+// transitions lists, for each event type, the stages in which it is allowed and the resulting
+// stage.
+var transitions = map[events.Type]struct {
 	from []stage
 	to   stage
-	once Code // the code if it has happened already
+	once Code // reported if the event occurs twice
 }{
 	events.TypePermitted:        {[]stage{prepared}, permitted, DuplicatePermit},
 	events.TypeRefused:          {[]stage{prepared, permitted}, refused, ""},
@@ -104,25 +111,25 @@ var legal = map[events.Type]struct {
 	events.TypeDispatched:       {[]stage{admitted}, dispatched, DuplicateClaim},
 	events.TypeUnknown:          {[]stage{dispatched}, unknown, ""},
 	events.TypeSettled:          {[]stage{admitted, dispatched, unknown}, settled, DuplicateSettle},
-	events.TypeReconcileStarted: {[]stage{unknown, settled}, same, ""},
-	events.TypeReconcileEnded:   {[]stage{unknown, settled}, same, ""},
+	events.TypeReconcileStarted: {[]stage{unknown, settled}, unchanged, ""},
+	events.TypeReconcileEnded:   {[]stage{unknown, settled}, unchanged, ""},
 	events.TypeAcknowledged:     {[]stage{unknown}, unknown, ""},
 	events.TypeContradicted:     {[]stage{settled}, settled, ""},
 	events.TypeAdmissionRefused: {[]stage{permitted}, permitted, ""},
 	events.TypeCompleted:        {[]stage{settled}, settled, ""},
-	events.TypeSpooled:          {[]stage{unknown, settled}, same, ""},
+	events.TypeSpooled:          {[]stage{unknown, settled}, unchanged, ""},
 }
 
-// moves brings an effect to where an event leads it.
-func (e *life) moves(t events.Type) {
-	if to := legal[t].to; to != same {
+// advance moves an effect to the stage that an event leads to.
+func (e *effectRecord) advance(t events.Type) {
+	if to := transitions[t].to; to != unchanged {
 		e.Stage = to
 	}
 }
 
-// happened reports whether the one permit, admission, claim or settle of the
-// effect is in the log.
-func (e *life) happened(t events.Type) bool {
+// hasEvent reports whether the effect already has its permit, admission, claim or settlement, as
+// selected by t.
+func (e *effectRecord) hasEvent(t events.Type) bool {
 	switch t {
 	case events.TypePermitted:
 		return e.Permit != nil
@@ -136,10 +143,10 @@ func (e *life) happened(t events.Type) bool {
 	return false
 }
 
-// effect checks an event about an effect that exists, and moves it on.
-func (a *Audit) effect(ev *events.Event, s *sums) {
-	e := a.lives.get(string(ev.EffectID))
-	if !a.known(ev, e) {
+// effect checks an event about an existing effect, and advances the effect.
+func (a *Audit) effect(ev *events.Event, s *eventDigests) {
+	e := a.effects.get(string(ev.EffectID))
+	if !a.checkExists(ev, e) {
 		return
 	}
 	a.commonFields(ev, e)
@@ -148,7 +155,7 @@ func (a *Audit) effect(ev *events.Event, s *sums) {
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		a.permitted(ev, e, d)
-		e.permitSums = s.permitSums
+		e.permitSums = s.permitDigests
 	case events.Refused:
 		a.refused(ev, e, d)
 		e.Refused = d.Reason
@@ -157,7 +164,7 @@ func (a *Audit) effect(ev *events.Event, s *sums) {
 	case events.Dispatched:
 		a.dispatched(ev, e, d)
 	case events.Unknown:
-		a.lostTrack(e, d)
+		a.checkUnknownReservation(e, d)
 		e.Incomplete = d.AuditIncomplete
 		a.cleanup(d.Evidence)
 		a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown += n })
@@ -172,74 +179,75 @@ func (a *Audit) effect(ev *events.Event, s *sums) {
 	case events.Completed:
 		a.completed(ev, e, d)
 	case events.Spooled:
-		a.since2("a spooled result that decides nothing")
-		a.check(ruleTransitions, !e.Incomplete, IllegalTransition, "it is marked already that a result waited outside of the log")
+		a.requireFormat2("a spooled result that changes nothing")
+		a.check(ruleTransitions, !e.Incomplete, IllegalTransition, "the effect is already marked as having a spooled result")
 		e.Incomplete = true
 	case events.Acknowledged:
-		a.check(ruleTransitions, !e.Acked, IllegalTransition, "the risk is accepted already")
-		a.overseen(ev, e, "acknowledge")
+		a.check(ruleTransitions, !e.Acked, IllegalTransition, "the effect has already been acknowledged")
+		a.checkOperator(ev, e, "acknowledge")
 		e.Acked = true
 	case events.Contradicted:
 		a.contradicted(e, d)
-	default: // not about one effect, or checked by the rule of its transition alone
+	default: // not about a single effect, or covered by the transition check
 	}
-	if e.moves(ev.Type); e.resting() {
+	if e.advance(ev.Type); e.isIdle() {
 		delete(a.rules.commits, e.ID)
 	}
 	if r := a.runOf(e); r != nil {
 		r.count(e)
-		a.runs.used(runKey(e.Tenant, e.Prepared.Context.RunID), r)
+		a.runs.markChanged(runKey(e.Tenant, e.Prepared.Context.RunID), r)
 	}
-	a.lives.used(string(e.ID), e)
+	a.effects.markChanged(string(e.ID), e)
 	if e.Admitted {
-		a.balanced(e)
+		a.checkBalances(e)
 	}
 }
 
-// transition checks that an event may come where the effect stands, and only once.
-func (a *Audit) transition(ev *events.Event, e *life) {
-	a.check(ruleTransitions, !e.Astray || lostTrack(ev) || a.isInadmissible(e), IllegalTransition, "the effect may have been sent elsewhere, and goes on as if not")
-	rule, happened := legal[ev.Type], e.happened(ev.Type)
+// transition checks that an event is allowed in the effect's stage and is not a duplicate.
+func (a *Audit) transition(ev *events.Event, e *effectRecord) {
+	a.check(ruleTransitions, !e.Astray || isGapUnknown(ev) || a.isInadmissible(e), IllegalTransition, "another copy of the ledger may have sent "+
+		"the effect, but it was not marked unknown")
+	rule, happened := transitions[ev.Type], e.hasEvent(ev.Type)
 	if rule.once != "" {
 		a.checkLazy(ruleUnique, !happened, rule.once,
-			func() string { return fmt.Sprintf("%s for a second time", ev.Type) })
+			func() string { return fmt.Sprintf("%s occurs a second time", ev.Type) })
 	}
 	if !happened || rule.once == "" {
-		a.checkLazy(ruleTransitions, slices.Contains(rule.from, e.Stage) || lostTrack(ev), IllegalTransition,
-			func() string { return fmt.Sprintf("%s of an effect that is %s", ev.Type, e.Stage) })
+		a.checkLazy(ruleTransitions, slices.Contains(rule.from, e.Stage) || isGapUnknown(ev), IllegalTransition,
+			func() string { return fmt.Sprintf("%s is not allowed for an effect that is %s", ev.Type, e.Stage) })
 	}
 }
 
-// known checks that an effect was prepared, and that a result has its intent.
-func (a *Audit) known(ev *events.Event, e *life) bool {
+// checkExists checks that an effect was prepared, and that a claim or result follows an admission.
+func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 	result := ev.Type == events.TypeSettled || ev.Type == events.TypeUnknown || ev.Type == events.TypeDispatched
 	if result {
-		a.checkLazy(rulePairs, e != nil && (e.Admitted || e.Lost) || lostTrack(ev), ResultNoIntent,
-			func() string { return fmt.Sprintf("%s without an admission", ev.Type) })
+		a.checkLazy(rulePairs, e != nil && (e.Admitted || e.Lost) || isGapUnknown(ev), ResultNoIntent,
+			func() string { return fmt.Sprintf("%s occurs without an admission", ev.Type) })
 	}
-	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect is not there: never prepared, or collected")
+	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was never prepared, or has been collected")
 }
 
-// commonFields holds the envelope of an event against the effect that it is about.
-func (a *Audit) commonFields(ev *events.Event, e *life) {
+// commonFields checks an event's envelope against its effect.
+func (a *Audit) commonFields(ev *events.Event, e *effectRecord) {
 	c, b := &e.Prepared.Context, &e.Prepared.Binding
-	a.check(rulePairs, ev.Operation == b.Operation, OperationMismatch, "the event names another operation than the effect's")
+	a.check(rulePairs, ev.Operation == b.Operation, OperationMismatch, "the event's operation does not match the effect")
 	a.check(rulePairs, ev.Tenant == e.Tenant && ev.TaskID == b.TaskID && ev.RunID == c.RunID && ev.CausalID == c.CausalID, EnvelopeMismatch,
-		"tenant, task, run or causal id are not the effect's")
+		"the event's tenant, task, run or causal id does not match the effect")
 	if ev.Type != events.TypeAdmitted {
-		a.check(rulePairs, ev.IntentSHA256 == e.Intent, IntentMismatch, "intent_sha256 is not that of the admission")
+		a.check(rulePairs, ev.IntentSHA256 == e.Intent, IntentMismatch, "intent_sha256 does not match the admission")
 	}
 }
 
-// collected forgets effects, and holds that nothing could still refer to them.
+// collected drops the collected effects, and checks that nothing can still refer to them.
 func (a *Audit) collected(d events.Collected) {
 	for _, id := range d.Effects {
-		e := a.lives.get(string(id))
-		if !a.check(ruleCollected, e != nil, IllegalTransition, "what is collected is not there") {
+		e := a.effects.get(string(id))
+		if !a.check(ruleCollected, e != nil, IllegalTransition, "a collected effect does not exist") {
 			continue
 		}
-		a.check(rulePairs, !e.Admitted || e.Stage == settled, IntentNoResult, "an admitted effect is forgotten before it is settled")
-		a.check(ruleCollected, e.Stage == settled || e.Stage == refused, IllegalTransition, "an effect is forgotten that is not over")
+		a.check(rulePairs, !e.Admitted || e.Stage == settled, IntentNoResult, "an admitted effect was collected before it was settled")
+		a.check(ruleCollected, e.Stage == settled || e.Stage == refused, IllegalTransition, "an effect was collected before it was terminal")
 		horizon := e.Prepared.Binding.ExpiresAt
 		if t := a.books[taskKey{e.Tenant, e.Prepared.Binding.TaskID}]; t != nil {
 			horizon = max(horizon, t.Expires)
@@ -247,19 +255,20 @@ func (a *Audit) collected(d events.Collected) {
 		if e.Claim != nil {
 			horizon = max(horizon, e.Claim.IdempotencyUntil, e.Claimed.Add(time.Duration(e.Claim.DeadlineMS)*time.Millisecond))
 		}
-		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "binding, task or service window have not passed")
+		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "an effect was collected before its binding, "+
+			"task and idempotency window had expired")
 		if e.PollUntil != 0 {
-			a.check(ruleCollected, !e.accepted(), CollectedEarly, "an accepted job is forgotten while it is polled")
+			a.check(ruleCollected, !e.accepted(), CollectedEarly, "an accepted job was collected while it was still being polled")
 		}
 		if r := a.runOf(e); r != nil && e.Incomplete && a.head.Format < 2 {
-			r.Marked-- // the first format keeps no more of it than its outcome
+			r.Marked-- // format 1 keeps only the outcome of a collected effect
 		}
-		a.lives.drop(string(id))
+		a.effects.drop(string(id))
 	}
 }
 
-// lapsed says what has ended an effect before its claim, without policy, or "".
-func (a *Audit) lapsed(e *life) events.Reason {
+// lapseReason returns the reason, other than the policy, why an unclaimed effect has ended, or "".
+func (a *Audit) lapseReason(e *effectRecord) events.Reason {
 	b := &e.Prepared.Binding
 	expires := b.ExpiresAt
 	if e.Permit != nil {
@@ -268,24 +277,25 @@ func (a *Audit) lapsed(e *life) events.Reason {
 	if a.now >= expires {
 		return events.ReasonExpired
 	}
-	return a.closed(e)
+	return a.closeReason(e)
 }
 
-// closed is what has ended the authority of an effect whatever time it has itself.
-func (a *Audit) closed(e *life) events.Reason {
+// closeReason returns the reason why the effect's task, operation or run no longer authorizes it,
+// or "". It ignores the effect's own expiry.
+func (a *Audit) closeReason(e *effectRecord) events.Reason {
 	b := &e.Prepared.Binding
 	_, tasks := a.books.chain(e.Tenant, b.TaskID)
 	held := false
 	if len(tasks) > 0 {
 		_, held = tasks[0].Holders[e.actor()]
 	}
-	c := a.rules.bound(b)
+	c := a.rules.contractOf(b)
 	r := a.runOf(e)
 	switch {
 	case !held:
 		return events.ReasonTaskClosed
-	case alive(tasks, a.now) != "":
-		return alive(tasks, a.now)
+	case taskEndReason(tasks, a.now) != "":
+		return taskEndReason(tasks, a.now)
 	case c != nil && c.retired:
 		return events.ReasonOperationRetired
 	case r != nil && r.Cancelled:
@@ -294,9 +304,9 @@ func (a *Audit) closed(e *life) events.Reason {
 	return ""
 }
 
-// disowned reports whether who approved an effect is no approver any more. After its claim that
-// does not count: it was sent by then.
-func (a *Audit) disowned(e *life) bool {
+// isApprovalRevoked reports whether the effect's approver or approving passkey has been removed.
+// That is irrelevant after the claim, because the effect has been sent.
+func (a *Audit) isApprovalRevoked(e *effectRecord) bool {
 	if a.rules.format < 2 || e.Permit == nil || e.Claim != nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return false
 	}
@@ -304,10 +314,10 @@ func (a *Audit) disowned(e *life) bool {
 	return !known || u.Role != events.RoleApprover || u.Expired(a.now) || !a.rules.signedBy(u, e.Permit)
 }
 
-// denied reports whether the logged policy does not allow an effect any more, or its user
-// is gone.
-func (a *Audit) denied(e *life) bool {
-	if !a.owned(e) || a.rules.users[e.actor()].Expired(a.now) || a.disowned(e) {
+// isDenied reports whether the logged policy no longer allows an effect, or its user has been
+// removed.
+func (a *Audit) isDenied(e *effectRecord) bool {
+	if !a.isOwned(e) || a.rules.users[e.actor()].Expired(a.now) || a.isApprovalRevoked(e) {
 		return true
 	}
 	if a.rules.mayCommit(e) {

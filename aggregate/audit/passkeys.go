@@ -9,11 +9,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// passkeysChanged keeps which passkeys a user has from here on.
+// passkeysChanged checks and records a user's new set of passkeys.
 func (a *Audit) passkeysChanged(d events.PasskeysChanged) {
-	a.since2("a passkey")
+	a.requireFormat2("a passkey")
 	u, known := a.rules.users[d.User]
-	a.check(ruleChanges, known && len(d.Passkeys) <= aggregate.MaxPasskeys, RulesInvalid, "passkeys of nobody, or too many")
+	a.check(ruleChanges, known && len(d.Passkeys) <= aggregate.MaxPasskeys, RulesInvalid, "the passkeys belong to an unknown user, or "+
+		"there are too many")
 	others := map[string]bool{}
 	for whose, has := range a.rules.passkeys {
 		for _, p := range has {
@@ -21,19 +22,19 @@ func (a *Audit) passkeysChanged(d events.PasskeysChanged) {
 		}
 	}
 	for _, p := range d.Passkeys {
-		a.check(ruleChanges, policy.CheckPasskey(p) == nil && !others[p.ID], RulesInvalid, "a passkey that cannot be verified, or that is there twice")
+		a.check(ruleChanges, policy.CheckPasskey(p) == nil && !others[p.ID], RulesInvalid, "a passkey is invalid or is registered twice")
 		others[p.ID] = true
 	}
 	a.rules.passkeys[u.Identity()] = d.Passkeys
 }
 
-// forget takes the passkeys from who is not in the table of users any more.
-func (l *rules) forget(left map[string]bool) {
+// retainPasskeys drops the passkeys of all users except the given identities.
+func (l *rules) retainPasskeys(left map[string]bool) {
 	maps.DeleteFunc(l.passkeys, func(whose string, _ []events.Passkey) bool { return !left[whose] })
 }
 
-// signedBy reports whether a permit was signed with a key that is or was a user's, or with a passkey that
-// the user still has.
+// signedBy reports whether a permit was signed with a current or former key of u, or with a passkey
+// that u still has.
 func (l *rules) signedBy(u events.User, p *events.Permit) bool {
 	if p.WebAuthn == nil {
 		return l.keys[p.PublicKey] == u.Identity()
@@ -41,7 +42,8 @@ func (l *rules) signedBy(u events.User, p *events.Permit) bool {
 	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == p.PublicKey })
 }
 
-// signs are the keys that a user signs with now; named is what a signature says that it is by.
-func (a *Audit) signs(u events.User, named string) policy.Keys {
+// signingKeys returns the keys that a user may currently sign with. named is the public key that
+// the signature specifies.
+func (a *Audit) signingKeys(u events.User, named string) policy.Keys {
 	return policy.Keys{Public: u.KeyNamed(named, a.now), Passkeys: a.rules.passkeys[u.Identity()]}
 }

@@ -11,49 +11,50 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// prepared checks a binding against its own digests, its contract and who asked.
-func (a *Audit) prepared(ev *events.Event, d events.Prepared, s *sums) {
-	e := &life{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.place(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time,
+// prepared checks a binding against its digests, its contract and its producer.
+func (a *Audit) prepared(ev *events.Event, d events.Prepared, s *eventDigests) {
+	e := &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.generation(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time,
 		Format: a.head.Format, Gaps: a.head.Gaps}
 	a.freshID(string(ev.EffectID), "effect_id")
-	a.check(ruleUnique, a.lives.get(string(ev.EffectID)) == nil, DuplicateEffect, "the effect id is prepared already")
-	a.check(ruleUnique, !a.before.names(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "run_id and causal_id name another effect")
+	a.check(ruleUnique, a.effects.get(string(ev.EffectID)) == nil, DuplicateEffect, "the effect id has already been prepared")
+	a.check(ruleUnique, !a.before.useName(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "run_id and causal_id are already used by another effect")
 	a.bindingDigests(ev, &d, s)
-	a.asked(ev, e)
+	a.checkProducer(ev, e)
 	a.retried(e)
 	if d.Tracestate != "" {
-		a.since3("a tracestate")
+		a.requireFormat3("a tracestate")
 	}
-	a.contracted(e)
-	a.lives.set(string(ev.EffectID), e)
+	a.checkContract(e)
+	a.effects.set(string(ev.EffectID), e)
 	r := a.runOf(e)
 	if r == nil {
 		r = &run{Principal: d.Context.Principal, Owner: e.Owner}
 		a.runs.set(runKey(ev.Tenant, d.Context.RunID), r)
 	}
-	a.check(ruleAuthority, r.Principal == d.Context.Principal && a.rules.still(e.actor(), r.Owner) && !r.Cancelled && r.Outcome == "", Unauthorized, "the run is another principal's, or is over")
-	r.begin(e.ID)
+	a.check(ruleAuthority, r.Principal == d.Context.Principal && a.rules.isCurrent(e.actor(), r.Owner) && !r.Cancelled && r.Outcome == "", Unauthorized, "the run belongs to another principal, or has ended")
+	r.addEffect(e.ID)
 }
 
-// bindingDigests holds every digest of a prepared event against the one that was made anew.
-func (a *Audit) bindingDigests(ev *events.Event, d *events.Prepared, s *sums) {
+// bindingDigests compares every digest in a prepared event with its recomputed value.
+func (a *Audit) bindingDigests(ev *events.Event, d *events.Prepared, s *eventDigests) {
 	b, c := &d.Binding, &d.Context
 	if d.PayloadRef == "" {
-		a.check(ruleDigests, b.PayloadSHA256 == s.payload, DigestMismatch, "payload_sha256 is not that of the payload")
-	} else { // salted: only who has the payload and the ledger's key can make it anew
-		a.check(ruleDigests, d.PayloadRef == wire.PayloadSubject(ev.Tenant, b.PayloadSHA256), DigestMismatch, "payload_ref is not that of payload_sha256")
+		a.check(ruleDigests, b.PayloadSHA256 == s.payload, DigestMismatch, "payload_sha256 does not match the payload")
+	} else { // the digest is salted, so recomputing it needs the payload and the ledger's key
+		a.check(ruleDigests, d.PayloadRef == wire.PayloadSubject(ev.Tenant, b.PayloadSHA256), DigestMismatch, "payload_ref does not match payload_sha256")
 	}
-	a.check(ruleDigests, b.ContextSHA256 == s.context, DigestMismatch, "context_sha256 is not that of the context")
-	a.check(ruleDigests, d.BindingDigest == s.binding, DigestMismatch, "binding_digest is not that of the binding")
+	a.check(ruleDigests, b.ContextSHA256 == s.context, DigestMismatch, "context_sha256 does not match the context")
+	a.check(ruleDigests, d.BindingDigest == s.binding, DigestMismatch, "binding_digest does not match the binding")
 	a.check(ruleDigests, b.IdempotencyKey == a.idempotencyKey(b, c), DigestMismatch, "idempotency_key is not derived from the request")
-	a.check(ruleDigests, events.ValidDigest(string(d.RequestSHA256)), DigestMismatch, "request_sha256 is not a digest")
-	a.check(ruleDigests, b.V == events.Format && c.V == events.Format, UnknownVersion, "binding or context of an unknown version")
+	a.check(ruleDigests, events.ValidDigest(string(d.RequestSHA256)), DigestMismatch, "request_sha256 is not a valid digest")
+	a.check(ruleDigests, b.V == events.Format && c.V == events.Format, UnknownVersion, "the binding or its context has an unknown version")
 	a.check(rulePairs, b.EffectID == ev.EffectID && b.Operation == ev.Operation && b.TaskID == ev.TaskID && c.Tenant == ev.Tenant &&
-		c.RunID == ev.RunID && c.CausalID == ev.CausalID && ev.IntentSHA256 == "", EnvelopeMismatch, "the common fields are not those of binding and context")
+		c.RunID == ev.RunID && c.CausalID == ev.CausalID && ev.IntentSHA256 == "", EnvelopeMismatch, "the event's common fields do not match the "+
+		"binding and the context")
 }
 
-// idempotencyKey derives the key anew: from the ledger and the name of the request, or from
-// the effect, as the first format does.
+// idempotencyKey recomputes the key from the ledger, tenant, run and causal id or, in format 1,
+// from the effect.
 func (a *Audit) idempotencyKey(b *events.Binding, c *events.Context) events.IdempotencyKey {
 	if a.head.Format < 2 {
 		return a.keyOfEffect(b)
@@ -76,17 +77,18 @@ func (a *Audit) keyOfEffect(b *events.Binding) events.IdempotencyKey {
 		"effect_id": b.EffectID, "payload_sha256": b.PayloadSHA256}))
 }
 
-// asked checks that the producer might ask for this, now.
-func (a *Audit) asked(ev *events.Event, e *life) {
+// checkProducer checks that the producer was allowed to make this request at this time.
+func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	b := &e.Prepared.Binding
-	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "another actor than the producer of the context")
+	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor is not the producer in the context")
 	u, _ := a.role(ev.Actor, ev.Tenant, events.RoleProducer)
-	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.sealed(u), Unauthorized, "user_id is not that of the user who has the name")
+	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.userID(u), Unauthorized, "user_id does not match the principal's current user")
 	_, tasks := a.books.chain(ev.Tenant, b.TaskID)
 	a.check(ruleAuthority, len(tasks) > 0 && a.mayUse(tasks[0], ev.Actor), Unauthorized, "the producer does not hold the task")
-	a.check(ruleAuthority, alive(tasks, a.now) == "", Unauthorized, "the task, or an ancestor of it, is closed or expired")
-	a.check(ruleAuthority, b.PolicyRevision == a.rules.revision, Unauthorized, "bound under another policy than the one in force")
-	a.check(ruleContracts, b.ExpiresAt > a.now, ContractMismatch, "the binding is over when it is made")
+	a.check(ruleAuthority, taskEndReason(tasks, a.now) == "", Unauthorized, "the task or one of its ancestors is closed or has expired")
+	a.check(ruleAuthority, b.PolicyRevision == a.rules.revision, Unauthorized, "the binding's policy revision is not the "+
+		"revision in force")
+	a.check(ruleContracts, b.ExpiresAt > a.now, ContractMismatch, "the binding had already expired when it was created")
 	if u := a.rules.users[ev.Actor]; u.ExpiresAt != 0 {
 		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding outlives its user")
 	}
@@ -95,20 +97,21 @@ func (a *Audit) asked(ev *events.Event, e *life) {
 	}
 }
 
-// contracted evaluates the contract on the payload again.
-func (a *Audit) contracted(e *life) {
+// checkContract re-evaluates the contract on the payload.
+func (a *Audit) checkContract(e *effectRecord) {
 	b := &e.Prepared.Binding
-	c := a.rules.bound(b)
+	c := a.rules.contractOf(b)
 	if !a.check(ruleContracts, c != nil, OperationMismatch, "no contract with this digest is registered") {
 		return
 	}
 	a.check(ruleAuthority, !c.retired, Unauthorized, "the operation version is retired")
-	a.check(ruleContracts, b.ExpiresAt <= a.before.state.Recognized(c.Contract), ContractMismatch, "the service may do again what is missing in the history, and nobody has allowed that")
-	a.check(ruleContracts, b.Adapter.Kind == c.Kind, ContractMismatch, "the adapter is not the contract's")
-	a.check(ruleContracts, b.ExpiresAt <= a.now.Add(c.Lifetime(b.Precondition != nil)), ContractMismatch, "the binding outlives what the contract allows")
+	a.check(ruleContracts, b.ExpiresAt <= a.before.state.Recognized(c.Contract), ContractMismatch, "the service could repeat an effect from the "+
+		"missing history, and the owner has not allowed the operation")
+	a.check(ruleContracts, b.Adapter.Kind == c.Kind, ContractMismatch, "the adapter does not match the contract")
+	a.check(ruleContracts, b.ExpiresAt <= a.now.Add(c.Lifetime(b.Precondition != nil)), ContractMismatch, "the binding expires later than the contract allows")
 	a.check(ruleContracts, c.CheckPreconditionIn(a.head.Format, b.Precondition) == nil, ContractMismatch, "the contract does not support the precondition")
-	a.guaranteed(e, c)
-	a.previewed(e, c)
+	a.checkGuarantees(e, c)
+	a.checkPreview(e, c)
 	protected, kept, other := c.Payload == operation.PayloadProtected, e.Prepared.Payload, e.Prepared.Exposed
 	if protected {
 		kept, other = other, kept
@@ -119,37 +122,39 @@ func (a *Audit) contracted(e *life) {
 	}
 	a.references(e, c)
 	if !a.check(ruleContracts, protected == (e.Prepared.PayloadRef != "") && other == nil,
-		ContractMismatch, "the payload is not kept where the contract wants it") {
+		ContractMismatch, "the payload is not stored as the contract specifies") {
 		return
 	}
-	if !a.check(ruleContracts, err == nil && (protected || c.ValidateLogged(payload) == nil), ContractMismatch, "the payload does not fit the schema") {
+	if !a.check(ruleContracts, err == nil && (protected || c.ValidateLogged(payload) == nil), ContractMismatch, "the payload does not match the schema") {
 		return
 	}
 	if len(b.References) > 0 {
 		payload = payload.WithReferences(b.References)
 	}
-	resource, err := c.Resource(payload) // of exposed fields alone
-	a.check(ruleContracts, err == nil && resource == b.Resource, ContractMismatch, "the resource is not what the contract makes of the payload")
-	if protected { // the rest is elsewhere, and may be shredded
-		a.check(ruleContracts, string(events.CanonicalOf(c.Exposed(payload))) == string(kept), ContractMismatch, "the log shows more of the payload than the contract exposes")
+	resource, err := c.Resource(payload) // depends only on exposed fields
+	a.check(ruleContracts, err == nil && resource == b.Resource, ContractMismatch, "the resource does not match the resource "+
+		"computed from the payload")
+	if protected { // the other fields are outside the log, and may have been shredded
+		a.check(ruleContracts, string(events.CanonicalOf(c.Exposed(payload))) == string(kept), ContractMismatch, "the log contains payload fields that the "+
+			"contract does not expose")
 		a.report.Protected++
 		return
 	}
 	bound, err := c.Bound(payload)
-	a.check(ruleContracts, err == nil && maps.Equal(bound, b.MaxCost), ContractMismatch, "max_cost is not the bound of the contract")
+	a.check(ruleContracts, err == nil && maps.Equal(bound, b.MaxCost), ContractMismatch, "max_cost does not match the contract's cost bound")
 }
 
-// guaranteed checks that the contract gives what the effect was asked for with, and that
-// this has all that its task and the ancestors want.
-func (a *Audit) guaranteed(e *life, c *contract) {
+// checkGuarantees checks that the contract provides the effect's required guarantees, and that
+// these include the requirements of its task and all ancestors.
+func (a *Audit) checkGuarantees(e *effectRecord, c *contract) {
 	wanted := e.Prepared.Require
 	if len(wanted) > 0 {
-		a.since2("what a request requires")
+		a.requireFormat2("a request with required guarantees")
 	}
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for _, t := range tasks {
 		for _, g := range t.Require {
-			a.check(ruleContracts, slices.Contains(wanted, g), ContractMismatch, "a task requires "+string(g)+" of the contract, and the effect was prepared without it")
+			a.check(ruleContracts, slices.Contains(wanted, g), ContractMismatch, "a task requires the guarantee "+string(g)+", but the effect was prepared without it")
 		}
 	}
 	lacks := c.Withholds(wanted)
@@ -157,21 +162,22 @@ func (a *Audit) guaranteed(e *life, c *contract) {
 		func() string { return fmt.Sprintf("the contract does not guarantee %s, which was required", lacks) })
 }
 
-// previewed checks that what is shown beside a binding is declared by the contract, and
-// that the producer might have it read. What the service said cannot be checked.
-func (a *Audit) previewed(e *life, c *contract) {
+// checkPreview checks that the contract declares the recorded preview, and that the policy allowed
+// the producer to fetch it. The service's response cannot be checked.
+func (a *Audit) checkPreview(e *effectRecord, c *contract) {
 	shown, read := e.Prepared.Preview, e.Prepared.Previewed
 	if read == nil {
-		a.check(ruleContracts, shown == nil, ContractMismatch, "a preview that nobody has read")
+		a.check(ruleContracts, shown == nil, ContractMismatch, "the effect has a preview, but no record of fetching it")
 		return
 	}
 	if !a.check(ruleContracts, c.Preview != nil, ContractMismatch, "the contract declares no preview") {
 		return
 	}
-	a.check(ruleContracts, (shown == nil) == (read.Failed != ""), ContractMismatch, "a preview and a reason why there is none, or neither")
+	a.check(ruleContracts, (shown == nil) == (read.Failed != ""), ContractMismatch, "the effect must have either a preview or a "+
+		"reason why it has none")
 	if shown != nil {
 		a.check(ruleContracts, read.Guarantees == c.Preview.Guarantees && read.CheckedAgain == c.Preview.CheckedAgain, ContractMismatch,
-			"the preview promises something else than the contract")
+			"the preview's guarantees do not match the contract")
 		a.check(ruleAuthority, a.rules.allows(policy.ActionPreview, e.actor(), e), Unauthorized, "the logged policy does not allow preview")
 	}
 }

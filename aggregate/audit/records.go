@@ -8,84 +8,85 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Store holds what an audit need not have in memory: what is over, until something names it
-// again. One goroutine uses it.
+// A Store keeps an audit's idle records outside of memory until an event refers to them again. It
+// is used by one goroutine.
 type Store interface {
-	// Relieve has a state read from the store what is over, and forget it. It is called behind
-	// every entry, and clears what the state says that it touched.
+	// Relieve evicts finished records from the state, which reads them from the store from then on.
+	// It is called after every entry, and clears the state's set of touched records.
 	Relieve(*aggregate.State) error
-	// Put keeps a copy of a value under a key; nil removes it.
+	// Put stores a copy of value under key. A nil value deletes the key.
 	Put(key string, value []byte) error
-	// Get returns what is kept under a key; nil if nothing is.
+	// Get returns the value stored under key, or nil.
 	Get(key string) ([]byte, error)
 }
 
-// stored is the store of an audit, if it has one, and why that failed.
-type stored struct {
+// spillStore is an audit's optional store, with its first error.
+type spillStore struct {
 	Store
-	resident int // how many records that rest may stay in memory
-	failed   error
+	resident int // maximum number of idle records in memory
+	err      error
 }
 
-// Keep has the audit hold in memory only what can still change, and at most so many records of
-// what is over. It is called before the first entry.
+// Keep makes the audit move idle records to a store once more than resident of them are in memory.
+// Call it before the first entry.
 func (a *Audit) Keep(in Store, resident int) { a.store.Store, a.store.resident = in, resident }
 
-// Unread is why the store of the audit has failed; nil if it has not. Then no finding counts.
+// Unread returns the error with which the audit's store failed, or nil. After an error, the
+// findings are invalid.
 func (a *Audit) Unread() error {
-	if a.store.failed != nil {
-		return a.store.failed
+	if a.store.err != nil {
+		return a.store.err
 	}
 	return a.state.Unread()
 }
 
-func (s *stored) works() bool { return s.Store != nil && s.failed == nil }
+func (s *spillStore) isUsable() bool { return s.Store != nil && s.err == nil }
 
-func (s *stored) relieve(state *aggregate.State) {
-	if !s.works() {
+func (s *spillStore) evict(state *aggregate.State) {
+	if !s.isUsable() {
 		state.ClearTouched()
 		return
 	}
-	s.failed = s.Relieve(state)
+	s.err = s.Relieve(state)
 }
 
-// records are things by their names. Those that rest can leave memory behind an entry.
+// records is a map whose idle values can be evicted to the store between entries.
 type records[T any] struct {
-	store *stored
-	kind  string // begins their keys in the store
-	rests func(*T) bool
-	// lighten takes from a record that leaves memory what can be found elsewhere, and restore
-	// brings that back. Nil: it is stored whole.
-	lighten func(*T)
-	restore func(*T) error
-	held    map[string]*T
-	idle    []string // those that may rest
-	// last is the greatest name that went to the store. Effect ids ascend, so a new one is not
-	// looked for there, unless an earlier audit has filled the store.
+	store  *spillStore
+	kind   string // key prefix in the store
+	isIdle func(*T) bool
+	// compact strips the data that is available elsewhere from a record before it is evicted, and
+	// restore adds it back. If they are nil, records are stored whole.
+	compact  func(*T)
+	restore  func(*T) error
+	inMemory map[string]*T
+	idle     []string // candidates for eviction
+	// last is the greatest evicted name. Effect ids ascend, so a new id needs no store lookup
+	// unless an earlier audit filled the store.
 	last    string
 	resumed bool
 }
 
-func newRecords[T any](in *stored, kind string, rests func(*T) bool) records[T] {
-	return records[T]{store: in, kind: kind, rests: rests, held: map[string]*T{}}
+func newRecords[T any](in *spillStore, kind string, rests func(*T) bool) records[T] {
+	return records[T]{store: in, kind: kind, isIdle: rests, inMemory: map[string]*T{}}
 }
 
-// take gives back what was in memory when an audit was saved.
-func (r *records[T]) take(held map[string]*T) {
+// resume restores the records that were in memory when an audit was saved.
+func (r *records[T]) resume(held map[string]*T) {
 	if r.resumed = true; held != nil {
-		r.held = held
+		r.inMemory = held
 	}
-	for name := range r.held {
+	for name := range r.inMemory {
 		r.idle = append(r.idle, name)
 	}
 }
 
-func (r *records[T]) set(name string, v *T) { r.held[name] = v }
+func (r *records[T]) set(name string, v *T) { r.inMemory[name] = v }
 
-// get returns a record, wherever it is, to be read and changed until the entry is over; nil if
-// there is none.
+// get returns a record from memory or the store, or nil. The caller may modify it until the end of
+// the entry.
 func (r *records[T]) get(name string) *T {
-	if v, ok := r.held[name]; ok || !r.store.works() || name > r.last && !r.resumed {
+	if v, ok := r.inMemory[name]; ok || !r.store.isUsable() || name > r.last && !r.resumed {
 		return v
 	}
 	value, err := r.store.Get(r.kind + name)
@@ -95,59 +96,61 @@ func (r *records[T]) get(name string) *T {
 			err = r.restore(v)
 		}
 	}
-	if r.store.failed = err; err != nil || value == nil {
+	if r.store.err = err; err != nil || value == nil {
 		return nil
 	}
-	r.held[name] = v
+	r.inMemory[name] = v
 	r.idle = append(r.idle, name)
 	return v
 }
 
-// drop forgets a record.
+// drop deletes a record.
 func (r *records[T]) drop(name string) {
-	delete(r.held, name)
-	if r.store.works() {
-		r.store.failed = r.store.Put(r.kind+name, nil)
+	delete(r.inMemory, name)
+	if r.store.isUsable() {
+		r.store.err = r.store.Put(r.kind+name, nil)
 	}
 }
 
-// used says that a record was changed, and may rest now.
-func (r *records[T]) used(name string, v *T) {
-	if r.store.works() && r.rests(v) {
+// markChanged makes a changed record a candidate for eviction if it is now idle.
+func (r *records[T]) markChanged(name string, v *T) {
+	if r.store.isUsable() && r.isIdle(v) {
 		r.idle = append(r.idle, name)
 	}
 }
 
-// relieve stores what rests, once that is much.
-func (r *records[T]) relieve() {
+// evict moves idle records to the store once there are more than the resident limit.
+func (r *records[T]) evict() {
 	if len(r.idle) <= r.store.resident {
 		return
 	}
 	for _, name := range r.idle {
-		v := r.held[name]
-		if v == nil || !r.rests(v) || !r.store.works() {
+		v := r.inMemory[name]
+		if v == nil || !r.isIdle(v) || !r.store.isUsable() {
 			continue
 		}
-		if r.lighten != nil {
-			r.lighten(v)
+		if r.compact != nil {
+			r.compact(v)
 		}
-		events.UseCanonical(v, func(value []byte) { r.store.failed = r.store.Put(r.kind+name, value) })
-		delete(r.held, name)
+		events.UseCanonical(v, func(value []byte) { r.store.err = r.store.Put(r.kind+name, value) })
+		delete(r.inMemory, name)
 		r.last = max(r.last, name)
 	}
 	r.idle = r.idle[:0]
 }
 
-// lighten leaves to the state what that has of a settled effect, too: the data of its events as
-// the log has them, nothing that the fold has computed. Behind a finding they may be others.
-func (a *Audit) lighten(e *life) {
+// compact drops the event data of a settled effect that the state also has. It relies only on data
+// copied from the log, never on values that the fold computed. After a finding the copies may
+// differ, so it drops nothing.
+func (a *Audit) compact(e *effectRecord) {
 	if a.report.First == nil && e.Permit != nil && e.Claim != nil && e.Settled != nil && e.Receipt == e.Claim.Receipt {
 		e.Prepared, e.Permit, e.Claim, e.Settled, e.Receipt, e.Light = events.Prepared{}, nil, nil, nil, events.Receipt{}, true
 	}
 }
 
-// restore undoes [Audit.lighten]. No event has changed the effect since, or it had been restored then.
-func (a *Audit) restore(e *life) error {
+// restore undoes [Audit.compact]. The effect has not changed since, because any event would have
+// restored it.
+func (a *Audit) restore(e *effectRecord) error {
 	if !e.Light {
 		return nil
 	}

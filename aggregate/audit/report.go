@@ -5,28 +5,30 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Code says what is wrong; stable, for programs.
+// Code is a stable, machine-readable identifier for a kind of finding.
 type Code string
 
-// The codes.
+// Finding codes.
 const (
-	CorruptEntry       Code = "corrupt_entry"       // not what a writer writes
-	UnknownVersion     Code = "unknown_version"     // a format version that is not known
-	SequenceGap        Code = "sequence_gap"        // an entry is missing, or there twice
-	ChainBroken        Code = "chain_broken"        // prev is not the hash of the entry before
-	ForeignLedger      Code = "foreign_ledger"      // of another ledger, or of none
-	TimeReversed       Code = "time_reversed"       // ledger time goes back
-	EventIDInvalid     Code = "event_id_invalid"    // not a ULID of the event's time
-	DuplicateEventID   Code = "duplicate_event_id"  //
-	DigestMismatch     Code = "digest_mismatch"     // a digest is not that of its body
-	EnvelopeMismatch   Code = "envelope_mismatch"   // common fields contradict the data or the effect
-	RevisionGap        Code = "revision_gap"        // policy or access skip a revision
-	RulesInvalid       Code = "law_invalid"         // a contract, policy or table that cannot be used
-	OperationMismatch  Code = "operation_mismatch"  // not the contract version that is registered
-	ContractMismatch   Code = "contract_mismatch"   // resource, bound, schema or expiry are not the contract's
-	Unauthorized       Code = "unauthorized"        // the logged rules did not allow it
-	SignatureInvalid   Code = "signature_invalid"   // a statement is not signed, or says something else
-	ReasonUnfounded    Code = "reason_unfounded"    // the effect did not end for this reason
+	CorruptEntry      Code = "corrupt_entry"      // the entry is malformed
+	UnknownVersion    Code = "unknown_version"    // unknown format version
+	SequenceGap       Code = "sequence_gap"       // an entry is missing or duplicated
+	ChainBroken       Code = "chain_broken"       // prev is not the previous entry's hash
+	ForeignLedger     Code = "foreign_ledger"     // belongs to a different ledger, or to none
+	TimeReversed      Code = "time_reversed"      // ledger time goes backward
+	EventIDInvalid    Code = "event_id_invalid"   // not a ULID with the event's time
+	DuplicateEventID  Code = "duplicate_event_id" //
+	DigestMismatch    Code = "digest_mismatch"    // a digest does not match its content
+	EnvelopeMismatch  Code = "envelope_mismatch"  // common fields contradict the data or the effect
+	RevisionGap       Code = "revision_gap"       // the policy or user list skips a revision
+	RulesInvalid      Code = "law_invalid"        // an invalid contract, policy or user list
+	OperationMismatch Code = "operation_mismatch" // not the registered contract version
+	// resource, bound, schema or expiry violate the contract
+	ContractMismatch Code = "contract_mismatch"
+	Unauthorized     Code = "unauthorized" // the logged rules did not allow it
+	// a statement has a bad signature or wrong content
+	SignatureInvalid   Code = "signature_invalid"
+	ReasonUnfounded    Code = "reason_unfounded"    // the recorded end reason does not apply
 	IllegalTransition  Code = "illegal_transition"  //
 	DuplicateEffect    Code = "duplicate_effect"    // an effect id is prepared twice
 	DuplicateCausalID  Code = "duplicate_causal_id" //
@@ -37,37 +39,38 @@ const (
 	DuplicateTask      Code = "duplicate_task"      //
 	DuplicateOperation Code = "duplicate_operation" //
 	RetryUnfounded     Code = "retry_unfounded"     // the earlier attempts do not allow this retry
-	ReceiptMismatch    Code = "receipt_mismatch"    // not the receipt of the admission
-	ClaimMismatch      Code = "claim_mismatch"      // a claim that the contract or the rules do not give
+	ReceiptMismatch    Code = "receipt_mismatch"    // the receipt does not match the admission
+	ClaimMismatch      Code = "claim_mismatch"      // the contract or rules do not allow the claim
 	ResultNoIntent     Code = "result_without_intent"
-	IntentNoResult     Code = "intent_without_result" // forgotten before it was settled
+	IntentNoResult     Code = "intent_without_result" // collected before it was settled
 	IntentMismatch     Code = "intent_commitment_mismatch"
-	ReservationWrong   Code = "reservation_mismatch" // not exactly task and ancestors, unit by unit
+	ReservationWrong   Code = "reservation_mismatch" // wrong tasks, units or amounts
 	BudgetOverdrawn    Code = "budget_overdrawn"     //
 	ExposureOverdrawn  Code = "exposure_overdrawn"   //
-	CostMismatch       Code = "cost_mismatch"        // the charge contradicts bound and outcome
-	BooksDiffer        Code = "books_differ"         // the fold has other accounts than the log
-	CollectedEarly     Code = "collected_early"      // something could still refer to the record
-	HeadMismatch       Code = "head_mismatch"        // not what the signed head is of
+	// the charge contradicts the bound or the outcome
+	CostMismatch   Code = "cost_mismatch"
+	BooksDiffer    Code = "books_differ"    // the folded accounts differ from the log
+	CollectedEarly Code = "collected_early" // something could still refer to the record
+	HeadMismatch   Code = "head_mismatch"   // the log does not match the signed head
 )
 
-// Finding is one thing that is wrong, and where. A finding about a whole entry
-// stands at its first event.
+// A Finding is one violation and its position. A finding about a whole entry has the position of
+// its first event.
 type Finding struct {
 	Code     Code            `json:"code"`
 	Position events.Position `json:"position"`
 	Message  string          `json:"message"`
 }
 
-// Rule is one kind of check and what it found.
+// Rule is one kind of check, with its results.
 type Rule struct {
 	Name       string   `json:"name"`
-	Checked    int64    `json:"checked"` // 0: there was nothing to check
+	Checked    int64    `json:"checked"` // 0 if there was nothing to check
 	Violations int64    `json:"violations"`
 	First      *Finding `json:"first,omitzero"`
 }
 
-// Verdict is "ok", "violated", or "nothing to check".
+// Verdict returns "ok", "violated" or "nothing to check".
 func (r Rule) Verdict() string {
 	switch {
 	case r.Violations > 0:
@@ -78,22 +81,24 @@ func (r Rule) Verdict() string {
 	return "ok"
 }
 
-// Report is what an audit found up to the last entry.
+// Report is the result of an audit up to the last entry read.
 type Report struct {
 	Entries int64    `json:"entries"`
 	Events  int64    `json:"events"`
 	Rules   []Rule   `json:"rules"`
-	First   *Finding `json:"first,omitzero"` // in the order of the log
-	// Open counts the intents without a settled result: ordinary while their
-	// effects are under way.
+	First   *Finding `json:"first,omitzero"` // earliest in log order
+	// Open counts the admitted effects that are not settled. That is normal for effects in flight.
 	Open int64 `json:"open"`
-	// Protected counts the effects whose payload is outside of the log: neither its
-	// schema nor its bound was looked at again, whether it was shredded or not.
+	// Protected counts the effects whose payload is outside the log. Their schema and cost bound
+	// were not rechecked, whether or not the payload was shredded.
 	Protected int64 `json:"protected,omitzero"`
 
-	Digest events.Digest    `json:"digest,omitzero"`          // of the state at the end; a part has none
-	Before uint64           `json:"verified_before,omitzero"` // up to this entry the log was checked at another time; then there is no digest
-	Begins uint64           `json:"begins,omitzero"`          // first entry of a part; 0: the log was whole
+	// digest of the final state; empty for a partial log
+	Digest events.Digest `json:"digest,omitzero"`
+	// last entry that an earlier audit checked; if set, Digest is empty
+	Before uint64 `json:"verified_before,omitzero"`
+	// first entry of a partial log; 0 for a whole log
+	Begins uint64           `json:"begins,omitzero"`
 	State  *aggregate.State `json:"-"`
 }
 

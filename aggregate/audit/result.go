@@ -30,27 +30,28 @@ func evidenceOf(data events.Data) *events.Evidence {
 
 // result checks that the contract declares a recorded result, and that the result is sealed
 // exactly if the payload is protected.
-func (a *Audit) result(e *life, evidence *events.Evidence) {
+func (a *Audit) result(e *effectRecord, evidence *events.Evidence) {
 	if evidence == nil || len(evidence.Result) == 0 && evidence.ResultSealed == "" {
 		return
 	}
-	a.since3("a result")
-	c := a.rules.bound(&e.Prepared.Binding)
-	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "no rule of the contract has a result")
+	a.requireFormat3("a result")
+	c := a.rules.contractOf(&e.Prepared.Binding)
+	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "the evidence has a result, but no rule of the "+
+		"contract declares one")
 	fits := evidence.ResultSealed == "" && len(evidence.Result) <= events.MaxResult
 	if e.Prepared.PayloadRef != "" {
 		fits = len(evidence.Result) == 0 && len(evidence.ResultSealed) <= events.MaxSealedResult
 	}
-	a.check(ruleContracts, fits, ContractMismatch, "the result is too large, or is not sealed exactly if the payload is protected")
+	a.check(ruleContracts, fits, ContractMismatch, "the result is too large, or its sealing does not match the payload's protection")
 }
 
 // retryRule checks that a settlement allows a retry only by a rule of the contract that does.
-func (a *Audit) retryRule(e *life, d events.Settled) {
+func (a *Audit) retryRule(e *effectRecord, d events.Settled) {
 	if !d.Retry && d.RetryAfterMS == 0 {
 		return
 	}
-	a.since3("a settlement that allows a retry")
-	c := a.rules.bound(&e.Prepared.Binding)
+	a.requireFormat3("a settlement that allows a retry")
+	c := a.rules.contractOf(&e.Prepared.Binding)
 	byRule := e.Claim != nil && c != nil && c.RuleRetries(d.Evidence.Rule) &&
 		(d.Reason == events.ReasonClassified || d.Reason == events.ReasonReconciled)
 	a.check(ruleContracts, d.Outcome == events.OutcomeNoEffect && d.RetryAfterMS >= 0 && (!d.Retry || byRule), RetryUnfounded,
@@ -60,15 +61,15 @@ func (a *Audit) retryRule(e *life, d events.Settled) {
 // references checks that the payload names only effects of its producer, and that the binding
 // contains exactly the values that the contract reads from them. A retry has the references of the
 // previous attempt instead, which [Audit.retried] checks.
-func (a *Audit) references(e *life, c *contract) {
+func (a *Audit) references(e *effectRecord, c *contract) {
 	b := &e.Prepared.Binding
 	if b.Retry != nil {
 		return
 	}
 	want := events.References{}
 	for _, r := range c.References(e.exposed(c)) {
-		named := a.lives.get(string(r.Effect))
-		if a.check(ruleContracts, named != nil && named.actor() == e.actor(), ContractMismatch, "payload."+r.Field+" names no effect of the producer") &&
+		named := a.effects.get(string(r.Effect))
+		if a.check(ruleContracts, named != nil && named.actor() == e.actor(), ContractMismatch, "payload."+r.Field+" does not refer to an effect of the same producer") &&
 			c.ReadsReferences() {
 			want[r.Field] = named.reference(c.Contract, r.Field)
 		}
@@ -78,11 +79,11 @@ func (a *Audit) references(e *life, c *contract) {
 	}
 	a.check(ruleContracts, maps.EqualFunc(want, b.References, func(x, y events.Reference) bool {
 		return x.EffectID == y.EffectID && x.ProviderRef == y.ProviderRef && bytes.Equal(x.Result, y.Result)
-	}), ContractMismatch, "the references are not the values of the effects that the payload names")
+	}), ContractMismatch, "the binding's references do not match the effects that the payload refers to")
 }
 
 // reference returns the values of the effect that a contract reads through a payload field.
-func (e *life) reference(c *operation.Contract, field string) events.Reference {
+func (e *effectRecord) reference(c *operation.Contract, field string) events.Reference {
 	r := events.Reference{EffectID: e.ID}
 	if e.Settled == nil {
 		return r

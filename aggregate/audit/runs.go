@@ -2,41 +2,41 @@ package audit
 
 import "github.com/effectd/effectd/events"
 
-// run is one invocation, and what became of its effects.
+// run is the audit's record of one run and the outcomes of its effects.
 type run struct {
 	Principal events.Principal         `json:"principal"`
-	Owner     int                      `json:"owner"` // which user of that name
+	Owner     int                      `json:"owner"` // user generation of Principal
 	Cancelled bool                     `json:"cancelled,omitzero"`
 	Outcome   events.RunOutcome        `json:"outcome,omitzero"`
-	Open      map[events.EffectID]bool `json:"open,omitempty"`  // its effects that are not over
-	Ends      map[events.Outcome]int   `json:"ends,omitempty"`  // of those that are
-	Marked    int                      `json:"marked,omitzero"` // effects whose result has waited outside of the log
+	Open      map[events.EffectID]bool `json:"open,omitempty"`  // non-terminal effects
+	Ends      map[events.Outcome]int   `json:"ends,omitempty"`  // number of effects per outcome
+	Marked    int                      `json:"marked,omitzero"` // effects with a spooled result
 	// Contradicted contains the first attempt of each step that has a contradicted attempt.
 	Contradicted map[events.EffectID]bool `json:"contradicted,omitempty"`
 }
 
-func (r *run) resting() bool { return len(r.Open) == 0 }
+func (r *run) isIdle() bool { return len(r.Open) == 0 }
 
-// seen is what a run has counted of an effect.
-type seen struct {
+// countedStatus is an effect's status as its run last counted it.
+type countedStatus struct {
 	End        events.Outcome `json:"end,omitzero"`
 	Incomplete bool           `json:"incomplete,omitzero"`
 }
 
-// begin has an effect belong to the run.
-func (r *run) begin(id events.EffectID) {
+// addEffect adds an open effect to the run.
+func (r *run) addEffect(id events.EffectID) {
 	if r.Open == nil {
 		r.Open = map[events.EffectID]bool{}
 	}
 	r.Open[id] = true
 }
 
-// count keeps the run with what became of an effect of it.
-func (r *run) count(e *life) {
+// count updates the run's counts after a change to one of its effects.
+func (r *run) count(e *effectRecord) {
 	if e.Stage == settled || e.Stage == refused {
 		delete(r.Open, e.ID)
 	}
-	now := seen{Incomplete: e.Incomplete}
+	now := countedStatus{Incomplete: e.Incomplete}
 	switch {
 	case e.Completed != nil:
 		now.End = e.Completed.Outcome
@@ -58,16 +58,16 @@ func (r *run) count(e *life) {
 
 func runKey(t events.Tenant, id events.RunID) string { return string(t) + "\x00" + string(id) }
 
-// runOf is the run of an effect; nil if it is not there.
-func (a *Audit) runOf(e *life) *run {
+// runOf returns the run of an effect, or nil.
+func (a *Audit) runOf(e *effectRecord) *run {
 	return a.runs.get(runKey(e.Tenant, e.Prepared.Context.RunID))
 }
 
-// ofRun is the run of an event, if who ends it may.
-func (a *Audit) ofRun(ev *events.Event, p events.Principal) *run {
+// ownRun returns the run of an event, or nil if it does not belong to the event's actor.
+func (a *Audit) ownRun(ev *events.Event, p events.Principal) *run {
 	r := a.runs.get(runKey(ev.Tenant, ev.RunID))
-	if !a.check(ruleAuthority, r != nil && r.Principal == p && ev.Actor == events.ActorOf(ev.Tenant, p) && a.rules.still(ev.Actor, r.Owner), Unauthorized,
-		"the run does not exist, or is another principal's") {
+	if !a.check(ruleAuthority, r != nil && r.Principal == p && ev.Actor == events.ActorOf(ev.Tenant, p) && a.rules.isCurrent(ev.Actor, r.Owner), Unauthorized,
+		"the run does not exist, or belongs to another principal") {
 		return nil
 	}
 	a.role(ev.Actor, ev.Tenant, events.RoleProducer)
@@ -75,47 +75,52 @@ func (a *Audit) ofRun(ev *events.Event, p events.Principal) *run {
 }
 
 func (a *Audit) runCancelled(ev *events.Event, d events.RunCancelled) {
-	if r := a.ofRun(ev, d.Principal); r != nil {
-		a.check(ruleTransitions, !r.Cancelled && r.Outcome == "", IllegalTransition, "the run is over already")
+	if r := a.ownRun(ev, d.Principal); r != nil {
+		a.check(ruleTransitions, !r.Cancelled && r.Outcome == "", IllegalTransition, "the run has already ended")
 		r.Cancelled = true
 	}
 }
 
 func (a *Audit) runFinished(ev *events.Event, d events.RunFinished) {
-	r := a.ofRun(ev, d.Principal)
+	r := a.ownRun(ev, d.Principal)
 	if r == nil {
 		return
 	}
-	a.check(ruleTransitions, r.Outcome == "" && d.Outcome != "", IllegalTransition, "the run has its outcome already, or gets none")
-	a.check(ruleTransitions, !r.Cancelled || d.Outcome == events.RunOutcomeCancelled, IllegalTransition, "a cancelled run ends as cancelled only")
+	a.check(ruleTransitions, r.Outcome == "" && d.Outcome != "", IllegalTransition, "the run has already finished, or the event "+
+		"has no outcome")
+	a.check(ruleTransitions, !r.Cancelled || d.Outcome == events.RunOutcomeCancelled, IllegalTransition, "a cancelled run finished with an outcome "+
+		"other than cancelled")
 	a.check(ruleTransitions, a.head.Format < 3 || d.Outcome != events.RunOutcomeCancelled || r.Cancelled, IllegalTransition,
 		"a run that finishes as cancelled must be cancelled first")
 	if d.Outcome == events.RunSucceeded {
 		for id := range r.Open {
-			e := a.lives.get(string(id))
-			a.check(ruleTransitions, e != nil && e.Stage < admitted && a.lapsed(e) != "", IllegalTransition, "a run succeeds only when its effects are settled")
+			e := a.effects.get(string(id))
+			a.check(ruleTransitions, e != nil && e.Stage < admitted && a.lapseReason(e) != "", IllegalTransition, "the run finished as succeeded, but has an "+
+				"effect that is not settled")
 		}
 	}
 	if a.head.Format >= 2 {
-		a.bornOut(r, d.Outcome)
+		a.checkRunOutcome(r, d.Outcome)
 	}
 	r.Outcome = d.Outcome
 }
 
-// bornOut checks that the log has nothing against the outcome of a run. The first format
-// did not ask for it.
-func (a *Audit) bornOut(r *run, o events.RunOutcome) {
+// checkRunOutcome checks that the log does not contradict a run's outcome. Format 1 does not
+// require this.
+func (a *Audit) checkRunOutcome(r *run, o events.RunOutcome) {
 	switch o {
 	case events.RunSucceeded:
-		a.check(ruleTransitions, r.Marked == 0, IllegalTransition, "a run succeeds though a result has waited outside of the log")
+		a.check(ruleTransitions, r.Marked == 0, IllegalTransition, "the run finished as succeeded, but a result was spooled "+
+			"outside the log")
 		a.check(ruleTransitions, r.Ends[events.OutcomeSucceeded] > 0 || r.Ends[events.OutcomeFailed]+r.Ends[events.OutcomePartial] == 0,
-			IllegalTransition, "a run succeeds of which an effect has failed, and none has succeeded")
+			IllegalTransition, "the run finished as succeeded, but an effect failed and none succeeded")
 	case events.RunRejected:
 		for id := range r.Open {
-			e := a.lives.get(string(id))
-			a.check(ruleTransitions, e != nil && e.Stage < admitted, IllegalTransition, "a run is rejected of which an effect may have happened")
+			e := a.effects.get(string(id))
+			a.check(ruleTransitions, e != nil && e.Stage < admitted, IllegalTransition, "the run finished as rejected, but one of "+
+				"its effects may have happened")
 		}
 		a.check(ruleTransitions, r.Ends[events.OutcomeSucceeded]+r.Ends[events.OutcomePartial] == 0, IllegalTransition,
-			"a run is rejected of which an effect has happened")
+			"the run finished as rejected, but one of its effects happened")
 	}
 }

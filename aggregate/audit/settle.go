@@ -6,16 +6,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// settled checks an outcome: who may say it, what it costs, what it frees.
-func (a *Audit) settled(ev *events.Event, e *life, d events.Settled) {
+// settled checks a settlement's actor and cost, and releases the reservation.
+func (a *Audit) settled(ev *events.Event, e *effectRecord, d events.Settled) {
 	if e.Settled != nil {
-		return // named as a duplicate; it settles nothing
+		return // already reported as a duplicate
 	}
 	a.outcome(e, d)
 	a.retryRule(e, d)
 	switch {
 	case e.Stage == admitted:
-		a.founded(ev, e, d.Reason)
+		a.checkEndReason(ev, e, d.Reason)
 	case d.Reason == events.ReasonOperatorEstablished:
 		a.operatorSettled(ev, e, d)
 	}
@@ -27,39 +27,42 @@ func (a *Audit) settled(ev *events.Event, e *life, d events.Settled) {
 	a.charge(e, e.Charged, d.Overrun)
 	e.Settled, e.Conclusive, e.Attempts = &d, "", 0
 	e.Incomplete = e.Incomplete || d.AuditIncomplete
-	if c := a.rules.bound(&e.Prepared.Binding); e.accepted() && c != nil && c.Reconcile != nil && c.Reconcile.AutoFor > 0 {
+	if c := a.rules.contractOf(&e.Prepared.Binding); e.accepted() && c != nil && c.Reconcile != nil && c.Reconcile.AutoFor > 0 {
 		e.LastPoll, e.PollUntil = a.now, a.now.Add(c.Reconcile.AutoFor)
 	}
 }
 
-// outcome checks what the events of the effect alone say about its end.
-func (a *Audit) outcome(e *life, d events.Settled) {
+// outcome performs the settlement checks that need only the effect's own events.
+func (a *Audit) outcome(e *effectRecord, d events.Settled) {
 	a.cleanup(&d.Evidence)
 	a.check(ruleTransitions, d.Outcome == events.OutcomeSucceeded || d.Outcome == events.OutcomeFailed || d.Outcome == events.OutcomePartial ||
-		d.Outcome == events.OutcomeNoEffect, IllegalTransition, "settled without a proven outcome")
-	a.check(ruleTransitions, e.Stage != admitted || d.Outcome == events.OutcomeNoEffect, IllegalTransition, "never claimed, so never sent: only no_effect")
+		d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was settled without a proven outcome")
+	a.check(ruleTransitions, e.Stage != admitted || d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was never claimed, so its "+
+		"outcome must be no_effect")
 	a.check(ruleTransitions, d.Reason != events.ReasonOperatorEstablished || e.Stage == admitted || e.Stage == unknown, IllegalTransition,
-		"only an unknown effect is settled by an operator")
-	a.check(ruleTransitions, e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition, "an attempt is running, or another one proved it")
-	a.check(ruleTransitions, !d.Late || e.Stage == unknown, IllegalTransition, "late, but not after unknown")
-	a.demanded(e, d.Outcome, d.Means, d.Evidence.Named)
+		"an operator settled an effect that was not unknown")
+	a.check(ruleTransitions, e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition, "the effect was settled while an attempt was "+
+		"running, or attempt_id is not the conclusive attempt")
+	a.check(ruleTransitions, !d.Late || e.Stage == unknown, IllegalTransition, "the settlement is marked late, but the "+
+		"effect was not unknown")
+	a.checkDemands(e, d.Outcome, d.Means, d.Evidence.Named)
 	a.cost(e, d)
 }
 
-// demanded checks that a success has what the contract demands of one.
-func (a *Audit) demanded(e *life, o events.Outcome, m events.Means, named events.Raw) {
-	if c := a.rules.bound(&e.Prepared.Binding); c != nil && o == events.OutcomeSucceeded {
+// checkDemands checks that a success has the evidence that the contract demands.
+func (a *Audit) checkDemands(e *effectRecord, o events.Outcome, m events.Means, named events.Raw) {
+	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && o == events.OutcomeSucceeded {
 		lacks := c.Lacking(m, named)
-		a.check(ruleContracts, lacks == "", ContractMismatch, "a success without "+lacks+", which the contract demands")
+		a.check(ruleContracts, lacks == "", ContractMismatch, "the success lacks "+lacks+", which the contract demands")
 	}
 }
 
-// cost checks what is charged: nothing for no_effect, every reserved unit
-// otherwise, and beyond the bound only as overrun.
-func (a *Audit) cost(e *life, d events.Settled) {
+// cost checks the charged cost. no_effect must cost nothing. Any other outcome must charge every
+// reserved unit, and record any excess over the bound as overrun.
+func (a *Audit) cost(e *effectRecord, d events.Settled) {
 	bound := e.Prepared.Binding.MaxCost
 	if d.Outcome == events.OutcomeNoEffect {
-		a.check(ruleBudget, len(d.Cost) == 0 && len(d.Overrun) == 0, CostMismatch, "no_effect is charged")
+		a.check(ruleBudget, len(d.Cost) == 0 && len(d.Overrun) == 0, CostMismatch, "the outcome is no_effect, but a cost was charged")
 		return
 	}
 	ok := true
@@ -75,10 +78,10 @@ func (a *Audit) cost(e *life, d events.Settled) {
 		_, charged := d.Cost[u]
 		ok = ok && charged
 	}
-	a.check(ruleBudget, ok, CostMismatch, "the cost lacks a unit, is no amount, or exceeds the bound without overrun")
+	a.check(ruleBudget, ok, CostMismatch, "the cost lacks a unit, is not a valid amount, or exceeds the bound without a matching overrun")
 }
 
-// spent is what an outcome costs, the admission counted.
+// spent returns the amounts that an outcome spends, including the unit "effects".
 func spent(o events.Outcome, cost events.Amounts) events.Amounts {
 	out := events.Amounts{}
 	for u, amount := range cost {
@@ -90,41 +93,43 @@ func spent(o events.Outcome, cost events.Amounts) events.Amounts {
 	return out
 }
 
-// operatorSettled checks an operator's word.
-func (a *Audit) operatorSettled(ev *events.Event, e *life, d events.Settled) {
-	u, ok := a.overseen(ev, e, "settle")
-	a.check(ruleDigests, d.Evidence.SHA256 == events.DigestBytes(d.Evidence.Named), DigestMismatch, "the evidence's digest is not that of its document")
+// operatorSettled checks a settlement by an operator.
+func (a *Audit) operatorSettled(ev *events.Event, e *effectRecord, d events.Settled) {
+	u, ok := a.checkOperator(ev, e, "settle")
+	a.check(ruleDigests, d.Evidence.SHA256 == events.DigestBytes(d.Evidence.Named), DigestMismatch, "the evidence digest does not match the "+
+		"evidence document")
 	if d.Statement == "" && d.Outcome != events.OutcomeNoEffect || !ok {
 		return
 	}
-	_, err := policy.VerifySettlement(policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn}, a.signs(u, d.PublicKey),
+	_, err := policy.VerifySettlement(policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn}, a.signingKeys(u, d.PublicKey),
 		policy.Settlement{V: events.Format, LedgerID: a.head.Ledger, EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Outcome: d.Outcome,
 			EvidenceSHA256: d.Evidence.SHA256, Operator: ev.Actor, IssuedAt: a.now})
-	a.check(ruleAuthority, err == nil, SignatureInvalid, "the statement is not signed by the operator, or not about this outcome")
+	a.check(ruleAuthority, err == nil, SignatureInvalid, "the statement is not signed by the operator, or does not match this settlement")
 }
 
-// overseen checks that an operator of the tenant acts, whom policy lets, and not
-// on an effect of their own.
-func (a *Audit) overseen(ev *events.Event, e *life, action string) (events.User, bool) {
+// checkOperator checks that the actor is an operator of the tenant, that the policy allows the
+// action, and that the effect is not the operator's own.
+func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) (events.User, bool) {
 	u, ok := a.role(ev.Actor, e.Tenant, events.RoleOperator)
-	allowed := a.check(ruleAuthority, !e.own(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the logged policy does not allow "+action)
+	allowed := a.check(ruleAuthority, !e.ownedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the logged policy does not allow "+action)
 	return u, ok && allowed
 }
 
-// contradicted charges what disagreeing evidence proves, as overrun.
-func (a *Audit) contradicted(e *life, d events.Contradicted) {
+// contradicted checks a contradiction and charges its cost as overrun.
+func (a *Audit) contradicted(e *effectRecord, d events.Contradicted) {
 	if e.Settled == nil {
-		return // named as a transition
+		return // already reported as an illegal transition
 	}
 	disagrees := d.Outcome != e.Settled.Outcome || e.Completed != nil && d.Outcome != e.Completed.Outcome
-	a.check(ruleTransitions, disagrees && d.Outcome != events.OutcomeUnknown, IllegalTransition, "what agrees contradicts nothing")
+	a.check(ruleTransitions, disagrees && d.Outcome != events.OutcomeUnknown, IllegalTransition, "the contradicting evidence agrees with the "+
+		"recorded outcome, or proves nothing")
 	ok := d.Outcome != events.OutcomeNoEffect || len(d.Cost) == 0
 	for u, amount := range d.Cost {
 		ok = ok && amount > 0 && amount <= events.MaxAmount
 		e.Charged[u] += max(amount, 0)
 		ok = ok && e.Charged[u] <= events.MaxAmount && (u != aggregate.UnitEffects || e.Charged[u] == 1)
 	}
-	a.check(ruleBudget, ok, CostMismatch, "the extra cost is no amount")
+	a.check(ruleBudget, ok, CostMismatch, "the additional cost is not a valid amount")
 	if r := a.runOf(e); r != nil && e.Format >= 3 {
 		if r.Contradicted == nil {
 			r.Contradicted = map[events.EffectID]bool{}
@@ -134,28 +139,30 @@ func (a *Audit) contradicted(e *life, d events.Contradicted) {
 	a.charge(e, d.Cost, d.Cost)
 }
 
-// attemptStarted checks the one bounded attempt at a time.
-func (a *Audit) attemptStarted(ev *events.Event, e *life, d events.ReconcileStarted) {
+// attemptStarted checks that an attempt is authorized, has a deadline and does not overlap another.
+func (a *Audit) attemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	a.freshID(string(d.AttemptID), "attempt_id")
 	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.accepted() && d.Method == events.MethodQuery, IllegalTransition,
-		"only of a job that was accepted is it asked what became of it")
+		"a settled effect was reconciled, but the attempt is not a query about an accepted job")
 	a.countAttempt(ev, e, d)
-	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "authorized by another than who started it")
+	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "authorized_by is not the actor that started the attempt")
 	switch {
 	case e.Polling:
 		a.poll(e)
 	case ev.Actor == events.SystemActor:
 		a.auto(e, d)
 	default:
-		operator, _ := a.overseen(ev, e, "reconcile")
+		operator, _ := a.checkOperator(ev, e, "reconcile")
 		a.check(ruleAuthority, a.head.Format < 3 || operator.ExpiresAt == 0 || d.Deadline <= operator.ExpiresAt, Unauthorized,
 			"the attempt outlives the operator who authorized it")
 	}
-	a.check(ruleTransitions, d.Deadline > a.now && d.Deadline <= a.now.Add(aggregate.MaxAttemptDeadline), IllegalTransition, "the attempt has no bounded deadline")
-	if c := a.rules.bound(&e.Prepared.Binding); c != nil {
+	a.check(ruleTransitions, d.Deadline > a.now && d.Deadline <= a.now.Add(aggregate.MaxAttemptDeadline), IllegalTransition, "the attempt's deadline is in the past or "+
+		"too far in the future")
+	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil {
 		a.check(ruleContracts, c.Supports()[string(d.Method)], ContractMismatch, "the contract does not declare the method")
 		if d.Method == events.MethodResubmitSameKey && e.Claim != nil {
-			a.check(ruleContracts, d.Deadline < e.Claim.IdempotencyUntil, ContractMismatch, "resubmitted when the service may have forgotten the key")
+			a.check(ruleContracts, d.Deadline < e.Claim.IdempotencyUntil, ContractMismatch, "the effect was resubmitted when the service "+
+				"may have forgotten the idempotency key")
 			a.resubmitted(ev, e, d)
 		}
 	}
@@ -163,9 +170,10 @@ func (a *Audit) attemptStarted(ev *events.Event, e *life, d events.ReconcileStar
 
 // countAttempt checks that no other attempt is running and, except for a poll, that the effect has
 // attempts left.
-func (a *Audit) countAttempt(ev *events.Event, e *life, d events.ReconcileStarted) {
+func (a *Audit) countAttempt(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	e.Polling = e.Stage == settled && ev.Actor == events.SystemActor
-	a.check(ruleTransitions, e.Running == "" && (e.Polling || e.Attempts < aggregate.MaxAttempts), IllegalTransition, "an attempt is running, or there were too many")
+	a.check(ruleTransitions, e.Running == "" && (e.Polling || e.Attempts < aggregate.MaxAttempts), IllegalTransition, "another attempt is running, or the effect "+
+		"has had too many attempts")
 	e.Running, e.Method = d.AttemptID, d.Method
 	if !e.Polling {
 		e.Attempts++
@@ -173,7 +181,7 @@ func (a *Audit) countAttempt(ev *events.Event, e *life, d events.ReconcileStarte
 }
 
 // poll checks a query of an accepted job against the schedule of reconcile.auto_for.
-func (a *Audit) poll(e *life) {
+func (a *Audit) poll(e *effectRecord) {
 	due := min(e.LastPoll.Add(aggregate.PollDelay(e.Polls)), e.PollUntil)
 	a.check(ruleAuthority, e.PollUntil != 0 && a.now >= due, Unauthorized, "the contract does not let the ledger poll the job at this time")
 	e.LastPoll, e.Polls = a.now, e.Polls+1
@@ -182,28 +190,28 @@ func (a *Audit) poll(e *life) {
 	}
 }
 
-// resubmitted checks that what may be a first send had the authority of one. The first
-// format did not ask for it.
-func (a *Audit) resubmitted(ev *events.Event, e *life, d events.ReconcileStarted) {
+// resubmitted checks that a resubmission, which may be the first send, had the authority of a
+// claim. Format 1 does not require this.
+func (a *Audit) resubmitted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	if a.head.Format < 2 {
 		return
 	}
-	a.overseen(ev, e, policy.ActionResubmit)
-	a.check(ruleAuthority, a.closed(e) == "" && !a.denied(e), Unauthorized, "resubmitted when the effect had lost its authority")
+	a.checkOperator(ev, e, policy.ActionResubmit)
+	a.check(ruleAuthority, a.closeReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authority")
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
-	a.check(ruleAuthority, alive(tasks, d.Deadline-1) == "", Unauthorized, "the attempt outlives its task")
+	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt outlives its task")
 }
 
-// auto checks an attempt that the ledger made by itself: the owner's contract allows
-// it, so often, and to ask only.
-func (a *Audit) auto(e *life, d events.ReconcileStarted) {
-	c := a.rules.bound(&e.Prepared.Binding)
+// auto checks that an automatic attempt is a query, is allowed by the contract and is within the
+// limit.
+func (a *Audit) auto(e *effectRecord, d events.ReconcileStarted) {
+	c := a.rules.contractOf(&e.Prepared.Binding)
 	a.check(ruleAuthority, c != nil && c.Reconcile != nil && c.Reconcile.Auto && d.Method == events.MethodQuery && e.Auto < aggregate.MaxAutoAttempts,
-		Unauthorized, "the contract does not let the ledger ask by itself, or not so often")
+		Unauthorized, "the contract does not allow this automatic attempt, or there were too many")
 	e.Auto++
 }
 
-func (a *Audit) attemptEnded(e *life, d events.ReconcileEnded) {
+func (a *Audit) attemptEnded(e *effectRecord, d events.ReconcileEnded) {
 	a.check(ruleTransitions, e.Running != "" && d.AttemptID == e.Running, IllegalTransition, "the attempt is not running")
 	e.Running, e.Conclusive = "", ""
 	e.Resubmitted = e.Resubmitted || e.Method == events.MethodResubmitSameKey && !d.Unanswered
@@ -211,8 +219,8 @@ func (a *Audit) attemptEnded(e *life, d events.ReconcileEnded) {
 		e.Conclusive = d.AttemptID
 	}
 	if d.Unanswered {
-		a.since2("an attempt that does not count")
-		a.check(ruleTransitions, d.Result == events.AttemptInconclusive, IllegalTransition, "an attempt that was not answered proves something")
+		a.requireFormat2("an unanswered attempt")
+		a.check(ruleTransitions, d.Result == events.AttemptInconclusive, IllegalTransition, "an unanswered attempt is not marked inconclusive")
 		if !e.Polling {
 			e.Attempts--
 		}

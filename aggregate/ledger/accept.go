@@ -8,16 +8,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Accept decides a submitted effect for who will not wait for more: it answers when
-// the decision is durable. A refusal holds the effect, if there is one. Since is when the
-// request began to wait.
+// Accept decides a queued request, and returns once the decision is durable without waiting for the
+// send. A refusal includes the effect, if there is one. since is the time at which the request was
+// queued.
 func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
 	if r.Retry { // a redelivered request could create a second attempt
 		return wire.FieldError(wire.InvalidRequest, "retry", "a queued request cannot retry; use effect.submit")
 	}
 	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	cmd.Queued = since
-	if r.ExpiresInMS > 0 { // it began when it was asked for
+	if r.ExpiresInMS > 0 { // measured from when the request was queued
 		cmd.ExpiresAt, _ = expiry("", r.ExpiresInMS, since)
 	}
 	if refusal == nil {

@@ -7,40 +7,40 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxAge is how old the ledger time of a batch may be when its entry is offered.
+// maxAge is the maximum age of a batch's ledger time when its entry is appended.
 const maxAge = 500 * time.Millisecond
 
 // maxDeciding is how long the writer decides commands before it closes their batch (W12).
 const maxDeciding = 25 * time.Millisecond
 
-// batch is one entry being decided.
+// A batch is a group of commands whose events form one entry.
 type batch struct {
-	base     *aggregate.State // before it; not changed
-	branch   *aggregate.State // after it
+	base     *aggregate.State // state before the batch; never modified
+	branch   *aggregate.State // state after the batch
 	at       events.Instant
-	batch    []*pending
-	outcomes []Outcome // of the batch
+	commands []*pending
+	outcomes []Outcome // one per command
 	events   []events.Event
-	encoded  [][]byte // in buffer, until the batch is sealed
+	encoded  [][]byte // points into buffer until the batch is sealed
 	buffer   *[]byte
 	bytes    int
 
-	deciding time.Duration // spent on its commands
-	excused  time.Duration // spent on a command that was known to be slow; not part of its age
+	deciding time.Duration // total time spent deciding
+	excused  time.Duration // time spent on a known slow command; excluded from the batch's age
 
-	size   int64      // what it takes in the log, once sealed
-	landed chan error // gets what became of the entry
+	size   int64      // size in the log, once sealed
+	result chan error // receives the result of the append
 }
 
-// decide decides a command on what the ones before it leave; false if it does not
-// surely fit the entry, or is slow and must start a batch.
+// decide adds a command to the batch. It returns false if the command might not fit, or is slow and
+// must start a new batch.
 func (l *Ledger) decide(t *batch, p *pending) bool {
-	if len(t.events) > 0 && !l.fits(t, p.command) || p.slow && len(t.batch) > 0 {
+	if len(t.events) > 0 && !l.fits(t, p.command) || p.slow && len(t.commands) > 0 {
 		return false
 	}
 	began := l.cfg.Read().Mono
 	o, command := Outcome{At: t.at}, p.command
-	if full := l.noCapacity(t, command); full != nil {
+	if full := l.checkCapacity(t, command); full != nil {
 		command = aggregate.RefuseForRoom{Of: command, Why: full}
 	}
 	used := len(*t.buffer)
@@ -50,11 +50,12 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 	for _, b := range o.Encoded {
 		t.bytes += len(b)
 	}
-	if len(o.Events) == 0 { // drop what was encoded and refused: no limit of an entry would bound it
+	// drop the encodings of a refused command, which no entry limit would bound
+	if len(o.Events) == 0 {
 		*t.buffer = (*t.buffer)[:used]
 	}
-	o.Encoded = nil // the next batch writes over it
-	t.batch, t.outcomes = append(t.batch, p), append(t.outcomes, o)
+	o.Encoded = nil // the next batch reuses the buffer
+	t.commands, t.outcomes = append(t.commands, p), append(t.outcomes, o)
 	took := l.cfg.Read().Mono - began
 	if p.slow {
 		t.excused = took
@@ -64,7 +65,7 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 	return true
 }
 
-// fits reports whether another decision surely fits the entry.
+// fits reports whether a command's events are certain to fit in the entry.
 func (l *Ledger) fits(t *batch, c aggregate.Command) bool {
 	switch c := c.(type) {
 	case aggregate.ChangeAccess, aggregate.ChangePolicy: // each may need a whole message
@@ -78,7 +79,7 @@ func (l *Ledger) fits(t *batch, c aggregate.Command) bool {
 	return len(t.events)+most <= l.cfg.MaxEvents && t.bytes+min(most, 4)*record <= l.cfg.MaxBytes
 }
 
-// seal makes the entry of the batch; nothing more is decided in it.
+// seal builds the batch's entry. No commands may be added afterwards.
 func (t *batch) seal(writer events.Incarnation) events.Stored {
 	head := t.base.Head()
 	id := head.LedgerID
@@ -93,10 +94,10 @@ func (t *batch) seal(writer events.Incarnation) events.Stored {
 	return entry
 }
 
-// answer sends every outcome of the batch to its caller (W1).
-func (t *batch) answer() {
+// sendReplies sends each outcome of the batch to its caller (W1).
+func (t *batch) sendReplies() {
 	for i := range t.outcomes {
 		t.outcomes[i].State = t.branch
-		t.batch[i].reply <- t.outcomes[i]
+		t.commands[i].reply <- t.outcomes[i]
 	}
 }

@@ -27,7 +27,7 @@ func TestTurnBehindDistrust(t *testing.T) {
 	}
 	last := w.State().Seq()
 	w.step(t.Context())
-	if w.flying != nil {
+	if w.inFlight != nil {
 		t.Fatal("it is offered to the log")
 	}
 	if o := <-second.reply; o.Refusal == nil || o.Refusal.Code != wire.LedgerUntrusted {
@@ -51,11 +51,11 @@ func TestOldTurnIsDecidedAgain(t *testing.T) {
 	w.clock.read = func() Reading { return Reading{Wall: later, Mono: time.Minute} }
 	let(nil)
 	w.lands(t)
-	for w.flying == nil { // refused, and decided anew
+	for w.inFlight == nil { // refused, and decided anew
 		w.step(t.Context())
 	}
-	if w.flying.at != later || len(w.flying.batch) != 1 {
-		t.Fatalf("an entry of %s is offered at %s", w.flying.at, later)
+	if w.inFlight.at != later || len(w.inFlight.commands) != 1 {
+		t.Fatalf("an entry of %s is offered at %s", w.inFlight.at, later)
 	}
 	w.lands(t)
 }

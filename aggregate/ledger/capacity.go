@@ -6,40 +6,39 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Capacity is how many bytes the log still took when it was measured, and what the
-// writer had appended by then (see [Ledger.Appended]).
+// Capacity is a measurement of the log's free bytes, with the value of [Ledger.Appended] at that
+// time.
 type Capacity struct{ Free, Appended int64 }
 
-// What the log keeps free for work that it has taken already, in bytes.
+// Bytes that the log reserves for work that it has already accepted.
 const (
-	entryBytes = 1 << 10   // of an entry beside its events
-	endBytes   = 2 << 10   // of each effect that may still be refused, and why it was not admitted
-	laterBytes = 16 << 10  // of each admitted effect: claim, result, a reconciliation
-	spareBytes = 256 << 10 // of the ledger itself: take-overs, closed tasks
+	entryBytes    = 1 << 10   // per entry, in addition to its events
+	endBytes      = 2 << 10   // per unclaimed effect, for its refusal and admission refusals
+	admittedBytes = 16 << 10  // per admitted effect, for its claim, result and one reconciliation
+	spareBytes    = 256 << 10 // for takeovers and task closures
 
-	collectedBytes = 32 // of each record that is collected
+	collectedBytes = 32 // per collected record
 )
 
-// noCapacity refuses a command that would begin new work when the log might then not
-// take what the work it has already must still record: what is admitted can
-// always be settled (W7).
-func (l *Ledger) noCapacity(t *batch, c aggregate.Command) *wire.Error {
+// checkCapacity refuses a command that starts new work if the log might then lack space for the
+// work already accepted. An admitted effect can therefore always be settled (W7).
+func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	if l.cfg.Capacity == nil {
 		return nil
 	}
 	room := l.cfg.Capacity()
 	left := room.Free - (l.appended.Load() - room.Appended) - int64(t.bytes) - entryBytes - Kept(t.branch)
-	if left >= most(c) { // what it would begin need not be looked up
+	if left >= maxSpace(c) { // fast path that needs no lookups
 		return nil
 	}
-	if bytes, effects := begins(t.branch, c, t.at); bytes > 0 && left < bytes+effects*laterBytes {
-		return wire.NewError(wire.CapacityExhausted, "the log is at its maximum size")
+	if bytes, effects := newWork(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedBytes {
+		return wire.NewError(wire.CapacityExhausted, "the log has reached its maximum size")
 	}
 	return nil
 }
 
-// most is more than a command can need.
-func most(c aggregate.Command) int64 {
+// maxSpace returns an upper bound on the space that a command can need.
+func maxSpace(c aggregate.Command) int64 {
 	const small = 64 << 10
 	switch c := c.(type) {
 	case aggregate.Prepare:
@@ -53,15 +52,16 @@ func most(c aggregate.Command) int64 {
 	}
 }
 
-// Kept is what the log keeps free for all that a state must still record.
+// Kept returns the number of bytes that the log reserves for the events that a state may still
+// need.
 func Kept(s *aggregate.State) int64 {
-	return int64(s.Open())*endBytes + int64(s.Holding())*laterBytes + s.ResultSpace() + spareBytes
+	return int64(s.Open())*endBytes + int64(s.Holding())*admittedBytes + s.ResultSpace() + spareBytes
 }
 
-// begins is the most that a command which begins new work writes at once, and the
-// effects that it admits; zero for any other command. Collection counts as one: it
-// only makes room in the state, and in a full log there is no use for that.
-func begins(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
+// newWork returns the maximum bytes that a command writes immediately to start new work, and the
+// number of effects that it admits. Both are zero for other commands. Collection counts as new
+// work, because freeing space in the state is useless when the log is full.
+func newWork(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
 	const small = 8 << 10
 	switch c := c.(type) {
 	case aggregate.Prepare:
@@ -80,13 +80,13 @@ func begins(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, 
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && e.State == wire.StatePrepared {
 			return small + 2*int64(len(c.Signed.Statement)+len(c.Signed.Batch)), 1
 		}
-	case aggregate.StartAttempt: // beyond those for which there is room in any case
+	case aggregate.StartAttempt: // beyond the attempts for which space is reserved
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && (e.Accepted() || len(e.Attempts) >= aggregate.MaxAttempts) {
 			return small, 0
 		}
 	case aggregate.AutoAttempt:
 		if e := s.Effect(c.EffectID); e.Accepted() {
-			return small + laterBytes, 0 // a poll, and the completion with its result
+			return small + admittedBytes, 0 // a poll, and the completion with its result
 		}
 	case aggregate.SettleByOperator:
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && e.Accepted() {
@@ -98,11 +98,10 @@ func begins(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, 
 		}
 	case aggregate.Collect:
 		return aggregate.MaxCollected * collectedBytes, 0
-	default: // ends or advances what was taken before
+	default: // ends or advances work that was already accepted
 	}
 	return 0, 0
 }
 
-// Appended is how many bytes this writer has appended, the most that they take in
-// the log.
+// Appended returns an upper bound on the bytes that this writer has added to the log.
 func (l *Ledger) Appended() int64 { return l.appended.Load() }

@@ -22,7 +22,7 @@ func TestRoomOfATurn(t *testing.T) {
 	}
 	w.launches(t)
 	refused := 0
-	for _, o := range w.flying.outcomes {
+	for _, o := range w.inFlight.outcomes {
 		if o.Refusal != nil && o.Refusal.Code == wire.CapacityExhausted {
 			refused++
 		}

@@ -7,33 +7,32 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Reading is one look at the clocks of the machine.
+// Reading is one sample of the machine's clocks.
 type Reading struct {
 	Wall events.Instant // the wall clock
 	Mono time.Duration  // monotonic time since some fixed moment
 }
 
-// MaxClockStep is how far the wall clock may step against the monotonic clock, or
-// the last entry may lie in the future at start, before writes stop.
+// MaxClockStep is the largest tolerated jump of the wall clock relative to the monotonic clock. It
+// also limits how far in the future the last entry may be at startup. Beyond it, writes stop.
 const MaxClockStep = 5 * time.Second
 
-// clock gives ledger time: max(wall clock, time of the last entry + monotonic
-// time since). While the wall clock is not trusted it is not asked either: ledger time
-// goes on from where it was, or reads would show ended what lives on once the clock is
-// right again. It is safe for concurrent use.
+// clock provides ledger time, which is max(wall clock, time of the last entry + monotonic time
+// since). It ignores an untrusted wall clock, because reads would otherwise show effects as expired
+// that are valid again once the clock is corrected. It is safe for concurrent use.
 type clock struct {
 	read func() Reading
 
 	mu   sync.Mutex
-	good Reading // the last reading that was trusted
-	// ahead is the time of the last entry when it lay in the future at start; zero
-	// once the wall clock has come near it.
+	good Reading // the last trusted reading
+	// ahead is the time of the last entry if that was in the future at startup. It is reset once
+	// the wall clock catches up.
 	ahead   events.Instant
-	base    Reading // when the last entry was written, in ledger time
+	base    Reading // ledger time and monotonic time of the last entry
 	trusted bool
 }
 
-// newClock starts from the time of the last entry; zero if there is none.
+// newClock returns a clock that starts from last, the time of the last entry or zero.
 func newClock(read func() Reading, last events.Instant) *clock {
 	now := read()
 	c := &clock{read: read, good: now, base: Reading{Wall: last, Mono: now.Mono}, trusted: true}
@@ -43,7 +42,7 @@ func newClock(read func() Reading, last events.Instant) *clock {
 	return c
 }
 
-// now is ledger time, and whether the wall clock is trusted.
+// now returns the ledger time, and whether the wall clock is trusted.
 func (c *clock) now() (events.Instant, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,7 +51,7 @@ func (c *clock) now() (events.Instant, bool) {
 	return c.at(r), c.trusted
 }
 
-// at is the ledger time of a reading that was judged.
+// at converts an observed reading to ledger time.
 func (c *clock) at(r Reading) events.Instant {
 	wall := r.Wall
 	if !c.trusted {
@@ -61,8 +60,8 @@ func (c *clock) at(r Reading) events.Instant {
 	return max(wall, c.base.Wall.Add(r.Mono-c.base.Mono))
 }
 
-// observe judges a reading: the wall clock must have moved like the monotonic one
-// since the last reading that was trusted, and be near the last entry at least.
+// observe updates the trust in the wall clock. It must have advanced like the monotonic clock since
+// the last trusted reading, and must not be far behind the last entry.
 func (c *clock) observe(r Reading) {
 	if c.ahead.Sub(r.Wall) <= MaxClockStep {
 		c.ahead = 0
@@ -84,7 +83,7 @@ func (c *clock) wrote(at events.Instant) {
 	}
 }
 
-// confirm trusts the wall clock as it stands; ledger time does not go back for it.
+// confirm trusts the current wall clock, without moving ledger time backward.
 func (c *clock) confirm() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,31 +1,31 @@
-// Package ledger is the single writer of the log and the endpoints of its
-// commands.
+// Package ledger implements the log's single writer and the endpoints for its commands.
 //
 //	requests ──▶ queue ──▶ decide on a branch of state N ──▶ append entry N+1 ──▶ adopt the branch ──▶ replies
-//	            (turns between      ▲                            │ conflict: read what others wrote, decide again
-//	             principals)        │                            └ unknown: only the same bytes again, until resolved
-//	                                └── meanwhile: decide the next batch on what N+1 leaves
+//	            (round-robin by     ▲                            │ conflict: read the new entries, decide again
+//	             principal)         │                            └ unknown: retry the same bytes until resolved
+//	                                └── concurrently: decide the next batch on state N+1
 //
 // Invariants:
 //
-//	W1  A reply, a refusal too, goes out only after every entry it was decided on
-//	    is acknowledged.
-//	W2  One entry is in flight; while its fate is open nothing else is appended.
-//	W3  The adopted state is exactly the fold of the log: a branch is adopted only
-//	    with the acknowledgement of the entry that holds its events. It never goes back.
-//	W4  A caller that stops waiting is told commit_unknown unless its command was
-//	    provably never offered to the log.
-//	W5  Ledger time never goes back, and no entry is written while the clock is not
-//	    trusted.
-//	W6  Once the log is not trusted, nothing is written any more.
-//	W7  New work is taken only while the log has room for it and for all that the
-//	    work taken before must still record.
-//	W8  A claim is offered to the log while at least half of the time of its send is
-//	    left, or never: while the log takes no entries nothing is claimed.
-//	W9  Nothing is decided any more once another life has opened the ledger.
-//	W10 A state is handed over for the very bytes of its entry, and is their fold.
+//	W1  A reply, including a refusal, is sent only after every entry that it depends
+//	    on is acknowledged.
+//	W2  At most one entry is in flight. Nothing else is appended until its outcome is known.
+//	W3  The adopted state is exactly the fold of the log, and never moves backward. A
+//	    branch is adopted only when the entry with its events is acknowledged.
+//	W4  A caller that stops waiting gets commit_unknown, unless its command was
+//	    provably never sent to the log.
+//	W5  Ledger time never goes backward, and no entry is written while the clock is
+//	    untrusted.
+//	W6  Once the log is untrusted, nothing more is written.
+//	W7  New work is accepted only while the log has space for it and for all events
+//	    that previously accepted work may still need.
+//	W8  A claim is sent to the log only while at least half of its send timeout
+//	    remains, so nothing is claimed while the log is unavailable.
+//	W9  Nothing is decided after another incarnation has opened the ledger.
+//	W10 A state is handed to the projection only for the exact bytes of its entry, and
+//	    equals their fold.
 //	W11 Payloads are evaluated before they reach the writer, one at a time for each
 //	    principal. The writer evaluates one only if its inputs have changed since.
 //	W12 A slow decision ends its batch. If it makes the batch too old, the other commands
-//	    land without it, and it lands in a batch that does not count its time.
+//	    commit without it, and it commits in a batch whose age excludes its time.
 package ledger

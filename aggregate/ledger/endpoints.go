@@ -13,27 +13,28 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// attempts asks services, about unknown effects and about what is not bound yet.
-type attempts interface {
-	// Preview reads what the contract shows before commitment, in bounded time.
+// reconciler queries services for previews and reconciliation.
+type reconciler interface {
+	// Preview fetches the contract's preview, with a timeout.
 	Preview(ctx context.Context, c *operation.Contract, p aggregate.Prepare) aggregate.Reading
 	// Attempt carries out an authorized reconciliation attempt.
 	Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error)
-	// Fingerprint is that of the secrets that a send by a contract would show now.
+	// Fingerprint returns the fingerprint of the secrets that a send under the contract would use
+	// now.
 	Fingerprint(c *operation.Contract) events.Digest
-	// Credential is the fingerprint of what a resubmission would show the service.
+	// Credential returns the fingerprint of the secrets that a resubmission would use.
 	Credential(id events.EffectID) events.Digest
 }
 
-// payloads keeps protected payloads outside of the log.
-type payloads interface {
-	// Seal takes what the rules lack of a payload one step further.
+// payloadStore stores protected payloads outside the log.
+type payloadStore interface {
+	// Seal performs the next step of sealing a payload; see [aggregate.Sealing].
 	Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error)
-	// Shred overwrites the payload of an effect; false if there was none any more.
+	// Shred overwrites an effect's payload, and reports whether it still existed.
 	Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error)
 }
 
-// decider is the writer as the endpoints need it.
+// decider is the subset of [Ledger] that the endpoints use.
 type decider interface {
 	Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error)
 	State() *aggregate.State
@@ -46,19 +47,20 @@ type decider interface {
 type Endpoints struct {
 	ledger     decider
 	watcher    watcher
-	attempts   attempts
-	payloads   payloads
+	attempts   reconciler
+	payloads   payloadStore
 	dispatcher events.Dispatcher
 
 	evaluations evaluations
 }
 
-// NewEndpoints connects a writer to what answers long waits.
-func NewEndpoints(l decider, w watcher, a attempts, p payloads, d events.Dispatcher) *Endpoints {
+// NewEndpoints returns the endpoints for a writer. The watcher serves requests that wait for an
+// effect.
+func NewEndpoints(l decider, w watcher, a reconciler, p payloadStore, d events.Dispatcher) *Endpoints {
 	return &Endpoints{ledger: l, watcher: w, attempts: a, payloads: p, dispatcher: d}
 }
 
-// Serve returns what serves each verb of this package.
+// Serve returns the handler for each verb of this package.
 func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{
 		wire.TaskOpen:          endpoint.Decoded(e.taskOpen),
@@ -80,8 +82,8 @@ func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 	}
 }
 
-// do brings a command to its outcome, which a stop does not cut off: the writer
-// answers in bounded time. A refusal by the rules carries the effect as it stands.
+// do submits a command and waits for its outcome. It ignores cancellation, because the writer
+// replies in bounded time. A refusal by the rules includes the effect's current view.
 func (e *Endpoints) do(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (Outcome, *wire.Error) {
 	o, err := e.ledger.Do(context.WithoutCancel(ctx), c.Actor(), cmd)
 	if err != nil {
@@ -100,10 +102,10 @@ func asWire(err error) *wire.Error {
 	if errors.As(err, &e) {
 		return e
 	}
-	return wire.NewError(wire.LedgerUnavailable, "the ledger could not answer")
+	return wire.NewError(wire.LedgerUnavailable, "the ledger could not process the request")
 }
 
-// effect is the view of the effect that the outcome is about; nil if none.
+// effect returns the view of the outcome's effect, or nil.
 func (o Outcome) effect() *wire.Effect {
 	if o.EffectID == "" {
 		return nil
@@ -122,20 +124,22 @@ func (o Outcome) effect() *wire.Effect {
 	return v
 }
 
-// shown is the effect that a command was decided about, as an answer.
-func (o Outcome) shown() (*wire.Effect, *wire.Error) {
+// effectReply returns the view of the outcome's effect, or an error if it cannot be read.
+func (o Outcome) effectReply() (*wire.Effect, *wire.Error) {
 	if v := o.effect(); v != nil {
 		return v, nil
 	}
-	return nil, unshown()
+	return nil, unreadableOutcomeError()
 }
 
-// unshown answers for what was decided, and cannot be read since: the store may have failed meanwhile.
-func unshown() *wire.Error {
-	return wire.NewError(wire.CommitUnknown, "it may have been decided, and cannot be read at present: ask again with the same request")
+// unreadableOutcomeError returns the error for a decision whose record cannot be read back, for
+// example because the store has failed since.
+func unreadableOutcomeError() *wire.Error {
+	return wire.NewError(wire.CommitUnknown, "the request may have been committed, but its result cannot be read right now; "+
+		"retry the same request")
 }
 
-// reply has no answer beside a refusal.
+// reply converts a view and a refusal into a handler's results. A refusal has no reply body.
 func reply(v *wire.Effect, refusal *wire.Error) (any, *wire.Error) {
 	if refusal != nil {
 		return nil, refusal
@@ -152,7 +156,7 @@ func (e *Endpoints) taskOpen(ctx context.Context, c aggregate.Caller, r wire.Tas
 	return e.task(ctx, c, aggregate.OpenTask{Caller: c, Request: r, ExpiresAt: at})
 }
 
-// expiry is the time at which a request wants something to end; zero if it names none.
+// expiry returns the expiry that a request specifies, or zero if it specifies none.
 func expiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.Error) {
 	switch {
 	case inMS > 0:
@@ -178,7 +182,7 @@ func (e *Endpoints) task(ctx context.Context, c aggregate.Caller, cmd aggregate.
 	}
 	t := o.State.Task(c.Tenant, o.TaskID)
 	if t == nil {
-		return nil, unshown()
+		return nil, unreadableOutcomeError()
 	}
 	v := o.State.TaskView(t)
 	v.Repeat = o.Repeat
@@ -194,7 +198,7 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 	if refusal != nil {
 		return nil, refusal
 	}
-	return reply(o.shown())
+	return reply(o.effectReply())
 }
 
 // prepareCommand computes the digests and evaluates the payload, outside of the writer. If the
@@ -202,7 +206,7 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
 	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry,
 		Traceparent: tracecontext.Of(ctx), Tracestate: tracecontext.StateOf(ctx)}
-	if refusal := e.full(cmd); refusal != nil {
+	if refusal := e.refuseIfFull(cmd); refusal != nil {
 		return cmd, refusal
 	}
 	if refusal := e.evaluate(&cmd); refusal != nil {
@@ -214,7 +218,8 @@ func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wi
 		return cmd, refusal
 	}
 	if e.ledger.State().Protects(r.Operation) {
-		// The rules would ask for it. What forbids it matters only then.
+		// Compute the digests early to save a pass through the writer. A failure matters only if
+		// the rules request them.
 		if s, refusal := e.payloads.Seal(ctx, cmd); refusal == nil {
 			cmd.Sealing = s
 		}
@@ -225,9 +230,9 @@ func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wi
 	return cmd, nil
 }
 
-// full refuses a request that is new while there is no room. One that may be known is not said
-// to have been refused.
-func (e *Endpoints) full(cmd aggregate.Prepare) *wire.Error {
+// refuseIfFull refuses a new request while the ledger is full. It never reports a request that may
+// be a repeat as refused.
+func (e *Endpoints) refuseIfFull(cmd aggregate.Prepare) *wire.Error {
 	why := e.ledger.Full()
 	if why == "" {
 		return nil
@@ -237,21 +242,20 @@ func (e *Endpoints) full(cmd aggregate.Prepare) *wire.Error {
 	known, retries := state.Repeated(cmd, now)
 	switch {
 	case state.Unread() != nil:
-		return unread()
+		return unreadableRecordError()
 	case known == nil || retries:
 		return wire.NewError(wire.CapacityExhausted, why)
 	}
 	return nil
 }
 
-func unread() *wire.Error {
-	return unavailable("a record that is needed for it cannot be read at present; nothing was written")
+func unreadableRecordError() *wire.Error {
+	return unavailable("a record that the request needs cannot be read right now; nothing was written")
 }
 
-// bind has a request for an effect decided, with all that the rules want to know of a
-// protected payload, and of the service where it is asked first: here, where only the
-// one who asks waits. What is stored for a request that is then refused is nobody's,
-// and removed later.
+// bind submits a Prepare command, and resubmits it with each preview, credential or sealing step
+// that the rules request. That work runs here so that only the caller waits for it. A payload
+// stored for a request that is then refused is removed later.
 func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {
 	for {
 		o, refusal := e.do(ctx, cmd.Caller, *cmd)
@@ -260,7 +264,8 @@ func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, 
 			cmd.Reading = e.attempts.Preview(context.WithoutCancel(ctx), o.Preview, *cmd)
 			continue
 		}
-		if o.Decision.Credential != nil && refusal == nil { // of a contract that is new
+		// the contract was registered concurrently
+		if o.Decision.Credential != nil && refusal == nil {
 			cmd.Credential = e.credential(o.Decision.Credential)
 			continue
 		}
@@ -276,7 +281,7 @@ func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, 
 	}
 }
 
-// credential is what a permit binds of the secrets of a contract.
+// credential returns the credential that a permit for the contract binds.
 func (e *Endpoints) credential(c *operation.Contract) aggregate.Credential {
 	if !c.ShowsSecrets() {
 		return aggregate.Credential{}
@@ -284,28 +289,27 @@ func (e *Endpoints) credential(c *operation.Contract) aggregate.Credential {
 	return aggregate.Credential{By: c.Digest, SHA256: e.attempts.Fingerprint(c)}
 }
 
-// Protects reports whether requests for an operation may hold protected payloads;
-// without a name, whether any may.
+// Protects reports whether requests for an operation may contain protected payloads. If o is empty,
+// it checks all operations.
 func (e *Endpoints) Protects(o events.OperationName) bool { return e.ledger.State().Protects(o) }
 
 func (e *Endpoints) admit(ctx context.Context, c aggregate.Caller, r wire.AdmitRequest) (any, *wire.Error) {
-	return e.answer(ctx, c, aggregate.Admit{Caller: c, Request: r})
+	return e.doAndReply(ctx, c, aggregate.Admit{Caller: c, Request: r})
 }
 
 func (e *Endpoints) withdraw(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
-	return e.answer(ctx, c, aggregate.Withdraw{Caller: c, EffectID: r.EffectID, Reason: r.Reason})
+	return e.doAndReply(ctx, c, aggregate.Withdraw{Caller: c, EffectID: r.EffectID, Reason: r.Reason})
 }
 
-func (e *Endpoints) answer(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
+func (e *Endpoints) doAndReply(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
 	o, refusal := e.do(ctx, c, cmd)
 	if refusal != nil {
 		return nil, refusal
 	}
-	return reply(o.shown())
+	return reply(o.effectReply())
 }
 
-// reconcile authorizes one attempt, has it carried out, and answers with what it
-// left.
+// reconcile authorizes and runs one attempt, and replies with the resulting effect.
 func (e *Endpoints) reconcile(ctx context.Context, c aggregate.Caller, r wire.ReconcileRequest) (any, *wire.Error) {
 	start := aggregate.StartAttempt{Caller: c, EffectID: r.EffectID, Method: r.Method, DeadlineMS: r.DeadlineMS, Dispatcher: e.dispatcher}
 	if r.Method == events.MethodResubmitSameKey {
@@ -316,7 +320,7 @@ func (e *Endpoints) reconcile(ctx context.Context, c aggregate.Caller, r wire.Re
 		return nil, refusal
 	}
 	if o.AttemptID == "" {
-		return reply(o.shown())
+		return reply(o.effectReply())
 	}
 	v, err := e.attempts.Attempt(ctx, o.EffectID, o.AttemptID)
 	if err != nil {
@@ -325,10 +329,10 @@ func (e *Endpoints) reconcile(ctx context.Context, c aggregate.Caller, r wire.Re
 	return v, nil
 }
 
-// confirmClock lets an operator trust the wall clock as it stands.
+// confirmClock lets an operator confirm the current wall clock.
 func (e *Endpoints) confirmClock(_ context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
 	if u, ok := e.ledger.State().User(c.Actor()); !ok || u.Role != events.RoleOperator {
-		return nil, wire.NewError(wire.Forbidden, "an operator confirms the clock")
+		return nil, wire.NewError(wire.Forbidden, "only an operator can confirm the clock")
 	}
 	e.ledger.ConfirmClock()
 	at, trusted := e.ledger.Now()

@@ -30,12 +30,12 @@ const (
 // computes without pause would delay other requests by the scheduler's time slice, which is twenty
 // times their usual latency.
 type evaluations struct {
-	turns sync.Map // of events.Actor to *evaluationTurn
+	turns sync.Map // maps events.Actor to *evaluationTurn
 
 	mu       sync.Mutex
 	latest   events.Actor // the principal of the latest request
 	latestAt time.Time
-	otherAt  time.Time // of the latest request by any other principal
+	otherAt  time.Time // time of the latest request by any other principal
 }
 
 // arrive records a request, and reports whether another principal is active.
@@ -96,7 +96,7 @@ func (e *Endpoints) evaluate(cmd *aggregate.Prepare) (refusal *wire.Error) {
 	ran := e.evaluations.run(cmd.Actor(), maxEvaluationWait, func() {
 		var err error
 		if cmd.Payload, err = operation.ParsePayload(cmd.Request.Payload); err != nil {
-			refusal = wire.FieldError(wire.InvalidPayload, "payload", "it is not a JSON value")
+			refusal = wire.FieldError(wire.InvalidPayload, "payload", "is not valid JSON")
 			return
 		}
 		*cmd = e.ledger.State().Evaluate(*cmd)

@@ -7,9 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// folded keeps the states behind the entries that were offered to the log last, by the digests
-// of their bytes.
-type folded struct {
+// stateCache keeps the states after the most recently appended entries, keyed by entry digest.
+type stateCache struct {
 	mu     sync.Mutex
 	latest [4]struct {
 		sum   events.Digest
@@ -18,16 +17,16 @@ type folded struct {
 	next int
 }
 
-func (f *folded) keep(sum events.Digest, s *aggregate.State) {
+func (f *stateCache) keep(sum events.Digest, s *aggregate.State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.latest[f.next].sum, f.latest[f.next].state = sum, s
 	f.next = (f.next + 1) % len(f.latest)
 }
 
-// Folded is the state behind an entry, with what the entry changed as touched, for who finds these
-// very bytes in the log: the projection of the process need not fold them again. It belongs to the
-// caller. Nil: it is not at hand, or somebody has it.
+// Folded returns the state after the entry with the given digest, with the entry's changes marked
+// as touched. It lets the local projection skip folding an entry that it finds in the log. The
+// caller owns the state. Folded returns nil if the state is not cached or was already taken.
 func (l *Ledger) Folded(sum events.Digest) *aggregate.State {
 	l.folded.mu.Lock()
 	defer l.folded.mu.Unlock()

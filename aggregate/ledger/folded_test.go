@@ -56,14 +56,14 @@ func TestFolded(t *testing.T) {
 		}
 		let := w.holds()
 		w.launches(t)
-		flying := w.flying
+		flying := w.inFlight
 		for i := range 3 {
 			w.asks(t, "o", fmt.Sprint("behind-", n, i))
 		}
 		w.step(t.Context())
 		let(eventlog.ErrUnavailable) // what was decided behind it is decided anew
 		w.lands(t)
-		if w.flying == flying {
+		if w.inFlight == flying {
 			t.Fatal("it did not land")
 		}
 		w.launches(t)

@@ -15,27 +15,29 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config of a writer. Zero values mean the defaults.
+// Config configures a [Ledger]. Zero values select the defaults.
 type Config struct {
-	Writer events.Incarnation // this life of the node's process
-	Read   func() Reading     // the clocks of the machine
-	// Entropy makes fresh ids: cryptographically random.
+	Writer events.Incarnation // this incarnation of the node
+	Read   func() Reading     // samples the machine's clocks
+	// Entropy is the source of randomness for ids. It must be cryptographically secure.
 	Entropy io.Reader
-	// Shared: other processes may write to the log. A refusal is then decided only
-	// on a state that was the log's end after the request came.
+	// Shared reports that other processes may write to the log. A refusal is then sent only if its
+	// state was the end of the log after the request arrived.
 	Shared bool
-	// Full says why no new effect is taken; empty while there is room. Nil: there always is.
+	// Full returns the reason why new effects are refused, or "" if there is space. If nil, there
+	// is always space.
 	Full func() string
-	// Capacity is what the log still takes, as last measured. Nil: it has no bound.
+	// Capacity returns the latest measurement of the log's free space. If nil, the log is
+	// unbounded.
 	Capacity func() Capacity
-	// Snapshot is what the state can be evicted to, as a projection has it; nil while there
-	// is none. Nil: everything stays in memory.
+	// Snapshot returns the projection's snapshot for evicting records, or nil while there is none.
+	// If nil, all records stay in memory.
 	Snapshot func() aggregate.Snapshot
-	// MaxEvents and MaxBytes bound an entry (256 and 512 KiB).
+	// MaxEvents and MaxBytes limit the size of an entry (default 256 events and 512 KiB).
 	MaxEvents, MaxBytes int
-	// CommitTimeout is how long the ledger itself waits for its commit (10 s).
+	// CommitTimeout is how long the ledger's own commands wait for their commit (default 10 s).
 	CommitTimeout time.Duration
-	// AnswerTimeout is how long a principal waits for its commit (CommitTimeout).
+	// AnswerTimeout is how long a principal waits for its commit (default CommitTimeout).
 	AnswerTimeout time.Duration
 	Logger        *slog.Logger
 }
@@ -55,59 +57,60 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// appendLog is the log as the writer needs it.
+// appendLog is the subset of the log that the writer uses.
 type appendLog interface {
 	Append(ctx context.Context, s events.Stored) error
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 	Last(ctx context.Context) (uint64, error)
 }
 
-// Ledger is the writer. Do and the state are safe for concurrent use; Run is
-// called once.
+// Ledger is the log's writer. Its methods are safe for concurrent use, but Run must be called only
+// once.
 type Ledger struct {
-	cfg   Config
-	log   appendLog
-	queue *queue
-	clock *clock
-	state atomic.Pointer[aggregate.State] // adopted; never changed after it is stored
-	fault atomic.Pointer[wire.Error]      // why nothing is written any more
+	cfg      Config
+	log      appendLog
+	queue    *queue
+	clock    *clock
+	state    atomic.Pointer[aggregate.State] // the adopted state; immutable
+	fatalErr atomic.Pointer[wire.Error]      // set when writing has stopped permanently
 
-	waiting  sync.Mutex
-	adopted  chan struct{} // closed when a state is adopted; nil: nobody waits for one
-	folded   folded
-	appended atomic.Int64            // bytes
-	asking   atomic.Int64            // principals that wait for a decision
-	launched atomic.Pointer[Reading] // when the entry in flight was offered; nil: none is
+	adoptMu       sync.Mutex
+	adopted       chan struct{} // closed when a state is adopted; nil if there are no waiters
+	folded        stateCache
+	appended      atomic.Int64            // bytes
+	pendingCount  atomic.Int64            // principals' commands awaiting a decision
+	appendStarted atomic.Pointer[Reading] // start time of the append in flight; nil if none
 }
 
-// Asking is how many commands of principals wait for their decision.
-func (l *Ledger) Asking() int64 { return l.asking.Load() }
+// Asking returns the number of principals' commands that are waiting for a decision.
+func (l *Ledger) Asking() int64 { return l.pendingCount.Load() }
 
-// New returns a writer that starts from a state folded from the log. Run brings
-// it to the log's end.
+// New returns a writer that starts from a state folded from the log. Run catches up with the end of
+// the log.
 func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
 	l := &Ledger{cfg: cfg.withDefaults(), log: log, queue: newQueue(), clock: newClock(cfg.Read, state.Head().Time)}
 	l.state.Store(state)
 	return l
 }
 
-// Outcome is what became of a command.
+// Outcome is the result of a command.
 type Outcome struct {
 	aggregate.Decision // without Encoded
-	// State holds what the decision left, durably; it may be later. Read only.
+	// State is a durable state that includes the decision, and possibly later ones. It must not be
+	// modified.
 	State *aggregate.State
 	// At is the ledger time of the decision.
 	At events.Instant
 }
 
-// State is the state of the last acknowledged entry. Read only.
+// State returns the state after the last acknowledged entry. It must not be modified.
 func (l *Ledger) State() *aggregate.State { return l.state.Load() }
 
-// adopt publishes a state, unless a later one is published already: [Ledger.CatchUp] may run
-// beside the writer (W3).
+// adopt publishes a state unless a later one is already published, which can happen because
+// [Ledger.CatchUp] may run concurrently with the writer (W3).
 func (l *Ledger) adopt(s *aggregate.State) {
-	l.waiting.Lock()
-	defer l.waiting.Unlock()
+	l.adoptMu.Lock()
+	defer l.adoptMu.Unlock()
 	if s.Seq() < l.State().Seq() {
 		return
 	}
@@ -118,103 +121,104 @@ func (l *Ledger) adopt(s *aggregate.State) {
 	}
 }
 
-// Adopted is closed as soon as [Ledger.State] is another one.
+// Adopted returns a channel that is closed when [Ledger.State] next changes.
 func (l *Ledger) Adopted() <-chan struct{} {
-	l.waiting.Lock()
-	defer l.waiting.Unlock()
+	l.adoptMu.Lock()
+	defer l.adoptMu.Unlock()
 	if l.adopted == nil {
 		l.adopted = make(chan struct{})
 	}
 	return l.adopted
 }
 
-// Now is ledger time, and whether the clock is trusted.
+// Now returns the ledger time, and whether the clock is trusted.
 func (l *Ledger) Now() (events.Instant, bool) { return l.clock.now() }
 
-// ConfirmClock trusts the wall clock as it stands: the operator looked.
+// ConfirmClock trusts the current wall clock, after an operator has checked it.
 func (l *Ledger) ConfirmClock() { l.clock.confirm() }
 
-// Full says why no new effect is taken; empty while there is room.
+// Full returns the reason why new effects are refused, or "" if there is space.
 func (l *Ledger) Full() string { return l.cfg.Full() }
 
-// Distrust stops all writing for good; the first reason stays.
+// Distrust permanently stops all writes. Only the first reason is kept.
 func (l *Ledger) Distrust(reason string) {
-	if !l.fault.CompareAndSwap(nil, eventlog.Refusal(reason)) {
+	if !l.fatalErr.CompareAndSwap(nil, eventlog.Refusal(reason)) {
 		return
 	}
 	if eventlog.SaysNewer(reason) {
-		l.cfg.Logger.Error("this program is too old for the ledger: it writes and dispatches nothing; start the newer version", "reason", reason)
+		l.cfg.Logger.Error("this version is too old for the ledger, so writes and dispatch have stopped; start the newer version", "reason", reason)
 		return
 	}
-	l.cfg.Logger.Error("the ledger is not trusted: writes and dispatch stop", "reason", reason)
+	l.cfg.Logger.Error("the ledger is untrusted, so writes and dispatch have stopped", "reason", reason)
 }
 
-// Distrusted is the reason for which nothing is written; empty while trusted.
+// Distrusted returns the reason why writes have stopped, or "" while the log is trusted.
 func (l *Ledger) Distrusted() string {
-	if f := l.fault.Load(); f != nil {
+	if f := l.fatalErr.Load(); f != nil {
 		return f.Message
 	}
 	return ""
 }
 
-// Do has a command decided and made durable. It fails with commit_unknown if the
-// fate of the command is open, and with ledger_unavailable, ledger_untrusted or
-// clock_untrusted if it was provably not written. A refusal by the rules is in the
+// Do decides a command and waits until the decision is durable. It fails with commit_unknown if the
+// command may have been written. It fails with ledger_unavailable, ledger_untrusted or
+// clock_untrusted if the command was provably not written. A refusal by the rules is part of the
 // outcome, not an error.
 func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
-	if f := l.fault.Load(); f != nil {
+	if f := l.fatalErr.Load(); f != nil {
 		return Outcome{}, f
 	}
-	if since := l.launched.Load(); since != nil && who != events.SystemActor && l.cfg.Read().Mono-since.Mono > l.cfg.AnswerTimeout/2 {
-		return Outcome{}, unavailable("the log takes no entries at present; nothing was written") // the callers that wait already find out
+	if since := l.appendStarted.Load(); since != nil && who != events.SystemActor && l.cfg.Read().Mono-since.Mono > l.cfg.AnswerTimeout/2 {
+		// fail fast while an append is stalled
+		return Outcome{}, unavailable("the log is not accepting entries right now; nothing was written")
 	}
 	p := &pending{who: who, command: c, reply: make(chan Outcome, 1)}
 	if !l.queue.put(p) {
 		return Outcome{}, unavailable("the node is stopping")
 	}
-	patience := l.cfg.CommitTimeout
+	maxWait := l.cfg.CommitTimeout
 	if who != events.SystemActor {
-		patience = l.cfg.AnswerTimeout
-		l.asking.Add(1)
-		defer l.asking.Add(-1)
+		maxWait = l.cfg.AnswerTimeout
+		l.pendingCount.Add(1)
+		defer l.pendingCount.Add(-1)
 	}
-	useful := min(patience, usefulFor(c, patience))
-	timeout := time.NewTimer(useful)
+	queueWait := min(maxWait, queueTimeout(c, maxWait))
+	timeout := time.NewTimer(queueWait)
 	defer timeout.Stop()
-	for waits := true; waits; {
+	for keepWaiting := true; keepWaiting; {
 		select {
 		case o := <-p.reply:
 			return o.split()
-		case <-timeout.C: // what was offered to the log has all of the patience
-			waits = useful < patience && !l.queue.leave(p)
-			timeout.Reset(patience - useful)
-			useful = patience
+		case <-timeout.C: // a command that was sent to the log gets the full timeout
+			keepWaiting = queueWait < maxWait && !l.queue.abandon(p)
+			timeout.Reset(maxWait - queueWait)
+			queueWait = maxWait
 		case <-ctx.Done():
-			waits = false
+			keepWaiting = false
 		}
 	}
-	if l.queue.leave(p) {
-		return Outcome{}, unavailable("the writer did not take the command up in time; nothing was written")
+	if l.queue.abandon(p) {
+		return Outcome{}, unavailable("timed out waiting for the writer; nothing was written")
 	}
 	select {
 	case o := <-p.reply:
 		return o.split()
 	default:
-		return Outcome{}, wire.NewError(wire.CommitUnknown, "the log has not answered; ask again with the same request")
+		return Outcome{}, wire.NewError(wire.CommitUnknown, "the log has not acknowledged the write; retry the same request")
 	}
 }
 
-// usefulFor is how long a command may wait to be offered to the log. A claim that waits
-// for longer leaves too little of its time for the send: it is asked for again, with all
-// of it, when the log takes entries (W8).
-func usefulFor(c aggregate.Command, most time.Duration) time.Duration {
+// queueTimeout returns how long a command may wait before it is sent to the log. A claim that waits
+// longer would leave too little time for the send, so the dispatcher retries it with a fresh
+// deadline when the log is available (W8).
+func queueTimeout(c aggregate.Command, limit time.Duration) time.Duration {
 	if claim, ok := c.(aggregate.ClaimEffect); ok {
 		return time.Duration(claim.DeadlineMS) * time.Millisecond / 2
 	}
-	return most
+	return limit
 }
 
-// split separates what the rules refused from what the writer could not do.
+// split returns the writer's failures as errors, and leaves refusals by the rules in the outcome.
 func (o Outcome) split() (Outcome, error) {
 	if o.State == nil {
 		return Outcome{}, o.Refusal

@@ -11,8 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// settle records an outcome that an operator states, with the whole document that
-// is its evidence.
+// settle records an operator's outcome for an effect, with the complete evidence document.
 func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.SettleRequest) (any, *wire.Error) {
 	evidence, refusal := evidenceOf(r.Evidence)
 	if refusal != nil {
@@ -22,30 +21,32 @@ func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.Settl
 	if r.Statement != "" || r.Signature != "" || r.PublicKey != "" || r.WebAuthn != nil {
 		cmd.Signed = &policy.Signed{Statement: r.Statement, Signature: r.Signature, PublicKey: r.PublicKey, WebAuthn: r.WebAuthn}
 	}
-	return e.answer(ctx, c, cmd)
+	return e.doAndReply(ctx, c, cmd)
 }
 
-// evidenceOf checks the document that an operator brings: it says where the
-// outcome is known from.
+// evidenceOf validates an operator's evidence document, which must identify where the outcome was
+// established.
 func evidenceOf(document events.Raw) (events.Evidence, *wire.Error) {
-	var says struct {
+	var fields struct {
 		Who       string `json:"who"`
 		Source    string `json:"source"`
 		Reference string `json:"reference"`
 	}
-	if err := json.Unmarshal(document, &says); err != nil {
-		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "who, source and reference are texts")
+	if err := json.Unmarshal(document, &fields); err != nil {
+		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "must be an object in which who, source and "+
+			"reference are strings")
 	}
-	if says.Source == "" && says.Reference == "" {
-		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "it names no source and no reference: where is the outcome known from?")
+	if fields.Source == "" && fields.Reference == "" {
+		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "must have a source or a reference that "+
+			"shows how the outcome is known")
 	}
-	return events.Evidence{Named: document, Reference: says.Reference}, nil
+	return events.Evidence{Named: document, Reference: fields.Reference}, nil
 }
 
 // acknowledge accepts the risk of an unknown effect.
 func (e *Endpoints) acknowledge(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
 	if r.Reason == "" {
-		return nil, wire.FieldError(wire.InvalidRequest, "reason", "it is required: why the risk is accepted")
+		return nil, wire.FieldError(wire.InvalidRequest, "reason", "is required; explain why the risk is accepted")
 	}
-	return e.answer(ctx, c, aggregate.Acknowledge{Caller: c, EffectID: r.EffectID, Reason: r.Reason})
+	return e.doAndReply(ctx, c, aggregate.Acknowledge{Caller: c, EffectID: r.EffectID, Reason: r.Reason})
 }

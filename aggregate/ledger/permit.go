@@ -9,12 +9,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// approve issues the permit that a signed statement asks for.
+// approve issues permits based on signed statements.
 func (e *Endpoints) approve(ctx context.Context, c aggregate.Caller, r wire.ApprovalRequest) (any, *wire.Error) {
 	if r.Reason != "" {
-		return nil, wire.FieldError(wire.InvalidRequest, "reason", "only a denial has one")
+		return nil, wire.FieldError(wire.InvalidRequest, "reason", "is allowed only for a denial")
 	}
-	return each(r, func(one wire.Stated, signed policy.Signed) (*wire.Effect, *wire.Error) {
+	return decideEach(r, func(one wire.Stated, signed policy.Signed) (*wire.Effect, *wire.Error) {
 		cmd := aggregate.Approve{Caller: c, EffectID: one.EffectID, Signed: signed}
 		o, refusal := e.do(ctx, c, cmd)
 		if refusal == nil && o.Decision.Credential != nil {
@@ -24,39 +24,41 @@ func (e *Endpoints) approve(ctx context.Context, c aggregate.Caller, r wire.Appr
 		if refusal != nil {
 			return nil, refusal
 		}
-		return o.shown()
+		return o.effectReply()
 	})
 }
 
-// deny ends an effect that waits for approval.
+// deny refuses effects that are waiting for approval.
 func (e *Endpoints) deny(ctx context.Context, c aggregate.Caller, r wire.ApprovalRequest) (any, *wire.Error) {
-	return each(r, func(one wire.Stated, signed policy.Signed) (*wire.Effect, *wire.Error) {
+	return decideEach(r, func(one wire.Stated, signed policy.Signed) (*wire.Effect, *wire.Error) {
 		o, refusal := e.do(ctx, c, aggregate.Deny{Caller: c, EffectID: one.EffectID, Signed: signed, Reason: r.Reason})
 		if refusal != nil {
 			return nil, refusal
 		}
-		return o.shown()
+		return o.effectReply()
 	})
 }
 
-// each has the one effect of a request decided about, or several, each by itself.
-func each(r wire.ApprovalRequest, decide func(wire.Stated, policy.Signed) (*wire.Effect, *wire.Error)) (any, *wire.Error) {
+// decideEach calls decide for the request's single effect, or separately for each effect of a
+// batch.
+func decideEach(r wire.ApprovalRequest, decide func(wire.Stated, policy.Signed) (*wire.Effect, *wire.Error)) (any, *wire.Error) {
 	if r.Effects == nil {
 		return reply(decide(wire.Stated{EffectID: r.EffectID}, policy.Signed{Statement: r.Statement, Signature: r.Signature, PublicKey: r.PublicKey, WebAuthn: r.WebAuthn}))
 	}
 	if r.WebAuthn == nil {
-		return nil, wire.FieldError(wire.ApprovalInvalid, "webauthn", "several effects are decided about with a passkey")
+		return nil, wire.FieldError(wire.ApprovalInvalid, "webauthn", "approving or denying several effects at once requires "+
+			"a passkey signature")
 	}
 	out := &wire.Decisions{Items: make([]wire.Decided, len(*r.Effects))}
 	for i, one := range *r.Effects {
 		x, refusal := decide(one, policy.Signed{Statement: one.Statement, WebAuthn: r.WebAuthn, Batch: r.Statement})
 		if refusal != nil {
-			said := *refusal
-			x, said.Effect = said.Effect, nil
+			itemErr := *refusal
+			x, itemErr.Effect = itemErr.Effect, nil
 			if x == nil {
-				said.Field = "effects." + strconv.Itoa(i) + ".effect_id"
+				itemErr.Field = "effects." + strconv.Itoa(i) + ".effect_id"
 			}
-			refusal = &said
+			refusal = &itemErr
 		}
 		out.Items[i] = wire.Decided{Effect: x, Error: refusal}
 	}
@@ -64,5 +66,5 @@ func each(r wire.ApprovalRequest, decide func(wire.Stated, policy.Signed) (*wire
 }
 
 func (e *Endpoints) revoke(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
-	return e.answer(ctx, c, aggregate.Revoke{Caller: c, EffectID: r.EffectID, Reason: r.Reason})
+	return e.doAndReply(ctx, c, aggregate.Revoke{Caller: c, EffectID: r.EffectID, Reason: r.Reason})
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// pending is one command that waits for its decision.
+// pending is a command that is waiting for its decision.
 type pending struct {
 	who     events.Actor
 	command aggregate.Command
-	reply   chan Outcome // buffered: the writer never waits for a caller
+	reply   chan Outcome // buffered, so the writer never blocks on a caller
 	state   pendingState // guarded by the queue's mutex
 	slow    bool         // deciding it has taken longer than maxDeciding; used only by the writer
 }
@@ -20,28 +20,27 @@ type pending struct {
 type pendingState int
 
 const (
-	waiting pendingState = iota
-	taken                // it is in an entry that is offered to the log
-	gone                 // the caller left before that: it never is
+	waiting   pendingState = iota
+	taken                  // part of an entry that was sent to the log
+	abandoned              // the caller left first, so it will never be sent
 )
 
-// queue holds commands in turns between principals. The ledger's own commands go
-// first: each ends or advances work that was admitted already, so that their
-// number is bounded by it.
+// queue serves commands round-robin by principal. The ledger's own commands have priority. They
+// cannot starve the others, because each ends or advances work that was already admitted.
 type queue struct {
-	mu     sync.Mutex
-	ready  chan struct{} // holds a token while commands wait
-	own    []*pending
-	lines  map[events.Actor][]*pending
-	turns  []events.Actor // principals with waiting commands, next first
-	closed bool
+	mu          sync.Mutex
+	ready       chan struct{} // holds a token while commands wait
+	system      []*pending
+	byPrincipal map[events.Actor][]*pending
+	turns       []events.Actor // principals with waiting commands, next first
+	closed      bool
 }
 
 func newQueue() *queue {
-	return &queue{ready: make(chan struct{}, 1), lines: map[events.Actor][]*pending{}}
+	return &queue{ready: make(chan struct{}, 1), byPrincipal: map[events.Actor][]*pending{}}
 }
 
-// put adds a command; false after close.
+// put adds a command. It returns false if the queue is closed.
 func (q *queue) put(p *pending) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -49,12 +48,12 @@ func (q *queue) put(p *pending) bool {
 		return false
 	}
 	if p.who == events.SystemActor {
-		q.own = append(q.own, p)
+		q.system = append(q.system, p)
 	} else {
-		if len(q.lines[p.who]) == 0 {
+		if len(q.byPrincipal[p.who]) == 0 {
 			q.turns = append(q.turns, p.who)
 		}
-		q.lines[p.who] = append(q.lines[p.who], p)
+		q.byPrincipal[p.who] = append(q.byPrincipal[p.who], p)
 	}
 	q.signal()
 	return true
@@ -67,24 +66,23 @@ func (q *queue) signal() {
 	}
 }
 
-// next removes the command whose turn it is; nil if none waits.
+// next removes and returns the next command, or nil if the queue is empty.
 func (q *queue) next() *pending {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for {
-		if p := q.pop(); p == nil || p.state != gone {
+		if p := q.pop(); p == nil || p.state != abandoned {
 			return p
 		}
 	}
 }
 
-// take marks commands as offered to the log; false, and none is marked, if the
-// caller of one has left.
+// take marks commands as sent to the log. If any caller has left, it marks none and returns false.
 func (q *queue) take(batch []*pending) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, p := range batch {
-		if p.state == gone {
+		if p.state == abandoned {
 			return false
 		}
 	}
@@ -94,45 +92,46 @@ func (q *queue) take(batch []*pending) bool {
 	return true
 }
 
-// left reports whether the caller of a command has left.
-func (q *queue) left(p *pending) bool {
+// isAbandoned reports whether a command's caller has stopped waiting.
+func (q *queue) isAbandoned(p *pending) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return p.state == gone
+	return p.state == abandoned
 }
 
 func (q *queue) pop() *pending {
-	if len(q.own) > 0 {
-		p := q.own[0]
-		q.own = q.own[1:]
+	if len(q.system) > 0 {
+		p := q.system[0]
+		q.system = q.system[1:]
 		return p
 	}
 	if len(q.turns) == 0 {
 		return nil
 	}
 	who := q.turns[0]
-	line := q.lines[who]
+	line := q.byPrincipal[who]
 	q.turns = q.turns[1:]
 	if len(line) == 1 {
-		delete(q.lines, who)
+		delete(q.byPrincipal, who)
 	} else {
-		q.lines[who] = line[1:]
+		q.byPrincipal[who] = line[1:]
 		q.turns = append(q.turns, who)
 	}
 	return line[0]
 }
 
-// leave marks a command whose caller stopped waiting; false if it was taken.
-func (q *queue) leave(p *pending) bool {
+// abandon marks a command whose caller has stopped waiting. It returns false if the command was
+// already taken.
+func (q *queue) abandon(p *pending) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if p.state == waiting {
-		p.state = gone
+		p.state = abandoned
 	}
-	return p.state == gone
+	return p.state == abandoned
 }
 
-// wait blocks until a command waits or ctx ends.
+// wait blocks until a command is queued or ctx is canceled.
 func (q *queue) wait(ctx context.Context) error {
 	select {
 	case <-q.ready:
@@ -142,7 +141,7 @@ func (q *queue) wait(ctx context.Context) error {
 	}
 }
 
-// close refuses further commands and returns the ones that wait.
+// close refuses further commands and returns the queued ones.
 func (q *queue) close() []*pending {
 	q.mu.Lock()
 	q.closed = true

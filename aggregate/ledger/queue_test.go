@@ -38,17 +38,17 @@ func TestLeavers(t *testing.T) {
 	q := queued(t, "a", "a", "a", "a")
 	first := q.next()
 	second := q.next()
-	if !q.leave(second) || !q.left(second) {
+	if !q.abandon(second) || !q.isAbandoned(second) {
 		t.Fatal("nobody has taken it, and it cannot be left")
 	}
-	if q.take([]*pending{first, second}) || q.left(first) {
+	if q.take([]*pending{first, second}) || q.isAbandoned(first) {
 		t.Fatal("an entry with a command of who left is offered")
 	}
-	if !q.take([]*pending{first}) || q.leave(first) {
+	if !q.take([]*pending{first}) || q.abandon(first) {
 		t.Fatal("what is offered to the log can be left")
 	}
-	third := q.lines["a"][0]
-	q.leave(third)
+	third := q.byPrincipal["a"][0]
+	q.abandon(third)
 	if fourth := q.next(); fourth == nil || fourth == third {
 		t.Fatal("who left has his turn")
 	}

@@ -7,18 +7,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// runCancel ends admissions in a run.
+// runCancel stops further admissions in a run.
 func (e *Endpoints) runCancel(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
 	if r.Outcome != "" {
-		return nil, wire.FieldError(wire.InvalidRequest, "outcome", "it belongs to run.finish")
+		return nil, wire.FieldError(wire.InvalidRequest, "outcome", "is allowed only in run.finish")
 	}
 	return e.run(ctx, c, aggregate.CancelRun{Caller: c, RunID: r.RunID, Reason: r.Reason})
 }
 
-// runFinish records the one outcome of a run.
+// runFinish records the final outcome of a run.
 func (e *Endpoints) runFinish(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
 	if r.Reason != "" {
-		return nil, wire.FieldError(wire.InvalidRequest, "reason", "it belongs to run.cancel")
+		return nil, wire.FieldError(wire.InvalidRequest, "reason", "is allowed only in run.cancel")
 	}
 	return e.run(ctx, c, aggregate.FinishRun{Caller: c, RunID: r.RunID, Outcome: r.Outcome})
 }
@@ -30,7 +30,7 @@ func (e *Endpoints) run(ctx context.Context, c aggregate.Caller, cmd aggregate.C
 	}
 	r := o.State.Run(c.Tenant, o.RunID)
 	if r == nil {
-		return nil, unshown()
+		return nil, unreadableOutcomeError()
 	}
 	v := o.State.RunView(r, o.At)
 	v.Repeat = o.Repeat

@@ -14,7 +14,7 @@ import (
 func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
 	state := e.ledger.State().Reading()
 	if u, ok := state.User(c.Actor()); !ok || u.Role != events.RoleOperator {
-		return nil, wire.NewError(wire.Forbidden, "an operator shreds payloads")
+		return nil, wire.NewError(wire.Forbidden, "only an operator can shred payloads")
 	}
 	x := state.Effect(r.EffectID)
 	var attempts []*aggregate.Effect // the attempts of a step share its protected payload
@@ -23,13 +23,13 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	}
 	switch {
 	case state.Unread() != nil:
-		return nil, unread()
+		return nil, unreadableRecordError()
 	case x == nil || x.Tenant != c.Tenant:
 		return nil, wire.NoSuchEffect()
 	case x.Prepared.PayloadRef == "":
 		attempts = append(attempts, x)
 	case !x.State.Terminal():
-		return nil, wire.NewError(wire.IllegalTransition, "the effect is not over, and may still need its payload")
+		return nil, wire.NewError(wire.IllegalTransition, "the effect has not finished, and may still need its payload")
 	case slices.ContainsFunc(attempts, func(a *aggregate.Effect) bool { return !a.State.Terminal() }):
 		return nil, wire.NewError(wire.IllegalTransition, "another attempt of this step has not finished, and may still need the payload")
 	}
@@ -37,7 +37,7 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	for _, attempt := range attempts {
 		shredded, err := e.payloads.Shred(context.WithoutCancel(ctx), attempt, c.Actor(), r.Reason)
 		if err != nil {
-			return nil, wire.NewError(wire.LedgerUnavailable, "the payload cannot be shredded now")
+			return nil, wire.NewError(wire.LedgerUnavailable, "the payload cannot be shredded right now; retry later")
 		}
 		found = found || shredded
 	}

@@ -15,7 +15,7 @@ func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
 // stall makes each decision take as long as the next of the durations, and the later ones no time.
 // It uses the entropy source, which the writer reads once for each decision.
-func (w *writing) stall(durations ...time.Duration) {
+func (w *writeLoop) stall(durations ...time.Duration) {
 	var elapsed time.Duration
 	read := func() Reading { return Reading{Wall: start.Add(elapsed), Mono: elapsed} }
 	w.cfg.Read, w.clock.read = read, read
@@ -35,10 +35,10 @@ func TestSlowDecisionLands(t *testing.T) {
 	w.step(t.Context()) // the batch of the first two is too old
 	for _, p := range []*pending{before, slow} {
 		w.launches(t)
-		if len(w.flying.batch) != 1 || w.flying.batch[0] != p {
-			t.Fatalf("the entry has %d commands, want only %+v", len(w.flying.batch), p.command)
+		if len(w.inFlight.commands) != 1 || w.inFlight.commands[0] != p {
+			t.Fatalf("the entry has %d commands, want only %+v", len(w.inFlight.commands), p.command)
 		}
-		w.land(t.Context(), <-w.flying.landed)
+		w.finishAppend(t.Context(), <-w.inFlight.result)
 		if o := <-p.reply; o.Refusal != nil {
 			t.Fatal(o.Refusal)
 		}
@@ -58,7 +58,7 @@ func TestBatchEndsAfterMaxDeciding(t *testing.T) {
 	}
 	w.stall(durations...)
 	w.launches(t)
-	if n := len(w.flying.batch); n != 3 {
+	if n := len(w.inFlight.commands); n != 3 {
 		t.Errorf("the entry has %d commands", n)
 	}
 	w.lands(t)

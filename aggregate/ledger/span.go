@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/tracecontext"
 )
 
-// Attributes of spans. None holds a payload value, a resource or a secret.
+// Span attributes. None contains a payload value, a resource or a secret.
 const (
 	AttributeEffect    = attribute.Key("effectd.effect_id")
 	AttributeOperation = attribute.Key("effectd.operation")
@@ -20,17 +20,17 @@ const (
 	AttributeReason    = attribute.Key("effectd.reason")
 )
 
-// StartSpan begins a span about an effect, as a part of the trace in which that was asked for. The
-// span in which ctx stands may be of another trace, as that of an approver: it is linked. An
-// effect without a trace has no spans.
+// StartSpan starts a span for an effect in the trace of the request that prepared it. If the span
+// in ctx belongs to another trace, such as an approver's, it is linked. An effect without a trace
+// gets no spans.
 func StartSpan(ctx context.Context, t trace.Tracer, name string, e *aggregate.Effect, began time.Time, options ...trace.SpanStartOption) (context.Context, trace.Span) {
 	caller := trace.SpanContextFromContext(ctx)
 	effect := tracecontext.WithState(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), e.Prepared.Traceparent, e.Prepared.Tracestate)
-	asked := trace.SpanContextFromContext(effect)
-	if !asked.IsValid() {
+	origin := trace.SpanContextFromContext(effect)
+	if !origin.IsValid() {
 		return effect, trace.SpanFromContext(effect)
 	}
-	if caller.TraceID() == asked.TraceID() {
+	if caller.TraceID() == origin.TraceID() {
 		effect = ctx
 	} else if caller.IsValid() {
 		options = append(options, trace.WithLinks(trace.Link{SpanContext: caller}))
@@ -42,7 +42,7 @@ func StartSpan(ctx context.Context, t trace.Tracer, name string, e *aggregate.Ef
 	return effect, span
 }
 
-// Concludes has a span say what is proven of an effect, and why it ended so.
+// Concludes sets the outcome and reason attributes of a span.
 func Concludes(s trace.Span, o events.Outcome, why events.Reason) {
 	if s.IsRecording() && o != events.OutcomeUnknown {
 		s.SetAttributes(AttributeOutcome.String(string(o)))

@@ -7,15 +7,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// watcher waits until an effect that was seen satisfies a condition, on the
-// projection. The effect that it returns is never older than what was seen.
+// watcher waits on the projection until an effect satisfies a condition. The returned view is never
+// older than seen.
 type watcher interface {
 	Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error)
 }
 
-// submit prepares and admits an effect, and answers once it is where the caller
-// waits for it to be. An approval admits what was submitted by itself; what was
-// prepared to hold, and is submitted meanwhile, is admitted here.
+// submit prepares and admits an effect, and replies when it reaches the state that the caller is
+// waiting for. An approval admits a submitted effect automatically. An effect that was first only
+// prepared is admitted here.
 func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest) (any, *wire.Error) {
 	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	if refusal != nil {
@@ -28,15 +28,15 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 		return nil, refusal
 	}
 	cmd.Decided = true
-	v, refusal := o.shown()
+	v, refusal := o.effectReply()
 	if refusal != nil || o.Frozen {
 		return reply(v, refusal)
 	}
 	awaited := wire.Awaited(r.Wait)
 	v, refusal = e.await(ctx, v, func(v *wire.Effect) bool { return awaited(v) || v.State == wire.StatePermitted })
-	if refusal == nil && !awaited(v) { // prepared to hold, and approved by now
+	if refusal == nil && !awaited(v) { // originally only prepared, and approved since
 		if o, refusal = e.bind(ctx, &cmd); refusal == nil {
-			v, refusal = o.shown()
+			v, refusal = o.effectReply()
 		}
 		if refusal == nil {
 			v, refusal = e.await(ctx, v, awaited)
@@ -45,17 +45,18 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	if refusal != nil {
 		return nil, refusal
 	}
-	return v, endedInRefusal(v)
+	return v, refusalOf(v)
 }
 
-// await answers once the effect satisfies done.
+// await returns when the effect satisfies done.
 func (e *Endpoints) await(ctx context.Context, v *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, *wire.Error) {
 	if done(v) {
 		return v, nil
 	}
 	later, err := e.watcher.Await(ctx, v, done)
 	if err != nil {
-		timeout := wire.NewError(wire.WaitTimeout, "the effect goes on; ask again")
+		timeout := wire.NewError(wire.WaitTimeout, "timed out waiting for the effect, which is still in progress; retry the "+
+			"same request to keep waiting")
 		timeout.Effect = later
 		return nil, timeout
 	}
@@ -63,9 +64,9 @@ func (e *Endpoints) await(ctx context.Context, v *wire.Effect, done func(*wire.E
 	return later, nil
 }
 
-// endedInRefusal is the error of a submitted effect that was refused. Of one that
-// was collected since, the reason is not kept: the state alone answers.
-func endedInRefusal(v *wire.Effect) *wire.Error {
+// refusalOf returns the error for a submitted effect that was refused. It returns nil for a
+// collected effect, whose reason is no longer known.
+func refusalOf(v *wire.Effect) *wire.Error {
 	if v.State != wire.StateRefused || v.Reason == "" {
 		return nil
 	}

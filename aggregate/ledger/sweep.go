@@ -8,16 +8,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// sweepLimit bounds the effects that one sweep touches, so that fan-out ends
-// never hold up other commands.
+// sweepLimit is the maximum number of effects that one sweep changes, so that ending many effects
+// never delays other commands.
 const sweepLimit = 32
 
-// Sweep records, until ctx ends, what ledger time or a change of the rules has made
-// due: expiries, lost dispatchers, interrupted attempts, ended authority.
+// Sweep periodically records expiries, lost dispatchers, interrupted attempts and lost authority,
+// until ctx is canceled.
 func (l *Ledger) Sweep(ctx context.Context, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	rechecked := int64(-1) // every start rechecks once
+	rechecked := int64(-1) // always recheck once at startup
 	for {
 		select {
 		case <-ctx.Done():
@@ -31,8 +31,8 @@ func (l *Ledger) Sweep(ctx context.Context, every time.Duration) error {
 	}
 }
 
-// collectOnce makes room in a crowded state, a bounded number of records at a time,
-// and reports whether more is to be done.
+// collectOnce collects one batch of records if the state is crowded, and reports whether there may
+// be more.
 func (l *Ledger) collectOnce(ctx context.Context) bool {
 	state := l.State()
 	now, trusted := l.Now()
@@ -46,7 +46,7 @@ func (l *Ledger) collectOnce(ctx context.Context) bool {
 	return err == nil && len(o.Events) > 0
 }
 
-// sweepOnce reports whether more is due at once.
+// sweepOnce runs one sweep, and reports whether more work is already due.
 func (l *Ledger) sweepOnce(ctx context.Context, rechecked *int64) bool {
 	state := l.State()
 	now, trusted := l.Now()

@@ -15,10 +15,10 @@ import (
 	"github.com/effectd/effectd/events/workers"
 )
 
-// Run decides and appends until ctx ends; then it answers what waits and returns
-// nil.
+// Run decides and appends commands until ctx is canceled. It then fails the queued commands and
+// returns nil.
 func (l *Ledger) Run(ctx context.Context) error {
-	w := writing{Ledger: l}
+	w := writeLoop{Ledger: l}
 	for w.step(ctx) {
 	}
 	w.stop()
@@ -26,29 +26,30 @@ func (l *Ledger) Run(ctx context.Context) error {
 	return nil
 }
 
-// writing is the writer at work. While an entry is in flight the next one is
-// decided on what it leaves, and is ready to go when it lands.
-type writing struct {
+// writeLoop is the state of [Ledger.Run]. While one entry is in flight, the next batch is decided
+// on its resulting state, so that it can be appended immediately afterwards.
+type writeLoop struct {
 	*Ledger
-	flying *batch     // offered to the log; nil: none
-	open   *batch     // decided on what flying leaves; nil: nothing yet
-	again  []*pending // to be decided before what waits in the queue
-	buffer []byte     // holds the encoded events of open; sealing copies them
+	inFlight *batch     // being appended; nil if none
+	open     *batch     // being filled on top of inFlight; nil if none
+	requeued []*pending // to be decided again, before the queued commands
+	buffer   []byte     // holds the encoded events of open; sealing copies them
 
-	// usual is the size of the batch offered last: the next one will be much like it.
-	usual struct{ commands, events int }
+	// lastSize is the size of the previous batch, used to preallocate the next.
+	lastSize struct{ commands, events int }
 
 	appending workers.Workers
 }
 
-// step goes on to the next thing that happens; false when ctx has ended.
-func (w *writing) step(ctx context.Context) bool {
-	if w.flying != nil {
-		w.fill(w.cfg.MaxEvents / 2) // the rest when it lands: who comes late has his turn too
+// step handles the next event of the loop. It returns false when ctx is canceled.
+func (w *writeLoop) step(ctx context.Context) bool {
+	if w.inFlight != nil {
+		// fill the rest after the append, so that late callers get a turn
+		w.fill(w.cfg.MaxEvents / 2)
 		select {
 		case <-w.queue.ready:
-		case err := <-w.flying.landed:
-			w.land(ctx, err)
+		case err := <-w.inFlight.result:
+			w.finishAppend(ctx, err)
 		}
 		return true
 	}
@@ -59,163 +60,164 @@ func (w *writing) step(ctx context.Context) bool {
 	if w.open == nil {
 		return w.queue.wait(ctx) == nil
 	}
-	w.launch(ctx)
+	w.startAppend(ctx)
 	return true
 }
 
-// fill decides what waits, until the open batch has most events or commands, or has taken
+// fill decides queued commands until the open batch has limit events or commands, or has used
 // maxDeciding.
-func (w *writing) fill(most int) {
-	for w.open == nil || max(len(w.open.events), len(w.open.batch)) < most && w.open.deciding <= maxDeciding {
+func (w *writeLoop) fill(limit int) {
+	for w.open == nil || max(len(w.open.events), len(w.open.commands)) < limit && w.open.deciding <= maxDeciding {
 		p := w.next()
 		if p == nil {
 			return
 		}
-		refusal := w.halted()
+		refusal := w.checkWritable()
 		if refusal == nil {
-			refusal = w.succeeded(p.command)
+			refusal = w.checkLeader(p.command)
 		}
 		if refusal != nil {
-			answer([]*pending{p}, refusal)
+			failAll([]*pending{p}, refusal)
 			continue
 		}
 		if w.open == nil {
 			w.open = w.begin()
 		}
 		if !w.decide(w.open, p) {
-			w.again = slices.Insert(w.again, 0, p)
+			w.requeued = slices.Insert(w.requeued, 0, p)
 			return
 		}
 		if err := w.open.branch.Unread(); err != nil {
-			w.unread(p, err)
+			w.refuseUnreadable(p, err)
 		}
 	}
 }
 
-// unread refuses a command for which a stored record could not be read. What else was decided
-// in its batch is decided again, without what it left.
-func (w *writing) unread(p *pending, err error) {
-	w.cfg.Logger.Warn("a command is refused because a stored record cannot be read", "error", err)
-	answer([]*pending{p}, unread())
-	w.again = slices.Concat(w.open.batch[:len(w.open.batch)-1], w.again)
+// refuseUnreadable refuses a command for which a stored record could not be read. It discards the
+// batch and requeues the other commands.
+func (w *writeLoop) refuseUnreadable(p *pending, err error) {
+	w.cfg.Logger.Warn("refusing a command because a stored record cannot be read", "error", err)
+	failAll([]*pending{p}, unreadableRecordError())
+	w.requeued = slices.Concat(w.open.commands[:len(w.open.commands)-1], w.requeued)
 	w.open = nil
 }
 
-// next takes the command whose turn it is; nil if none waits.
-func (w *writing) next() *pending {
-	for len(w.again) > 0 {
-		p := w.again[0]
-		w.again = w.again[1:]
-		if !w.queue.left(p) {
+// next returns the next command to decide, or nil if there is none.
+func (w *writeLoop) next() *pending {
+	for len(w.requeued) > 0 {
+		p := w.requeued[0]
+		w.requeued = w.requeued[1:]
+		if !w.queue.isAbandoned(p) {
 			return p
 		}
 	}
 	return w.queue.next()
 }
 
-// halted says why nothing is written now; nil if it is.
-func (l *Ledger) halted() *wire.Error {
-	if f := l.fault.Load(); f != nil {
+// checkWritable returns the reason why the ledger cannot write, or nil.
+func (l *Ledger) checkWritable() *wire.Error {
+	if f := l.fatalErr.Load(); f != nil {
 		return f
 	}
 	if _, trusted := l.clock.now(); !trusted {
-		return wire.NewError(wire.ClockUntrusted, "the wall clock stepped against the monotonic clock; wait or confirm it")
+		return wire.NewError(wire.ClockUntrusted, "writes are paused because the wall clock jumped; wait for it to be "+
+			"corrected, or have an operator confirm the clock")
 	}
 	return nil
 }
 
-// succeeded refuses what is asked of a writer after which another life has opened the
-// ledger (W9). To open it again is what makes it the writer again.
-func (l *Ledger) succeeded(c aggregate.Command) *wire.Error {
+// checkLeader refuses commands after another incarnation has opened the ledger (W9). OpenLedger is
+// exempt, because it makes this writer the leader again.
+func (l *Ledger) checkLeader(c aggregate.Command) *wire.Error {
 	if _, opens := c.(aggregate.OpenLedger); opens || !l.state.Load().Head().Succeeded(l.cfg.Writer) {
 		return nil
 	}
-	return unavailable("another node leads the ledger now; nothing was written")
+	return unavailable("another node is now the leader; nothing was written")
 }
 
 func refused(e *wire.Error) Outcome { return Outcome{Decision: aggregate.Decision{Refusal: e}} }
 
-// begin opens a batch on what the entry in flight leaves, or on the adopted state.
-func (w *writing) begin() *batch {
+// begin opens a batch on the state after the entry in flight, or on the adopted state.
+func (w *writeLoop) begin() *batch {
 	base := w.state.Load()
-	if w.flying != nil {
-		base = w.flying.branch
+	if w.inFlight != nil {
+		base = w.inFlight.branch
 	}
 	at, _ := w.clock.now()
 	w.buffer = w.buffer[:0]
 	t := &batch{base: base, branch: base.Branch(), at: at, buffer: &w.buffer,
-		events: make([]events.Event, 0, w.usual.events), encoded: make([][]byte, 0, w.usual.events),
-		batch: make([]*pending, 0, w.usual.commands), outcomes: make([]Outcome, 0, w.usual.commands)}
+		events: make([]events.Event, 0, w.lastSize.events), encoded: make([][]byte, 0, w.lastSize.events),
+		commands: make([]*pending, 0, w.lastSize.commands), outcomes: make([]Outcome, 0, w.lastSize.commands)}
 	if stored := w.cfg.Snapshot(); stored != nil {
 		t.branch.Evict(stored, aggregate.Resident)
 	}
 	return t
 }
 
-// launch offers the open batch to the log. If a caller has left, or time has passed
-// over it or is not trusted any more, it is decided again instead.
-func (w *writing) launch(ctx context.Context) {
+// startAppend sends the open batch to the log. It requeues the commands instead if a caller has
+// left, the batch is too old or the clock is untrusted.
+func (w *writeLoop) startAppend(ctx context.Context) {
 	t := w.open
 	w.open = nil
-	if f := w.fault.Load(); f != nil {
-		answer(t.batch, f)
+	if f := w.fatalErr.Load(); f != nil {
+		failAll(t.commands, f)
 		return
 	}
-	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxAge || !w.queue.take(t.batch) {
-		w.again = slices.Concat(t.batch, w.again)
+	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxAge || !w.queue.take(t.commands) {
+		w.requeued = slices.Concat(t.commands, w.requeued)
 		return
 	}
-	w.flying, w.usual.commands, w.usual.events = t, len(t.batch), len(t.events)
-	t.landed = make(chan error, 1)
+	w.inFlight, w.lastSize.commands, w.lastSize.events = t, len(t.commands), len(t.events)
+	t.result = make(chan error, 1)
 	offered := w.cfg.Read()
-	w.launched.Store(&offered)
+	w.appendStarted.Store(&offered)
 	if len(t.events) == 0 {
-		t.landed <- w.confirmEnd(ctx, t.base)
+		t.result <- w.confirmEnd(ctx, t.base)
 		return
 	}
 	entry := t.seal(w.cfg.Writer)
 	w.folded.keep(entry.SHA256, t.branch.BranchTouched())
 	w.clock.wrote(t.at)
 	w.appended.Add(t.size)
-	w.appending.Go(func() { t.landed <- w.log.Append(ctx, entry) })
+	w.appending.Go(func() { t.result <- w.log.Append(ctx, entry) })
 }
 
-// land ends the flight: the branch is adopted and every caller answered (W1, W3),
-// or what was decided is decided again, or was in vain.
-func (w *writing) land(ctx context.Context, err error) {
-	t := w.flying
-	w.flying = nil
-	w.launched.Store(nil)
+// finishAppend handles the result of an append. On success it adopts the branch and replies to
+// every caller (W1, W3). After a conflict it requeues the commands, and after any other error it
+// fails them.
+func (w *writeLoop) finishAppend(ctx context.Context, err error) {
+	t := w.inFlight
+	w.inFlight = nil
+	w.appendStarted.Store(nil)
 	if err == nil {
 		w.adopt(t.branch)
-		t.answer()
+		t.sendReplies()
 		return
 	}
 	w.appended.Add(-t.size)
-	if w.open != nil { // it was decided on a state that the log does not have
-		w.again = slices.Concat(w.open.batch, w.again)
+	if w.open != nil { // it was decided on a state that is not in the log
+		w.requeued = slices.Concat(w.open.commands, w.requeued)
 		w.open = nil
 	}
 	if errors.Is(err, eventlog.ErrConflict) {
 		if err = w.CatchUp(ctx); err == nil {
-			w.again = slices.Concat(t.batch, w.again)
+			w.requeued = slices.Concat(t.commands, w.requeued)
 			return
 		}
 	}
-	w.fail(t.batch, err)
+	w.fail(t.commands, err)
 }
 
-// stop answers every command that was never offered to the log.
-func (w *writing) stop() {
-	left := w.again
+// stop fails every command that was never sent to the log.
+func (w *writeLoop) stop() {
+	left := w.requeued
 	if w.open != nil {
-		left = slices.Concat(w.open.batch, left)
+		left = slices.Concat(w.open.commands, left)
 	}
-	answer(slices.Concat(left, w.queue.close()), unavailable("the node is stopping"))
+	failAll(slices.Concat(left, w.queue.close()), unavailable("the node is stopping"))
 }
 
-// confirmEnd makes sure that answers which write nothing were decided on the end
-// of the log.
+// confirmEnd checks that a batch without events was decided on the end of the log.
 func (l *Ledger) confirmEnd(ctx context.Context, base *aggregate.State) error {
 	if !l.cfg.Shared {
 		return nil
@@ -227,36 +229,38 @@ func (l *Ledger) confirmEnd(ctx context.Context, base *aggregate.State) error {
 	return err
 }
 
-// fail answers a batch whose entry was not acknowledged.
+// fail replies with an error to a batch whose entry was not acknowledged.
 func (l *Ledger) fail(batch []*pending, err error) {
 	var refusal *wire.Error
 	switch {
 	case errors.Is(err, eventlog.ErrUntrusted):
 		l.Distrust(err.Error())
-		refusal = l.fault.Load()
+		refusal = l.fatalErr.Load()
 	case errors.Is(err, eventlog.ErrFull):
 		refusal = wire.NewError(wire.CapacityExhausted, "the log is full; nothing was written")
 	case errors.Is(err, eventlog.ErrTooLarge) && len(batch) == 1: // it would never fit
-		refusal = wire.NewError(wire.RecordTooLarge, "the NATS server takes no message as long as this entry: raise its max_payload; nothing was written")
+		refusal = wire.NewError(wire.RecordTooLarge, "the entry exceeds the NATS server's maximum message size, so nothing "+
+			"was written; raise the server's max_payload")
 	case errors.Is(err, eventlog.ErrUnavailable), errors.Is(err, eventlog.ErrClosed):
-		refusal = unavailable("the log does not take entries; nothing was written")
+		refusal = unavailable("the log is not accepting entries; nothing was written")
 	default:
-		refusal = wire.NewError(wire.CommitUnknown, "the log has not answered; ask again with the same request")
+		refusal = wire.NewError(wire.CommitUnknown, "the log has not acknowledged the write; retry the same request")
 	}
 	l.cfg.Logger.Warn("entry not acknowledged", "error", err, "code", refusal.Code)
-	answer(batch, refusal)
+	failAll(batch, refusal)
 }
 
-func answer(batch []*pending, e *wire.Error) {
+func failAll(batch []*pending, e *wire.Error) {
 	for _, p := range batch {
 		p.reply <- refused(e)
 	}
 }
 
-// CatchUp folds what others appended. It may be called while the writer runs.
+// CatchUp folds the entries that other writers have appended. It may be called while the writer is
+// running.
 func (l *Ledger) CatchUp(ctx context.Context) error {
 	state := l.state.Load().Branch()
-	if stored := l.cfg.Snapshot(); stored != nil { // the one before may have ended
+	if stored := l.cfg.Snapshot(); stored != nil { // the previous snapshot may have been closed
 		state.Evict(stored, aggregate.Resident)
 	}
 	for {
@@ -283,7 +287,7 @@ func (l *Ledger) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// newID draws where the fresh ids of one decision start.
+// newID returns a random base for the ids of one decision.
 func (l *Ledger) newID(at events.Instant) ulid.ULID {
 	return ulid.MustNew(ulid.Timestamp(at.Time()), l.cfg.Entropy)
 }

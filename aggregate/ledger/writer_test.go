@@ -18,11 +18,11 @@ import (
 const start = events.Instant(1_800_000_000_000_000_000)
 
 // newWriting is a writer, at rest, on a new ledger with these operators.
-func newWriting(t *testing.T, operators ...events.Principal) *writing {
+func newWriting(t *testing.T, operators ...events.Principal) *writeLoop {
 	t.Helper()
 	l := New(Config{Writer: "W", Read: func() Reading { return Reading{Wall: start} }, Entropy: rand.Reader},
 		eventlog.NewMemory("", time.Unix(0, 0)), aggregate.New())
-	w := &writing{Ledger: l}
+	w := &writeLoop{Ledger: l}
 	users := []events.User{}
 	for _, p := range operators {
 		users = append(users, events.User{Tenant: "main", Principal: p, Role: events.RoleOperator, PublicKey: "U" + string(p)})
@@ -41,7 +41,7 @@ func newWriting(t *testing.T, operators ...events.Principal) *writing {
 	return w
 }
 
-func (w *writing) put(t *testing.T, who events.Actor, c aggregate.Command) *pending {
+func (w *writeLoop) put(t *testing.T, who events.Actor, c aggregate.Command) *pending {
 	t.Helper()
 	p := &pending{who: who, command: c, reply: make(chan Outcome, 1)}
 	if !w.queue.put(p) {
@@ -51,22 +51,22 @@ func (w *writing) put(t *testing.T, who events.Actor, c aggregate.Command) *pend
 }
 
 // asks has an operator open a task.
-func (w *writing) asks(t *testing.T, who events.Principal, task string) *pending {
+func (w *writeLoop) asks(t *testing.T, who events.Principal, task string) *pending {
 	t.Helper()
 	c := aggregate.Caller{Tenant: "main", Principal: who}
 	return w.put(t, c.Actor(), aggregate.OpenTask{Caller: c, ExpiresAt: start.Add(time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: events.TaskID(task), Budgets: events.Amounts{"calls": 1}}})
 }
 
-func (w *writing) launches(t *testing.T) {
+func (w *writeLoop) launches(t *testing.T) {
 	t.Helper()
-	if w.flying != nil || !w.step(t.Context()) || w.flying == nil {
+	if w.inFlight != nil || !w.step(t.Context()) || w.inFlight == nil {
 		t.Fatal("nothing was launched")
 	}
 }
 
 // holds keeps the next entry in the air until let, which says what becomes of it.
-func (w *writing) holds() (let func(error)) {
+func (w *writeLoop) holds() (let func(error)) {
 	landing := make(chan error)
 	log := w.log.(*eventlog.Memory)
 	log.Before = func(events.Stored) error { return <-landing }
@@ -76,9 +76,9 @@ func (w *writing) holds() (let func(error)) {
 	}
 }
 
-func (w *writing) lands(t *testing.T) {
+func (w *writeLoop) lands(t *testing.T) {
 	t.Helper()
-	for flying := w.flying; w.flying == flying; {
+	for flying := w.inFlight; w.inFlight == flying; {
 		w.step(t.Context())
 	}
 }
@@ -94,15 +94,15 @@ func TestTurnHasRoomForWhoComesLate(t *testing.T) {
 		w.asks(t, "flood", fmt.Sprint(i))
 	}
 	w.step(t.Context())
-	if n := len(w.open.batch); n == 0 || n == w.cfg.MaxEvents {
+	if n := len(w.open.commands); n == 0 || n == w.cfg.MaxEvents {
 		t.Fatalf("%d commands are decided while one is in flight", n)
 	}
 	late := w.asks(t, "late", "late")
 	let(nil)
 	w.lands(t)
 	w.launches(t)
-	if !slices.Contains(w.flying.batch, late) {
-		t.Fatalf("the next entry has %d commands, the late one not among them", len(w.flying.batch))
+	if !slices.Contains(w.inFlight.commands, late) {
+		t.Fatalf("the next entry has %d commands, the late one not among them", len(w.inFlight.commands))
 	}
 }
 
@@ -147,10 +147,10 @@ func TestReplyWaitsAndLeaverIsLeftOut(t *testing.T) {
 	w.launches(t)
 	repeat, leaver := w.asks(t, "o", "same"), w.asks(t, "o", "other")
 	w.step(t.Context())
-	if len(w.open.batch) != 2 || len(repeat.reply) != 0 {
-		t.Fatalf("%d commands are decided, %d replies out", len(w.open.batch), len(repeat.reply))
+	if len(w.open.commands) != 2 || len(repeat.reply) != 0 {
+		t.Fatalf("%d commands are decided, %d replies out", len(w.open.commands), len(repeat.reply))
 	}
-	if !w.queue.leave(leaver) {
+	if !w.queue.abandon(leaver) {
 		t.Fatal("a command that is only decided can still be left")
 	}
 	let(nil)
@@ -174,14 +174,14 @@ func TestTurnBehindClockStep(t *testing.T) {
 	w.launches(t)
 	second := w.asks(t, "o", "second")
 	w.step(t.Context())
-	if w.open == nil || len(w.open.batch) != 1 {
+	if w.open == nil || len(w.open.commands) != 1 {
 		t.Fatal("it was not decided meanwhile")
 	}
 	w.clock.read = func() Reading { return Reading{Wall: start.Add(-2 * MaxClockStep)} }
 	let(nil)
 	w.lands(t)
 	w.step(t.Context())
-	if w.flying != nil {
+	if w.inFlight != nil {
 		t.Fatal("it was offered to the log")
 	}
 	w.fill(w.cfg.MaxEvents)
@@ -210,8 +210,8 @@ func TestStaleClaimIsNotOffered(t *testing.T) {
 	let(nil)
 	w.lands(t)
 	w.launches(t)
-	if len(w.flying.batch) != 1 || w.flying.batch[0] != second {
-		t.Fatalf("%d commands are offered to the log, want the second task alone", len(w.flying.batch))
+	if len(w.inFlight.commands) != 1 || w.inFlight.commands[0] != second {
+		t.Fatalf("%d commands are offered to the log, want the second task alone", len(w.inFlight.commands))
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// OpenTask opens a task that lives a day.
+// OpenTask returns a command that opens a task for one day.
 func (w *World) OpenTask(c aggregate.Caller, id, parent events.TaskID, budgets events.Amounts, holders ...aggregate.Caller) aggregate.OpenTask {
 	cmd := aggregate.OpenTask{Caller: c, ExpiresAt: Start.Add(24 * time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: id, Parent: parent, Budgets: budgets}}
@@ -20,24 +20,24 @@ func (w *World) OpenTask(c aggregate.Caller, id, parent events.TaskID, budgets e
 	return cmd
 }
 
-// Sealed is a context with a run and a causal id only.
+// Sealed returns a context with only a run id and a causal id.
 func Sealed(run events.RunID, causal events.CausalID) wire.SealedContext {
 	return wire.SealedContext{RunID: &run, CausalID: &causal}
 }
 
-// Prepare asks for an effect on the task "t".
+// Prepare returns a command that prepares an effect in the task "t".
 func Prepare(c aggregate.Caller, o events.OperationName, payload string, run events.RunID, causal events.CausalID) aggregate.Prepare {
 	return PrepareAs(c, wire.PrepareRequest{TaskID: "t", Operation: o, Payload: events.Raw(payload), SealedContext: Sealed(run, causal)})
 }
 
-// Submit is [Prepare] that admits.
+// Submit is like [Prepare], but also admits the effect.
 func Submit(c aggregate.Caller, o events.OperationName, payload string, run events.RunID, causal events.CausalID) aggregate.Prepare {
 	cmd := Prepare(c, o, payload, run, causal)
 	cmd.Admit = true
 	return cmd
 }
 
-// PrepareAs makes the command of a request as an endpoint does.
+// PrepareAs converts a request into a command, as an endpoint does.
 func PrepareAs(c aggregate.Caller, r wire.PrepareRequest) aggregate.Prepare {
 	raw, err := events.Canonicalize(r.Payload)
 	if err != nil {
@@ -62,7 +62,7 @@ func PrepareAs(c aggregate.Caller, r wire.PrepareRequest) aggregate.Prepare {
 	return cmd
 }
 
-// Admit repeats the sealed context of an effect as its producer does.
+// Admit returns a command that admits an effect with its original sealed context.
 func (w *World) Admit(c aggregate.Caller, id events.EffectID) aggregate.Admit {
 	r := wire.AdmitRequest{EffectID: id}
 	if e := w.State.Effect(id); e != nil {
@@ -80,8 +80,8 @@ func (w *World) Admit(c aggregate.Caller, id events.EffectID) aggregate.Admit {
 	return aggregate.Admit{Caller: c, Request: r}
 }
 
-// statement is the text of an approval statement, made from the contract of the
-// ledger alone and not by the code that checks it.
+// statement builds an approval statement from the specification, independently of the code that
+// verifies it.
 func (w *World) statement(c aggregate.Caller, id events.EffectID, decision string) map[string]any {
 	text := map[string]any{"v": 1, "ledger_id": LedgerID, "effect_id": id, "decision": decision, "approver": c.Actor(), "issued_at": w.At}
 	if e := w.State.Effect(id); e != nil {
@@ -92,8 +92,7 @@ func (w *World) statement(c aggregate.Caller, id events.EffectID, decision strin
 	return text
 }
 
-// Signed is a statement about an effect, signed. Changes are made to the
-// statement before it is signed.
+// Signed returns a signed statement about an effect. It applies changes before signing.
 func (w *World) Signed(c aggregate.Caller, id events.EffectID, decision string, changes ...func(map[string]any)) policy.Signed {
 	statement := w.statement(c, id, decision)
 	for _, change := range changes {
@@ -104,20 +103,20 @@ func (w *World) Signed(c aggregate.Caller, id events.EffectID, decision string, 
 	return policy.Signed{Statement: text, Signature: signature, PublicKey: public}
 }
 
-// Approve signs that an effect may be admitted.
+// Approve returns a signed approval of an effect.
 func (w *World) Approve(c aggregate.Caller, id events.EffectID) aggregate.Approve {
 	return aggregate.Approve{Caller: c, EffectID: id, Signed: w.Signed(c, id, "approve")}
 }
 
-// Deny signs that it may not.
+// Deny returns a signed denial of an effect.
 func (w *World) Deny(c aggregate.Caller, id events.EffectID) aggregate.Deny {
 	return aggregate.Deny{Caller: c, EffectID: id, Signed: w.Signed(c, id, "deny")}
 }
 
-// Nonce is the secret of the claim on an effect.
+// Nonce returns the nonce of the claim on an effect.
 func Nonce(id events.EffectID) string { return "nonce of " + string(id) }
 
-// intent is the intent of an effect, or nothing.
+// intent returns the intent digest of an effect, or "".
 func (w *World) intent(id events.EffectID) events.Digest {
 	if e := w.State.Effect(id); e != nil {
 		return e.IntentSHA256()
@@ -125,23 +124,23 @@ func (w *World) intent(id events.EffectID) events.Digest {
 	return ""
 }
 
-// Claim asks for the one right to send.
+// Claim returns a command that claims an effect.
 func (w *World) Claim(id events.EffectID) aggregate.ClaimEffect {
 	return aggregate.ClaimEffect{EffectID: id, IntentSHA256: w.intent(id), NonceSHA256: aggregate.DigestNonce(Nonce(id)), DeadlineMS: 2000,
 		Dispatcher: w.Dispatcher(), CredentialSHA256: secret}
 }
 
-// Dispatcher is this life of the node.
+// Dispatcher returns the node's current incarnation.
 func (w *World) Dispatcher() events.Dispatcher {
 	return events.Dispatcher{Node: Node, Incarnation: w.Life}
 }
 
-// Abandon finds an effect unsendable.
+// Abandon returns a command that settles an effect as unsendable.
 func (w *World) Abandon(id events.EffectID) aggregate.Abandon {
 	return aggregate.Abandon{EffectID: id, IntentSHA256: w.intent(id), Detail: "a secret is missing"}
 }
 
-// Report says what the claimed send proved; no outcome says that it timed out.
+// Report returns a report of the claimed send. An empty outcome means a timeout.
 func (w *World) Report(id events.EffectID, o events.Outcome, cost events.Amounts) aggregate.Report {
 	r := aggregate.Result{Outcome: o, Reason: events.ReasonClassified, Cost: cost, Evidence: events.Evidence{Source: "adapter", At: w.At, Status: 200}}
 	if o == events.OutcomeUnknown {
@@ -150,13 +149,13 @@ func (w *World) Report(id events.EffectID, o events.Outcome, cost events.Amounts
 	return aggregate.Report{EffectID: id, IntentSHA256: w.intent(id), Nonce: Nonce(id), Result: r}
 }
 
-// Start authorizes an attempt on an unknown effect.
+// Start returns a command that starts a reconciliation attempt.
 func (w *World) Start(c aggregate.Caller, id events.EffectID, m events.Method) aggregate.StartAttempt {
 	return aggregate.StartAttempt{Caller: c, EffectID: id, Method: m, Dispatcher: w.Dispatcher(),
 		CredentialSHA256: secret}
 }
 
-// End says what the last attempt proved.
+// End returns a command that ends the latest attempt with the given outcome.
 func (w *World) End(id events.EffectID, o events.Outcome, notFound bool) aggregate.EndAttempt {
 	end := aggregate.EndAttempt{EffectID: id, NotFound: notFound, Result: aggregate.Result{Outcome: o, Reason: events.ReasonReconciled,
 		Evidence: events.Evidence{Source: "query", At: w.At, Status: 200}}}
@@ -166,7 +165,7 @@ func (w *World) End(id events.EffectID, o events.Outcome, notFound bool) aggrega
 	return end
 }
 
-// Settle states the outcome of an unknown effect, signed, with evidence.
+// Settle returns an operator's signed settlement of an unknown effect, with evidence.
 func (w *World) Settle(c aggregate.Caller, id events.EffectID, o events.Outcome) aggregate.SettleByOperator {
 	document := events.CanonicalOf(map[string]any{"who": c.Actor(), "source": "the service's books", "reference": "ticket 7"})
 	cmd := aggregate.SettleByOperator{Caller: c, EffectID: id, Outcome: o, Evidence: events.Evidence{Named: document, Reference: "ticket 7"}}

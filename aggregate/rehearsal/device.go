@@ -17,14 +17,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Device keeps a passkey, as the phone of an approver does. It signs with ES256.
+// Device simulates an authenticator with one passkey, such as an approver's phone. It signs with
+// ES256.
 type Device struct {
 	ID     string
 	Origin string
 	key    *ecdsa.PrivateKey
 }
 
-// NewDevice is always the same device for a name and an origin.
+// NewDevice returns a device whose key is derived from name.
 func NewDevice(name, origin string) *Device {
 	seed := sha256.Sum256([]byte(name))
 	d := new(big.Int).SetBytes(seed[1:]) // less than the order of the curve
@@ -33,10 +34,10 @@ func NewDevice(name, origin string) *Device {
 	if err != nil {
 		panic(err)
 	}
-	return &Device{ID: encoded([]byte("credential of " + name)), Origin: origin, key: key}
+	return &Device{ID: encodeBase64([]byte("credential of " + name)), Origin: origin, key: key}
 }
 
-func encoded(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
+func encodeBase64(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
 
 func (d *Device) host() string {
 	at, err := url.Parse(d.Origin)
@@ -46,23 +47,23 @@ func (d *Device) host() string {
 	return at.Hostname()
 }
 
-// Passkey is what the log has of it.
+// Passkey returns the device's passkey as the log stores it.
 func (d *Device) Passkey() events.Passkey {
 	der, err := x509.MarshalPKIXPublicKey(d.key.Public())
 	if err != nil {
 		panic(err)
 	}
-	return events.Passkey{ID: d.ID, Origin: d.Origin, PublicKey: encoded(der), RPID: d.host()}
+	return events.Passkey{ID: d.ID, Origin: d.Origin, PublicKey: encodeBase64(der), RPID: d.host()}
 }
 
-// Said is what browser and device say of a signature.
+// Said contains the client data and authenticator data of a signature.
 type Said struct {
 	Type, Challenge, Origin, Host string
 	CrossOrigin                   bool
 	Flags                         byte
 }
 
-// Sign signs a text, and says what is right unless somebody changes it.
+// Sign signs text. The assertion is valid unless a change function modifies it.
 func (d *Device) Sign(text string, change ...func(*Said)) *events.WebAuthn {
 	s := Said{Type: "webauthn.get", Challenge: policy.Challenge(text), Origin: d.Origin, Host: d.host(), Flags: 0x1d}
 	for _, f := range change {
@@ -73,26 +74,27 @@ func (d *Device) Sign(text string, change ...func(*Said)) *events.WebAuthn {
 	data := binary.BigEndian.AppendUint32(append(host[:], s.Flags), 0)
 	signed := sha256.Sum256(client)
 	sum := sha256.Sum256(append(data[:len(data):len(data)], signed[:]...))
-	signature, err := d.key.Sign(nil, sum[:], crypto.SHA256) // the same one each time
+	signature, err := d.key.Sign(nil, sum[:], crypto.SHA256) // deterministic
 	if err != nil {
 		panic(err)
 	}
-	return &events.WebAuthn{AuthenticatorData: encoded(data), ClientDataJSON: encoded(client), CredentialID: d.ID, Signature: encoded(signature)}
+	return &events.WebAuthn{AuthenticatorData: encodeBase64(data), ClientDataJSON: encodeBase64(client), CredentialID: d.ID, Signature: encodeBase64(signature)}
 }
 
-// StatementNonce is one for a test: it needs no secret.
+// StatementNonce returns a deterministic statement nonce for tests.
 func StatementNonce(of string) string {
 	sum := sha256.Sum256([]byte(of))
-	return encoded(sum[:])
+	return encodeBase64(sum[:])
 }
 
-// AddPasskey registers the passkey of a device for a principal.
+// AddPasskey returns a command that registers a device's passkey for a principal.
 func (w *World) AddPasskey(c aggregate.Caller, d *Device) aggregate.AddPasskey {
 	u, _ := w.State.User(c.Actor())
 	return aggregate.AddPasskey{User: c.Actor(), UserID: u.Identity(), Passkey: d.Passkey()}
 }
 
-// SignedBy is a statement about an effect that a device signs. Changes are made to the statement before.
+// SignedBy returns a statement about an effect, signed by a device. It applies changes before
+// signing.
 func (w *World) SignedBy(d *Device, c aggregate.Caller, id events.EffectID, decision string, changes ...func(map[string]any)) policy.Signed {
 	statement := w.statement(c, id, decision)
 	statement["nonce"] = StatementNonce(string(id) + decision)
@@ -103,7 +105,7 @@ func (w *World) SignedBy(d *Device, c aggregate.Caller, id events.EffectID, deci
 	return policy.Signed{Statement: text, WebAuthn: d.Sign(text)}
 }
 
-// SignedTogether are statements about several effects, which a device signs at once.
+// SignedTogether returns statements about several effects, signed by a device as one batch.
 func (w *World) SignedTogether(d *Device, c aggregate.Caller, decision string, ids ...events.EffectID) []policy.Signed {
 	all, digests := make([]policy.Signed, len(ids)), make([]events.Digest, len(ids))
 	for i, id := range ids {
@@ -118,14 +120,14 @@ func (w *World) SignedTogether(d *Device, c aggregate.Caller, decision string, i
 	return all
 }
 
-// Register is what a browser says of the new passkey, asked with a text.
+// Register returns the browser's response to a registration challenge for text.
 func (d *Device) Register(text string) (w events.WebAuthn, publicKey string) {
 	w = *d.Sign(text, func(s *Said) { s.Type, s.Flags = "webauthn.create", 0x5d })
 	data, err := base64.RawURLEncoding.DecodeString(w.AuthenticatorData)
 	if err != nil {
 		panic(err)
 	}
-	id, _ := base64.RawURLEncoding.DecodeString(d.ID) // it was made from bytes
+	id, _ := base64.RawURLEncoding.DecodeString(d.ID) // NewDevice encoded it
 	data = binary.BigEndian.AppendUint16(append(data, make([]byte, 16)...), uint16(len(id)))
 	point, err := d.key.PublicKey.Bytes()
 	if err != nil {
@@ -133,6 +135,6 @@ func (d *Device) Register(text string) (w events.WebAuthn, publicKey string) {
 	}
 	// The key in COSE: {1: EC2, 3: ES256, -1: P-256, -2: x, -3: y}.
 	key := slices.Concat([]byte{0xa5, 1, 2, 3, 0x26, 0x20, 1, 0x21, 0x58, 32}, point[1:33], []byte{0x22, 0x58, 32}, point[33:])
-	w.AuthenticatorData, w.Signature = encoded(slices.Concat(data, id, key)), ""
+	w.AuthenticatorData, w.Signature = encodeBase64(slices.Concat(data, id, key)), ""
 	return w, d.Passkey().PublicKey
 }

@@ -1,9 +1,9 @@
-// Package rehearsal plays a ledger without a log, for tests of the rules and of
-// what reads the rules: a clock that is told, ids that count, keys that are fixed.
-// Equal calls give equal entries, byte for byte.
+// Package rehearsal simulates a ledger in memory, for tests of the rules and of code that uses
+// them. It has a manual clock, sequential ids and fixed keys, so the same calls produce
+// byte-identical entries.
 //
 //	World.Do(command) ──▶ decide on a branch ──▶ seal one entry ──▶ adopt the branch
 //
-// [World.Walk] does one random command that some caller might send, sensible or
-// not; whoever calls it chooses the randomness and so can shrink it.
+// A [Walker] issues random commands, both valid and invalid. The caller supplies the randomness, so
+// a property test can shrink it.
 package rehearsal

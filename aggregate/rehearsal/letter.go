@@ -24,10 +24,10 @@ outcomes:
   - {when: response.status == 200, outcome: succeeded}
 `
 
-// Letter is an operation with protected payloads.
+// Letter returns an operation with protected payloads.
 func Letter() *operation.Contract { return Contract(letter) }
 
-// LetterWorld is a world that has the operation, and allows it.
+// LetterWorld returns a world in which [Letter] is registered and allowed.
 func LetterWorld() *World {
 	w := New()
 	w.Do(aggregate.RegisterOperation{Contract: Letter()})
@@ -35,7 +35,7 @@ func LetterWorld() *World {
 	return w
 }
 
-// Sealing is what an endpoint would tell of the payload of a request.
+// Sealing returns the digests that an endpoint would compute for a request's payload.
 func Sealing(r *wire.PrepareRequest) aggregate.Sealing {
 	sha := events.DigestBytes(append([]byte("salt"), r.Payload...))
 	return aggregate.Sealing{PayloadSHA256: sha, RequestSHA256: r.DigestWith(sha)}

@@ -6,7 +6,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// transfer shows a balance before commitment. It is not among the [Contracts].
+// transfer previews a balance. It is not among the [Contracts].
 const transfer = `name: transfer
 version: 1
 input: {type: object, properties: {from: {type: string}}}
@@ -20,10 +20,10 @@ preview:
   checked_again: the balance, by the service
 `
 
-// Transfer is an operation with a preview.
+// Transfer returns an operation with a preview.
 func Transfer() *operation.Contract { return Contract(transfer) }
 
-// TransferWorld is a world that has the operation, under a policy.
+// TransferWorld returns a world with [Transfer] and the given policy.
 func TransferWorld(policy string) *World {
 	w := New()
 	w.must(aggregate.RegisterOperation{Contract: Transfer()})
@@ -31,7 +31,7 @@ func TransferWorld(policy string) *World {
 	return w
 }
 
-// Reading is what an endpoint would tell of a preview that was asked for.
+// Reading returns the result that an endpoint would supply for a requested preview.
 func (w *World) Reading(d aggregate.Decision, shown string) aggregate.Reading {
 	return aggregate.Reading{By: d.Preview.Digest, At: w.At, Shown: events.Raw(shown), SHA256: events.DigestBytes([]byte(shown))}
 }

@@ -67,15 +67,15 @@ func (w *Walker) Retrying() aggregate.Command {
 	}
 	switch w.Pick(12) {
 	case 0, 1, 2:
-		return w.Claim(w.some(wire.StateAdmitted))
+		return w.Claim(w.pickEffect(wire.StateAdmitted))
 	case 3, 4:
-		return w.RateLimited(w.some(wire.StateDispatched))
+		return w.RateLimited(w.pickEffect(wire.StateDispatched))
 	case 5:
-		cmd := w.Report(w.some(wire.StateDispatched), events.OutcomeNoEffect, nil)
+		cmd := w.Report(w.pickEffect(wire.StateDispatched), events.OutcomeNoEffect, nil)
 		cmd.Result.Reason = events.ReasonNotSent
 		return cmd
 	case 6:
-		cmd := w.Report(w.some(wire.StateDispatched), events.OutcomeSucceeded, nil)
+		cmd := w.Report(w.pickEffect(wire.StateDispatched), events.OutcomeSucceeded, nil)
 		cmd.Result.Means, cmd.Result.Evidence.Result = events.MeansAccepted, events.Raw(`{"job":7}`)
 		return cmd
 	case 7:
@@ -83,11 +83,11 @@ func (w *Walker) Retrying() aggregate.Command {
 			w.At = max(w.At, due)
 			return aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()}
 		}
-		return w.End(w.some(wire.StateSettled), w.outcome(), false)
+		return w.End(w.pickEffect(wire.StateSettled), w.outcome(), false)
 	}
-	e := w.State.Effect(w.someRetryable())
+	e := w.State.Effect(w.pickRetryable())
 	if e == nil {
-		return w.ask()
+		return w.prepare()
 	}
 	if w.Pick(4) == 0 {
 		return Retry(e, w.taskID())
@@ -95,8 +95,8 @@ func (w *Walker) Retrying() aggregate.Command {
 	return Retry(e, e.TaskID())
 }
 
-// someRetryable usually returns an effect that is retryable, if there is one.
-func (w *Walker) someRetryable() events.EffectID {
+// pickRetryable usually returns an effect that is retryable, if there is one.
+func (w *Walker) pickRetryable() events.EffectID {
 	var all []events.EffectID
 	w.State.EachEffect(func(e *aggregate.Effect) bool {
 		if e.State.Terminal() && w.State.View(e, w.At).Retryable {
@@ -105,7 +105,7 @@ func (w *Walker) someRetryable() events.EffectID {
 		return true
 	})
 	if len(all) == 0 || w.Pick(3) == 0 {
-		return w.some()
+		return w.pickEffect()
 	}
 	return all[w.Pick(len(all))]
 }

@@ -21,8 +21,8 @@ var (
 	Foreman  = aggregate.Caller{Tenant: "side", Principal: "operator"}
 )
 
-// Policy is the owner's policy of a new world: charge and note need no approval,
-// wire does, and nobody may touch the account "forbidden".
+// Policy is the policy of a new world. charge and note need no approval, wire needs one, and the
+// account "forbidden" is off limits.
 const Policy = `
 permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"charge");
 permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"note");
@@ -41,7 +41,7 @@ const DenyAll = `permit(principal in Role::"operator", action, resource);`
 const ApproveAll = DenyAll + `
 permit(principal in Role::"producer", action == Action::"request_approval", resource);`
 
-// charge costs money, can be asked about and resubmitted.
+// charge costs money, and supports queries and resubmission.
 const charge = `name: charge
 version: %d
 description: Charge a card account.
@@ -74,7 +74,7 @@ reconcile:
   auto: true
 `
 
-// note costs nothing and declares nothing: it cannot be reconciled.
+// note is free and declares no reconciliation.
 const note = `name: note
 version: 1
 description: Post a note.
@@ -86,7 +86,7 @@ outcomes:
   - {when: response.status == 200, outcome: succeeded}
 `
 
-// wire needs an approval; "not found" proves nothing about it.
+// wireTransfer needs approval, and "not found" is inconclusive for it.
 const wireTransfer = `name: wire
 version: 1
 description: Wire money.
@@ -109,15 +109,15 @@ reconcile:
   not_found_is_conclusive: false
 `
 
-// Contracts are the operations of a new world.
+// Contracts returns the operations of a new world.
 func Contracts() []*operation.Contract {
 	return []*operation.Contract{Charge(1), Contract(note), Contract(wireTransfer)}
 }
 
-// Charge is a version of the operation charge.
+// Charge returns the given version of the operation charge.
 func Charge(version int64) *operation.Contract { return Contract(fmt.Sprintf(charge, version)) }
 
-// Contract compiles a text that is known to be good.
+// Contract compiles a contract, and panics if it is invalid.
 func Contract(text string) *operation.Contract {
 	c, err := operation.Compile("contract.yaml", []byte(text))
 	if err != nil {
@@ -126,7 +126,7 @@ func Contract(text string) *operation.Contract {
 	return c
 }
 
-// Users is the principal table of a new world.
+// Users returns the user list of a new world.
 func Users() []events.User {
 	row := func(c aggregate.Caller, r events.Role) events.User {
 		public, _ := Key(c).PublicKey()
@@ -139,7 +139,7 @@ func Users() []events.User {
 	}
 }
 
-// Key is the fixed key of a principal.
+// Key returns the fixed key of a principal.
 func Key(c aggregate.Caller) nkeys.KeyPair {
 	var raw [32]byte
 	copy(raw[:], c.Actor())
@@ -154,7 +154,7 @@ func Key(c aggregate.Caller) nkeys.KeyPair {
 	return pair
 }
 
-// sign signs a text as a principal: base64, and the public key.
+// sign returns a principal's base64 signature of text, and the public key.
 func sign(c aggregate.Caller, text string) (signature, public string) {
 	pair := Key(c)
 	raw, err := pair.Sign([]byte(text))

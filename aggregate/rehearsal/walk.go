@@ -9,30 +9,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Walker does random commands in a world, out of few names, so that they meet.
+// Walker issues random commands in a world. It uses few distinct names, so that commands interact.
 type Walker struct {
 	*World
 	Pick func(n int) int // uniform in 0 ≤ x < n
-	// Calm leaves out what ends most of a world: denying policies, lost access,
-	// closed roots. Longer lives are then seen more often.
+	// Calm omits the commands that end most effects, such as denying policies, removed users and
+	// closed root tasks. Effects then reach later states more often.
 	Calm bool
 
-	asked []aggregate.Prepare // to be repeated
+	requests []aggregate.Prepare // earlier requests, for repeating
 }
 
-// Random makes a command that some caller might send, sensible or not.
+// Random returns a random command, which may be invalid.
 func (w *Walker) Random() aggregate.Command {
 	makers := []func() aggregate.Command{
-		w.ask, w.ask, w.ask, w.ask, w.ask, w.ask, w.ask, w.admit, w.decideApproval, w.decideApproval, w.claim, w.claim, w.claim, w.claim,
-		w.report, w.report, w.report, w.sweep, w.attempt, w.attempt, w.conclude, w.conclude, w.byOperator, w.takeBack, w.run, w.task, w.ledger,
+		w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.admit, w.decideApproval, w.decideApproval, w.claim, w.claim, w.claim, w.claim,
+		w.report, w.report, w.report, w.sweep, w.attempt, w.attempt, w.endAttempt, w.endAttempt, w.byOperator, w.withdrawOrRevoke, w.run, w.task, w.ledger,
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 	}
 	return makers[w.Pick(len(makers))]()
 }
 
-// Step lets some time pass and does one to three random commands in one entry.
+// Step advances the clock and decides one to three random commands in one entry.
 func (w *Walker) Step() (commands []aggregate.Command, decisions []aggregate.Decision) {
-	w.pass()
+	w.advanceClock()
 	commands = append(commands, w.Random())
 	for w.Pick(4) == 0 && len(commands) < 3 {
 		commands = append(commands, w.Random())
@@ -40,8 +40,8 @@ func (w *Walker) Step() (commands []aggregate.Command, decisions []aggregate.Dec
 	return commands, w.Batch(commands...)
 }
 
-// pass lets time pass: often little, sometimes up to exactly what is due next.
-func (w *Walker) pass() {
+// advanceClock advances time, usually by a little and sometimes exactly to the next due time.
+func (w *Walker) advanceClock() {
 	switch w.Pick(40) {
 	case 0, 1, 2:
 		w.Tick(time.Duration(w.Pick(10)) * time.Second)
@@ -58,9 +58,9 @@ func (w *Walker) pass() {
 	}
 }
 
-// some is a live effect, preferably where a command can do something, or one
-// that does not exist.
-func (w *Walker) some(prefer ...wire.State) events.EffectID {
+// pickEffect returns a live effect, preferably in one of the given states. Occasionally it returns
+// a nonexistent id.
+func (w *Walker) pickEffect(prefer ...wire.State) events.EffectID {
 	var all, preferred []events.EffectID
 	w.State.EachEffect(func(e *aggregate.Effect) bool {
 		all = append(all, e.ID)
@@ -84,15 +84,15 @@ func (w *Walker) producer() aggregate.Caller {
 	return []aggregate.Caller{Producer, Producer, Producer, Producer, Producer, Producer, Other, Stranger}[w.Pick(8)]
 }
 
-// overseer is an operator, rarely somebody who may not.
-func (w *Walker) overseer() aggregate.Caller {
+// pickOperator usually returns the operator, and occasionally an unauthorized caller.
+func (w *Walker) pickOperator() aggregate.Caller {
 	if w.Pick(8) > 0 {
 		return Operator
 	}
 	return []aggregate.Caller{Foreman, Auditor, Producer}[w.Pick(3)]
 }
 
-// owner is whose effect it is, rarely somebody else.
+// owner usually returns the effect's producer, and occasionally another producer.
 func (w *Walker) owner(id events.EffectID) aggregate.Caller {
 	if e := w.State.Effect(id); e != nil && w.Pick(10) > 0 {
 		return aggregate.Caller{Tenant: e.Tenant, Principal: e.Principal}
@@ -104,12 +104,12 @@ func (w *Walker) taskID() events.TaskID {
 	return []events.TaskID{"t", "t", "t", "t", "t", "t", "t", "t", "child", "child", "grandchild", "side"}[w.Pick(12)]
 }
 
-// brief is a task of minutes, so that what is done in it is collected within a walk.
-func (w *Walker) brief() events.TaskID {
+// briefTask returns the id of a short-lived task, whose effects are collected during a walk.
+func (w *Walker) briefTask() events.TaskID {
 	return events.TaskID(fmt.Sprintf("brief-%d", len(w.Entries)/32))
 }
 
-// runID is one of four runs that new ones slowly replace: runs end.
+// runID returns one of four run ids. The set shifts over time, because runs finish.
 func (w *Walker) runID() events.RunID {
 	return events.RunID(fmt.Sprintf("run-%d", w.Pick(4)+len(w.Entries)/16))
 }
@@ -118,10 +118,10 @@ func (w *Walker) amount() int64 {
 	return []int64{0, 1, 5, 5, 5, 5, 100, 100, 700, 5000, -1, events.MaxAmount}[w.Pick(12)]
 }
 
-// ask prepares or submits, sometimes again and sometimes with something changed.
-func (w *Walker) ask() aggregate.Command {
-	if len(w.asked) > 0 && w.Pick(4) == 0 {
-		again := w.asked[w.Pick(len(w.asked))]
+// prepare returns a prepare or submit command, which is sometimes a repeat or has unusual fields.
+func (w *Walker) prepare() aggregate.Command {
+	if len(w.requests) > 0 && w.Pick(4) == 0 {
+		again := w.requests[w.Pick(len(w.requests))]
 		again.Admit = w.Pick(2) == 0
 		return again
 	}
@@ -132,8 +132,8 @@ func (w *Walker) ask() aggregate.Command {
 	}
 	causal := events.CausalID(fmt.Sprintf("step-%d", w.Pick(40)))
 	task := w.taskID()
-	if w.State.Task("main", w.brief()) != nil && w.Pick(2) == 0 {
-		task = w.brief()
+	if w.State.Task("main", w.briefTask()) != nil && w.Pick(2) == 0 {
+		task = w.briefTask()
 	}
 	r := wire.PrepareRequest{TaskID: task, Operation: o, Payload: events.Raw(payload), SealedContext: Sealed(w.runID(), causal)}
 	if w.Pick(10) == 0 {
@@ -154,12 +154,12 @@ func (w *Walker) ask() aggregate.Command {
 	}
 	cmd := PrepareAs(w.producer(), r)
 	cmd.Admit = w.Pick(3) > 0
-	w.asked = append(w.asked, cmd)
+	w.requests = append(w.requests, cmd)
 	return cmd
 }
 
 func (w *Walker) admit() aggregate.Command {
-	id := w.some(wire.StatePermitted, wire.StatePrepared)
+	id := w.pickEffect(wire.StatePermitted, wire.StatePrepared)
 	cmd := w.Admit(w.owner(id), id)
 	kinds := 10
 	if w.State.Format() >= 2 { // earlier logs have no passkeys
@@ -175,13 +175,13 @@ func (w *Walker) admit() aggregate.Command {
 	return cmd
 }
 
-// phone is the approver's, who has it registered now and then.
+// phone is the approver's device, which is registered from time to time.
 var phone = NewDevice("phone", "https://ledger.example.org")
 
 func (w *Walker) decideApproval() aggregate.Command {
-	id, who := w.some(wire.StatePrepared), Approver
+	id, who := w.pickEffect(wire.StatePrepared), Approver
 	if w.Pick(10) == 0 {
-		who = w.overseer()
+		who = w.pickOperator()
 	}
 	deny, byPhone := w.Pick(4) == 0, w.State.Format() >= 2 && w.Pick(3) == 0
 	switch {
@@ -200,7 +200,7 @@ func (w *Walker) decideApproval() aggregate.Command {
 }
 
 func (w *Walker) claim() aggregate.Command {
-	id := w.some(wire.StateAdmitted)
+	id := w.pickEffect(wire.StateAdmitted)
 	if w.Pick(12) == 0 {
 		return w.Abandon(id)
 	}
@@ -212,7 +212,8 @@ func (w *Walker) outcome() events.Outcome {
 		events.OutcomePartial, events.OutcomeNoEffect}[w.Pick(6)]
 }
 
-// measured is a cost that a service may state: none, less, more, elsewhere.
+// measured returns a random reported cost. It may be absent, below or above the bound, or in
+// another unit.
 func (w *Walker) measured() events.Amounts {
 	unit := []events.Unit{"usd_cents", "usd_cents", "bytes", "effects"}[w.Pick(4)]
 	if w.Pick(3) == 0 {
@@ -222,7 +223,7 @@ func (w *Walker) measured() events.Amounts {
 }
 
 func (w *Walker) report() aggregate.Command {
-	id := w.some(wire.StateDispatched, wire.StateDispatched, wire.StateUnknown)
+	id := w.pickEffect(wire.StateDispatched, wire.StateDispatched, wire.StateUnknown)
 	cmd := w.Report(id, w.outcome(), w.measured())
 	cmd.AuditIncomplete = w.Pick(10) == 0
 	if w.Pick(15) == 0 {
@@ -239,37 +240,37 @@ func (w *Walker) attempt() aggregate.Command {
 	if w.Pick(4) == 0 {
 		id, due := w.State.NextAuto()
 		if id == "" || due > w.At.Add(time.Minute) {
-			id = w.some(wire.StateUnknown)
+			id = w.pickEffect(wire.StateUnknown)
 		} else if w.Pick(4) > 0 {
 			w.At = max(w.At, due-events.Instant(time.Millisecond)) // the next command is decided at due
 		}
 		return aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()}
 	}
 	method := []events.Method{"", events.MethodQuery, events.MethodResubmitSameKey}[w.Pick(3)]
-	return w.Start(w.overseer(), w.some(wire.StateUnknown), method)
+	return w.Start(w.pickOperator(), w.pickEffect(wire.StateUnknown), method)
 }
 
-func (w *Walker) conclude() aggregate.Command {
-	cmd := w.End(w.some(wire.StateUnknown), w.outcome(), false)
+func (w *Walker) endAttempt() aggregate.Command {
+	cmd := w.End(w.pickEffect(wire.StateUnknown), w.outcome(), false)
 	cmd.NotFound = cmd.Result.Outcome == "" && w.Pick(2) == 0
 	cmd.Result.Cost = w.measured()
 	return cmd
 }
 
 func (w *Walker) byOperator() aggregate.Command {
-	id, who := w.some(wire.StateUnknown), w.overseer()
+	id, who := w.pickEffect(wire.StateUnknown), w.pickOperator()
 	if w.Pick(2) == 0 {
 		return aggregate.Acknowledge{Caller: who, EffectID: id, Reason: "accepted"}
 	}
 	return w.Settle(who, id, w.outcome())
 }
 
-func (w *Walker) takeBack() aggregate.Command {
-	id := w.some(wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted)
+func (w *Walker) withdrawOrRevoke() aggregate.Command {
+	id := w.pickEffect(wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted)
 	if w.Pick(2) == 0 {
 		return aggregate.Withdraw{Caller: w.owner(id), EffectID: id, Reason: "changed my mind"}
 	}
-	return aggregate.Revoke{Caller: w.overseer(), EffectID: id, Reason: "no longer"}
+	return aggregate.Revoke{Caller: w.pickOperator(), EffectID: id, Reason: "no longer"}
 }
 
 func (w *Walker) run() aggregate.Command {
@@ -288,7 +289,7 @@ func (w *Walker) task() aggregate.Command {
 	}
 	switch w.Pick(8) {
 	case 6, 7:
-		cmd := w.OpenTask(Operator, w.brief(), "t", units, Producer)
+		cmd := w.OpenTask(Operator, w.briefTask(), "t", units, Producer)
 		cmd.ExpiresAt = w.At.Add(3 * time.Minute)
 		return cmd
 	case 0, 1:
@@ -304,19 +305,20 @@ func (w *Walker) task() aggregate.Command {
 	if w.Calm {
 		closing = closing[:2]
 	}
-	return aggregate.CloseTask{Caller: w.overseer(), TaskID: closing[w.Pick(len(closing))], Reason: "enough"}
+	return aggregate.CloseTask{Caller: w.pickOperator(), TaskID: closing[w.Pick(len(closing))], Reason: "enough"}
 }
 
-// collect is asked by the ledger itself, by an operator, rarely by who may not.
+// collect returns a Collect command from the ledger, the operator or, rarely, an unauthorized
+// caller.
 func (w *Walker) collect() aggregate.Command {
 	cmd := aggregate.Collect{Limit: 1 + w.Pick(5)}
 	if w.Pick(2) == 0 {
-		cmd.Caller = w.overseer()
+		cmd.Caller = w.pickOperator()
 	}
 	return cmd
 }
 
-// ledger does what the ledger and its owner do.
+// ledger returns a random command of the ledger or its owner.
 func (w *Walker) ledger() aggregate.Command {
 	switch w.Pick(12) {
 	case 10:
@@ -358,8 +360,8 @@ func (w *Walker) ledger() aggregate.Command {
 	return w.sweep()
 }
 
-// users is the table, in which the producer rarely has lost access, has another key, or is
-// somebody else.
+// users returns the user list. Occasionally the producer is removed, has a new key or is a
+// different user.
 func (w *Walker) users() []events.User {
 	users := Users()
 	if w.Calm {

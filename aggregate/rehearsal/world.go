@@ -9,48 +9,48 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// LedgerID names the ledger of every world.
+// LedgerID is the ledger id of every world.
 const LedgerID events.LedgerID = "01K0000000000000000000LEDG"
 
 // Node is the node of every world.
 const Node = "node-1"
 
-// Fingerprint pins the store of every world.
+// Fingerprint is the store fingerprint of every world.
 var Fingerprint = events.DigestBytes([]byte("store"))
 
 // Start is the ledger time at which a world begins.
 const Start events.Instant = 1_767_225_600_000_000_000 // 2026-01-01T00:00:00Z
 
-// World is one ledger. It is not safe for concurrent use.
+// World is a simulated ledger. It is not safe for concurrent use.
 type World struct {
-	State   *aggregate.State
-	At      events.Instant // ledger time of the next command
-	Entries []events.Stored
-	Life    events.Incarnation // of the node's process
-	Touched []aggregate.Key    // records that the last entry changed
-	decided uint64             // counts ids
-	lives   int
+	State        *aggregate.State
+	At           events.Instant // ledger time of the next command
+	Entries      []events.Stored
+	Life         events.Incarnation // the node's current incarnation
+	Touched      []aggregate.Key    // records that the last entry changed
+	decided      uint64             // counter for generating ids
+	incarnations int
 }
 
-// Limits are small where a test wants to meet them.
+// Limits are the limits of a new world.
 var Limits = events.Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, PermitTTLMS: 300_000,
 	PreparedPerPrincipal: 1000, RequestsInFlight: 1024}
 
-// Empty is a world before the first entry.
+// Empty returns a world without any entries.
 func Empty() *World { return &World{State: aggregate.New(), At: Start} }
 
-// New is a world whose ledger is open and has its rules, and a root task "t" that
-// producer and other hold: 10,000 usd_cents, 20 wires, until a day from now.
+// New returns a world with an open ledger, its rules and a root task "t". [Producer] and [Other]
+// hold the task, which has 10,000 usd_cents and 20 wires and expires after one day.
 func New() *World { return NewLimited(Limits) }
 
-// NewLimited is [New] with other limits.
+// NewLimited is like [New], with the given limits.
 func NewLimited(l events.Limits) *World {
 	w := Empty()
 	w.must(w.open(l))
-	return w.founded()
+	return w.populate()
 }
 
-// NewInFormat1 is [New] with a log that the first version of the program began.
+// NewInFormat1 is like [New], with a log in format 1.
 func NewInFormat1() *World { return NewInFormat(1) }
 
 // NewInFormat is like [New], with a log in the given format.
@@ -68,11 +68,11 @@ func NewInFormat(format int) *World {
 	w.State.Apply(&first)
 	w.State.ClearTouched()
 	w.Entries = append(w.Entries, first)
-	return w.founded()
+	return w.populate()
 }
 
-// founded gives an open ledger its rules and its task.
-func (w *World) founded() *World {
+// populate adds the rules and the root task to an open ledger.
+func (w *World) populate() *World {
 	w.must(aggregate.ChangeAccess{Users: Users()})
 	for _, c := range Contracts() {
 		w.must(aggregate.RegisterOperation{Contract: c})
@@ -88,27 +88,26 @@ func (w *World) must(c aggregate.Command) {
 	}
 }
 
-// open is the command by which a new life of the node takes over.
+// open returns the command with which a new incarnation takes over.
 func (w *World) open(l events.Limits) aggregate.OpenLedger {
-	w.lives++
-	w.Life = events.Incarnation(w.id(uint64(w.lives) << 40).String())
+	w.incarnations++
+	w.Life = events.Incarnation(w.id(uint64(w.incarnations) << 40).String())
 	return aggregate.OpenLedger{LedgerID: LedgerID, Writer: w.Life, Node: Node, Program: "rehearsal", Limits: l, Fingerprint: Fingerprint}
 }
 
-// Takeover is the command with which the next life of the node begins.
+// Takeover starts the node's next incarnation and returns its opening command.
 func (w *World) Takeover() aggregate.Command { return w.open(w.State.Head().Limits) }
 
-// Restart ends the life of the node's process and begins another.
+// Restart simulates a restart of the node.
 func (w *World) Restart() aggregate.Decision { return w.Do(w.Takeover()) }
 
-// Tick lets ledger time pass.
+// Tick advances ledger time.
 func (w *World) Tick(d time.Duration) { w.At = w.At.Add(d) }
 
-// Do decides one command and makes what it leads to one entry.
+// Do decides one command and appends its events as one entry.
 func (w *World) Do(c aggregate.Command) aggregate.Decision { return w.Batch(c)[0] }
 
-// Batch decides commands, each on what the ones before it leave, and makes one
-// entry of all their events.
+// Batch decides commands in order and appends all their events as one entry.
 func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	w.At += events.Instant(time.Millisecond)
 	head, branch := w.State.Head(), w.State.Branch()
@@ -136,10 +135,10 @@ func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	return decisions
 }
 
-// secret is the fingerprint of every credential of the world.
+// secret is the fingerprint of every credential in the world.
 var secret = events.DigestBytes([]byte("credential"))
 
-// WithCredential tells a command what its permit binds, as an endpoint does.
+// WithCredential sets the credential that a command's permit binds, as an endpoint does.
 func WithCredential(c aggregate.Command, bound aggregate.Credential) aggregate.Command {
 	switch c := c.(type) {
 	case aggregate.Prepare:
@@ -153,7 +152,7 @@ func WithCredential(c aggregate.Command, bound aggregate.Credential) aggregate.C
 	}
 }
 
-// input is what the next decision gets from the world.
+// input returns the input for the next decision.
 func (w *World) input(index int) aggregate.Input {
 	w.decided++
 	return aggregate.Input{At: w.At, ID: w.id(w.decided << 16), Seq: w.State.Seq() + 1, Index: index}

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Compare says what changed in a part of the ledger from one moment to a later one.
-// What the part names must be there at the later one.
+// Compare returns the changes in a part of the ledger between two moments. An effect or task that
+// the part specifies must exist at the later moment.
 func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	is, refusal := to.Show(part)
 	if refusal != nil {
@@ -26,7 +26,7 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	d.Runs = changes(was.Runs, is.Runs, func(r *wire.TenantRun) [2]string { return [2]string{string(r.Tenant), string(r.RunID)} },
 		func(r *wire.TenantRun) { r.Position = events.Position{} })
 	d.Effects = changes(values(was.Effects), values(is.Effects), func(x *wire.Effect) events.EffectID { return x.EffectID },
-		unrelated)
+		clearVolatile)
 	for i := range d.Effects {
 		if c := &d.Effects[i]; c.Is == nil { // it was collected
 			c.Is, _ = to.Named(c.Was.Tenant, c.Was.RunID, c.Was.CausalID)
@@ -35,8 +35,9 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	return d, nil
 }
 
-// unrelated takes out of an effect what changes without it: where the answer is from, and who the approvers are.
-func unrelated(x *wire.Effect) {
+// clearVolatile clears the fields that change independently of the effect, which are the reply's
+// position and the list of approvers.
+func clearVolatile(x *wire.Effect) {
 	x.Position = events.Position{}
 	if x.Permit != nil {
 		permit := *x.Permit
@@ -49,9 +50,8 @@ func instance(r *wire.Replay) wire.Instance {
 	return wire.Instance{Position: r.Position, Time: r.Time, Digest: r.Digest}
 }
 
-// changes pairs what two lists say of the same thing, in the order of the newer one;
-// what is gone stands behind. Position is that of the answer and not of the thing:
-// blank takes it out of the comparison.
+// changes returns the differences between two lists, in the order of the newer list and followed by
+// the removed items. If blank is not nil, it clears the fields that the comparison must ignore.
 func changes[T any, K comparable](was, is []T, key func(*T) K, blank func(*T)) []wire.Change[T] {
 	before := make(map[K]*T, len(was))
 	for i := range was {

@@ -1,19 +1,19 @@
-// Package replay answers questions about the past of a ledger from its log alone:
-// the whole state at any point, what changed between two, and what another policy
-// would have decided.
+// Package replay answers questions about a ledger's past using only its log. It shows the whole
+// state at any point, the changes between two points, and the decisions that a different policy
+// would have made.
 //
 //	            ┌ Point A ─▶ Moment A ─▶ Show, List
 //	log ─▶ Fold ┤                 └──────┬▶ Compare
 //	            └ Point B ─▶ Moment B ───┘
 //
-// One reading serves every point: a [Moment] is a branch of the state that was
-// folded up to it.
+// One pass over the log serves all points, because a [Moment] is a branch of the state at its
+// point.
 //
 // Invariants:
 //
-//	R1  A moment is the fold of the log up to its point and nothing else: the same
-//	    log and point give the same answer, whenever and wherever it is asked for.
-//	R2  Nothing is executed: the package is pure, and knows no adapter.
-//	R3  A point inside an entry holds the events up to it, that one included. A
-//	    point that the log has not reached is an error, never its end.
+//	R1  A moment is exactly the fold of the log up to its point. The same log and
+//	    point always give the same result.
+//	R2  Nothing is executed. The package is pure and uses no adapter.
+//	R3  A point inside an entry includes the events up to and including that point. A
+//	    point beyond the log is an error, and is never treated as the end of the log.
 package replay

@@ -7,33 +7,34 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Moment is the state at a point. Read only.
+// Moment is the state at a point. It must not be modified.
 type Moment struct {
 	State *aggregate.State
-	// Time is the ledger time that the state is shown at: that of the point, or of
-	// the last entry.
+	// Time is the ledger time at which the state is shown. It is the point's time if the point has
+	// one, and otherwise the time of the last entry.
 	Time events.Instant
 }
 
-// Position is that of the last event folded.
+// Position returns the position of the last event folded.
 func (m Moment) Position() events.Position { return m.State.Head().Last }
 
 // Fold reads a log from its first entry and keeps the state at each of its points.
 type Fold struct {
-	state   *aggregate.State
-	time    events.Instant // of the last entry that an event was folded of
-	points  []Point
-	moments []Moment // of the points; without a state until reached
-	open    int
-	// Relieve takes off the memory of a state what is over, and clears what the state says that it
-	// touched. It is called behind every entry; without one, all stays in memory.
+	state     *aggregate.State
+	time      events.Instant // time of the last folded event
+	points    []Point
+	moments   []Moment // one per point; State is nil until the point is reached
+	remaining int
+	// Relieve evicts finished records from the state and clears its set of touched records. It is
+	// called after every entry. If nil, all records stay in memory.
 	Relieve func(*aggregate.State) error
-	each    func(*aggregate.State, *events.Event) // told of every event once it is folded
+	onEvent func(*aggregate.State, *events.Event) // called after each event is folded
 }
 
-// New folds up to every point; without any, nothing.
+// New returns a Fold that captures the state at each of the points. Without points, it folds
+// nothing.
 func New(points ...Point) *Fold {
-	f := &Fold{state: aggregate.New(), points: points, moments: make([]Moment, len(points)), open: len(points)}
+	f := &Fold{state: aggregate.New(), points: points, moments: make([]Moment, len(points)), remaining: len(points)}
 	for i, p := range points {
 		if p.kind == position && p.seq == 0 {
 			f.reach(i)
@@ -42,11 +43,11 @@ func New(points ...Point) *Fold {
 	return f
 }
 
-// Done reports whether every point is reached: nothing more need be read.
-func (f *Fold) Done() bool { return f.open == 0 }
+// Done reports whether every point has been reached, so that no more entries are needed.
+func (f *Fold) Done() bool { return f.remaining == 0 }
 
-// Entry folds the next entry, as far as a point wants it. It fails if the entry does
-// not follow, or ends before a point inside it.
+// Entry folds the next entry, stopping at the last point. It fails if the entry is out of sequence,
+// or if a point refers to an event beyond the entry's end.
 func (f *Fold) Entry(e *events.Stored) error {
 	if err := aggregate.Follows(f.state, e); err != nil {
 		return err
@@ -64,20 +65,20 @@ func (f *Fold) Entry(e *events.Stored) error {
 			return nil
 		}
 		if n == len(e.Events) {
-			if err := f.inside(e); err != nil {
+			if err := f.checkPointsInRange(e); err != nil {
 				return err
 			}
-			return f.behind()
+			return f.finishEntry()
 		}
 		f.time = e.Time
 		f.state.ApplyEvent(e, n)
-		if f.each != nil {
-			f.each(f.state, &e.Events[n])
+		if f.onEvent != nil {
+			f.onEvent(f.state, &e.Events[n])
 		}
 	}
 }
 
-func (f *Fold) behind() error {
+func (f *Fold) finishEntry() error {
 	if f.Relieve != nil {
 		if err := f.Relieve(f.state); err != nil {
 			return err
@@ -87,8 +88,8 @@ func (f *Fold) behind() error {
 	return f.state.Unread()
 }
 
-// inside finds a point in an entry that has fewer events.
-func (f *Fold) inside(e *events.Stored) error {
+// checkPointsInRange fails if a point refers to an event beyond the end of e.
+func (f *Fold) checkPointsInRange(e *events.Stored) error {
 	for i, p := range f.points {
 		if _, reached := p.within(e); reached && f.moments[i].State == nil {
 			return &BeyondError{fmt.Sprintf("%s: entry %d ends with event %d.%d", p, e.Seq, e.Seq, len(e.Events)-1)}
@@ -97,7 +98,7 @@ func (f *Fold) inside(e *events.Stored) error {
 	return nil
 }
 
-// BeyondError is a point that the log does not have.
+// BeyondError is returned for a point that the log does not contain.
 type BeyondError struct{ text string }
 
 func (b *BeyondError) Error() string { return b.text }
@@ -108,12 +109,11 @@ func (f *Fold) reach(i int) {
 		m.Time = p.at
 	}
 	f.moments[i] = m
-	f.open--
+	f.remaining--
 }
 
-// Moments are the states at the points, in their order, when the log has no more
-// entries or none is needed. A position that it has not reached is a
-// *[BeyondError].
+// Moments returns the states at the points, in the order given to [New]. Call it at the end of the
+// log or when [Fold.Done] is true. It returns a *[BeyondError] if a position was not reached.
 func (f *Fold) Moments() ([]Moment, error) {
 	for i, p := range f.points {
 		if f.moments[i].State == nil && p.kind == position {
@@ -123,8 +123,8 @@ func (f *Fold) Moments() ([]Moment, error) {
 	return f.Cut(), nil
 }
 
-// Cut is [Fold.Moments] of a log that cannot be read further: where a point was not
-// reached stands the last state before the damage.
+// Cut is like [Fold.Moments] for a log that cannot be read further. For each point that was not
+// reached, it returns the last state before the damage.
 func (f *Fold) Cut() []Moment {
 	for i := range f.points {
 		if f.moments[i].State == nil {

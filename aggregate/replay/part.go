@@ -6,20 +6,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Part narrows what is shown of a moment. The zero Part is all of it.
+// Part is a filter on the contents of a moment. The zero Part selects everything.
 type Part struct {
 	Tenant    events.Tenant
-	Task      events.TaskID // and what is below it
+	Task      events.TaskID // includes descendants
 	Effect    events.EffectID
-	State     wire.State // as shown
+	State     wire.State // the state shown in replies
 	Operation events.OperationName
 	Since     events.Instant // created at or after
 	Until     events.Instant // created before
 	wire.EffectFilter
 }
 
-// holds reports whether an effect is in the part, whatever its state.
-func (p Part) holds(s *aggregate.State, e *aggregate.Effect) bool {
+// includesEffect reports whether an effect is in the part, ignoring its state.
+func (p Part) includesEffect(s *aggregate.State, e *aggregate.Effect) bool {
 	switch {
 	case p.Tenant != "" && e.Tenant != p.Tenant,
 		p.Effect != "" && e.ID != p.Effect,
@@ -34,9 +34,9 @@ func (p Part) holds(s *aggregate.State, e *aggregate.Effect) bool {
 	return t != nil && s.Under(t, p.Task)
 }
 
-// paysFor reports whether a task is in the part: of one effect, the task that it is
-// in and those above it.
-func (p Part) paysFor(s *aggregate.State, t *aggregate.Task) bool {
+// includesTask reports whether a task is in the part. If the part selects one effect, that means
+// the effect's task and its ancestors.
+func (p Part) includesTask(s *aggregate.State, t *aggregate.Task) bool {
 	switch {
 	case p.Tenant != "" && t.Tenant != p.Tenant, p.Task != "" && !s.Under(t, p.Task):
 		return false

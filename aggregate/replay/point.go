@@ -9,12 +9,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Point is where a fold stops: behind an event, behind an entry, or at a time. The
-// zero Point is the end of the log.
+// Point is where a fold stops, which is after an event, after an entry or at a time. The zero Point
+// is the end of the log.
 type Point struct {
 	kind  kind
-	seq   uint64 // 0: before the first entry
-	index int    // of an event; behind the whole entry: whole
+	seq   uint64 // 0 means before the first entry
+	index int    // an event index, or wholeEntry
 	at    events.Instant
 }
 
@@ -26,19 +26,19 @@ const (
 	instant
 )
 
-const whole = -1
+const wholeEntry = -1
 
-// At is the point behind an event.
+// At returns the point after an event.
 func At(p events.Position) Point { return Point{kind: position, seq: p.Seq, index: p.Index} }
 
-// Behind is the point behind a whole entry; 0 is before the first.
-func Behind(seq uint64) Point { return Point{kind: position, seq: seq, index: whole} }
+// Behind returns the point after a whole entry. Behind(0) is before the first entry.
+func Behind(seq uint64) Point { return Point{kind: position, seq: seq, index: wholeEntry} }
 
-// AsOf is the point behind everything that was logged up to a time.
+// AsOf returns the point after all entries up to the given time.
 func AsOf(at events.Instant) Point { return Point{kind: instant, at: at} }
 
-// ParsePoint reads "SEQ" (behind the whole entry), "SEQ.INDEX", a date or an RFC 3339
-// time. The empty text is the end.
+// ParsePoint parses "SEQ" (after the whole entry), "SEQ.INDEX", a date or an RFC 3339 time. The
+// empty string means the end of the log.
 func ParsePoint(text string) (Point, error) {
 	if text == "" {
 		return Point{}, nil
@@ -51,7 +51,7 @@ func ParsePoint(text string) (Point, error) {
 	}
 	at, err := events.ParseTime(text)
 	if err != nil {
-		return Point{}, errors.New("want a position such as 1042 or 1042.3, a date, or an RFC 3339 time")
+		return Point{}, errors.New("must be a position such as 1042 or 1042.3, a date, or an RFC 3339 time")
 	}
 	return AsOf(at), nil
 }
@@ -62,17 +62,17 @@ func (p Point) String() string {
 		return p.at.String()
 	case p.kind == end:
 		return "the end"
-	case p.index == whole:
+	case p.index == wholeEntry:
 		return fmt.Sprint(p.seq)
 	}
 	return events.Position{Seq: p.seq, Index: p.index}.String()
 }
 
-// Entry is the sequence of the entry that the point names; 0 for a time, and the end.
+// Entry returns the sequence number of the point's entry, or 0 if the point is a time or the end.
 func (p Point) Entry() uint64 { return p.seq }
 
-// Compare tells whether a whole entry lies before what the point names (−1), is that
-// or holds it (0), or lies behind it (1). The end is behind every entry.
+// Compare returns -1 if the entry is before the point, 0 if it is at or contains the point, and 1
+// if it is after the point. Every entry is before the end.
 func (p Point) Compare(e *events.Stored) int {
 	switch p.kind {
 	case instant:
@@ -83,8 +83,8 @@ func (p Point) Compare(e *events.Stored) int {
 	return -1
 }
 
-// within is how many events of an entry are up to the point, and whether the point
-// is reached with them.
+// within returns the number of the entry's events up to the point, and whether they reach the
+// point.
 func (p Point) within(e *events.Stored) (n int, reached bool) {
 	all := len(e.Events)
 	switch {
@@ -97,7 +97,7 @@ func (p Point) within(e *events.Stored) (n int, reached bool) {
 		return all, false
 	case e.Seq > p.seq:
 		return 0, true
-	case p.index == whole:
+	case p.index == wholeEntry:
 		return all, true
 	}
 	return p.index + 1, true

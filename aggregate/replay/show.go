@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Show is what the ledger was at the moment, in the form of its own answers. An
-// effect or task that the part names and that was not there is a refusal.
+// Show returns the ledger's contents at the moment, in the format of its replies. It fails if the
+// part specifies an effect or task that did not exist.
 func (m Moment) Show(part Part) (*wire.Replay, *wire.Error) {
 	out := m.show(part)
 	switch {
@@ -39,7 +39,7 @@ func (m Moment) show(part Part) *wire.Replay {
 		out.Operations = append(out.Operations, s.OperationView(o))
 	}
 	s.EachTask(func(t *aggregate.Task) bool {
-		if part.paysFor(s, t) {
+		if part.includesTask(s, t) {
 			out.Tasks = append(out.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *s.TaskView(t)})
 		}
 		return true
@@ -51,8 +51,8 @@ func (m Moment) show(part Part) *wire.Replay {
 	return out
 }
 
-// Tasks are the tasks of a tenant, or one of them and what is below it, in the order of
-// their ids.
+// Tasks returns a tenant's tasks in id order. If under is set, it returns only that task and its
+// descendants.
 func (m Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wire.Task], *wire.Error) {
 	if under != "" && m.State.Task(tenant, under) == nil {
 		return nil, wire.NoSuchTask("under")
@@ -67,12 +67,12 @@ func (m Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wi
 	return out, nil
 }
 
-// effects are the effects of a part, newest first. One that is named and was
-// collected is shown by what remained of it.
+// effects returns the effects of a part, newest first. If the part specifies a collected effect, it
+// returns that effect's remaining record.
 func (m Moment) effects(part Part) []*wire.Effect {
 	var out []*wire.Effect
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
-		if part.holds(m.State, e) {
+		if part.includesEffect(m.State, e) {
 			if v := m.State.View(e, m.Time); (part.State == "" || part.State == v.State) && part.Matches(v) {
 				out = append(out, v)
 			}
@@ -88,7 +88,8 @@ func (m Moment) effects(part Part) []*wire.Effect {
 	return out
 }
 
-// runs are the runs of a part; of a task or an effect, those of the effects shown.
+// runs returns the runs of a part. If the part specifies a task or an effect, it returns only the
+// runs of the given effects.
 func (m Moment) runs(part Part, effects []*wire.Effect) []wire.TenantRun {
 	type name struct {
 		tenant events.Tenant
@@ -108,7 +109,7 @@ func (m Moment) runs(part Part, effects []*wire.Effect) []wire.TenantRun {
 	return out
 }
 
-// Effect is one effect at the moment, or what remained of it.
+// Effect returns a live or collected effect at the moment.
 func (m Moment) Effect(id events.EffectID) (*wire.Effect, *wire.Error) {
 	if e := m.State.Effect(id); e != nil {
 		return m.State.View(e, m.Time), nil
@@ -119,7 +120,7 @@ func (m Moment) Effect(id events.EffectID) (*wire.Effect, *wire.Error) {
 	return nil, wire.NoSuchEffect()
 }
 
-// Named is the effect that a run and a causal id name at the moment.
+// Named returns the effect that a run and a causal id identify at the moment.
 func (m Moment) Named(tenant events.Tenant, run events.RunID, causal events.CausalID) (*wire.Effect, *wire.Error) {
 	if c := m.State.Causal(tenant, run, causal); c != nil {
 		return m.Effect(c.EffectID)
@@ -127,7 +128,7 @@ func (m Moment) Named(tenant events.Tenant, run events.RunID, causal events.Caus
 	return nil, wire.NoSuchEffect()
 }
 
-// Find is the effect that a request means at the moment, by whichever of its names.
+// Find returns the effect that a request identifies at the moment, by any of its identifiers.
 func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wire.Error) {
 	switch {
 	case r.EffectID != "":
@@ -148,8 +149,8 @@ func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wi
 	return m.Effect(id)
 }
 
-// List is a page of the effects of a part, newest first, behind the one that the
-// cursor names. Limit 0 is no limit.
+// List returns a page of the part's effects, newest first, starting after cursor. A limit of 0
+// means no limit.
 func (m Moment) List(part Part, cursor events.EffectID, limit int) *wire.List[*wire.Effect] {
 	out := &wire.List[*wire.Effect]{Position: m.Position()}
 	for _, x := range m.effects(part) {

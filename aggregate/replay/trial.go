@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Trial judges the effects of a log by another policy, each at the moment at which
-// it was prepared.
+// Trial evaluates a log's effects under a different policy, each at the moment when it was
+// prepared.
 type Trial struct {
 	Fold  *Fold
 	part  Part
@@ -18,16 +18,16 @@ type Trial struct {
 	found wire.Retrial
 }
 
-// Try begins to judge the effects of a log up to a point by another policy.
+// Try starts a trial of a different policy on a log's effects up to a point.
 func Try(other *policy.Policy, until Point, part Part) *Trial {
 	t := &Trial{Fold: New(until), part: part, other: other}
-	t.Fold.each = t.hear
+	t.Fold.onEvent = t.onEvent
 	return t
 }
 
-func (t *Trial) hear(s *aggregate.State, ev *events.Event) {
+func (t *Trial) onEvent(s *aggregate.State, ev *events.Event) {
 	e := s.Effect(ev.EffectID)
-	if ev.Type != events.TypePrepared || e == nil || !t.part.holds(s, e) {
+	if ev.Type != events.TypePrepared || e == nil || !t.part.includesEffect(s, e) {
 		return
 	}
 	t.found.Judged++
@@ -45,7 +45,7 @@ func (t *Trial) hear(s *aggregate.State, ev *events.Event) {
 		Effect: s.View(e, ev.Time)})
 }
 
-// Result is what was found, with what had become of each effect at the end.
+// Result returns the trial's findings, with each effect as it is at end.
 func (t *Trial) Result(end Moment) *wire.Retrial {
 	t.found.Position, t.found.Time = end.Position(), end.Time
 	for i := range t.found.Otherwise {

@@ -1,3 +1,3 @@
-// Package words says in a few English words what an event, an effect or an amount is. The
-// command line and the console say it alike.
+// Package words formats events, effects and amounts as short English phrases, so that the command
+// line and the console describe them identically.
 package words

@@ -12,23 +12,23 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// State says where an effect stands, and what holds it there.
+// State describes an effect's state and the reason for it.
 func State(x *wire.Effect) string {
 	switch x.State {
 	case wire.StatePrepared:
 		if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-			return "prepared, waits for approval"
+			return "prepared, waiting for approval"
 		}
 		return "prepared"
 	case wire.StatePermitted:
 		return "permitted, not admitted"
 	case wire.StateAdmitted:
-		return "admitted, waits to be sent"
+		return "admitted, waiting to be sent"
 	case wire.StateDispatched:
-		return "dispatched, no answer yet"
+		return "dispatched, no response yet"
 	case wire.StateRefused:
 		if x.AdmitError != nil && x.Reason == events.ReasonExpired {
-			return "refused: expired, not admitted for " + string(x.AdmitError.Code)
+			return "refused: expired, not admitted because of " + string(x.AdmitError.Code)
 		}
 		if x.Detail != "" {
 			return "refused: " + string(x.Reason) + ", " + x.Detail
@@ -54,7 +54,7 @@ func outcome(o events.Outcome, m events.Means) string {
 	return string(o)
 }
 
-// Evidence says who proved what, and how.
+// Evidence describes the source and contents of evidence.
 func Evidence(e *events.Evidence) string {
 	text := e.Source
 	if e.Status != 0 {
@@ -70,24 +70,23 @@ func Evidence(e *events.Evidence) string {
 	if e.Detail != "" {
 		text += ": " + e.Detail
 	}
-	return joined(text, cleanup(e.Cleanup))
+	return joinNonEmpty(text, cleanup(e.Cleanup))
 }
 
-// cleanup is what is known of the processes that a program has started.
+// cleanup describes the fate of the processes that a program started.
 func cleanup(c *events.Cleanup) string {
 	switch {
 	case c == nil:
 		return ""
 	case !c.Over:
-		return "some of its processes may go on"
+		return "some of its processes may still be running"
 	case c.Killed > 0:
-		return "of its processes " + Number(int64(c.Killed)) + " were left, and killed"
+		return "leftover processes killed: " + Number(int64(c.Killed))
 	}
-	return "none of its processes is left"
+	return "all of its processes have exited"
 }
 
-// document is the document that an operator gave as evidence: what it is from,
-// who looked, and what to look up there.
+// document describes an operator's evidence document by its source, reference and observer.
 func document(e *events.Evidence) string {
 	if e.Reference == "" {
 		return ""
@@ -96,7 +95,7 @@ func document(e *events.Evidence) string {
 		Source string `json:"source"`
 		Who    string `json:"who"`
 	}
-	_ = json.Unmarshal(e.Named, &stated) // what is no document has neither
+	_ = json.Unmarshal(e.Named, &stated) // an invalid document leaves both fields empty
 	text := ", "
 	if stated.Source != "" {
 		text += "from " + stated.Source + ": "
@@ -108,10 +107,10 @@ func document(e *events.Evidence) string {
 	return text
 }
 
-// Attempt says how an attempt ended, and of one that proved nothing what it saw.
+// Attempt describes an attempt's result, including the details of an inconclusive attempt.
 func Attempt(a *wire.Attempt, result string) string {
 	if a.Unanswered {
-		result = "not answered, does not count"
+		result = "unanswered, does not count toward the limit"
 	}
 	if a.Evidence != nil && a.Evidence.Detail != "" {
 		result += ": " + a.Evidence.Detail
@@ -119,7 +118,7 @@ func Attempt(a *wire.Attempt, result string) string {
 	return result
 }
 
-// Guarantees names them, with commas.
+// Guarantees formats guarantees as a comma-separated list.
 func Guarantees(all []events.Guarantee) string {
 	out := make([]string, len(all))
 	for i, g := range all {
@@ -128,7 +127,7 @@ func Guarantees(all []events.Guarantee) string {
 	return strings.Join(out, ", ")
 }
 
-// Amounts is "calls 1, usd_cents 500".
+// Amounts formats amounts like "calls 1, usd_cents 500".
 func Amounts(a events.Amounts) string {
 	parts := make([]string, 0, len(a))
 	for _, u := range slices.Sorted(maps.Keys(a)) {

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Event says in a few words what an event adds to its type.
+// Event summarizes an event's data, without its type.
 func Event(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.Prepared:
@@ -18,20 +18,20 @@ func Event(ev *events.Event) string {
 	case events.Permitted:
 		return permitted(d.Permit.Authorization)
 	case events.Refused:
-		return joined(string(d.Reason), d.Detail, aggregate.ErrorWords(d.PolicyErrors()))
+		return joinNonEmpty(string(d.Reason), d.Detail, aggregate.ErrorWords(d.PolicyErrors()))
 	case events.Admitted:
 		return "holds " + Amounts(OwnLines(ev.TaskID, d.Reservation))
 	case events.Dispatched:
 		return "claimed by " + d.Dispatcher.Node + ", to be sent once"
 	case events.Settled:
 		reason := string(d.Reason)
-		if d.Reason == events.ReasonClassified { // as usual, by a rule of the operation
+		if d.Reason == events.ReasonClassified { // the usual case, so omit it
 			reason = ""
 		}
-		return joined(string(d.Outcome)+cost(d.Cost), reason, status(d.Evidence.Status), d.Evidence.Detail, cleanup(d.Evidence.Cleanup)) + document(&d.Evidence)
+		return joinNonEmpty(string(d.Outcome)+cost(d.Cost), reason, status(d.Evidence.Status), d.Evidence.Detail, cleanup(d.Evidence.Cleanup)) + document(&d.Evidence)
 	case events.Unknown:
 		if d.Evidence != nil {
-			return joined(string(d.Reason), d.Evidence.Detail, cleanup(d.Evidence.Cleanup))
+			return joinNonEmpty(string(d.Reason), d.Evidence.Detail, cleanup(d.Evidence.Cleanup))
 		}
 		return string(d.Reason)
 	case events.ReconcileStarted:
@@ -43,28 +43,28 @@ func Event(ev *events.Event) string {
 		}
 		return Attempt(&a, string(d.Result))
 	case events.AdmissionRefused:
-		return joined(d.Code, d.Field) + ": " + d.Message
+		return joinNonEmpty(d.Code, d.Field) + ": " + d.Message
 	case events.Completed:
-		return joined(string(d.Outcome)+cost(d.Cost), status(d.Evidence.Status), d.Evidence.Detail) + document(&d.Evidence)
+		return joinNonEmpty(string(d.Outcome)+cost(d.Cost), status(d.Evidence.Status), d.Evidence.Detail) + document(&d.Evidence)
 	case events.Spooled:
-		return joined(cmp.Or(string(d.Outcome), "nothing proven")+", came late and outside of the log", status(d.Evidence.Status), d.Evidence.Detail)
+		return joinNonEmpty(cmp.Or(string(d.Outcome), "nothing proven")+", reported late from the spool", status(d.Evidence.Status), d.Evidence.Detail)
 	case events.Acknowledged:
-		return joined("by "+string(d.By), d.Reason)
+		return joinNonEmpty("by "+string(d.By), d.Reason)
 	case events.Contradicted:
 		return string(d.Outcome)
 	default:
-		return rules(ev)
+		return ledgerEvent(ev)
 	}
 }
 
-// rules is Event of what concerns no single effect.
-func rules(ev *events.Event) string {
+// ledgerEvent summarizes an event that is not about a single effect.
+func ledgerEvent(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened:
 		if d.Standby {
-			return "standby " + joined(d.Node, d.Program)
+			return "standby " + joinNonEmpty(d.Node, d.Program)
 		}
-		return "by " + joined(d.Node, d.Program)
+		return "by " + joinNonEmpty(d.Node, d.Program)
 	case events.LedgerRecovered:
 		return "from " + d.From + ", last good " + d.LastGood.String()
 	case events.OperationRegistered:
@@ -74,13 +74,13 @@ func rules(ev *events.Event) string {
 	case events.LimitsChanged:
 		return "revision " + Number(d.Revision)
 	case events.KeyChanged:
-		return joined("of "+string(d.Key), d.PublicKey)
+		return joinNonEmpty("for "+string(d.Key), d.PublicKey)
 	case events.PolicyChanged:
 		return "revision " + Number(d.Revision)
 	case events.AccessChanged:
-		return joined("revision "+Number(d.Revision), Count(len(d.Users), "user", "users"))
+		return joinNonEmpty("revision "+Number(d.Revision), Count(len(d.Users), "user", "users"))
 	case events.PasskeysChanged:
-		return joined(string(d.User), Count(len(d.Passkeys), "passkey", "passkeys"))
+		return joinNonEmpty(string(d.User), Count(len(d.Passkeys), "passkey", "passkeys"))
 	case events.TaskOpened:
 		return Amounts(d.Budgets) + required(d.Require)
 	case events.TaskClosed:
@@ -117,7 +117,7 @@ func permitted(a events.Authorization) string {
 	return "by " + string(a.Approver)
 }
 
-// OwnLines are what a reservation holds in one task, without its ancestors.
+// OwnLines returns the amounts that a reservation holds in one task, excluding its ancestors.
 func OwnLines(task events.TaskID, lines []events.ReservationLine) events.Amounts {
 	out := events.Amounts{}
 	for _, l := range lines {
@@ -149,8 +149,8 @@ func status(status int64) string {
 	return "status " + strconv.FormatInt(status, 10)
 }
 
-// joined puts commas between what is not empty.
-func joined(parts ...string) string {
+// joinNonEmpty joins the non-empty parts with commas.
+func joinNonEmpty(parts ...string) string {
 	var out []string
 	for _, p := range parts {
 		if p != "" {

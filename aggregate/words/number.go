@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Duration is a length of time as people say it: two units at most.
+// Duration formats a duration with at most two units, such as "3 h 5 m".
 func Duration(d time.Duration) string {
 	switch {
 	case d < 0:
@@ -20,10 +20,10 @@ func Duration(d time.Duration) string {
 	case d < time.Minute:
 		return fmt.Sprintf("%.1f s", d.Truncate(100*time.Millisecond).Seconds())
 	}
-	return parted(d.Truncate(time.Second))
+	return formatTwoUnits(d.Truncate(time.Second))
 }
 
-func parted(d time.Duration) string {
+func formatTwoUnits(d time.Duration) string {
 	units := []struct {
 		name string
 		size time.Duration
@@ -41,7 +41,7 @@ func parted(d time.Duration) string {
 	return "0 s"
 }
 
-// Count is "1 entry", "2 entries".
+// Count formats a number with a singular or plural noun, such as "1 entry" or "2 entries".
 func Count[N int | int64 | uint64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -49,5 +49,5 @@ func Count[N int | int64 | uint64](n N, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// Number is a whole number in digits.
+// Number formats an integer in decimal.
 func Number(n int64) string { return strconv.FormatInt(n, 10) }

@@ -22,61 +22,60 @@ import (
 )
 
 const (
-	maxNoted = 1024                  // denials of endpoints that wait to be stored
-	paced    = 10 * time.Millisecond // between two of them: each costs the log's disk an fsync
+	maxQueuedDenials = 1024                  // endpoint denials waiting to be stored
+	denialInterval   = 10 * time.Millisecond // between writes, since each costs an fsync on the log's disk
 )
 
-// Denials keeps what was denied. It is safe for concurrent use; Run is called
-// once.
+// Denials stores denied requests. It is safe for concurrent use, but Run must be called only once.
 type Denials struct {
 	js      jetstream.JetStream
 	now     func() events.Instant
 	stream  *beside.Availability
-	noted   chan wire.Denial
+	queue   chan wire.Denial
 	dropped atomic.Uint64
 }
 
-// NewDenials attaches to the stream of denials, if there is one that is fit.
+// NewDenials attaches to the denial stream, if it exists and is configured correctly.
 func NewDenials(ctx context.Context, js jetstream.JetStream, c Config, now func() events.Instant, log *slog.Logger) *Denials {
-	return &Denials{js: js, now: now, stream: beside.Attach(ctx, js, c.DenialStream(), log), noted: make(chan wire.Denial, maxNoted)}
+	return &Denials{js: js, now: now, stream: beside.Attach(ctx, js, c.DenialStream(), log), queue: make(chan wire.Denial, maxQueuedDenials)}
 }
 
-// Off says why no denial is kept; empty if they are.
+// Off returns the reason why denials are not stored, or "" if they are.
 func (d *Denials) Off() string { return d.stream.Off() }
 
-// Dropped is how many denials of endpoints could not be kept.
+// Dropped returns the number of endpoint denials that could not be stored.
 func (d *Denials) Dropped() uint64 { return d.dropped.Load() }
 
-// telling are the codes of denied commands that operators and auditors should see: they are about
-// identity, authority, and things that belong to others.
-var telling = []wire.Code{wire.Forbidden, wire.PolicyDenied, wire.SelfApproval, wire.ApprovalInvalid, wire.EffectContextMismatch,
+// authorityCodes are the denials that operators and auditors should see, because they concern
+// identity, authority or other users' objects.
+var authorityCodes = []wire.Code{wire.Forbidden, wire.PolicyDenied, wire.SelfApproval, wire.ApprovalInvalid, wire.EffectContextMismatch,
 	wire.BindingMismatch, wire.UnknownEffect, wire.UnknownTask, wire.UnknownRun}
 
-// scarce are the codes of what was refused for want of budget or room. They explain why an
-// effect has expired, or never came to be.
-var scarce = []wire.Code{wire.BudgetExceeded, wire.ExposureExceeded, wire.CapacityExhausted, wire.QuotaExceeded}
+// capacityCodes are the denials for lack of budget or capacity. They explain why an effect expired
+// or was never created.
+var capacityCodes = []wire.Code{wire.BudgetExceeded, wire.ExposureExceeded, wire.CapacityExhausted, wire.QuotaExceeded}
 
-// tells reports whether a denial is to be kept. If the same effect is asked for again and
-// again, its denial is kept once.
-func tells(refusal *wire.Error) bool {
-	if slices.Contains(scarce, refusal.Code) {
+// shouldRecord reports whether a denial should be stored. Repeated requests for the same effect are
+// recorded only once.
+func shouldRecord(refusal *wire.Error) bool {
+	if slices.Contains(capacityCodes, refusal.Code) {
 		return refusal.Effect == nil || !refusal.Effect.Repeat
 	}
-	return slices.Contains(telling, refusal.Code) && !logged(refusal)
+	return slices.Contains(authorityCodes, refusal.Code) && !isLogged(refusal)
 }
 
-// Noting serves a command, and notes its denial if the log does not have it, or has it only in
-// the history of an effect that its reader would have to know. The reply does not wait for that (I7).
+// Noting wraps a handler to record its denials, unless the log already shows the effect as refused.
+// The reply does not wait for the write (I7).
 func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := serve(ctx, r)
-		if refusal != nil && tells(refusal) {
-			denial := d.of(aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
-			var asked about
-			_ = json.Unmarshal(r.Body, &asked) // what is no request names nothing
-			asked.tell(&denial)
+		if refusal != nil && shouldRecord(refusal) {
+			denial := d.newDenial(aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
+			var ids requestIDs
+			_ = json.Unmarshal(r.Body, &ids) // a malformed request has no ids
+			ids.copyTo(&denial)
 			select {
-			case d.noted <- denial:
+			case d.queue <- denial:
 			default:
 				d.dropped.Add(1)
 			}
@@ -85,14 +84,14 @@ func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// about are the ids that a request may carry.
-type about struct {
+// requestIDs are the ids that a request may contain.
+type requestIDs struct {
 	RunID    *events.RunID    `json:"run_id"`
 	CausalID *events.CausalID `json:"causal_id"`
 }
 
-// tell completes a denial with the ids that were sent: only if they are some.
-func (a about) tell(d *wire.Denial) {
+// copyTo copies the valid ids into a denial.
+func (a requestIDs) copyTo(d *wire.Denial) {
 	if a.RunID != nil && wire.CheckID("run_id", *a.RunID) == nil {
 		d.RunID = *a.RunID
 	}
@@ -101,12 +100,12 @@ func (a about) tell(d *wire.Denial) {
 	}
 }
 
-// logged reports whether the denial ended an effect: the log has it as refused.
-func logged(refusal *wire.Error) bool {
+// isLogged reports whether the denial ended an effect, which the log then records as refused.
+func isLogged(refusal *wire.Error) bool {
 	return refusal.Effect != nil && refusal.Effect.State == wire.StateRefused
 }
 
-func (d *Denials) of(c aggregate.Caller, verb wire.Verb, refusal *wire.Error) wire.Denial {
+func (d *Denials) newDenial(c aggregate.Caller, verb wire.Verb, refusal *wire.Error) wire.Denial {
 	out := wire.Denial{V: events.Format, Time: d.now(), Tenant: c.Tenant, Principal: c.Principal, Verb: verb,
 		Code: refusal.Code, Field: refusal.Field, Message: refusal.Message}
 	if refusal.Effect != nil {
@@ -115,15 +114,15 @@ func (d *Denials) of(c aggregate.Caller, verb wire.Verb, refusal *wire.Error) wi
 	return out
 }
 
-// Run stores what endpoints noted, until ctx ends.
+// Run stores the queued endpoint denials until ctx is canceled.
 func (d *Denials) Run(ctx context.Context) {
-	pace := time.NewTicker(paced)
+	pace := time.NewTicker(denialInterval)
 	defer pace.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case n := <-d.noted:
+		case n := <-d.queue:
 			if err := d.put(ctx, n); err != nil {
 				d.dropped.Add(1)
 			}
@@ -141,17 +140,17 @@ func (d *Denials) put(ctx context.Context, n wire.Denial) error {
 	if off := d.Off(); off != "" {
 		return errors.New(off)
 	}
-	// Whatever a request made of a message: a denial that cannot be written would
-	// hold its line for ever.
+	// Allow invalid UTF-8 from the request, because a denial that cannot be encoded would block its
+	// principal's queue permanently.
 	body, err := json.Marshal(n, jsontext.AllowInvalidUTF8(true))
 	if err != nil {
 		return fmt.Errorf("denial: %w", err)
 	}
 	var opts []jetstream.PublishOpt
-	if n.RequestSeq != 0 { // the request may come again before it is removed
+	if n.RequestSeq != 0 { // the request may be redelivered before it is removed
 		opts = append(opts, jetstream.WithMsgID("request-"+strconv.FormatUint(n.RequestSeq, 10)))
 	}
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	_, err = d.js.Publish(ctx, wire.DeniedSubject(n.Tenant, n.Code), body, opts...)
 	return err

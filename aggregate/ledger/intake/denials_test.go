@@ -16,7 +16,7 @@ func TestNotedBeyondTheBound(t *testing.T) {
 	d := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, quiet)
 	code := wire.Forbidden
 	serve := d.Noting(func(context.Context, endpoint.Request) (any, *wire.Error) { return nil, wire.NewError(code, "no") })
-	for range maxNoted + 7 {
+	for range maxQueuedDenials + 7 {
 		if _, refusal := serve(t.Context(), endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: "p"}}); refusal == nil {
 			t.Fatal("no refusal")
 		}

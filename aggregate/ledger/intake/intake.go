@@ -17,15 +17,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledger decides a submitted effect, and answers when the decision is durable.
+// ledger decides a submitted effect, and returns when the decision is durable.
 type ledger interface {
 	Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error
-	// Protects reports whether requests for an operation may hold protected payloads;
-	// without a name, whether any may.
+	// Protects reports whether requests for an operation may contain protected payloads. If o is
+	// empty, it checks all operations.
 	Protects(o events.OperationName) bool
 }
 
-// Intake takes requests from the work queue. One Run at a time.
+// Intake processes requests from the work queue. Only one Run may be active at a time.
 type Intake struct {
 	js      jetstream.JetStream
 	ledger  ledger
@@ -33,19 +33,21 @@ type Intake struct {
 	log     *slog.Logger
 	stream  *beside.Availability
 
-	calls chan struct{} // one token for each call of a line to the JetStream API
+	calls chan struct{} // semaphore for the workers' JetStream API calls
 }
 
-// maxCalls bounds the concurrent API calls of all lines, because the server queues only so many.
+// maxCalls limits the concurrent API calls of all workers, because the server's API queue is
+// bounded.
 const maxCalls = 32
 
-// New attaches to the queue of a ledger, if there is one that is fit: see [Intake.Off].
+// New attaches to a ledger's request queue, if it exists and is configured correctly. See
+// [Intake.Off].
 func New(ctx context.Context, js jetstream.JetStream, c Config, l ledger, d *Denials, log *slog.Logger) *Intake {
 	return &Intake{js: js, ledger: l, denials: d, log: log, calls: make(chan struct{}, maxCalls),
 		stream: beside.Attach(ctx, js, c.RequestStream(), log)}
 }
 
-// Off says why nothing is taken from the queue; empty if it is.
+// Off returns the reason why the queue is not being processed, or "" if it is.
 func (i *Intake) Off() string {
 	if off := i.denials.Off(); off != "" {
 		return off
@@ -53,7 +55,7 @@ func (i *Intake) Off() string {
 	return i.stream.Off()
 }
 
-// Waiting is how many requests wait.
+// Waiting returns the number of queued requests.
 func (i *Intake) Waiting(ctx context.Context) (uint64, error) {
 	stream, err := i.js.Stream(ctx, wire.RequestStream)
 	if err != nil {
@@ -67,25 +69,27 @@ func (i *Intake) Waiting(ctx context.Context) (uint64, error) {
 const (
 	minPoll = 5 * time.Millisecond // after a new request
 	maxPoll = 100 * time.Millisecond
-	// pollPerLine is added for each principal with waiting requests, since a listing names them all.
-	pollPerLine = 50 * time.Microsecond
+	// pollPerWorker is added for each principal with waiting requests, since a listing includes
+	// them all.
+	pollPerWorker = 50 * time.Microsecond
 	// listEvery is the number of idle polls after which the stream is listed anyway. That finds a
-	// request which a lagging server did not show to its line.
+	// request that a lagging server did not show to its worker.
 	listEvery = 20
 )
 
 // removalGrace is how long a stopping intake keeps removing the requests that it has decided.
 const removalGrace = time.Second
 
-// Run takes requests until ctx ends, and returns when none is being decided. Only principals with
-// waiting requests have a line (I9). That includes former producers, whose requests are denied.
+// Run processes requests until ctx is canceled, and returns when none is being decided. Only
+// principals with waiting requests have a worker (I9). That includes former producers, whose
+// requests are denied.
 func (i *Intake) Run(ctx context.Context) {
 	for n := 0; i.Off() != ""; n++ {
 		if backoff(ctx, n) != nil {
 			return
 		}
 	}
-	running := &lines{Intake: i, recheck: map[aggregate.Caller]bool{}}
+	running := &workerPool{Intake: i, recheck: map[aggregate.Caller]bool{}}
 	removal, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer func() {
 		timer := time.AfterFunc(removalGrace, cancel)
@@ -116,7 +120,7 @@ func (i *Intake) Run(ctx context.Context) {
 				}
 			}
 		}
-		if !wait.For(ctx, min(maxPoll, minPoll<<min(idle, 8))+time.Duration(len(listed.Subjects))*pollPerLine) {
+		if !wait.For(ctx, min(maxPoll, minPoll<<min(idle, 8))+time.Duration(len(listed.Subjects))*pollPerWorker) {
 			return
 		}
 	}
@@ -124,7 +128,7 @@ func (i *Intake) Run(ctx context.Context) {
 
 // hasRequestAfter reports false only if the stream has no request after seq.
 func (i *Intake) hasRequestAfter(ctx context.Context, seq uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	_, err := beside.AtLeader(ctx, i.js, wire.RequestStream, beside.Request{Seq: seq + 1, NextFor: wire.RequestPrefix + "*.*"})
 	return !errors.Is(err, jetstream.ErrMsgNotFound)
@@ -132,7 +136,7 @@ func (i *Intake) hasRequestAfter(ctx context.Context, seq uint64) bool {
 
 // list returns the stream and its state, with the subjects that have waiting requests.
 func (i *Intake) list(ctx context.Context) (jetstream.Stream, jetstream.StreamState, error) {
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	stream, err := i.js.Stream(ctx, wire.RequestStream)
 	if err != nil {
@@ -150,18 +154,18 @@ func (i *Intake) list(ctx context.Context) (jetstream.Stream, jetstream.StreamSt
 	return stream, state, nil
 }
 
-// lines runs at most one line for each principal (I2).
-type lines struct {
+// workerPool runs at most one worker for each principal (I2).
+type workerPool struct {
 	*Intake
 	done sync.WaitGroup
 
 	mu sync.Mutex
-	// recheck has a key for each running line. It is true if the principal was listed again, so
-	// that the line must look for requests once more before it exits.
+	// recheck has a key for each running worker. The value is true if the principal was listed
+	// again, so that the worker must check for requests once more before it exits.
 	recheck map[aggregate.Caller]bool
 }
 
-func (s *lines) start(ctx, removal context.Context, stream jetstream.Stream, c aggregate.Caller) {
+func (s *workerPool) start(ctx, removal context.Context, stream jetstream.Stream, c aggregate.Caller) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, isRunning := s.recheck[c]
@@ -169,15 +173,15 @@ func (s *lines) start(ctx, removal context.Context, stream jetstream.Stream, c a
 		return
 	}
 	s.done.Go(func() {
-		l := &line{Intake: s.Intake, caller: c, requests: stream}
+		l := &worker{Intake: s.Intake, caller: c, requests: stream}
 		for l.drain(ctx, removal); !s.finish(c); {
 			l.drain(ctx, removal)
 		}
 	})
 }
 
-// finish reports whether the line of c may exit, and then forgets it.
-func (s *lines) finish(c aggregate.Caller) bool {
+// finish reports whether the worker for c may exit, and if so removes it from the pool.
+func (s *workerPool) finish(c aggregate.Caller) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.recheck[c] {
@@ -188,7 +192,7 @@ func (s *lines) finish(c aggregate.Caller) bool {
 	return true
 }
 
-// requester reads from a subject who asks; the NATS server enforced it (I6).
+// requester extracts the caller from a subject, which the NATS server has authorized (I6).
 func requester(subject string) (aggregate.Caller, bool) {
 	tenant, principal, ok := strings.Cut(strings.TrimPrefix(subject, wire.RequestPrefix), ".")
 	return aggregate.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)},

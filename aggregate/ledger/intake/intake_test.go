@@ -107,7 +107,7 @@ func TestRemovalOutlivesStop(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	denials := NewDenials(ctx, js, Config{}, func() events.Instant { return 1 }, quiet)
-	l := &line{Intake: New(ctx, js, Config{}, &stopper{stop: cancel}, denials, quiet), caller: aggregate.Caller{Tenant: "main", Principal: "p"}}
+	l := &worker{Intake: New(ctx, js, Config{}, &stopper{stop: cancel}, denials, quiet), caller: aggregate.Caller{Tenant: "main", Principal: "p"}}
 	enqueue(t, js, l.caller, "a")
 	var err error
 	if l.requests, err = js.Stream(ctx, wire.RequestStream); err != nil {

@@ -16,25 +16,25 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// line decides the requests of one principal, one after the other (I2).
-type line struct {
+// A worker decides the requests of one principal in order (I2).
+type worker struct {
 	*Intake
 	caller   aggregate.Caller
 	requests jetstream.Stream
-	removed  uint64 // sequence number of the last request that this line has removed
+	removed  uint64 // sequence number of the last request that this worker removed
 }
 
 // drain decides requests until none is waiting or ctx is canceled. It removes decided requests
 // under the context removal, which outlives ctx.
-func (l *line) drain(ctx, removal context.Context) {
+func (l *worker) drain(ctx, removal context.Context) {
 	for failures := 0; ; {
-		switch found, err := l.takeNext(ctx, removal); {
+		switch found, err := l.processNext(ctx, removal); {
 		case ctx.Err() != nil, err == nil && !found:
 			return
 		case err == nil:
 			failures = 0
 		default:
-			l.log.Warn("cannot take a queued request; retrying", "principal", l.caller.Actor(), "error", err)
+			l.log.Warn("cannot process a queued request; retrying", "principal", l.caller.Actor(), "error", err)
 			if backoff(ctx, failures) != nil {
 				return
 			}
@@ -43,9 +43,9 @@ func (l *line) drain(ctx, removal context.Context) {
 	}
 }
 
-// takeNext decides the principal's oldest request and then removes it (I1). It blocks while the
+// processNext decides the principal's oldest request and then removes it (I1). It blocks while the
 // ledger cannot accept the request, so that no later one overtakes it (I4).
-func (l *line) takeNext(ctx, removal context.Context) (found bool, err error) {
+func (l *worker) processNext(ctx, removal context.Context) (found bool, err error) {
 	var m *jetstream.RawStreamMsg
 	err = l.call(ctx, func(ctx context.Context) (err error) {
 		m, err = beside.AtLeader(ctx, l.js, wire.RequestStream,
@@ -58,13 +58,13 @@ func (l *line) takeNext(ctx, removal context.Context) (found bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	about, err := l.decide(ctx, m.Header, m.Data, events.InstantOf(m.Time), m.Sequence)
+	op, err := l.decide(ctx, m.Header, m.Data, events.InstantOf(m.Time), m.Sequence)
 	if err != nil {
 		return true, err
 	}
 	// Only the removal is retried, because a denied request could be accepted the second time.
 	for n := 0; ; n++ {
-		err := l.call(removal, func(ctx context.Context) error { return l.remove(ctx, m.Sequence, about) })
+		err := l.call(removal, func(ctx context.Context) error { return l.remove(ctx, m.Sequence, op) })
 		if err == nil || l.isGone(ctx, m.Sequence) {
 			l.removed = m.Sequence
 			return true, nil
@@ -79,7 +79,7 @@ func (l *line) takeNext(ctx, removal context.Context) (found bool, err error) {
 }
 
 // isGone reports whether the stream no longer has a request.
-func (l *line) isGone(ctx context.Context, seq uint64) bool {
+func (l *worker) isGone(ctx context.Context, seq uint64) bool {
 	return errors.Is(l.call(ctx, func(ctx context.Context) error {
 		_, err := beside.AtLeader(ctx, l.js, wire.RequestStream, beside.Request{Seq: seq})
 		return err
@@ -87,21 +87,21 @@ func (l *line) isGone(ctx context.Context, seq uint64) bool {
 }
 
 // call runs f with a timeout, when fewer than maxCalls other calls are running.
-func (l *line) call(ctx context.Context, f func(context.Context) error) error {
+func (l *worker) call(ctx context.Context, f func(context.Context) error) error {
 	select {
 	case l.calls <- struct{}{}:
 		defer func() { <-l.calls }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	return f(ctx)
 }
 
 // decide retries a request until it is accepted or its denial is stored. It returns the request's
 // operation, or "" after a denial, because the operation of a denied request may be misspelled.
-func (l *line) decide(ctx context.Context, header nats.Header, body []byte, at events.Instant, seq uint64) (events.OperationName, error) {
+func (l *worker) decide(ctx context.Context, header nats.Header, body []byte, at events.Instant, seq uint64) (events.OperationName, error) {
 	for n := 0; ; n++ {
 		request, refusal := wire.Decode[wire.SubmitRequest](body)
 		if refusal == nil {
@@ -110,15 +110,15 @@ func (l *line) decide(ctx context.Context, header nats.Header, body []byte, at e
 		if refusal == nil {
 			return request.Operation, nil
 		}
-		if !waits(refusal.Code) {
+		if !isTransient(refusal.Code) {
 			err := l.denials.put(ctx, l.denial(refusal, request, seq))
 			if err == nil {
 				return "", nil
 			}
-			refusal = wire.NewError(wire.LedgerUnavailable, "the denial cannot be stored: "+err.Error())
+			refusal = wire.NewError(wire.LedgerUnavailable, "cannot store the denial: "+err.Error())
 		}
 		if n == 0 {
-			l.log.Warn("a request waits in the intake", "principal", l.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
+			l.log.Warn("cannot decide a queued request yet; retrying", "principal", l.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
 		}
 		if err := backoff(ctx, n); err != nil {
 			return "", err
@@ -126,43 +126,44 @@ func (l *line) decide(ctx context.Context, header nats.Header, body []byte, at e
 	}
 }
 
-// Restore decides a request that was kept outside of the queue, as it would have been there.
+// Restore decides a request that was saved outside the queue, as if it were still queued.
 func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
 	c, ok := requester(subject)
 	if !ok {
-		return nil // nobody asks there
+		return nil // not a principal's subject
 	}
-	_, err := (&line{Intake: i, caller: c}).decide(ctx, header, body, at, seq)
+	_, err := (&worker{Intake: i, caller: c}).decide(ctx, header, body, at, seq)
 	return err
 }
 
 // remove deletes a request from the queue. It overwrites one that may contain a protected payload,
 // because a deleted message stays in the file for a while (I8).
-func (l *line) remove(ctx context.Context, seq uint64, o events.OperationName) error {
+func (l *worker) remove(ctx context.Context, seq uint64, o events.OperationName) error {
 	if l.ledger.Protects(o) {
 		err := l.requests.SecureDeleteMsg(ctx, seq)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		l.log.Warn("a request with a protected payload is removed, but not overwritten", "principal", l.caller.Actor(), "error", err)
+		l.log.Warn("cannot overwrite a request with a protected payload; deleting it without overwriting", "principal", l.caller.Actor(), "error", err)
 	}
 	return l.requests.DeleteMsg(ctx, seq)
 }
 
-// denial is what is kept of a refused request: ids only if they are some.
-func (l *line) denial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
-	d := l.denials.of(l.caller, wire.EffectSubmit, refusal)
+// denial builds the record of a refused request, with only its valid ids.
+func (l *worker) denial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
+	d := l.denials.newDenial(l.caller, wire.EffectSubmit, refusal)
 	d.RequestSeq = seq
-	about{RunID: r.RunID, CausalID: r.CausalID}.tell(&d)
+	requestIDs{RunID: r.RunID, CausalID: r.CausalID}.copyTo(&d)
 	return d
 }
 
-// waits reports whether a request that is refused with a code is kept and asked
-// again. Everything else is an answer: nothing retries by itself.
-func waits(c wire.Code) bool {
+// isTransient reports whether a request that was refused with this code stays queued and is
+// retried. All other refusals are final.
+func isTransient(c wire.Code) bool {
 	switch c {
-	case wire.LedgerUnavailable, wire.CommitUnknown, wire.ClockUntrusted, wire.LedgerUntrusted, // nothing is decided now
-		wire.QuotaExceeded, wire.CapacityExhausted: // no effect came to be, for want of room
+	case wire.LedgerUnavailable, wire.CommitUnknown, wire.ClockUntrusted, wire.LedgerUntrusted,
+		// the ledger cannot decide right now
+		wire.QuotaExceeded, wire.CapacityExhausted: // no effect was created, for lack of capacity
 		return true
 	}
 	return false

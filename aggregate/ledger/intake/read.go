@@ -19,11 +19,11 @@ import (
 const (
 	defaultPage = 50
 	maxPage     = 500
-	maxLooks    = 4096 // messages that one page looks at: those of other tenants count
+	maxScanned  = 4096 // messages scanned per page, including other tenants'
 )
 
-// Read is a page of the denials of a tenant, newest first. A page may be short, or
-// empty, and yet have a cursor.
+// Read returns a page of a tenant's denials, newest first. A short or empty page may still have a
+// cursor.
 func (d *Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRequest) (wire.List[wire.Denial], error) {
 	page := wire.List[wire.Denial]{Items: []wire.Denial{}}
 	if off := d.Off(); off != "" {
@@ -38,10 +38,10 @@ func (d *Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRe
 	if before, err := strconv.ParseUint(r.Cursor, 10, 63); err == nil {
 		seq = min(seq, max(before, 1)-1)
 	}
-	most := min(max(r.Limit, 0), maxPage)
-	most = cmp.Or(most, defaultPage)
-	for looks := 0; seq >= max(kept.FirstSeq, 1); seq-- {
-		if looks++; looks > maxLooks || int64(len(page.Items)) == most {
+	limit := min(max(r.Limit, 0), maxPage)
+	limit = cmp.Or(limit, defaultPage)
+	for scanned := 0; seq >= max(kept.FirstSeq, 1); seq-- {
+		if scanned++; scanned > maxScanned || int64(len(page.Items)) == limit {
 			page.Cursor = strconv.FormatUint(seq+1, 10)
 			break
 		}

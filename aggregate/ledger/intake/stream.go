@@ -10,19 +10,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config is how the streams are made. Zero means default.
+// Config configures the streams. Zero values select the defaults.
 type Config struct {
-	RequestBytes int64 // of all requests that wait (256 MiB)
-	RecordBytes  int64 // of one record in the log (64 KiB)
-	DenialBytes  int64 // of the denials that are kept (64 MiB)
-	Replicas     int   // (1)
+	RequestBytes int64 // total size of queued requests (default 256 MiB)
+	RecordBytes  int64 // size of one log record (default 64 KiB)
+	DenialBytes  int64 // total size of stored denials (default 64 MiB)
+	Replicas     int   // default 1
 }
 
 const (
-	envelopeBytes  = 16 << 10 // of a request beside its payload
-	share          = 4        // no principal fills more than this part of the queue
-	denialsPerCode = 20_000   // of one tenant and code: a flood of one kind leaves the others
-	apiWait        = 5 * time.Second
+	envelopeBytes  = 16 << 10 // size of a request without its payload
+	queueShares    = 4        // a principal can fill at most 1/queueShares of the queue
+	denialsPerCode = 20_000   // per tenant and code, so that a flood of one kind evicts no others
+	apiTimeout     = 5 * time.Second
 )
 
 func (c Config) withDefaults() Config {
@@ -38,36 +38,36 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// RequestStream is the work queue. It is full for a principal before it is full
-// for all, and then says so: nothing is dropped.
+// RequestStream returns the configuration of the work queue. Each principal has a lower limit than
+// the whole queue. A full queue rejects new requests and never drops old ones.
 func (c Config) RequestStream() jetstream.StreamConfig {
 	c = c.withDefaults()
 	largest := c.RecordBytes + envelopeBytes
 	return jetstream.StreamConfig{
-		Name: wire.RequestStream, Description: "Effects asked for that wait to be decided.", Subjects: []string{wire.RequestPrefix + "*.*"},
+		Name: wire.RequestStream, Description: "Submitted effects that are waiting to be decided.", Subjects: []string{wire.RequestPrefix + "*.*"},
 		Storage: jetstream.FileStorage, Replicas: c.Replicas, Retention: jetstream.WorkQueuePolicy,
 		Discard: jetstream.DiscardNew, MaxBytes: c.RequestBytes, MaxMsgSize: int32(largest),
-		MaxMsgsPerSubject: max(1, c.RequestBytes/share/largest), DiscardNewPerSubject: true,
-		// The server's window knows ids, not who sent them: with a long one a producer
-		// could have another's request taken for a repeat of its own. This is the least.
+		MaxMsgsPerSubject: max(1, c.RequestBytes/queueShares/largest), DiscardNewPerSubject: true,
+		// The server deduplicates by message id regardless of the sender, so with a long window one
+		// producer could suppress another's request. This is the minimum.
 		Duplicates: 100 * time.Millisecond,
-		DenyPurge:  true, // and not delete: see I8
+		DenyPurge:  true, // deletes stay allowed; see I8
 	}
 }
 
-// DenialStream keeps the newest denials.
+// DenialStream returns the configuration of the stream that keeps the newest denials.
 func (c Config) DenialStream() jetstream.StreamConfig {
 	c = c.withDefaults()
 	return jetstream.StreamConfig{
-		Name: wire.DenialStream, Description: "Requests that were denied and left nothing in the log.", Subjects: []string{wire.DeniedPrefix + "*.*"},
+		Name: wire.DenialStream, Description: "Denied requests that are not recorded in the log.", Subjects: []string{wire.DeniedPrefix + "*.*"},
 		Storage: jetstream.FileStorage, Replicas: c.Replicas, Retention: jetstream.LimitsPolicy,
 		Discard: jetstream.DiscardOld, MaxBytes: c.DenialBytes, MaxMsgsPerSubject: denialsPerCode,
 		DenyDelete: true, DenyPurge: true, AllowDirect: true,
 	}
 }
 
-// Create makes both streams; it is for `init` alone. A stream whose data cannot
-// be read looks like a missing one: making it again would delete what waits.
+// Create creates both streams. Only `init` may call it, because a stream with unreadable data
+// appears to be missing, and recreating it would delete the queued requests.
 func Create(ctx context.Context, js jetstream.JetStream, c Config) error {
 	for _, s := range []jetstream.StreamConfig{c.RequestStream(), c.DenialStream()} {
 		if _, err := js.CreateStream(ctx, s); err != nil {

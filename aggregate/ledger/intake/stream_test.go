@@ -52,7 +52,7 @@ func TestShareOfThePrincipal(t *testing.T) {
 				break
 			}
 		}
-		if used := n * len(largest); used > 4*mib/share || used < 4*mib/share-2*len(largest) {
+		if used := n * len(largest); used > 4*mib/queueShares || used < 4*mib/queueShares-2*len(largest) {
 			t.Errorf("%s kept %d bytes", p, used)
 		}
 	}

@@ -7,14 +7,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The commands of peers, and how they are written on the wire.
+// This file converts between peer commands and their wire format.
 
-func about(l events.LedgerID, id events.EffectID, intent events.Digest) wire.NodeEffect {
+func nodeEffect(l events.LedgerID, id events.EffectID, intent events.Digest) wire.NodeEffect {
 	return wire.NodeEffect{V: events.Format, LedgerID: l, EffectID: id, IntentSHA256: intent}
 }
 
 func claimRequest(l events.LedgerID, c aggregate.ClaimEffect) wire.ClaimRequest {
-	return wire.ClaimRequest{NodeEffect: about(l, c.EffectID, c.IntentSHA256), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256,
+	return wire.ClaimRequest{NodeEffect: nodeEffect(l, c.EffectID, c.IntentSHA256), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256,
 		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256}
 }
 
@@ -24,7 +24,7 @@ func claimOf(r wire.ClaimRequest) aggregate.ClaimEffect {
 }
 
 func resultRequest(l events.LedgerID, c aggregate.Report) wire.ResultRequest {
-	return wire.ResultRequest{NodeEffect: about(l, c.EffectID, c.IntentSHA256), Nonce: c.Nonce, Result: wire.SendResult(c.Result),
+	return wire.ResultRequest{NodeEffect: nodeEffect(l, c.EffectID, c.IntentSHA256), Nonce: c.Nonce, Result: wire.SendResult(c.Result),
 		AuditIncomplete: c.AuditIncomplete}
 }
 
@@ -34,14 +34,14 @@ func reportOf(r wire.ResultRequest) aggregate.Report {
 }
 
 func abandonRequest(l events.LedgerID, c aggregate.Abandon) wire.AbandonRequest {
-	return wire.AbandonRequest{NodeEffect: about(l, c.EffectID, c.IntentSHA256), Detail: c.Detail}
+	return wire.AbandonRequest{NodeEffect: nodeEffect(l, c.EffectID, c.IntentSHA256), Detail: c.Detail}
 }
 
 func abandonOf(r wire.AbandonRequest) aggregate.Abandon {
 	return aggregate.Abandon{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Detail: r.Detail}
 }
 
-// proposal writes a command about the rules; false if it is about something else.
+// proposal encodes a rule change. It returns false for any other command.
 func proposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest, bool) {
 	r := wire.ProposeRequest{V: events.Format, LedgerID: l}
 	switch c := c.(type) {
@@ -65,7 +65,7 @@ func proposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest, bool
 	return r, true
 }
 
-func proposed(r wire.ProposeRequest) (aggregate.Command, *wire.Error) {
+func commandFromProposal(r wire.ProposeRequest) (aggregate.Command, *wire.Error) {
 	switch {
 	case len(r.Users) > 0:
 		return aggregate.ChangeAccess{Users: r.Users, Replaces: r.Replaces}, nil

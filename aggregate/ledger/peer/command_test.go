@@ -32,7 +32,7 @@ func TestProposals(t *testing.T) {
 			t.Errorf("%T: %v", c, refusal)
 			continue
 		}
-		if got, refusal := proposed(heard); refusal != nil || !cmp.Equal(got, c) {
+		if got, refusal := commandFromProposal(heard); refusal != nil || !cmp.Equal(got, c) {
 			t.Errorf("%T: %v\n%s", c, refusal, cmp.Diff(c, got))
 		}
 	}

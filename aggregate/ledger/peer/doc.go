@@ -1,6 +1,5 @@
-// Package peer lets another process ask the one that writes: its dispatcher for
-// claims, and with results (SPEC 6, 8); and a node that has the owner's files with what
-// they propose.
+// Package peer forwards commands from other processes to the leader. Dispatchers use it for claims
+// and results (SPEC 6, 8), and nodes use it to propose the rules in the owner's files.
 //
 //	dispatcher ─ Remote ─ effects.node.<ledger>.claim ──▶ Serve ─▶ ledger ─▶ EFFECTS
 //	               ▲  ◀── claimed, seq, sha256 ───────────┘                     │
@@ -8,13 +7,13 @@
 //
 // Invariants:
 //
-//	R1  Serve decides nothing but claim, result, abandon, parts of the rules, and that a
-//	    standby has begun, of its own ledger.
-//	R2  A reply goes to an inbox or nowhere.
-//	R3  A Remote tells a decision only once its own fold of the log has reached the
-//	    entry that the reply names, with the digest that the reply names; and a won
-//	    claim only if that fold shows it under the nonce that asked.
-//	R4  A request of which neither an answer nor the own fold proves the fate is an
-//	    error: the claim in it is not won.
-//	R5  A nonce stands in the request of a result, and nowhere else.
+//	R1  Serve accepts only claims, results, abandons, rule changes and standby
+//	    announcements, and only for its own ledger.
+//	R2  A reply is sent only to an inbox subject.
+//	R3  A Remote returns a decision only after its local fold has reached the entry in
+//	    the reply, with the same digest. It reports a claim as won only if that fold
+//	    shows the claim with the request's nonce.
+//	R4  If neither a reply nor the local fold proves a request's outcome, the request
+//	    fails, and its claim is not won.
+//	R5  A nonce appears only in the request that reports a result.
 package peer

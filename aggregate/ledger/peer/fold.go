@@ -11,47 +11,47 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// remembered is of how many entries the fold knows the digest.
-const remembered = 4096
+// digestHistory is the number of recent entries whose digests the fold keeps.
+const digestHistory = 4096
 
-// fold is the state of the log as this process read it.
+// fold is this process's local fold of the log.
 type fold struct {
 	snapshot func() aggregate.Snapshot
 
-	mu     sync.Mutex
-	state  *aggregate.State // never changed after it is set
-	ends   [remembered]end  // of the latest entries, by sequence
-	passed chan struct{}    // closed when the state moves on
+	mu       sync.Mutex
+	state    *aggregate.State           // immutable
+	digests  [digestHistory]entryDigest // ring buffer indexed by sequence number
+	advanced chan struct{}              // closed when the state advances
 }
 
-type end struct {
+type entryDigest struct {
 	seq    uint64
 	sha256 events.Digest
 }
 
 func newFold(s *aggregate.State, snapshot func() aggregate.Snapshot) *fold {
-	f := &fold{snapshot: snapshot, state: s, passed: make(chan struct{})}
+	f := &fold{snapshot: snapshot, state: s, advanced: make(chan struct{})}
 	head := s.Head()
-	f.ends[head.Seq%remembered] = end{head.Seq, head.SHA256}
+	f.digests[head.Seq%digestHistory] = entryDigest{head.Seq, head.SHA256}
 	return f
 }
 
-// now is the state of the last entry read.
-func (f *fold) now() *aggregate.State {
+// current returns the state after the last entry read.
+func (f *fold) current() *aggregate.State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.state
 }
 
-// again is how soon an entry is applied again for which a stored record could not be read.
-const again = 100 * time.Millisecond
+// retryDelay is the delay before an entry is applied again after a stored record could not be read.
+const retryDelay = 100 * time.Millisecond
 
-// apply takes the next entry. One goroutine calls it.
+// apply folds the next entry. It must be called from one goroutine.
 func (f *fold) apply(ctx context.Context, e events.Stored) error {
 	next, err := f.next(&e)
 	for ; err != nil && !errors.Is(err, eventlog.ErrUntrusted); next, err = f.next(&e) {
 		select {
-		case <-time.After(again):
+		case <-time.After(retryDelay):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -62,17 +62,17 @@ func (f *fold) apply(ctx context.Context, e events.Stored) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state = next
-	f.ends[e.Seq%remembered] = end{e.Seq, e.SHA256}
-	close(f.passed)
-	f.passed = make(chan struct{})
+	f.digests[e.Seq%digestHistory] = entryDigest{e.Seq, e.SHA256}
+	close(f.advanced)
+	f.advanced = make(chan struct{})
 	return nil
 }
 
-// next is the state behind the next entry, or behind a later one.
+// next returns the state after e, or after a later entry.
 func (f *fold) next(e *events.Stored) (*aggregate.State, error) {
-	state := f.now()
+	state := f.current()
 	if head := state.Head(); e.Seq < head.Seq || e.Seq == head.Seq && e.SHA256 == head.SHA256 {
-		return state, nil // it came from a snapshot, see below
+		return state, nil // the state was restored from a later snapshot; see below
 	}
 	next := state.Branch()
 	if fault := aggregate.Follows(next, e); fault != nil {
@@ -91,15 +91,16 @@ func (f *fold) next(e *events.Stored) (*aggregate.State, error) {
 	if at, _ := stored.At(); at < e.Seq {
 		return nil, err
 	}
-	return aggregate.Restore(stored, aggregate.Resident) // the snapshot before has ended, and this one is ahead
+	// the previous snapshot was closed, and this one is ahead
+	return aggregate.Restore(stored, aggregate.Resident)
 }
 
-// reach waits for a state that holds entry seq. The digest of that entry is empty
-// if it is too long ago.
-func (f *fold) reach(ctx context.Context, seq uint64) (*aggregate.State, events.Digest, error) {
+// waitForSeq waits for a state that includes entry seq. It also returns the entry's digest, or ""
+// if the entry is too old.
+func (f *fold) waitForSeq(ctx context.Context, seq uint64) (*aggregate.State, events.Digest, error) {
 	for {
 		f.mu.Lock()
-		state, passed, at := f.state, f.passed, f.ends[seq%remembered]
+		state, passed, at := f.state, f.advanced, f.digests[seq%digestHistory]
 		f.mu.Unlock()
 		if state.Seq() >= seq {
 			if at.seq != seq {
@@ -115,13 +116,13 @@ func (f *fold) reach(ctx context.Context, seq uint64) (*aggregate.State, events.
 	}
 }
 
-// until waits for a state of which enough holds.
-func (f *fold) until(ctx context.Context, enough func(*aggregate.State) bool) (*aggregate.State, error) {
+// waitUntil waits for a state that satisfies done.
+func (f *fold) waitUntil(ctx context.Context, done func(*aggregate.State) bool) (*aggregate.State, error) {
 	for {
 		f.mu.Lock()
-		state, passed := f.state, f.passed
+		state, passed := f.state, f.advanced
 		f.mu.Unlock()
-		if enough(state) {
+		if done(state) {
 			return state, nil
 		}
 		select {

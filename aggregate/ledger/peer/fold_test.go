@@ -81,11 +81,11 @@ func TestFoldGoesOnFromLaterSnapshot(t *testing.T) {
 		if err := f.apply(ctx, e); err != nil {
 			t.Fatal(err)
 		}
-		if _, sha, err := f.reach(ctx, e.Seq); err != nil || sha != e.SHA256 {
+		if _, sha, err := f.waitForSeq(ctx, e.Seq); err != nil || sha != e.SHA256 {
 			t.Fatal(sha, err)
 		}
 	}
-	if f.now().Digest() != w.State.Digest() {
+	if f.current().Digest() != w.State.Digest() {
 		t.Error("another state")
 	}
 }

@@ -17,64 +17,66 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxInFlight is how many requests of peers are decided at a time.
+// maxInFlight is the maximum number of concurrent peer requests.
 const maxInFlight = 1024
 
-// flushWait bounds how long a server that does not answer holds up the end.
+// flushWait limits how long an unresponsive server can delay shutdown.
 const flushWait = time.Second
 
-// decider is the writer as its peers need it.
+// decider is the subset of the writer that peers use.
 type decider interface {
 	Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error)
 	State() *aggregate.State
 }
 
-// Serve has decided what peers ask until ctx ends or the writer does not trust the
-// log, and returns when what was taken up is answered. The connection is the one
-// that writes the log; no user reaches it.
+// Serve handles peer requests until ctx is canceled or the writer distrusts the log. It returns
+// after replying to all accepted requests. conn must be the connection that writes the log, which
+// users cannot reach.
 func Serve(ctx context.Context, conn *nats.Conn, l decider, log *slog.Logger) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	s := &serving{ledger: l, log: log, leave: leave, slots: make(chan struct{}, maxInFlight)}
+	s := &server{ledger: l, log: log, cancel: leave, slots: make(chan struct{}, maxInFlight)}
 	defer s.drain()
-	defer func() { _ = conn.FlushTimeout(flushWait) }() // who asks from now on hears that nobody listens
+	// so that later requests get "no responders"
+	defer func() { _ = conn.FlushTimeout(flushWait) }()
 	id := l.State().Head().LedgerID
 	for _, verb := range wire.NodeVerbs() {
 		sub, err := conn.QueueSubscribe(wire.NodeSubject(id, verb), wire.ServiceName, func(m *nats.Msg) { s.accept(ctx, verb, m) })
 		if err != nil {
 			return fmt.Errorf("serve peers: %s: %w", verb, err)
 		}
-		defer func() { _ = sub.Unsubscribe() }() // of a connection that is closed: it is gone
+		defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is already closed
 	}
 	<-ctx.Done()
 	return nil
 }
 
-// serving is Serve at work.
-type serving struct {
+// server is the state of [Serve].
+type server struct {
 	ledger decider
 	log    *slog.Logger
-	leave  context.CancelFunc
-	slots  chan struct{} // one for each request being decided
+	cancel context.CancelFunc
+	slots  chan struct{} // semaphore for requests in flight
 }
 
-// drain waits for what is being decided, and leaves no slot to what comes later.
-func (s *serving) drain() {
+// drain waits for the requests in flight, and occupies all slots so that no more can start.
+func (s *server) drain() {
 	for range maxInFlight {
 		s.slots <- struct{}{}
 	}
 }
 
-// accept starts the work on a request, and never blocks.
-func (s *serving) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
+// accept starts handling a request. It never blocks.
+func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 	if !strings.HasPrefix(m.Reply, wire.InboxPrefix) { // R2
-		s.log.Warn("a peer's request is dropped: its reply subject is no inbox", "verb", verb)
+		s.log.Warn("dropping a peer request whose reply subject is not an inbox", "verb", verb)
 		return
 	}
 	select {
 	case s.slots <- struct{}{}:
 	default:
-		s.refuse(m, wire.NewError(wire.LedgerUnavailable, "too many requests of peers are in flight, or the node is stopping; nothing was written"))
+		s.refuse(m, wire.NewError(wire.LedgerUnavailable, "too many peer requests are in flight, or the node is stopping; "+
+			"nothing was written"))
 		return
 	}
 	go func() {
@@ -84,12 +86,12 @@ func (s *serving) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 			s.refuse(m, refusal)
 			return
 		}
-		// A stop does not cut it off: the writer answers in bounded time.
+		// Ignore cancellation, because the writer replies in bounded time.
 		o, err := s.ledger.Do(context.WithoutCancel(ctx), events.SystemActor, c)
 		if err != nil {
 			refusal := asWire(err)
 			if refusal.Code == wire.LedgerUntrusted {
-				s.leave() // another process of the ledger may know better
+				s.cancel() // another node may still be able to write
 			}
 			s.refuse(m, refusal)
 			return
@@ -100,51 +102,51 @@ func (s *serving) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 	}()
 }
 
-// command reads a request, strictly (R1).
-func (s *serving) command(verb wire.NodeVerb, body []byte) (aggregate.Command, *wire.Error) {
+// command decodes a request strictly (R1).
+func (s *server) command(verb wire.NodeVerb, body []byte) (aggregate.Command, *wire.Error) {
 	switch verb {
 	case wire.NodeClaim:
 		r, refusal := wire.Decode[wire.ClaimRequest](body)
-		return claimOf(r), s.ours(r.NodeEffect, refusal)
+		return claimOf(r), s.checkLedger(r.NodeEffect, refusal)
 	case wire.NodeResult:
 		r, refusal := wire.Decode[wire.ResultRequest](body)
-		return reportOf(r), s.ours(r.NodeEffect, refusal)
+		return reportOf(r), s.checkLedger(r.NodeEffect, refusal)
 	case wire.NodeEnter:
 		r, refusal := wire.Decode[wire.EnterRequest](body)
 		return aggregate.EnterStandby{Node: r.Dispatcher.Node, Incarnation: r.Dispatcher.Incarnation, Program: r.Program},
-			s.ours(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
+			s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
 	case wire.NodeAbandon:
 		r, refusal := wire.Decode[wire.AbandonRequest](body)
-		return abandonOf(r), s.ours(r.NodeEffect, refusal)
+		return abandonOf(r), s.checkLedger(r.NodeEffect, refusal)
 	case wire.NodePropose:
 		r, refusal := wire.Decode[wire.ProposeRequest](body)
-		if refusal = s.ours(wire.NodeEffect{LedgerID: r.LedgerID}, refusal); refusal != nil {
+		if refusal = s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal); refusal != nil {
 			return nil, refusal
 		}
-		return proposed(r)
+		return commandFromProposal(r)
 	}
-	return nil, wire.NewError(wire.Unsupported, "peers cannot ask this")
+	return nil, wire.NewError(wire.Unsupported, "peers cannot send this request")
 }
 
-// ours refuses what is meant for another ledger.
-func (s *serving) ours(about wire.NodeEffect, refusal *wire.Error) *wire.Error {
+// checkLedger refuses a request that is addressed to a different ledger.
+func (s *server) checkLedger(about wire.NodeEffect, refusal *wire.Error) *wire.Error {
 	if refusal == nil && about.LedgerID != s.ledger.State().Head().LedgerID {
-		return wire.FieldError(wire.InvalidRequest, "ledger_id", "it is another ledger")
+		return wire.FieldError(wire.InvalidRequest, "ledger_id", "does not match this ledger")
 	}
 	return refusal
 }
 
-func (s *serving) refuse(m *nats.Msg, e *wire.Error) {
+func (s *server) refuse(m *nats.Msg, e *wire.Error) {
 	s.send(m, &nats.Msg{Data: events.CanonicalOf(wire.ErrorReply{Error: e}), Header: nats.Header{
 		wire.HeaderErrorCode: {strconv.Itoa(e.Code.Status())},
 		wire.HeaderError:     {string(e.Code)},
 	}})
 }
 
-// send answers. Who does not get the answer asks again.
-func (s *serving) send(m, answer *nats.Msg) {
+// send sends a reply. The peer retries if it is lost.
+func (s *server) send(m, answer *nats.Msg) {
 	if err := m.RespondMsg(answer); err != nil {
-		s.log.Warn("reply to a peer not sent", "error", err)
+		s.log.Warn("cannot send a reply to a peer", "error", err)
 	}
 }
 
@@ -153,5 +155,5 @@ func asWire(err error) *wire.Error {
 	if errors.As(err, &e) {
 		return e
 	}
-	return wire.NewError(wire.CommitUnknown, "the ledger could not answer")
+	return wire.NewError(wire.CommitUnknown, "the ledger could not process the request")
 }

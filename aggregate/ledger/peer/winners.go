@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// winners are the nonces of the last claims that were told as won: of several who ask under one
-// nonce, one has won (R3).
+// winners contains the nonces of the claims most recently reported as won. If several callers use
+// the same nonce, only the first wins (R3).
 type winners struct {
 	mu     sync.Mutex
 	known  map[events.Digest]struct{}
@@ -15,10 +15,10 @@ type winners struct {
 	next   int
 }
 
-// mostWinners is more than a process can have under way at once.
-const mostWinners = 1 << 13
+// maxWinners exceeds the number of claims that a process can have in flight.
+const maxWinners = 1 << 13
 
-// first notes a nonce, and reports whether it is new.
+// first records a nonce, and reports whether it is new.
 func (w *winners) first(nonce events.Digest) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -29,11 +29,11 @@ func (w *winners) first(nonce events.Digest) bool {
 		w.known = map[events.Digest]struct{}{}
 	}
 	w.known[nonce] = struct{}{}
-	if len(w.recent) < mostWinners {
+	if len(w.recent) < maxWinners {
 		w.recent = append(w.recent, nonce)
 		return true
 	}
 	delete(w.known, w.recent[w.next])
-	w.recent[w.next], w.next = nonce, (w.next+1)%mostWinners
+	w.recent[w.next], w.next = nonce, (w.next+1)%maxWinners
 	return true
 }

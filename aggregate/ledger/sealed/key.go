@@ -14,17 +14,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Key seals the payloads of one ledger, opens them, and makes their digests. Whoever
-// lacks it can do neither.
+// Key encrypts and decrypts a ledger's payloads, and computes their digests.
 type Key struct {
 	pair   nkeys.KeyPair
 	public string
 	salt   []byte
-	former *Key // that it took the place of; nil: none
+	former *Key // the previous key, or nil
 }
 
-// ParseKey reads the seed of a curve key, and on further lines those that it took the place of,
-// the newest first: what was sealed with them still opens. The caller wipes the text.
+// ParseKey parses the seed of a curve key, followed by the seeds of former keys, one per line and
+// newest first. Data sealed with a former key can still be opened. The caller should wipe text
+// afterwards.
 func ParseKey(text []byte) (*Key, error) {
 	var first, last *Key
 	for line := range bytes.Lines(text) {
@@ -45,7 +45,7 @@ func ParseKey(text []byte) (*Key, error) {
 	return first, nil
 }
 
-var errNoSeed = errors.New("want the seed of a curve nkey")
+var errNoSeed = errors.New("expected the seed of a curve nkey")
 
 func parseOne(seed []byte) (*Key, error) {
 	prefix, raw, err := nkeys.DecodeSeed(seed)
@@ -64,10 +64,10 @@ func parseOne(seed []byte) (*Key, error) {
 	return k, err
 }
 
-// Public names the key.
+// Public returns the public key.
 func (k *Key) Public() string { return k.public }
 
-// digest is payload_sha256 of a protected payload in canonical form (S4).
+// digest computes payload_sha256 for a protected payload in canonical form (S4).
 func (k *Key) digest(c aggregate.Caller, run events.RunID, causal events.CausalID, payload events.Raw) events.Digest {
 	body := events.CanonicalOf(struct {
 		CausalID events.CausalID `json:"causal_id"`
@@ -83,7 +83,7 @@ func (k *Key) digest(c aggregate.Caller, run events.RunID, causal events.CausalI
 
 func (k *Key) seal(payload events.Raw) ([]byte, error) { return k.pair.Seal(payload, k.public) }
 
-// open opens what this key or a former one has sealed.
+// open decrypts data that was sealed with this key or a former key.
 func (k *Key) open(sealed []byte) (payload events.Raw, err error) {
 	err = errNoSeed
 	for ; k != nil && err != nil; k = k.former {
@@ -92,7 +92,7 @@ func (k *Key) open(sealed []byte) (payload events.Raw, err error) {
 	return payload, err
 }
 
-// has reports whether a public key is this one's or a former one's.
+// has reports whether public belongs to this key or a former key.
 func (k *Key) has(public string) bool {
 	for ; k != nil; k = k.former {
 		if k.public == public {

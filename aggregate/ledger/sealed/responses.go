@@ -29,7 +29,7 @@ const (
 	maxPendingBytes = 64 << 20
 
 	// A shred leaves an empty message, the tombstone, which outlasts every write in flight (S8).
-	writeTimeout = 2 * apiWait
+	writeTimeout = 2 * apiTimeout
 	tombstoneTTL = 6 * writeTimeout
 )
 
@@ -139,7 +139,7 @@ func (r *Responses) write(ctx context.Context, subject string, kept keptResponse
 	}
 }
 
-// publish appends one message. After a failure, the next call looks for the stream again.
+// publish appends one message. After a failure, the next call looks up the stream again.
 func (r *Responses) publish(ctx context.Context, subject string, data []byte, opts ...jetstream.PublishOpt) error {
 	if _, err := r.ensureStream(ctx); err != nil {
 		return err
@@ -216,7 +216,7 @@ func (r *Responses) awaitWrites(ctx context.Context, id events.EffectID) error {
 // read returns the newest response that is kept for an effect, or [errNoResponse]. Any other
 // error leaves open whether there is one.
 func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.EffectID) (keptResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*apiWait)
+	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
 	var kept keptResponse
 	if err := r.awaitWrites(ctx, id); err != nil {

@@ -15,15 +15,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// strayFor is how old a payload must be before nobody can be about to refer to it: its
-// request has long been answered, or given up.
-const strayFor = time.Hour
+// orphanAge is the age after which an unreferenced payload is safe to remove, because its request
+// has long since completed or been abandoned.
+const orphanAge = time.Hour
 
 // Shred overwrites the kept responses of an effect and its payload, if that is protected. It
 // reports whether there was anything to overwrite. The caller must check that the effect no
 // longer needs its payload (S5).
 func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*apiWait)
+	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
 	found, err := s.responses.shred(ctx, e)
 	if found {
@@ -50,9 +50,9 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 	return true, nil
 }
 
-// Tidy removes what nothing needs any more: payloads of effects that have been over for
-// as long as keep says, of collected ones, and those that no event came to refer to. The
-// state that now returns must hold every entry of the log as it is then.
+// Tidy removes the payloads of effects that have been finished for at least keep, of collected
+// effects, and of requests that never produced an event. The state that now returns must include
+// every entry in the log at the time of the call.
 func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.Context) (*aggregate.State, events.Instant, error)) (gone int, err error) {
 	at, err := s.attach(ctx)
 	if err != nil {
@@ -62,7 +62,8 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	if err != nil || len(refs) == 0 {
 		return 0, err
 	}
-	state, instant, err := now(ctx) // after the list: what was stored before it is referred to by now, or young
+	// after listing, so that each listed payload is either referenced or recent
+	state, instant, err := now(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -76,16 +77,16 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 		return 0, err
 	}
 	maps.DeleteFunc(refs, func(ref string, _ bool) bool { return needed[ref] })
-	s.strays.next()
+	s.orphans.nextRound()
 	for ref, over := range refs {
 		m, err := at.read(ctx, ref)
-		if errors.Is(err, errGone) || err == nil && !over && events.InstantOf(m.Time).Add(strayFor) > instant {
+		if errors.Is(err, errGone) || err == nil && !over && events.InstantOf(m.Time).Add(orphanAge) > instant {
 			continue
 		}
 		if err != nil {
 			return gone, err
 		}
-		removed, err := s.strays.remove(ref, func() error { return at.stream.SecureDeleteMsg(ctx, m.Sequence) })
+		removed, err := s.orphans.remove(ref, func() error { return at.stream.SecureDeleteMsg(ctx, m.Sequence) })
 		if err != nil {
 			return gone, err
 		}
@@ -96,14 +97,14 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	return gone, nil
 }
 
-// strays knows which payloads without an effect were found again by a request, which may
-// refer to them soon: the next round of [Store.Tidy] leaves them.
-type strays struct {
+// orphanGuard tracks unreferenced payloads that a repeated request has found and may soon refer to.
+// The next round of [Store.Tidy] skips them.
+type orphanGuard struct {
 	mu          sync.Mutex
 	now, before map[string]bool
 }
 
-func (s *strays) wanted(ref string) {
+func (s *orphanGuard) protect(ref string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.now == nil {
@@ -112,15 +113,15 @@ func (s *strays) wanted(ref string) {
 	s.now[ref] = true
 }
 
-func (s *strays) next() {
+func (s *orphanGuard) nextRound() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.now, s.before = nil, s.now
 }
 
-// remove removes a payload unless a request has found it again, and holds such requests up
-// meanwhile.
-func (s *strays) remove(ref string, f func() error) (bool, error) {
+// remove calls f to remove a payload, unless a request has found it again. It blocks such requests
+// while f runs.
+func (s *orphanGuard) remove(ref string, f func() error) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.now[ref] || s.before[ref] {
@@ -131,9 +132,10 @@ func (s *strays) remove(ref string, f func() error) (bool, error) {
 
 // refs lists the subjects of all payloads.
 func (s *Store) refs(ctx context.Context) (map[string]bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*apiWait)
+	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
-	stream, err := s.js.Stream(ctx, wire.PayloadStream) // one of its own: Info writes to it without a lock
+	// a separate handle, because Info modifies it without a lock
+	stream, err := s.js.Stream(ctx, wire.PayloadStream)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrAway, err)
 	}

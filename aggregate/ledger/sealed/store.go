@@ -18,12 +18,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrAway: the stream does not answer. It proves nothing about a payload.
-var ErrAway = errors.New("the protected payloads cannot be read now")
+// ErrAway is returned when the stream is unavailable. The payload may still exist.
+var ErrAway = errors.New("the store of protected payloads is unavailable")
 
-const apiWait = 5 * time.Second
+const apiTimeout = 5 * time.Second
 
-// Store is the protected payloads of a ledger. It is safe for concurrent use.
+// Store stores a ledger's protected payloads. It is safe for concurrent use.
 type Store struct {
 	js     jetstream.JetStream
 	config Config
@@ -31,20 +31,20 @@ type Store struct {
 	log    *slog.Logger
 
 	mu sync.Mutex
-	at *attached // nil until stream and key were found fit
+	at *attachment // nil until the stream and the key have been validated
 
-	strays    strays
+	orphans   orphanGuard
 	responses *Responses
 }
 
-type attached struct {
+type attachment struct {
 	js     jetstream.JetStream
 	stream jetstream.Stream
 	key    *Key
 }
 
-// New returns the store of a ledger. Stream and key are looked for when they are
-// needed, until they are there.
+// New returns a ledger's store. It looks up the stream and loads the key on demand, until both
+// succeed.
 func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.Logger) *Store {
 	s := &Store{js: js, config: c, load: load, log: log}
 	s.responses = &Responses{store: s}
@@ -54,9 +54,9 @@ func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.
 // Responses returns the kept responses, which are sealed with the same key as the payloads.
 func (s *Store) Responses() *Responses { return s.responses }
 
-// attach finds stream and key. [ErrAway] proves nothing; any other error says why no
-// protected payload is served.
-func (s *Store) attach(ctx context.Context) (*attached, error) {
+// attach finds the stream and loads the key. [ErrAway] is transient. Any other error explains why
+// protected payloads are disabled.
+func (s *Store) attach(ctx context.Context) (*attachment, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.at != nil {
@@ -74,27 +74,27 @@ func (s *Store) attach(ctx context.Context) (*attached, error) {
 		return nil, err
 	}
 	if by := stream.CachedInfo().Config.Metadata[sealedBy]; by != "" && !key.has(by) {
-		return nil, errors.New("the key is not the one that the payloads of this ledger are sealed with")
-	} else if by != "" && by != key.public { // other nodes learn by it that they lack the new one
+		return nil, errors.New("the payload key does not match the key that this ledger's payloads were sealed with")
+	} else if by != "" && by != key.public { // this tells other nodes that they lack the new key
 		config := stream.CachedInfo().Config
 		config.Metadata = maps.Clone(config.Metadata)
 		config.Metadata[sealedBy] = key.public
 		if _, err := s.js.UpdateStream(ctx, config); err != nil {
-			return nil, fmt.Errorf("%w: the stream does not take the new key: %w", ErrAway, err)
+			return nil, fmt.Errorf("%w: cannot record the new key in the stream: %w", ErrAway, err)
 		}
 	}
-	s.at = &attached{s.js, stream, key}
+	s.at = &attachment{s.js, stream, key}
 	return s.at, nil
 }
 
-// Renew has stream and key be looked for again: the key may be another one.
+// Renew makes the store reload the stream and the key, for example after a key rotation.
 func (s *Store) Renew() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.at = nil
 }
 
-// Off says why protected payloads are neither taken nor opened; empty if they are.
+// Off returns the reason why protected payloads are unavailable, or "" if they are available.
 func (s *Store) Off(ctx context.Context) string {
 	if _, err := s.attach(ctx); err != nil {
 		return err.Error()
@@ -102,16 +102,16 @@ func (s *Store) Off(ctx context.Context) string {
 	return ""
 }
 
-// Seal takes a request one step further, as [aggregate.Sealing] says: it makes the
-// digests, or stores the payload.
+// Seal performs the next step of [aggregate.Sealing]. It either computes the digests or stores the
+// payload.
 func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error) {
 	next, r := c.Sealing, &c.Request
 	at, err := s.attach(ctx)
 	switch {
 	case errors.Is(err, ErrAway):
-		return next, wire.NewError(wire.LedgerUnavailable, "the payload cannot be stored now; nothing was prepared")
+		return next, wire.NewError(wire.LedgerUnavailable, "the payload cannot be stored right now; nothing was prepared")
 	case err != nil:
-		return next, wire.FieldError(wire.Unsupported, "operation", "protected payloads are not served: "+err.Error())
+		return next, wire.FieldError(wire.Unsupported, "operation", "protected payloads are unavailable: "+err.Error())
 	}
 	if next.PayloadSHA256 == "" {
 		next.PayloadSHA256 = at.key.digest(c.Caller, *r.RunID, *r.CausalID, r.Payload)
@@ -128,32 +128,32 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 }
 
 // put stores a payload, and returns when it is durable (S1).
-func (s *Store) put(ctx context.Context, at *attached, subject string, payload events.Raw) *wire.Error {
+func (s *Store) put(ctx context.Context, at *attachment, subject string, payload events.Raw) *wire.Error {
 	body, err := at.key.seal(payload)
 	if err != nil {
 		return wire.NewError(wire.LedgerUnavailable, "the payload cannot be sealed")
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*apiWait)
+	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
 	for range 2 {
 		if _, err = s.js.Publish(ctx, subject, body); err == nil {
 			return nil
 		}
-		// An acknowledgement may be lost, and what is there is not taken again (S2).
-		s.strays.wanted(subject)
+		// The acknowledgement may have been lost, and the stream rejects a second copy (S2).
+		s.orphans.protect(subject)
 		if _, e := at.read(ctx, subject); e == nil {
 			return nil
 		} else if !errors.Is(e, errGone) {
 			break
 		}
 	}
-	if full(err) {
-		return wire.NewError(wire.CapacityExhausted, "the protected payloads have their maximum size")
+	if isFull(err) {
+		return wire.NewError(wire.CapacityExhausted, "the store of protected payloads is full")
 	}
 	return wire.NewError(wire.LedgerUnavailable, "the payload could not be stored; nothing was prepared")
 }
 
-// Error codes of the server for want of room.
+// Server error codes for exhausted storage.
 const (
 	codeAccountLimit = 10002
 	codeInsufficient = 10023
@@ -162,7 +162,7 @@ const (
 	codeStoreFailed  = 10077
 )
 
-func full(err error) bool {
+func isFull(err error) bool {
 	var refused *jetstream.APIError
 	if !errors.As(err, &refused) {
 		return false
@@ -188,7 +188,7 @@ func (s *Store) Open(ctx context.Context, e *aggregate.Effect) (operation.Payloa
 	}
 	payload, err := operation.ParsePayload(p.plaintext)
 	if err != nil {
-		return payload, errors.New("the protected payload does not parse")
+		return payload, errors.New("cannot parse the protected payload")
 	}
 	return payload, nil
 }
@@ -202,7 +202,7 @@ type unsealed struct {
 
 // unseal reads and decrypts the protected payload of an effect.
 func (s *Store) unseal(ctx context.Context, e *aggregate.Effect) (unsealed, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*apiWait+beside.Looks*beside.Interval)
+	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout+beside.Looks*beside.Interval)
 	defer cancel()
 	at, err := s.attach(ctx)
 	if err != nil {
@@ -216,27 +216,27 @@ func (s *Store) unseal(ctx context.Context, e *aggregate.Effect) (unsealed, erro
 }
 
 // decrypt opens a stored payload, and verifies it against the binding of e (S3).
-func (s *Store) decrypt(ctx context.Context, at *attached, e *aggregate.Effect, ciphertext []byte) (unsealed, error) {
+func (s *Store) decrypt(ctx context.Context, at *attachment, e *aggregate.Effect, ciphertext []byte) (unsealed, error) {
 	raw, key, err := s.openWithCurrentKeys(ctx, at, ciphertext)
 	if errors.Is(err, ErrAway) {
 		return unsealed{}, err
 	}
 	if err != nil {
-		return unsealed{}, errors.New("the protected payload was altered: it does not open")
+		return unsealed{}, errors.New("the protected payload was altered: it cannot be decrypted")
 	}
 	c := &e.Prepared.Context
 	for key != nil && key.digest(aggregate.Caller{Tenant: e.Tenant}, c.RunID, e.FirstCausalID(), raw) != e.Prepared.Binding.PayloadSHA256 {
 		key = key.former
 	}
 	if key == nil {
-		return unsealed{}, errors.New("the protected payload was altered: it has another digest than the binding")
+		return unsealed{}, errors.New("the protected payload was altered: its digest does not match the binding")
 	}
 	return unsealed{plaintext: raw, ciphertext: ciphertext, key: key}, nil
 }
 
 // openWithCurrentKeys decrypts a message and returns the keys that it used. If the loaded keys
 // fail, it reloads them once, because another node may have sealed the message with a newer key.
-func (s *Store) openWithCurrentKeys(ctx context.Context, at *attached, ciphertext []byte) (events.Raw, *Key, error) {
+func (s *Store) openWithCurrentKeys(ctx context.Context, at *attachment, ciphertext []byte) (events.Raw, *Key, error) {
 	if raw, err := at.key.open(ciphertext); err == nil {
 		return raw, at.key, nil
 	}
@@ -249,13 +249,14 @@ func (s *Store) openWithCurrentKeys(ctx context.Context, at *attached, ciphertex
 	return raw, at.key, err
 }
 
-// read gets what is stored under a reference, as the leader of the stream says.
-func (a *attached) read(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
+// read returns the message stored under a reference, according to the stream's leader.
+func (a *attachment) read(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
 	return a.find(ctx, subject, 1)
 }
 
-// find is read for what was stored: that it is gone is proven.
-func (a *attached) find(ctx context.Context, subject string, replicas int) (*jetstream.RawStreamMsg, error) {
+// find is like read for a message that is known to have been stored. It returns errGone only if the
+// absence is proven.
+func (a *attachment) find(ctx context.Context, subject string, replicas int) (*jetstream.RawStreamMsg, error) {
 	m, err := beside.Find(ctx, a.js, wire.PayloadStream, replicas, beside.Request{LastFor: subject})
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, errGone
@@ -268,9 +269,9 @@ func (a *attached) find(ctx context.Context, subject string, replicas int) (*jet
 
 var errGone = errors.New("the protected payload is gone: it was shredded or lost")
 
-// Usage is how the stream stands, and why no payloads are served.
+// Usage returns the stream's size, and the reason if protected payloads are unavailable.
 func (s *Store) Usage(ctx context.Context) wire.Payloads {
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	u := wire.Payloads{Reason: s.Off(ctx)}
 	if stream, err := s.js.Stream(ctx, wire.PayloadStream); err == nil {

@@ -129,8 +129,8 @@ func TestTidy(t *testing.T) {
 		over, open bool
 	}{
 		{stored, long, 0, true, true},
-		{stored.Add(2 * strayFor), long, 1, true, true}, // the stray one
-		{stored.Add(2 * strayFor), 0, 2, false, true},   // and the one that nobody has asked for again
+		{stored.Add(2 * orphanAge), long, 1, true, true}, // the stray one
+		{stored.Add(2 * orphanAge), 0, 2, false, true},   // and the one that nobody has asked for again
 		{stored.Add(1000 * time.Hour), 0, 0, false, true},
 	} {
 		if step.keep == long {

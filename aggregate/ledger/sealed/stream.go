@@ -11,10 +11,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config is how the stream is made. Zero means default.
+// Config configures the streams. Zero values select the defaults.
 type Config struct {
-	Bytes    int64 // of all sealed payloads (1 GiB)
-	Replicas int   // (1)
+	Bytes    int64 // total size of sealed payloads (default 1 GiB)
+	Replicas int   // default 1
 
 	// ResponseBytes limits the size of all kept responses (default 256 MiB). If it is
 	// beside.AsItIs, an existing stream keeps its limit.
@@ -24,22 +24,23 @@ type Config struct {
 	ResponseKeep time.Duration
 }
 
-// sealedBy is the metadata that names the key of the payloads in a stream.
+// sealedBy is the stream metadata entry that contains the public payload key.
 const sealedBy = "effectd_payload_key"
 
-// Stream keeps each payload once, and refuses more when it is full.
+// Stream returns the configuration of the payload stream, which stores each payload once and
+// rejects new ones when it is full.
 func (c Config) Stream(public string) jetstream.StreamConfig {
 	c.Bytes = cmp.Or(c.Bytes, 1<<30)
 	return jetstream.StreamConfig{
 		Name: wire.PayloadStream, Description: "Sealed payloads of protected effects.", Subjects: []string{wire.PayloadPrefix + "*.*"},
 		Storage: jetstream.FileStorage, Replicas: max(1, c.Replicas), Retention: jetstream.LimitsPolicy,
 		Discard: jetstream.DiscardNew, MaxBytes: c.Bytes, MaxMsgsPerSubject: 1, DiscardNewPerSubject: true,
-		DenyPurge: true, // and not delete: that is how one is shredded
+		DenyPurge: true, // deletes stay allowed for shredding
 		Metadata:  map[string]string{sealedBy: public},
 	}
 }
 
-// Create makes the stream; it is for `init` alone.
+// Create creates the stream. Only `init` may call it.
 func Create(ctx context.Context, js jetstream.JetStream, c Config, k *Key) error {
 	if _, err := js.CreateStream(ctx, c.Stream(k.public)); err != nil {
 		return fmt.Errorf("create %s: %w", wire.PayloadStream, err)
