@@ -7,15 +7,15 @@ import "github.com/effectd/effectd/events"
 const smallBacklog = 32
 
 // countBacklog updates the number of unsettled effects of the principal of an effect that changes
-// from was to is. Either may be nil.
-func (s *State) countBacklog(was, is *Effect) {
-	before, after := was.beforeAdmission() || was.holds(), is.beforeAdmission() || is.holds()
-	if before == after {
+// from before to after. Either may be nil.
+func (s *State) countBacklog(before, after *Effect) {
+	wasOpen, isOpen := before.beforeAdmission() || before.holdsReservation(), after.beforeAdmission() || after.holdsReservation()
+	if wasOpen == isOpen {
 		return
 	}
-	e, change := is, int64(1)
-	if before {
-		e, change = was, -1
+	e, change := after, int64(1)
+	if wasOpen {
+		e, change = before, -1
 	}
 	key := string(e.Actor())
 	if count, _ := s.backlog.Get(key); count+change == 0 {

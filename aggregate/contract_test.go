@@ -132,7 +132,7 @@ func TestSuccessNeedsWhatTheContractDemands(t *testing.T) {
 		}
 		found := false
 		for _, r := range a.Report().Rules {
-			found = found || r.First != nil && strings.Contains(r.First.Message, "a success without audit.receipt")
+			found = found || r.First != nil && strings.Contains(r.First.Message, "the success lacks audit.receipt")
 		}
 		if found != want {
 			t.Errorf("forged %t: found %t, %+v", forged, found, a.Report().First)

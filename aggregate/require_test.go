@@ -172,8 +172,8 @@ func TestRequiredInTheLog(t *testing.T) {
 		t.Errorf("%v", e.Prepared.Require)
 	}
 	for name, forge := range map[string]func(*events.Prepared){
-		"a task requires query":      func(p *events.Prepared) { p.Require = nil },
-		"does not guarantee [audit]": func(p *events.Prepared) { p.Require = append([]events.Guarantee{"audit"}, p.Require...) },
+		"a task requires the guarantee query": func(p *events.Prepared) { p.Require = nil },
+		"does not guarantee [audit]":          func(p *events.Prepared) { p.Require = append([]events.Guarantee{"audit"}, p.Require...) },
 	} {
 		a := audit.New()
 		for _, s := range w.Entries {

@@ -233,7 +233,7 @@ func TestCredentialChanged(t *testing.T) {
 			}
 			continue
 		}
-		if s := b.awaitSettled(id); s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonCredentialChanged || !strings.Contains(s.Evidence.Detail, "a secret of the operation was changed") {
+		if s := b.awaitSettled(id); s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonCredentialChanged || !strings.Contains(s.Evidence.Detail, "a secret of the operation changed") {
 			t.Fatalf("%+v", s)
 		}
 		b.awaitSettled(b.submit("secretive", "2")) // a new effect uses the new secret

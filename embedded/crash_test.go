@@ -402,7 +402,7 @@ func TestCrashedNodeIsFenced(t *testing.T) {
 	}
 	receive(t, "the node crashes", l.crashed)
 	last, _ := w.log.Last(t.Context())
-	if err := submitStep("charge", "b", "bob")(t.Context(), l); err == nil || errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "not take entries") {
+	if err := submitStep("charge", "b", "bob")(t.Context(), l); err == nil || errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "not accepting entries") {
 		t.Errorf("a submit after the crash returned %v", err)
 	}
 	l.stop()

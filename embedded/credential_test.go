@@ -33,7 +33,7 @@ func TestSecretChangedAfterPermit(t *testing.T) {
 	var after wire.Effect
 	eventually(t, "the effect is terminal", func() bool { after = r.get(held.EffectID); return after.State.Terminal() })
 	wantSettled(t, after, events.OutcomeNoEffect)
-	if after.Reason != events.ReasonCredentialChanged || !strings.Contains(after.Evidence.Detail, "a secret of the operation was changed") {
+	if after.Reason != events.ReasonCredentialChanged || !strings.Contains(after.Evidence.Detail, "a secret of the operation changed") {
 		t.Fatal(show(after))
 	}
 	s.wantSends(t, 0)

@@ -110,13 +110,13 @@ func TestDamagedPayloads(t *testing.T) {
 		damage   func(js jetstream.JetStream, ref, other string) error
 	}{
 		{"gone", func(js jetstream.JetStream, ref, _ string) error { return replacePayload(t, js, ref, nil) }},
-		{"another digest", func(js jetstream.JetStream, ref, other string) error {
+		{"digest does not match", func(js jetstream.JetStream, ref, other string) error {
 			return replacePayload(t, js, ref, payloadAt(t, js, other))
 		}},
-		{"does not open", func(js jetstream.JetStream, ref, _ string) error {
+		{"cannot be decrypted", func(js jetstream.JetStream, ref, _ string) error {
 			return replacePayload(t, js, ref, payloadAt(t, js, ref)[:60])
 		}},
-		{"does not open", func(js jetstream.JetStream, ref, _ string) error {
+		{"cannot be decrypted", func(js jetstream.JetStream, ref, _ string) error {
 			return replacePayload(t, js, ref, []byte(protectedNote))
 		}},
 	}

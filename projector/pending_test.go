@@ -107,9 +107,9 @@ func TestPendingReason(t *testing.T) {
 	const asks = `@id("ask") %s permit (principal in Role::"producer", action == Action::"request_approval", resource == Operation::"pay");`
 	const forbid = `@id("small") permit (principal, action == Action::"commit", resource); @id("big") %s forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 4 };`
 	for _, c := range []struct{ text, want string }{
-		{fmt.Sprintf(asks, ""), "allowed with an approval by ask"},
+		{fmt.Sprintf(asks, ""), "allowed with approval by ask"},
 		{fmt.Sprintf(asks, `@reason("a person looks at payments")`), "a person looks at payments"},
-		{fmt.Sprintf(asks+forbid, "", ""), "forbidden without an approval by big"},
+		{fmt.Sprintf(asks+forbid, "", ""), "forbidden without approval by big"},
 		{fmt.Sprintf(asks+forbid, "", `@reason("more than 4 cents")`), "more than 4 cents"},
 		{fmt.Sprintf(asks+forbid, `@reason("b")`, `@reason("a")`), "a; b"},
 		{fmt.Sprintf(asks+forbid, `@reason("same")`, `@reason("same")`), "same"},
@@ -125,7 +125,7 @@ func TestPendingReason(t *testing.T) {
 	w.must(w.prepare(producer, "pay", "root", "r1", true))
 	w.must(aggregate.ChangePolicy{Text: `permit (principal, action == Action::"commit", resource);`})
 	_, q := projectWorld(t, w)
-	if got := pendingFor(t, q, approver, ``).Pending; len(got) != 1 || got[0].Reason != "by now the policy allows it without an approval" {
+	if got := pendingFor(t, q, approver, ``).Pending; len(got) != 1 || got[0].Reason != "the current policy allows this effect without approval" {
 		t.Errorf("%+v", got)
 	}
 	w.must(aggregate.ChangePolicy{Text: ``})

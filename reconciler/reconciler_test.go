@@ -230,7 +230,7 @@ func TestAskedWithAnotherSecret(t *testing.T) {
 	b.says(404, `{}`)
 	v := b.ends(t)
 	inconclusive(t, v)
-	if a := v.Attempts[0]; !a.Unanswered || !strings.Contains(a.Evidence.Detail, "other secrets") {
+	if a := v.Attempts[0]; !a.Unanswered || !strings.Contains(a.Evidence.Detail, "different secrets") {
 		t.Errorf("%+v", a)
 	}
 	b = newBench(t, events.MethodQuery)
@@ -249,16 +249,16 @@ func TestUnanswered(t *testing.T) {
 		body, says string
 		unanswered bool
 	}{
-		{401, `{"error":"no such token"}`, "(401); it did not accept the credentials", true},
-		{403, ``, "look at the secrets", true},
-		{405, ``, "is the address of the query right?", true},
-		{302, ``, "points elsewhere", true},
+		{401, `{"error":"no such token"}`, "(401); it rejected the credentials", true},
+		{403, ``, "check the operation's secrets", true},
+		{405, ``, "check the query's URL", true},
+		{302, ``, "redirect", true},
 		{429, ``, "busy", true},
-		{503, `{"id":"1"}`, "(503); it failed", true},
-		{200, `<html>sign in</html>`, "it sent no JSON", true},
+		{503, `{"id":"1"}`, "(503); it reported a server error", true},
+		{200, `<html>sign in</html>`, "is not JSON", true},
 		{200, `{"state":"who knows"}`, "provider_ref is not a valid reference", false},
 		{204, ``, "no rule", false},
-		{404, `{}`, "does not know the effect", false},
+		{404, `{}`, "no record of the effect", false},
 	} {
 		b := newBench(t, events.MethodQuery)
 		b.says(c.status, c.body)

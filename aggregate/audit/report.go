@@ -1,6 +1,8 @@
 package audit
 
 import (
+	"slices"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
@@ -126,6 +128,7 @@ const (
 	ruleCount
 )
 
+// ruleNames identify the rules in JSON reports, so they must not change.
 var ruleNames = [ruleCount]string{
 	ruleSequence:     "the sequence has no gap",
 	ruleChain:        "every entry names the hash of the one before",
@@ -144,4 +147,33 @@ var ruleNames = [ruleCount]string{
 	ruleBudget:       "no account is overdrawn at any position",
 	ruleCollected:    "nothing is forgotten that could still be referred to",
 	ruleHead:         "everything is as the signed head says",
+}
+
+// ruleTitles describe the rules in text output.
+var ruleTitles = [ruleCount]string{
+	ruleSequence:     "the sequence has no gap",
+	ruleChain:        "every entry contains the hash of the previous entry",
+	ruleLedger:       "all entries have the same ledger and a valid format",
+	ruleTime:         "ledger time never goes back",
+	ruleIDs:          "every event id is unique and matches its time",
+	ruleDigests:      "every digest matches its content",
+	ruleChanges:      "rule changes are valid and in order",
+	ruleAuthority:    "every decision is allowed by the logged rules",
+	ruleContracts:    "every binding matches its contract and payload",
+	ruleTransitions:  "every effect, run and task makes only legal transitions",
+	ruleUnique:       "permits, admissions, claims, settlements and steps are unique",
+	rulePairs:        "every result matches the intent of an admission",
+	ruleReceipts:     "every receipt matches its admission",
+	ruleReservations: "every reservation equals the cost bound in all its tasks",
+	ruleBudget:       "no account is overdrawn at any position",
+	ruleCollected:    "no record is collected while it may still be needed",
+	ruleHead:         "the log matches the signed head",
+}
+
+// Title returns a description of the rule for people. Programs should match on Name.
+func (r Rule) Title() string {
+	if i := slices.Index(ruleNames[:], r.Name); i >= 0 {
+		return ruleTitles[i]
+	}
+	return r.Name
 }

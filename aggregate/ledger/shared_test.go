@@ -59,7 +59,7 @@ func TestAnotherHistory(t *testing.T) {
 	l := run(t, writerAt(rehearsal.Start.Add(time.Minute), log, ours.State))
 	_, err := l.Do(t.Context(), rehearsal.Operator.Actor(), task("next"))
 	var e *wire.Error
-	if !errors.As(err, &e) || e.Code != wire.LedgerUntrusted || !strings.Contains(l.Distrusted(), "chain") {
+	if !errors.As(err, &e) || e.Code != wire.LedgerUntrusted || !strings.Contains(l.Distrusted(), "does not contain the hash") {
 		t.Fatalf("%v %q", err, l.Distrusted())
 	}
 	if last, err := log.Last(t.Context()); err != nil || last != theirs.State.Seq() {

@@ -103,7 +103,7 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 func reportPage(p *page, r *audit.Report) {
 	p.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
-		p.row(rule.Name, number(rule.Checked), describeRule(rule))
+		p.row(rule.Title(), number(rule.Checked), describeRule(rule))
 	}
 	p.line("")
 	size := count(r.Entries, "entry", "entries") + ", " + count(r.Events, "event", "events")

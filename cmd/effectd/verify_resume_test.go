@@ -151,7 +151,7 @@ func TestVerifyFromHead(t *testing.T) {
 		t.Errorf("verified before: %d of %d, %d of %d, %d of %d", first.Before, first.Entries, second.Before, second.Entries, third.Before, third.Entries)
 	}
 
-	effectd(t, "verify", "--data", earlier, "--from-head", head).want(t, 1).wantStderr(t, "use --head FILE").wantStdout(t, fmt.Sprint("it ends with entry ", first.Entries))
+	effectd(t, "verify", "--data", earlier, "--from-head", head).want(t, 1).wantStderr(t, "use --head FILE").wantStdout(t, fmt.Sprint("now ends at entry ", first.Entries))
 
 	kept, err := filepath.Glob(filepath.Join(cache, "effectd", "*"))
 	if err != nil || len(kept) != 1 {

@@ -24,7 +24,7 @@ func passportReport(out *page, p *wire.Passport, r *audit.Report) {
 	out.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
 		if rule.Checked > 0 {
-			out.row(rule.Name, number(rule.Checked), describeRule(rule))
+			out.row(rule.Title(), number(rule.Checked), describeRule(rule))
 		}
 	}
 	out.line("")

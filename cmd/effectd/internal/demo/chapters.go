@@ -196,7 +196,7 @@ func (s *story) requireApproval() error {
 	if err != nil {
 		return err
 	}
-	if err := claim(s, "the charge waits for approval, and nothing is sent", "prepared, waits for approval; 0 charges, 0.00", words.State(&x)+"; "+s.recordedCharges("erin")); err != nil {
+	if err := claim(s, "the charge waits for approval, and nothing is sent", "prepared, waiting for approval; 0 charges, 0.00", words.State(&x)+"; "+s.recordedCharges("erin")); err != nil {
 		return err
 	}
 	signed, err := s.approve(&x)
