@@ -10,17 +10,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// lost is an effect whose outcome is unknown, on a contract that lets the ledger ask
-// by itself 5 s after that.
-func lost(t *testing.T, w *rehearsal.World, causal string) events.EffectID {
+// unknownCharge returns an unknown effect whose contract allows automatic attempts after a settling
+// window of 5 s.
+func unknownCharge(t *testing.T, w *rehearsal.World, causal string) events.EffectID {
 	t.Helper()
-	id := done(t, w.Do(charge(causal))).EffectID
-	done(t, w.Do(w.Claim(id)))
-	done(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
+	id := mustSucceed(t, w.Do(charge(causal))).EffectID
+	mustSucceed(t, w.Do(w.Claim(id)))
+	mustSucceed(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
 	return id
 }
 
-// autoAttempt makes the attempt that is due at an instant, and not a moment before.
+// autoAttempt starts the next automatic attempt, and checks that it cannot start a nanosecond
+// early.
 func autoAttempt(t *testing.T, w *rehearsal.World, id events.EffectID) aggregate.Decision {
 	t.Helper()
 	next, due := w.State.NextAuto()
@@ -28,31 +29,30 @@ func autoAttempt(t *testing.T, w *rehearsal.World, id events.EffectID) aggregate
 		t.Fatalf("next is %q, want %q", next, id)
 	}
 	cmd := aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()}
-	w.At = due - events.Instant(time.Millisecond) - 1 // a decision takes one
-	if d := done(t, w.Do(cmd)); d.AttemptID != "" {
-		t.Fatal("asked before its time")
+	w.At = due - events.Instant(time.Millisecond) - 1 // each decision advances the clock by 1 ms
+	if d := mustSucceed(t, w.Do(cmd)); d.AttemptID != "" {
+		t.Fatal("the attempt started before it was due")
 	}
 	w.At = due - events.Instant(time.Millisecond)
-	d := done(t, w.Do(cmd))
+	d := mustSucceed(t, w.Do(cmd))
 	if d.AttemptID == "" {
-		t.Fatal("not asked at its time")
+		t.Fatal("the attempt did not start when it was due")
 	}
 	return d
 }
 
-// The ledger asks by itself where the contract lets it, at growing distances, so
-// often and not more; some attempts are left to a person.
-func TestAutoAttempts(t *testing.T) {
+// Automatic attempts back off and stop at their limit, which leaves some attempts for operators.
+func TestAutoAttemptsBackOff(t *testing.T) {
 	w := rehearsal.New()
-	id := lost(t, w, "1")
+	id := unknownCharge(t, w, "1")
 	from := w.State.Effect(id).Unknown.Since.Add(5 * time.Second) // the settling window
 	for _, after := range []time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute} {
 		if _, due := w.State.NextAuto(); due != from.Add(after) {
-			t.Fatalf("due %s after what was before, want %s", due.Sub(from), after)
+			t.Fatalf("due %s after the previous attempt, want %s", due.Sub(from), after)
 		}
 		autoAttempt(t, w, id)
 		if next, _ := w.State.NextAuto(); next != "" {
-			t.Fatal("due while an attempt runs")
+			t.Fatal("an attempt is due while another is running")
 		}
 		attempts := w.State.Effect(id).Attempts
 		a := attempts[len(attempts)-1]
@@ -60,35 +60,35 @@ func TestAutoAttempts(t *testing.T) {
 			t.Fatalf("%+v", a)
 		}
 		from = a.StartedAt
-		done(t, w.Do(w.End(id, events.OutcomeUnknown, false)))
+		mustSucceed(t, w.Do(w.End(id, events.OutcomeUnknown, false)))
 	}
 	if next, _ := w.State.NextAuto(); next != "" {
-		t.Fatal("asked more often than the ledger may by itself")
+		t.Fatal("an automatic attempt is due beyond the limit")
 	}
-	if d := done(t, w.Do(w.Start(rehearsal.Operator, id, ""))); d.AttemptID == "" {
-		t.Fatal("a person may still ask")
+	if d := mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, ""))); d.AttemptID == "" {
+		t.Fatal("the operator could not start an attempt")
 	}
 }
 
-// "Not found" of an attempt of the ledger itself proves no more than of any other:
-// only from a service that says so, after its window.
+// "Not found" is conclusive for an automatic attempt under the usual conditions, which are the
+// contract's declaration and the settling window.
 func TestAutoAttemptSettles(t *testing.T) {
 	w := rehearsal.New()
-	id := lost(t, w, "1")
+	id := unknownCharge(t, w, "1")
 	autoAttempt(t, w, id)
-	done(t, w.Do(w.End(id, events.OutcomeUnknown, true)))
+	mustSucceed(t, w.Do(w.End(id, events.OutcomeUnknown, true)))
 	if e := w.State.Effect(id); e.State != wire.StateSettled || e.Settled.Outcome != events.OutcomeNoEffect {
 		t.Fatalf("%s", e.State)
 	}
 	if next, _ := w.State.NextAuto(); next != "" {
-		t.Fatal("due after it is settled")
+		t.Fatal("an attempt is due for a settled effect")
 	}
 }
 
-// What is due outlives a restart; what no contract lets the ledger ask is never due.
-func TestAutoIsDeclared(t *testing.T) {
+// The schedule survives a restart, and nothing is scheduled unless the contract allows it.
+func TestAutoAttemptsNeedContractAndSurviveRestart(t *testing.T) {
 	w := rehearsal.New()
-	id := lost(t, w, "1")
+	id := unknownCharge(t, w, "1")
 	fresh := aggregate.New()
 	w.State.EachRecord(func(k aggregate.Key, b []byte) {
 		if err := fresh.Load(k, b); err != nil {
@@ -100,20 +100,20 @@ func TestAutoIsDeclared(t *testing.T) {
 		t.Fatalf("%s at %s, want %s at %s", got, at, wantID, want)
 	}
 	silent := rehearsal.New()
-	other := done(t, silent.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "1"))).EffectID
-	done(t, silent.Do(silent.Claim(other)))
-	done(t, silent.Do(silent.Report(other, events.OutcomeUnknown, nil)))
+	other := mustSucceed(t, silent.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "1"))).EffectID
+	mustSucceed(t, silent.Do(silent.Claim(other)))
+	mustSucceed(t, silent.Do(silent.Report(other, events.OutcomeUnknown, nil)))
 	silent.Tick(time.Hour)
 	if next, _ := silent.State.NextAuto(); next != "" {
 		t.Fatal("due")
 	}
-	if d := done(t, silent.Do(aggregate.AutoAttempt{EffectID: other, Dispatcher: silent.Dispatcher()})); d.AttemptID != "" {
+	if d := mustSucceed(t, silent.Do(aggregate.AutoAttempt{EffectID: other, Dispatcher: silent.Dispatcher()})); d.AttemptID != "" {
 		t.Fatal("asked")
 	}
 }
 
-// The same key again, to the last moment at which the service surely remembers it
-// for as long as the attempt may take, and a minute (SPEC 9).
+// A resubmission is allowed only if the service retains the key until a minute after the attempt's
+// deadline (SPEC 9).
 func TestResubmitWindow(t *testing.T) {
 	for left, allowed := range map[time.Duration]bool{
 		time.Minute + 10*time.Second + 1: true,
@@ -122,7 +122,7 @@ func TestResubmitWindow(t *testing.T) {
 		-time.Hour:                       false,
 	} {
 		w := rehearsal.New()
-		id := lost(t, w, "1")
+		id := unknownCharge(t, w, "1")
 		until := w.State.Effect(id).Claim.IdempotencyUntil
 		start := w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)
 		start.DeadlineMS = 10_000

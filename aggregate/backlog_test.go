@@ -13,7 +13,7 @@ func TestBacklogLeavesCapacityForOtherPrincipals(t *testing.T) {
 	limits := rehearsal.Limits
 	limits.LiveBytes, limits.EffectRecords = 2<<20, 1000
 	w := rehearsal.NewLimited(limits)
-	done(t, w.Do(w.OpenTask(rehearsal.Operator, "shared", "", events.Amounts{"effects": 1000}, rehearsal.Producer, rehearsal.Other)))
+	mustSucceed(t, w.Do(w.OpenTask(rehearsal.Operator, "shared", "", events.Amounts{"effects": 1000}, rehearsal.Producer, rehearsal.Other)))
 	submit := func(step int, byOther bool) *wire.Error {
 		c := note(fmt.Sprint(step), 0)
 		c.Admit, c.Request.TaskID = true, "shared"

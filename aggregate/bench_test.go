@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BenchmarkLife is the share of the rules in one effect: submit (prepared, permitted,
-// admitted), claim and report, each an entry of its own.
-func BenchmarkLife(b *testing.B) {
+// BenchmarkEffectLifecycle measures the cost of the rules for one effect. The submit, the claim and
+// the report each get a separate entry.
+func BenchmarkEffectLifecycle(b *testing.B) {
 	b.ReportAllocs()
 	limits := rehearsal.Limits
 	limits.EffectRecords, limits.LiveBytes = 0, 0
@@ -33,8 +33,8 @@ func BenchmarkLife(b *testing.B) {
 	}
 }
 
-// BenchmarkLoadOperations loads rules with many contracts, as each start does, and says how
-// long that takes for each, in compilations of one.
+// BenchmarkLoadOperations loads rules with many contracts, as every startup does. It reports the
+// time per contract relative to one compilation.
 func BenchmarkLoadOperations(b *testing.B) {
 	const contracts = 200
 	text := func(i int) string {
@@ -50,7 +50,7 @@ func BenchmarkLoadOperations(b *testing.B) {
 		}
 	})
 	w = nil
-	runtime.GC() // contracts that somebody has are not compiled again
+	runtime.GC() // drop the cached contracts
 	runtime.GC()
 	var one, all time.Duration
 	for b.Loop() {

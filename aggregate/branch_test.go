@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A branch stays what it was, also for who reads it while the origin changes.
-func TestBranchIsReadWhileItsOriginChanges(t *testing.T) {
+// A branch is unaffected by changes to its origin, even while it is being read.
+func TestBranchIsIsolatedFromOrigin(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 3)).IntN
 	for range 400 {
@@ -26,17 +26,17 @@ func TestBranchIsReadWhileItsOriginChanges(t *testing.T) {
 		go func() { is <- b.Digest() }()
 		s.Apply(&w.Entries[i])
 		if got := <-is; got != want {
-			t.Fatalf("entry %d changes what was branched before it", i+1)
+			t.Fatalf("entry %d changed an earlier branch", i+1)
 		}
 	}
 	if s.Digest() != w.State.Digest() {
-		t.Error("the origin is another state")
+		t.Error("the origin has the wrong final digest")
 	}
 }
 
-// A published state is branched by whoever goes on from it: the writer, and a node that steps down
-// or takes over. The race detector judges this test.
-func TestBranchesOfASharedState(t *testing.T) {
+// The writer and a node that changes its role may branch a published state concurrently. This test
+// relies on the race detector.
+func TestConcurrentBranchesOfSharedState(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 3)).IntN
 	for range 100 {
@@ -55,7 +55,7 @@ func TestBranchesOfASharedState(t *testing.T) {
 				b.Apply(&w.Entries[i])
 			}
 			if b.Digest() != after {
-				t.Error("a branch has come to another state")
+				t.Error("a branch has the wrong final digest")
 			}
 		})
 	}
@@ -65,7 +65,7 @@ func TestBranchesOfASharedState(t *testing.T) {
 	}
 }
 
-// Decisions that share a buffer encode what they would without it, and leave each other's bytes alone.
+// Decisions that share a buffer produce the same encodings, and do not overwrite each other.
 func TestDecisionsShareABuffer(t *testing.T) {
 	w := rehearsal.New()
 	plain, buffered, buffer := w.State.Branch(), w.State.Branch(), make([]byte, 0, 16)

@@ -15,17 +15,17 @@ func TestCancelAfterFinish(t *testing.T) {
 	cancel := aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"}
 
 	w := rehearsal.New()
-	id := done(t, w.Do(charge("1"))).EffectID
-	done(t, w.Do(finish))
-	done(t, w.Do(cancel))
+	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	mustSucceed(t, w.Do(finish))
+	mustSucceed(t, w.Do(cancel))
 	if d := w.Do(w.Claim(id)); d.Claimed || w.State.Effect(id).Settled.Reason != events.ReasonRunCancelled {
 		t.Errorf("claimed: %v, effect: %+v", d.Claimed, w.State.Effect(id))
 	}
 
 	w = rehearsal.NewInFormat(2)
-	id = done(t, w.Do(charge("1"))).EffectID
-	done(t, w.Do(finish))
-	refused(t, w.Do(cancel), wire.RunFinished)
-	done(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
-	done(t, w.Do(cancel))
+	id = mustSucceed(t, w.Do(charge("1"))).EffectID
+	mustSucceed(t, w.Do(finish))
+	wantRefusal(t, w.Do(cancel), wire.RunFinished)
+	mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
+	mustSucceed(t, w.Do(cancel))
 }

@@ -95,8 +95,8 @@ func (c Report) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// maxUnconfirmed is how long a dispatcher may wait for the log to confirm a result before the result
-// counts as having waited outside of the log.
+// maxUnconfirmed is how long a dispatcher may wait for the log to confirm a result before the
+// result counts as having waited outside of the log.
 const maxUnconfirmed = 5 * time.Second
 
 // wasUnconfirmed reports whether a spooled result that the log already contains got there late. An

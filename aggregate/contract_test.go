@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// parcel is a version of the operation note whose payload and cost the formats of the log
-// read differently.
+// parcel returns a version of the operation note whose payload and cost are interpreted differently
+// by different log formats.
 func parcel(version string) *operation.Contract {
 	return rehearsal.Contract(strings.NewReplacer("VERSION", version).Replace(`name: note
 version: VERSION
@@ -25,19 +25,20 @@ adapter: {kind: nats}
 `))
 }
 
-// A contract is read by the rules of the log in which it was registered, also after the
-// log is upgraded, by every reader (O11).
-func TestContractsOfBothFormats(t *testing.T) {
+// Every reader interprets a contract by the format in which it was registered, even after the log
+// is upgraded (O11).
+func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	w := rehearsal.NewInFormat1()
-	done(t, w.Do(aggregate.RegisterOperation{Contract: parcel("2")}))
-	unread := rehearsal.Contract(strings.Replace(demanding, "version: 2", "version: 9", 1)) // earlier programs cannot read it
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcel("2")}))
+	// needs a later format
+	unread := rehearsal.Contract(strings.Replace(demandingContract, "version: 2", "version: 9", 1))
 	if d := w.Do(aggregate.RegisterOperation{Contract: unread}); d.Refusal == nil || d.Refusal.Code != wire.Unsupported || !strings.Contains(d.Refusal.Message, "audit: unknown key") {
 		t.Errorf("%v", d.Refusal)
 	}
 	open := w.Takeover().(aggregate.OpenLedger)
 	open.Upgrade = true
-	done(t, w.Do(open))
-	done(t, w.Do(aggregate.RegisterOperation{Contract: parcel("3")}))
+	mustSucceed(t, w.Do(open))
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcel("3")}))
 
 	submit := func(version int64, causal events.CausalID, payload string) aggregate.Decision {
 		cmd := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "note", Version: version,
@@ -45,12 +46,12 @@ func TestContractsOfBothFormats(t *testing.T) {
 		cmd.Admit = true
 		return w.Do(cmd)
 	}
-	first := done(t, submit(2, "1", `{"to":"nobody","pages":4}`))
+	first := mustSucceed(t, submit(2, "1", `{"to":"nobody","pages":4}`))
 	if got := w.State.Effect(first.EffectID).Prepared.Binding.MaxCost["wires"]; got != 0 {
 		t.Errorf("the old contract costs %d", got)
 	}
-	refused(t, submit(3, "2", `{"to":"nobody","pages":4}`), wire.InputSchemaViolation)
-	second := done(t, submit(3, "3", `{"to":"a@b.example","pages":4}`))
+	wantRefusal(t, submit(3, "2", `{"to":"nobody","pages":4}`), wire.InputSchemaViolation)
+	second := mustSucceed(t, submit(3, "3", `{"to":"a@b.example","pages":4}`))
 	if got := w.State.Effect(second.EffectID).Prepared.Binding.MaxCost["wires"]; got != 5 {
 		t.Errorf("the new contract costs %d", got)
 	}
@@ -69,11 +70,11 @@ func TestContractsOfBothFormats(t *testing.T) {
 		}
 	})
 	if back.Digest() != w.State.Digest() || back.Operation("note", 2).Contract.Format != 1 || back.Operation("note", 3).Contract.Format != events.NewestLogFormat {
-		t.Error("the stored contracts are of another format")
+		t.Error("the restored contracts have the wrong format")
 	}
 }
 
-const demanding = `name: note
+const demandingContract = `name: note
 version: 2
 input: {type: object}
 resource: notes
@@ -86,47 +87,47 @@ outcomes:
   - {when: response.status == 200, outcome: succeeded, audit: {receipt: response.json.id}, cleanup: {hold: response.json.over}}
 `
 
-// No success is recorded without what its contract demands of one, whoever reports it, and
-// verify finds a log that has such a success.
-func TestSuccessNeedsWhatTheContractDemands(t *testing.T) {
+// A success from any source is recorded only with the evidence that its contract demands, and
+// verify detects a log that violates this.
+func TestSuccessRequiresDemandedEvidence(t *testing.T) {
 	w := rehearsal.New()
-	done(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(demanding)}))
-	refused(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "0")), wire.PreconditionRequired)
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(demandingContract)}))
+	wantRefusal(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "0")), wire.PreconditionRequired)
 	sent := func(causal events.CausalID) events.EffectID {
 		cmd := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "note", Payload: events.Raw(`{}`),
 			Precondition: events.Raw(`{"etag":"7"}`), SealedContext: rehearsal.Sealed("run", causal)})
 		cmd.Admit = true
-		id := done(t, w.Do(cmd)).EffectID
-		done(t, w.Do(w.Claim(id)))
+		id := mustSucceed(t, w.Do(cmd)).EffectID
+		mustSucceed(t, w.Do(w.Claim(id)))
 		return id
 	}
 	const all = `{"audit":{"receipt":"r-1"},"cleanup":{"hold":true}}`
 	good := sent("1")
 	report := w.Report(good, events.OutcomeSucceeded, nil)
 	report.Result.Evidence.Named = events.Raw(all)
-	done(t, w.Do(report))
+	mustSucceed(t, w.Do(report))
 	if e := w.State.Effect(good); e.State != wire.StateSettled || e.Settled.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%s", e.State)
 	}
 	bare := sent("2")
-	done(t, w.Do(w.Report(bare, events.OutcomeSucceeded, nil)))
+	mustSucceed(t, w.Do(w.Report(bare, events.OutcomeSucceeded, nil)))
 	e := w.State.Effect(bare)
 	if e.State != wire.StateUnknown || e.Unknown.Reason != events.ReasonUnclassified || !strings.Contains(e.Unknown.Evidence.Detail, "without audit.receipt") {
 		t.Errorf("%s: %+v", e.State, e.Unknown)
 	}
-	word := w.Settle(rehearsal.Operator, bare, events.OutcomeSucceeded)
-	d := w.Do(word)
-	if refused(t, d, wire.InvalidRequest); d.Refusal != nil && d.Refusal.Field != "evidence.audit.receipt" {
+	settle := w.Settle(rehearsal.Operator, bare, events.OutcomeSucceeded)
+	d := w.Do(settle)
+	if wantRefusal(t, d, wire.InvalidRequest); d.Refusal != nil && d.Refusal.Field != "evidence.audit.receipt" {
 		t.Errorf("%s", d.Refusal)
 	}
-	word.Evidence.Named, word.Signed = events.Raw(`{"audit":{"receipt":"r-2"},"cleanup":{"hold":true},"source":"the books"}`), nil
-	done(t, w.Do(word))
+	settle.Evidence.Named, settle.Signed = events.Raw(`{"audit":{"receipt":"r-2"},"cleanup":{"hold":true},"source":"the books"}`), nil
+	mustSucceed(t, w.Do(settle))
 
 	for forged, want := range map[bool]bool{false: false, true: true} {
 		a := audit.New()
 		for _, s := range w.Entries {
 			if forged {
-				s = lessOf(s, `"receipt":"r-1"`)
+				s = withoutEvidence(s, `"receipt":"r-1"`)
 			}
 			a.Entry(s)
 		}
@@ -140,8 +141,8 @@ func TestSuccessNeedsWhatTheContractDemands(t *testing.T) {
 	}
 }
 
-// lessOf is an entry in which the evidence of a success lost a text.
-func lessOf(s events.Stored, text string) events.Stored {
+// withoutEvidence returns an entry with text removed from the evidence of its settlements.
+func withoutEvidence(s events.Stored, text string) events.Stored {
 	s.Events = append([]events.Event(nil), s.Events...)
 	for i := range s.Events {
 		if d, ok := s.Events[i].Data.(events.Settled); ok {

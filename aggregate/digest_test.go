@@ -10,11 +10,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The digest of a state that is hashed in several parts is that of its records one after the other.
+// Hashing a state in batches gives the same digest as hashing its records sequentially.
 func TestDigestOfManyRecords(t *testing.T) {
 	w := rehearsal.New()
 	for n := range 600 {
-		done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", events.CausalID(strconv.Itoa(n)))))
+		mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", events.CausalID(strconv.Itoa(n)))))
 	}
 	var lines []byte
 	w.State.EachRecord(func(k aggregate.Key, value []byte) {

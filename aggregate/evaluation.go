@@ -149,7 +149,8 @@ func (c Prepare) verdictOn(s *State, user events.User, e *Effect, contract *oper
 	return &verdict{errors: s.rules.policy.Failures(request)}
 }
 
-// denialErrors returns the policies that failed to evaluate, if the policy is the reason why e ends.
+// denialErrors returns the policies that failed to evaluate, if the policy is the reason why e
+// ends.
 func (t *draft) denialErrors(e *Effect, reason events.Reason) []events.PolicyError {
 	switch {
 	case reason != events.ReasonPolicyDenied:

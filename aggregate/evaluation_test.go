@@ -25,8 +25,8 @@ func TestEvaluationChangesNoDecision(t *testing.T) {
 			plain, early := rehearsal.New(), rehearsal.New()
 			cmd := rehearsal.Submit(rehearsal.Producer, "charge", payload, "r", "c")
 			evaluated := early.State.Evaluate(cmd)
-			done(t, plain.Do(change))
-			done(t, early.Do(change))
+			mustSucceed(t, plain.Do(change))
+			mustSucceed(t, early.Do(change))
 			want, got := plain.Do(cmd), early.Do(evaluated)
 			if !reflect.DeepEqual(got.Encoded, want.Encoded) || !reflect.DeepEqual(got.Refusal, want.Refusal) {
 				t.Errorf("%s, %s: %s, %v; want %s, %v", name, payload, got.Encoded, got.Refusal, want.Encoded, want.Refusal)
@@ -40,12 +40,12 @@ func TestEvaluationIsNotRepeated(t *testing.T) {
 	w := rehearsal.New()
 	cmd := w.State.Evaluate(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"forbidden","amount":5}`, "r", "c"))
 	cmd.Payload = operation.Payload{}
-	refused(t, w.Do(cmd), wire.PolicyDenied)
+	wantRefusal(t, w.Do(cmd), wire.PolicyDenied)
 }
 
-func TestComplexPayloadIsRefusedAlone(t *testing.T) {
+func TestComplexPayloadDoesNotAffectItsBatch(t *testing.T) {
 	w := rehearsal.New()
-	done(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: search
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: search
 version: 1
 input: {type: object, properties: {text: {type: string, pattern: "[ab]{1000}c"}, pairs: {type: array}}}
 resource: index
@@ -58,7 +58,7 @@ adapter: {kind: nats}
 	}
 	for i, payload := range []string{`{"text":"` + strings.Repeat("a", 60_000) + `"}`, `{"pairs":[` + strings.Join(pairs, ",") + `]}`} {
 		batch := w.Batch(rehearsal.Submit(rehearsal.Other, "search", payload, "other", "c"), charge(fmt.Sprint("c", i)))
-		refused(t, batch[0], wire.InvalidPayload)
-		done(t, batch[1])
+		wantRefusal(t, batch[0], wire.InvalidPayload)
+		mustSucceed(t, batch[1])
 	}
 }

@@ -56,7 +56,8 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 		h.Failing = map[events.OperationName]Failing{}
 	}
 	detail := cmp.Or(proof.Detail, string(reason))
-	detail = strings.ToValidUTF8(detail[:min(len(detail), maxFailureDetail)], "") // the head is stored with every entry
+	// the head is stored with every entry
+	detail = strings.ToValidUTF8(detail[:min(len(detail), maxFailureDetail)], "")
 	h.Failing[ev.Operation] = Failing{Sends: before.Sends + 1, Since: before.Since, Last: ev.Time, Status: proof.Status, Detail: detail}
 }
 

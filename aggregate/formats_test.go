@@ -39,19 +39,20 @@ func releasedSchemas(t *testing.T, format int) map[events.Type]*jsonschema.Schem
 	return out
 }
 
-// TestFormat1StaysReadable: nodes of version 0.1.0 go on beside later ones until the log is
-// upgraded. So whatever is decided before that has no event and no member that they do not
-// know.
-func TestFormat1StaysReadable(t *testing.T) { staysReadable(t, 1, events.TypeLedgerRecovered) }
+// Nodes of version 0.1.0 can run alongside newer nodes until the log is upgraded. Until then,
+// decisions must use only the events and members that those nodes know.
+func TestFormat1StaysReadable(t *testing.T) {
+	checkFormatStaysReadable(t, 1, events.TypeLedgerRecovered)
+}
 
 // TestFormat2StaysReadable checks the same for nodes of version 0.2.0.
 func TestFormat2StaysReadable(t *testing.T) {
-	staysReadable(t, 2, events.TypeLedgerRecovered, events.TypeKeyChanged)
+	checkFormatStaysReadable(t, 2, events.TypeLedgerRecovered, events.TypeKeyChanged)
 }
 
-// staysReadable validates random logs of a format. They must cover the event types, except for
-// the listed ones, which no random command produces.
-func staysReadable(t *testing.T, format int, absent ...events.Type) {
+// checkFormatStaysReadable validates random logs of a format. They must cover the event types,
+// except for the listed ones, which no random command produces.
+func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 	known, seen := releasedSchemas(t, format), map[events.Type]bool{}
 	all := len(known) - len(absent)
 	want := tiertest.Pick(all-6, all, all) // the rarest types take hundreds of runs
@@ -64,7 +65,7 @@ func staysReadable(t *testing.T, format int, absent ...events.Type) {
 		}
 		for _, entry := range w.Entries {
 			if entry.V != format {
-				t.Fatalf("entry %d is of format %d", entry.Seq, entry.V)
+				t.Fatalf("entry %d has format %d", entry.Seq, entry.V)
 			}
 			for i := range entry.Events {
 				ev := &entry.Events[i]
@@ -83,11 +84,12 @@ func staysReadable(t *testing.T, format int, absent ...events.Type) {
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) { walk(t, picks(t)) })
-	for seed := uint64(1); len(seen) < want && seed < 1000; seed++ { // a few walks may miss what is rare
+	// a few walks may miss the rare types
+	for seed := uint64(1); len(seen) < want && seed < 1000; seed++ {
 		random := rand.New(rand.NewPCG(seed, seed))
 		walk(t, random.IntN)
 	}
 	if len(seen) < want {
-		t.Errorf("only %d types of %d came to be", len(seen), len(known))
+		t.Errorf("only %d of %d event types occurred", len(seen), len(known))
 	}
 }

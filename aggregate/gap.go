@@ -171,7 +171,8 @@ func (g *Gap) recognized(c *operation.Contract, requested events.Instant) events
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From
 		if i := c.Idempotency; !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
-			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0)) // a send takes time, and clocks differ
+			// a send takes time, and clocks differ
+			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0))
 		}
 		until = min(until, known)
 	}

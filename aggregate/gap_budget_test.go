@@ -33,22 +33,22 @@ func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 			w := rehearsal.NewInFormat(c.format)
 			open := w.OpenTask(rehearsal.Operator, "small", "", c.budget, rehearsal.Producer)
 			open.Request.Exposure = c.exposure
-			done(t, w.Do(open))
+			mustSucceed(t, w.Do(open))
 			prepare := func(causal events.CausalID) events.EffectID {
-				return done(t, w.Do(rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "small", Operation: "charge",
-					Payload: events.Raw(plain), SealedContext: rehearsal.Sealed("run", causal)}))).EffectID
+				return mustSucceed(t, w.Do(rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "small", Operation: "charge",
+					Payload: events.Raw(plainPayload), SealedContext: rehearsal.Sealed("run", causal)}))).EffectID
 			}
 			if c.earlier != "" {
 				id := prepare("earlier")
-				done(t, w.Do(w.Admit(rehearsal.Producer, id)))
+				mustSucceed(t, w.Do(w.Admit(rehearsal.Producer, id)))
 				if c.earlier == "spent" {
-					done(t, w.Do(w.Claim(id)))
-					done(t, w.Do(w.Report(id, events.OutcomeSucceeded, nil)))
+					mustSucceed(t, w.Do(w.Claim(id)))
+					mustSucceed(t, w.Do(w.Report(id, events.OutcomeSucceeded, nil)))
 				}
 			}
 			id := prepare("open")
-			done(t, w.Do(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere"}, HistoryMissing: true, Since: w.At}))
-			done(t, w.Do(aggregate.LoseTrack{Limit: 8}))
+			mustSucceed(t, w.Do(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere"}, HistoryMissing: true, Since: w.At}))
+			mustSucceed(t, w.Do(aggregate.LoseTrack{Limit: 8}))
 			if got := w.State.Effect(id).State; got != c.want {
 				t.Errorf("the effect is %s, want %s", got, c.want)
 			}
@@ -61,7 +61,7 @@ func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 				}
 			}
 			w.Tick(48 * time.Hour)
-			done(t, w.Do(aggregate.Sweep{Limit: 8}))
+			mustSucceed(t, w.Do(aggregate.Sweep{Limit: 8}))
 			a := audit.New()
 			for _, s := range w.Entries {
 				a.Entry(s)

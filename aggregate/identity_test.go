@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// as is the table of users with another key for one of them, and whom the row says it is.
-func as(who, key aggregate.Caller, id string) aggregate.ChangeAccess {
+// withKey returns a user list in which who has the key of another caller, and the given user_id.
+func withKey(who, key aggregate.Caller, id string) aggregate.ChangeAccess {
 	users := rehearsal.Users()
 	for i := range users {
 		if events.ActorOf(users[i].Tenant, users[i].Principal) == who.Actor() {
@@ -28,39 +28,40 @@ func publicKey(c aggregate.Caller) string {
 }
 
 var (
-	second = aggregate.Caller{Tenant: "main", Principal: "second-key"}
-	third  = aggregate.Caller{Tenant: "main", Principal: "third-key"}
-	fourth = aggregate.Caller{Tenant: "main", Principal: "fourth-key"}
+	secondKey = aggregate.Caller{Tenant: "main", Principal: "second-key"}
+	thirdKey  = aggregate.Caller{Tenant: "main", Principal: "third-key"}
+	fourthKey = aggregate.Caller{Tenant: "main", Principal: "fourth-key"}
 )
 
-// successions are what can become of a name, and whether its first user has it then.
+// successions are sequences of user lists, and whether the producer's name ends up with its
+// original user.
 var successions = map[string]struct {
 	tables []aggregate.ChangeAccess
 	same   bool
 }{
-	"another key, the same user": {[]aggregate.ChangeAccess{as(rehearsal.Producer, second, publicKey(rehearsal.Producer)),
-		as(rehearsal.Producer, third, publicKey(rehearsal.Producer))}, true},
-	"another key":          {[]aggregate.ChangeAccess{as(rehearsal.Producer, second, "")}, false},
-	"removed, and another": {[]aggregate.ChangeAccess{without(rehearsal.Producer), as(rehearsal.Producer, second, "")}, false},
-	"removed":              {[]aggregate.ChangeAccess{without(rehearsal.Producer)}, false},
-	"removed, and back":    {[]aggregate.ChangeAccess{without(rehearsal.Producer), {Users: rehearsal.Users()}}, true},
-	"back after another one": {[]aggregate.ChangeAccess{as(rehearsal.Producer, second, ""), without(rehearsal.Producer),
-		as(rehearsal.Producer, third, ""), {Users: rehearsal.Users()}}, true},
-	"the second of others": {[]aggregate.ChangeAccess{as(rehearsal.Producer, second, ""), {Users: rehearsal.Users()},
-		as(rehearsal.Producer, second, "")}, false},
+	"same user with a new key": {[]aggregate.ChangeAccess{withKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer)),
+		withKey(rehearsal.Producer, thirdKey, publicKey(rehearsal.Producer))}, true},
+	"new user":                 {[]aggregate.ChangeAccess{withKey(rehearsal.Producer, secondKey, "")}, false},
+	"removed, then a new user": {[]aggregate.ChangeAccess{withoutUsers(rehearsal.Producer), withKey(rehearsal.Producer, secondKey, "")}, false},
+	"removed":                  {[]aggregate.ChangeAccess{withoutUsers(rehearsal.Producer)}, false},
+	"removed, then restored":   {[]aggregate.ChangeAccess{withoutUsers(rehearsal.Producer), {Users: rehearsal.Users()}}, true},
+	"restored after other users": {[]aggregate.ChangeAccess{withKey(rehearsal.Producer, secondKey, ""), withoutUsers(rehearsal.Producer),
+		withKey(rehearsal.Producer, thirdKey, ""), {Users: rehearsal.Users()}}, true},
+	"restored, then replaced again": {[]aggregate.ChangeAccess{withKey(rehearsal.Producer, secondKey, ""), {Users: rehearsal.Users()},
+		withKey(rehearsal.Producer, secondKey, "")}, false},
 }
 
-// What somebody had under a name is not the next one's who gets it: tasks, runs, and
-// effects before and after their admission. An audit finds the same.
-func TestNameGivenToAnother(t *testing.T) {
+// A name's new user inherits none of the former user's tasks, runs or effects, and the audit
+// agrees.
+func TestReassignedNameInheritsNothing(t *testing.T) {
 	for name, c := range successions {
 		t.Run(name, func(t *testing.T) {
 			w := rehearsal.New()
-			held := done(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "held"))).EffectID
-			admitted := done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "admitted"))).EffectID
-			done(t, w.Do(w.OpenTask(rehearsal.Producer, "mine", "t", events.Amounts{"usd_cents": 5}, rehearsal.Producer)))
+			held := mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "held"))).EffectID
+			admitted := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "admitted"))).EffectID
+			mustSucceed(t, w.Do(w.OpenTask(rehearsal.Producer, "mine", "t", events.Amounts{"usd_cents": 5}, rehearsal.Producer)))
 			for _, table := range c.tables {
-				done(t, w.Do(table))
+				mustSucceed(t, w.Do(table))
 			}
 			code := map[bool]wire.Code{true: "", false: wire.UnknownTask}
 			if len(w.State.Users()) < len(rehearsal.Users()) {
@@ -87,17 +88,17 @@ func TestNameGivenToAnother(t *testing.T) {
 					t.Errorf("%s: %v", x.what, d.Refusal)
 				}
 			}
-			if d := done(t, w.Do(w.Claim(admitted))); d.Claimed != c.same {
+			if d := mustSucceed(t, w.Do(w.Claim(admitted))); d.Claimed != c.same {
 				t.Errorf("claimed: %t", d.Claimed)
 			}
-			good(t, w)
+			checkAudit(t, w)
 		})
 	}
 }
 
-// What an approver has signed counts while it is the approver still: who is removed since its
-// key was stolen has nothing more sent.
-func TestApprovedByFormerUser(t *testing.T) {
+// An approval is valid only while its signer is still an approver, so removing a user with a stolen
+// key stops the effects that it approved.
+func TestRemovingApproverRevokesApprovals(t *testing.T) {
 	other := rehearsal.Users()
 	for i := range other {
 		if other[i].Principal == rehearsal.Approver.Principal {
@@ -108,27 +109,27 @@ func TestApprovedByFormerUser(t *testing.T) {
 		table  aggregate.ChangeAccess
 		stands bool
 	}{
-		"another key, the same user": {as(rehearsal.Approver, second, publicKey(rehearsal.Approver)), true},
-		"another user":               {as(rehearsal.Approver, second, ""), false},
-		"removed":                    {without(rehearsal.Approver), false},
-		"another role":               {aggregate.ChangeAccess{Users: other}, false},
+		"same user with a new key": {withKey(rehearsal.Approver, secondKey, publicKey(rehearsal.Approver)), true},
+		"another user":             {withKey(rehearsal.Approver, secondKey, ""), false},
+		"removed":                  {withoutUsers(rehearsal.Approver), false},
+		"another role":             {aggregate.ChangeAccess{Users: other}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := rehearsal.New()
-			id := done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "wire", plain, "run", "approved"))).EffectID
-			hold := rehearsal.Submit(rehearsal.Producer, "wire", plain, "run", "held")
+			id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "wire", plainPayload, "run", "approved"))).EffectID
+			hold := rehearsal.Submit(rehearsal.Producer, "wire", plainPayload, "run", "held")
 			hold.Admit = false
-			held := done(t, w.Do(hold)).EffectID
-			done(t, w.Do(w.Approve(rehearsal.Approver, id)))
-			done(t, w.Do(w.Approve(rehearsal.Approver, held)))
-			done(t, w.Do(c.table))
-			if d := done(t, w.Do(w.Claim(id))); d.Claimed != c.stands {
+			held := mustSucceed(t, w.Do(hold)).EffectID
+			mustSucceed(t, w.Do(w.Approve(rehearsal.Approver, id)))
+			mustSucceed(t, w.Do(w.Approve(rehearsal.Approver, held)))
+			mustSucceed(t, w.Do(c.table))
+			if d := mustSucceed(t, w.Do(w.Claim(id))); d.Claimed != c.stands {
 				t.Errorf("claimed: %t", d.Claimed)
 			}
 			if d := w.Do(w.Admit(rehearsal.Producer, held)); (refusedWith(d) == "") != c.stands {
 				t.Errorf("admitted: %v", d.Refusal)
 			}
-			good(t, w)
+			checkAudit(t, w)
 		})
 	}
 }
@@ -140,158 +141,160 @@ func refusedWith(d aggregate.Decision) wire.Code {
 	return d.Refusal.Code
 }
 
-func good(t *testing.T, w *rehearsal.World) {
+func checkAudit(t *testing.T, w *rehearsal.World) {
 	t.Helper()
 	a := audit.New()
 	for i := range w.Entries {
 		a.Entry(w.Entries[i])
 	}
 	if first := a.Report().First; first != nil {
-		t.Errorf("the audit finds %+v", *first)
+		t.Errorf("audit finding: %+v", *first)
 	}
 }
 
-// A request that waited while its name was given to another user is not the new one's.
-func TestQueuedByFormerUser(t *testing.T) {
+// A request that was queued before its name was reassigned does not belong to the new user.
+func TestRequestQueuedByFormerUserIsRefused(t *testing.T) {
 	w := rehearsal.New()
 	asked := w.At
 	w.Tick(1)
-	done(t, w.Do(as(rehearsal.Producer, second, "")))
-	done(t, w.Do(w.OpenTask(rehearsal.Operator, "fresh", "", nil, rehearsal.Producer)))
+	mustSucceed(t, w.Do(withKey(rehearsal.Producer, secondKey, "")))
+	mustSucceed(t, w.Do(w.OpenTask(rehearsal.Operator, "fresh", "", nil, rehearsal.Producer)))
 	w.Tick(1)
 	cmd := rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "1")
 	cmd.Request.TaskID = "fresh"
 	for at, code := range map[events.Instant]wire.Code{asked: wire.Forbidden, w.At: ""} {
 		if cmd.Queued = at; refusedWith(w.Do(cmd)) != code {
-			t.Errorf("asked for at %s: want %q", at, code)
+			t.Errorf("queued at %s: want %q", at, code)
 		}
 	}
 }
 
-// An attempt ends with the operator who authorized it, also if another one has its name.
-func TestAttemptOfFormerOperator(t *testing.T) {
+// An attempt is revoked when its operator is removed, even if another user gets the name.
+func TestReplacingOperatorRevokesAttempt(t *testing.T) {
 	w := rehearsal.New()
-	id := lost(t, w, "1")
-	done(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery)))
-	done(t, w.Do(as(rehearsal.Operator, second, publicKey(rehearsal.Operator))))
+	id := unknownCharge(t, w, "1")
+	mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery)))
+	mustSucceed(t, w.Do(withKey(rehearsal.Operator, secondKey, publicKey(rehearsal.Operator))))
 	if why := w.State.Revoked(w.State.Effect(id), w.At); why != "" {
-		t.Fatalf("with another key: %s", why)
+		t.Fatalf("revoked after a key rotation: %s", why)
 	}
-	done(t, w.Do(as(rehearsal.Operator, third, "")))
+	mustSucceed(t, w.Do(withKey(rehearsal.Operator, thirdKey, "")))
 	if w.State.Revoked(w.State.Effect(id), w.At) == "" {
-		t.Fatal("it goes on")
+		t.Fatal("the attempt was not revoked")
 	}
 }
 
-// To open a task again is no way to give it to the next user of a name: who asks is told.
-func TestTaskOfFormerHolder(t *testing.T) {
+// Reopening a task does not transfer it to the name's next user, and the caller gets an error.
+func TestReopeningTaskDoesNotTransferIt(t *testing.T) {
 	w := rehearsal.New()
 	open := w.OpenTask(rehearsal.Operator, "shop", "", nil, rehearsal.Producer)
-	done(t, w.Do(open))
-	done(t, w.Do(as(rehearsal.Producer, second, "")))
-	refused(t, w.Do(open), wire.TaskExists)
+	mustSucceed(t, w.Do(open))
+	mustSucceed(t, w.Do(withKey(rehearsal.Producer, secondKey, "")))
+	wantRefusal(t, w.Do(open), wire.TaskExists)
 	if v := w.State.TaskView(w.State.Task("main", "shop")); len(v.Holders) != 0 {
 		t.Errorf("held by %v", v.Holders)
 	}
 	open.Request.TaskID = "shop-2"
-	done(t, w.Do(open))
+	mustSucceed(t, w.Do(open))
 	if v := w.State.TaskView(w.State.Task("main", "shop-2")); len(v.Holders) != 1 {
 		t.Errorf("held by %v", v.Holders)
 	}
 }
 
-// Two names are never one user, and a key that was given up does not become another's.
-func TestNobodyIsTwoUsers(t *testing.T) {
+// Two names cannot share one identity, and a retired key cannot be given to another user.
+func TestNamesCannotShareIdentity(t *testing.T) {
 	w := rehearsal.New()
-	done(t, w.Do(as(rehearsal.Producer, second, publicKey(rehearsal.Producer))))
-	table := as(rehearsal.Producer, second, publicKey(rehearsal.Producer))
+	mustSucceed(t, w.Do(withKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))))
+	table := withKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))
 	for i := range table.Users {
 		if table.Users[i].Principal == rehearsal.Other.Principal {
 			table.Users[i].PublicKey = publicKey(rehearsal.Producer)
 		}
 	}
-	refused(t, w.Do(table), wire.InvalidRequest)
+	wantRefusal(t, w.Do(table), wire.InvalidRequest)
 }
 
-// No key that a user ever had becomes another one's, who could approve what was asked for
-// with it. An audit says so of a log that has it.
-func TestKeyStaysItsUsers(t *testing.T) {
+// No current or former key can move to another user, who could then approve requests made with it.
+// The audit enforces the same rule.
+func TestKeyCannotMoveBetweenUsers(t *testing.T) {
 	first, approver := publicKey(rehearsal.Producer), publicKey(rehearsal.Approver)
 	for name, c := range map[string]struct {
 		change func(producer, approver *events.User)
 		taken  bool
 	}{
-		"the present key": {func(p, a *events.User) { p.PublicKey, a.PublicKey = publicKey(third), publicKey(second) }, false},
-		"the present key, user named": {func(p, a *events.User) {
-			p.PublicKey, a.PublicKey, a.ID = publicKey(third), publicKey(second), approver
+		"current key": {func(p, a *events.User) { p.PublicKey, a.PublicKey = publicKey(thirdKey), publicKey(secondKey) }, false},
+		"current key, with user_id": {func(p, a *events.User) {
+			p.PublicKey, a.PublicKey, a.ID = publicKey(thirdKey), publicKey(secondKey), approver
 		}, false},
-		"the first key, user named": {func(_, a *events.User) { a.PublicKey, a.ID = first, approver }, false},
-		"the present key as identity": {func(p, a *events.User) {
-			p.PublicKey, a.PublicKey, a.ID = publicKey(third), publicKey(fourth), publicKey(second)
+		"first key, with user_id": {func(_, a *events.User) { a.PublicKey, a.ID = first, approver }, false},
+		"current key as user_id": {func(p, a *events.User) {
+			p.PublicKey, a.PublicKey, a.ID = publicKey(thirdKey), publicKey(fourthKey), publicKey(secondKey)
 		}, false},
 		"a new key": {func(p, a *events.User) {
-			p.PublicKey, a.PublicKey, a.ID = publicKey(third), publicKey(fourth), approver
+			p.PublicKey, a.PublicKey, a.ID = publicKey(thirdKey), publicKey(fourthKey), approver
 		}, true},
 		"its own key again": {func(p, _ *events.User) { p.PublicKey, p.ID = first, "" }, true},
 	} {
-		for _, between := range []bool{false, true} { // the key is given up in an earlier table
+		// whether an earlier user list retired the key
+		for _, between := range []bool{false, true} {
 			w := rehearsal.New()
-			table := as(rehearsal.Producer, second, first)
-			done(t, w.Do(table))
+			table := withKey(rehearsal.Producer, secondKey, first)
+			mustSucceed(t, w.Do(table))
 			if between {
-				done(t, w.Do(as(rehearsal.Producer, third, first)))
-				done(t, w.Do(without(rehearsal.Producer)))
+				mustSucceed(t, w.Do(withKey(rehearsal.Producer, thirdKey, first)))
+				mustSucceed(t, w.Do(withoutUsers(rehearsal.Producer)))
 			}
 			next := aggregate.ChangeAccess{Users: slices.Clone(table.Users)}
-			c.change(row(next.Users, rehearsal.Producer), row(next.Users, rehearsal.Approver))
+			c.change(findUser(next.Users, rehearsal.Producer), findUser(next.Users, rehearsal.Approver))
 			if d := w.Do(next); (d.Refusal == nil) != c.taken {
-				t.Errorf("%s, given up before: %t: %v", name, between, d.Refusal)
+				t.Errorf("%s, retired earlier: %t: %v", name, between, d.Refusal)
 			}
-			good(t, w)
+			checkAudit(t, w)
 		}
 	}
 }
 
-func row(users []events.User, who aggregate.Caller) *events.User {
+func findUser(users []events.User, who aggregate.Caller) *events.User {
 	return &users[slices.IndexFunc(users, func(u events.User) bool { return events.ActorOf(u.Tenant, u.Principal) == who.Actor() })]
 }
 
-// A log of format 1 has names alone. Once it is upgraded, who has a name keeps what is under
-// it, and the next one does not.
-func TestUsersOfFirstFormat(t *testing.T) {
+// Log format 1 records only names. After an upgrade, a name's current user keeps its effects and
+// tasks, but the next user does not inherit them.
+func TestUserIdentityAcrossFormat1Upgrade(t *testing.T) {
 	for name, c := range map[string]struct {
 		next aggregate.ChangeAccess
 		same bool
 	}{
-		"the same user": {as(rehearsal.Producer, third, publicKey(second)), true},
-		"another one":   {as(rehearsal.Producer, third, ""), false},
+		"the same user":    {withKey(rehearsal.Producer, thirdKey, publicKey(secondKey)), true},
+		"a different user": {withKey(rehearsal.Producer, thirdKey, ""), false},
 	} {
 		w := rehearsal.NewInFormat1()
-		refused(t, w.Do(as(rehearsal.Producer, second, publicKey(rehearsal.Producer))), wire.Unsupported)
+		wantRefusal(t, w.Do(withKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))), wire.Unsupported)
 		var held []events.EffectID
 		for _, id := range []events.CausalID{"1", "2", "3"} {
-			held = append(held, done(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", id))).EffectID)
+			held = append(held, mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", id))).EffectID)
 		}
-		done(t, w.Do(as(rehearsal.Producer, second, "")))
-		done(t, w.Do(w.Admit(rehearsal.Producer, held[0])))
+		mustSucceed(t, w.Do(withKey(rehearsal.Producer, secondKey, "")))
+		mustSucceed(t, w.Do(w.Admit(rehearsal.Producer, held[0])))
 		upgrade := w.Takeover().(aggregate.OpenLedger)
 		upgrade.Upgrade = true
-		done(t, w.Do(upgrade))
-		done(t, w.Do(w.Admit(rehearsal.Producer, held[1])))
-		done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "4")))
-		done(t, w.Do(c.next))
+		mustSucceed(t, w.Do(upgrade))
+		mustSucceed(t, w.Do(w.Admit(rehearsal.Producer, held[1])))
+		mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "4")))
+		mustSucceed(t, w.Do(c.next))
 		if d := w.Do(w.Admit(rehearsal.Producer, held[2])); (d.Refusal == nil) != c.same {
 			t.Errorf("%s admits: %v", name, d.Refusal)
 		}
 		if d := w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "5")); (d.Refusal == nil) != c.same {
 			t.Errorf("%s uses the task: %v", name, d.Refusal)
 		}
-		good(t, w)
+		checkAudit(t, w)
 	}
 }
 
-// Nobody decides about what they asked for under another name, as long as the key tells.
-func TestOwnUnderAnotherName(t *testing.T) {
+// A user cannot approve or acknowledge an effect that it requested with the same key under another
+// name.
+func TestRenamedUserCannotApproveOwnEffect(t *testing.T) {
 	for role, act := range map[events.Role]func(*rehearsal.World, aggregate.Caller, events.EffectID) aggregate.Command{
 		events.RoleApprover: func(w *rehearsal.World, c aggregate.Caller, id events.EffectID) aggregate.Command {
 			return w.Approve(c, id)
@@ -302,22 +305,22 @@ func TestOwnUnderAnotherName(t *testing.T) {
 	} {
 		w := rehearsal.New()
 		renamed := aggregate.Caller{Tenant: "main", Principal: "renamed"}
-		id := done(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "wire", plain, "run", "1"))).EffectID
-		table := without(rehearsal.Producer)
+		id := mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "wire", plainPayload, "run", "1"))).EffectID
+		table := withoutUsers(rehearsal.Producer)
 		table.Users = append(table.Users, events.User{Tenant: "main", Principal: renamed.Principal, Role: role, PublicKey: publicKey(rehearsal.Producer)})
-		done(t, w.Do(table))
+		mustSucceed(t, w.Do(table))
 		want := map[events.Role]wire.Code{events.RoleApprover: wire.SelfApproval, events.RoleOperator: wire.Forbidden}[role]
-		refused(t, w.Do(act(w, renamed, id)), want)
+		wantRefusal(t, w.Do(act(w, renamed, id)), want)
 		if w.State.Pending(renamed, w.State.Effect(id), w.At) != nil {
-			t.Errorf("%s: it is shown to be approved", role)
+			t.Errorf("%s: the effect is listed as pending", role)
 		}
 	}
 }
 
-// Who opened a child task may close it, though others hold it. An audit finds no fault in that.
-func TestOpenerCloses(t *testing.T) {
+// The opener of a child task may close it without holding it, and the audit accepts that.
+func TestOpenerMayCloseTask(t *testing.T) {
 	w := rehearsal.New()
-	done(t, w.Do(w.OpenTask(rehearsal.Producer, "child", "t", nil, rehearsal.Other)))
-	done(t, w.Do(aggregate.CloseTask{Caller: rehearsal.Producer, TaskID: "child"}))
-	good(t, w)
+	mustSucceed(t, w.Do(w.OpenTask(rehearsal.Producer, "child", "t", nil, rehearsal.Other)))
+	mustSucceed(t, w.Do(aggregate.CloseTask{Caller: rehearsal.Producer, TaskID: "child"}))
+	checkAudit(t, w)
 }

@@ -8,17 +8,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// TestKeyOutlivesTheLedger: whoever is asked the same again asks the service with the same
-// key, though it remembers nothing and makes another effect (SPEC 3).
-func TestKeyOutlivesTheLedger(t *testing.T) {
-	ask := func(causal string, age time.Duration) *events.Binding {
+// A ledger without a record of a request creates a new effect for it, but with the same idempotency
+// key (SPEC 3).
+func TestIdempotencyKeyIsStableAcrossRestores(t *testing.T) {
+	submit := func(causal string, age time.Duration) *events.Binding {
 		w := rehearsal.New()
 		w.Tick(age)
-		return &w.State.Effect(done(t, w.Do(charge(causal))).EffectID).Prepared.Binding
+		return &w.State.Effect(mustSucceed(t, w.Do(charge(causal))).EffectID).Prepared.Binding
 	}
-	first, again, other := ask("1", 0), ask("1", time.Hour), ask("2", 0)
+	first, again, other := submit("1", 0), submit("1", time.Hour), submit("2", 0)
 	if first.EffectID == again.EffectID {
-		t.Fatal("the second ledger has the effect of the first")
+		t.Fatal("both ledgers created the same effect id")
 	}
 	if first.IdempotencyKey != again.IdempotencyKey {
 		t.Errorf("the same request has the keys %s and %s", first.IdempotencyKey, again.IdempotencyKey)

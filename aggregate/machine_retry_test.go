@@ -17,8 +17,8 @@ type stepName struct {
 	first  events.CausalID
 }
 
-// sends checks A10 from the events only, as the service would observe it.
-type sends struct {
+// sendChecker checks A10 from the events only, as the service would observe it.
+type sendChecker struct {
 	prepared map[events.EffectID]events.Prepared
 	// possible contains the attempts of each step that may have taken effect. It is kept across a
 	// restore, because the service does not forget.
@@ -29,11 +29,11 @@ type sends struct {
 	retries, resent int // claims of retries, and of steps that a restore had lost
 }
 
-func newSends() *sends {
-	return &sends{prepared: map[events.EffectID]events.Prepared{}, possible: map[stepName]map[events.EffectID]bool{}, known: map[events.EffectID]bool{}}
+func newSendChecker() *sendChecker {
+	return &sendChecker{prepared: map[events.EffectID]events.Prepared{}, possible: map[stepName]map[events.EffectID]bool{}, known: map[events.EffectID]bool{}}
 }
 
-func (s *sends) nameOf(id events.EffectID) stepName {
+func (s *sendChecker) nameOf(id events.EffectID) stepName {
 	p := s.prepared[id]
 	name := stepName{p.Context.Tenant, p.Context.RunID, p.Context.CausalID}
 	if r := p.Binding.Retry; r != nil {
@@ -42,7 +42,7 @@ func (s *sends) nameOf(id events.EffectID) stepName {
 	return name
 }
 
-func (s *sends) entries(t *rapid.T, entries []events.Stored) {
+func (s *sendChecker) entries(t *rapid.T, entries []events.Stored) {
 	for _, entry := range entries {
 		for _, ev := range entry.Events {
 			switch d := ev.Data.(type) {
@@ -62,7 +62,7 @@ func (s *sends) entries(t *rapid.T, entries []events.Stored) {
 	}
 }
 
-func (s *sends) mayHaveHappened(id events.EffectID) {
+func (s *sendChecker) mayHaveHappened(id events.EffectID) {
 	name := s.nameOf(id)
 	if s.possible[name] == nil {
 		s.possible[name] = map[events.EffectID]bool{}
@@ -72,7 +72,7 @@ func (s *sends) mayHaveHappened(id events.EffectID) {
 
 // claimed checks that no other attempt of the step may have happened. The only exception is a step
 // that a restore lost completely, which the service recognizes by its key.
-func (s *sends) claimed(t *rapid.T, id events.EffectID) {
+func (s *sendChecker) claimed(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
 	for other := range s.possible[s.nameOf(id)] {
 		lost := s.prepared[other].Binding
@@ -92,14 +92,14 @@ func (s *sends) claimed(t *rapid.T, id events.EffectID) {
 		s.retries++
 		first := s.prepared[b.Retry.FirstEffectID].Binding
 		if b.IdempotencyKey != first.IdempotencyKey || b.PayloadSHA256 != first.PayloadSHA256 || b.OperationDigest != first.OperationDigest {
-			t.Fatalf("%s sends another request than the first attempt", id)
+			t.Fatalf("%s sends a different request than the first attempt", id)
 		}
 	}
 	s.mayHaveHappened(id)
 }
 
 // restored forgets the effects that are no longer in the log.
-func (s *sends) restored(log []events.Stored) {
+func (s *sendChecker) restored(log []events.Stored) {
 	clear(s.known)
 	for _, entry := range log {
 		for _, ev := range entry.Events {
@@ -114,7 +114,7 @@ func TestAtMostOneAttemptHappens(t *testing.T) {
 	retries, resent := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: picks(t)}
-		seen, oldest := newSends(), len(w.Entries)
+		seen, oldest := newSendChecker(), len(w.Entries)
 		for range 400 {
 			known := len(w.Entries)
 			switch n := w.Pick(100); {
@@ -123,7 +123,8 @@ func TestAtMostOneAttemptHappens(t *testing.T) {
 				w.Restore(max(oldest, known-w.Pick(30)))
 				seen.restored(w.Entries)
 				known, oldest = len(w.Entries), len(w.Entries)
-				before.EachEffect(func(e *aggregate.Effect) bool { // producers repeat their requests
+				// producers repeat their requests
+				before.EachEffect(func(e *aggregate.Effect) bool {
 					if e.Claim != nil {
 						w.Do(w.Claim(w.Do(rehearsal.Retry(e, e.TaskID())).EffectID))
 					}
@@ -140,7 +141,7 @@ func TestAtMostOneAttemptHappens(t *testing.T) {
 		for _, fault := range w.State.Check() {
 			t.Fatal(fault)
 		}
-		audited(t, w.World)
+		checkAuditAndDigest(t, w.World)
 	})
 	if retries == 0 || resent == 0 {
 		t.Errorf("the runs claimed %d retries and %d lost steps; want some of both", retries, resent)

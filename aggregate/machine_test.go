@@ -12,34 +12,35 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestRulesHoldUnderRandomCommands does random commands and holds every state and
-// every decision against A1 to A8 and A10, also when the state keeps nothing in memory that is over.
+// TestRulesHoldUnderRandomCommands runs random commands and checks every state and decision against
+// A1 to A8 and A10, with and without eviction.
 func TestRulesHoldUnderRandomCommands(t *testing.T) {
-	t.Run("in memory", func(t *testing.T) { rapid.Check(t, func(t *rapid.T) { holds(t, false) }) })
-	t.Run("evicted", func(t *testing.T) { rapid.Check(t, func(t *rapid.T) { holds(t, true) }) })
+	t.Run("in memory", func(t *testing.T) { rapid.Check(t, func(t *rapid.T) { checkRandomWalk(t, false) }) })
+	t.Run("evicted", func(t *testing.T) { rapid.Check(t, func(t *rapid.T) { checkRandomWalk(t, true) }) })
 }
 
-func holds(t *rapid.T, evicts bool) {
+func checkRandomWalk(t *rapid.T, evicts bool) {
 	w := rehearsal.Walker{World: rehearsal.New()}
 	w.Pick = picks(t)
 	w.Calm = w.Pick(4) > 0
-	once, stored := newOnce(), map[aggregate.Key]string{}
+	once, stored := newUniquenessChecker(), map[aggregate.Key]string{}
 	store(w.State, keysOf(w.State), stored)
-	attempts := newSends()
-	var behind *records // what is stored lags behind the state
+	attempts := newSendChecker()
+	var snapshot *memSnapshot // the stored records lag behind the state
 	whole := w.Pick(100)
 	for step := range 20 + w.Pick(250) {
 		before, known := w.State, len(w.Entries)
-		look := !evicts || w.Pick(16) == 0 // at everything: what is wrong stays so
+		// an occasional full check is enough, because errors persist
+		checkAll := !evicts || w.Pick(16) == 0
 		var digest events.Digest
-		if look {
+		if checkAll {
 			digest = before.Digest()
 		}
 		commands, decisions := w.Step()
-		if look && before.Digest() != digest {
+		if checkAll && before.Digest() != digest {
 			t.Fatal("a branch changed its origin")
 		}
-		if look {
+		if checkAll {
 			for _, fault := range w.State.Check() {
 				t.Fatal(fault)
 			}
@@ -51,35 +52,35 @@ func holds(t *rapid.T, evicts bool) {
 		}
 		if evicts && len(w.Entries) > known {
 			if w.Pick(8) == 0 {
-				behind = snapshotOf(w.State, stored)
+				snapshot = snapshotOf(w.State, stored)
 			}
-			if behind != nil && step >= whole {
+			if snapshot != nil && step >= whole {
 				w.State = w.State.Branch()
-				w.State.Evict(behind, w.Pick(2)*8)
+				w.State.Evict(snapshot, w.Pick(2)*8)
 			}
 		}
 		for i, d := range decisions {
-			wellFormed(t, w.State, d)
-			forgotten(t, before, w.State, d)
+			checkWellFormed(t, w.State, d)
+			checkCollection(t, before, w.State, d)
 			if most := aggregate.MostEvents(commands[i]); len(d.Events) > most {
-				t.Fatalf("%T led to %d events, most is %d", commands[i], len(d.Events), most)
+				t.Fatalf("%T emitted %d events, want at most %d", commands[i], len(d.Events), most)
 			}
 		}
 	}
 	all := map[aggregate.Key]string{}
 	store(w.State, keysOf(w.State), all)
 	if !reflect.DeepEqual(all, stored) {
-		t.Fatal("the touched records are not the changed ones")
+		t.Fatal("the touched records differ from the changed records")
 	}
-	sameFold(t, w.World, rapid.IntRange(0, len(w.Entries)).Draw(t, "cut"))
-	sameRecords(t, w.State)
+	checkFold(t, w.World, rapid.IntRange(0, len(w.Entries)).Draw(t, "cut"))
+	checkRestore(t, w.State)
 	if err := w.State.Unread(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestDecisionsAreEqual decides every command of a walk twice, on two branches.
-func TestDecisionsAreEqual(t *testing.T) {
+// TestDecisionsAreDeterministic decides the same random command on two branches.
+func TestDecisionsAreDeterministic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
 		w.Pick = picks(t)
@@ -103,8 +104,8 @@ func keysOf(s *aggregate.State) (keys []aggregate.Key) {
 	return keys
 }
 
-// store keeps records as a projection does: those of keys, or none if the state
-// does not hold them any more.
+// store copies the records for keys into a map as a projection does, and deletes those that the
+// state no longer has.
 func store(s *aggregate.State, keys []aggregate.Key, into map[aggregate.Key]string) {
 	for _, k := range keys {
 		if b, ok := s.Record(k); ok {
@@ -115,8 +116,8 @@ func store(s *aggregate.State, keys []aggregate.Key, into map[aggregate.Key]stri
 	}
 }
 
-// picks spreads rapid's draws, which favour small numbers, evenly: a walk that
-// mostly does its first kind of command never gets far.
+// picks returns a uniform random source seeded by rapid. Rapid's own draws favor small numbers, so
+// a walk would mostly repeat its first kind of command.
 func picks(t *rapid.T) func(n int) int {
 	seed, drawn := rapid.Uint64().Draw(t, "seed"), uint64(0)
 	return func(n int) int {
@@ -127,15 +128,17 @@ func picks(t *rapid.T) func(n int) int {
 	}
 }
 
-// once is A2, A3 and A4 over the log alone.
-type once struct {
+// uniquenessChecker checks A2, A3 and A4 from the log only.
+type uniquenessChecker struct {
 	seen map[string]bool
 	ids  map[events.EventID]bool
 }
 
-func newOnce() *once { return &once{seen: map[string]bool{}, ids: map[events.EventID]bool{}} }
+func newUniquenessChecker() *uniquenessChecker {
+	return &uniquenessChecker{seen: map[string]bool{}, ids: map[events.EventID]bool{}}
+}
 
-func (o *once) entry(t *rapid.T, e *events.Stored) {
+func (o *uniquenessChecker) entry(t *rapid.T, e *events.Stored) {
 	for i := range e.Events {
 		ev := &e.Events[i]
 		if o.ids[ev.ID] {
@@ -160,20 +163,20 @@ func (o *once) entry(t *rapid.T, e *events.Stored) {
 	}
 }
 
-func (o *once) first(t *rapid.T, what string) {
+func (o *uniquenessChecker) first(t *rapid.T, what string) {
 	if o.seen[what] {
 		t.Fatalf("%s twice", what)
 	}
 	o.seen[what] = true
 }
 
-// wellFormed holds what every decision promises, and that every view can be made.
-func wellFormed(t *rapid.T, s *aggregate.State, d aggregate.Decision) {
+// checkWellFormed checks the invariants of a decision, and that the views can be built.
+func checkWellFormed(t *rapid.T, s *aggregate.State, d aggregate.Decision) {
 	if len(d.Events) != len(d.Encoded) {
 		t.Fatal("not every event is encoded")
 	}
 	if d.Refusal != nil && d.Refusal.Code.Status() == 500 {
-		t.Fatalf("refused with %q, which is no code", d.Refusal.Code)
+		t.Fatalf("refused with invalid code %q", d.Refusal.Code)
 	}
 	e := s.Effect(d.EffectID)
 	if e == nil {
@@ -198,9 +201,9 @@ func wellFormed(t *rapid.T, s *aggregate.State, d aggregate.Decision) {
 	}
 }
 
-// forgotten holds what a collection promises: only what is over and past its
-// horizon goes, and what names it stays, with what became of it.
-func forgotten(t *rapid.T, before, after *aggregate.State, d aggregate.Decision) {
+// checkCollection checks that only terminal effects past their horizon are collected, and that
+// their causal records keep the outcome.
+func checkCollection(t *rapid.T, before, after *aggregate.State, d aggregate.Decision) {
 	for _, ev := range d.Events {
 		gone, ok := ev.Data.(events.Collected)
 		if !ok {
@@ -215,7 +218,7 @@ func forgotten(t *rapid.T, before, after *aggregate.State, d aggregate.Decision)
 				t.Fatalf("%s is collected before its task expires", id)
 			}
 			if e.Claim != nil && e.Claim.IdempotencyUntil >= ev.Time {
-				t.Fatalf("%s is collected while the service knows its key", id)
+				t.Fatalf("%s was collected while the service still retains its key", id)
 			}
 			left := after.Causal(e.Tenant, e.Prepared.Context.RunID, e.Prepared.Context.CausalID)
 			if left == nil || left.EffectID != id || !left.Collected || left.State != e.State || left.RequestSHA256 != e.Prepared.RequestSHA256 {
@@ -225,13 +228,13 @@ func forgotten(t *rapid.T, before, after *aggregate.State, d aggregate.Decision)
 	}
 }
 
-// sameFold: Fold(prefix) + suffix == Fold(all) == what was decided (A8).
-func sameFold(t *rapid.T, w *rehearsal.World, cut int) {
+// checkFold checks that Fold(prefix) + suffix == Fold(all) == the decided state (A8).
+func checkFold(t *rapid.T, w *rehearsal.World, cut int) {
 	prefix := aggregate.New()
 	for i := range w.Entries[:cut] {
 		prefix.Apply(&w.Entries[i])
 	}
-	resumed := restored(t, prefix)
+	resumed := restoreFromRecords(t, prefix)
 	for i := cut; i < len(w.Entries); i++ {
 		if err := aggregate.Follows(prefix, &w.Entries[i]); err != nil {
 			t.Fatal(err)
@@ -240,35 +243,35 @@ func sameFold(t *rapid.T, w *rehearsal.World, cut int) {
 		resumed.Apply(&w.Entries[i])
 	}
 	if prefix.Digest() != w.State.Digest() {
-		t.Fatal("the fold differs from what was decided")
+		t.Fatal("the fold differs from the decided state")
 	}
 	if resumed.Digest() != w.State.Digest() {
 		t.Fatal("the fold from stored records differs")
 	}
 }
 
-// sameRecords: a state restored from its records is the state (A8), and decides
-// alike: the derived indexes are the same too.
-func sameRecords(t *rapid.T, s *aggregate.State) {
-	back := restored(t, s)
+// checkRestore checks that a state restored from its records equals the original (A8), including
+// its derived indexes and decisions.
+func checkRestore(t *rapid.T, s *aggregate.State) {
+	back := restoreFromRecords(t, s)
 	if back.Digest() != s.Digest() {
 		t.Fatal("the restored state differs")
 	}
 	backAuto, _ := back.NextAuto()
 	if auto, _ := s.NextAuto(); auto != backAuto || back.ResultSpace() != s.ResultSpace() {
-		t.Fatal("the restored state polls another effect, or reserves other space")
+		t.Fatal("the restored state has a different next poll or reserved space")
 	}
 	if back.NextDue() != s.NextDue() || back.NextCollectable() != s.NextCollectable() || !reflect.DeepEqual(back.Orphans(), s.Orphans()) {
-		t.Fatal("the restored state has other work to do")
+		t.Fatal("the restored state has different pending work")
 	}
 	in := aggregate.Input{At: s.Head().Time + 1, Seq: s.Seq() + 1}
 	sweep := aggregate.Sweep{Limit: 100, Recheck: true}
 	if a, b := s.Branch().Decide(sweep, in), back.Decide(sweep, in); !reflect.DeepEqual(a, b) {
-		t.Fatalf("the restored state decides otherwise:\n%+v\n%+v", a, b)
+		t.Fatalf("the restored state decides differently:\n%+v\n%+v", a, b)
 	}
 }
 
-func restored(t *rapid.T, s *aggregate.State) *aggregate.State {
+func restoreFromRecords(t *rapid.T, s *aggregate.State) *aggregate.State {
 	back := aggregate.New()
 	s.EachRecord(func(k aggregate.Key, b []byte) {
 		if err := back.Load(k, b); err != nil {

@@ -11,15 +11,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What every command leads to in every state: the events in order, then "=" if
-// it is answered with what is known already, or "!" and the refusal. "." is
-// neither.
+// matrix lists the result of every command in every state. A cell contains the events in order,
+// followed by "=" for a repeat or by "!" and the refusal. "." means that nothing happens.
 //
 //	P prepared   G permitted  R refused     A admitted    D dispatched  S settled   U unknown
 //	a, e reconcile-started, -ended          K acknowledged               X contradicted
 //	C run-cancelled   F run-finished   c collected   r admission-refused   E completed
 //
-// "!ended" is the error of the reason for which the effect was refused.
+// "!ended" is the error for the reason with which the effect was refused.
 const matrix = `
 # producer
            prepare  prepare*   submit   admit     admit/ctx  admit/dig  withdraw  cancel  finish
@@ -98,14 +97,14 @@ completed  .      .        .       .       =         c
 collected  .      .        .       .       =         .
 `
 
-var letters = map[events.Type]string{
+var eventLetters = map[events.Type]string{
 	events.TypePrepared: "P", events.TypePermitted: "G", events.TypeRefused: "R", events.TypeAdmitted: "A", events.TypeDispatched: "D",
 	events.TypeSettled: "S", events.TypeUnknown: "U", events.TypeReconcileStarted: "a", events.TypeReconcileEnded: "e",
 	events.TypeAcknowledged: "K", events.TypeContradicted: "X", events.TypeRunCancelled: "C", events.TypeRunFinished: "F", events.TypeCollected: "c",
 	events.TypeAdmissionRefused: "r", events.TypeCompleted: "E", events.TypeSpooled: "o",
 }
 
-var words = map[wire.Code]string{
+var codeLabels = map[wire.Code]string{
 	wire.UnknownEffect: "unknown", wire.UnknownRun: "norun", wire.BindingMismatch: "mismatch", wire.PermitRequired: "permit",
 	wire.EffectContextMismatch: "context", wire.TooLate: "late", wire.RunUnresolved: "open", wire.OutcomeMismatch: "disproved", wire.IllegalTransition: "illegal",
 	wire.AttemptInProgress: "running", wire.Forbidden: "forbidden", wire.Revoked: "ended", wire.NotDispatching: "elsewhere",
@@ -114,24 +113,24 @@ var words = map[wire.Code]string{
 func cell(d aggregate.Decision) string {
 	var b strings.Builder
 	for _, ev := range d.Events {
-		b.WriteString(letters[ev.Type])
+		b.WriteString(eventLetters[ev.Type])
 	}
 	switch {
 	case d.Refusal != nil:
-		b.WriteString("!" + words[d.Refusal.Code])
+		b.WriteString("!" + codeLabels[d.Refusal.Code])
 	case len(d.Events) == 0 && d.Repeat:
 		return "="
 	case len(d.Events) == 0:
 		return "."
 	case d.Repeat:
-		b.WriteString("=") // a defect: events and "created nothing"
+		b.WriteString("=") // a bug, because a repeat must not have events
 	}
 	return b.String()
 }
 
-// TestEveryCommandInEveryState is the matrix above, and wants it complete.
+// TestEveryCommandInEveryState checks every cell of the matrix, and that none is missing.
 func TestEveryCommandInEveryState(t *testing.T) {
-	states, commands := inState(), commandsOf()
+	states, commands := worldsByState(), matrixCommands()
 	seen := map[string]bool{}
 	for block := range strings.SplitSeq(strings.TrimSpace(matrix), "\n\n") {
 		lines := strings.Split(block, "\n")
@@ -143,7 +142,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 			}
 			for i, name := range names {
 				seen[fields[0]+" "+name] = true
-				if got := decided(states[fields[0]], commands[name]); got != fields[i+1] {
+				if got := decideCell(states[fields[0]], commands[name]); got != fields[i+1] {
 					t.Errorf("%s in state %s: %s, want %s", name, fields[0], got, fields[i+1])
 				}
 			}
@@ -152,29 +151,29 @@ func TestEveryCommandInEveryState(t *testing.T) {
 	for state := range states {
 		for command := range commands {
 			if !seen[state+" "+command] {
-				t.Errorf("the matrix does not say what %s does in state %s", command, state)
+				t.Errorf("the matrix has no cell for %s in state %s", command, state)
 			}
 		}
 	}
 }
 
-// standing is a world in which one effect stands in one state.
-type standing struct {
+// matrixWorld is a world with one effect in a given state.
+type matrixWorld struct {
 	rehearsal.World
 	id events.EffectID
 }
 
-func decided(from standing, command func(*standing) aggregate.Command) string {
-	w := from // a copy: the state itself never changes
+func decideCell(from matrixWorld, command func(*matrixWorld) aggregate.Command) string {
+	w := from // copy the world; its state is never modified
 	return cell(w.Do(command(&w)))
 }
 
-const plain, other = `{"account":"a","amount":100}`, `{"account":"a","amount":101}`
+const plainPayload, otherPayload = `{"account":"a","amount":100}`, `{"account":"a","amount":101}`
 
-// inState brings one effect into every state.
-func inState() map[string]standing {
-	none := standing{World: *rehearsal.New(), id: "01K000000000000000000NEVER"}
-	after := func(from standing, command func(*standing) aggregate.Command) standing {
+// worldsByState returns a world for each state in the matrix.
+func worldsByState() map[string]matrixWorld {
+	none := matrixWorld{World: *rehearsal.New(), id: "01K000000000000000000NEVER"}
+	after := func(from matrixWorld, command func(*matrixWorld) aggregate.Command) matrixWorld {
 		w := from
 		d := w.Do(command(&w))
 		if d.Refusal != nil {
@@ -185,19 +184,19 @@ func inState() map[string]standing {
 		}
 		return w
 	}
-	c := commandsOf()
-	settled := func(o events.Outcome, from standing) standing {
-		return after(from, func(w *standing) aggregate.Command { return w.Report(w.id, o, nil) })
+	c := matrixCommands()
+	settled := func(o events.Outcome, from matrixWorld) matrixWorld {
+		return after(from, func(w *matrixWorld) aggregate.Command { return w.Report(w.id, o, nil) })
 	}
-	waiting := after(none, func(*standing) aggregate.Command {
-		return rehearsal.Prepare(rehearsal.Producer, "wire", plain, "run", "step")
+	waiting := after(none, func(*matrixWorld) aggregate.Command {
+		return rehearsal.Prepare(rehearsal.Producer, "wire", plainPayload, "run", "step")
 	})
 	permitted := after(none, c["prepare"])
 	admitted := after(permitted, c["admit"])
 	dispatched := after(admitted, c["claim"])
 	unknown := settled(events.OutcomeUnknown, dispatched)
 	succeeded := settled(events.OutcomeSucceeded, dispatched)
-	accepted := after(dispatched, func(w *standing) aggregate.Command {
+	accepted := after(dispatched, func(w *matrixWorld) aggregate.Command {
 		report := w.Report(w.id, events.OutcomeSucceeded, nil)
 		report.Result.Means = events.MeansAccepted
 		return report
@@ -205,7 +204,7 @@ func inState() map[string]standing {
 	completing := after(accepted, c["query"])
 	collected := succeeded
 	collected.Tick(25 * time.Hour)
-	return map[string]standing{
+	return map[string]matrixWorld{
 		"none": none, "waiting": waiting, "permitted": permitted, "admitted": admitted, "dispatched": dispatched, "unknown": unknown,
 		"attempt": after(unknown, c["query"]), "succeeded": succeeded, "failed": settled(events.OutcomeFailed, dispatched),
 		"partial": settled(events.OutcomePartial, dispatched), "no_effect": settled(events.OutcomeNoEffect, dispatched),
@@ -214,87 +213,87 @@ func inState() map[string]standing {
 	}
 }
 
-// operation is what the effect of a world is; "charge" where there is none yet.
-func (w *standing) operation() events.OperationName {
+// operation returns the operation of the world's effect, or "charge" if there is no effect yet.
+func (w *matrixWorld) operation() events.OperationName {
 	if e := w.State.Effect(w.id); e != nil {
 		return e.Operation()
 	}
 	return "charge"
 }
 
-func commandsOf() map[string]func(*standing) aggregate.Command {
+func matrixCommands() map[string]func(*matrixWorld) aggregate.Command {
 	producer, operator, approver := rehearsal.Producer, rehearsal.Operator, rehearsal.Approver
-	unchanged := func(w *standing) aggregate.Command { return aggregate.Sweep{Limit: 10, Recheck: true} }
-	return map[string]func(*standing) aggregate.Command{
-		"prepare": func(w *standing) aggregate.Command {
-			return rehearsal.Prepare(producer, w.operation(), plain, "run", "step")
+	unchanged := func(w *matrixWorld) aggregate.Command { return aggregate.Sweep{Limit: 10, Recheck: true} }
+	return map[string]func(*matrixWorld) aggregate.Command{
+		"prepare": func(w *matrixWorld) aggregate.Command {
+			return rehearsal.Prepare(producer, w.operation(), plainPayload, "run", "step")
 		},
-		"prepare*": func(w *standing) aggregate.Command {
-			return rehearsal.Prepare(producer, w.operation(), other, "run", "step")
+		"prepare*": func(w *matrixWorld) aggregate.Command {
+			return rehearsal.Prepare(producer, w.operation(), otherPayload, "run", "step")
 		},
-		"submit": func(w *standing) aggregate.Command {
-			return rehearsal.Submit(producer, w.operation(), plain, "run", "step")
+		"submit": func(w *matrixWorld) aggregate.Command {
+			return rehearsal.Submit(producer, w.operation(), plainPayload, "run", "step")
 		},
-		"admit": func(w *standing) aggregate.Command { return w.Admit(producer, w.id) },
-		"admit/ctx": func(w *standing) aggregate.Command {
+		"admit": func(w *matrixWorld) aggregate.Command { return w.Admit(producer, w.id) },
+		"admit/ctx": func(w *matrixWorld) aggregate.Command {
 			cmd, service := w.Admit(producer, w.id), "another"
 			cmd.Request.Service = &service
 			return cmd
 		},
-		"admit/dig": func(w *standing) aggregate.Command {
+		"admit/dig": func(w *matrixWorld) aggregate.Command {
 			cmd := w.Admit(producer, w.id)
 			cmd.Request.BindingDigest = events.ZeroDigest
 			return cmd
 		},
-		"withdraw": func(w *standing) aggregate.Command { return aggregate.Withdraw{Caller: producer, EffectID: w.id} },
-		"cancel":   func(*standing) aggregate.Command { return aggregate.CancelRun{Caller: producer, RunID: "run"} },
-		"finish": func(*standing) aggregate.Command {
+		"withdraw": func(w *matrixWorld) aggregate.Command { return aggregate.Withdraw{Caller: producer, EffectID: w.id} },
+		"cancel":   func(*matrixWorld) aggregate.Command { return aggregate.CancelRun{Caller: producer, RunID: "run"} },
+		"finish": func(*matrixWorld) aggregate.Command {
 			return aggregate.FinishRun{Caller: producer, RunID: "run", Outcome: events.RunSucceeded}
 		},
-		"approve":     func(w *standing) aggregate.Command { return w.Approve(approver, w.id) },
-		"deny":        func(w *standing) aggregate.Command { return w.Deny(approver, w.id) },
-		"revoke":      func(w *standing) aggregate.Command { return aggregate.Revoke{Caller: operator, EffectID: w.id} },
-		"query":       func(w *standing) aggregate.Command { return w.Start(operator, w.id, events.MethodQuery) },
-		"resubmit":    func(w *standing) aggregate.Command { return w.Start(operator, w.id, events.MethodResubmitSameKey) },
-		"settle+":     func(w *standing) aggregate.Command { return w.Settle(operator, w.id, events.OutcomeSucceeded) },
-		"settle-":     func(w *standing) aggregate.Command { return w.Settle(operator, w.id, events.OutcomeNoEffect) },
-		"acknowledge": func(w *standing) aggregate.Command { return aggregate.Acknowledge{Caller: operator, EffectID: w.id} },
-		"claim":       func(w *standing) aggregate.Command { return w.Claim(w.id) },
-		"claim/dead": func(w *standing) aggregate.Command {
+		"approve":     func(w *matrixWorld) aggregate.Command { return w.Approve(approver, w.id) },
+		"deny":        func(w *matrixWorld) aggregate.Command { return w.Deny(approver, w.id) },
+		"revoke":      func(w *matrixWorld) aggregate.Command { return aggregate.Revoke{Caller: operator, EffectID: w.id} },
+		"query":       func(w *matrixWorld) aggregate.Command { return w.Start(operator, w.id, events.MethodQuery) },
+		"resubmit":    func(w *matrixWorld) aggregate.Command { return w.Start(operator, w.id, events.MethodResubmitSameKey) },
+		"settle+":     func(w *matrixWorld) aggregate.Command { return w.Settle(operator, w.id, events.OutcomeSucceeded) },
+		"settle-":     func(w *matrixWorld) aggregate.Command { return w.Settle(operator, w.id, events.OutcomeNoEffect) },
+		"acknowledge": func(w *matrixWorld) aggregate.Command { return aggregate.Acknowledge{Caller: operator, EffectID: w.id} },
+		"claim":       func(w *matrixWorld) aggregate.Command { return w.Claim(w.id) },
+		"claim/dead": func(w *matrixWorld) aggregate.Command {
 			cmd := w.Claim(w.id)
 			w.Restart()
 			return cmd
 		},
-		"abandon": func(w *standing) aggregate.Command { return w.Abandon(w.id) },
-		"report+": func(w *standing) aggregate.Command { return w.Report(w.id, events.OutcomeSucceeded, nil) },
-		"report-": func(w *standing) aggregate.Command { return w.Report(w.id, events.OutcomeNoEffect, nil) },
-		"report?": func(w *standing) aggregate.Command { return w.Report(w.id, events.OutcomeUnknown, nil) },
-		"forged": func(w *standing) aggregate.Command {
+		"abandon": func(w *matrixWorld) aggregate.Command { return w.Abandon(w.id) },
+		"report+": func(w *matrixWorld) aggregate.Command { return w.Report(w.id, events.OutcomeSucceeded, nil) },
+		"report-": func(w *matrixWorld) aggregate.Command { return w.Report(w.id, events.OutcomeNoEffect, nil) },
+		"report?": func(w *matrixWorld) aggregate.Command { return w.Report(w.id, events.OutcomeUnknown, nil) },
+		"forged": func(w *matrixWorld) aggregate.Command {
 			cmd := w.Report(w.id, events.OutcomeSucceeded, nil)
 			cmd.Nonce = "guessed"
 			return cmd
 		},
-		"end+":     func(w *standing) aggregate.Command { return w.End(w.id, events.OutcomeSucceeded, false) },
-		"end?":     func(w *standing) aggregate.Command { return w.End(w.id, events.OutcomeUnknown, false) },
-		"end/none": func(w *standing) aggregate.Command { return w.End(w.id, events.OutcomeUnknown, true) },
+		"end+":     func(w *matrixWorld) aggregate.Command { return w.End(w.id, events.OutcomeSucceeded, false) },
+		"end?":     func(w *matrixWorld) aggregate.Command { return w.End(w.id, events.OutcomeUnknown, false) },
+		"end/none": func(w *matrixWorld) aggregate.Command { return w.End(w.id, events.OutcomeUnknown, true) },
 		"sweep":    unchanged,
-		"overdue": func(w *standing) aggregate.Command {
+		"overdue": func(w *matrixWorld) aggregate.Command {
 			w.Tick(2 * time.Hour)
 			return aggregate.Sweep{Limit: 10}
 		},
-		"denied": func(w *standing) aggregate.Command {
+		"denied": func(w *matrixWorld) aggregate.Command {
 			w.Do(aggregate.ChangePolicy{Text: rehearsal.DenyAll})
 			return unchanged(w)
 		},
-		"closed": func(w *standing) aggregate.Command {
+		"closed": func(w *matrixWorld) aggregate.Command {
 			w.Do(aggregate.CloseTask{Caller: operator, TaskID: "t"})
 			return unchanged(w)
 		},
-		"orphaned": func(w *standing) aggregate.Command {
+		"orphaned": func(w *matrixWorld) aggregate.Command {
 			w.Restart()
 			return aggregate.Orphaned{EffectID: w.id}
 		},
-		"collect": func(w *standing) aggregate.Command {
+		"collect": func(w *matrixWorld) aggregate.Command {
 			w.Tick(25 * time.Hour)
 			return aggregate.Collect{Limit: 10}
 		},

@@ -15,11 +15,11 @@ const consoleOrigin = "https://ledger.example.org"
 
 var phone = rehearsal.NewDevice("phone", consoleOrigin)
 
-// withPhone is a world whose approver has registered a phone.
+// withPhone returns a world whose approver has registered a phone.
 func withPhone(t *testing.T) *rehearsal.World {
 	t.Helper()
 	w := rehearsal.New()
-	done(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
+	mustSucceed(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
 	t.Cleanup(func() {
 		a := audit.New()
 		for i := range w.Entries {
@@ -32,65 +32,66 @@ func withPhone(t *testing.T) *rehearsal.World {
 	return w
 }
 
-func wireFor(t *testing.T, w *rehearsal.World, step string) events.EffectID {
+func submitWire(t *testing.T, w *rehearsal.World, step string) events.EffectID {
 	t.Helper()
 	d := w.Do(rehearsal.Submit(rehearsal.Producer, "wire", `{"account":"a","amount":100}`, "run", events.CausalID(step)))
-	done(t, d)
+	mustSucceed(t, d)
 	return d.EffectID
 }
 
-// A passkey approves the one effect that it signs for, and nothing else does.
+// A passkey signature approves exactly the effect that it covers, and invalid signatures are
+// refused.
 func TestApproveWithPasskey(t *testing.T) {
 	w := withPhone(t)
-	id, other := wireFor(t, w, "1"), wireFor(t, w, "2")
+	id, other := submitWire(t, w, "1"), submitWire(t, w, "2")
 	good := w.SignedBy(phone, rehearsal.Approver, id, "approve")
 	approve := func(of events.EffectID, s policy.Signed) aggregate.Decision {
 		return w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: of, Signed: s})
 	}
 	stranger := rehearsal.NewDevice("somebody's", consoleOrigin)
 	for name, s := range map[string]policy.Signed{
-		"another device":    w.SignedBy(stranger, rehearsal.Approver, id, "approve"),
-		"without a nonce":   w.SignedBy(phone, rehearsal.Approver, id, "approve", func(s map[string]any) { delete(s, "nonce") }),
-		"with a short one":  w.SignedBy(phone, rehearsal.Approver, id, "approve", func(s map[string]any) { s["nonce"] = "1" }),
-		"as a denial":       w.SignedBy(phone, rehearsal.Approver, id, "deny"),
-		"as another":        w.SignedBy(phone, rehearsal.Operator, id, "approve"),
-		"of another ledger": w.SignedBy(phone, rehearsal.Approver, id, "approve", func(s map[string]any) { s["ledger_id"] = "01K" }),
+		"another device":     w.SignedBy(stranger, rehearsal.Approver, id, "approve"),
+		"without a nonce":    w.SignedBy(phone, rehearsal.Approver, id, "approve", func(s map[string]any) { delete(s, "nonce") }),
+		"with a short nonce": w.SignedBy(phone, rehearsal.Approver, id, "approve", func(s map[string]any) { s["nonce"] = "1" }),
+		"as a denial":        w.SignedBy(phone, rehearsal.Approver, id, "deny"),
+		"as another user":    w.SignedBy(phone, rehearsal.Operator, id, "approve"),
+		"for another ledger": w.SignedBy(phone, rehearsal.Approver, id, "approve", func(s map[string]any) { s["ledger_id"] = "01K" }),
 	} {
 		if d := approve(id, s); d.Refusal == nil || d.Refusal.Code != wire.ApprovalInvalid || len(d.Events) > 0 {
 			t.Errorf("%s: %v", name, d.Refusal)
 		}
 	}
-	refused(t, approve(other, good), wire.ApprovalInvalid) // replayed for another effect
+	wantRefusal(t, approve(other, good), wire.ApprovalInvalid) // replayed for another effect
 	altered := good
 	altered.Statement += " "
-	refused(t, approve(id, altered), wire.ApprovalInvalid)
-	done(t, approve(id, good))
+	wantRefusal(t, approve(id, altered), wire.ApprovalInvalid)
+	mustSucceed(t, approve(id, good))
 	if e := w.State.Effect(id); e.State != wire.StateAdmitted || e.Permit.WebAuthn == nil || e.Permit.PublicKey != phone.Passkey().PublicKey {
 		t.Errorf("%s %+v", e.State, e.Permit)
 	}
 	if d := approve(id, good); !d.Repeat || len(d.Events) > 0 {
-		t.Errorf("a second time it does %v", d.Events)
+		t.Errorf("the repeated approval emitted %v", d.Events)
 	}
-	done(t, w.Do(aggregate.Deny{Caller: rehearsal.Approver, EffectID: other, Signed: w.SignedBy(phone, rehearsal.Approver, other, "deny")}))
+	mustSucceed(t, w.Do(aggregate.Deny{Caller: rehearsal.Approver, EffectID: other, Signed: w.SignedBy(phone, rehearsal.Approver, other, "deny")}))
 }
 
-// One signature decides about several effects, and about no other.
-func TestApproveTogether(t *testing.T) {
+// A batch signature covers exactly the effects in its batch.
+func TestBatchApproval(t *testing.T) {
 	w := withPhone(t)
-	a, b, c := wireFor(t, w, "a"), wireFor(t, w, "b"), wireFor(t, w, "c")
+	a, b, c := submitWire(t, w, "a"), submitWire(t, w, "b"), submitWire(t, w, "c")
 	signed := w.SignedTogether(phone, rehearsal.Approver, "approve", a, b)
 	for i, id := range []events.EffectID{a, b} {
-		done(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed[i]}))
+		mustSucceed(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed[i]}))
 	}
 	left := w.SignedTogether(phone, rehearsal.Approver, "approve", c)[0]
 	left.Batch, left.WebAuthn = signed[0].Batch, signed[0].WebAuthn
-	refused(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: c, Signed: left}), wire.ApprovalInvalid)
-	refused(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: c, Signed: w.SignedTogether(phone, rehearsal.Approver, "deny", c)[0]}), wire.ApprovalInvalid)
-	done(t, w.Do(aggregate.Deny{Caller: rehearsal.Approver, EffectID: c, Signed: w.SignedTogether(phone, rehearsal.Approver, "deny", c)[0]}))
+	wantRefusal(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: c, Signed: left}), wire.ApprovalInvalid)
+	wantRefusal(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: c, Signed: w.SignedTogether(phone, rehearsal.Approver, "deny", c)[0]}), wire.ApprovalInvalid)
+	mustSucceed(t, w.Do(aggregate.Deny{Caller: rehearsal.Approver, EffectID: c, Signed: w.SignedTogether(phone, rehearsal.Approver, "deny", c)[0]}))
 }
 
-// A new table of users keeps the passkeys of those who stay, and of nobody else.
-func TestPasskeysStay(t *testing.T) {
+// A new user list keeps only the passkeys of the users who remain.
+func TestPasskeyLifecycle(t *testing.T) {
 	w := withPhone(t)
 	has := func() int {
 		u, _ := w.State.User(rehearsal.Approver.Actor())
@@ -99,30 +100,34 @@ func TestPasskeysStay(t *testing.T) {
 	if d := w.Do(w.AddPasskey(rehearsal.Approver, phone)); !d.Repeat || has() != 1 {
 		t.Errorf("registered again: %d, %v", has(), d.Refusal)
 	}
-	refused(t, w.Do(w.AddPasskey(rehearsal.Operator, phone)), wire.InvalidRequest)                                            // it is the approver's
-	refused(t, w.Do(w.AddPasskey(rehearsal.Producer, rehearsal.NewDevice("x", consoleOrigin))), wire.InvalidRequest)          // signs nothing
-	refused(t, w.Do(aggregate.AddPasskey{User: "main/approver", UserID: "U", Passkey: phone.Passkey()}), wire.InvalidRequest) // was invited as another user
+	// already registered for the approver
+	wantRefusal(t, w.Do(w.AddPasskey(rehearsal.Operator, phone)), wire.InvalidRequest)
+	// producers do not sign
+	wantRefusal(t, w.Do(w.AddPasskey(rehearsal.Producer, rehearsal.NewDevice("x", consoleOrigin))), wire.InvalidRequest)
+	// invited as a different user
+	wantRefusal(t, w.Do(aggregate.AddPasskey{User: "main/approver", UserID: "U", Passkey: phone.Passkey()}), wire.InvalidRequest)
 	users := rehearsal.Users()
-	done(t, w.Do(aggregate.ChangeAccess{Users: users[:len(users)-1]}))
+	mustSucceed(t, w.Do(aggregate.ChangeAccess{Users: users[:len(users)-1]}))
 	if has() != 1 {
-		t.Error("a new table takes the passkey away")
+		t.Error("a new user list removed the passkey")
 	}
-	id := wireFor(t, w, "1")
+	id := submitWire(t, w, "1")
 	signed := w.SignedBy(phone, rehearsal.Approver, id, "approve")
-	done(t, w.Do(aggregate.RemovePasskey{User: "main/approver", ID: phone.ID}))
-	refused(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed}), wire.ApprovalInvalid)
-	done(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
-	done(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed}))
-	done(t, w.Do(aggregate.RemovePasskey{User: "main/approver", ID: phone.ID})) // a phone that was stolen
+	mustSucceed(t, w.Do(aggregate.RemovePasskey{User: "main/approver", ID: phone.ID}))
+	wantRefusal(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed}), wire.ApprovalInvalid)
+	mustSucceed(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
+	mustSucceed(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed}))
+	// the phone was stolen
+	mustSucceed(t, w.Do(aggregate.RemovePasskey{User: "main/approver", ID: phone.ID}))
 	if w.Do(w.Claim(id)); w.State.Effect(id).State != wire.StateSettled {
-		t.Error("what a removed passkey approved is sent: ", w.State.Effect(id).State)
+		t.Error("an effect approved by a removed passkey was claimed: ", w.State.Effect(id).State)
 	}
-	done(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
-	done(t, w.Do(aggregate.ChangeAccess{Users: users[1:]}))
-	done(t, w.Do(aggregate.ChangeAccess{Users: users}))
+	mustSucceed(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
+	mustSucceed(t, w.Do(aggregate.ChangeAccess{Users: users[1:]}))
+	mustSucceed(t, w.Do(aggregate.ChangeAccess{Users: users}))
 	if has() != 0 {
 		t.Error("a user who was removed has passkeys")
 	}
 	first := rehearsal.NewInFormat1()
-	refused(t, first.Do(first.AddPasskey(rehearsal.Approver, phone)), wire.Unsupported)
+	wantRefusal(t, first.Do(first.AddPasskey(rehearsal.Approver, phone)), wire.Unsupported)
 }

@@ -17,9 +17,9 @@ func TestManyPolicies(t *testing.T) {
 		fmt.Fprintf(&text, "permit (principal == Principal::\"main/p%d\", action == Action::\"commit\", resource);\n", i)
 	}
 	change := aggregate.ChangePolicy{Text: text.String() + rehearsal.Policy}
-	refused(t, rehearsal.NewInFormat(2).Do(change), wire.Unsupported)
+	wantRefusal(t, rehearsal.NewInFormat(2).Do(change), wire.Unsupported)
 	w := rehearsal.New()
-	done(t, w.Do(change))
-	done(t, w.Do(charge("c")))
-	good(t, w)
+	mustSucceed(t, w.Do(change))
+	mustSucceed(t, w.Do(charge("c")))
+	checkAudit(t, w)
 }

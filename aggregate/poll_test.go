@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// accepted submits the step and has the service accept it as a job.
+// accepted submits the step and reports that the service accepted it as a job.
 func (w retryWorld) accepted() events.EffectID {
 	report := w.Report(w.claimed(), events.OutcomeSucceeded, nil)
 	report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, "job_7"
@@ -38,7 +38,7 @@ func TestAcceptedJobIsPolledWithBackoff(t *testing.T) {
 	if n := len(w.State.Effect(id).Attempts); n > 8 {
 		t.Errorf("the record keeps %d polls", n)
 	}
-	if d := done(t, w.Do(w.Start(rehearsal.Operator, id, ""))); d.AttemptID == "" {
+	if d := mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, ""))); d.AttemptID == "" {
 		t.Error("the polls used up the operator's attempts")
 	}
 }
@@ -59,7 +59,7 @@ func TestPollingSurvivesEvictionAndEndsAtCompletion(t *testing.T) {
 	evicted.Evict(snapshot, 0)
 	for _, s := range []*aggregate.State{restarted, evicted} {
 		if next, _ := s.NextAuto(); next != id || !s.InMemory(id) {
-			t.Fatalf("the next poll is of %q", next)
+			t.Fatalf("the next poll is for %q", next)
 		}
 	}
 	w.must(aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()})

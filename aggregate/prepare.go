@@ -305,7 +305,8 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequest *policy.Request) *wire.Error {
 	limits, live := t.s.head.Limits, t.s.Held()+prepared+permitted+t.s.admissionSpace(e)
 	largest := max(prepared, permitted)
-	if approvalRequest != nil { // the approval will contain the policy request and an escaped statement
+	// the approval will contain the policy request and an escaped statement
+	if approvalRequest != nil {
 		statement := t.s.statementAbout(e, policy.DecisionApprove, "", 0).Text()
 		largest = max(largest, int64(len(approvalRequest.JSON())+2*len(statement)+8192))
 	}

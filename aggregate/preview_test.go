@@ -9,61 +9,61 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const asksFirst = `permit(principal, action in [Action::"request_approval", Action::"preview"], resource);`
+const approvalPolicy = `permit(principal, action in [Action::"request_approval", Action::"preview"], resource);`
 
 func transfer(causal string) aggregate.Prepare {
 	return rehearsal.Prepare(rehearsal.Producer, "transfer", `{"from":"a-1"}`, "run", events.CausalID(causal))
 }
 
-// Where somebody looks before an effect is committed, its preview is asked for first;
-// what was read stands beside the binding, for the producer and for approvers (SPEC 13).
+// An effect that is reviewed before it is committed gets a preview first. The preview is stored
+// with the binding and shown to the producer and approvers (SPEC 13).
 func TestPreview(t *testing.T) {
-	for name, policy := range map[string]string{"the producer looks": `permit(principal, action, resource);`, "an approver looks": asksFirst} {
+	for name, policy := range map[string]string{"reviewed by the producer": `permit(principal, action, resource);`, "reviewed by an approver": approvalPolicy} {
 		w := rehearsal.TransferWorld(policy)
 		cmd := transfer("1")
-		cmd.Admit = policy == asksFirst
-		d := done(t, w.Do(cmd))
+		cmd.Admit = policy == approvalPolicy
+		d := mustSucceed(t, w.Do(cmd))
 		if d.Preview == nil || len(d.Events) > 0 || d.EffectID != "" {
 			t.Fatalf("%s: %+v", name, d)
 		}
 		cmd.Reading = w.Reading(d, `{"balance":7}`)
 		cmd.Reading.By = "another contract"
-		if again := done(t, w.Do(cmd)); again.Preview == nil || len(again.Events) > 0 {
-			t.Fatalf("%s: read by another contract: %+v", name, again)
+		if again := mustSucceed(t, w.Do(cmd)); again.Preview == nil || len(again.Events) > 0 {
+			t.Fatalf("%s: accepted a preview for another contract: %+v", name, again)
 		}
 		cmd.Reading = w.Reading(d, `{"balance":7}`)
-		d = done(t, w.Do(cmd))
+		d = mustSucceed(t, w.Do(cmd))
 		e := w.State.Effect(d.EffectID)
 		if v := w.State.View(e, w.At); string(v.Preview) != `{"balance":7}` || v.Previewed.CheckedAgain != "the balance, by the service" || v.Previewed.Guarantees != "nothing" {
 			t.Errorf("%s: %s", name, events.CanonicalOf(v))
 		}
-		if policy == asksFirst {
+		if policy == approvalPolicy {
 			if p := w.State.Pending(rehearsal.Approver, e, w.At); p == nil || string(p.Preview) != `{"balance":7}` || p.Previewed == nil {
 				t.Errorf("the approver sees %+v", p)
 			}
 		}
-		if r := done(t, w.Do(transfer("1"))); !r.Repeat || r.Preview != nil {
-			t.Errorf("%s: a repeat asks the service again: %+v", name, r)
+		if r := mustSucceed(t, w.Do(transfer("1"))); !r.Repeat || r.Preview != nil {
+			t.Errorf("%s: a repeat requested another preview: %+v", name, r)
 		}
 	}
 }
 
-// Where nobody looks, or the policy forbids it, the service is not asked.
+// No preview is fetched if the effect is not reviewed or the policy forbids it.
 func TestNoPreview(t *testing.T) {
 	w := rehearsal.TransferWorld(`permit(principal, action, resource);`)
 	cmd := transfer("1")
 	cmd.Admit = true
-	d := done(t, w.Do(cmd))
+	d := mustSucceed(t, w.Do(cmd))
 	if e := w.State.Effect(d.EffectID); d.Preview != nil || e.State != wire.StateAdmitted || e.Prepared.Previewed != nil {
 		t.Errorf("committed at once: %+v", d)
 	}
-	done(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"request_approval", resource);`}))
-	d = done(t, w.Do(transfer("2")))
+	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"request_approval", resource);`}))
+	d = mustSucceed(t, w.Do(transfer("2")))
 	if e := w.State.Effect(d.EffectID); d.Preview != nil || e.Prepared.Preview != nil || e.Prepared.Previewed.Failed != aggregate.NotPreviewed {
 		t.Errorf("forbidden: %+v", d)
 	}
-	done(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"preview", resource);`}))
-	d = done(t, w.Do(transfer("3")))
+	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"preview", resource);`}))
+	d = mustSucceed(t, w.Do(transfer("3")))
 	if e := w.State.Effect(d.EffectID); d.Preview != nil || e.State != wire.StateRefused || e.Prepared.Previewed != nil {
 		t.Errorf("denied: %+v", d)
 	}

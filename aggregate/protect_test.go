@@ -14,22 +14,22 @@ func letter(text, causal string) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"`+text+`"}`, "run", events.CausalID(causal))
 }
 
-// A protected payload is asked for in two steps, the durable copy last; what the log
-// gets is the salted digest, the reference and the exposed fields (SPEC 14).
+// A protected payload is sealed in two steps, with the durable copy last. The log gets only the
+// salted digest, the reference and the exposed fields (SPEC 14).
 func TestProtectedPayload(t *testing.T) {
 	w := rehearsal.LetterWorld()
 	cmd := letter("hush", "1")
-	asks := func(step string) {
+	wantSealRequest := func(step string) {
 		t.Helper()
-		if d := done(t, w.Do(cmd)); !d.Seal || len(d.Events) > 0 || d.EffectID != "" {
+		if d := mustSucceed(t, w.Do(cmd)); !d.Seal || len(d.Events) > 0 || d.EffectID != "" {
 			t.Fatalf("%s: %+v", step, d)
 		}
 	}
-	asks("no digests")
+	wantSealRequest("no digests")
 	cmd.Sealing = rehearsal.Sealing(&cmd.Request)
-	asks("no durable copy")
+	wantSealRequest("no durable copy")
 	cmd.Sealing.Stored = true
-	d := done(t, w.Do(cmd))
+	d := mustSucceed(t, w.Do(cmd))
 	e := w.State.Effect(d.EffectID)
 	if d.Seal || e.State != wire.StateAdmitted {
 		t.Fatalf("%+v", d)
@@ -40,37 +40,37 @@ func TestProtectedPayload(t *testing.T) {
 	}
 	for _, entry := range w.Entries {
 		if strings.Contains(string(entry.Body), "hush") || strings.Contains(string(entry.Body), string(events.DigestBytes(cmd.Request.Payload))) {
-			t.Errorf("entry %d tells of the payload", entry.Seq)
+			t.Errorf("entry %d leaks the payload", entry.Seq)
 		}
 	}
 
-	// A repeat needs the digests alone; without them it is asked for them.
+	// A repeat needs only the digests, which the rules request if they are missing.
 	again := letter("hush", "1")
 	cmd = again
-	asks("a repeat without digests")
+	wantSealRequest("a repeat without digests")
 	again.Sealing = rehearsal.Sealing(&again.Request)
-	if r := done(t, w.Do(again)); !r.Repeat || r.EffectID != d.EffectID || r.Seal {
+	if r := mustSucceed(t, w.Do(again)); !r.Repeat || r.EffectID != d.EffectID || r.Seal {
 		t.Errorf("%+v", r)
 	}
 	other := letter("loud", "1")
 	other.Sealing = rehearsal.Sealing(&other.Request)
-	refused(t, w.Do(other), wire.BindingMismatch)
+	wantRefusal(t, w.Do(other), wire.BindingMismatch)
 }
 
-// What policy denies is recorded, and its payload is not stored.
+// An effect that the policy denies is recorded, but its payload is not stored.
 func TestDeniedPayloadIsNotStored(t *testing.T) {
 	w := rehearsal.LetterWorld()
-	done(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.DenyAll}))
+	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.DenyAll}))
 	cmd := letter("hush", "1")
 	cmd.Sealing = rehearsal.Sealing(&cmd.Request)
 	d := w.Do(cmd)
-	refused(t, d, wire.PolicyDenied)
+	wantRefusal(t, d, wire.PolicyDenied)
 	if d.Seal || w.State.Effect(d.EffectID).State != wire.StateRefused {
 		t.Errorf("%+v", d)
 	}
 }
 
-// What the rules refuse is never stored.
+// The payload of a refused request is never stored.
 func TestRefusedPayloadIsNotStored(t *testing.T) {
 	w := rehearsal.LetterWorld()
 	limits := rehearsal.Limits
@@ -78,14 +78,14 @@ func TestRefusedPayloadIsNotStored(t *testing.T) {
 		cmd  aggregate.Prepare
 		want wire.Code
 	}{
-		"schema":  {rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob"}`, "run", "1"), wire.InputSchemaViolation},
-		"task":    {rehearsal.Submit(rehearsal.Stranger, "letter", `{"to":"bob","text":"x"}`, "run", "1"), wire.UnknownTask},
-		"a large": {letter(strings.Repeat("x", int(limits.RecordBytes)), "1"), wire.RecordTooLarge},
+		"schema":    {rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob"}`, "run", "1"), wire.InputSchemaViolation},
+		"task":      {rehearsal.Submit(rehearsal.Stranger, "letter", `{"to":"bob","text":"x"}`, "run", "1"), wire.UnknownTask},
+		"too large": {letter(strings.Repeat("x", int(limits.RecordBytes)), "1"), wire.RecordTooLarge},
 	} {
 		c.cmd.Sealing = rehearsal.Sealing(&c.cmd.Request)
 		d := w.Do(c.cmd)
-		if refused(t, d, c.want); d.Seal {
-			t.Errorf("%s: the payload is asked for", name)
+		if wantRefusal(t, d, c.want); d.Seal {
+			t.Errorf("%s: the rules requested sealing", name)
 		}
 	}
 }

@@ -216,7 +216,8 @@ func (s *State) copiesEndedAt(e *Effect) (over events.Instant, known bool) {
 	if op == nil || op.Contract.Kind == operation.KindExec || op.Contract.Supports()["resubmit_same_key"] {
 		return 0, false
 	}
-	return e.Prepared.Binding.ExpiresAt.Add(op.Contract.Timeout + time.Minute), true // clocks differ
+	// clocks differ
+	return e.Prepared.Binding.ExpiresAt.Add(op.Contract.Timeout + time.Minute), true
 }
 
 // hasProgramExited reports whether the program of a send is known to have exited. The program can

@@ -10,28 +10,28 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A recovery pins the new store, once: the node opens the ledger there and nowhere
-// else, what was admitted before is claimed, and the log has no finding.
+// A recovery pins the new store once. The ledger then opens only on that store, earlier receipts
+// stay valid, and the audit has no findings.
 func TestRecovery(t *testing.T) {
 	w := rehearsal.New()
-	before := done(t, w.Do(charge("1"))).EffectID
+	before := mustSucceed(t, w.Do(charge("1"))).EffectID
 	last, old := w.State.Head().Last, w.State.Head().Fingerprint
 	recovery := aggregate.RecoverLedger{From: "backup", Fingerprint: events.DigestBytes([]byte("another store"))}
-	refused(t, rehearsal.Empty().Do(recovery), wire.LedgerUntrusted)
-	d := done(t, w.Do(recovery))
+	wantRefusal(t, rehearsal.Empty().Do(recovery), wire.LedgerUntrusted)
+	d := mustSucceed(t, w.Do(recovery))
 	want := events.LedgerRecovered{From: "backup", LastGood: last, OldFingerprint: old, NewFingerprint: recovery.Fingerprint}
 	if got := d.Events[0].Data; got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	refused(t, w.Do(recovery), wire.LedgerUntrusted)
+	wantRefusal(t, w.Do(recovery), wire.LedgerUntrusted)
 	open := w.Takeover().(aggregate.OpenLedger)
-	refused(t, w.Do(open), wire.LedgerUntrusted)
+	wantRefusal(t, w.Do(open), wire.LedgerUntrusted)
 	open.Fingerprint = recovery.Fingerprint
-	done(t, w.Do(open))
-	after := done(t, w.Do(charge("2"))).EffectID
+	mustSucceed(t, w.Do(open))
+	after := mustSucceed(t, w.Do(charge("2"))).EffectID
 	for id, store := range map[events.EffectID]events.Digest{before: old, after: recovery.Fingerprint} {
 		if got := w.State.Effect(id).Admission.Receipt.StoreFingerprint; got != store || !w.State.Head().Pinned(got) {
-			t.Errorf("the receipt of %s names store %s, want %s", id, got, store)
+			t.Errorf("the receipt of %s has store %s, want %s", id, got, store)
 		}
 	}
 	a := audit.New()

@@ -25,29 +25,29 @@ adapter: {kind: http, method: POST, url: "http://127.0.0.1:9/refunds"}
 outcomes: [{when: response.status == 201, outcome: succeeded}]
 `
 
-// A payload names another effect only for who may see that one, and approvers are shown what
-// it is.
+// A payload may refer only to an effect that the caller can see, and approvers are shown that
+// effect.
 func TestReference(t *testing.T) {
 	w := rehearsal.New()
-	done(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(refund)}))
-	charged := done(t, w.Do(charge("paid"))).EffectID
-	done(t, w.Do(w.Claim(charged)))
-	done(t, w.Do(w.Report(charged, events.OutcomeSucceeded, nil)))
-	ask := func(by aggregate.Caller, causal events.CausalID, id string) aggregate.Decision {
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(refund)}))
+	charged := mustSucceed(t, w.Do(charge("paid"))).EffectID
+	mustSucceed(t, w.Do(w.Claim(charged)))
+	mustSucceed(t, w.Do(w.Report(charged, events.OutcomeSucceeded, nil)))
+	prepareRefund := func(by aggregate.Caller, causal events.CausalID, id string) aggregate.Decision {
 		return w.Do(rehearsal.Prepare(by, "refund", `{"charge":"`+id+`"}`, events.RunID("refunds of "+string(by.Principal)), causal))
 	}
-	refused(t, ask(rehearsal.Producer, "no id", "the last one"), wire.InputSchemaViolation)
-	refused(t, ask(rehearsal.Producer, "unknown", "01JZ8M6B7C8D9E0F1G2H3J4K5M"), wire.UnknownEffect)
-	refused(t, ask(rehearsal.Other, "of another", string(charged)), wire.UnknownEffect)
+	wantRefusal(t, prepareRefund(rehearsal.Producer, "no id", "the last one"), wire.InputSchemaViolation)
+	wantRefusal(t, prepareRefund(rehearsal.Producer, "unknown", "01JZ8M6B7C8D9E0F1G2H3J4K5M"), wire.UnknownEffect)
+	wantRefusal(t, prepareRefund(rehearsal.Other, "of another", string(charged)), wire.UnknownEffect)
 
-	done(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action in [Action::"request_approval", Action::"observe"], resource);`}))
-	id := done(t, ask(rehearsal.Producer, "mine", string(charged))).EffectID
+	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action in [Action::"request_approval", Action::"observe"], resource);`}))
+	id := mustSucceed(t, prepareRefund(rehearsal.Producer, "mine", string(charged))).EffectID
 	p := w.State.Pending(rehearsal.Approver, w.State.Effect(id), w.At)
 	if p == nil || len(p.References) != 1 || p.References[0].Field != "charge" || p.References[0].Operation != "charge" || p.References[0].Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", p)
 	}
 	var refusal *wire.Error
-	if refusal = ask(rehearsal.Producer, "none", "01JZ8M6B7C8D9E0F1G2H3J4K5M").Refusal; refusal == nil || refusal.Field != "payload/charge" {
+	if refusal = prepareRefund(rehearsal.Producer, "none", "01JZ8M6B7C8D9E0F1G2H3J4K5M").Refusal; refusal == nil || refusal.Field != "payload/charge" {
 		t.Errorf("%+v", refusal)
 	}
 	a := audit.New()

@@ -14,15 +14,15 @@ import (
 	"pgregory.net/rapid"
 )
 
-// given is what a contract is written to guarantee, known without asking it.
-type given struct{ query, absence, key, cost bool }
+// guaranteeSet is the set of guarantees that a test contract is written to provide.
+type guaranteeSet struct{ query, absence, key, cost bool }
 
-func (g given) has(x events.Guarantee) bool {
+func (g guaranteeSet) has(x events.Guarantee) bool {
 	return map[events.Guarantee]bool{events.GuaranteeQuery: g.query, events.GuaranteeConclusiveAbsence: g.absence,
 		events.GuaranteeKeyEnforced: g.key, events.GuaranteeFiniteCost: g.cost}[x]
 }
 
-func (g given) contract(name string) aggregate.RegisterOperation {
+func (g guaranteeSet) contract(name string) aggregate.RegisterOperation {
 	text := "name: " + name + "\nversion: 1\ninput: {type: object}\nresource: " + name + "\nadapter: {kind: http, method: POST, url: \"http://127.0.0.1:8099/x\"}\n"
 	if g.cost {
 		text += "cost: {}\n"
@@ -36,8 +36,8 @@ func (g given) contract(name string) aggregate.RegisterOperation {
 	return aggregate.RegisterOperation{Contract: rehearsal.Contract(text)}
 }
 
-// Some of the policies read what contracts guarantee, too.
-var arrangements = []string{
+// guaranteePolicies includes policies that read a contract's guarantees.
+var guaranteePolicies = []string{
 	`permit(principal, action, resource);`,
 	`permit(principal, action == Action::"request_approval", resource);`,
 	`permit(principal, action, resource) when { context.supports.contains("key_enforced") }; permit(principal, action == Action::"request_approval", resource);`,
@@ -45,11 +45,11 @@ var arrangements = []string{
 	rehearsal.DenyAll,
 }
 
-// strict is a task that wants two guarantees of whatever is done in it, or below.
+// strict is a task that requires two guarantees for itself and its descendants.
 const strict events.TaskID = "strict"
 
-// TestRequiredGuarantees arranges policies, tasks, requests and contracts at random, and
-// holds every admission against what its contract was written to guarantee.
+// TestRequiredGuarantees combines policies, tasks, requests and contracts at random, and checks
+// every admission against its contract's intended guarantees.
 func TestRequiredGuarantees(t *testing.T) {
 	admitted, withheld := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -62,9 +62,9 @@ func TestRequiredGuarantees(t *testing.T) {
 			}
 			return out
 		}
-		contracts, tasks := map[events.OperationName]given{}, []events.TaskID{"t", strict}
+		contracts, tasks := map[events.OperationName]guaranteeSet{}, []events.TaskID{"t", strict}
 		wanted := map[events.TaskID][]events.Guarantee{strict: {events.GuaranteeConclusiveAbsence, events.GuaranteeQuery}}
-		asked := map[events.EffectID][]events.Guarantee{}
+		required := map[events.EffectID][]events.Guarantee{}
 		open := w.OpenTask(rehearsal.Operator, strict, "", events.Amounts{}, rehearsal.Producer)
 		open.Request.Require = wanted[strict]
 		if d := w.Do(open); d.Refusal != nil {
@@ -74,14 +74,14 @@ func TestRequiredGuarantees(t *testing.T) {
 			switch pick(8) {
 			case 0:
 				name := fmt.Sprintf("op-%d", len(contracts))
-				g := given{query: pick(3) > 0, key: pick(2) == 0, cost: pick(2) == 0}
+				g := guaranteeSet{query: pick(3) > 0, key: pick(2) == 0, cost: pick(2) == 0}
 				g.absence = g.query && pick(2) == 0
 				if d := w.Do(g.contract(name)); d.Refusal != nil {
 					t.Fatal(d.Refusal)
 				}
 				contracts[events.OperationName(name)] = g
 			case 1:
-				w.Do(aggregate.ChangePolicy{Text: arrangements[pick(len(arrangements))]})
+				w.Do(aggregate.ChangePolicy{Text: guaranteePolicies[pick(len(guaranteePolicies))]})
 			case 2:
 				id, parent := events.TaskID(fmt.Sprintf("task-%d", len(tasks))), tasks[pick(len(tasks))]
 				child := w.OpenTask([]aggregate.Caller{rehearsal.Producer, rehearsal.Operator}[pick(2)], id, parent, events.Amounts{}, rehearsal.Producer)
@@ -113,16 +113,16 @@ func TestRequiredGuarantees(t *testing.T) {
 				if d.Refusal != nil && d.Refusal.Code == wire.Unsupported {
 					withheld++
 					if len(d.Events) > 0 {
-						t.Fatal("something was prepared")
+						t.Fatal("the refused request emitted events")
 					}
 				}
 				if d.EffectID != "" {
-					asked[d.EffectID] = slices.Concat(r.Require, wanted[r.TaskID])
+					required[d.EffectID] = slices.Concat(r.Require, wanted[r.TaskID])
 				}
 			}
 			w.State.EachEffect(func(e *aggregate.Effect) bool {
 				g := contracts[e.Operation()]
-				for _, want := range asked[e.ID] {
+				for _, want := range required[e.ID] {
 					if !g.has(want) {
 						t.Fatalf("%s was prepared in %s without %s", e.Operation(), e.TaskID(), want)
 					}
@@ -144,30 +144,30 @@ func TestRequiredGuarantees(t *testing.T) {
 		}
 	})
 	if admitted == 0 || withheld == 0 {
-		t.Errorf("%d admitted, %d refused: nothing was tried", admitted, withheld)
+		t.Errorf("%d admitted, %d refused; want some of both", admitted, withheld)
 	}
 }
 
-// A log whose effects were prepared without what their task wants has a finding; logs of
-// the first format hold none of this, so it is refused there.
-func TestRequiredInTheLog(t *testing.T) {
+// The audit detects an effect that was prepared without its task's required guarantees. Log format
+// 1 refuses required guarantees.
+func TestRequiredGuaranteesAreAudited(t *testing.T) {
 	w := rehearsal.New()
 	open := w.OpenTask(rehearsal.Operator, strict, "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)
 	open.Request.Require = []events.Guarantee{events.GuaranteeQuery}
-	done(t, w.Do(open))
-	if again := done(t, w.Do(open)); !again.Repeat {
-		t.Error("the same task is another one")
+	mustSucceed(t, w.Do(open))
+	if again := mustSucceed(t, w.Do(open)); !again.Repeat {
+		t.Error("reopening the task was not a repeat")
 	}
 	other := open
 	other.Request.Require = nil
-	refused(t, w.Do(other), wire.TaskExists)
+	wantRefusal(t, w.Do(other), wire.TaskExists)
 	r := wire.PrepareRequest{TaskID: strict, Operation: "note", Payload: events.Raw(`{}`), SealedContext: rehearsal.Sealed("r", "1")}
 	d := w.Do(rehearsal.PrepareAs(rehearsal.Producer, r))
-	if refused(t, d, wire.Unsupported); d.Refusal != nil && d.Refusal.Message != "note v1 does not guarantee query (required by task strict)" {
+	if wantRefusal(t, d, wire.Unsupported); d.Refusal != nil && d.Refusal.Message != "note v1 does not guarantee query (required by task strict)" {
 		t.Error(d.Refusal)
 	}
 	r.Operation, r.Payload, r.Require = "charge", events.Raw(`{"account":"a","amount":1}`), []events.Guarantee{events.GuaranteeKeyEnforced}
-	e := w.State.Effect(done(t, w.Do(rehearsal.PrepareAs(rehearsal.Producer, r))).EffectID)
+	e := w.State.Effect(mustSucceed(t, w.Do(rehearsal.PrepareAs(rehearsal.Producer, r))).EffectID)
 	if !slices.Equal(e.Prepared.Require, []events.Guarantee{events.GuaranteeKeyEnforced, events.GuaranteeQuery}) {
 		t.Errorf("%v", e.Prepared.Require)
 	}
@@ -192,8 +192,8 @@ func TestRequiredInTheLog(t *testing.T) {
 	}
 
 	old := rehearsal.NewInFormat1()
-	refused(t, old.Do(open), wire.Unsupported)
+	wantRefusal(t, old.Do(open), wire.Unsupported)
 	r.TaskID = "t"
-	refused(t, old.Do(rehearsal.PrepareAs(rehearsal.Producer, r)), wire.Unsupported)
-	refused(t, old.Do(aggregate.ChangePolicy{Text: arrangements[2]}), wire.Unsupported)
+	wantRefusal(t, old.Do(rehearsal.PrepareAs(rehearsal.Producer, r)), wire.Unsupported)
+	wantRefusal(t, old.Do(aggregate.ChangePolicy{Text: guaranteePolicies[2]}), wire.Unsupported)
 }

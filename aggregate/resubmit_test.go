@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// without is the table of users without some of them.
-func without(gone ...aggregate.Caller) aggregate.ChangeAccess {
+// withoutUsers returns the user list without the given users.
+func withoutUsers(gone ...aggregate.Caller) aggregate.ChangeAccess {
 	return aggregate.ChangeAccess{Users: slices.DeleteFunc(rehearsal.Users(), func(u events.User) bool {
 		return slices.Contains(gone, aggregate.Caller{Tenant: u.Tenant, Principal: u.Principal})
 	})}
 }
 
-// endings are all that ends the authority of an effect or of who would send it again.
-func endings() map[string]struct {
+// revocations returns the commands that revoke the authority to resubmit an effect.
+func revocations() map[string]struct {
 	by   aggregate.Command
 	code wire.Code
 } {
@@ -40,56 +40,56 @@ func endings() map[string]struct {
 		"resubmit not permitted": {aggregate.ChangePolicy{Text: strings.Replace(rehearsal.Policy, `permit(principal in Role::"operator", action, resource)`,
 			`permit(principal in Role::"operator", action == Action::"reconcile", resource)`, 1)}, wire.PolicyDenied},
 		"operation retired": {aggregate.RetireOperation{Name: "charge", Version: 1}, wire.OperationRetired},
-		"producer removed":  {without(rehearsal.Producer), wire.PolicyDenied},
+		"producer removed":  {withoutUsers(rehearsal.Producer), wire.PolicyDenied},
 	}
 }
 
-// The same key again may be the first request that arrives: it needs all that a claim
-// needs. To ask the service needs none of it.
+// A resubmission may be the first request to arrive, so it needs the authority of a claim. A query
+// does not.
 func TestResubmitNeedsAuthority(t *testing.T) {
-	for name, ending := range endings() {
+	for name, ending := range revocations() {
 		t.Run(name, func(t *testing.T) {
 			w := rehearsal.New()
-			id := lost(t, w, "1")
-			done(t, w.Do(ending.by))
-			refused(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)), ending.code)
-			done(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery)))
+			id := unknownCharge(t, w, "1")
+			mustSucceed(t, w.Do(ending.by))
+			wantRefusal(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)), ending.code)
+			mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery)))
 		})
 	}
 }
 
-// An attempt that runs ends with the authority to send again, and every attempt with its
-// operator; what it proves later still counts.
+// A running resubmission ends when it loses its authority, and any attempt ends when its operator
+// is removed. A late result still counts.
 func TestAttemptEndsWithAuthority(t *testing.T) {
-	all := endings()
+	all := revocations()
 	all["operator removed"] = struct {
 		by   aggregate.Command
 		code wire.Code
-	}{by: without(rehearsal.Operator)}
+	}{by: withoutUsers(rehearsal.Operator)}
 	for name, ending := range all {
 		for _, method := range []events.Method{events.MethodResubmitSameKey, events.MethodQuery} {
 			t.Run(name+" "+string(method), func(t *testing.T) {
 				w := rehearsal.New()
-				id := lost(t, w, "1")
-				done(t, w.Do(w.Start(rehearsal.Operator, id, method)))
+				id := unknownCharge(t, w, "1")
+				mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, method)))
 				if why := w.State.Revoked(w.State.Effect(id), w.At); why != "" {
 					t.Fatal(why)
 				}
-				done(t, w.Do(ending.by))
+				mustSucceed(t, w.Do(ending.by))
 				ends := method == events.MethodResubmitSameKey || name == "operator removed"
 				if why := w.State.Revoked(w.State.Effect(id), w.At); (why != "") != ends {
 					t.Fatalf("revoked: %q", why)
 				}
 				if name == "run finished as cancelled" {
-					return // it ends nothing else, so nothing is looked through for it
+					return // this ends nothing else, so it triggers no recheck
 				}
-				done(t, w.Do(aggregate.Sweep{Limit: 10, Recheck: true}))
+				mustSucceed(t, w.Do(aggregate.Sweep{Limit: 10, Recheck: true}))
 				if e := w.State.Effect(id); (e.Running() == nil) != ends || e.State != wire.StateUnknown {
 					t.Fatalf("%s %+v", e.State, e.Attempts)
 				}
-				done(t, w.Do(w.End(id, events.OutcomeSucceeded, false)))
+				mustSucceed(t, w.Do(w.End(id, events.OutcomeSucceeded, false)))
 				if e := w.State.Effect(id); e.State != wire.StateSettled {
-					t.Fatalf("%s: what the attempt proved is lost", e.State)
+					t.Fatalf("%s: the attempt's result was lost", e.State)
 				}
 			})
 		}
@@ -101,17 +101,17 @@ func TestResubmitEndsWithTask(t *testing.T) {
 	w := rehearsal.New()
 	brief := w.OpenTask(rehearsal.Operator, "brief", "", events.Amounts{"usd_cents": 1000}, rehearsal.Producer)
 	brief.ExpiresAt = w.At.Add(20 * time.Second)
-	done(t, w.Do(brief))
+	mustSucceed(t, w.Do(brief))
 	cmd := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "brief", "1")
 	cmd.Request.TaskID = "brief"
-	id := done(t, w.Do(cmd)).EffectID
-	done(t, w.Do(w.Claim(id)))
-	done(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
-	done(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)))
+	id := mustSucceed(t, w.Do(cmd)).EffectID
+	mustSucceed(t, w.Do(w.Claim(id)))
+	mustSucceed(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
+	mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)))
 	if got := w.State.Effect(id).Running().Deadline; got != brief.ExpiresAt {
-		t.Fatalf("until %s, want %s", got, brief.ExpiresAt)
+		t.Fatalf("deadline = %s, want %s", got, brief.ExpiresAt)
 	}
-	done(t, w.Do(w.End(id, events.OutcomeUnknown, false)))
+	mustSucceed(t, w.Do(w.End(id, events.OutcomeUnknown, false)))
 	w.Tick(time.Minute)
-	refused(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)), wire.Expired)
+	wantRefusal(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)), wire.Expired)
 }

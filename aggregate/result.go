@@ -39,8 +39,8 @@ func (r Result) In(format int) Result {
 	return r
 }
 
-// isEmbeddable reports whether a result is canonical JSON that stays within [events.MaxDepth] inside
-// any message. Readers refuse a deeper message, and would lose the outcome with the result.
+// isEmbeddable reports whether a result is canonical JSON that stays within [events.MaxDepth]
+// inside any message. Readers refuse a deeper message, and would lose the outcome with the result.
 func isEmbeddable(result events.Raw) bool {
 	if len(result) == 0 {
 		return true

@@ -13,7 +13,7 @@ import (
 // resultOfSize returns a JSON string of n bytes.
 func resultOfSize(n int) events.Raw { return events.CanonicalOf(strings.Repeat("r", n-2)) }
 
-// The largest result fits beside the largest evidence, within the space that admission reserved.
+// The largest result and the largest evidence together fit in the space that admission reserved.
 func TestResultIsRecordedForEveryOutcome(t *testing.T) {
 	for _, outcome := range []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect} {
 		w := newRetryWorld(t)
@@ -45,7 +45,7 @@ func TestDeepResultIsDroppedBeforeItIsReported(t *testing.T) {
 	}
 }
 
-func TestUnfitResultNeverChangesTheOutcome(t *testing.T) {
+func TestInvalidResultKeepsOutcome(t *testing.T) {
 	for name, c := range map[string]struct {
 		operation events.OperationName
 		evidence  events.Evidence
@@ -56,7 +56,7 @@ func TestUnfitResultNeverChangesTheOutcome(t *testing.T) {
 		"not declared":               {"note", events.Evidence{Result: resultOfSize(10)}},
 	} {
 		w := newRetryWorld(t)
-		id := w.must(w.Claim(w.must(rehearsal.Submit(rehearsal.Producer, c.operation, plain, "run", "step"))))
+		id := w.must(w.Claim(w.must(rehearsal.Submit(rehearsal.Producer, c.operation, plainPayload, "run", "step"))))
 		report := w.Report(id, events.OutcomeSucceeded, nil)
 		report.Result.Evidence.Result, report.Result.Evidence.ResultSealed = c.evidence.Result, c.evidence.ResultSealed
 		if v := w.view(w.must(report)); v.Outcome != events.OutcomeSucceeded || v.Result != nil || w.State.Effect(id).SealedResult() != "" {
@@ -74,7 +74,8 @@ func TestReferencesAreFixedAtPrepare(t *testing.T) {
 	request := func(charge events.EffectID) aggregate.Prepare {
 		return retrying(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "refund"))
 	}
-	refused(t, w.Do(request(w.submit())), wire.InputSchemaViolation) // it has no values yet
+	// the referenced effect has no values yet
+	wantRefusal(t, w.Do(request(w.submit())), wire.InputSchemaViolation)
 
 	charged := w.accepted()
 	first := w.must(w.Abandon(w.must(request(charged))))
@@ -105,7 +106,7 @@ func TestSealedResultIsNotReferenced(t *testing.T) {
 	pay.Sealing = aggregate.Sealing{PayloadSHA256: digest, RequestSHA256: pay.Request.DigestWith(digest), Stored: true}
 	report := w.Report(w.must(w.Claim(w.must(pay))), events.OutcomeSucceeded, nil)
 	report.Result.Evidence.Result, report.Result.Evidence.ResultSealed = events.Raw(`{"card":"4242"}`), "c2VhbGVk"
-	refused(t, w.Do(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(w.must(report))+`"}`, "run", "refund")), wire.InputSchemaViolation)
+	wantRefusal(t, w.Do(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(w.must(report))+`"}`, "run", "refund")), wire.InputSchemaViolation)
 }
 
 func TestBlankPreconditionIsRefused(t *testing.T) {
@@ -113,7 +114,7 @@ func TestBlankPreconditionIsRefused(t *testing.T) {
 	required := strings.NewReplacer("version: 3", "version: 4", "precondition.etag}", "precondition.etag, required: true}").Replace(rehearsal.RetryingCharge().Text)
 	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(required)})
 	for _, etag := range []string{" ", "\t", "*"} {
-		d := w.Do(changed(func(r *wire.PrepareRequest) { r.Precondition = events.CanonicalOf(map[string]string{"etag": etag}) }))
+		d := w.Do(changedRetry(func(r *wire.PrepareRequest) { r.Precondition = events.CanonicalOf(map[string]string{"etag": etag}) }))
 		if d.Refusal == nil || d.Refusal.Field != "precondition" {
 			t.Errorf("%q: %v", etag, d.Refusal)
 		}

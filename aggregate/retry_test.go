@@ -20,13 +20,13 @@ type retryWorld struct {
 func newRetryWorld(t *testing.T) retryWorld {
 	w := retryWorld{rehearsal.New(), t}
 	w.must(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
-	t.Cleanup(func() { audited(t, w.World) })
+	t.Cleanup(func() { checkAuditAndDigest(t, w.World) })
 	return w
 }
 
 func (w retryWorld) must(c aggregate.Command) events.EffectID {
 	w.t.Helper()
-	return done(w.t, w.Do(c)).EffectID
+	return mustSucceed(w.t, w.Do(c)).EffectID
 }
 
 func retrying(c aggregate.Prepare) aggregate.Prepare {
@@ -72,8 +72,8 @@ func (w retryWorld) openTask(id events.TaskID, d time.Duration) {
 	w.must(open)
 }
 
-// changed returns a retry of the step with a changed request.
-func changed(change func(*wire.PrepareRequest)) aggregate.Prepare {
+// changedRetry returns a retry of the step with a changed request.
+func changedRetry(change func(*wire.PrepareRequest)) aggregate.Prepare {
 	r := charge("pay").Request
 	change(&r)
 	c := rehearsal.PrepareAs(rehearsal.Producer, r)
@@ -82,7 +82,7 @@ func changed(change func(*wire.PrepareRequest)) aggregate.Prepare {
 }
 
 func inTask(id events.TaskID) aggregate.Prepare {
-	return changed(func(r *wire.PrepareRequest) { r.TaskID = id })
+	return changedRetry(func(r *wire.PrepareRequest) { r.TaskID = id })
 }
 
 func TestRetrySendsTheSameRequest(t *testing.T) {
@@ -126,7 +126,7 @@ func TestRetrySendsTheSameRequest(t *testing.T) {
 	}
 }
 
-func TestWhichEndsAreRetryable(t *testing.T) {
+func TestRetryableOutcomes(t *testing.T) {
 	report := func(change func(*aggregate.Result)) func(retryWorld) events.EffectID {
 		return func(w retryWorld) events.EffectID {
 			r := w.RateLimited(w.claimed())
@@ -156,7 +156,7 @@ func TestWhichEndsAreRetryable(t *testing.T) {
 			return w.must(held)
 		}},
 		{"late result after a resubmission that could not connect", true, func(w retryWorld) events.EffectID {
-			id := lost(t, w.World, "pay")
+			id := unknownCharge(t, w.World, "pay")
 			w.must(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
 			end := w.End(id, "", false)
 			end.Unanswered = true
@@ -182,10 +182,10 @@ func TestWhichEndsAreRetryable(t *testing.T) {
 			return expire(w, w.submit())
 		}},
 		{"no_effect stated by an operator", false, func(w retryWorld) events.EffectID {
-			return w.must(w.Settle(rehearsal.Operator, lost(t, w.World, "pay"), events.OutcomeNoEffect))
+			return w.must(w.Settle(rehearsal.Operator, unknownCharge(t, w.World, "pay"), events.OutcomeNoEffect))
 		}},
 		{"late result during a resubmission", false, func(w retryWorld) events.EffectID {
-			id := lost(t, w.World, "pay")
+			id := unknownCharge(t, w.World, "pay")
 			w.must(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
 			return w.must(w.RateLimited(id))
 		}},
@@ -240,7 +240,7 @@ func TestRetryNeedsItsOwnApproval(t *testing.T) {
 		t.Fatalf("the permit of the retry is %s", got)
 	}
 	approval.EffectID = second
-	refused(t, w.Do(approval), wire.ApprovalInvalid)
+	wantRefusal(t, w.Do(approval), wire.ApprovalInvalid)
 }
 
 func TestAStepHasAtMostTenAttempts(t *testing.T) {
@@ -264,32 +264,32 @@ func TestRetryMustRequestTheSameAction(t *testing.T) {
 		func(r *wire.PrepareRequest) { r.Operation = "wire" },
 		func(r *wire.PrepareRequest) { r.Version = 1 },
 	} {
-		refused(t, w.Do(changed(change)), wire.BindingMismatch)
+		wantRefusal(t, w.Do(changedRetry(change)), wire.BindingMismatch)
 	}
 	other := retrying(charge("pay"))
 	other.Caller = rehearsal.Other
-	refused(t, w.Do(other), wire.UnknownRun)
+	wantRefusal(t, w.Do(other), wire.UnknownRun)
 	w.must(aggregate.RetireOperation{Name: "charge", Version: 3})
-	refused(t, w.Do(retrying(charge("pay"))), wire.OperationRetired)
+	wantRefusal(t, w.Do(retrying(charge("pay"))), wire.OperationRetired)
 }
 
 func TestAttemptsAreLinkedByTheLog(t *testing.T) {
 	w := newRetryWorld(t)
 	w.rateLimited()
 	second := w.rateLimited()
-	refused(t, w.Do(charge("pay#2")), wire.BindingMismatch)
-	refused(t, w.Do(retrying(charge("pay#2"))), wire.BindingMismatch)
+	wantRefusal(t, w.Do(charge("pay#2")), wire.BindingMismatch)
+	wantRefusal(t, w.Do(retrying(charge("pay#2"))), wire.BindingMismatch)
 
 	unrelated := w.must(charge("pay#3"))
 	if v := w.view(unrelated); v.RetryNumber != 0 || v.IdempotencyKey == w.view(second).IdempotencyKey {
 		t.Errorf("a step with the name of an attempt: %+v", v)
 	}
-	refused(t, w.Do(retrying(charge("pay"))), wire.BindingMismatch)
+	wantRefusal(t, w.Do(retrying(charge("pay"))), wire.BindingMismatch)
 	w.wantRepeat(charge("pay"), second)
 
 	long := retrying(charge(strings.Repeat("x", events.MaxID-1)))
 	w.must(w.Abandon(w.must(long)))
-	refused(t, w.Do(long), wire.InvalidRequest)
+	wantRefusal(t, w.Do(long), wire.InvalidRequest)
 }
 
 func TestContradictionEndsTheStep(t *testing.T) {
@@ -332,7 +332,7 @@ func TestEvidenceByKeyBelongsToTheLatestClaimedAttempt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newRetryWorld(t)
-			first := lost(t, w.World, "pay")
+			first := unknownCharge(t, w.World, "pay")
 			w.must(w.Start(rehearsal.Operator, first, events.MethodQuery))
 			w.must(w.RateLimited(first))
 			second, step := w.submit(), w.State.Causal("main", "run", "pay")
@@ -371,7 +371,7 @@ func TestRetryAndCollection(t *testing.T) {
 	if v := w.State.CollectedView(w.State.CausalOf(third)); v.Retryable || v.RetryNumber != 3 {
 		t.Errorf("%+v", v)
 	}
-	refused(t, w.Do(charge("pay#3")), wire.BindingMismatch)
+	wantRefusal(t, w.Do(charge("pay#3")), wire.BindingMismatch)
 }
 
 // A retry reads the earlier attempts from the snapshot, and shares the first sealed payload even
@@ -393,7 +393,7 @@ func TestRetryOfAProtectedPayload(t *testing.T) {
 	}
 
 	w.openTask("next", time.Hour)
-	refused(t, w.Do(sealed(inTask("next"), newDigest)), wire.BindingMismatch)
+	wantRefusal(t, w.Do(sealed(inTask("next"), newDigest)), wire.BindingMismatch)
 	retry := sealed(inTask("next"), newDigest, oldDigest)
 	retry.Sealing.Stored = false
 	if d := w.Do(retry); !d.Seal || d.SealAs != oldDigest || len(d.Events) > 0 {
@@ -409,8 +409,8 @@ func TestRetryNeedsFormat3(t *testing.T) {
 	w := retryWorld{rehearsal.NewInFormat(2), t}
 	for _, c := range []aggregate.Command{retrying(charge("pay")), aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()}} {
 		d := w.Do(c)
-		if refused(t, d, wire.Unsupported); !strings.Contains(d.Refusal.Message, "effectd ledger upgrade") {
-			t.Errorf("the message does not name the command: %s", d.Refusal.Message)
+		if wantRefusal(t, d, wire.Unsupported); !strings.Contains(d.Refusal.Message, "effectd ledger upgrade") {
+			t.Errorf("the message does not mention the command: %s", d.Refusal.Message)
 		}
 	}
 	old := w.must(w.Abandon(w.must(charge("pay"))))
@@ -424,5 +424,5 @@ func TestRetryNeedsFormat3(t *testing.T) {
 	if id := w.must(w.Abandon(w.must(charge("new")))); !w.view(id).Retryable {
 		t.Error("an effect of format 3 is not retryable")
 	}
-	audited(t, w.World)
+	checkAuditAndDigest(t, w.World)
 }

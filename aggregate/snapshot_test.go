@@ -17,17 +17,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// records is a snapshot in memory.
-type records struct {
+// memSnapshot is an in-memory snapshot.
+type memSnapshot struct {
 	head aggregate.Head
 	all  map[aggregate.Key]string
-	keys []aggregate.Key // of all, in their order
+	keys []aggregate.Key // the sorted keys of all
 	err  error
 }
 
-// snapshotOf is what a projection has stored of a state, given its records.
-func snapshotOf(s *aggregate.State, stored map[aggregate.Key]string) *records {
-	r := &records{head: s.Head(), all: maps.Clone(stored)}
+// snapshotOf builds the snapshot that a projection would store for a state and its records.
+func snapshotOf(s *aggregate.State, stored map[aggregate.Key]string) *memSnapshot {
+	r := &memSnapshot{head: s.Head(), all: maps.Clone(stored)}
 	for k, v := range stored {
 		for _, lead := range s.Leads(k) {
 			r.all[lead] = ""
@@ -44,16 +44,16 @@ func snapshotOf(s *aggregate.State, stored map[aggregate.Key]string) *records {
 	return r
 }
 
-func (r *records) At() (uint64, events.Digest) { return r.head.Seq, r.head.SHA256 }
+func (r *memSnapshot) At() (uint64, events.Digest) { return r.head.Seq, r.head.SHA256 }
 
-func (r *records) Record(k aggregate.Key) ([]byte, error) {
+func (r *memSnapshot) Record(k aggregate.Key) ([]byte, error) {
 	if v, ok := r.all[k]; ok {
 		return []byte(v), r.err
 	}
 	return nil, r.err
 }
 
-func (r *records) Rows(kind aggregate.Kind, from string, most int) (out []aggregate.Row, err error) {
+func (r *memSnapshot) Rows(kind aggregate.Kind, from string, most int) (out []aggregate.Row, err error) {
 	for _, k := range r.keys {
 		if k.Kind == kind && k.ID >= from && len(out) < most {
 			out = append(out, aggregate.Row{ID: k.ID, Value: []byte(r.all[k])})
@@ -62,8 +62,7 @@ func (r *records) Rows(kind aggregate.Kind, from string, most int) (out []aggreg
 	return out, r.err
 }
 
-// A state that is restored with nothing in memory that is over says and decides what the
-// whole one does.
+// A state restored with only its open records in memory equals the complete state.
 func TestRestoreOpenOnly(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New()}
 	n := uint64(1)
@@ -82,7 +81,7 @@ func TestRestoreOpenOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 		if back.Digest() != w.State.Digest() || back.EffectCount() != w.State.EffectCount() || back.Holding() != w.State.Holding() || back.Held() != w.State.Held() {
-			t.Errorf("%s: another state", name)
+			t.Errorf("%s: the restored state differs", name)
 		}
 		if faults := back.Check(); len(faults) > 0 {
 			t.Errorf("%s: %v", name, faults)
@@ -90,10 +89,10 @@ func TestRestoreOpenOnly(t *testing.T) {
 	}
 }
 
-// A record that cannot be read is not taken for one that is not there.
-func TestUnread(t *testing.T) {
+// An unreadable record is not treated as absent.
+func TestUnreadableRecordIsNotAbsent(t *testing.T) {
 	w := rehearsal.New()
-	id := done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
+	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
 	stored := map[aggregate.Key]string{}
 	store(w.State, keysOf(w.State), stored)
 	from := snapshotOf(w.State, stored)
@@ -103,57 +102,56 @@ func TestUnread(t *testing.T) {
 	}
 	s = s.Branch()
 	if s.Effect(id) == nil || s.Unread() != nil {
-		t.Fatal("what is open is in memory", s.Unread())
+		t.Fatal("the open effect is not in memory", s.Unread())
 	}
 	from.err = errors.New("the disk is gone")
 	if s.Causal("main", "run", "2") != nil || s.Unread() == nil {
-		t.Error("a name that could not be looked up passes for a new one")
+		t.Error("an unreadable causal id was treated as new")
 	}
 	if s.Branch().Unread() != nil {
-		t.Error("a branch has read nothing yet")
+		t.Error("the branch inherited the read error")
 	}
 }
 
-// A store that does not lead to everything that is not over is not taken for whole.
-func TestRestoreMissesOpen(t *testing.T) {
+// Restore fails if the snapshot's index lacks an open effect.
+func TestRestoreDetectsMissingOpenEffect(t *testing.T) {
 	w := rehearsal.New()
-	done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")))
+	mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")))
 	stored := map[aggregate.Key]string{}
 	store(w.State, keysOf(w.State), stored)
 	from := snapshotOf(w.State, stored)
 	from.keys = slices.DeleteFunc(from.keys, func(k aggregate.Key) bool { return k.Kind == aggregate.KindOpen })
 	if _, err := aggregate.Restore(from, 0); err == nil {
-		t.Error("an effect that is not over is missing, and nobody says so")
+		t.Error("Restore succeeded although an open effect is missing")
 	}
 }
 
-// What was collected while everything was in memory is not there again because an older
-// snapshot still has it.
+// An effect collected before the first eviction does not reappear from an older snapshot.
 func TestCollectedBeforeEvicting(t *testing.T) {
 	w := rehearsal.New()
-	id := done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
-	done(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
+	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
+	mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
 	stored := map[aggregate.Key]string{}
 	store(w.State, keysOf(w.State), stored)
 	behind := snapshotOf(w.State, stored)
 	w.Tick(1000 * 24 * time.Hour)
 	collect := aggregate.Collect{Limit: 10}
-	if d := done(t, w.Do(collect)); len(d.Events) != 1 {
+	if d := mustSucceed(t, w.Do(collect)); len(d.Events) != 1 {
 		t.Fatal("nothing was collected")
 	}
 	s := w.State.Branch()
 	s.Evict(behind, 0)
 	if !s.Evicted() || s.Effect(id) != nil || s.NextCollectable() != 0 || s.Digest() != w.State.Digest() {
-		t.Error("it is there again")
+		t.Error("the collected effect reappeared")
 	}
 	if d := s.Decide(collect, aggregate.Input{At: w.At, Seq: s.Seq() + 1}); len(d.Events) != 0 {
-		t.Error("it is collected again")
+		t.Error("the effect was collected twice")
 	}
 }
 
-// A4: every step of a run is known again, whether the run has stayed in memory, was read again, or
-// has more steps than its filter tells apart. A new step of a young run reads nothing.
-func TestStepsOfARun(t *testing.T) {
+// A4: every step of a run is found again, whether the run stayed in memory, was evicted or
+// saturated its Bloom filter. A new step of a recent run does not read the snapshot.
+func TestStepsAreFoundAfterEviction(t *testing.T) {
 	steps := tiertest.Pick(40, 150, 150)
 	for _, forgetAt := range []int{-1, 0, 20} {
 		w := rehearsal.New()
@@ -162,9 +160,9 @@ func TestStepsOfARun(t *testing.T) {
 		var ids []events.EffectID
 		step := func(n int) events.CausalID { return events.CausalID(strconv.Itoa(n)) }
 		for n := range steps {
-			id := done(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", step(n)))).EffectID
+			id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", step(n)))).EffectID
 			store(w.State, w.Touched, stored)
-			done(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
+			mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
 			store(w.State, w.Touched, stored)
 			ids = append(ids, id)
 			behind, most := snapshotOf(w.State, stored), 1
@@ -173,24 +171,24 @@ func TestStepsOfARun(t *testing.T) {
 			}
 			w.State = w.State.Branch()
 			if w.State.Evict(behind, most); w.State.InMemory(id) {
-				t.Fatalf("step %d is still in memory: this shows nothing", n)
+				t.Fatalf("step %d is still in memory, so the test is ineffective", n)
 			}
 			if n == 3 {
-				behind.err = errors.New("it was read")
+				behind.err = errors.New("unexpected snapshot read")
 				s := w.State.Reading()
 				if s.Causal("main", "run", step(4)) != nil || (s.Unread() != nil) != (forgetAt == 0) {
-					t.Errorf("forgotten at %d, a new step: %v", forgetAt, s.Unread())
+					t.Errorf("evicted at %d, new step: %v", forgetAt, s.Unread())
 				}
 				behind.err = nil
 			}
 			for _, k := range []int{0, n / 2, n} {
 				if c := w.State.Causal("main", "run", step(k)); c == nil || c.EffectID != ids[k] {
-					t.Fatalf("forgotten at %d: behind step %d, step %d names %+v", forgetAt, n, k, c)
+					t.Fatalf("evicted at %d: after step %d, step %d maps to %+v", forgetAt, n, k, c)
 				}
 			}
 		}
 		if got := w.State.RunView(w.State.Run("main", "run"), w.At).Effects[wire.StateSettled]; got != int64(steps) {
-			t.Errorf("forgotten at %d: the run counts %d effects", forgetAt, got)
+			t.Errorf("evicted at %d: the run counts %d effects", forgetAt, got)
 		}
 	}
 }

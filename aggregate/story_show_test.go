@@ -11,17 +11,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// tell prints a decision: its events, one a line, then the answer.
-func (s *story) tell(d aggregate.Decision) string {
-	if name := s.first(); d.EffectID != "" && s.names[name] == "" {
+// formatDecision prints a decision's events, one per line, followed by the reply.
+func (s *story) formatDecision(d aggregate.Decision) string {
+	if name := s.name(); d.EffectID != "" && s.names[name] == "" {
 		s.names[name] = d.EffectID
 	}
 	var b strings.Builder
 	for i := range d.Events {
-		fmt.Fprintf(&b, "%s\n", strings.TrimSpace(string(d.Events[i].Type)+" "+s.named(d.Events[i].EffectID)+describe(&d.Events[i])))
+		fmt.Fprintf(&b, "%s\n", strings.TrimSpace(string(d.Events[i].Type)+" "+s.nameOf(d.Events[i].EffectID)+describe(&d.Events[i])))
 		if c, ok := d.Events[i].Data.(events.Collected); ok {
 			for _, id := range c.Effects {
-				fmt.Fprintf(&b, "  %s\n", s.named(id))
+				fmt.Fprintf(&b, "  %s\n", s.nameOf(id))
 			}
 		}
 	}
@@ -38,8 +38,8 @@ func (s *story) tell(d aggregate.Decision) string {
 	return b.String()
 }
 
-// named is the story's name of an effect.
-func (s *story) named(id events.EffectID) string {
+// nameOf returns the story's name for an effect.
+func (s *story) nameOf(id events.EffectID) string {
 	for name, known := range s.names {
 		if known == id {
 			return name
@@ -131,7 +131,7 @@ func amounts(a events.Amounts) string {
 	return "{" + strings.Join(parts, ", ") + "}"
 }
 
-// showEffect prints what a reader is shown of an effect.
+// showEffect prints the view of an effect.
 func (s *story) showEffect() string {
 	e := s.State.Effect(s.id())
 	if e == nil {
@@ -179,7 +179,7 @@ func (s *story) showEffect() string {
 
 // showTask prints the budgets of a task.
 func (s *story) showTask() string {
-	t := s.State.Task("main", events.TaskID(s.first()))
+	t := s.State.Task("main", events.TaskID(s.name()))
 	if t == nil {
 		return "no task"
 	}
@@ -190,7 +190,7 @@ func (s *story) showTask() string {
 	}
 	for _, u := range slices.Sorted(maps.Keys(v.Budgets)) {
 		a := v.Budgets[u]
-		if a == (wire.Budget{Max: a.Max, Available: a.Max}) && s.first() == "t" {
+		if a == (wire.Budget{Max: a.Max, Available: a.Max}) && s.name() == "t" {
 			continue // untouched
 		}
 		fmt.Fprintf(&b, "%s: max=%d reserved=%d (unknown %d) spent=%d available=%d\n", u, a.Max, a.Reserved, a.Unknown, a.Spent, a.Available)
@@ -199,7 +199,7 @@ func (s *story) showTask() string {
 }
 
 func (s *story) showRun() string {
-	r := s.State.Run("main", events.RunID(s.first()))
+	r := s.State.Run("main", events.RunID(s.name()))
 	if r == nil {
 		return "no run"
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// TestStories plays whole stories. Each command prints the events it leads to and
-// its refusal; "effect", "task" and "run" print what a reader is shown.
+// TestStories runs data-driven scenarios. Each command prints its events and its refusal. The
+// commands "effect", "task" and "run" print views.
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
 		s := &story{World: rehearsal.New(), names: map[string]events.EffectID{}, t: t}
@@ -42,13 +42,13 @@ type story struct {
 func (s *story) play() string {
 	switch s.d.Cmd {
 	case "tick":
-		wait, err := time.ParseDuration(s.first())
+		wait, err := time.ParseDuration(s.name())
 		if err != nil {
 			s.t.Fatal(err)
 		}
 		s.Tick(wait)
 		return "now " + since(s.At)
-	case "until": // so that the next command is decided exactly then
+	case "until": // decide the next command exactly at the expiry
 		s.At = s.effect().ExpiresAt() - events.Instant(time.Millisecond)
 		return "now " + since(s.At)
 	case "effect":
@@ -58,12 +58,12 @@ func (s *story) play() string {
 	case "run":
 		return s.showRun()
 	}
-	return s.tell(s.Do(s.command()))
+	return s.formatDecision(s.Do(s.command()))
 }
 
-// command reads the command of a line.
+// command parses the current directive.
 func (s *story) command() aggregate.Command {
-	for _, read := range []func() aggregate.Command{s.producing, s.deciding, s.dispatching, s.overseeing, s.governing} {
+	for _, read := range []func() aggregate.Command{s.producerCommand, s.approverCommand, s.dispatcherCommand, s.operatorCommand, s.ownerCommand} {
 		if c := read(); c != nil {
 			return c
 		}
@@ -72,7 +72,7 @@ func (s *story) command() aggregate.Command {
 	return nil
 }
 
-func (s *story) producing() aggregate.Command {
+func (s *story) producerCommand() aggregate.Command {
 	switch s.d.Cmd {
 	case "prepare", "submit":
 		return s.request(s.d.Cmd == "submit")
@@ -87,16 +87,16 @@ func (s *story) producing() aggregate.Command {
 	case "withdraw":
 		return aggregate.Withdraw{Caller: s.by(rehearsal.Producer), EffectID: s.id()}
 	case "cancel-run":
-		return aggregate.CancelRun{Caller: s.by(rehearsal.Producer), RunID: events.RunID(s.first())}
+		return aggregate.CancelRun{Caller: s.by(rehearsal.Producer), RunID: events.RunID(s.name())}
 	case "finish-run":
-		return aggregate.FinishRun{Caller: s.by(rehearsal.Producer), RunID: events.RunID(s.first()), Outcome: events.RunOutcome(s.arg("outcome", ""))}
+		return aggregate.FinishRun{Caller: s.by(rehearsal.Producer), RunID: events.RunID(s.name()), Outcome: events.RunOutcome(s.arg("outcome", ""))}
 	}
 	return nil
 }
 
 func (s *story) request(admit bool) aggregate.Command {
 	account, amount := s.arg("account", "a"), s.arg("amount", "100")
-	name := s.first()
+	name := s.name()
 	r := wire.PrepareRequest{TaskID: events.TaskID(s.arg("task", "t")), Operation: events.OperationName(s.arg("op", "charge")),
 		Payload: events.Raw(fmt.Sprintf(`{"account":%q,"amount":%s}`, account, amount)), Version: s.number("version", 0),
 		SealedContext: rehearsal.Sealed(events.RunID(s.arg("run", "run")), events.CausalID(s.arg("causal", name)))}
@@ -112,7 +112,7 @@ func (s *story) request(admit bool) aggregate.Command {
 	return cmd
 }
 
-func (s *story) deciding() aggregate.Command {
+func (s *story) approverCommand() aggregate.Command {
 	tamper := func(statement map[string]any) {
 		if field := s.arg("tamper", ""); field != "" {
 			statement[field] = map[string]any{"max_cost": events.Amounts{"usd_cents": 1}, "v": 2, "expires_at": s.At, "issued_at": s.At.Add(time.Hour)}[field]
@@ -125,7 +125,7 @@ func (s *story) deciding() aggregate.Command {
 	switch s.d.Cmd {
 	case "approve":
 		cmd := aggregate.Approve{Caller: c, EffectID: s.id(), Signed: s.Signed(c, s.id(), s.arg("decision", "approve"), tamper)}
-		if s.has("again") { // the very same statement
+		if s.has("again") { // reuse the identical statement
 			p := s.effect().Permit
 			cmd.Signed.Statement, cmd.Signed.Signature, cmd.Signed.PublicKey = p.Statement, p.Signature, p.PublicKey
 		}
@@ -136,7 +136,7 @@ func (s *story) deciding() aggregate.Command {
 	return nil
 }
 
-func (s *story) dispatching() aggregate.Command {
+func (s *story) dispatcherCommand() aggregate.Command {
 	switch s.d.Cmd {
 	case "claim":
 		return s.Claim(s.id())
@@ -175,7 +175,7 @@ func (s *story) dispatching() aggregate.Command {
 	return nil
 }
 
-func (s *story) overseeing() aggregate.Command {
+func (s *story) operatorCommand() aggregate.Command {
 	c := s.by(rehearsal.Operator)
 	switch s.d.Cmd {
 	case "reconcile-start":
@@ -201,7 +201,7 @@ func (s *story) overseeing() aggregate.Command {
 	case "open-task":
 		return s.open(c)
 	case "close-task":
-		return aggregate.CloseTask{Caller: c, TaskID: events.TaskID(s.first())}
+		return aggregate.CloseTask{Caller: c, TaskID: events.TaskID(s.name())}
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func (s *story) open(c aggregate.Caller) aggregate.Command {
 			budgets[u] = s.number(string(u), 0)
 		}
 	}
-	cmd := s.OpenTask(c, events.TaskID(s.first()), events.TaskID(s.arg("parent", "")), budgets)
+	cmd := s.OpenTask(c, events.TaskID(s.name()), events.TaskID(s.arg("parent", "")), budgets)
 	for _, a := range s.d.CmdArgs {
 		if a.Key == "holders" {
 			for _, h := range a.Vals {
@@ -230,15 +230,15 @@ func (s *story) open(c aggregate.Caller) aggregate.Command {
 	return cmd
 }
 
-func (s *story) governing() aggregate.Command {
+func (s *story) ownerCommand() aggregate.Command {
 	switch s.d.Cmd {
 	case "policy":
 		return aggregate.ChangePolicy{Text: map[string]string{"default": rehearsal.Policy, "deny": rehearsal.DenyAll, "approve": rehearsal.ApproveAll,
-			"broken": "permit("}[s.first()]}
+			"broken": "permit("}[s.name()]}
 	case "dismiss": // a principal loses its access
 		users := []events.User{}
 		for _, u := range rehearsal.Users() {
-			if string(u.Principal) != s.first() {
+			if string(u.Principal) != s.name() {
 				users = append(users, u)
 			}
 		}
@@ -248,15 +248,15 @@ func (s *story) governing() aggregate.Command {
 	case "register":
 		return aggregate.RegisterOperation{Contract: rehearsal.Charge(s.number("version", 1))}
 	case "retire":
-		return aggregate.RetireOperation{Name: events.OperationName(s.first()), Version: s.number("version", 1)}
+		return aggregate.RetireOperation{Name: events.OperationName(s.name()), Version: s.number("version", 1)}
 	case "restart":
 		return s.Takeover()
 	}
 	return nil
 }
 
-// first is the name that follows the command.
-func (s *story) first() string {
+// name returns the name that follows the command.
+func (s *story) name() string {
 	if len(s.d.CmdArgs) == 0 || len(s.d.CmdArgs[0].Vals) > 0 {
 		return ""
 	}
@@ -264,7 +264,7 @@ func (s *story) first() string {
 }
 
 func (s *story) id() events.EffectID {
-	if id, ok := s.names[s.first()]; ok {
+	if id, ok := s.names[s.name()]; ok {
 		return id
 	}
 	return "01K000000000000000000NEVER"
@@ -273,20 +273,20 @@ func (s *story) id() events.EffectID {
 func (s *story) effect() *aggregate.Effect {
 	e := s.State.Effect(s.id())
 	if e == nil {
-		s.t.Fatalf("%s: no effect %q", s.d.Pos, s.first())
+		s.t.Fatalf("%s: no effect %q", s.d.Pos, s.name())
 	}
 	return e
 }
 
 func (s *story) has(key string) bool { return s.d.HasArg(key) }
 
-func (s *story) arg(key, otherwise string) string {
+func (s *story) arg(key, fallback string) string {
 	for _, a := range s.d.CmdArgs {
 		if a.Key == key && len(a.Vals) == 1 {
 			return a.Vals[0]
 		}
 	}
-	return otherwise
+	return fallback
 }
 
 func (s *story) text(key string, to **string) {
@@ -296,10 +296,10 @@ func (s *story) text(key string, to **string) {
 	}
 }
 
-func (s *story) number(key string, otherwise int64) int64 {
+func (s *story) number(key string, fallback int64) int64 {
 	text := s.arg(key, "")
 	if text == "" {
-		return otherwise
+		return fallback
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
@@ -316,7 +316,7 @@ func (s *story) duration(text string) time.Duration {
 	return d
 }
 
-// cost is what a service states, if it does: cost=60, or cost=60 unit=bytes.
+// cost returns the reported cost, if any, from "cost=60" or "cost=60 unit=bytes".
 func (s *story) cost() events.Amounts {
 	if !s.has("cost") {
 		return nil
@@ -324,11 +324,11 @@ func (s *story) cost() events.Amounts {
 	return events.Amounts{events.Unit(s.arg("unit", "usd_cents")): s.number("cost", 0)}
 }
 
-// by is who asks: a principal of tenant main, or "tenant/principal".
-func (s *story) by(otherwise aggregate.Caller) aggregate.Caller {
+// by returns the caller, given as a principal of tenant main or as "tenant/principal".
+func (s *story) by(fallback aggregate.Caller) aggregate.Caller {
 	name := s.arg("by", "")
 	if name == "" {
-		return otherwise
+		return fallback
 	}
 	tenant, principal, ok := strings.Cut(name, "/")
 	if !ok {

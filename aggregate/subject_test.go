@@ -10,29 +10,29 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Policy decides on whose behalf an effect is asked for, as the request sealed it, and so does
-// who recomputes the decision. A request that names nobody has nobody's authority.
+// The policy and the audit both see the sealed subject of a request. A request without a subject
+// gets no subject's authority.
 func TestSubject(t *testing.T) {
 	w := rehearsal.New()
-	done(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource) when { context.subject == "alice" };`}))
+	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource) when { context.subject == "alice" };`}))
 	ask := func(causal events.CausalID, subject *string) aggregate.Decision {
-		c := rehearsal.Submit(rehearsal.Producer, "charge", plain, "run", causal)
+		c := rehearsal.Submit(rehearsal.Producer, "charge", plainPayload, "run", causal)
 		c.Request.Subject = subject
 		return w.Do(c)
 	}
 	alice, bob := "alice", "bob"
-	refused(t, ask("none", nil), wire.PolicyDenied)
-	refused(t, ask("bob", &bob), wire.PolicyDenied)
-	id := done(t, ask("alice", &alice)).EffectID
+	wantRefusal(t, ask("none", nil), wire.PolicyDenied)
+	wantRefusal(t, ask("bob", &bob), wire.PolicyDenied)
+	id := mustSucceed(t, ask("alice", &alice)).EffectID
 	if x := w.State.View(w.State.Effect(id), w.At); x.Subject != alice {
 		t.Errorf("%+v", x)
 	}
-	hold := rehearsal.Prepare(rehearsal.Producer, "charge", plain, "run", "held")
+	hold := rehearsal.Prepare(rehearsal.Producer, "charge", plainPayload, "run", "held")
 	hold.Request.Subject = &alice
-	held := done(t, w.Do(hold)).EffectID
+	held := mustSucceed(t, w.Do(hold)).EffectID
 	other := w.Admit(rehearsal.Producer, held)
 	other.Request.Subject = &bob
-	refused(t, w.Do(other), wire.EffectContextMismatch)
+	wantRefusal(t, w.Do(other), wire.EffectContextMismatch)
 	a := audit.New()
 	for _, s := range w.Entries {
 		a.Entry(s)

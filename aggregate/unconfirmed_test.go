@@ -13,16 +13,16 @@ import (
 func TestResultStoredAfterOutage(t *testing.T) {
 	for _, crashed := range []bool{false, true} {
 		w := rehearsal.New()
-		id := done(t, w.Do(charge("1"))).EffectID
-		done(t, w.Do(w.Claim(id)))
+		id := mustSucceed(t, w.Do(charge("1"))).EffectID
+		mustSucceed(t, w.Do(w.Claim(id)))
 		report := w.Report(id, events.OutcomeSucceeded, nil)
-		done(t, w.Do(report))
+		mustSucceed(t, w.Do(report))
 		w.Tick(25 * time.Second)
 		if crashed {
-			done(t, w.Restart())
+			mustSucceed(t, w.Restart())
 		}
 		report.AuditIncomplete = true
-		done(t, w.Do(report))
+		mustSucceed(t, w.Do(report))
 		if marked := w.State.Effect(id).AuditIncomplete(); marked == crashed {
 			t.Errorf("crashed: %v, marked: %v", crashed, marked)
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const listed = `name: asked
+const pagedContract = `name: asked
 version: 1
 input: {type: object}
 resource: things
@@ -34,8 +34,8 @@ reconcile:
   settling_window: 1ms
 `
 
-// R9: the pages of a query, and what their end proves.
-func TestPages(t *testing.T) {
+// R9: a paged query is conclusive only if it finds the effect or reads all pages.
+func TestPagedQuery(t *testing.T) {
 	for name, tc := range map[string]struct {
 		lastPage, asks int
 		lastBody       string
@@ -47,23 +47,23 @@ func TestPages(t *testing.T) {
 		"another origin":        {2, 2, `{"found":false,"next":"http://127.0.0.1:8098/things"}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBenchOf(t, listed, "")
-			b.passed.Add(int64(time.Hour))
-			b.starts(t, events.MethodQuery)
+			b := newFixtureWith(t, pagedContract, "")
+			b.elapsed.Add(int64(time.Hour))
+			b.startAttempt(t, events.MethodQuery)
 			since := fmt.Sprint("since=", b.ledger.State().Effect(b.effect).Claim.At.Time().Unix())
-			b.answer = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
-				if b.asks == 1 && !strings.HasSuffix(call.URL, since) || call.Secrets["TOKEN"] != "very-secret" {
-					t.Errorf("page %d: %+v", b.asks, call)
+			b.respond = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
+				if b.queries == 1 && !strings.HasSuffix(call.URL, since) || call.Secrets["TOKEN"] != "very-secret" {
+					t.Errorf("page %d: %+v", b.queries, call)
 				}
-				body := fmt.Sprintf(`{"found":false,"next":"/things?page=%d"}`, b.asks+1)
-				if b.asks == tc.lastPage {
+				body := fmt.Sprintf(`{"found":false,"next":"/things?page=%d"}`, b.queries+1)
+				if b.queries == tc.lastPage {
 					body = tc.lastBody
 				}
 				return operation.Response{Status: 200, Body: []byte(body), Tokens: []string{"minted"}}, nil
 			}
-			v := b.ends(t)
-			if v.Outcome != tc.outcome || b.asks != tc.asks {
-				t.Fatalf("%s %q after %d pages: %+v", v.State, v.Outcome, b.asks, v.Attempts[0].Evidence)
+			v := b.runAttempt(t)
+			if v.Outcome != tc.outcome || b.queries != tc.asks {
+				t.Fatalf("%s %q after %d pages: %+v", v.State, v.Outcome, b.queries, v.Attempts[0].Evidence)
 			}
 			if tc.outcome == events.OutcomeSucceeded {
 				if got := b.ledger.State().Effect(b.effect).Settled.Evidence.Result; string(got) != `"[secret]"` {
@@ -74,7 +74,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-func (b *bench) starts(t *testing.T, method events.Method) {
+func (b *fixture) startAttempt(t *testing.T, method events.Method) {
 	t.Helper()
 	start := b.world.Start(rehearsal.Operator, b.effect, method)
 	start.CredentialSHA256 = b.Credential(b.effect)
@@ -89,40 +89,41 @@ func (b *bench) starts(t *testing.T, method events.Method) {
 func TestRotation(t *testing.T) {
 	rotated := operation.Held{"TOKEN": "newer-secret", "TOKEN.previous": "very-secret"}
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
-		b := newBench(t, "")
+		b := newFixture(t, "")
 		b.cfg.Secret = rotated.Value
-		b.starts(t, method)
-		b.answer = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
+		b.startAttempt(t, method)
+		b.respond = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
 			if method == events.MethodQuery && !slices.Contains(call.Header, [2]string{"Authorization", "Bearer very-secret"}) {
 				t.Errorf("header %v", call.Header)
 			}
 			return operation.Response{Status: 200, Body: []byte(`{"id":"very-secret"}`)}, nil
 		}
-		if v := b.ends(t); v.Outcome != events.OutcomeSucceeded {
+		if v := b.runAttempt(t); v.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%s: %s %+v", method, v.State, v.Attempts[0].Evidence)
 		}
 	}
 }
 
-// The response to a resubmission is kept, even in part. One that cannot connect settles nothing.
+// The response to a resubmission is kept, even if it is partial. A resubmission that cannot connect
+// settles nothing.
 func TestResubmissionKeepsResponse(t *testing.T) {
 	for want, err := range map[string]error{
 		`500 "[secret TOKEN]" false`: nil,
 		`500 "[secret TOKEN]" true`:  errors.New("the connection ended"),
 		"":                           aggregate.NotSent("connect: refused"),
 	} {
-		b, got := newBench(t, events.MethodResubmitSameKey), ""
+		b, got := newFixture(t, events.MethodResubmitSameKey), ""
 		b.cfg.KeepResponse = func(_ *aggregate.Effect, _ *operation.Contract, _ events.Outcome, _ int, scrub func() operation.Response, truncated bool) {
 			r := scrub()
 			got = fmt.Sprintf("%d %s %t", r.Status, r.Body, truncated)
 		}
-		b.answer = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+		b.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
 			if want == "" {
 				return operation.Response{}, err
 			}
 			return operation.Response{Status: 500, Body: []byte(`"very-secret"`)}, err
 		}
-		if v := b.ends(t); v.State != wire.StateUnknown || got != want {
+		if v := b.runAttempt(t); v.State != wire.StateUnknown || got != want {
 			t.Errorf("%s; kept %q, want %q", v.State, got, want)
 		}
 	}
@@ -146,9 +147,9 @@ reconcile:
   auto_for: 168h
 `
 	synctest.Test(t, func(t *testing.T) {
-		b := newBenchOf(t, job, "")
+		b := newFixtureWith(t, job, "")
 		var urls []string
-		b.answer = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
+		b.respond = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
 			if urls = append(urls, call.URL); len(urls) < 4 {
 				return operation.Response{Status: 202, Body: []byte(`{"id":"j7"}`)}, nil
 			}
@@ -156,7 +157,7 @@ reconcile:
 		}
 		go b.Run(t.Context(), time.Second)
 		for range 100 {
-			b.passed.Add(int64(time.Minute))
+			b.elapsed.Add(int64(time.Minute))
 			time.Sleep(time.Second)
 			synctest.Wait()
 		}
@@ -170,7 +171,7 @@ reconcile:
 func TestReferences(t *testing.T) {
 	c := rehearsal.Contract(strings.NewReplacer(
 		"input: {type: object}", "input: {type: object, properties: {charge: {type: string, format: effect-ref}}}\nexposes: [charge]",
-		"8099/things", "8099/${references.charge.provider_ref}").Replace(asked))
+		"8099/things", "8099/${references.charge.provider_ref}").Replace(queryContract))
 	r := New(Config{Payload: func(context.Context, *aggregate.Effect) (operation.Payload, error) {
 		return operation.ParsePayload([]byte(`{"charge":"E"}`))
 	}}, nil, nil)

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 )
 
-const looked = `name: looked
+const previewContract = `name: looked
 version: 1
 input: {type: object}
 resource: things
@@ -20,15 +20,15 @@ adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/things"}
 preview: {query: {url: "http://127.0.0.1:8099/things"}, show: response.json, guarantees: nothing, checked_again: nothing, timeout: 10s}
 `
 
-// A slow service has no more previews of an operation to answer than sends; what it
-// repeats of a protected payload is not kept (R6).
+// Previews are limited by the operation's concurrency, and hidden payload fields that the service
+// echoes are scrubbed (R6).
 func TestPreview(t *testing.T) {
-	b, c := newBench(t, ""), rehearsal.Contract(looked)
+	b, c := newFixture(t, ""), rehearsal.Contract(previewContract)
 	p := rehearsal.Prepare(rehearsal.Producer, "looked", `{"text":"hush-hush"}`, "run", "2")
-	entered, let, first := make(chan struct{}), make(chan struct{}), make(chan aggregate.Reading, 1)
-	b.answer = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+	entered, release, first := make(chan struct{}), make(chan struct{}), make(chan aggregate.Reading, 1)
+	b.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
 		close(entered)
-		<-let
+		<-release
 		return operation.Response{Status: 200, Body: []byte(`{"was":"hush-hush","now":7}`)}, nil
 	}
 	go func() { first <- b.Preview(t.Context(), c, p) }()
@@ -36,10 +36,10 @@ func TestPreview(t *testing.T) {
 	late, cancel := context.WithCancel(t.Context())
 	cancel()
 	if r := b.Preview(late, c, p); r.Failed == "" || r.Shown != nil || r.By != c.Digest {
-		t.Errorf("the second: %+v", r)
+		t.Errorf("second preview: %+v", r)
 	}
-	close(let)
-	if r := <-first; string(r.Shown) != `{"now":7,"was":"[secret]"}` || r.SHA256 != "" || r.Failed != "" || r.At.IsZero() || b.asks != 1 {
-		t.Errorf("the first: %+v, %d asked", r, b.asks)
+	close(release)
+	if r := <-first; string(r.Shown) != `{"now":7,"was":"[secret]"}` || r.SHA256 != "" || r.Failed != "" || r.At.IsZero() || b.queries != 1 {
+		t.Errorf("first preview: %+v after %d requests", r, b.queries)
 	}
 }

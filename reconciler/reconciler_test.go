@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const asked = `name: asked
+const queryContract = `name: asked
 version: 1
 input: {type: object}
 resource: things
@@ -39,9 +39,9 @@ reconcile:
   auto: true
 `
 
-// bench is a reconciler on a ledger with one unknown effect and a running attempt.
-// The test is the service.
-type bench struct {
+// fixture is a reconciler on a ledger with one unknown effect and a running attempt. It also fakes
+// the service and the anchor.
+type fixture struct {
 	*Reconciler
 	world   *rehearsal.World
 	log     *eventlog.Memory
@@ -49,47 +49,50 @@ type bench struct {
 	effect  events.EffectID
 	attempt events.AttemptID
 	now     time.Time
-	answer  func(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error)
-	asks    int
+	respond func(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error)
+	queries int
 	sends   int
 	marked  uint64 // position in the anchor
 	anchor  error
 	secret  string
-	start   events.Instant // of the ledger's clock
-	passed  atomic.Int64   // since then
+	start   events.Instant // initial ledger time
+	elapsed atomic.Int64   // time elapsed since start
 }
 
-func (b *bench) read() ledger.Reading {
-	passed := time.Duration(b.passed.Load())
+func (b *fixture) read() ledger.Reading {
+	passed := time.Duration(b.elapsed.Load())
 	return ledger.Reading{Wall: b.start.Add(passed), Mono: passed}
 }
 
-// Ask is the service.
-func (b *bench) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
-	b.asks++
-	return b.answer(ctx, call, deadline)
+// Ask fakes a query to the service.
+func (b *fixture) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
+	b.queries++
+	return b.respond(ctx, call, deadline)
 }
 
-// Again is the service, asked to do it again.
-func (b *bench) Again(ctx context.Context, e *aggregate.Effect, _ operation.Payload, c *operation.Contract, secret func(string) (string, bool), deadline time.Time) (operation.Response, error) {
+// Again fakes a resubmission to the service.
+func (b *fixture) Again(ctx context.Context, e *aggregate.Effect, _ operation.Payload, c *operation.Contract, secret func(string) (string, bool), deadline time.Time) (operation.Response, error) {
 	b.sends++
 	if v, _ := secret("TOKEN"); v != "very-secret" || b.marked < b.ledger.State().Seq() {
-		return operation.Response{}, errors.New("another secret, or not marked")
+		return operation.Response{}, errors.New("wrong secret, or the anchor was not marked")
 	}
-	return b.answer(ctx, operation.Call{Method: "AGAIN"}, deadline)
+	return b.respond(ctx, operation.Call{Method: "AGAIN"}, deadline)
 }
 
-// Mark is the anchor.
-func (b *bench) Mark(_ context.Context, seq uint64, _ events.Digest) error {
+// Mark fakes the anchor.
+func (b *fixture) Mark(_ context.Context, seq uint64, _ events.Digest) error {
 	b.marked = seq
 	return b.anchor
 }
 
-// newBench has an attempt by a method that runs; none if it is empty.
-func newBench(t *testing.T, method events.Method) *bench { return newBenchOf(t, asked, method) }
+// newFixture returns a fixture with a running attempt of the given method, or with none if method
+// is empty.
+func newFixture(t *testing.T, method events.Method) *fixture {
+	return newFixtureWith(t, queryContract, method)
+}
 
-// newBenchOf is like newBench, with another text for the operation "asked".
-func newBenchOf(t *testing.T, contract string, method events.Method) *bench {
+// newFixtureWith is like newFixture, with a different contract for the operation "asked".
+func newFixtureWith(t *testing.T, contract string, method events.Method) *fixture {
 	t.Helper()
 	w := rehearsal.New()
 	do := func(c aggregate.Command) aggregate.Decision {
@@ -102,7 +105,7 @@ func newBenchOf(t *testing.T, contract string, method events.Method) *bench {
 	}
 	do(aggregate.RegisterOperation{Contract: rehearsal.Contract(contract)})
 	do(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
-	b := &bench{world: w, secret: "very-secret", effect: do(rehearsal.Submit(rehearsal.Producer, "asked", `{}`, "run", "1")).EffectID}
+	b := &fixture{world: w, secret: "very-secret", effect: do(rehearsal.Submit(rehearsal.Producer, "asked", `{}`, "run", "1")).EffectID}
 	claim := w.Claim(b.effect)
 	claim.CredentialSHA256 = rehearsal.Contract(contract).Credential(b.value)
 	do(claim)
@@ -119,7 +122,7 @@ func newBenchOf(t *testing.T, contract string, method events.Method) *bench {
 		}
 	}
 	b.start = w.At.Add(time.Second)
-	b.now = b.start.Time().Add(time.Hour) // another clock than the ledger's
+	b.now = b.start.Time().Add(time.Hour) // deliberately differs from the ledger's clock
 	b.ledger = ledger.New(ledger.Config{Writer: "W", Read: b.read, Entropy: rand.Reader}, b.log, w.State)
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan error, 1)
@@ -129,17 +132,17 @@ func newBenchOf(t *testing.T, contract string, method events.Method) *bench {
 	return b
 }
 
-func (b *bench) value(string) (string, bool) { return b.secret, true }
+func (b *fixture) value(string) (string, bool) { return b.secret, true }
 
-// says has the service answer.
-func (b *bench) says(status int64, body string) {
-	b.answer = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+// respondWith sets the service's response.
+func (b *fixture) respondWith(status int64, body string) {
+	b.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
 		return operation.Response{Status: status, Body: []byte(body)}, nil
 	}
 }
 
-// ends carries the attempt out; no secret of the query is in the log.
-func (b *bench) ends(t *testing.T) *wire.Effect {
+// runAttempt runs the attempt, and checks that the secret is not in the log.
+func (b *fixture) runAttempt(t *testing.T) *wire.Effect {
 	t.Helper()
 	v, err := b.Attempt(t.Context(), b.effect, b.attempt)
 	if err != nil {
@@ -157,92 +160,91 @@ func (b *bench) ends(t *testing.T) *wire.Effect {
 	return v
 }
 
-func inconclusive(t *testing.T, v *wire.Effect) {
+func wantInconclusive(t *testing.T, v *wire.Effect) {
 	t.Helper()
 	if v.State != wire.StateUnknown || len(v.Attempts) != 1 || v.Attempts[0].Result != events.AttemptInconclusive {
 		t.Fatalf("%s %+v", v.State, v.Attempts)
 	}
 }
 
-// An attempt asks once, by the effect's key, until the deadline that the log has; what
-// a rule matches settles (R1, R2).
+// An attempt queries once, by the effect's key and with the logged deadline. A response that
+// matches a rule settles the effect (R1, R2).
 func TestAttempt(t *testing.T) {
-	b := newBench(t, events.MethodQuery)
+	b := newFixture(t, events.MethodQuery)
 	key := string(b.ledger.State().Effect(b.effect).Prepared.Binding.IdempotencyKey)
-	b.answer = func(_ context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
+	b.respond = func(_ context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
 		if call.Method != "GET" || !strings.HasSuffix(call.URL, "?key="+key) {
-			t.Errorf("asked %s %s", call.Method, call.URL)
+			t.Errorf("query = %s %s", call.Method, call.URL)
 		}
 		if left := deadline.Sub(b.now); left != 4*time.Second {
-			t.Errorf("the service has %s, want the 4 s that are left", left)
+			t.Errorf("timeout = %s, want the remaining 4 s", left)
 		}
 		return operation.Response{Status: 200, Body: []byte(`{"id":"of very-secret"}`)}, nil
 	}
-	v := b.ends(t)
+	v := b.runAttempt(t)
 	if v.State != wire.StateSettled || v.Outcome != events.OutcomeSucceeded || v.Reason != events.ReasonReconciled || v.Attempts[0].Result != events.AttemptConclusive {
 		t.Fatalf("%+v", v)
 	}
 	if !strings.HasPrefix(v.ProviderRef, "of ") {
 		t.Fatalf("%q", v.ProviderRef)
 	}
-	if b.ends(t); b.asks != 1 { // it is over
-		t.Fatalf("asked %d times", b.asks)
+	if b.runAttempt(t); b.queries != 1 { // the attempt has ended
+		t.Fatalf("queried %d times", b.queries)
 	}
 }
 
-// Only the attempt that runs is carried out (R1).
-func TestAnotherAttempt(t *testing.T) {
-	b := newBench(t, events.MethodQuery)
+// Only the running attempt is executed (R1).
+func TestOnlyRunningAttemptIsExecuted(t *testing.T) {
+	b := newFixture(t, events.MethodQuery)
 	before := b.ledger.State().Seq()
 	v, err := b.Attempt(t.Context(), b.effect, "another")
-	if err != nil || v.Attempts[0].Result != "" || b.asks != 0 || b.ledger.State().Seq() != before {
-		t.Fatalf("%v %+v, asked %d times", err, v, b.asks)
+	if err != nil || v.Attempts[0].Result != "" || b.queries != 0 || b.ledger.State().Seq() != before {
+		t.Fatalf("%v %+v, queried %d times", err, v, b.queries)
 	}
-	if _, err := b.Attempt(t.Context(), "none", b.attempt); err == nil || b.asks != 0 {
-		t.Fatalf("%v, asked %d times", err, b.asks)
+	if _, err := b.Attempt(t.Context(), "none", b.attempt); err == nil || b.queries != 0 {
+		t.Fatalf("%v, queried %d times", err, b.queries)
 	}
 }
 
-// What no rule matches, what does not come, and "not found" before the rules take it
-// for a proof, prove nothing (R2).
+// An unmatched response, a lost response and a premature "not found" are all inconclusive (R2).
 func TestInconclusive(t *testing.T) {
-	for name, answer := range map[string]func(*bench){
-		"no rule":   func(b *bench) { b.says(500, `{}`) },
-		"not found": func(b *bench) { b.says(404, `{}`) },
-		"no answer": func(b *bench) {
-			b.answer = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+	for name, answer := range map[string]func(*fixture){
+		"no rule":   func(b *fixture) { b.respondWith(500, `{}`) },
+		"not found": func(b *fixture) { b.respondWith(404, `{}`) },
+		"no response": func(b *fixture) {
+			b.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
 				return operation.Response{Status: 200, Body: []byte(`{"id":"half"}`)}, errors.New("lost by very-secret")
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t, events.MethodQuery)
+			b := newFixture(t, events.MethodQuery)
 			answer(b)
-			inconclusive(t, b.ends(t))
+			wantInconclusive(t, b.runAttempt(t))
 		})
 	}
 }
 
-// Another account does not know the effect, which proves nothing.
-func TestAskedWithAnotherSecret(t *testing.T) {
-	b := newBench(t, events.MethodQuery)
+// "Not found" from a different account proves nothing.
+func TestQueryWithDifferentSecret(t *testing.T) {
+	b := newFixture(t, events.MethodQuery)
 	b.secret = "another"
-	b.says(404, `{}`)
-	v := b.ends(t)
-	inconclusive(t, v)
+	b.respondWith(404, `{}`)
+	v := b.runAttempt(t)
+	wantInconclusive(t, v)
 	if a := v.Attempts[0]; !a.Unanswered || !strings.Contains(a.Evidence.Detail, "different secrets") {
 		t.Errorf("%+v", a)
 	}
-	b = newBench(t, events.MethodQuery)
+	b = newFixture(t, events.MethodQuery)
 	b.secret = "another"
-	b.says(200, `{"id":"found"}`)
-	if v := b.ends(t); v.Outcome != events.OutcomeSucceeded {
-		t.Errorf("what is found is %s %s", v.State, v.Outcome)
+	b.respondWith(200, `{"id":"found"}`)
+	if v := b.runAttempt(t); v.Outcome != events.OutcomeSucceeded {
+		t.Errorf("the found effect is %s %s", v.State, v.Outcome)
 	}
 }
 
-// What is no answer to the question does not count, and the reply says at once what came
-// instead; what the rules do not read of an answer counts (R8).
+// An unanswered query does not count, and the reply explains why. A valid response that no rule
+// matches does count (R8).
 func TestUnanswered(t *testing.T) {
 	for _, c := range []struct {
 		status     int64
@@ -260,32 +262,32 @@ func TestUnanswered(t *testing.T) {
 		{204, ``, "no rule", false},
 		{404, `{}`, "no record of the effect", false},
 	} {
-		b := newBench(t, events.MethodQuery)
-		b.says(c.status, c.body)
-		v := b.ends(t)
-		inconclusive(t, v)
+		b := newFixture(t, events.MethodQuery)
+		b.respondWith(c.status, c.body)
+		v := b.runAttempt(t)
+		wantInconclusive(t, v)
 		if a := v.Attempts[0]; a.Unanswered != c.unanswered || a.Evidence == nil || a.Evidence.Status != c.status || !strings.Contains(a.Evidence.Detail, c.says) {
 			t.Errorf("%d %s: %v %+v", c.status, c.body, a.Unanswered, a.Evidence)
 		}
 	}
 	for method, says := range map[events.Method]bool{events.MethodQuery: true, events.MethodResubmitSameKey: false} {
-		b := newBench(t, method)
-		b.answer = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+		b := newFixture(t, method)
+		b.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
 			return operation.Response{}, errors.New("connection lost")
 		}
-		v := b.ends(t)
-		inconclusive(t, v)
+		v := b.runAttempt(t)
+		wantInconclusive(t, v)
 		if a := v.Attempts[0]; a.Unanswered != says || a.Evidence.Detail != "connection lost" {
-			t.Errorf("%s without an answer: %v %+v", method, a.Unanswered, a.Evidence)
+			t.Errorf("%s without a response: %v %+v", method, a.Unanswered, a.Evidence)
 		}
 	}
 }
 
-// Whoever asked may leave: the end of the attempt is recorded all the same (R3).
-func TestLeftAttempt(t *testing.T) {
-	b := newBench(t, events.MethodQuery)
+// The end of an attempt is recorded even if its caller cancels (R3).
+func TestCanceledAttemptIsRecorded(t *testing.T) {
+	b := newFixture(t, events.MethodQuery)
 	ctx, leave := context.WithCancel(t.Context())
-	b.answer = func(ctx context.Context, _ operation.Call, _ time.Time) (operation.Response, error) {
+	b.respond = func(ctx context.Context, _ operation.Call, _ time.Time) (operation.Response, error) {
 		leave()
 		<-ctx.Done()
 		return operation.Response{}, ctx.Err()
@@ -294,97 +296,97 @@ func TestLeftAttempt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inconclusive(t, v)
+	wantInconclusive(t, v)
 }
 
-// The same request again, with the claim's credential, once its start is in the
-// anchor; its answer settles (R4).
-func TestSameKeyAgain(t *testing.T) {
-	b := newBench(t, events.MethodResubmitSameKey)
-	b.says(200, `{}`)
-	v := b.ends(t)
-	if v.State != wire.StateSettled || v.Outcome != events.OutcomeSucceeded || b.sends != 1 || b.asks != 0 {
+// A resubmission uses the claim's credential and is sent after its start is in the anchor. Its
+// response settles the effect (R4).
+func TestResubmissionSettles(t *testing.T) {
+	b := newFixture(t, events.MethodResubmitSameKey)
+	b.respondWith(200, `{}`)
+	v := b.runAttempt(t)
+	if v.State != wire.StateSettled || v.Outcome != events.OutcomeSucceeded || b.sends != 1 || b.queries != 0 {
 		t.Fatalf("%+v, sent %d times", v, b.sends)
 	}
 }
 
-// does has a command decided by the ledger.
-func (b *bench) does(t *testing.T, c aggregate.Command) {
+// mustDo submits a command to the ledger.
+func (b *fixture) mustDo(t *testing.T, c aggregate.Command) {
 	t.Helper()
 	if o, err := b.ledger.Do(t.Context(), events.SystemActor, c); err != nil || o.Refusal != nil {
 		t.Fatal(err, o.Refusal)
 	}
 }
 
-// Between start and send the owner may take back what the attempt rests on (R7).
+// The owner can revoke an attempt's authority between its start and its request (R7).
 func TestAuthorityLost(t *testing.T) {
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
-		b := newBench(t, method)
+		b := newFixture(t, method)
 		users := slices.DeleteFunc(rehearsal.Users(), func(u events.User) bool { return u.Role == events.RoleOperator && u.Tenant == "main" })
-		b.does(t, aggregate.ChangeAccess{Users: users})
-		b.says(200, `{"id":"1"}`)
-		inconclusive(t, b.ends(t))
-		if b.sends+b.asks != 0 {
+		b.mustDo(t, aggregate.ChangeAccess{Users: users})
+		b.respondWith(200, `{"id":"1"}`)
+		wantInconclusive(t, b.runAttempt(t))
+		if b.sends+b.queries != 0 {
 			t.Errorf("%s: the service was reached", method)
 		}
 	}
-	b := newBench(t, events.MethodResubmitSameKey)
-	b.does(t, aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"})
-	b.says(200, `{"id":"1"}`)
-	inconclusive(t, b.ends(t))
+	b := newFixture(t, events.MethodResubmitSameKey)
+	b.mustDo(t, aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"})
+	b.respondWith(200, `{"id":"1"}`)
+	wantInconclusive(t, b.runAttempt(t))
 	if b.sends != 0 {
 		t.Error("sent for a cancelled run")
 	}
 }
 
-// Nothing goes out with another credential, or without the anchor (R4).
-func TestSameKeyHeldBack(t *testing.T) {
-	for says, hold := range map[string]func(*bench){
-		"credential": func(b *bench) { b.secret = "another" },
-		"anchor":     func(b *bench) { b.anchor = errors.New("disk full") },
+// Nothing is resubmitted with a different credential, or if the anchor fails (R4).
+func TestResubmissionNeedsCredentialAndAnchor(t *testing.T) {
+	for says, hold := range map[string]func(*fixture){
+		"credential": func(b *fixture) { b.secret = "another" },
+		"anchor":     func(b *fixture) { b.anchor = errors.New("disk full") },
 	} {
-		b := newBench(t, events.MethodResubmitSameKey)
+		b := newFixture(t, events.MethodResubmitSameKey)
 		hold(b)
-		b.says(200, `{}`)
-		inconclusive(t, b.ends(t))
+		b.respondWith(200, `{}`)
+		wantInconclusive(t, b.runAttempt(t))
 		if b.sends != 0 || !b.ledger.State().Effect(b.effect).Attempts[0].Unanswered {
-			t.Errorf("%s: sent, or it counts", says)
+			t.Errorf("%s: the request was sent, or the attempt counts", says)
 		}
 	}
 }
 
-// What the rules for a resubmission leave out proves nothing, though the rules for
-// the send would read it (R4): what the second request came to is not the first.
-func TestSameKeyRefused(t *testing.T) {
-	b := newBench(t, events.MethodResubmitSameKey)
-	b.says(409, `{}`)
-	inconclusive(t, b.ends(t))
+// A response that the resubmission rules do not match is inconclusive, even if the send rules would
+// match it. The second request's result does not prove the first's (R4).
+func TestUnmatchedResubmissionIsInconclusive(t *testing.T) {
+	b := newFixture(t, events.MethodResubmitSameKey)
+	b.respondWith(409, `{}`)
+	wantInconclusive(t, b.runAttempt(t))
 }
 
-// What another process has started is not carried out here (R1).
-func TestAnothersAttempt(t *testing.T) {
-	b := newBench(t, events.MethodQuery)
+// An attempt that another process started is not executed here (R1).
+func TestOtherProcessAttemptIsNotExecuted(t *testing.T) {
+	b := newFixture(t, events.MethodQuery)
 	b.cfg.Self.Incarnation = "another"
-	b.says(200, `{"id":"1"}`)
-	inconclusive(t, b.ends(t))
-	if b.asks != 0 {
+	b.respondWith(200, `{"id":"1"}`)
+	wantInconclusive(t, b.runAttempt(t))
+	if b.queries != 0 {
 		t.Fatal("asked")
 	}
 }
 
-// The ledger asks by itself what the contract lets it, when it is due (R5).
-func TestAuto(t *testing.T) {
-	b := newBench(t, "")
-	b.says(200, `{"id":"1"}`)
+// An automatic attempt runs when it is due (R5).
+func TestAutomaticAttemptRunsWhenDue(t *testing.T) {
+	b := newFixture(t, "")
+	b.respondWith(200, `{"id":"1"}`)
 	_, at := b.ledger.State().NextAuto()
-	b.passed.Store(int64(at.Sub(b.start)) - 1)
+	b.elapsed.Store(int64(at.Sub(b.start)) - 1)
 	if id := b.due(); id != "" {
-		t.Fatal("due before its time")
+		t.Fatal("the attempt is due too early")
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	over := make(chan struct{})
 	go func() { defer close(over); b.Run(ctx, time.Millisecond) }()
-	b.passed.Add(1)
+	b.elapsed.Add(1)
 	for b.ledger.State().Effect(b.effect).State != wire.StateSettled {
 		time.Sleep(time.Millisecond)
 	}

@@ -18,8 +18,9 @@ type head struct {
 	Store  events.Digest   `json:"store"` // the pinned store fingerprint
 	Time   events.Instant  `json:"time"`
 	// event ids seen in the current millisecond
-	IDs   map[events.EventID]bool       `json:"ids"`
-	Gaps  int                           `json:"gaps,omitzero"` // number of times that history was missing
+	IDs map[events.EventID]bool `json:"ids"`
+	// number of times that history was missing
+	Gaps  int                           `json:"gaps,omitzero"`
 	IDsOf uint64                        `json:"ids_of"`
 	Nodes map[string]events.Incarnation `json:"nodes"` // latest incarnation of each node
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// later is a log with what is recorded since format 2: an accepted job that failed, after
-// a question that was not answered, and an effect that its budget did not admit.
-func later(t *testing.T, w *rehearsal.World) *story {
+// format2Story returns a log with the events of format 2. It has an accepted job that fails after
+// an unanswered query, and an effect that exceeds its budget.
+func format2Story(t *testing.T, w *rehearsal.World) *story {
 	t.Helper()
 	s := &story{World: w}
 	do := func(c aggregate.Command) events.EffectID {
@@ -22,7 +22,7 @@ func later(t *testing.T, w *rehearsal.World) *story {
 		}
 		return d.EffectID
 	}
-	s.sent = do(rehearsal.Submit(rehearsal.Producer, "charge", pay, "run", "sent"))
+	s.sent = do(rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "sent"))
 	do(s.Claim(s.sent))
 	accepted := s.Report(s.sent, events.OutcomeSucceeded, events.Amounts{"usd_cents": 40})
 	accepted.Result.Means = events.MeansAccepted
@@ -39,9 +39,9 @@ func later(t *testing.T, w *rehearsal.World) *story {
 	return s
 }
 
-// What format 2 records passes; damage to it is found.
-func TestLaterRecords(t *testing.T) {
-	if r := audited(later(t, rehearsal.New()).Entries); r.First != nil {
+// Valid format 2 events pass the audit, and tampering with them is detected.
+func TestFormat2EventsAreAudited(t *testing.T) {
+	if r := runAudit(format2Story(t, rehearsal.New()).Entries); r.First != nil {
 		t.Fatalf("%+v", r.First)
 	}
 	completed := func(f func(*events.Completed)) func(*damaged) events.Position {
@@ -50,38 +50,38 @@ func TestLaterRecords(t *testing.T) {
 		}
 	}
 	for _, c := range []damage{
-		{"completed twice", audit.IllegalTransition, func(d *damaged) events.Position { return again[events.Completed](d, d.sent) }},
-		{"completed, but it was not only accepted", audit.IllegalTransition, func(d *damaged) events.Position {
+		{"completed twice", audit.IllegalTransition, func(d *damaged) events.Position { return duplicate[events.Completed](d, d.sent) }},
+		{"completed without having been accepted", audit.IllegalTransition, func(d *damaged) events.Position {
 			edit(d, d.sent, func(_ *event, s *events.Settled) { s.Means = events.MeansCompleted })
-			i, j := at[events.ReconcileStarted](d, d.sent, 0)
+			i, j := locate[events.ReconcileStarted](d, d.sent, 0)
 			return position(i, j)
 		}},
 		{"completed without an outcome", audit.IllegalTransition, completed(func(c *events.Completed) { c.Outcome = "" })},
-		{"completed by nobody", audit.IllegalTransition, completed(func(c *events.Completed) { c.Reason = events.ReasonClassified })},
-		{"completed by an attempt that was none", audit.IllegalTransition, completed(func(c *events.Completed) { c.AttemptID = "A" })},
-		{"completed by an operator who was none", audit.Unauthorized, func(d *damaged) events.Position {
+		{"completed by neither an attempt nor an operator", audit.IllegalTransition, completed(func(c *events.Completed) { c.Reason = events.ReasonClassified })},
+		{"completed by a nonexistent attempt", audit.IllegalTransition, completed(func(c *events.Completed) { c.AttemptID = "A" })},
+		{"completed by a user who is not an operator", audit.Unauthorized, func(d *damaged) events.Position {
 			return edit(d, d.sent, func(ev *event, c *events.Completed) {
 				c.Reason, ev.Actor = events.ReasonOperatorEstablished, rehearsal.Producer.Actor()
 			})
 		}},
 		{"a completion that refunds", audit.CostMismatch, completed(func(c *events.Completed) { c.Cost = events.Amounts{"usd_cents": -30} })},
-		{"not answered, but conclusive", audit.IllegalTransition, func(d *damaged) events.Position {
+		{"unanswered but conclusive", audit.IllegalTransition, func(d *damaged) events.Position {
 			return editNth(d, d.sent, 1, func(_ *event, e *events.ReconcileEnded) { e.Unanswered = true })
 		}},
-		{"the same refusal again", audit.IllegalTransition, func(d *damaged) events.Position { return again[events.AdmissionRefused](d, d.open) }},
+		{"the same refusal again", audit.IllegalTransition, func(d *damaged) events.Position { return duplicate[events.AdmissionRefused](d, d.open) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := damagedOf(later(t, rehearsal.New()))
+			d := damagedOf(format2Story(t, rehearsal.New()))
 			want := c.do(d)
-			found(t, audited(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.chained()).First, c.code, want)
 		})
 	}
 }
 
-// A ledger of format 1 records nothing of it, and such a record in its log is found.
-func TestLaterRecordsInFormat1(t *testing.T) {
+// A ledger in format 1 writes no format 2 events, and the audit reports one that is inserted.
+func TestFormat2EventsAreRejectedInFormat1(t *testing.T) {
 	w := rehearsal.NewInFormat1()
-	s := later(t, w)
+	s := format2Story(t, w)
 	for _, e := range s.Entries {
 		for _, ev := range e.Events {
 			ended, _ := ev.Data.(events.ReconcileEnded)
@@ -90,11 +90,11 @@ func TestLaterRecordsInFormat1(t *testing.T) {
 			}
 		}
 	}
-	if r := audited(s.Entries); r.First != nil {
+	if r := runAudit(s.Entries); r.First != nil {
 		t.Fatalf("%+v", r.First)
 	}
 	d := damagedOf(s)
 	want := d.insert(len(d.log)-1, events.Event{Tenant: "main", Actor: events.SystemActor, EffectID: s.open, Operation: "charge", TaskID: "t", RunID: "run", CausalID: "open",
 		Data: events.AdmissionRefused{Code: "budget_exceeded", Message: "none left"}})
-	found(t, audited(d.chained()).First, audit.UnknownVersion, want)
+	wantFinding(t, runAudit(d.chained()).First, audit.UnknownVersion, want)
 }

@@ -11,23 +11,23 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func permit(which func(*damaged) events.EffectID, f func(*events.Permit)) func(*damaged) events.Position {
+func editPermit(which func(*damaged) events.EffectID, f func(*events.Permit)) func(*damaged) events.Position {
 	return func(d *damaged) events.Position {
 		return edit(d, which(d), func(_ *event, p *events.Permitted) { f(&p.Permit) })
 	}
 }
 
-func sent(d *damaged) events.EffectID  { return d.sent }
-func wired(d *damaged) events.EffectID { return d.wired }
+func sentEffect(d *damaged) events.EffectID  { return d.sent }
+func wiredEffect(d *damaged) events.EffectID { return d.wired }
 
-// authorityDamage is to permits, approvals and words of operators.
+// authorityDamage tampers with permits, approvals and operators' actions.
 var authorityDamage = []damage{
-	{"a permit that lives longer", audit.Unauthorized, permit(sent, func(p *events.Permit) { p.ExpiresAt = p.ExpiresAt.Add(1) })},
-	{"a permit for more", audit.Unauthorized, permit(sent, func(p *events.Permit) { p.MaxCost = events.Amounts{"usd_cents": 1000} })},
-	{"a permit for another binding", audit.DigestMismatch, permit(sent, func(p *events.Permit) { p.BindingDigest = events.ZeroDigest })},
-	{"a permit of another policy", audit.DigestMismatch, permit(sent, func(p *events.Permit) { p.Authorization.PolicySHA256 = events.ZeroDigest })},
-	{"a permit for another question", audit.Unauthorized, permit(sent, func(p *events.Permit) { p.Authorization.CedarRequest = events.Raw(`{}`) })},
-	{"a permit by another rule", audit.Unauthorized, permit(sent, func(p *events.Permit) { p.Authorization.Determining = []string{"mine"} })},
+	{"a permit with a later expiry", audit.Unauthorized, editPermit(sentEffect, func(p *events.Permit) { p.ExpiresAt = p.ExpiresAt.Add(1) })},
+	{"a permit with a higher cost", audit.Unauthorized, editPermit(sentEffect, func(p *events.Permit) { p.MaxCost = events.Amounts{"usd_cents": 1000} })},
+	{"a permit for another binding", audit.DigestMismatch, editPermit(sentEffect, func(p *events.Permit) { p.BindingDigest = events.ZeroDigest })},
+	{"a permit for another policy", audit.DigestMismatch, editPermit(sentEffect, func(p *events.Permit) { p.Authorization.PolicySHA256 = events.ZeroDigest })},
+	{"a permit for another policy request", audit.Unauthorized, editPermit(sentEffect, func(p *events.Permit) { p.Authorization.CedarRequest = events.Raw(`{}`) })},
+	{"a permit with other determining policies", audit.Unauthorized, editPermit(sentEffect, func(p *events.Permit) { p.Authorization.Determining = []string{"mine"} })},
 	{"a policy permit where an approval is needed", audit.Unauthorized, func(d *damaged) events.Position {
 		return edit(d, d.wired, func(ev *event, p *events.Permitted) {
 			a := &p.Permit.Authorization
@@ -35,29 +35,29 @@ var authorityDamage = []damage{
 			p.Permit.Statement, p.Permit.Signature, p.Permit.PublicKey = "", "", ""
 		})
 	}},
-	{"an approval's signature", audit.SignatureInvalid, permit(wired, func(p *events.Permit) { p.Signature = strings.Repeat("A", len(p.Signature)-2) + "==" })},
-	{"an approval's statement, digested anew", audit.SignatureInvalid, permit(wired, func(p *events.Permit) {
+	{"an approval's signature", audit.SignatureInvalid, editPermit(wiredEffect, func(p *events.Permit) { p.Signature = strings.Repeat("A", len(p.Signature)-2) + "==" })},
+	{"an approval's statement, rehashed", audit.SignatureInvalid, editPermit(wiredEffect, func(p *events.Permit) {
 		p.Statement = strings.Replace(p.Statement, `"usd_cents":100`, `"usd_cents":900`, 1)
 		p.Authorization.StatementSHA256 = events.DigestBytes([]byte(p.Statement))
 	})},
-	{"an approval's statement", audit.DigestMismatch, permit(wired, func(p *events.Permit) { p.Statement += " " })},
+	{"an approval's statement", audit.DigestMismatch, editPermit(wiredEffect, func(p *events.Permit) { p.Statement += " " })},
 	{"an approval by a key that is not registered", audit.SignatureInvalid, func(d *damaged) events.Position {
 		forged := d.Signed(rehearsal.Other, d.wired, "approve", func(s map[string]any) { s["approver"] = rehearsal.Approver.Actor() })
-		return permit(wired, func(p *events.Permit) {
+		return editPermit(wiredEffect, func(p *events.Permit) {
 			p.Statement, p.Signature, p.PublicKey = forged.Statement, forged.Signature, forged.PublicKey
 			p.Authorization.StatementSHA256 = events.DigestBytes([]byte(p.Statement))
 		})(d)
 	}},
 	{"an approval of another effect", audit.SignatureInvalid, func(d *damaged) events.Position {
 		other := d.Signed(rehearsal.Approver, d.denied, "approve")
-		return permit(wired, func(p *events.Permit) {
+		return editPermit(wiredEffect, func(p *events.Permit) {
 			p.Statement, p.Signature = other.Statement, other.Signature
 			p.Authorization.StatementSHA256 = events.DigestBytes([]byte(p.Statement))
 		})(d)
 	}},
 	{"a denial used as an approval", audit.SignatureInvalid, func(d *damaged) events.Position {
 		denial := d.Signed(rehearsal.Approver, d.wired, "deny")
-		return permit(wired, func(p *events.Permit) {
+		return editPermit(wiredEffect, func(p *events.Permit) {
 			p.Statement, p.Signature = denial.Statement, denial.Signature
 			p.Authorization.StatementSHA256 = events.DigestBytes([]byte(p.Statement))
 		})(d)
@@ -66,12 +66,12 @@ var authorityDamage = []damage{
 		early := d.Signed(rehearsal.Approver, d.wired, "approve", func(s map[string]any) {
 			s["issued_at"] = d.State.Effect(d.wired).CreatedAt.Add(-61 * time.Second)
 		})
-		return permit(wired, func(p *events.Permit) {
+		return editPermit(wiredEffect, func(p *events.Permit) {
 			p.Statement, p.Signature = early.Statement, early.Signature
 			p.Authorization.StatementSHA256 = events.DigestBytes([]byte(p.Statement))
 		})(d)
 	}},
-	{"an approver who is none", audit.Unauthorized, func(d *damaged) events.Position {
+	{"an approval by a user who is not an approver", audit.Unauthorized, func(d *damaged) events.Position {
 		return edit(d, d.wired, func(ev *event, p *events.Permitted) {
 			p.Permit.Authorization.Approver, ev.Actor = rehearsal.Operator.Actor(), rehearsal.Operator.Actor()
 		})
@@ -87,36 +87,36 @@ var authorityDamage = []damage{
 			ev.Actor, s.AuthorizedBy = rehearsal.Auditor.Actor(), rehearsal.Auditor.Actor()
 		})
 	}},
-	{"an attempt of the ledger itself that its contract does not let it make", audit.Unauthorized, func(d *damaged) events.Position {
+	{"an automatic attempt that the contract does not allow", audit.Unauthorized, func(d *damaged) events.Position {
 		return edit(d, d.lost, func(ev *event, s *events.ReconcileStarted) {
 			ev.Actor, s.AuthorizedBy, s.Method = events.SystemActor, events.SystemActor, events.MethodResubmitSameKey
 		})
 	}},
 	{"an operator's outcome", audit.SignatureInvalid, func(d *damaged) events.Position {
-		return edit(d, d.byHand, func(_ *event, s *events.Settled) {
+		return edit(d, d.byOperator, func(_ *event, s *events.Settled) {
 			s.Outcome, s.Cost = events.OutcomeFailed, events.Amounts{"usd_cents": 100}
 		})
 	}},
 	{"an operator's unsigned no_effect", audit.SignatureInvalid, func(d *damaged) events.Position {
-		return edit(d, d.byHand, func(_ *event, s *events.Settled) { s.Statement, s.Signature, s.PublicKey = "", "", "" })
+		return edit(d, d.byOperator, func(_ *event, s *events.Settled) { s.Statement, s.Signature, s.PublicKey = "", "", "" })
 	}},
 	{"an operator's evidence", audit.DigestMismatch, func(d *damaged) events.Position {
-		return edit(d, d.byHand, func(_ *event, s *events.Settled) { s.Evidence.Named = events.Raw(`{"reference":"none"}`) })
+		return edit(d, d.byOperator, func(_ *event, s *events.Settled) { s.Evidence.Named = events.Raw(`{"reference":"none"}`) })
 	}},
-	{"an operator's evidence, digested anew", audit.SignatureInvalid, func(d *damaged) events.Position {
-		return edit(d, d.byHand, func(_ *event, s *events.Settled) {
+	{"an operator's evidence, rehashed", audit.SignatureInvalid, func(d *damaged) events.Position {
+		return edit(d, d.byOperator, func(_ *event, s *events.Settled) {
 			s.Evidence.Named = events.Raw(`{"reference":"none"}`)
 			s.Evidence.SHA256 = events.DigestBytes(s.Evidence.Named)
 		})
 	}},
 }
 
-// rulesDamage is to the rules: what they decided does not follow from them any more.
+// rulesDamage tampers with the rules, so that the logged decisions no longer follow from them.
 var rulesDamage = []damage{
 	{"the policy", audit.DigestMismatch, func(d *damaged) events.Position {
 		return edit(d, "", func(_ *event, p *events.PolicyChanged) { p.Policy += "\n" })
 	}},
-	{"the policy, digested anew", audit.DigestMismatch, func(d *damaged) events.Position {
+	{"the policy, rehashed", audit.DigestMismatch, func(d *damaged) events.Position {
 		edit(d, "", func(_ *event, p *events.PolicyChanged) {
 			p.Policy = rehearsal.DenyAll
 			p.PolicySHA256 = events.DigestBytes([]byte(p.Policy))
@@ -129,7 +129,7 @@ var rulesDamage = []damage{
 			p.PolicySHA256 = events.DigestBytes([]byte(p.Policy))
 		})
 	}},
-	{"a policy revision is left out", audit.RevisionGap, func(d *damaged) events.Position {
+	{"a policy revision is skipped", audit.RevisionGap, func(d *damaged) events.Position {
 		return editNth(d, "", 1, func(_ *event, p *events.PolicyChanged) { p.Revision++ })
 	}},
 	{"a contract", audit.DigestMismatch, func(d *damaged) events.Position {
@@ -137,12 +137,12 @@ var rulesDamage = []damage{
 			o.Contract = strings.Replace(o.Contract, "expires: 10m", "expires: 11m", 1)
 		})
 	}},
-	{"a contract, digested anew", audit.OperationMismatch, func(d *damaged) events.Position {
+	{"a contract, rehashed", audit.OperationMismatch, func(d *damaged) events.Position {
 		edit(d, "", func(_ *event, o *events.OperationRegistered) {
 			o.Contract = strings.Replace(o.Contract, "expires: 10m", "expires: 11m", 1)
 			o.Digest = rehearsal.Contract(o.Contract).Digest
 		})
-		i, j := at[events.Prepared](d, d.sent, 0)
+		i, j := locate[events.Prepared](d, d.sent, 0)
 		return position(i, j)
 	}},
 	{"a contract that does not compile", audit.RulesInvalid, func(d *damaged) events.Position {
@@ -151,14 +151,14 @@ var rulesDamage = []damage{
 	{"a contract under another name", audit.OperationMismatch, func(d *damaged) events.Position {
 		return edit(d, "", func(ev *event, _ *events.OperationRegistered) { ev.Operation = "other" })
 	}},
-	{"a contract is registered twice", audit.DuplicateOperation, func(d *damaged) events.Position { return again[events.OperationRegistered](d, "") }},
-	{"a contract was retired before", audit.Unauthorized, func(d *damaged) events.Position {
-		i, _ := at[events.Settled](d, d.early, 0)
+	{"a contract is registered twice", audit.DuplicateOperation, func(d *damaged) events.Position { return duplicate[events.OperationRegistered](d, "") }},
+	{"a contract is used after its retirement", audit.Unauthorized, func(d *damaged) events.Position {
+		i, _ := locate[events.Settled](d, d.early, 0)
 		d.insert(i, events.Event{Tenant: events.SystemTenant, Actor: events.SystemActor, Operation: "charge", Data: events.OperationRetired{Version: 1}})
-		i, j := at[events.Prepared](d, d.sent, 0)
+		i, j := locate[events.Prepared](d, d.sent, 0)
 		return position(i, j)
 	}},
-	{"a principal is left out", audit.Unauthorized, func(d *damaged) events.Position {
+	{"a principal is missing", audit.Unauthorized, func(d *damaged) events.Position {
 		edit(d, "", func(_ *event, a *events.AccessChanged) {
 			var users []events.User
 			for _, u := range a.Users {
@@ -170,35 +170,35 @@ var rulesDamage = []damage{
 		})
 		return d.first(func(ev *event) bool { return ev.Actor == rehearsal.Producer.Actor() })
 	}},
-	{"a principal is there twice", audit.RulesInvalid, func(d *damaged) events.Position {
+	{"a principal is listed twice", audit.RulesInvalid, func(d *damaged) events.Position {
 		return edit(d, "", func(_ *event, a *events.AccessChanged) {
 			a.Users = append(a.Users[:len(a.Users):len(a.Users)], a.Users[0])
 		})
 	}},
-	{"two principals are one user", audit.RulesInvalid, func(d *damaged) events.Position {
+	{"two principals share an identity", audit.RulesInvalid, func(d *damaged) events.Position {
 		return edit(d, "", func(_ *event, a *events.AccessChanged) {
 			a.Users = slices.Clone(a.Users)
 			a.Users[0].ID = a.Users[1].PublicKey
 		})
 	}},
-	{"a key is two users'", audit.RulesInvalid, func(d *damaged) events.Position {
+	{"two users share a key", audit.RulesInvalid, func(d *damaged) events.Position {
 		return edit(d, "", func(_ *event, a *events.AccessChanged) {
 			a.Users = slices.Clone(a.Users)
 			a.Users[0].ID, a.Users[0].PublicKey = a.Users[0].PublicKey, a.Users[1].PublicKey
 		})
 	}},
-	{"a user's time was over before", audit.Unauthorized, func(d *damaged) events.Position {
+	{"a binding outlives its user", audit.Unauthorized, func(d *damaged) events.Position {
 		edit(d, "", func(_ *event, a *events.AccessChanged) {
 			a.Users = slices.Clone(a.Users)
 			for i := range a.Users {
 				a.Users[i].ExpiresAt = d.State.Effect(d.sent).CreatedAt.Add(time.Second)
 			}
 		})
-		i, j := at[events.Prepared](d, d.sent, 0)
+		i, j := locate[events.Prepared](d, d.sent, 0)
 		return position(i, j)
 	}},
-	{"a name was given to another user before", audit.Unauthorized, func(d *damaged) events.Position {
-		i, _ := at[events.Settled](d, d.early, 0)
+	{"a name is used after its reassignment", audit.Unauthorized, func(d *damaged) events.Position {
+		i, _ := locate[events.Settled](d, d.early, 0)
 		users := rehearsal.Users()
 		for i := range users {
 			if users[i].Principal == "producer" && users[i].Tenant == "main" {
@@ -206,7 +206,7 @@ var rulesDamage = []damage{
 			}
 		}
 		d.insert(i, events.Event{Tenant: events.SystemTenant, Actor: events.SystemActor, Data: events.AccessChanged{Revision: 2, Users: users}})
-		i, j := at[events.RunFinished](d, "", 0)
+		i, j := locate[events.RunFinished](d, "", 0)
 		return position(i, j)
 	}},
 	{"the rules changed by a user", audit.Unauthorized, func(d *damaged) events.Position {

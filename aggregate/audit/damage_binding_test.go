@@ -8,7 +8,7 @@ import (
 
 type event = events.Event
 
-// entryDamage is to entries and envelopes.
+// entryDamage tampers with entries and envelopes.
 var entryDamage = []damage{
 	{"an entry of another ledger", audit.ForeignLedger, func(d *damaged) events.Position {
 		d.log[5].LedgerID = "01K0000000000000000000ELSE"
@@ -19,7 +19,7 @@ var entryDamage = []damage{
 		return position(0, 0)
 	}},
 	{"another store takes over", audit.ForeignLedger, func(d *damaged) events.Position {
-		_, _ = at[events.LedgerOpened](d, "", 0)
+		_, _ = locate[events.LedgerOpened](d, "", 0)
 		opened := d.log[0].Events[0]
 		data := opened.Data.(events.LedgerOpened)
 		data.StoreFingerprint = events.ZeroDigest
@@ -31,34 +31,34 @@ var entryDamage = []damage{
 		return position(9, 0)
 	}},
 	{"an event is older than its entry", audit.TimeReversed, func(d *damaged) events.Position {
-		i, j := at[events.Permitted](d, d.sent, 0)
+		i, j := locate[events.Permitted](d, d.sent, 0)
 		d.log[i].Events[j].Time--
 		return position(i, j)
 	}},
-	{"two events of an entry have one id", audit.DuplicateEventID, func(d *damaged) events.Position {
-		i, j := at[events.Permitted](d, d.sent, 0)
+	{"two events of an entry share an id", audit.DuplicateEventID, func(d *damaged) events.Position {
+		i, j := locate[events.Permitted](d, d.sent, 0)
 		d.log[i].Events[j].ID = d.log[i].Events[j-1].ID
 		return position(i, j)
 	}},
-	{"an event has the id of an earlier one", audit.EventIDInvalid, func(d *damaged) events.Position {
+	{"an event reuses an earlier id", audit.EventIDInvalid, func(d *damaged) events.Position {
 		return edit(d, d.lost, func(ev *event, _ *events.Dispatched) { ev.ID = d.log[4].Events[0].ID })
 	}},
-	{"an event names another operation", audit.OperationMismatch, func(d *damaged) events.Position {
+	{"an event has the wrong operation", audit.OperationMismatch, func(d *damaged) events.Position {
 		return edit(d, d.sent, func(ev *event, _ *events.Dispatched) { ev.Operation = "note" })
 	}},
-	{"an event names another task", audit.EnvelopeMismatch, func(d *damaged) events.Position {
+	{"an event has the wrong task", audit.EnvelopeMismatch, func(d *damaged) events.Position {
 		return edit(d, d.sent, func(ev *event, _ *events.Settled) { ev.TaskID = "t" })
 	}},
-	{"an event names another tenant", audit.EnvelopeMismatch, func(d *damaged) events.Position {
+	{"an event has the wrong tenant", audit.EnvelopeMismatch, func(d *damaged) events.Position {
 		return edit(d, d.lost, func(ev *event, _ *events.Unknown) { ev.Tenant = "side" })
 	}},
-	{"an event repeats another intent", audit.IntentMismatch, func(d *damaged) events.Position {
+	{"an event has the wrong intent", audit.IntentMismatch, func(d *damaged) events.Position {
 		return edit(d, d.lost, func(ev *event, _ *events.Unknown) { ev.IntentSHA256 = events.ZeroDigest })
 	}},
 }
 
-// sealed makes every digest of a changed binding anew, as a forger would.
-func sealed(p *events.Prepared) {
+// rehash recomputes every digest of a changed binding, as a forger would.
+func rehash(p *events.Prepared) {
 	b := &p.Binding
 	b.PayloadSHA256, b.ContextSHA256 = events.DigestBytes(p.Payload), events.DigestOf(p.Context)
 	b.IdempotencyKey = events.IdempotencyKey("ek_" + events.DigestOf(map[string]any{"v": 2, "ledger_id": rehearsal.LedgerID,
@@ -66,57 +66,57 @@ func sealed(p *events.Prepared) {
 	p.BindingDigest = events.DigestOf(*b)
 }
 
-func binding(f func(*events.Prepared)) func(*damaged) events.Position {
+func editPrepared(f func(*events.Prepared)) func(*damaged) events.Position {
 	return func(d *damaged) events.Position {
 		return edit(d, d.sent, func(_ *event, p *events.Prepared) { f(p) })
 	}
 }
 
-// bindingDamage is to what was asked.
+// bindingDamage tampers with requests and their bindings.
 var bindingDamage = []damage{
-	{"the payload", audit.DigestMismatch, binding(func(p *events.Prepared) { p.Payload = events.Raw(`{"account":"b","amount":100}`) })},
-	{"the payload's digest", audit.DigestMismatch, binding(func(p *events.Prepared) { p.Binding.PayloadSHA256 = events.ZeroDigest })},
-	{"the context", audit.DigestMismatch, binding(func(p *events.Prepared) { p.Context.Service = "another" })},
-	{"the binding's digest", audit.DigestMismatch, binding(func(p *events.Prepared) { p.BindingDigest = events.ZeroDigest })},
-	{"the idempotency key", audit.DigestMismatch, binding(func(p *events.Prepared) {
+	{"the payload", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.Payload = events.Raw(`{"account":"b","amount":100}`) })},
+	{"the payload's digest", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.Binding.PayloadSHA256 = events.ZeroDigest })},
+	{"the context", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.Context.Service = "another" })},
+	{"the binding's digest", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.BindingDigest = events.ZeroDigest })},
+	{"the idempotency key", audit.DigestMismatch, editPrepared(func(p *events.Prepared) {
 		p.Binding.IdempotencyKey = "ek_" + events.IdempotencyKey(events.ZeroDigest)
 		p.BindingDigest = events.DigestOf(p.Binding)
 	})},
-	{"the request's digest", audit.DigestMismatch, binding(func(p *events.Prepared) { p.RequestSHA256 = "none" })},
-	{"payload, sealed: another amount", audit.ContractMismatch, binding(func(p *events.Prepared) {
+	{"the request's digest", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.RequestSHA256 = "none" })},
+	{"another amount, rehashed", audit.ContractMismatch, editPrepared(func(p *events.Prepared) {
 		p.Payload = events.Raw(`{"account":"a","amount":90}`)
-		sealed(p)
+		rehash(p)
 	})},
-	{"payload, sealed: another account", audit.ContractMismatch, binding(func(p *events.Prepared) {
+	{"another account, rehashed", audit.ContractMismatch, editPrepared(func(p *events.Prepared) {
 		p.Payload = events.Raw(`{"account":"b","amount":100}`)
-		sealed(p)
+		rehash(p)
 	})},
-	{"payload, sealed: not of the schema", audit.ContractMismatch, binding(func(p *events.Prepared) {
+	{"a payload that violates the schema, rehashed", audit.ContractMismatch, editPrepared(func(p *events.Prepared) {
 		p.Payload = events.Raw(`{"account":"a"}`)
-		sealed(p)
+		rehash(p)
 	})},
-	{"resource, sealed", audit.ContractMismatch, binding(func(p *events.Prepared) {
+	{"resource, rehashed", audit.ContractMismatch, editPrepared(func(p *events.Prepared) {
 		p.Binding.Resource = "account/b"
-		sealed(p)
+		rehash(p)
 	})},
-	{"bound, sealed", audit.ContractMismatch, binding(func(p *events.Prepared) {
+	{"cost bound, rehashed", audit.ContractMismatch, editPrepared(func(p *events.Prepared) {
 		p.Binding.MaxCost = events.Amounts{"usd_cents": 1}
-		sealed(p)
+		rehash(p)
 	})},
-	{"expiry beyond the contract, sealed", audit.ContractMismatch, binding(func(p *events.Prepared) {
+	{"expiry beyond the contract, rehashed", audit.ContractMismatch, editPrepared(func(p *events.Prepared) {
 		p.Binding.ExpiresAt = p.Binding.ExpiresAt.Add(3600e9)
-		sealed(p)
+		rehash(p)
 	})},
-	{"another contract, sealed", audit.OperationMismatch, binding(func(p *events.Prepared) {
+	{"another contract, rehashed", audit.OperationMismatch, editPrepared(func(p *events.Prepared) {
 		p.Binding.OperationDigest = events.ZeroDigest
-		sealed(p)
+		rehash(p)
 	})},
-	{"another policy revision, sealed", audit.Unauthorized, binding(func(p *events.Prepared) {
+	{"another policy revision, rehashed", audit.Unauthorized, editPrepared(func(p *events.Prepared) {
 		p.Binding.PolicyRevision++
-		sealed(p)
+		rehash(p)
 	})},
-	{"another task, not of the producer, sealed", audit.Unauthorized, func(d *damaged) events.Position {
-		i, _ := at[events.TaskOpened](d, "", 1)
+	{"a task that the producer does not hold, rehashed", audit.Unauthorized, func(d *damaged) events.Position {
+		i, _ := locate[events.TaskOpened](d, "", 1)
 		root := d.log[i].Events[0]
 		data := root.Data.(events.TaskOpened)
 		data.Holders, data.Parent = []events.Actor{"main/other"}, ""
@@ -124,25 +124,25 @@ var bindingDamage = []damage{
 		d.insert(i, root)
 		return edit(d, d.sent, func(ev *event, p *events.Prepared) {
 			p.Binding.TaskID, ev.TaskID = "private", "private"
-			sealed(p)
+			rehash(p)
 		})
 	}},
-	{"another producer, sealed", audit.Unauthorized, binding(func(p *events.Prepared) {
+	{"another producer, rehashed", audit.Unauthorized, editPrepared(func(p *events.Prepared) {
 		p.Context.Principal = "other"
-		sealed(p)
+		rehash(p)
 	})},
-	{"another user of the producer's name, sealed", audit.Unauthorized, binding(func(p *events.Prepared) {
+	{"another user_id, rehashed", audit.Unauthorized, editPrepared(func(p *events.Prepared) {
 		p.Context.Auth.UserID, _ = rehearsal.Key(rehearsal.Other).PublicKey()
-		sealed(p)
+		rehash(p)
 	})},
-	{"no user of the producer's name, sealed", audit.Unauthorized, binding(func(p *events.Prepared) {
+	{"no user_id, rehashed", audit.Unauthorized, editPrepared(func(p *events.Prepared) {
 		p.Context.Auth.UserID = ""
-		sealed(p)
+		rehash(p)
 	})},
-	{"the causal id of another effect, sealed", audit.DuplicateCausalID, func(d *damaged) events.Position {
+	{"the causal id of another effect, rehashed", audit.DuplicateCausalID, func(d *damaged) events.Position {
 		return edit(d, d.lost, func(ev *event, p *events.Prepared) {
 			p.Context.CausalID, ev.CausalID = "sent", "sent"
-			sealed(p)
+			rehash(p)
 		})
 	}},
 }

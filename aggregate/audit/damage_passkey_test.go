@@ -13,9 +13,9 @@ import (
 
 var phone = rehearsal.NewDevice("phone", "https://ledger.example.org")
 
-// phoned is a log in which a phone decides: about one effect, about two at once, against one, and about an
-// outcome.
-func phoned() (s *story, one, together, denied, settled events.EffectID) {
+// passkeyStory returns a log with passkey signatures for a single approval, a batch approval, a
+// denial and a settlement.
+func passkeyStory() (s *story, one, together, denied, settled events.EffectID) {
 	s = &story{World: rehearsal.New()}
 	do := func(c aggregate.Command) events.EffectID {
 		d := s.Do(c)
@@ -29,7 +29,7 @@ func phoned() (s *story, one, together, denied, settled events.EffectID) {
 	do(s.AddPasskey(ap, phone))
 	do(s.AddPasskey(op, tablet))
 	ask := func(step string) events.EffectID {
-		return do(rehearsal.Submit(p, "wire", pay, "run", events.CausalID(step)))
+		return do(rehearsal.Submit(p, "wire", chargePayload, "run", events.CausalID(step)))
 	}
 	one, together, denied = ask("one"), ask("together"), ask("denied")
 	also := ask("also")
@@ -53,10 +53,10 @@ func phoned() (s *story, one, together, denied, settled events.EffectID) {
 	return s, one, together, denied, settled
 }
 
-// Whatever a passkey did not sign is found in a log into which somebody has forced it.
-func TestForcedPasskeySignaturesAreFound(t *testing.T) {
-	s, one, together, denied, settled := phoned()
-	if f := audited(s.Entries).First; f != nil {
+// The audit detects forged passkey signatures.
+func TestForgedPasskeySignaturesAreFound(t *testing.T) {
+	s, one, together, denied, settled := passkeyStory()
+	if f := runAudit(s.Entries).First; f != nil {
 		t.Fatalf("%+v", *f)
 	}
 	permit := func(id events.EffectID, f func(*events.Permit)) func(*damaged) events.Position {
@@ -75,8 +75,8 @@ func TestForcedPasskeySignaturesAreFound(t *testing.T) {
 			p.WebAuthn = &w
 		})},
 		{"replayed", audit.SignatureInvalid, permit(one, func(p *events.Permit) { p.WebAuthn = phone.Sign("another statement") })},
-		{"of another origin", audit.SignatureInvalid, as(func(s *rehearsal.Said) { s.Origin = "https://ledger.example.com" })},
-		{"of another host", audit.SignatureInvalid, as(func(s *rehearsal.Said) { s.Host = "ledger.example.com" })},
+		{"for another origin", audit.SignatureInvalid, as(func(s *rehearsal.Said) { s.Origin = "https://ledger.example.com" })},
+		{"for another host", audit.SignatureInvalid, as(func(s *rehearsal.Said) { s.Host = "ledger.example.com" })},
 		{"without user verification", audit.SignatureInvalid, as(func(s *rehearsal.Said) { s.Flags = 0x01 })},
 		{"by another passkey", audit.SignatureInvalid, permit(one, func(p *events.Permit) {
 			p.WebAuthn, p.PublicKey = other.Sign(p.Statement), other.Passkey().PublicKey
@@ -85,7 +85,7 @@ func TestForcedPasskeySignaturesAreFound(t *testing.T) {
 			p.WebAuthn = other.Sign(p.Statement)
 			p.WebAuthn.CredentialID = phone.ID
 		})},
-		{"of other effects", audit.SignatureInvalid, permit(together, func(p *events.Permit) {
+		{"for other effects", audit.SignatureInvalid, permit(together, func(p *events.Permit) {
 			p.Batch = s.SignedTogether(phone, rehearsal.Approver, "approve", one)[0].Batch
 			p.WebAuthn = phone.Sign(p.Batch)
 		})},
@@ -101,14 +101,14 @@ func TestForcedPasskeySignaturesAreFound(t *testing.T) {
 				p.Passkeys[0].PublicKey = "A"
 			})
 		}},
-		{"a passkey of two users", audit.RulesInvalid, func(d *damaged) events.Position {
+		{"a passkey shared by two users", audit.RulesInvalid, func(d *damaged) events.Position {
 			return editNth(d, "", 1, func(_ *event, p *events.PasskeysChanged) { p.Passkeys = []events.Passkey{phone.Passkey()} })
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := damagedOf(s)
 			want := c.do(d)
-			found(t, audited(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.chained()).First, c.code, want)
 		})
 	}
 }

@@ -11,12 +11,11 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// An audit finds as much in a damaged log, gaps in its history among it, wherever it has what is
-// over (U5).
+// An audit finds the same violations in a damaged log with gaps, with or without eviction (U5).
 func TestRandomDamage(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](30, 140, 1000) {
 		pick := rand.New(rand.NewPCG(seed, 5)).IntN
-		d := damagedOf(&story{World: gappy(pick)})
+		d := damagedOf(&story{World: worldWithGaps(pick)})
 		some := func() (entry int, ev *events.Event) {
 			entry = pick(len(d.log))
 			return entry, &d.log[entry].Events[pick(len(d.log[entry].Events))]
@@ -37,26 +36,26 @@ func TestRandomDamage(t *testing.T) {
 				d.insert(i, *y)
 			}
 		}
-		whole, relieved := audit.New(), audit.New()
-		relieved.Keep(shelf{}, pick(4))
+		whole, evicting := audit.New(), audit.New()
+		evicting.Keep(memStore{}, pick(4))
 		for _, e := range d.chained() {
 			whole.Entry(e)
-			relieved.Entry(e)
+			evicting.Entry(e)
 		}
-		if err := relieved.Unread(); err != nil {
+		if err := evicting.Unread(); err != nil {
 			t.Fatal(err)
 		}
-		want, got := whole.Report(), relieved.Report()
+		want, got := whole.Report(), evicting.Report()
 		for i, r := range want.Rules {
 			if r.Checked != got.Rules[i].Checked || r.Violations != got.Rules[i].Violations || want.Open != got.Open {
-				t.Errorf("seed %d: %+v with everything in memory, otherwise %+v", seed, r, got.Rules[i])
+				t.Errorf("seed %d: %+v in memory, but %+v with eviction", seed, r, got.Rules[i])
 			}
 		}
 	}
 }
 
-// gappy is a random world that another copy of the ledger may have gone on with, now and then.
-func gappy(pick func(int) int) *rehearsal.World {
+// worldWithGaps returns a random world with occasional gaps in its history.
+func worldWithGaps(pick func(int) int) *rehearsal.World {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = pick
 	for range 120 {

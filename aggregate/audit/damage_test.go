@@ -11,15 +11,15 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// damaged is a story whose log is changed by somebody who can write: everything
-// is chained anew, unless the damage is to the chain.
+// damaged is a story whose log is modified by an attacker with write access, who also recomputes
+// the hash chain.
 type damaged struct {
 	*story
 	log   []events.Entry
 	fresh uint64
 }
 
-func newDamaged() *damaged { return damagedOf(tell()) }
+func newDamaged() *damaged { return damagedOf(newStory()) }
 
 func damagedOf(s *story) *damaged {
 	d := &damaged{story: s}
@@ -31,7 +31,7 @@ func damagedOf(s *story) *damaged {
 	return d
 }
 
-// chained numbers and chains all entries anew.
+// chained renumbers all entries and recomputes the hash chain.
 func (d *damaged) chained() []events.Stored {
 	var out []events.Stored
 	prev := events.ZeroDigest
@@ -44,9 +44,9 @@ func (d *damaged) chained() []events.Stored {
 	return out
 }
 
-// at is the place of the n-th event about an effect (or about none) whose data is
-// a T.
-func at[T events.Data](d *damaged, id events.EffectID, n int) (entry, index int) {
+// locate returns the location of the n-th event of type T for an effect, or for no effect if id is
+// empty.
+func locate[T events.Data](d *damaged, id events.EffectID, n int) (entry, index int) {
 	for i := range d.log {
 		for j := range d.log[i].Events {
 			ev := &d.log[i].Events[j]
@@ -60,7 +60,7 @@ func at[T events.Data](d *damaged, id events.EffectID, n int) (entry, index int)
 	panic("the story has no such event")
 }
 
-// first is where the first event is that is so.
+// first returns the position of the first event that satisfies a predicate.
 func (d *damaged) first(is func(*event) bool) events.Position {
 	for i := range d.log {
 		if j := slices.IndexFunc(d.log[i].Events, func(ev event) bool { return is(&ev) }); j >= 0 {
@@ -74,13 +74,13 @@ func position(entry, index int) events.Position {
 	return events.Position{Seq: uint64(entry + 1), Index: index}
 }
 
-// edit changes the first event about an effect whose data is a T.
+// edit changes the first event of type T for an effect.
 func edit[T events.Data](d *damaged, id events.EffectID, f func(*events.Event, *T)) events.Position {
 	return editNth(d, id, 0, f)
 }
 
 func editNth[T events.Data](d *damaged, id events.EffectID, n int, f func(*events.Event, *T)) events.Position {
-	i, j := at[T](d, id, n)
+	i, j := locate[T](d, id, n)
 	ev := &d.log[i].Events[j]
 	data := ev.Data.(T)
 	f(ev, &data)
@@ -88,9 +88,9 @@ func editNth[T events.Data](d *damaged, id events.EffectID, n int, f func(*event
 	return position(i, j)
 }
 
-// drop takes an event out; it returns where the next one about the effect is.
+// drop removes an event, and returns the position of the effect's next event.
 func drop[T events.Data](d *damaged, id events.EffectID) events.Position {
-	i, j := at[T](d, id, 0)
+	i, j := locate[T](d, id, 0)
 	d.log[i].Events = slices.Delete(d.log[i].Events, j, j+1)
 	if len(d.log[i].Events) == 0 {
 		d.log = slices.Delete(d.log, i, i+1)
@@ -106,7 +106,7 @@ func drop[T events.Data](d *damaged, id events.EffectID) events.Position {
 	return events.Position{}
 }
 
-// insert puts an event, as it would be written then, at the end of an entry.
+// insert appends an event to an entry, with a valid envelope.
 func (d *damaged) insert(entry int, ev events.Event) events.Position {
 	e := &d.log[entry]
 	ev.V, ev.Time, ev.Type, ev.ID = events.Format, e.Time, ev.Data.Type(), events.EventID(d.id(e.Time))
@@ -114,7 +114,7 @@ func (d *damaged) insert(entry int, ev events.Event) events.Position {
 	return position(entry, len(e.Events)-1)
 }
 
-// id is a fresh id of a time.
+// id returns a new id with the given time.
 func (d *damaged) id(t events.Instant) string {
 	d.fresh++
 	var id ulid.ULID
@@ -123,34 +123,34 @@ func (d *damaged) id(t events.Instant) string {
 	return id.String()
 }
 
-// again writes an event a second time, in the same entry, under a fresh id.
-func again[T events.Data](d *damaged, id events.EffectID) events.Position {
-	i, j := at[T](d, id, 0)
+// duplicate repeats an event in the same entry under a new id.
+func duplicate[T events.Data](d *damaged, id events.EffectID) events.Position {
+	i, j := locate[T](d, id, 0)
 	return d.insert(i, d.log[i].Events[j])
 }
 
-// damage is one way to change a log, and where it must be found.
+// damage is one way to tamper with a log. do returns the position of the expected finding.
 type damage struct {
 	name string
 	code audit.Code
 	do   func(*damaged) events.Position
 }
 
-// TestDamageIsFound: the first finding is the right one, at the right place (U3).
+// The first finding has the expected code and position (U3).
 func TestDamageIsFound(t *testing.T) {
 	for _, c := range slices.Concat(entryDamage, bindingDamage, authorityDamage, rulesDamage, admissionDamage, resultDamage, orderDamage) {
 		t.Run(c.name, func(t *testing.T) {
 			d := newDamaged()
 			want := c.do(d)
-			found(t, audited(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.chained()).First, c.code, want)
 		})
 	}
 }
 
-// Every kind is found at the right place too where hundreds of other effects are in
-// the log, which is shared: a kind changes a copy.
+// Damage is also found at the right position among hundreds of other effects. Each case modifies a
+// copy of the shared log.
 func TestDamageIsFoundAmongMany(t *testing.T) {
-	s := tellAfter(200)
+	s := newStoryAfter(200)
 	kinds := slices.Concat(entryDamage, bindingDamage, authorityDamage, rulesDamage, admissionDamage, resultDamage, orderDamage)
 	if len(kinds) < 40 {
 		t.Errorf("%d kinds", len(kinds))
@@ -163,12 +163,12 @@ func TestDamageIsFoundAmongMany(t *testing.T) {
 			t.Parallel()
 			d := damagedOf(s)
 			want := c.do(d)
-			found(t, audited(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.chained()).First, c.code, want)
 		})
 	}
 }
 
-func found(t *testing.T, got *audit.Finding, code audit.Code, where events.Position) {
+func wantFinding(t *testing.T, got *audit.Finding, code audit.Code, where events.Position) {
 	t.Helper()
 	switch {
 	case got == nil:
@@ -178,9 +178,9 @@ func found(t *testing.T, got *audit.Finding, code audit.Code, where events.Posit
 	}
 }
 
-// TestBrokenChainsAreFound: damage by who cannot write, or did not chain anew.
+// The audit detects damage after which the hash chain was not recomputed.
 func TestBrokenChainsAreFound(t *testing.T) {
-	entries := tell().Entries
+	entries := newStory().Entries
 	n := len(entries)
 	for _, c := range []struct {
 		name  string
@@ -189,14 +189,14 @@ func TestBrokenChainsAreFound(t *testing.T) {
 		log   []events.Stored
 	}{
 		{"an entry is missing", audit.SequenceGap, 7, slices.Concat(entries[:5], entries[6:])},
-		{"an entry is there twice", audit.SequenceGap, 5, slices.Concat(entries[:5], entries[4:])},
+		{"an entry is duplicated", audit.SequenceGap, 5, slices.Concat(entries[:5], entries[4:])},
 		{"two entries are swapped", audit.SequenceGap, 6, slices.Concat(entries[:4], entries[5:6], entries[4:5], entries[6:])},
 		{"the first entry is missing", audit.SequenceGap, 2, entries[1:]},
-		{"an entry is of another time of writing", audit.ChainBroken, 7, slices.Concat(entries[:5], resealed(entries[5], func(e *events.Entry) { e.Writer = "W2" }), entries[6:])},
+		{"an entry is replaced", audit.ChainBroken, 7, slices.Concat(entries[:5], resealed(entries[5], func(e *events.Entry) { e.Writer = "W2" }), entries[6:])},
 		{"an entry is renumbered over a gap", audit.ChainBroken, 6, slices.Concat(entries[:5], resealed(entries[6], func(e *events.Entry) { e.Seq = 6 }))},
-		{"the last entry is another", audit.ChainBroken, uint64(n), slices.Concat(entries[:n-1], resealed(entries[n-1], func(e *events.Entry) { e.Prev = events.ZeroDigest }))},
+		{"the last entry has the wrong prev", audit.ChainBroken, uint64(n), slices.Concat(entries[:n-1], resealed(entries[n-1], func(e *events.Entry) { e.Prev = events.ZeroDigest }))},
 	} {
-		t.Run(c.name, func(t *testing.T) { found(t, audited(c.log).First, c.code, events.Position{Seq: c.where}) })
+		t.Run(c.name, func(t *testing.T) { wantFinding(t, runAudit(c.log).First, c.code, events.Position{Seq: c.where}) })
 	}
 }
 
@@ -206,16 +206,15 @@ func resealed(s events.Stored, f func(*events.Entry)) []events.Stored {
 	return []events.Stored{events.Seal(e)}
 }
 
-// TestForeignBytesAreFound: what no writer writes is a finding, and the audit goes
-// on behind it.
-func TestForeignBytesAreFound(t *testing.T) {
-	entries := tell().Entries
+// A malformed entry is a finding, and the audit continues after it.
+func TestMalformedEntriesAreFound(t *testing.T) {
+	entries := newStory().Entries
 	for _, c := range []struct {
 		name string
 		code audit.Code
 		body []byte
 	}{
-		{"no JSON", audit.CorruptEntry, []byte("{")},
+		{"invalid JSON", audit.CorruptEntry, []byte("{")},
 		{"not canonical", audit.CorruptEntry, append([]byte(" "), entries[3].Body...)},
 		{"truncated", audit.CorruptEntry, entries[3].Body[:len(entries[3].Body)/2]},
 		{"another version", audit.UnknownVersion, events.Seal(events.Entry{V: events.NewestLogFormat + 1, Seq: 4, Events: entries[3].Events, Time: entries[3].Time}).Body},
@@ -228,16 +227,15 @@ func TestForeignBytesAreFound(t *testing.T) {
 		next := events.Seal(events.Entry{V: entries[4].V, LedgerID: entries[4].LedgerID, Seq: 5, Prev: events.DigestBytes(c.body), Time: entries[4].Time, Events: entries[4].Events})
 		a.Body(next.Body)
 		r := a.Report()
-		found(t, r.First, c.code, events.Position{Seq: 4})
+		wantFinding(t, r.First, c.code, events.Position{Seq: 4})
 		if r.Rules[0].Violations != 0 || r.Rules[1].Violations != 0 {
-			t.Errorf("%s: the chain behind it is good, but %+v", c.name, r.Rules[:2])
+			t.Errorf("%s: the chain after the entry is valid, but got %+v", c.name, r.Rules[:2])
 		}
 	}
 }
 
-// hidden is what doc.go says of the log alone: without a signed head, nothing shows
-// it.
-var hidden = map[string]func(*damaged){
+// undetectable lists the changes that, according to doc.go, only a signed head reveals.
+var undetectable = map[string]func(*damaged){
 	"the end is cut off":   func(d *damaged) { d.log = d.log[:len(d.log)-4] },
 	"a run's end":          func(d *damaged) { drop[events.RunCancelled](d, "") },
 	"evidence":             func(d *damaged) { edit(d, d.sent, func(_ *event, s *events.Settled) { s.Evidence.Status = 201 }) },
@@ -254,17 +252,17 @@ var hidden = map[string]func(*damaged){
 	"the digest of a nonce": func(d *damaged) {
 		edit(d, d.sent, func(_ *event, c *events.Dispatched) { c.NonceSHA256 = events.ZeroDigest })
 	},
-	"the name of the program":  func(d *damaged) { edit(d, "", func(_ *event, o *events.LedgerOpened) { o.Program = "x" }) },
-	"who wrote the last entry": func(d *damaged) { d.log[len(d.log)-1].Writer = "another" },
+	"the name of the program":      func(d *damaged) { edit(d, "", func(_ *event, o *events.LedgerOpened) { o.Program = "x" }) },
+	"the writer of the last entry": func(d *damaged) { d.log[len(d.log)-1].Writer = "another" },
 }
 
-// TestWhatAnAuditCannotSee holds doc.go to that.
-func TestWhatAnAuditCannotSee(t *testing.T) {
-	for name, do := range hidden {
+// TestUndetectableDamage keeps the list in doc.go accurate.
+func TestUndetectableDamage(t *testing.T) {
+	for name, do := range undetectable {
 		d := newDamaged()
 		do(d)
-		if f := audited(d.chained()).First; f != nil {
-			t.Errorf("%s: %+v, but doc.go says that it is not seen", name, *f)
+		if f := runAudit(d.chained()).First; f != nil {
+			t.Errorf("%s: got %+v, but doc.go lists this as undetectable", name, *f)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Entry does not take the caller's word for the digest of an entry.
+// Entry recomputes an entry's digest instead of trusting the caller.
 func TestEntryHashesItsBytes(t *testing.T) {
 	first := rehearsal.New().Entries[0]
 	first.SHA256 = events.ZeroDigest

@@ -11,34 +11,34 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-var errBlind = errors.New("the names cannot be read")
+var errNameLookup = errors.New("the names cannot be read")
 
-// nameless has every record of a state, but cannot find one by its name.
-type nameless struct{ *aggregate.State }
+// failingNameIndex is a snapshot that has all records of a state, but fails every lookup by name.
+type failingNameIndex struct{ *aggregate.State }
 
-func (n nameless) At() (uint64, events.Digest) { return n.Head().Seq, n.Head().SHA256 }
+func (n failingNameIndex) At() (uint64, events.Digest) { return n.Head().Seq, n.Head().SHA256 }
 
-func (n nameless) Record(k aggregate.Key) ([]byte, error) {
+func (n failingNameIndex) Record(k aggregate.Key) ([]byte, error) {
 	if k.Kind == aggregate.KindName {
-		return nil, errBlind
+		return nil, errNameLookup
 	}
 	value, _ := n.State.Record(k)
 	return value, nil
 }
 
-func (nameless) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) { return nil, nil }
+func (failingNameIndex) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) { return nil, nil }
 
-// forgets is a store to which everything is evicted that can be.
-type forgets struct{ shelf }
+// evictingStore is a store that evicts as much of the state as possible.
+type evictingStore struct{ memStore }
 
-func (forgets) Relieve(state *aggregate.State) error {
+func (evictingStore) Relieve(state *aggregate.State) error {
 	state.ClearTouched()
-	state.Evict(nameless{state.Branch()}, 0)
+	state.Evict(failingNameIndex{state.Branch()}, 0)
 	return nil
 }
 
-// asked is a log whose last entry holds that many requests.
-func asked(requests int) []events.Stored {
+// logWithBatch returns a log whose last entry contains the given number of requests.
+func logWithBatch(requests int) []events.Stored {
 	w := rehearsal.New()
 	var all []aggregate.Command
 	for i := range requests {
@@ -48,27 +48,27 @@ func asked(requests int) []events.Stored {
 	return w.Entries
 }
 
-// What could not be read is no proof that a name is new (U5), however many events an entry has.
-func TestUnreadNames(t *testing.T) {
+// A failed lookup does not prove that a name is new (U5), in small or large entries.
+func TestFailedNameLookupIsReported(t *testing.T) {
 	for _, requests := range []int{1, 12} {
-		log := asked(requests)
+		log := logWithBatch(requests)
 		a := audit.New()
-		a.Keep(forgets{shelf{}}, 0)
+		a.Keep(evictingStore{memStore{}}, 0)
 		for _, e := range log {
 			a.Entry(e)
 		}
-		if n := len(log[len(log)-1].Events); !errors.Is(a.Unread(), errBlind) {
+		if n := len(log[len(log)-1].Events); !errors.Is(a.Unread(), errNameLookup) {
 			t.Errorf("an entry of %d events: %v", n, a.Unread())
 		}
 	}
 }
 
-// A name is taken from its event on, within an entry too, however many events that has.
-func TestNameTwiceInAnEntry(t *testing.T) {
+// A duplicate causal id within one entry is detected, in small or large entries.
+func TestDuplicateCausalIDWithinEntry(t *testing.T) {
 	for _, requests := range []int{2, 12} {
-		log := asked(requests)
+		log := logWithBatch(requests)
 		last := &log[len(log)-1]
-		var first, second int // places of requests
+		var first, second int // indexes of the last two requests
 		for i := range last.Events {
 			if _, ok := last.Events[i].Data.(events.Prepared); ok {
 				first, second = second, i
@@ -76,7 +76,7 @@ func TestNameTwiceInAnEntry(t *testing.T) {
 		}
 		p := last.Events[second].Data.(events.Prepared)
 		p.Context.CausalID = last.Events[first].CausalID
-		sealed(&p)
+		rehash(&p)
 		last.Events[second].CausalID, last.Events[second].Data = p.Context.CausalID, p
 		*last = events.Seal(last.Entry)
 

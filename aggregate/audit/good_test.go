@@ -14,10 +14,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// audited audits a log twice: with everything in memory, and with nothing there that rests.
-func audited(entries []events.Stored) audit.Report {
+// runAudit audits a log with and without eviction, and panics if the reports differ.
+func runAudit(entries []events.Stored) audit.Report {
 	a, b := audit.New(), audit.New()
-	b.Keep(shelf{}, 0)
+	b.Keep(memStore{}, 0)
 	for i := range entries {
 		a.Entry(entries[i])
 		b.Entry(entries[i])
@@ -25,29 +25,29 @@ func audited(entries []events.Stored) audit.Report {
 	r, other := a.Report(), b.Report()
 	r.State, other.State = nil, nil
 	if err := b.Unread(); err != nil || !reflect.DeepEqual(r, other) {
-		panic(fmt.Sprintf("%v: %+v with everything in memory, otherwise %+v", err, r, other))
+		panic(fmt.Sprintf("%v: %+v in memory, but %+v with eviction", err, r, other))
 	}
 	return a.Report()
 }
 
-// shelf is a store in memory. It leaves the state as it is.
-type shelf map[string][]byte
+// memStore is an in-memory store. It does not evict from the state.
+type memStore map[string][]byte
 
-func (s shelf) Relieve(state *aggregate.State) error {
+func (s memStore) Relieve(state *aggregate.State) error {
 	state.ClearTouched()
 	return nil
 }
 
-func (s shelf) Put(key string, value []byte) error {
+func (s memStore) Put(key string, value []byte) error {
 	if s[key] = bytes.Clone(value); value == nil {
 		delete(s, key)
 	}
 	return nil
 }
 
-func (s shelf) Get(key string) ([]byte, error) { return s[key], nil }
+func (s memStore) Get(key string) ([]byte, error) { return s[key], nil }
 
-// picks spreads rapid's one draw evenly over a walk.
+// picks returns a uniform random source seeded by rapid.
 func picks(t *rapid.T) func(n int) int {
 	seed, drawn := rapid.Uint64().Draw(t, "seed"), uint64(0)
 	return func(n int) int {
@@ -58,8 +58,7 @@ func picks(t *rapid.T) func(n int) int {
 	}
 }
 
-// TestDecidedLogsPass: whatever package aggregate decides has no finding (U1),
-// and the audit folds the state that was decided.
+// A log written by package aggregate has no findings (U1), and the audit folds the same state.
 func TestDecidedLogsPass(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
@@ -68,7 +67,7 @@ func TestDecidedLogsPass(t *testing.T) {
 		for range 20 + w.Pick(250) {
 			w.Step()
 		}
-		r := audited(w.Entries)
+		r := runAudit(w.Entries)
 		for _, rule := range r.Rules {
 			if rule.Violations > 0 {
 				t.Errorf("%s: %+v", rule.Name, *rule.First)
@@ -92,7 +91,7 @@ func TestNoLogBreaksTheAudit(t *testing.T) {
 			w.Step()
 		}
 		d := damagedOf(&story{World: w.World})
-		if r := audited(d.chained()); r.First != nil {
+		if r := runAudit(d.chained()); r.First != nil {
 			t.Fatalf("finding in the unchanged log: %+v", *r.First)
 		}
 		var all []*events.Event
@@ -138,7 +137,7 @@ func TestNoLogBreaksTheAudit(t *testing.T) {
 	}
 }
 
-// moveEvent overwrites an event but keeps its id and time, which alone would reveal the change.
+// moveEvent overwrites an event but keeps its id and time, which would otherwise reveal the change.
 func moveEvent(to *events.Event, from events.Event) {
 	from.ID, from.Time = to.ID, to.Time
 	*to = from
@@ -166,22 +165,22 @@ func firstDisorder(log []events.Entry) (events.Position, bool) {
 	return events.Position{}, false
 }
 
-// TestApprovalUnderANewerPolicy: an approval counts when policy has come to allow
-// the commit itself, and the log says which question was asked.
+// An approval is still valid after the policy has changed to allow the commit directly, and the log
+// records which action was evaluated.
 func TestApprovalUnderANewerPolicy(t *testing.T) {
 	w := rehearsal.New()
 	w.Do(aggregate.ChangePolicy{Text: rehearsal.ApproveAll})
-	id := w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", pay, "run", "1")).EffectID
+	id := w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", chargePayload, "run", "1")).EffectID
 	w.Do(aggregate.ChangePolicy{Text: rehearsal.Policy})
 	if d := w.Do(w.Approve(rehearsal.Approver, id)); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
-	if r := audited(w.Entries); r.First != nil {
+	if r := runAudit(w.Entries); r.First != nil {
 		t.Fatalf("%+v", *r.First)
 	}
 }
 
-// TestNothingToCheckIsNotOK: a rule that checked nothing says so (U4).
+// A rule that checked nothing is not reported as ok (U4).
 func TestNothingToCheckIsNotOK(t *testing.T) {
 	for _, rule := range audit.New().Report().Rules {
 		if rule.Checked != 0 || rule.Verdict() != "nothing to check" {
@@ -189,7 +188,7 @@ func TestNothingToCheckIsNotOK(t *testing.T) {
 		}
 	}
 	verdicts := map[string]int{}
-	for _, rule := range audited(rehearsal.New().Entries).Rules {
+	for _, rule := range runAudit(rehearsal.New().Entries).Rules {
 		verdicts[rule.Verdict()]++
 	}
 	if verdicts["ok"] == 0 || verdicts["nothing to check"] == 0 || verdicts["violated"] > 0 {
@@ -197,11 +196,10 @@ func TestNothingToCheckIsNotOK(t *testing.T) {
 	}
 }
 
-// TestEveryRuleChecks: a story that has everything leaves no rule without work,
-// and its intents are counted while they are open.
-func TestEveryRuleChecks(t *testing.T) {
-	s := tell()
-	r := auditedWith(s.Entries, headOf(s.Entries))
+// The full story exercises every rule, and its open intents are counted.
+func TestStoryExercisesEveryRule(t *testing.T) {
+	s := newStory()
+	r := runAuditWithHead(s.Entries, headOf(s.Entries))
 	if r.First != nil {
 		t.Fatalf("%+v", *r.First)
 	}
@@ -211,6 +209,6 @@ func TestEveryRuleChecks(t *testing.T) {
 		}
 	}
 	if r.Open != 1 {
-		t.Errorf("%d open intents, want the one of %s", r.Open, s.open)
+		t.Errorf("%d open intents, want 1 for %s", r.Open, s.open)
 	}
 }

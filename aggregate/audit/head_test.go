@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// headOf is what a ledger signs of a log.
+// headOf returns the head that a ledger would sign for a log.
 func headOf(log []events.Stored) checkpoint.Head {
 	var tree checkpoint.Frontier
 	for i := range log {
@@ -27,8 +27,8 @@ func headOf(log []events.Stored) checkpoint.Head {
 		Entry: last.SHA256, Time: last.Time}
 }
 
-// auditedWith holds a log against a head too.
-func auditedWith(log []events.Stored, h checkpoint.Head) audit.Report {
+// runAuditWithHead audits a log against a signed head.
+func runAuditWithHead(log []events.Stored, h checkpoint.Head) audit.Report {
 	a := audit.New()
 	a.Expect(h)
 	for i := range log {
@@ -37,32 +37,32 @@ func auditedWith(log []events.Stored, h checkpoint.Head) audit.Report {
 	return a.Report()
 }
 
-// U6: a log that was signed is found to be so, also when it has grown.
-func TestHeadOfTheLog(t *testing.T) {
-	s := tell()
+// U6: a log matches its signed head, even after it has grown.
+func TestLogMatchesSignedHead(t *testing.T) {
+	s := newStory()
 	for _, n := range []int{1, len(s.Entries) / 2, len(s.Entries)} {
-		if f := auditedWith(s.Entries, headOf(s.Entries[:n])).First; f != nil {
+		if f := runAuditWithHead(s.Entries, headOf(s.Entries[:n])).First; f != nil {
 			t.Errorf("head after %d entries: %+v", n, *f)
 		}
 	}
 }
 
-// U6: what re-chaining hides from an audit, the last signed head shows.
-func TestHeadShowsWhatIsHidden(t *testing.T) {
-	for name, do := range hidden {
+// U6: the last signed head reveals changes that a recomputed chain hides.
+func TestHeadDetectsRechainedLog(t *testing.T) {
+	for name, do := range undetectable {
 		d := newDamaged()
 		head := headOf(d.Entries)
 		do(d)
 		log := d.chained()
-		f := auditedWith(log, head).First
+		f := runAuditWithHead(log, head).First
 		if f == nil || f.Code != audit.HeadMismatch || head.Position.Less(f.Position) {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}
-	s := tell()
+	s := newStory()
 	other := rehearsal.New()
 	for name, log := range map[string][]events.Stored{"another, shorter log": other.Entries, "the tail is cut": s.Entries[:len(s.Entries)-1]} {
-		f := auditedWith(log, headOf(s.Entries)).First
+		f := runAuditWithHead(log, headOf(s.Entries)).First
 		last := log[len(log)-1]
 		if want := (events.Position{Seq: last.Seq, Index: len(last.Events) - 1}); f == nil || f.Code != audit.HeadMismatch || f.Position != want {
 			t.Errorf("%s: %+v", name, f)
@@ -70,11 +70,10 @@ func TestHeadShowsWhatIsHidden(t *testing.T) {
 	}
 }
 
-// U6: whatever member of an event is changed, of an event of every type: with the head
-// it is found although all is chained anew, and without the chain made anew it is found
-// at the entry or the one after it.
-func TestEveryMemberOfEveryEvent(t *testing.T) {
-	s := tell()
+// U6: changing any member of any event type is detected. The head detects it even if the chain is
+// recomputed, and otherwise the chain breaks at that entry or the next.
+func TestChangeToAnyEventMemberIsDetected(t *testing.T) {
+	s := newStory()
 	head := headOf(s.Entries)
 	seen, changes := map[events.Type]bool{}, 0
 	for i := range s.Entries {
@@ -87,14 +86,14 @@ func TestEveryMemberOfEveryEvent(t *testing.T) {
 			for path, changed := range variations(t, body) {
 				ev, err := events.OpenEvent(changed)
 				if err != nil {
-					continue // no reader takes it for an event
+					continue // no reader accepts it as an event
 				}
 				changes++
 				e := s.Entries[i].Entry
 				e.Events = slices.Clone(e.Events)
 				e.Events[j] = ev
 				forged := events.Seal(e)
-				if compares(append(append(slices.Clone(s.Entries[:i]), forged), s.Entries[i+1:]...), head) {
+				if matchesRoot(append(append(slices.Clone(s.Entries[:i]), forged), s.Entries[i+1:]...), head) {
 					t.Errorf("%s of %s: the tree is the same", path, kind)
 				}
 				if i+1 < len(s.Entries) && s.Entries[i+1].Prev == forged.SHA256 {
@@ -108,10 +107,12 @@ func TestEveryMemberOfEveryEvent(t *testing.T) {
 	}
 }
 
-// compares is the part of an audit that a head is for: the tree alone.
-func compares(log []events.Stored, head checkpoint.Head) bool { return headOf(log).Root == head.Root }
+// matchesRoot reports whether a log has the head's Merkle root.
+func matchesRoot(log []events.Stored, head checkpoint.Head) bool {
+	return headOf(log).Root == head.Root
+}
 
-// variations changes every value of a JSON text, one at a time.
+// variations returns copies of a JSON document, each with one value changed or removed.
 func variations(t *testing.T, text []byte) map[string][]byte {
 	t.Helper()
 	var whole any
@@ -139,7 +140,7 @@ func variations(t *testing.T, text []byte) map[string][]byte {
 				try(v[1:])
 			}
 		case string:
-			try(other(v))
+			try(mutate(v))
 		case float64:
 			try(v + 1)
 		case bool:
@@ -150,8 +151,8 @@ func variations(t *testing.T, text []byte) map[string][]byte {
 	return out
 }
 
-// other is a text of the same form: one letter or digit is another.
-func other(s string) string {
+// mutate returns s with one letter or digit changed.
+func mutate(s string) string {
 	at := strings.LastIndexFunc(s, func(r rune) bool { return r >= '0' && r <= '8' || r >= 'a' && r <= 'y' || r >= 'A' && r <= 'Y' })
 	if at < 0 {
 		return s + "x"

@@ -58,10 +58,11 @@ type effectRecord struct {
 	// a result was spooled outside the log
 	Incomplete bool `json:"incomplete,omitzero"`
 
-	Format      int           `json:"format"`        // log format when the effect was prepared
-	Gaps        int           `json:"gaps,omitzero"` // number of gaps when the effect was prepared
-	Refused     events.Reason `json:"refused,omitzero"`
-	Resubmitted bool          `json:"resubmitted,omitzero"` // a resubmission may have reached the service
+	Format  int           `json:"format"`        // log format when the effect was prepared
+	Gaps    int           `json:"gaps,omitzero"` // number of gaps when the effect was prepared
+	Refused events.Reason `json:"refused,omitzero"`
+	// a resubmission may have reached the service
+	Resubmitted bool `json:"resubmitted,omitzero"`
 	// method of the latest reconciliation attempt
 	Method  events.Method `json:"method,omitzero"`
 	Retried bool          `json:"retried,omitzero"` // a later attempt exists

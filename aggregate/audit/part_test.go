@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func partial(entries []events.Stored) audit.Report {
+func runPartialAudit(entries []events.Stored) audit.Report {
 	a := audit.New()
 	a.Part()
 	for i := range entries {
@@ -18,9 +18,9 @@ func partial(entries []events.Stored) audit.Report {
 	return a.Report()
 }
 
-// A part of a good log has no finding, and rules that need the beginning say that they
-// had nothing to check (U1, U4); one that lacks an entry has one there.
-func TestParts(t *testing.T) {
+// A partial valid log has no findings, and rules that need the beginning have nothing to check (U1,
+// U4). A missing entry is reported at its position.
+func TestPartialLogs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
 		w.Pick = picks(t)
@@ -29,18 +29,18 @@ func TestParts(t *testing.T) {
 		}
 		from := 1 + w.Pick(20)
 		part := w.Entries[from:]
-		r := partial(part)
+		r := runPartialAudit(part)
 		if r.First != nil || r.Begins != uint64(from)+1 || r.Entries != int64(len(part)) || r.Digest != "" {
 			t.Fatalf("%+v", r)
 		}
 		if len(part) > 2 {
 			gap := append(append([]events.Stored(nil), part[:1]...), part[2:]...)
-			if f := partial(gap).First; f == nil || f.Code != audit.SequenceGap || f.Position.Seq != part[2].Seq {
+			if f := runPartialAudit(gap).First; f == nil || f.Code != audit.SequenceGap || f.Position.Seq != part[2].Seq {
 				t.Fatalf("%+v", f)
 			}
 		}
 	})
-	for _, rule := range partial(newDamaged().Entries[1:]).Rules {
+	for _, rule := range runPartialAudit(newDamaged().Entries[1:]).Rules {
 		if judged := map[string]bool{"no account is overdrawn at any position": true, "every decision is allowed by the law as logged": true}; judged[rule.Name] && rule.Checked > 0 {
 			t.Errorf("%+v", rule)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// issuer makes passports from a log, as a node does.
+// issuer creates passports from a log, as a node does.
 type issuer struct {
 	*testing.T
 	key    *checkpoint.Key
@@ -54,7 +54,7 @@ func (x *issuer) ReadHashes(indexes []int64) (out []tlog.Hash, _ error) {
 	return out, nil
 }
 
-// passport is that of an effect, or the receipt of its admission.
+// passport returns the passport of an effect, or only the receipt of its admission.
 func (x *issuer) passport(id events.EffectID, receipt bool) *wire.Passport {
 	x.Helper()
 	p := &wire.Passport{V: 1, Proof: wire.Inclusion{V: 1, LedgerID: rehearsal.LedgerID, EffectID: id, Key: x.key.Verifier.Name(), Head: x.signed, Complete: !receipt}}
@@ -99,11 +99,11 @@ func (x *issuer) sign(p *wire.Passport) {
 	}
 }
 
-// U7: the passport of every effect of a good log has no finding, whatever became of it.
+// U7: the passport of every effect in a valid log has no findings, for any outcome.
 func TestPassports(t *testing.T) {
-	s := tell()
+	s := newStory()
 	x := newIssuer(t, s.Entries)
-	for name, id := range map[string]events.EffectID{"early": s.early, "sent": s.sent, "wired": s.wired, "denied": s.denied, "lost": s.lost, "by hand": s.byHand, "closed": s.closed, "open": s.open} {
+	for name, id := range map[string]events.EffectID{"early": s.early, "sent": s.sent, "wired": s.wired, "denied": s.denied, "lost": s.lost, "settled by an operator": s.byOperator, "closed": s.closed, "open": s.open} {
 		for _, receipt := range []bool{false, true} {
 			if receipt && id == s.denied {
 				continue // never admitted
@@ -121,9 +121,9 @@ func TestPassports(t *testing.T) {
 	}
 }
 
-// U7: whichever value of a passport is changed, it is found.
-func TestEveryMemberOfAPassport(t *testing.T) {
-	s := tell()
+// U7: changing any value of a passport is detected.
+func TestChangeToAnyPassportMemberIsDetected(t *testing.T) {
+	s := newStory()
 	x := newIssuer(t, s.Entries)
 	for _, receipt := range []bool{false, true} {
 		text := events.CanonicalOf(x.passport(s.lost, receipt))
@@ -135,22 +135,22 @@ func TestEveryMemberOfAPassport(t *testing.T) {
 			}
 			changes++
 			if r := audit.Passport(p, x.key.Verifier); r.First == nil {
-				t.Errorf("receipt %v: %s may be changed", receipt, path)
+				t.Errorf("receipt %v: a change to %s was not detected", receipt, path)
 			}
 		}
 		if changes < 50 {
 			t.Errorf("%d changes", changes)
 		}
 		if _, err := audit.ReadPassport(text[1:]); err == nil {
-			t.Error("what is no JSON is a passport")
+			t.Error("invalid JSON was accepted as a passport")
 		}
 	}
 }
 
-// U7: who has the key of the ledger, and signs what is not so, is found too, as far as
-// the events of the effect tell.
-func TestPassportsOfALiar(t *testing.T) {
-	s := tell()
+// U7: a false passport signed with the ledger's key is detected if the effect's events contradict
+// it.
+func TestFalseSignedPassportsAreDetected(t *testing.T) {
+	s := newStory()
 	x := newIssuer(t, s.Entries)
 	drop := func(p *wire.Passport, n int) {
 		p.Events, p.Proof.Events = slices.Delete(p.Events, n, n+1), slices.Delete(p.Proof.Events, n, n+1)
@@ -159,27 +159,27 @@ func TestPassportsOfALiar(t *testing.T) {
 		code audit.Code
 		lie  func(*wire.Passport)
 	}{
-		"the binding is left out":   {audit.IllegalTransition, func(p *wire.Passport) { drop(p, 0) }},
-		"the admission is left out": {audit.IntentMismatch, func(p *wire.Passport) { drop(p, 2) }},
-		"two events are swapped":    {audit.IllegalTransition, func(p *wire.Passport) { swap(p.Events); swap(p.Proof.Events) }},
-		"an event is there twice":   {audit.SequenceGap, func(p *wire.Passport) { p.Events[1], p.Proof.Events[1] = p.Events[0], p.Proof.Events[0] }},
-		"another place in the log":  {audit.HeadMismatch, func(p *wire.Passport) { p.Proof.Events[0].Leaf++ }},
+		"the binding is left out":     {audit.IllegalTransition, func(p *wire.Passport) { drop(p, 0) }},
+		"the admission is left out":   {audit.IntentMismatch, func(p *wire.Passport) { drop(p, 2) }},
+		"two events are swapped":      {audit.IllegalTransition, func(p *wire.Passport) { swap(p.Events); swap(p.Proof.Events) }},
+		"an event is duplicated":      {audit.SequenceGap, func(p *wire.Passport) { p.Events[1], p.Proof.Events[1] = p.Events[0], p.Proof.Events[0] }},
+		"another position in the log": {audit.HeadMismatch, func(p *wire.Passport) { p.Proof.Events[0].Leaf++ }},
 		"another entry": {audit.SequenceGap, func(p *wire.Passport) {
 			p.Proof.Events[1].Position.Seq++
 			p.Events[1].Position.Seq++
 		}},
-		"another receipt":      {audit.ReceiptMismatch, func(p *wire.Passport) { reissue(p.Proof.Receipt, func(r *events.Receipt) { r.RunID = "x" }) }},
-		"another store":        {audit.ReceiptMismatch, func(p *wire.Passport) { p.Proof.Receipt.StoreFingerprint = events.ZeroDigest }},
-		"no receipt":           {audit.ReceiptMismatch, func(p *wire.Passport) { p.Proof.Receipt = nil }},
-		"the effect's name":    {audit.EnvelopeMismatch, func(p *wire.Passport) { p.Proof.EffectID = s.sent }},
-		"an effect of no head": {audit.EnvelopeMismatch, func(p *wire.Passport) { p.Events, p.Proof.Events = nil, nil }},
+		"another receipt":   {audit.ReceiptMismatch, func(p *wire.Passport) { reissue(p.Proof.Receipt, func(r *events.Receipt) { r.RunID = "x" }) }},
+		"another store":     {audit.ReceiptMismatch, func(p *wire.Passport) { p.Proof.Receipt.StoreFingerprint = events.ZeroDigest }},
+		"no receipt":        {audit.ReceiptMismatch, func(p *wire.Passport) { p.Proof.Receipt = nil }},
+		"another effect id": {audit.EnvelopeMismatch, func(p *wire.Passport) { p.Proof.EffectID = s.sent }},
+		"no events":         {audit.EnvelopeMismatch, func(p *wire.Passport) { p.Events, p.Proof.Events = nil, nil }},
 		"an event not in the log": {audit.HeadMismatch, func(p *wire.Passport) {
 			p.Events[0].Event = events.Raw(strings.Replace(string(p.Events[0].Event), `"amount":100`, `"amount":900`, 1))
 			p.Proof.Events[0].SHA256 = events.DigestBytes(p.Events[0].Event)
 		}},
 	} {
 		p := x.passport(s.sent, false)
-		if name == "the effect's name" {
+		if name == "another effect id" {
 			p = x.passport(s.lost, false)
 		}
 		c.lie(p)

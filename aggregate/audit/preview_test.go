@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A preview stands in the log only where the contract declares it and the policy lets
-// the producer have it read.
+// A preview may appear in the log only if the contract declares it and the policy allows the
+// producer to fetch it.
 func TestPreview(t *testing.T) {
 	for name, c := range map[string]struct {
 		operation events.OperationName
@@ -17,13 +17,13 @@ func TestPreview(t *testing.T) {
 		change    func(*events.Prepared)
 		want      audit.Code
 	}{
-		"as it was":         {"transfer", "", func(*events.Prepared) {}, ""},
-		"failed":            {"transfer", "", func(p *events.Prepared) { p.Preview, p.Previewed = nil, &events.Previewed{Failed: "no answer"} }, ""},
-		"before there were": {"transfer", "", func(p *events.Prepared) { p.Preview, p.Previewed = nil, nil }, ""},
-		"read by nobody":    {"transfer", "", func(p *events.Prepared) { p.Previewed = nil }, audit.ContractMismatch},
-		"neither":           {"transfer", "", func(p *events.Prepared) { p.Preview = nil }, audit.ContractMismatch},
-		"more promised":     {"transfer", "", func(p *events.Prepared) { p.Previewed = &events.Previewed{Guarantees: "all"} }, audit.ContractMismatch},
-		"undeclared":        {"note", "", func(p *events.Prepared) { p.Previewed = &events.Previewed{Failed: "no answer"} }, audit.ContractMismatch},
+		"unchanged":                       {"transfer", "", func(*events.Prepared) {}, ""},
+		"failed":                          {"transfer", "", func(p *events.Prepared) { p.Preview, p.Previewed = nil, &events.Previewed{Failed: "no answer"} }, ""},
+		"written before previews existed": {"transfer", "", func(p *events.Prepared) { p.Preview, p.Previewed = nil, nil }, ""},
+		"never fetched":                   {"transfer", "", func(p *events.Prepared) { p.Previewed = nil }, audit.ContractMismatch},
+		"neither":                         {"transfer", "", func(p *events.Prepared) { p.Preview = nil }, audit.ContractMismatch},
+		"stronger guarantees":             {"transfer", "", func(p *events.Prepared) { p.Previewed = &events.Previewed{Guarantees: "all"} }, audit.ContractMismatch},
+		"undeclared":                      {"note", "", func(p *events.Prepared) { p.Previewed = &events.Previewed{Failed: "no answer"} }, audit.ContractMismatch},
 		"forbidden": {"transfer", `permit(principal, action == Action::"commit", resource);`, func(p *events.Prepared) {
 			p.Preview, p.Previewed = events.Raw("7"), &events.Previewed{Guarantees: "nothing", CheckedAgain: "the balance, by the service"}
 		}, audit.Unauthorized},
@@ -50,7 +50,7 @@ func TestPreview(t *testing.T) {
 			c.change(&p)
 			last.Events[0].Data = p
 			*last = events.Seal(last.Entry)
-			r := audited(w.Entries)
+			r := runAudit(w.Entries)
 			if c.want == "" && r.First != nil || c.want != "" && (r.First == nil || r.First.Code != c.want) {
 				t.Errorf("%+v, want %s", r.First, c.want)
 			}

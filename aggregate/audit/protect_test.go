@@ -8,14 +8,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A protected payload is no part of the log, and the log can be verified without it:
-// what it shows of the payload must be what the contract exposes.
+// A log can be verified without its protected payloads, and must contain exactly the fields that
+// the contract exposes.
 func TestProtectedPayload(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*events.Prepared)
 		want   audit.Code
 	}{
-		"as it was":           {func(*events.Prepared) {}, ""},
+		"unchanged":           {func(*events.Prepared) {}, ""},
 		"another resource":    {func(p *events.Prepared) { p.Exposed = events.Raw(`{"to":"eve"}`) }, audit.ContractMismatch},
 		"more than exposed":   {func(p *events.Prepared) { p.Exposed = events.Raw(`{"text":"x","to":"bob"}`) }, audit.ContractMismatch},
 		"nothing exposed":     {func(p *events.Prepared) { p.Exposed = nil }, audit.ContractMismatch},
@@ -35,7 +35,7 @@ func TestProtectedPayload(t *testing.T) {
 			c.change(&p)
 			last.Events[0].Data = p
 			*last = events.Seal(last.Entry)
-			r := audited(w.Entries)
+			r := runAudit(w.Entries)
 			if c.want == "" && (r.First != nil || r.Protected != 1) {
 				t.Errorf("%+v, %d protected", r.First, r.Protected)
 			}

@@ -41,7 +41,7 @@ func newRetryLog(t *testing.T) retryLog {
 	must(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
 	must(aggregate.RegisterOperation{Contract: rehearsal.Contract(refundContract)})
 	must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
-	submit := rehearsal.Submit(rehearsal.Producer, "charge", pay, "run", "pay")
+	submit := rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "pay")
 	submit.Retry = true
 	var l retryLog
 	l.first = must(w.RateLimited(must(w.Claim(must(submit)))))
@@ -71,19 +71,19 @@ func (l retryLog) editBinding(id events.EffectID, change func(*events.Binding)) 
 
 // positionOf returns the position of the first event of type T about an effect.
 func positionOf[T events.Data](l retryLog, id events.EffectID) events.Position {
-	return position(at[T](l.damaged, id, 0))
+	return position(locate[T](l.damaged, id, 0))
 }
 
 // contradict adds a contradiction of the first attempt at the end of an entry.
 func (l retryLog) contradict(entry int) {
-	i, j := at[events.Settled](l.damaged, l.first, 0)
+	i, j := locate[events.Settled](l.damaged, l.first, 0)
 	ev := l.log[i].Events[j]
 	ev.Data = events.Contradicted{Outcome: events.OutcomeSucceeded, Evidence: events.Evidence{Source: "query"}}
 	l.insert(entry, ev)
 }
 
 func TestForgedRetriesAreFound(t *testing.T) {
-	if f := audited(newRetryLog(t).chained()).First; f != nil {
+	if f := runAudit(newRetryLog(t).chained()).First; f != nil {
 		t.Fatalf("finding in the valid log: %+v", *f)
 	}
 	editSettled := func(l retryLog, id events.EffectID, change func(*events.Settled)) events.Position {
@@ -105,7 +105,7 @@ func TestForgedRetriesAreFound(t *testing.T) {
 			return editSettled(l, l.third, func(s *events.Settled) { s.Retry, s.Evidence.Rule = true, rehearsal.RetryRule })
 		}},
 		{"while the previous attempt is unknown", audit.RetryUnfounded, func(l retryLog) events.Position {
-			i, j := at[events.Settled](l.damaged, l.first, 0)
+			i, j := locate[events.Settled](l.damaged, l.first, 0)
 			l.log[i].Events[j].Type, l.log[i].Events[j].Data = events.TypeUnknown, events.Unknown{Reason: events.ReasonTimeout}
 			return positionOf[events.Prepared](l, l.second)
 		}},
@@ -136,17 +136,17 @@ func TestForgedRetriesAreFound(t *testing.T) {
 			return edit(l.damaged, l.second, func(ev *event, d *events.Dispatched) { d.IdempotencyUntil = ev.Time.Add(24 * time.Hour) })
 		}},
 		{"prepared after a contradiction", audit.RetryUnfounded, func(l retryLog) events.Position {
-			entry, _ := at[events.Settled](l.damaged, l.second, 0)
+			entry, _ := locate[events.Settled](l.damaged, l.second, 0)
 			l.contradict(entry)
 			return positionOf[events.Prepared](l, l.third)
 		}},
 		{"claimed after a contradiction", audit.RetryUnfounded, func(l retryLog) events.Position {
-			entry, _ := at[events.Admitted](l.damaged, l.third, 0)
+			entry, _ := locate[events.Admitted](l.damaged, l.third, 0)
 			l.contradict(entry)
 			return positionOf[events.Dispatched](l, l.third)
 		}},
 		{"across missing history", audit.RetryUnfounded, func(l retryLog) events.Position {
-			entry, _ := at[events.Settled](l.damaged, l.first, 0)
+			entry, _ := locate[events.Settled](l.damaged, l.first, 0)
 			l.insert(entry, events.Event{Tenant: events.SystemTenant, Actor: events.SystemActor, Data: events.LedgerRecovered{
 				Confirmed: &events.PlaceConfirmed{}, HistoryMissing: true, Since: l.log[entry].Time,
 				OldFingerprint: rehearsal.Fingerprint, NewFingerprint: rehearsal.Fingerprint}})
@@ -162,9 +162,9 @@ func TestForgedRetriesAreFound(t *testing.T) {
 				s.Evidence.Result = events.CanonicalOf(strings.Repeat("r", events.MaxResult))
 			})
 		}},
-		{"a poll before its time", audit.Unauthorized, func(l retryLog) events.Position {
-			i, j := at[events.ReconcileStarted](l.damaged, l.third, 0)
-			ended, _ := at[events.ReconcileEnded](l.damaged, l.third, 0)
+		{"a poll before it is due", audit.Unauthorized, func(l retryLog) events.Position {
+			i, j := locate[events.ReconcileStarted](l.damaged, l.third, 0)
+			ended, _ := locate[events.ReconcileEnded](l.damaged, l.third, 0)
 			ev := l.log[i].Events[j]
 			started := ev.Data.(events.ReconcileStarted)
 			started.AttemptID = events.AttemptID(l.id(l.log[ended].Time))
@@ -175,7 +175,7 @@ func TestForgedRetriesAreFound(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := newRetryLog(t)
 			want := c.forge(l)
-			found(t, audited(l.chained()).First, c.code, want)
+			wantFinding(t, runAudit(l.chained()).First, c.code, want)
 		})
 	}
 }

@@ -15,16 +15,17 @@ type rules struct {
 	limits         events.Limits
 	limitsRevision int64 // revision of the limits
 	users          map[events.Actor]events.User
-	generations    map[events.Actor][]string   // the successive users of each name; since format 2
-	keys           map[string]string           // the user of each current or former key; since format 2
-	passkeys       map[string][]events.Passkey // by user identity; since format 2
-	access         int64                       // revision of the user list
-	revision       int64                       // revision of the policy
-	digest         events.Digest
-	policy         *policy.Policy
-	contracts      map[version]*contract
-	versions       map[events.OperationName]operation.Versions
-	commits        map[events.EffectID]bool // cached commit decisions for open effects
+	generations    map[events.Actor][]string // the successive users of each name; since format 2
+	// the user of each current or former key; since format 2
+	keys      map[string]string
+	passkeys  map[string][]events.Passkey // by user identity; since format 2
+	access    int64                       // revision of the user list
+	revision  int64                       // revision of the policy
+	digest    events.Digest
+	policy    *policy.Policy
+	contracts map[version]*contract
+	versions  map[events.OperationName]operation.Versions
+	commits   map[events.EffectID]bool // cached commit decisions for open effects
 }
 
 type version struct {

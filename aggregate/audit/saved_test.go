@@ -11,10 +11,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// resumed audits the first entries of a log, is saved, and goes on with others.
-func resumed(t *testing.T, first, then []events.Stored) audit.Report {
+// saveAndResume audits first, saves the audit, and resumes it with then.
+func saveAndResume(t *testing.T, first, then []events.Stored) audit.Report {
 	t.Helper()
-	a, store := audit.New(), shelf{}
+	a, store := audit.New(), memStore{}
 	a.Keep(store, 0)
 	a.WillSave()
 	state := aggregate.New()
@@ -41,7 +41,7 @@ func resumed(t *testing.T, first, then []events.Stored) audit.Report {
 	return r
 }
 
-// An audit that was saved finds the same as one of the whole log.
+// A resumed audit has the same findings as an audit of the whole log.
 func TestResume(t *testing.T) {
 	for seed := range uint64(20) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%2 == 0}
@@ -49,25 +49,25 @@ func TestResume(t *testing.T) {
 		for range 150 {
 			w.Step()
 		}
-		want := audited(w.Entries)
+		want := runAudit(w.Entries)
 		cut := 1 + w.Pick(len(w.Entries)-1)
-		got := resumed(t, w.Entries[:cut], w.Entries[cut-1:])
+		got := saveAndResume(t, w.Entries[:cut], w.Entries[cut-1:])
 		if got.Before != uint64(cut) || got.Digest != "" {
 			t.Errorf("%+v", got)
 		}
 		want.State, want.Digest, got.Before = nil, "", 0
-		for i := range got.Rules { // the repeated entry is looked at once more
+		for i := range got.Rules { // the repeated entry is checked twice
 			want.Rules[i].Checked = got.Rules[i].Checked
 		}
 		if !reflect.DeepEqual(want, got) {
-			t.Fatalf("seed %d, saved behind entry %d:\n%+v\n%+v", seed, cut, want, got)
+			t.Fatalf("seed %d, saved after entry %d:\n%+v\n%+v", seed, cut, want, got)
 		}
 	}
 }
 
-// An audit that is saved again and again, as every night, still knows all that the log has said.
-func TestResumeAgain(t *testing.T) {
-	entries, store := tell().Entries, shelf{}
+// An audit loses no information when it is saved and resumed repeatedly.
+func TestRepeatedResume(t *testing.T) {
+	entries, store := newStory().Entries, memStore{}
 	a := audit.New()
 	a.Keep(store, 0)
 	a.WillSave()
@@ -84,9 +84,9 @@ func TestResumeAgain(t *testing.T) {
 	}
 }
 
-// What does not fit the rules that were in force when an audit was saved is found behind it.
-func TestResumeFinds(t *testing.T) {
-	s, tried := tell(), 0
+// A resumed audit detects violations of the rules that were in force when it was saved.
+func TestResumedAuditFindsDamage(t *testing.T) {
+	s, tried := newStory(), 0
 	for _, c := range authorityDamage {
 		d := newDamaged()
 		at := c.do(d)
@@ -95,7 +95,7 @@ func TestResumeFinds(t *testing.T) {
 		if cut < 1 || !reflect.DeepEqual(log[:cut], s.Entries[:cut]) {
 			continue
 		}
-		found(t, resumed(t, log[:cut], log[cut-1:]).First, c.code, at)
+		wantFinding(t, saveAndResume(t, log[:cut], log[cut-1:]).First, c.code, at)
 		tried++
 	}
 	if tried < 10 {
@@ -103,26 +103,26 @@ func TestResumeFinds(t *testing.T) {
 	}
 }
 
-// Another log than the one that was verified, or one that lost entries, is a finding.
-func TestResumeAnotherLog(t *testing.T) {
-	s := tell()
+// Resuming on a different or truncated log is a finding.
+func TestResumeDetectsDifferentLog(t *testing.T) {
+	s := newStory()
 	half := len(s.Entries) / 2
-	if f := resumed(t, s.Entries[:half], s.Entries[:half-1]).First; f == nil || f.Code != audit.SequenceGap || f.Position.Seq != uint64(half) {
+	if f := saveAndResume(t, s.Entries[:half], s.Entries[:half-1]).First; f == nil || f.Code != audit.SequenceGap || f.Position.Seq != uint64(half) {
 		t.Errorf("shorter: %+v", f)
 	}
-	if f := resumed(t, s.Entries[:half], s.Entries[half+1:]).First; f == nil || f.Code != audit.SequenceGap {
+	if f := saveAndResume(t, s.Entries[:half], s.Entries[half+1:]).First; f == nil || f.Code != audit.SequenceGap {
 		t.Errorf("with a gap: %+v", f)
 	}
 	other := s.Entries[half-1]
 	other.SHA256 = events.ZeroDigest
-	if f := resumed(t, s.Entries[:half], []events.Stored{other}).First; f == nil || f.Code != audit.ChainBroken || f.Position.Seq != uint64(half) {
+	if f := saveAndResume(t, s.Entries[:half], []events.Stored{other}).First; f == nil || f.Code != audit.ChainBroken || f.Position.Seq != uint64(half) {
 		t.Errorf("another log: %+v", f)
 	}
 }
 
-// An audit that begins anew finds it, too, if the log is another one than before.
-func TestKnows(t *testing.T) {
-	s := tell()
+// A new audit also detects that the log differs from the one verified earlier.
+func TestNewAuditDetectsDifferentLog(t *testing.T) {
+	s := newStory()
 	n := len(s.Entries)
 	for _, c := range []struct {
 		sha256 events.Digest

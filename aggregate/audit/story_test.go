@@ -9,18 +9,18 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// story is a log in which everything happens once, and the names of its effects.
+// story is a log that covers each kind of event, with the ids of its effects.
 type story struct {
 	*rehearsal.World
-	early, sent, wired, denied, lost, byHand, closed, open events.EffectID
+	early, sent, wired, denied, lost, byOperator, closed, open events.EffectID
 }
 
-const pay = `{"account":"a","amount":100}`
+const chargePayload = `{"account":"a","amount":100}`
 
-func tell() *story { return tellAfter(0) }
+func newStory() *story { return newStoryAfter(0) }
 
-// tellAfter tells the story to a ledger that has had so many effects.
-func tellAfter(n int) *story {
+// newStoryAfter plays the story on a ledger that already has n effects.
+func newStoryAfter(n int) *story {
 	s := &story{World: rehearsal.New()}
 	for i := range n {
 		id := s.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"a"}`, "before", events.CausalID(strconv.Itoa(i)))).EffectID
@@ -37,7 +37,7 @@ func tellAfter(n int) *story {
 	p, op, ap := rehearsal.Producer, rehearsal.Operator, rehearsal.Approver
 
 	do(s.OpenTask(p, "child", "t", events.Amounts{"usd_cents": 1000, "wires": 5}, p))
-	// One that is over, collected after a day.
+	// A finished effect, which is collected after its task expires.
 	brief := s.OpenTask(op, "brief", "", events.Amounts{"usd_cents": 500}, p)
 	brief.ExpiresAt = rehearsal.Start.Add(time.Hour)
 	do(brief)
@@ -48,31 +48,31 @@ func tellAfter(n int) *story {
 	s.Tick(2 * time.Hour)
 	do(aggregate.Collect{Limit: 10})
 
-	s.sent = do(inChild(rehearsal.Submit(p, "charge", pay, "run", "sent")))
+	s.sent = do(inChild(rehearsal.Submit(p, "charge", chargePayload, "run", "sent")))
 	do(s.Claim(s.sent))
 	do(s.Report(s.sent, events.OutcomeSucceeded, events.Amounts{"usd_cents": 150}))
 	do(s.Report(s.sent, events.OutcomeFailed, events.Amounts{"usd_cents": 170}))
-	s.wired = do(inChild(rehearsal.Prepare(p, "wire", pay, "run", "wired")))
+	s.wired = do(inChild(rehearsal.Prepare(p, "wire", chargePayload, "run", "wired")))
 	do(s.Approve(ap, s.wired))
 	do(s.Admit(p, s.wired))
 	do(s.Claim(s.wired))
 	do(s.Report(s.wired, events.OutcomeNoEffect, nil))
-	s.denied = do(rehearsal.Prepare(p, "wire", pay, "run", "denied"))
+	s.denied = do(rehearsal.Prepare(p, "wire", chargePayload, "run", "denied"))
 	do(s.Deny(ap, s.denied))
-	s.lost = do(rehearsal.Submit(p, "charge", pay, "run", "lost"))
+	s.lost = do(rehearsal.Submit(p, "charge", chargePayload, "run", "lost"))
 	do(s.Claim(s.lost))
 	do(s.Report(s.lost, events.OutcomeUnknown, nil))
 	do(aggregate.Acknowledge{Caller: op, EffectID: s.lost, Reason: "accepted"})
 	do(s.Start(op, s.lost, events.MethodQuery))
 	do(s.End(s.lost, events.OutcomeSucceeded, false))
-	s.byHand = do(rehearsal.Submit(p, "charge", pay, "run", "by-hand"))
-	do(s.Claim(s.byHand))
-	do(s.Report(s.byHand, events.OutcomeUnknown, nil))
-	do(s.Settle(op, s.byHand, events.OutcomeNoEffect))
-	s.closed = do(inChild(rehearsal.Submit(p, "charge", pay, "run", "closed")))
+	s.byOperator = do(rehearsal.Submit(p, "charge", chargePayload, "run", "by-hand"))
+	do(s.Claim(s.byOperator))
+	do(s.Report(s.byOperator, events.OutcomeUnknown, nil))
+	do(s.Settle(op, s.byOperator, events.OutcomeNoEffect))
+	s.closed = do(inChild(rehearsal.Submit(p, "charge", chargePayload, "run", "closed")))
 	do(aggregate.CloseTask{Caller: op, TaskID: "child", Reason: "enough"})
 	do(aggregate.Sweep{Limit: 10, Recheck: true})
-	s.open = do(rehearsal.Submit(p, "charge", pay, "last", "open"))
+	s.open = do(rehearsal.Submit(p, "charge", chargePayload, "last", "open"))
 	do(s.Claim(s.open))
 	do(aggregate.CancelRun{Caller: p, RunID: "last", Reason: "stop"})
 	do(aggregate.RegisterOperation{Contract: rehearsal.Charge(2)})

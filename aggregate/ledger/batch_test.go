@@ -8,74 +8,73 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What was decided before trust ended is not offered to the log after it (W6).
-func TestTurnBehindDistrust(t *testing.T) {
-	w := newWriting(t, "o")
-	let := w.holds()
-	first := w.asks(t, "o", "first")
-	w.launches(t)
-	second := w.asks(t, "o", "second")
+// A batch decided before the log became untrusted is not appended afterwards (W6).
+func TestBatchIsNotAppendedAfterDistrust(t *testing.T) {
+	w := newWriteLoop(t, "o")
+	release := w.blockAppend()
+	first := w.enqueueTask(t, "o", "first")
+	w.mustStartAppend(t)
+	second := w.enqueueTask(t, "o", "second")
 	w.step(t.Context())
 	if w.open == nil {
-		t.Fatal("the second is not decided yet")
+		t.Fatal("the second command was not decided")
 	}
 	w.Distrust("found unfit")
-	let(nil)
-	w.lands(t)
-	if o := <-first.reply; o.Refusal != nil { // it was in the log
+	release(nil)
+	w.awaitAppend(t)
+	if o := <-first.reply; o.Refusal != nil { // already in flight
 		t.Fatal(o.Refusal)
 	}
 	last := w.State().Seq()
 	w.step(t.Context())
 	if w.inFlight != nil {
-		t.Fatal("it is offered to the log")
+		t.Fatal("the batch was appended")
 	}
 	if o := <-second.reply; o.Refusal == nil || o.Refusal.Code != wire.LedgerUntrusted {
 		t.Fatalf("%+v", o.Decision)
 	}
 	if end, err := w.log.Last(t.Context()); err != nil || end != last {
-		t.Fatalf("entry %d was written without trust, %v", end, err)
+		t.Fatalf("entry %d was written after the log became untrusted: %v", end, err)
 	}
 }
 
-// Time that passed over a decided batch is seen: it is decided again, so that no
-// entry comes late enough to admit what has expired (W5).
-func TestOldTurnIsDecidedAgain(t *testing.T) {
-	w := newWriting(t, "o")
-	let := w.holds()
-	w.asks(t, "o", "first")
-	w.launches(t)
-	w.asks(t, "o", "second")
+// A stale batch is decided again, so that a late entry cannot admit an expired effect (W5).
+func TestStaleBatchIsDecidedAgain(t *testing.T) {
+	w := newWriteLoop(t, "o")
+	release := w.blockAppend()
+	w.enqueueTask(t, "o", "first")
+	w.mustStartAppend(t)
+	w.enqueueTask(t, "o", "second")
 	w.step(t.Context())
 	later := start.Add(time.Minute)
 	w.clock.read = func() Reading { return Reading{Wall: later, Mono: time.Minute} }
-	let(nil)
-	w.lands(t)
-	for w.inFlight == nil { // refused, and decided anew
+	release(nil)
+	w.awaitAppend(t)
+	for w.inFlight == nil { // the stale batch is requeued and decided again
 		w.step(t.Context())
 	}
 	if w.inFlight.at != later || len(w.inFlight.commands) != 1 {
-		t.Fatalf("an entry of %s is offered at %s", w.inFlight.at, later)
+		t.Fatalf("an entry with time %s was appended at %s", w.inFlight.at, later)
 	}
-	w.lands(t)
+	w.awaitAppend(t)
 }
 
-// What became of an entry is what its callers are told: only what is proven not
-// stored is unavailable (W4).
-func TestFateOfAnEntry(t *testing.T) {
-	for fate, code := range map[error]wire.Code{
+// Append errors map to error codes. Only an entry that was provably not stored is reported as
+// unavailable (W4).
+func TestAppendErrorCodes(t *testing.T) {
+	for appendErr, code := range map[error]wire.Code{
 		eventlog.ErrAppendUnknown: wire.CommitUnknown, eventlog.ErrUnavailable: wire.LedgerUnavailable, eventlog.ErrClosed: wire.LedgerUnavailable,
 		eventlog.ErrFull: wire.CapacityExhausted, &eventlog.Distrust{Reason: "test"}: wire.LedgerUntrusted,
 	} {
-		w := newWriting(t, "o")
-		let := w.holds()
-		p := w.asks(t, "o", "task")
+		w := newWriteLoop(t, "o")
+		release := w.blockAppend()
+		p := w.enqueueTask(t, "o", "task")
 		before := w.State()
-		w.launches(t)
-		let(fate)
-		w.lands(t)
+		w.mustStartAppend(t)
+		release(appendErr)
+		w.awaitAppend(t)
 		if o := <-p.reply; o.Refusal == nil || o.Refusal.Code != code || w.State() != before {
-			t.Errorf("%v: %+v", fate, o.Refusal)
+			t.Errorf("%v: %+v", appendErr, o.Refusal)
 		}
 	}
 }

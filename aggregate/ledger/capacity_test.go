@@ -8,34 +8,34 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What one entry takes itself is counted while it is decided, and given back when
-// it was not stored (W7).
-func TestRoomOfATurn(t *testing.T) {
-	w := newWriting(t, "o")
+// A batch's own size counts against the capacity while it is decided, and is released if the append
+// fails (W7).
+func TestBatchCountsAgainstCapacity(t *testing.T) {
+	w := newWriteLoop(t, "o")
 	before := w.Appended()
 	room := Capacity{Free: spareBytes + entryBytes + 10<<10, Appended: before}
 	w.cfg.Capacity = func() Capacity { return room }
-	let := w.holds()
-	const asked = 50
-	for i := range asked {
-		w.asks(t, "o", fmt.Sprint(i))
+	release := w.blockAppend()
+	const requests = 50
+	for i := range requests {
+		w.enqueueTask(t, "o", fmt.Sprint(i))
 	}
-	w.launches(t)
+	w.mustStartAppend(t)
 	refused := 0
 	for _, o := range w.inFlight.outcomes {
 		if o.Refusal != nil && o.Refusal.Code == wire.CapacityExhausted {
 			refused++
 		}
 	}
-	if refused == 0 || refused == asked {
-		t.Fatalf("%d of %d are refused", refused, asked)
+	if refused == 0 || refused == requests {
+		t.Fatalf("%d of %d are refused", refused, requests)
 	}
 	if w.Appended() <= before {
-		t.Fatal("what is in flight takes no room")
+		t.Fatal("the entry in flight is not counted")
 	}
-	let(eventlog.ErrUnavailable)
-	w.lands(t)
+	release(eventlog.ErrUnavailable)
+	w.awaitAppend(t)
 	if w.Appended() != before {
-		t.Fatalf("%d bytes are taken by what was not stored", w.Appended()-before)
+		t.Fatalf("%d bytes are still counted for an entry that was not stored", w.Appended()-before)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Ledger time is the wall clock, and never less than the time of the last entry and
-// what has passed since: a wall clock that was set back a little stops no expiry (W5).
-func TestLedgerTimeGoesOn(t *testing.T) {
+// Ledger time follows the wall clock, but is never less than the last entry's time plus the elapsed
+// time. A small backward step therefore delays no expiry (W5).
+func TestLedgerTimeIsMonotonic(t *testing.T) {
 	r := Reading{Wall: start, Mono: time.Hour}
 	c := newClock(func() Reading { return r }, start.Add(-time.Minute))
 	want := func(at events.Instant) {
@@ -26,14 +26,14 @@ func TestLedgerTimeGoesOn(t *testing.T) {
 	want(start.Add(3 * time.Second))
 	r.Wall, r.Mono = r.Wall.Add(8*time.Second), r.Mono+4*time.Second
 	want(start.Add(7 * time.Second))
-	c.wrote(start.Add(time.Second)) // of an earlier entry
+	c.wrote(start.Add(time.Second)) // an earlier entry
 	want(start.Add(7 * time.Second))
-	c.wrote(start.Add(9 * time.Second)) // another writer's
+	c.wrote(start.Add(9 * time.Second)) // another writer's entry
 	want(start.Add(9 * time.Second))
 }
 
-// While the wall clock is not trusted, ledger time goes on from the last moment at
-// which it was: what ends by it is not over a day early, and does not come back.
+// While the wall clock is untrusted, ledger time advances from the last trusted reading. Nothing
+// expires a day early and then becomes valid again.
 func TestLedgerTimeWithoutWallClock(t *testing.T) {
 	for _, step := range []time.Duration{24 * time.Hour, -24 * time.Hour} {
 		r := Reading{Wall: start, Mono: time.Hour}

@@ -13,8 +13,8 @@ import (
 const (
 	// maxEvaluationWait is how long a request may wait for its principal's earlier evaluations.
 	maxEvaluationWait = 3 * time.Second
-	// costlyEvaluation is the duration above which an evaluation uses up the principal's share of the
-	// processor. An ordinary payload takes a tenth of it.
+	// costlyEvaluation is the duration above which an evaluation uses up the principal's share of
+	// the processor. An ordinary payload takes a tenth of it.
 	costlyEvaluation = 200 * time.Microsecond
 	// contentionWindow is how long a principal counts as active after its last evaluation.
 	contentionWindow = time.Minute

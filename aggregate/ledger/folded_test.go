@@ -9,10 +9,10 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// W10: what is handed over for the bytes of an entry is what folding them leads to, and what
-// they changed; once, and for no entry that the log does not have.
+// W10: the state handed over for an entry equals its fold and has the same touched records. It is
+// handed over once, and only for an entry in the log.
 func TestFolded(t *testing.T) {
-	w := newWriting(t, "o")
+	w := newWriteLoop(t, "o")
 	state, trace := aggregate.New(), aggregate.Trace{}
 	fold := func() (last events.Stored) {
 		t.Helper()
@@ -34,7 +34,7 @@ func TestFolded(t *testing.T) {
 			want, changed := state.Trace(trace)
 			got, touched := handed.Trace(trace)
 			if trace = want; got != want || fmt.Sprint(touched) != fmt.Sprint(changed) || handed.Digest() != state.Digest() {
-				t.Errorf("entry %d: %v was changed instead of %v", last.Seq, touched, changed)
+				t.Errorf("entry %d: touched %v, want %v", last.Seq, touched, changed)
 			}
 			if w.Folded(last.SHA256) != nil {
 				t.Errorf("entry %d is handed over twice", last.Seq)
@@ -46,28 +46,28 @@ func TestFolded(t *testing.T) {
 	fold()
 	for n := range 20 {
 		for i := range n {
-			w.asks(t, "o", fmt.Sprint(n-i%3))
+			w.enqueueTask(t, "o", fmt.Sprint(n-i%3))
 		}
-		if w.asks(t, "o", fmt.Sprint("last-", n)); n%4 != 0 {
-			w.launches(t)
-			w.lands(t)
+		if w.enqueueTask(t, "o", fmt.Sprint("last-", n)); n%4 != 0 {
+			w.mustStartAppend(t)
+			w.awaitAppend(t)
 			fold()
 			continue
 		}
-		let := w.holds()
-		w.launches(t)
+		release := w.blockAppend()
+		w.mustStartAppend(t)
 		flying := w.inFlight
 		for i := range 3 {
-			w.asks(t, "o", fmt.Sprint("behind-", n, i))
+			w.enqueueTask(t, "o", fmt.Sprint("behind-", n, i))
 		}
 		w.step(t.Context())
-		let(eventlog.ErrUnavailable) // what was decided behind it is decided anew
-		w.lands(t)
+		release(eventlog.ErrUnavailable) // the next batch is decided again
+		w.awaitAppend(t)
 		if w.inFlight == flying {
-			t.Fatal("it did not land")
+			t.Fatal("the append did not finish")
 		}
-		w.launches(t)
-		w.lands(t)
+		w.mustStartAppend(t)
+		w.awaitAppend(t)
 		fold()
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// queued is a queue with a command of each of these, in this order.
-func queued(t *testing.T, who ...events.Actor) *queue {
+// queueOf returns a queue with one command from each actor, in order.
+func queueOf(t *testing.T, who ...events.Actor) *queue {
 	t.Helper()
 	q := newQueue()
 	for _, w := range who {
@@ -18,41 +18,40 @@ func queued(t *testing.T, who ...events.Actor) *queue {
 	return q
 }
 
-// Principals take turns, however many commands one has waiting; the ledger's own
-// commands go first (SPEC 12).
-func TestTurns(t *testing.T) {
-	q := queued(t, "a", "a", "a", "a", "b", "b", "c", events.SystemActor, "b", events.SystemActor)
+// Principals are served round-robin regardless of their backlog, after the ledger's own commands
+// (SPEC 12).
+func TestQueueIsRoundRobin(t *testing.T) {
+	q := queueOf(t, "a", "a", "a", "a", "b", "b", "c", events.SystemActor, "b", events.SystemActor)
 	for i, want := range []events.Actor{events.SystemActor, events.SystemActor, "a", "b", "c", "a", "b", "a", "b", "a"} {
 		if p := q.next(); p == nil || p.who != want {
-			t.Fatalf("turn %d is of %+v, want %s", i, p, want)
+			t.Fatalf("command %d is %+v, want one from %s", i, p, want)
 		}
 	}
 	if q.next() != nil {
-		t.Fatal("a command came twice")
+		t.Fatal("a command was returned twice")
 	}
 }
 
-// Who left before its command was offered to the log is left out, and is told so;
-// who leaves after that is not (W4).
-func TestLeavers(t *testing.T) {
-	q := queued(t, "a", "a", "a", "a")
+// A command can be abandoned only until it is sent to the log (W4).
+func TestAbandonedCommands(t *testing.T) {
+	q := queueOf(t, "a", "a", "a", "a")
 	first := q.next()
 	second := q.next()
 	if !q.abandon(second) || !q.isAbandoned(second) {
-		t.Fatal("nobody has taken it, and it cannot be left")
+		t.Fatal("cannot abandon a command that was not taken")
 	}
 	if q.take([]*pending{first, second}) || q.isAbandoned(first) {
-		t.Fatal("an entry with a command of who left is offered")
+		t.Fatal("took a batch with an abandoned command")
 	}
 	if !q.take([]*pending{first}) || q.abandon(first) {
-		t.Fatal("what is offered to the log can be left")
+		t.Fatal("abandoned a command that was already taken")
 	}
 	third := q.byPrincipal["a"][0]
 	q.abandon(third)
 	if fourth := q.next(); fourth == nil || fourth == third {
-		t.Fatal("who left has his turn")
+		t.Fatal("next returned an abandoned command")
 	}
 	if q.put(&pending{who: "b"}); len(q.close()) != 1 || q.put(&pending{who: "b"}) {
-		t.Fatal("a closed queue takes commands, or keeps them")
+		t.Fatal("a closed queue accepted or kept a command")
 	}
 }

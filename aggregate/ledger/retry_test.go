@@ -14,9 +14,9 @@ import (
 // retryableStep returns a world whose step "pay" is retryable, and the request that retries it.
 func retryableStep() (*rehearsal.World, wire.SubmitRequest) {
 	w := rehearsal.New()
-	ask := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")
-	w.Do(w.Abandon(w.Do(ask).EffectID))
-	return w, wire.SubmitRequest{PrepareRequest: ask.Request, Retry: true}
+	submit := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")
+	w.Do(w.Abandon(w.Do(submit).EffectID))
+	return w, wire.SubmitRequest{PrepareRequest: submit.Request, Retry: true}
 }
 
 // watcherFunc adapts a function to the watcher interface.

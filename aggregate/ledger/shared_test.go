@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// logOf is a log that holds the entries of a world.
+// logOf returns a log that contains the entries of a world.
 func logOf(t *testing.T, w *rehearsal.World) *eventlog.Memory {
 	t.Helper()
 	log := eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time())
@@ -29,7 +29,7 @@ func logOf(t *testing.T, w *rehearsal.World) *eventlog.Memory {
 	return log
 }
 
-// writerAt is a writer, not running yet, whose wall clock stands.
+// writerAt returns an unstarted writer with a frozen wall clock.
 func writerAt(wall events.Instant, log *eventlog.Memory, state *aggregate.State) *Ledger {
 	return New(Config{Writer: "W", Read: func() Reading { return Reading{Wall: wall} }, Entropy: rand.Reader, Shared: true}, log, state.Branch())
 }
@@ -48,9 +48,8 @@ func task(id events.TaskID) aggregate.OpenTask {
 		Request: wire.TaskOpenRequest{TaskID: id, Budgets: events.Amounts{"calls": 1}}}
 }
 
-// A log that goes on from another entry than the one that the writer has is not this
-// ledger's history: nothing is written on it (W3, W6).
-func TestAnotherHistory(t *testing.T) {
+// Nothing is written to a log that has diverged from the writer's state (W3, W6).
+func TestDivergedLogIsUntrusted(t *testing.T) {
 	ours, theirs := rehearsal.New(), rehearsal.New()
 	ours.Do(task("ours"))
 	theirs.Do(task("theirs"))
@@ -66,12 +65,12 @@ func TestAnotherHistory(t *testing.T) {
 		t.Fatalf("the log ends at %d: %v", last, err)
 	}
 	if l.State().Seq() != ours.State.Seq() {
-		t.Fatal("another history was adopted")
+		t.Fatal("the diverged history was adopted")
 	}
 }
 
-// Ledger time does not go back behind another writer's entry either (W5).
-func TestTimeOfAnotherWriter(t *testing.T) {
+// Ledger time does not go backward after another writer's entry (W5).
+func TestTimeIsMonotonicAcrossWriters(t *testing.T) {
 	w := rehearsal.New()
 	log := logOf(t, w)
 	now := rehearsal.Start.Add(time.Minute)
@@ -88,24 +87,24 @@ func TestTimeOfAnotherWriter(t *testing.T) {
 	}
 	for i := range entries[1:] {
 		if entries[i+1].Time < entries[i].Time {
-			t.Fatalf("entry %d is of %s, the one before of %s", entries[i+1].Seq, entries[i+1].Time, entries[i].Time)
+			t.Fatalf("entry %d has time %s, but the previous entry has %s", entries[i+1].Seq, entries[i+1].Time, entries[i].Time)
 		}
 	}
 }
 
-// asked is a context that tells when who uses it begins to wait.
-type asked struct {
+// notifyingContext signals when its user starts waiting on it.
+type notifyingContext struct {
 	context.Context
-	once *sync.Once
-	told *sync.WaitGroup
+	once    *sync.Once
+	waiting *sync.WaitGroup
 }
 
-func (a asked) Done() <-chan struct{} {
-	a.once.Do(a.told.Done)
+func (a notifyingContext) Done() <-chan struct{} {
+	a.once.Do(a.waiting.Done)
 	return a.Context.Done()
 }
 
-// However much waits, an entry stays within its bounds.
+// An entry stays within its limits, however many commands are queued.
 func TestEntriesAreBounded(t *testing.T) {
 	w := rehearsal.New()
 	log := logOf(t, w)
@@ -118,7 +117,7 @@ func TestEntriesAreBounded(t *testing.T) {
 		}
 		c := rehearsal.Submit(rehearsal.Producer, "note", `{"account":"`+strings.Repeat("x", size)+`"}`, "run", events.CausalID(fmt.Sprint(i)))
 		waiting.Add(1)
-		ctx := asked{t.Context(), new(sync.Once), &waiting}
+		ctx := notifyingContext{t.Context(), new(sync.Once), &waiting}
 		answered.Go(func() {
 			if o, err := l.Do(ctx, c.Actor(), c); err != nil || o.Refusal != nil {
 				t.Error(err, o.Refusal)

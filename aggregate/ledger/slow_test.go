@@ -27,14 +27,15 @@ func (w *writeLoop) stall(durations ...time.Duration) {
 	})
 }
 
-// A decision that always takes longer than maxAge lands, after the commands before it (W12).
-func TestSlowDecisionLands(t *testing.T) {
-	w := newWriting(t, "a", "b", "c")
+// A decision that always takes longer than maxAge still commits, after the commands before it
+// (W12).
+func TestSlowDecisionCommits(t *testing.T) {
+	w := newWriteLoop(t, "a", "b", "c")
 	w.stall(0, 2*maxAge, 0, 2*maxAge, 2*maxAge, 2*maxAge)
-	before, slow, after := w.asks(t, "a", "before"), w.asks(t, "b", "slow"), w.asks(t, "c", "after")
+	before, slow, after := w.enqueueTask(t, "a", "before"), w.enqueueTask(t, "b", "slow"), w.enqueueTask(t, "c", "after")
 	w.step(t.Context()) // the batch of the first two is too old
 	for _, p := range []*pending{before, slow} {
-		w.launches(t)
+		w.mustStartAppend(t)
 		if len(w.inFlight.commands) != 1 || w.inFlight.commands[0] != p {
 			t.Fatalf("the entry has %d commands, want only %+v", len(w.inFlight.commands), p.command)
 		}
@@ -50,18 +51,18 @@ func TestSlowDecisionLands(t *testing.T) {
 
 // Many commands that are each quick enough do not add up to a batch that is too old.
 func TestBatchEndsAfterMaxDeciding(t *testing.T) {
-	w := newWriting(t, "a")
+	w := newWriteLoop(t, "a")
 	var durations []time.Duration
 	for i := range 100 {
 		durations = append(durations, 10*time.Millisecond)
-		w.asks(t, "a", "task-"+string(rune('a'+i/10))+string(rune('a'+i%10)))
+		w.enqueueTask(t, "a", "task-"+string(rune('a'+i/10))+string(rune('a'+i%10)))
 	}
 	w.stall(durations...)
-	w.launches(t)
+	w.mustStartAppend(t)
 	if n := len(w.inFlight.commands); n != 3 {
 		t.Errorf("the entry has %d commands", n)
 	}
-	w.lands(t)
+	w.awaitAppend(t)
 }
 
 // A principal's evaluation blocks only that principal's other requests (W11).

@@ -13,36 +13,37 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// failed is a snapshot of a store that has failed.
-type failed struct{ aggregate.Head }
+// failedSnapshot is a snapshot whose reads all fail.
+type failedSnapshot struct{ aggregate.Head }
 
-func (f failed) At() (uint64, events.Digest) { return f.Seq, f.SHA256 }
+func (f failedSnapshot) At() (uint64, events.Digest) { return f.Seq, f.SHA256 }
 
-func (failed) Record(aggregate.Key) ([]byte, error) { return nil, errors.New("the disk is gone") }
-
-func (failed) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
+func (failedSnapshot) Record(aggregate.Key) ([]byte, error) {
 	return nil, errors.New("the disk is gone")
 }
 
-// What is over and cannot be read is not taken for something that never was: neither by the
-// writer nor where requests are refused before it.
+func (failedSnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
+	return nil, errors.New("the disk is gone")
+}
+
+// Neither the writer nor the endpoints treat an unreadable record as absent.
 func TestUnreadIsNotAbsent(t *testing.T) {
 	w := rehearsal.New()
-	ask := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")
-	id := w.Do(ask).EffectID
+	submit := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")
+	id := w.Do(submit).EffectID
 	w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id})
 	evicted := w.State.Branch()
-	evicted.Evict(failed{evicted.Head()}, 0)
+	evicted.Evict(failedSnapshot{evicted.Head()}, 0)
 	l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), evicted)
 	l.cfg.Full = func() string { return "the disk is full" }
 	run(t, l)
 	e := NewEndpoints(l, nil, nil, nil, events.Dispatcher{})
-	_, asked := e.submit(t.Context(), rehearsal.Producer, wire.SubmitRequest{PrepareRequest: ask.Request})
+	_, submitErr := e.submit(t.Context(), rehearsal.Producer, wire.SubmitRequest{PrepareRequest: submit.Request})
 	_, shred := e.shred(t.Context(), rehearsal.Operator, wire.EffectReasonRequest{EffectID: id})
-	_, err := l.Do(t.Context(), rehearsal.Producer.Actor(), ask)
+	_, err := l.Do(t.Context(), rehearsal.Producer.Actor(), submit)
 	var decided *wire.Error
 	errors.As(err, &decided)
-	for name, refusal := range map[string]*wire.Error{"submit": asked, "shred": shred, "the writer": decided} {
+	for name, refusal := range map[string]*wire.Error{"submit": submitErr, "shred": shred, "the writer": decided} {
 		if refusal == nil || refusal.Code != wire.LedgerUnavailable {
 			t.Errorf("%s: %v", name, refusal)
 		}
@@ -52,15 +53,15 @@ func TestUnreadIsNotAbsent(t *testing.T) {
 	}
 }
 
-// failing is a snapshot of a store that gives some records, and then fails.
-type failing struct {
+// flakySnapshot is a snapshot that fails after a number of reads.
+type flakySnapshot struct {
 	of   *aggregate.State
 	left *atomic.Int64
 }
 
-func (f failing) At() (uint64, events.Digest) { return f.of.Seq(), f.of.Head().SHA256 }
+func (f flakySnapshot) At() (uint64, events.Digest) { return f.of.Seq(), f.of.Head().SHA256 }
 
-func (f failing) Record(k aggregate.Key) ([]byte, error) {
+func (f flakySnapshot) Record(k aggregate.Key) ([]byte, error) {
 	if f.left.Add(-1) < 0 {
 		return nil, errors.New("the disk is gone")
 	}
@@ -75,22 +76,24 @@ func (f failing) Record(k aggregate.Key) ([]byte, error) {
 	return value, nil
 }
 
-func (failing) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) { return nil, nil }
+func (flakySnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) { return nil, nil }
 
-// Whenever the store fails, before a decision or between that and its answer, the answer is that
-// nothing is known; once the store does not fail it is what was decided.
-func TestStoreFailsBeforeTheAnswer(t *testing.T) {
+// If the store fails before a decision or before its reply, the reply is ledger_unavailable or
+// commit_unknown. With a working store, the reply is the decision.
+func TestStoreFailsBeforeReply(t *testing.T) {
 	w := rehearsal.New()
-	ask := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")
-	id := w.Do(ask).EffectID
+	submit := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")
+	id := w.Do(submit).EffectID
 	w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id})
 	w.Do(aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run", Reason: "over"})
 	w.Do(w.OpenTask(rehearsal.Operator, "brief", "", events.Amounts{"usd_cents": 5}, rehearsal.Producer))
 	w.Do(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "brief", Reason: "over"})
 	for name, repeat := range map[string]func(*Endpoints) (any, *wire.Error){
-		"prepare": func(e *Endpoints) (any, *wire.Error) { return e.prepare(t.Context(), rehearsal.Producer, ask.Request) },
+		"prepare": func(e *Endpoints) (any, *wire.Error) {
+			return e.prepare(t.Context(), rehearsal.Producer, submit.Request)
+		},
 		"submit": func(e *Endpoints) (any, *wire.Error) {
-			return e.submit(t.Context(), rehearsal.Producer, wire.SubmitRequest{PrepareRequest: ask.Request})
+			return e.submit(t.Context(), rehearsal.Producer, wire.SubmitRequest{PrepareRequest: submit.Request})
 		},
 		"withdraw": func(e *Endpoints) (any, *wire.Error) {
 			return e.withdraw(t.Context(), rehearsal.Producer, wire.EffectReasonRequest{EffectID: id})
@@ -108,7 +111,7 @@ func TestStoreFailsBeforeTheAnswer(t *testing.T) {
 				left := &atomic.Int64{}
 				left.Store(1 << 20)
 				evicted := w.State.Branch()
-				evicted.Evict(failing{w.State, left}, 0)
+				evicted.Evict(flakySnapshot{w.State, left}, 0)
 				l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), evicted)
 				run(t, l)
 				left.Store(reads)
@@ -123,11 +126,11 @@ func TestStoreFailsBeforeTheAnswer(t *testing.T) {
 					lost++
 				}
 				if refusal == nil && reply == nil || refusal != nil && refusal.Code != wire.LedgerUnavailable && refusal.Code != wire.CommitUnknown {
-					t.Errorf("it fails after %d reads: %v, %v", reads, reply, refusal)
+					t.Errorf("store fails after %d reads: %v, %v", reads, reply, refusal)
 				}
 			}
 			if lost == 0 {
-				t.Error("the store never fails between decision and answer: this shows nothing")
+				t.Error("the store never failed between the decision and the reply, so the test is ineffective")
 			}
 		})
 	}

@@ -17,8 +17,8 @@ import (
 
 const start = events.Instant(1_800_000_000_000_000_000)
 
-// newWriting is a writer, at rest, on a new ledger with these operators.
-func newWriting(t *testing.T, operators ...events.Principal) *writeLoop {
+// newWriteLoop returns an idle writer on a new ledger with the given operators.
+func newWriteLoop(t *testing.T, operators ...events.Principal) *writeLoop {
 	t.Helper()
 	l := New(Config{Writer: "W", Read: func() Reading { return Reading{Wall: start} }, Entropy: rand.Reader},
 		eventlog.NewMemory("", time.Unix(0, 0)), aggregate.New())
@@ -32,8 +32,8 @@ func newWriting(t *testing.T, operators ...events.Principal) *writeLoop {
 		aggregate.ChangeAccess{Users: users},
 	} {
 		p := w.put(t, events.SystemActor, c)
-		w.launches(t)
-		w.lands(t)
+		w.mustStartAppend(t)
+		w.awaitAppend(t)
 		if o := <-p.reply; o.Refusal != nil {
 			t.Fatal(o.Refusal)
 		}
@@ -50,23 +50,23 @@ func (w *writeLoop) put(t *testing.T, who events.Actor, c aggregate.Command) *pe
 	return p
 }
 
-// asks has an operator open a task.
-func (w *writeLoop) asks(t *testing.T, who events.Principal, task string) *pending {
+// enqueueTask queues a command with which an operator opens a task.
+func (w *writeLoop) enqueueTask(t *testing.T, who events.Principal, task string) *pending {
 	t.Helper()
 	c := aggregate.Caller{Tenant: "main", Principal: who}
 	return w.put(t, c.Actor(), aggregate.OpenTask{Caller: c, ExpiresAt: start.Add(time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: events.TaskID(task), Budgets: events.Amounts{"calls": 1}}})
 }
 
-func (w *writeLoop) launches(t *testing.T) {
+func (w *writeLoop) mustStartAppend(t *testing.T) {
 	t.Helper()
 	if w.inFlight != nil || !w.step(t.Context()) || w.inFlight == nil {
-		t.Fatal("nothing was launched")
+		t.Fatal("no append was started")
 	}
 }
 
-// holds keeps the next entry in the air until let, which says what becomes of it.
-func (w *writeLoop) holds() (let func(error)) {
+// blockAppend blocks the next append until the returned function is called with its result.
+func (w *writeLoop) blockAppend() (release func(error)) {
 	landing := make(chan error)
 	log := w.log.(*eventlog.Memory)
 	log.Before = func(events.Stored) error { return <-landing }
@@ -76,54 +76,54 @@ func (w *writeLoop) holds() (let func(error)) {
 	}
 }
 
-func (w *writeLoop) lands(t *testing.T) {
+func (w *writeLoop) awaitAppend(t *testing.T) {
 	t.Helper()
 	for flying := w.inFlight; w.inFlight == flying; {
 		w.step(t.Context())
 	}
 }
 
-// While an entry is in flight a principal with many requests fills at most half of
-// the next one: who comes meanwhile is in it too (SPEC 12).
-func TestTurnHasRoomForWhoComesLate(t *testing.T) {
-	w := newWriting(t, "flood", "late")
-	let := w.holds()
-	w.asks(t, "flood", "first")
-	w.launches(t)
+// While an entry is in flight, a busy principal fills at most half of the next batch, so that a
+// later caller still fits (SPEC 12).
+func TestBatchLeavesSpaceForLateCallers(t *testing.T) {
+	w := newWriteLoop(t, "flood", "late")
+	release := w.blockAppend()
+	w.enqueueTask(t, "flood", "first")
+	w.mustStartAppend(t)
 	for i := range 2 * w.cfg.MaxEvents {
-		w.asks(t, "flood", fmt.Sprint(i))
+		w.enqueueTask(t, "flood", fmt.Sprint(i))
 	}
 	w.step(t.Context())
 	if n := len(w.open.commands); n == 0 || n == w.cfg.MaxEvents {
 		t.Fatalf("%d commands are decided while one is in flight", n)
 	}
-	late := w.asks(t, "late", "late")
-	let(nil)
-	w.lands(t)
-	w.launches(t)
+	late := w.enqueueTask(t, "late", "late")
+	release(nil)
+	w.awaitAppend(t)
+	w.mustStartAppend(t)
 	if !slices.Contains(w.inFlight.commands, late) {
-		t.Fatalf("the next entry has %d commands, the late one not among them", len(w.inFlight.commands))
+		t.Fatalf("the next entry has %d commands, but not the late command", len(w.inFlight.commands))
 	}
 }
 
-// What was decided behind an entry that failed is decided again, on what is (W3).
-func TestTurnBehindFailure(t *testing.T) {
+// A batch decided on top of a failed entry is decided again on the adopted state (W3).
+func TestBatchAfterFailedAppendIsDecidedAgain(t *testing.T) {
 	for name, fault := range map[string]error{"not stored": eventlog.ErrUnavailable, "conflict": eventlog.ErrConflict} {
 		t.Run(name, func(t *testing.T) {
 			conflict := errors.Is(fault, eventlog.ErrConflict)
-			w := newWriting(t, "o")
-			let := w.holds()
-			first := w.asks(t, "o", "same")
-			w.launches(t)
-			second := w.asks(t, "o", "same")
+			w := newWriteLoop(t, "o")
+			release := w.blockAppend()
+			first := w.enqueueTask(t, "o", "same")
+			w.mustStartAppend(t)
+			second := w.enqueueTask(t, "o", "same")
 			w.step(t.Context())
 			if o := w.open.outcomes; len(o) != 1 || !o[0].Repeat {
-				t.Fatalf("it was not decided on what the first leaves: %+v", o)
+				t.Fatalf("the second command was not decided on top of the first: %+v", o)
 			}
-			let(fault)
-			w.lands(t)
-			w.launches(t)
-			w.lands(t)
+			release(fault)
+			w.awaitAppend(t)
+			w.mustStartAppend(t)
+			w.awaitAppend(t)
 			if conflict { // both are decided again
 				if o := <-first.reply; o.Refusal != nil || o.Repeat {
 					t.Fatalf("%+v", o.Decision)
@@ -138,23 +138,23 @@ func TestTurnBehindFailure(t *testing.T) {
 	}
 }
 
-// A reply waits for the entry that it was decided on (W1), and who leaves before
-// his command is offered to the log is told so, and right (W4).
-func TestReplyWaitsAndLeaverIsLeftOut(t *testing.T) {
-	w := newWriting(t, "o")
-	let := w.holds()
-	w.asks(t, "o", "same")
-	w.launches(t)
-	repeat, leaver := w.asks(t, "o", "same"), w.asks(t, "o", "other")
+// A reply waits for the entry that it depends on (W1), and an abandoned command is never written
+// (W4).
+func TestReplyWaitsAndAbandonedCommandIsDropped(t *testing.T) {
+	w := newWriteLoop(t, "o")
+	release := w.blockAppend()
+	w.enqueueTask(t, "o", "same")
+	w.mustStartAppend(t)
+	repeat, leaver := w.enqueueTask(t, "o", "same"), w.enqueueTask(t, "o", "other")
 	w.step(t.Context())
 	if len(w.open.commands) != 2 || len(repeat.reply) != 0 {
-		t.Fatalf("%d commands are decided, %d replies out", len(w.open.commands), len(repeat.reply))
+		t.Fatalf("%d commands decided, %d replies sent", len(w.open.commands), len(repeat.reply))
 	}
 	if !w.queue.abandon(leaver) {
-		t.Fatal("a command that is only decided can still be left")
+		t.Fatal("cannot abandon a command that was decided but not appended")
 	}
-	let(nil)
-	w.lands(t)
+	release(nil)
+	w.awaitAppend(t)
 	if len(repeat.reply) != 0 {
 		t.Fatal("the reply went out before its own batch was stored")
 	}
@@ -166,23 +166,23 @@ func TestReplyWaitsAndLeaverIsLeftOut(t *testing.T) {
 	}
 }
 
-// What was decided before the clock stepped is not written after it (W5).
-func TestTurnBehindClockStep(t *testing.T) {
-	w := newWriting(t, "o")
-	let := w.holds()
-	w.asks(t, "o", "first")
-	w.launches(t)
-	second := w.asks(t, "o", "second")
+// A batch decided before a clock step is not written after it (W5).
+func TestBatchIsNotAppendedAfterClockStep(t *testing.T) {
+	w := newWriteLoop(t, "o")
+	release := w.blockAppend()
+	w.enqueueTask(t, "o", "first")
+	w.mustStartAppend(t)
+	second := w.enqueueTask(t, "o", "second")
 	w.step(t.Context())
 	if w.open == nil || len(w.open.commands) != 1 {
-		t.Fatal("it was not decided meanwhile")
+		t.Fatal("the second command was not decided during the append")
 	}
 	w.clock.read = func() Reading { return Reading{Wall: start.Add(-2 * MaxClockStep)} }
-	let(nil)
-	w.lands(t)
+	release(nil)
+	w.awaitAppend(t)
 	w.step(t.Context())
 	if w.inFlight != nil {
-		t.Fatal("it was offered to the log")
+		t.Fatal("the batch was appended")
 	}
 	w.fill(w.cfg.MaxEvents)
 	if o := <-second.reply; o.Refusal == nil || o.Refusal.Code != wire.ClockUntrusted || w.State().Task("main", "second") != nil {
@@ -190,13 +190,13 @@ func TestTurnBehindClockStep(t *testing.T) {
 	}
 }
 
-// A claim that waited while the log took no entries is not offered to it any more: too
-// little of its time would be left to send (W8). What else waits is.
-func TestStaleClaimIsNotOffered(t *testing.T) {
-	w := newWriting(t, "o")
-	let := w.holds()
-	w.asks(t, "o", "first")
-	w.launches(t)
+// A claim that waited too long for the log is dropped, because too little time would remain for the
+// send (W8). Other commands are still appended.
+func TestStaleClaimIsNotAppended(t *testing.T) {
+	w := newWriteLoop(t, "o")
+	release := w.blockAppend()
+	w.enqueueTask(t, "o", "first")
+	w.mustStartAppend(t)
 	claimed := make(chan error, 1)
 	go func() {
 		_, err := w.Do(t.Context(), events.SystemActor, aggregate.ClaimEffect{EffectID: "e", DeadlineMS: 20})
@@ -204,20 +204,20 @@ func TestStaleClaimIsNotOffered(t *testing.T) {
 	}()
 	var refusal *wire.Error
 	if err := <-claimed; !errors.As(err, &refusal) || refusal.Code != wire.LedgerUnavailable {
-		t.Fatalf("the claim ends with %v", err)
+		t.Fatalf("the claim returned %v", err)
 	}
-	second := w.asks(t, "o", "second")
-	let(nil)
-	w.lands(t)
-	w.launches(t)
+	second := w.enqueueTask(t, "o", "second")
+	release(nil)
+	w.awaitAppend(t)
+	w.mustStartAppend(t)
 	if len(w.inFlight.commands) != 1 || w.inFlight.commands[0] != second {
-		t.Fatalf("%d commands are offered to the log, want the second task alone", len(w.inFlight.commands))
+		t.Fatalf("%d commands were appended, want only the second task", len(w.inFlight.commands))
 	}
 }
 
-// A writer that was succeeded decides nothing more, until it opens the ledger again (W9).
-func TestSucceededWriterDecidesNothing(t *testing.T) {
-	w := newWriting(t, "o")
+// A superseded writer decides nothing until it opens the ledger again (W9).
+func TestSupersededWriterDecidesNothing(t *testing.T) {
+	w := newWriteLoop(t, "o")
 	head := w.State().Head()
 	opens := func(writer events.Incarnation) aggregate.OpenLedger {
 		return aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: writer, Node: "n" + string(writer), Program: "p", Fingerprint: head.Fingerprint}
@@ -227,43 +227,43 @@ func TestSucceededWriterDecidesNothing(t *testing.T) {
 	if o, err := other.Do(t.Context(), events.SystemActor, opens("X")); err != nil || o.Refusal != nil {
 		t.Fatal(err, o.Refusal)
 	}
-	late := w.asks(t, "o", "late")
-	w.launches(t)
-	w.lands(t) // a conflict: it catches up
+	late := w.enqueueTask(t, "o", "late")
+	w.mustStartAppend(t)
+	w.awaitAppend(t) // the conflict makes it catch up
 	w.fill(w.cfg.MaxEvents)
 	if o := <-late.reply; o.State != nil || o.Refusal == nil || o.Refusal.Code != wire.LedgerUnavailable {
 		t.Fatalf("%+v", o.Decision)
 	}
 	w.clock.read = func() Reading { return Reading{Wall: start + 1, Mono: 1} }
 	again := w.put(t, events.SystemActor, opens("W"))
-	w.launches(t)
-	w.lands(t)
+	w.mustStartAppend(t)
+	w.awaitAppend(t)
 	if o := <-again.reply; o.Refusal != nil {
 		t.Fatal(o.Refusal)
 	}
 }
 
-// slowEnd is a log that has something happen after it has found its end, before it says so.
-type slowEnd struct {
+// endHookLog calls a hook after it reads the end of the log and before it returns.
+type endHookLog struct {
 	appendLog
-	meanwhile func()
+	hook func()
 }
 
-func (s slowEnd) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
+func (s endHookLog) Read(ctx context.Context, from uint64, most int) ([]events.Stored, error) {
 	entries, err := s.appendLog.Read(ctx, from, most)
 	if len(entries) == 0 {
-		s.meanwhile()
+		s.hook()
 	}
 	return entries, err
 }
 
-// An entry that is acknowledged while somebody catches up stays in the state (W3).
-func TestCatchUpBesideTheWriter(t *testing.T) {
-	w := newWriting(t, "o")
-	w.log = slowEnd{w.log, func() {
-		w.asks(t, "o", "meanwhile")
-		w.launches(t)
-		w.lands(t)
+// An entry that is acknowledged during CatchUp stays in the state (W3).
+func TestCatchUpConcurrentWithWriter(t *testing.T) {
+	w := newWriteLoop(t, "o")
+	w.log = endHookLog{w.log, func() {
+		w.enqueueTask(t, "o", "meanwhile")
+		w.mustStartAppend(t)
+		w.awaitAppend(t)
 	}}
 	if err := w.CatchUp(t.Context()); err != nil {
 		t.Fatal(err)

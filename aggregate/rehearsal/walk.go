@@ -242,7 +242,8 @@ func (w *Walker) attempt() aggregate.Command {
 		if id == "" || due > w.At.Add(time.Minute) {
 			id = w.pickEffect(wire.StateUnknown)
 		} else if w.Pick(4) > 0 {
-			w.At = max(w.At, due-events.Instant(time.Millisecond)) // the next command is decided at due
+			// the next command is decided at due
+			w.At = max(w.At, due-events.Instant(time.Millisecond))
 		}
 		return aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()}
 	}

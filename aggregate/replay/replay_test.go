@@ -15,10 +15,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const pay = `{"account":"a","amount":100}`
+const chargePayload = `{"account":"a","amount":100}`
 
-// walked is a world after many random commands.
-func walked(steps int) *rehearsal.World {
+// randomWorld returns a world after the given number of random steps.
+func randomWorld(steps int) *rehearsal.World {
 	random := rand.New(rand.NewPCG(1, 2))
 	w := &rehearsal.Walker{World: rehearsal.New(), Pick: random.IntN, Calm: true}
 	for range steps {
@@ -27,7 +27,7 @@ func walked(steps int) *rehearsal.World {
 	return w.World
 }
 
-// fold reads entries up to the points, and no further than they need.
+// fold reads entries until all points are reached.
 func fold(t *testing.T, entries []events.Stored, points ...replay.Point) ([]replay.Moment, error) {
 	t.Helper()
 	f := replay.New(points...)
@@ -42,7 +42,7 @@ func fold(t *testing.T, entries []events.Stored, points ...replay.Point) ([]repl
 	return f.Moments()
 }
 
-func must(t *testing.T, entries []events.Stored, points ...replay.Point) []replay.Moment {
+func mustFold(t *testing.T, entries []events.Stored, points ...replay.Point) []replay.Moment {
 	t.Helper()
 	m, err := fold(t, entries, points...)
 	if err != nil {
@@ -51,10 +51,10 @@ func must(t *testing.T, entries []events.Stored, points ...replay.Point) []repla
 	return m
 }
 
-// R1, R3: behind every event the state is the fold of the events up to it, however
-// many points one reading serves.
+// R1, R3: the state after each event is the fold of the events up to it, even when one pass serves
+// many points.
 func TestEveryPosition(t *testing.T) {
-	w := walked(150)
+	w := randomWorld(150)
 	var points []replay.Point
 	var want []events.Digest
 	s := aggregate.New()
@@ -71,7 +71,7 @@ func TestEveryPosition(t *testing.T) {
 		points, want = append(points, replay.Behind(e.Seq)), append(want, s.Digest())
 	}
 	points, want = append(points, replay.Point{}), append(want, s.Digest())
-	for i, m := range must(t, w.Entries, points...) {
+	for i, m := range mustFold(t, w.Entries, points...) {
 		if m.State.Digest() != want[i] {
 			t.Fatalf("at %s the state is not the fold", points[i])
 		}
@@ -79,7 +79,7 @@ func TestEveryPosition(t *testing.T) {
 }
 
 func TestPoints(t *testing.T) {
-	w := walked(30)
+	w := randomWorld(30)
 	last := w.Entries[len(w.Entries)-1]
 	third := w.Entries[2]
 	for text, want := range map[string]uint64{
@@ -97,13 +97,13 @@ func TestPoints(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m := must(t, w.Entries, p)[0]; m.Position().Seq != want {
+		if m := mustFold(t, w.Entries, p)[0]; m.Position().Seq != want {
 			t.Errorf("%q: at %s, want entry %d", text, m.Position(), want)
 		}
 	}
 	for _, text := range []string{"x", "-1", "1.", "3.x", "2026-02-30", "1e3"} {
 		if _, err := replay.ParsePoint(text); err == nil {
-			t.Errorf("%q is a point", text)
+			t.Errorf("ParsePoint(%q) succeeded", text)
 		}
 	}
 	for _, p := range []replay.Point{replay.Behind(last.Seq + 1), replay.At(events.Position{Seq: last.Seq + 1}), replay.At(events.Position{Seq: 3, Index: 99})} {
@@ -117,19 +117,19 @@ func TestPoints(t *testing.T) {
 	}
 }
 
-// What is shown is what a ledger answered then; a part of it is that part.
+// Show matches the ledger's replies at that time, and a Part filters them.
 func TestShow(t *testing.T) {
 	w := rehearsal.New()
 	p := rehearsal.Producer
 	w.Do(w.OpenTask(p, "child", "t", events.Amounts{"usd_cents": 500}))
 	w.Do(w.OpenTask(rehearsal.Foreman, "side", "", events.Amounts{"usd_cents": 500}, rehearsal.Stranger))
-	first := w.Do(rehearsal.Submit(p, "charge", pay, "run", "1")).EffectID
+	first := w.Do(rehearsal.Submit(p, "charge", chargePayload, "run", "1")).EffectID
 	admitted := w.State.Head().Last
 	then := w.At
 	w.Do(w.Claim(first))
 	w.Do(w.Report(first, events.OutcomeUnknown, nil))
-	second := w.Do(rehearsal.Prepare(p, "charge", pay, "other", "1")).EffectID
-	m := must(t, w.Entries, replay.At(admitted), replay.AsOf(then), replay.Point{}, replay.AsOf(w.At.Add(time.Hour)))
+	second := w.Do(rehearsal.Prepare(p, "charge", chargePayload, "other", "1")).EffectID
+	m := mustFold(t, w.Entries, replay.At(admitted), replay.AsOf(then), replay.Point{}, replay.AsOf(w.At.Add(time.Hour)))
 	for _, early := range m[:2] {
 		shown, refusal := early.Show(replay.Part{})
 		if refusal != nil || len(shown.Effects) != 1 || shown.Effects[0].State != wire.StateAdmitted || shown.Position != admitted || len(shown.Tasks) != 3 {
@@ -179,22 +179,22 @@ func TestCompare(t *testing.T) {
 	brief := w.OpenTask(rehearsal.Operator, "brief", "", events.Amounts{"usd_cents": 500}, p)
 	brief.ExpiresAt = w.At.Add(time.Minute)
 	w.Do(brief)
-	ask := rehearsal.Submit(p, "charge", pay, "run", "1")
-	ask.Request.TaskID = "brief"
-	gone := w.Do(rehearsal.PrepareAs(p, ask.Request)).EffectID
-	kept := w.Do(rehearsal.Submit(p, "charge", pay, "run", "2")).EffectID
-	still := w.Do(rehearsal.Prepare(p, "wire", pay, "run", "3")).EffectID
+	submit := rehearsal.Submit(p, "charge", chargePayload, "run", "1")
+	submit.Request.TaskID = "brief"
+	gone := w.Do(rehearsal.PrepareAs(p, submit.Request)).EffectID
+	kept := w.Do(rehearsal.Submit(p, "charge", chargePayload, "run", "2")).EffectID
+	unchanged := w.Do(rehearsal.Prepare(p, "wire", chargePayload, "run", "3")).EffectID
 	from := w.State.Seq()
 	w.Do(aggregate.Withdraw{Caller: p, EffectID: gone})
 	w.Do(w.Claim(kept))
 	w.Do(w.Report(kept, events.OutcomeSucceeded, nil))
 	w.Tick(11 * time.Minute)
 	w.Do(aggregate.Collect{Limit: 10})
-	came := w.Do(rehearsal.Submit(p, "note", `{"account":"a"}`, "run", "4")).EffectID
+	added := w.Do(rehearsal.Submit(p, "note", `{"account":"a"}`, "run", "4")).EffectID
 	w.Do(aggregate.ChangePolicy{Text: rehearsal.ApproveAll})
 	w.Do(aggregate.ChangeAccess{Users: rehearsal.Users()[1:]})
 	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Charge(2)})
-	m := must(t, w.Entries, replay.Behind(from), replay.Point{})
+	m := mustFold(t, w.Entries, replay.Behind(from), replay.Point{})
 	d, refusal := replay.Compare(m[0], m[1], replay.Part{})
 	if refusal != nil {
 		t.Fatal(refusal)
@@ -211,20 +211,20 @@ func TestCompare(t *testing.T) {
 		if c.Is.EffectID == gone && (c.Is.State != wire.StateRefused || c.Is.Operation != "") {
 			t.Errorf("collected: %+v", c.Is)
 		}
-		if (c.Is.EffectID == came) != (c.Was == nil) {
+		if (c.Is.EffectID == added) != (c.Was == nil) {
 			t.Errorf("new: %+v", c)
 		}
 	}
-	if !slices.Equal(found, []events.EffectID{came, kept, gone}) || slices.Contains(found, still) {
-		t.Errorf("effects: %v, want %v", found, []events.EffectID{came, kept, gone})
+	if !slices.Equal(found, []events.EffectID{added, kept, gone}) || slices.Contains(found, unchanged) {
+		t.Errorf("effects: %v, want %v", found, []events.EffectID{added, kept, gone})
 	}
 	if same, _ := replay.Compare(m[1], m[1], replay.Part{}); same.From != same.To || same.Policy != nil || len(same.Effects)+len(same.Tasks)+len(same.Users)+len(same.Runs)+len(same.Operations) > 0 {
 		t.Errorf("no difference: %+v", same)
 	}
 }
 
-// Another policy decides on everything else that the log held then. The logged one
-// in its own place decides nothing otherwise.
+// A trial replaces only the policy and keeps the rest of the logged state. A trial of the logged
+// policy changes no decisions.
 func TestTrial(t *testing.T) {
 	try := func(w *rehearsal.World, text string, part replay.Part) *wire.Retrial {
 		t.Helper()
@@ -245,8 +245,8 @@ func TestTrial(t *testing.T) {
 		return trial.Result(m[0])
 	}
 	w := rehearsal.New()
-	sent := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", pay, "run", "1")).EffectID
-	w.Do(rehearsal.Prepare(rehearsal.Producer, "wire", pay, "run", "2"))
+	sent := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "1")).EffectID
+	w.Do(rehearsal.Prepare(rehearsal.Producer, "wire", chargePayload, "run", "2"))
 	w.Do(rehearsal.Prepare(rehearsal.Producer, "note", `{"account":"forbidden"}`, "run", "3"))
 	w.Do(w.Claim(sent))
 	w.Do(w.Report(sent, events.OutcomeSucceeded, nil))
@@ -261,8 +261,8 @@ func TestTrial(t *testing.T) {
 	if r := try(w, rehearsal.DenyAll, replay.Part{Effect: sent}); r.Judged != 1 || len(r.Otherwise) != 1 || r.Otherwise[0].Other.Decision != "deny" || len(r.Otherwise[0].Other.Determining) != 0 {
 		t.Errorf("denied: %+v", r)
 	}
-	// What it says of the logged policy is what the log did.
-	random := walked(400)
+	// The trial's verdicts for the logged policy match the log.
+	random := randomWorld(400)
 	judged := try(random, rehearsal.DenyAll, replay.Part{})
 	denied := judged.Judged - int64(len(judged.Otherwise))
 	for _, o := range judged.Otherwise {
@@ -271,22 +271,22 @@ func TestTrial(t *testing.T) {
 			did = "commit"
 		}
 		if o.Logged.Decision != did {
-			t.Errorf("%s: %+v, and the log did %s", o.Position, o.Logged, did)
+			t.Errorf("%s: %+v, but the log shows %s", o.Position, o.Logged, did)
 		}
 	}
 	for _, e := range random.Entries {
 		for _, ev := range e.Events {
-			if d, ok := ev.Data.(events.Refused); ok && d.Reason == events.ReasonPolicyDenied && prepared(e.Events, ev.EffectID) {
+			if d, ok := ev.Data.(events.Refused); ok && d.Reason == events.ReasonPolicyDenied && isPreparedIn(e.Events, ev.EffectID) {
 				denied--
 			}
 		}
 	}
 	if denied != 0 || len(judged.Otherwise) < 20 {
-		t.Errorf("%d denials are not those of the log; %d otherwise", denied, len(judged.Otherwise))
+		t.Errorf("the denial count differs from the log by %d; %d decisions changed", denied, len(judged.Otherwise))
 	}
 }
 
-// prepared reports whether an effect began in these events.
-func prepared(all []events.Event, id events.EffectID) bool {
+// isPreparedIn reports whether the events include the effect's prepared event.
+func isPreparedIn(all []events.Event, id events.EffectID) bool {
 	return slices.ContainsFunc(all, func(ev events.Event) bool { return ev.Type == events.TypePrepared && ev.EffectID == id })
 }

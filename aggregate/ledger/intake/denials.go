@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	maxQueuedDenials = 1024                  // endpoint denials waiting to be stored
-	denialInterval   = 10 * time.Millisecond // between writes, since each costs an fsync on the log's disk
+	maxQueuedDenials = 1024 // endpoint denials waiting to be stored
+	// between writes, since each costs an fsync on the log's disk
+	denialInterval = 10 * time.Millisecond
 )
 
 // Denials stores denied requests. It is safe for concurrent use, but Run must be called only once.

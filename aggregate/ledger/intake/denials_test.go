@@ -9,10 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// I7: an endpoint answers though nobody stores what it notes; what finds no place
-// is counted.
-func TestNotedBeyondTheBound(t *testing.T) {
-	js := streams(t, Config{})
+// I7: an endpoint replies even if no denials are being stored, and the overflow is counted.
+func TestDenialOverflowIsCounted(t *testing.T) {
+	js := startServer(t, Config{})
 	d := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, quiet)
 	code := wire.Forbidden
 	serve := d.Noting(func(context.Context, endpoint.Request) (any, *wire.Error) { return nil, wire.NewError(code, "no") })
@@ -24,7 +23,7 @@ func TestNotedBeyondTheBound(t *testing.T) {
 	if n := d.Dropped(); n != 7 {
 		t.Errorf("%d dropped, want 7", n)
 	}
-	code = wire.Expired // is no denial of authority, nor for want of room
+	code = wire.Expired // neither an authority code nor a capacity code
 	serve(t.Context(), endpoint.Request{})
 	if n := d.Dropped(); n != 7 {
 		t.Errorf("%d dropped, want 7", n)

@@ -49,11 +49,11 @@ func enqueue(t *testing.T, js jetstream.JetStream, c aggregate.Caller, step even
 	}
 }
 
-// More producers wait than a server allows consumers. They do not delay another producer, and all
-// requests are decided in each producer's order (I2, I3, I9).
+// More producers have waiting requests than a server allows consumers. They do not delay another
+// producer, and each producer's requests are decided in order (I2, I3, I9).
 func TestManyProducers(t *testing.T) {
 	const stuck = 1100
-	js := streams(t, Config{})
+	js := startServer(t, Config{})
 	r := &recorder{release: make(chan struct{}), accepted: map[aggregate.Caller][]events.CausalID{}}
 	denials := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, quiet)
 	intake := New(t.Context(), js, Config{}, r, denials, quiet)
@@ -103,7 +103,7 @@ func (s *stopper) Accept(context.Context, aggregate.Caller, wire.SubmitRequest, 
 
 // A decided request is removed even if the node is stopping, so that it is not decided again.
 func TestRemovalOutlivesStop(t *testing.T) {
-	js := streams(t, Config{})
+	js := startServer(t, Config{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	denials := NewDenials(ctx, js, Config{}, func() events.Instant { return 1 }, quiet)

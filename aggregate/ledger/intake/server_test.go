@@ -12,8 +12,8 @@ import (
 
 var quiet = slog.New(slog.DiscardHandler)
 
-// streams is a real server with both streams.
-func streams(t *testing.T, c Config) jetstream.JetStream {
+// startServer starts a real server with both streams.
+func startServer(t *testing.T, c Config) jetstream.JetStream {
 	t.Helper()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
 	if err != nil {

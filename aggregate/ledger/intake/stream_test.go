@@ -12,12 +12,12 @@ import (
 
 const mib = 1 << 20
 
-// The bounds follow the configuration, and nothing that waits is removed for it.
+// The stream limits follow the configuration, and lowering them removes no queued request.
 func TestBoundsFollowConfiguration(t *testing.T) {
 	large, small := Config{RequestBytes: 64 * mib, RecordBytes: 16 << 10}, Config{RequestBytes: mib, RecordBytes: 4 << 10}
-	js := streams(t, large)
+	js := startServer(t, large)
 	body := strings.Repeat("x", 8<<10)
-	const kept = 300 // more than small takes, of one principal and of all
+	const kept = 300 // exceeds both the per-principal and the total limit of small
 	for n := range kept {
 		if _, err := js.Publish(t.Context(), wire.RequestsSubject("main", "p"), []byte(body)); err != nil {
 			t.Fatal(n, err)
@@ -36,14 +36,14 @@ func TestBoundsFollowConfiguration(t *testing.T) {
 		}
 	}
 	if _, err := js.Publish(t.Context(), wire.RequestsSubject("main", "p"), nil); err == nil {
-		t.Error("it takes more than its bounds")
+		t.Error("the stream accepted a request beyond its limits")
 	}
 }
 
 // One principal fills at most its share of the queue.
-func TestShareOfThePrincipal(t *testing.T) {
+func TestPerPrincipalQueueLimit(t *testing.T) {
 	c := Config{RequestBytes: 4 * mib, RecordBytes: 16 << 10}
-	js := streams(t, c)
+	js := startServer(t, c)
 	largest := strings.Repeat("x", int(c.RequestStream().MaxMsgSize))
 	for _, p := range []string{"a", "b", "c"} {
 		n := 0
@@ -61,8 +61,8 @@ func TestShareOfThePrincipal(t *testing.T) {
 	}
 }
 
-// A stream that could lose requests without a word is not served.
-func TestWeakStreams(t *testing.T) {
+// A stream that could silently lose requests is not used.
+func TestUnsafeStreamsAreRejected(t *testing.T) {
 	for what, weaken := range map[string]func(*jetstream.StreamConfig){
 		"discards":  func(c *jetstream.StreamConfig) { c.Discard, c.DiscardNewPerSubject = jetstream.DiscardOld, false },
 		"ages":      func(c *jetstream.StreamConfig) { c.MaxAge = 1e12 },
@@ -74,7 +74,7 @@ func TestWeakStreams(t *testing.T) {
 		"missing":   nil,
 	} {
 		t.Run(what, func(t *testing.T) {
-			js := streams(t, Config{})
+			js := startServer(t, Config{})
 			if err := js.DeleteStream(t.Context(), wire.RequestStream); err != nil {
 				t.Fatal(err)
 			}

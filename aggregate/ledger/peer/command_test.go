@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// What a standby proposes is what the leader decides.
+// Every rule change survives the round trip from a standby to the leader.
 func TestProposals(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", "https://ledger.example.org").Passkey()
 	for _, c := range []aggregate.Command{
@@ -27,12 +27,12 @@ func TestProposals(t *testing.T) {
 			t.Errorf("%T is not proposed", c)
 			continue
 		}
-		heard, refusal := wire.Decode[wire.ProposeRequest](events.CanonicalOf(r))
+		received, refusal := wire.Decode[wire.ProposeRequest](events.CanonicalOf(r))
 		if refusal != nil {
 			t.Errorf("%T: %v", c, refusal)
 			continue
 		}
-		if got, refusal := commandFromProposal(heard); refusal != nil || !cmp.Equal(got, c) {
+		if got, refusal := commandFromProposal(received); refusal != nil || !cmp.Equal(got, c) {
 			t.Errorf("%T: %v\n%s", c, refusal, cmp.Diff(c, got))
 		}
 	}

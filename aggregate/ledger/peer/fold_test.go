@@ -15,15 +15,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// stored is a snapshot in memory that can end.
-type stored struct {
-	head  aggregate.Head
-	rows  map[aggregate.Key][]byte
-	ended bool
+// memSnapshot is an in-memory snapshot that can be closed.
+type memSnapshot struct {
+	head   aggregate.Head
+	rows   map[aggregate.Key][]byte
+	closed bool
 }
 
-func storedOf(s *aggregate.State) *stored {
-	r := &stored{head: s.Head(), rows: map[aggregate.Key][]byte{}}
+func snapshotOf(s *aggregate.State) *memSnapshot {
+	r := &memSnapshot{head: s.Head(), rows: map[aggregate.Key][]byte{}}
 	s.EachRecord(func(k aggregate.Key, value []byte) {
 		r.rows[k] = value
 		for _, lead := range s.Leads(k) {
@@ -37,11 +37,11 @@ func storedOf(s *aggregate.State) *stored {
 	return r
 }
 
-func (r *stored) At() (uint64, events.Digest) { return r.head.Seq, r.head.SHA256 }
+func (r *memSnapshot) At() (uint64, events.Digest) { return r.head.Seq, r.head.SHA256 }
 
-func (r *stored) Record(k aggregate.Key) ([]byte, error) { return r.rows[k], r.err() }
+func (r *memSnapshot) Record(k aggregate.Key) ([]byte, error) { return r.rows[k], r.err() }
 
-func (r *stored) Rows(kind aggregate.Kind, from string, most int) (out []aggregate.Row, err error) {
+func (r *memSnapshot) Rows(kind aggregate.Kind, from string, most int) (out []aggregate.Row, err error) {
 	for _, k := range slices.SortedFunc(maps.Keys(r.rows), func(a, b aggregate.Key) int { return cmp.Compare(a.ID, b.ID) }) {
 		if k.Kind == kind && k.ID >= from && len(out) < most {
 			out = append(out, aggregate.Row{ID: k.ID, Value: r.rows[k]})
@@ -50,20 +50,19 @@ func (r *stored) Rows(kind aggregate.Kind, from string, most int) (out []aggrega
 	return out, r.err()
 }
 
-func (r *stored) err() error {
-	if r.ended {
-		return errors.New("the store was mended")
+func (r *memSnapshot) err() error {
+	if r.closed {
+		return errors.New("the store was reopened")
 	}
 	return nil
 }
 
-// A fold whose snapshot has ended, and for which there is only one that is further than the
-// fold, goes on from there.
-func TestFoldGoesOnFromLaterSnapshot(t *testing.T) {
+// A fold whose snapshot was closed resumes from a newer snapshot that is ahead of it.
+func TestFoldResumesFromLaterSnapshot(t *testing.T) {
 	w := rehearsal.New()
 	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")).EffectID
 	w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id})
-	first := storedOf(w.State)
+	first := snapshotOf(w.State)
 	behind := w.State.Branch()
 	behind.Evict(first, 0)
 	from := len(w.Entries)
@@ -72,9 +71,9 @@ func TestFoldGoesOnFromLaterSnapshot(t *testing.T) {
 		t.Fatal("nothing was collected")
 	}
 	w.Do(aggregate.ChangeLimits{Limits: events.Limits{EffectRecords: 1000}})
-	later := storedOf(w.State)
+	later := snapshotOf(w.State)
 	f := newFold(behind, func() aggregate.Snapshot { return later })
-	first.ended = true
+	first.closed = true
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	for _, e := range w.Entries[from:] {
@@ -86,6 +85,6 @@ func TestFoldGoesOnFromLaterSnapshot(t *testing.T) {
 		}
 	}
 	if f.current().Digest() != w.State.Digest() {
-		t.Error("another state")
+		t.Error("the fold has the wrong digest")
 	}
 }

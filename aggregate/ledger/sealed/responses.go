@@ -41,8 +41,9 @@ type Responses struct {
 	streamMu sync.Mutex
 	stream   jetstream.Stream // nil until the first write, and after a failed one
 
-	mu           sync.Mutex
-	pending      map[events.EffectID]chan struct{} // closed when the effect's last write has finished
+	mu sync.Mutex
+	// closed when the effect's last write has finished
+	pending      map[events.EffectID]chan struct{}
 	pendingBytes int
 	closed       bool
 	writers      sync.WaitGroup

@@ -28,7 +28,7 @@ func plainEffect(id string) *aggregate.Effect {
 	return &aggregate.Effect{ID: events.EffectID(id), Tenant: rehearsal.Producer.Tenant, Prepared: &events.Prepared{}}
 }
 
-func (b *bench) keep(e *aggregate.Effect, returned bool, outcome events.Outcome, body string) {
+func (b *fixture) keep(e *aggregate.Effect, returned bool, outcome events.Outcome, body string) {
 	headers := map[string]string{"request-id": "r1", "huge": strings.Repeat("h", maxHeaders)}
 	c := &operation.Contract{ReturnResponse: returned, ResponseKeep: operation.DefaultResponseKeep}
 	if e.Prepared.PayloadRef != "" {
@@ -39,7 +39,7 @@ func (b *bench) keep(e *aggregate.Effect, returned bool, outcome events.Outcome,
 	}, false)
 }
 
-func (b *bench) kept(e *aggregate.Effect) (keptResponse, bool) {
+func (b *fixture) kept(e *aggregate.Effect) (keptResponse, bool) {
 	b.t.Helper()
 	kept, err := b.responses.read(b.t.Context(), e.Tenant, e.ID)
 	if err != nil && !errors.Is(err, errNoResponse) {
@@ -48,9 +48,9 @@ func (b *bench) kept(e *aggregate.Effect) (keptResponse, bool) {
 	return kept, err == nil
 }
 
-func TestWhichResponsesAreKept(t *testing.T) {
+func TestResponseRetention(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	if _, found := b.kept(plainEffect("before")); found {
 		t.Error("a response was found before the stream exists")
 	}
@@ -83,7 +83,7 @@ func TestWhichResponsesAreKept(t *testing.T) {
 // The stream has only ciphertext, which expires, and which is valid only on its own subject.
 func TestStoredResponse(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{ResponseKeep: time.Hour})
+	b := newFixture(t, Config{ResponseKeep: time.Hour})
 	e := plainEffect("E")
 	b.keep(e, false, "", "first")
 	b.keep(e, false, "", "second")
@@ -102,10 +102,10 @@ func TestStoredResponse(t *testing.T) {
 	}
 }
 
-// S8
+// S8: a shred removes all responses and blocks late writes.
 func TestShredResponses(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	e := plainEffect("E")
 	b.keep(e, false, "", "first")
 	b.keep(e, false, "", "second")
@@ -133,7 +133,7 @@ func TestShredResponses(t *testing.T) {
 // S8: without a tombstone another node could still store a response, so the shred must fail.
 func TestShredNeedsItsTombstone(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	stream, err := b.responses.ensureStream(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +151,7 @@ func TestShredNeedsItsTombstone(t *testing.T) {
 // S7: while the store is stuck, Keep returns at once, and the waiting responses are bounded.
 func TestKeepNeverBlocks(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	b.responses.streamMu.Lock()
 	body := strings.Repeat("x", maxReturnedBody)
 	for range 2 * maxPendingBytes / maxReturnedBody {
@@ -176,7 +176,7 @@ func TestKeepNeverBlocks(t *testing.T) {
 // S7: Keep does not wait for scrubbing, and a reader does.
 func TestScrubbingDelaysNoOutcome(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	e, returned := plainEffect("E"), make(chan struct{})
 	b.responses.Keep(e, &operation.Contract{ResponseKeep: time.Hour}, "", 0, func() operation.Response {
 		<-returned
@@ -204,13 +204,13 @@ func TestResponseReply(t *testing.T) {
 	}
 }
 
-func (b *bench) reader() Reader {
+func (b *fixture) reader() Reader {
 	return Reader{Store: b.Store, State: func() *aggregate.State { return b.State }, Now: func() events.Instant { return 0 }}
 }
 
-func TestWhoReadsResponses(t *testing.T) {
+func TestResponseAccessByRole(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	b.keep(plainEffect("private"), false, "", "body")
 	b.keep(plainEffect("returned"), true, "", "body")
 	b.keep(plainEffect("hidden"), true, "", "body")
@@ -240,10 +240,10 @@ func TestWhoReadsResponses(t *testing.T) {
 	}
 }
 
-// S6
+// S6: a sealed result opens only for its own effect and readers, and not after a shred.
 func TestSealedResult(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	withResult := strings.NewReplacer("version: 1", "version: 2", "outcome: succeeded", "outcome: succeeded, result: response.json")
 	b.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(withResult.Replace(rehearsal.Letter().Text))})
 	e, other := b.send("one"), b.send("other")
@@ -273,18 +273,18 @@ func TestSealedResult(t *testing.T) {
 		}
 	}
 	if got := resultFor(rehearsal.Producer, other); got != "" {
-		t.Errorf("it opens for another effect: %s", got)
+		t.Errorf("the result was decrypted for another effect: %s", got)
 	}
 	if found, err := b.Shred(t.Context(), e, events.SystemActor, ""); !found || err != nil {
 		t.Fatal(found, err)
 	}
 	if got := resultFor(rehearsal.Producer, e); got != "" {
-		t.Errorf("it opens after the shred: %s", got)
+		t.Errorf("the result was decrypted after the shred: %s", got)
 	}
-	if _, refusal := b.write("one", "hush"); refusal != nil || !b.opens(e) {
+	if _, refusal := b.write("one", "hush"); refusal != nil || !b.canOpen(e) {
 		t.Fatal(refusal)
 	}
 	if got := resultFor(rehearsal.Producer, e); got != "" {
-		t.Errorf("it opens after the same payload was stored again: %s", got)
+		t.Errorf("the result was decrypted after the same payload was stored again: %s", got)
 	}
 }

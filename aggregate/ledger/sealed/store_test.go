@@ -33,15 +33,15 @@ func newKey(t *testing.T) *Key {
 	return k
 }
 
-// bench is a store on a real server, and a ledger of letters.
-type bench struct {
+// fixture is a store on a real server, with a ledger that has the operation letter.
+type fixture struct {
 	*Store
 	*rehearsal.World
 	t  *testing.T
 	js jetstream.JetStream
 }
 
-func newBench(t *testing.T, c Config) *bench {
+func newFixture(t *testing.T, c Config) *fixture {
 	t.Helper()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir(),
 		MaxPayload: 2 << 20})
@@ -66,11 +66,11 @@ func newBench(t *testing.T, c Config) *bench {
 	if err := Create(t.Context(), js, c, key); err != nil {
 		t.Fatal(err)
 	}
-	return &bench{New(js, c, func() (*Key, error) { return key, nil }, slog.New(slog.DiscardHandler)), rehearsal.LetterWorld(), t, js}
+	return &fixture{New(js, c, func() (*Key, error) { return key, nil }, slog.New(slog.DiscardHandler)), rehearsal.LetterWorld(), t, js}
 }
 
-// write is a request whose payload is stored, and that nobody has decided yet.
-func (b *bench) write(causal, text string) (aggregate.Prepare, *wire.Error) {
+// write stores the payload of a request, and returns the undecided command.
+func (b *fixture) write(causal, text string) (aggregate.Prepare, *wire.Error) {
 	cmd := rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"`+text+`"}`, "run", events.CausalID(causal))
 	for range 2 {
 		var refusal *wire.Error
@@ -81,8 +81,8 @@ func (b *bench) write(causal, text string) (aggregate.Prepare, *wire.Error) {
 	return cmd, nil
 }
 
-// send has a letter admitted.
-func (b *bench) send(causal string) *aggregate.Effect {
+// send admits a letter.
+func (b *fixture) send(causal string) *aggregate.Effect {
 	b.t.Helper()
 	cmd, refusal := b.write(causal, "hush")
 	if refusal != nil {
@@ -95,7 +95,7 @@ func (b *bench) send(causal string) *aggregate.Effect {
 	return b.State.Effect(d.EffectID)
 }
 
-func (b *bench) opens(e *aggregate.Effect) bool {
+func (b *fixture) canOpen(e *aggregate.Effect) bool {
 	b.t.Helper()
 	p, err := b.Open(b.t.Context(), e)
 	if err == nil && !strings.Contains(string(p.Raw()), "hush") {
@@ -104,9 +104,9 @@ func (b *bench) opens(e *aggregate.Effect) bool {
 	return err == nil
 }
 
-// Payloads are removed only when nothing can need them (S5).
+// Payloads are removed only when they are no longer needed (S5).
 func TestTidy(t *testing.T) {
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	over, open := b.send("over"), b.send("open")
 	if d := b.Do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: over.ID}); d.Refusal != nil {
 		t.Fatal(d.Refusal)
@@ -114,13 +114,13 @@ func TestTidy(t *testing.T) {
 	if _, refusal := b.write("stray", "of a node that was killed before it was prepared"); refusal != nil {
 		t.Fatal(refusal)
 	}
-	const long = 100 * 365 * 24 * time.Hour // the ledger's time is not that of the server
-	asksAgain := func() {
+	const long = 100 * 365 * 24 * time.Hour // ledger time differs from the server's time
+	repeatRequest := func() {
 		if _, refusal := b.write("waits", "of a request that comes again"); refusal != nil {
 			t.Fatal(refusal)
 		}
 	}
-	asksAgain()
+	repeatRequest()
 	stored := events.InstantOf(time.Now())
 	for _, step := range []struct {
 		at         events.Instant
@@ -129,19 +129,20 @@ func TestTidy(t *testing.T) {
 		over, open bool
 	}{
 		{stored, long, 0, true, true},
-		{stored.Add(2 * orphanAge), long, 1, true, true}, // the stray one
-		{stored.Add(2 * orphanAge), 0, 2, false, true},   // and the one that nobody has asked for again
+		{stored.Add(2 * orphanAge), long, 1, true, true}, // the orphaned payload
+		// the finished payload, and the one that is no longer re-requested
+		{stored.Add(2 * orphanAge), 0, 2, false, true},
 		{stored.Add(1000 * time.Hour), 0, 0, false, true},
 	} {
 		if step.keep == long {
-			asksAgain()
+			repeatRequest()
 		}
 		gone, err := b.Tidy(t.Context(), step.keep, func(context.Context) (*aggregate.State, events.Instant, error) { return b.State, step.at, nil })
 		if err != nil || gone != step.gone {
-			t.Fatalf("%+v: %d are gone, %v", step, gone, err)
+			t.Fatalf("%+v: removed %d: %v", step, gone, err)
 		}
-		if b.opens(over) != step.over || b.opens(open) != step.open {
-			t.Fatalf("%+v: the wrong one is gone", step)
+		if b.canOpen(over) != step.over || b.canOpen(open) != step.open {
+			t.Fatalf("%+v: the wrong payload was removed", step)
 		}
 	}
 }
@@ -149,7 +150,7 @@ func TestTidy(t *testing.T) {
 // S5: the polls of an accepted job read its payload, even after payload_keep.
 func TestTidyKeepsPayloadOfPolledJob(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, Config{})
+	b := newFixture(t, Config{})
 	b.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: letter
 version: 2
 input: {type: object, properties: {to: {type: string}, text: {type: string}}}
@@ -173,15 +174,15 @@ reconcile:
 	now := func(context.Context) (*aggregate.State, events.Instant, error) {
 		return b.State, b.At.Add(time.Hour), nil
 	}
-	if gone, err := b.Tidy(t.Context(), time.Minute, now); err != nil || gone != 0 || !b.opens(e) {
+	if gone, err := b.Tidy(t.Context(), time.Minute, now); err != nil || gone != 0 || !b.canOpen(e) {
 		t.Errorf("%d payloads were removed: %v", gone, err)
 	}
 }
 
-// What was stored before a crash is found by who asks again, and equal payloads of two
-// requests look different (S2, S4).
-func TestWrittenOnce(t *testing.T) {
-	b := newBench(t, Config{})
+// A repeated request finds the payload stored before a crash, and equal payloads of different
+// requests have different digests (S2, S4).
+func TestPayloadIsWrittenOnce(t *testing.T) {
+	b := newFixture(t, Config{})
 	first, refusal := b.write("1", "hush")
 	if refusal != nil {
 		t.Fatal(refusal)
@@ -199,9 +200,9 @@ func TestWrittenOnce(t *testing.T) {
 	}
 }
 
-// A full stream refuses what is new, and keeps what it has.
-func TestFull(t *testing.T) {
-	b := newBench(t, Config{Bytes: 64 << 10})
+// A full stream refuses new payloads and keeps the existing ones.
+func TestFullStreamRefusesPayloads(t *testing.T) {
+	b := newFixture(t, Config{Bytes: 64 << 10})
 	first := b.send("first")
 	for n := 0; ; n++ {
 		_, refusal := b.write(strings.Repeat("x", n+1), strings.Repeat("long ", 2000))
@@ -213,27 +214,27 @@ func TestFull(t *testing.T) {
 		}
 		break
 	}
-	if !b.opens(first) {
-		t.Error("the first one is gone")
+	if !b.canOpen(first) {
+		t.Error("the first payload is gone")
 	}
 }
 
-// Another key than the stream's own neither seals nor opens.
-func TestAnotherKey(t *testing.T) {
-	b := newBench(t, Config{})
+// A key that does not match the stream can neither seal nor open payloads.
+func TestWrongKeyIsRejected(t *testing.T) {
+	b := newFixture(t, Config{})
 	e, other := b.send("1"), newKey(t)
 	b.Store = New(b.js, Config{}, func() (*Key, error) { return other, nil }, slog.New(slog.DiscardHandler))
 	if _, refusal := b.write("2", "hush"); refusal == nil || refusal.Code != wire.Unsupported {
 		t.Error(refusal)
 	}
-	if b.opens(e) {
-		t.Error("it opened")
+	if b.canOpen(e) {
+		t.Error("the payload was opened with the wrong key")
 	}
 }
 
-// A ledger that was made without the stream takes no protected payload, and says why.
-func TestNoStream(t *testing.T) {
-	b := newBench(t, Config{})
+// A ledger without the payload stream refuses protected payloads, and reports the reason.
+func TestMissingStreamIsReported(t *testing.T) {
+	b := newFixture(t, Config{})
 	if err := b.js.DeleteStream(t.Context(), wire.PayloadStream); err != nil {
 		t.Fatal(err)
 	}
