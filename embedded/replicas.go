@@ -17,7 +17,7 @@ import (
 )
 
 // ReplicaRepair is the next step for a server whose copy of the log is damaged.
-const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/runbook.md`
+const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/operations/runbook.md`
 
 const (
 	replicaProblem = "replica_content"

@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// These tests reproduce failures that users of other systems have reported. docs/guarantees.md
+// These tests reproduce failures that users of other systems have reported. docs/concepts/guarantees.md
 // lists all scenarios, including those that are tested elsewhere.
 
 // The dispatch consumer is deleted, so every entry is redelivered during and after its send, as

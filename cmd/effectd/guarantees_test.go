@@ -19,7 +19,7 @@ var (
 	namedFile = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
 )
 
-// Every file and test that docs/guarantees.md cites exists, and each test is cited with its tier.
+// Every file and test that docs/concepts/guarantees.md cites exists, and each test is cited with its tier.
 // Each row cites a test, and each promise cites a file.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()

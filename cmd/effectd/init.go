@@ -61,7 +61,7 @@ func (c *initCmd) Run(e *env) error {
 			return
 		}
 		if c.Example != noteExample {
-			p.line("Check the URLs and account details in the operation, and write the credentials to " + strings.Join(c.Example.secrets(created.Data), " and ") + ", readable only by you (chmod 600); see docs/contracts.md.")
+			p.line("Check the URLs and account details in the operation, and write the credentials to " + strings.Join(c.Example.secrets(created.Data), " and ") + ", readable only by you (chmod 600); see docs/reference/contracts.md.")
 		}
 		p.line("Start the node: " + serve)
 	})

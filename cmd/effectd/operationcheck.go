@@ -106,7 +106,7 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 		out.Good = false
 		for _, f := range faults {
 			out.Found = append(out.Found, finding{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message, Next: "for a reference of all keys, see " +
-				"docs/operation-files.md"})
+				"docs/reference/operation-files.md"})
 		}
 		return out
 	}

@@ -285,7 +285,7 @@ func TestClientsPageShowsTestedProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.Contains(codeBlocks(docPage(t, "clients.md"), "go"), string(text)) {
-		t.Error("docs/clients.md shows another program than docs/payroll is")
+		t.Error("docs/guides/clients.md shows another program than docs/payroll is")
 	}
 }
 

@@ -41,7 +41,7 @@ func (c *recoverCmd) Run(e *env) error {
 	bars.end()
 	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
-		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, --accept-loss restores the ledger from its keys, its configuration files and this copy: see \"After a total loss\" in docs/trouble.md")
+		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, --accept-loss restores the ledger from its keys, its configuration files and this copy: see \"After a total loss\" in docs/operations/recovery.md")
 	}
 	if err != nil && !errors.As(err, &bad) {
 		return clierr.Hint(err, "%s", c.nextStep(err))
@@ -55,7 +55,7 @@ func (c *recoverCmd) Run(e *env) error {
 
 // nextStep returns the advice for a failed recovery. It recommends only options that can help.
 func (c *recoverCmd) nextStep(err error) string {
-	const page = `see "The ledger is not trusted" in docs/trouble.md`
+	const page = `see "The ledger is not trusted" in docs/operations/recovery.md`
 	switch {
 	case errors.Is(err, embedded.ErrPartlyRestored):
 		return "fix the cause, then run the same command again to resume"

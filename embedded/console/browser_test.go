@@ -180,7 +180,7 @@ func (b *window) screenshot(file string, whole bool) {
 	}
 }
 
-// pictures lists the screenshots in docs/console.md.
+// pictures lists the screenshots in docs/guides/console.md.
 var pictures = []struct {
 	file, who, path string
 	width           int64
@@ -191,7 +191,7 @@ var pictures = []struct {
 	{"console-phone.png", "approver", "/approvals", 360, true},
 }
 
-// docs/console.md includes the screenshots. Set EFFECTD_PICTURES=../../docs to regenerate them. To
+// docs/guides/console.md includes the screenshots. Set EFFECTD_PICTURES=../../docs/images to regenerate them. To
 // capture other pages, set it to another directory and list them in EFFECTD_PAGES as USER:PATH.
 func TestPictures(t *testing.T) {
 	text, err := os.ReadFile("../../docs/guides/console.md")
@@ -200,7 +200,7 @@ func TestPictures(t *testing.T) {
 	}
 	for _, p := range pictures {
 		if !strings.Contains(string(text), "](../images/"+p.file+")") {
-			t.Errorf("docs/console.md does not show %s", p.file)
+			t.Errorf("docs/guides/console.md does not show %s", p.file)
 		}
 		if at, err := os.Stat("../../docs/images/" + p.file); err != nil || at.Size() > 100<<10 {
 			t.Errorf("screenshot %s is missing or larger than 100 KiB: %v", p.file, err)

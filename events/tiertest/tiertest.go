@@ -7,7 +7,7 @@
 //	go test -tags soak ./...    soak: long runs and fresh seeds
 //
 // A test that belongs to a later tier calls [System] or [Soak] in its first statement, where the
-// check of docs/guarantees.md looks for it.
+// check of docs/concepts/guarantees.md looks for it.
 package tiertest
 
 import (

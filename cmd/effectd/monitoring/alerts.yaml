@@ -1,4 +1,4 @@
-# Prometheus alert rules for effectd. For the response to each alert, see docs/monitoring.md.
+# Prometheus alert rules for effectd. For the response to each alert, see docs/operations/monitoring.md.
 groups:
   - name: effectd
     rules:
