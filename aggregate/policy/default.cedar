@@ -9,9 +9,8 @@
 //   context     target, task, version, max_cost {UNIT: …}, auth {source, strength},
 //               payload: the fields that the operation exposes
 //
-// A request is denied unless a permit matches, and a forbid overrides every permit.
-// A forbid that cannot be evaluated denies the request, and a permit that cannot be
-// evaluated is ignored, so test optional attributes with `has`.
+// A request is denied unless a permit matches, and a forbid overrides every permit. On an
+// evaluation error, a forbid denies and a permit is ignored, so test optional attributes with `has`.
 // Each change is recorded in the log and applies to every effect that is not sent yet.
 
 @id("producers-commit")
