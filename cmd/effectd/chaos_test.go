@@ -37,7 +37,7 @@ func wantSurvived(t *testing.T, signed chaos.Signed) chaos.Report {
 // A report prints every total that the documentation lists, even if it is zero.
 func TestChaosReportPrintsAllTotals(t *testing.T) {
 	t.Parallel()
-	manual, err := os.ReadFile("../../docs/reference/operation-files.md")
+	manual, err := os.ReadFile("../../docs/guides/chaos.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func TestGuarantees(t *testing.T) {
 	page := docPage(t, "guarantees.md")
 	rows := 0
 	for line := range strings.Lines(page) {
-		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| ---") || strings.Contains(line, "| shown by |") {
+		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| ---") || strings.Contains(line, "| verified by |") {
 			continue
 		}
 		rows++

@@ -57,7 +57,7 @@ func TestProtocolPage(t *testing.T) {
 			t.Errorf("%s is missing", verb)
 		}
 		for _, role := range roles {
-			if may := slices.Contains(natsserver.Verbs(role), verb); may != (who == "anybody" || strings.Contains(who, string(role))) {
+			if may := slices.Contains(natsserver.Verbs(role), verb); may != (who == "any" || strings.Contains(who, string(role))) {
 				t.Errorf("%s: may a %s ask it: %v, the page says %s", verb, role, may, who)
 			}
 		}

@@ -237,8 +237,8 @@ func checkNATSCLIRequest(t *testing.T, dir, text string) {
 // from the compiler's error for an unknown key.
 func TestOperationFiles(t *testing.T) {
 	t.Parallel()
-	page := docPage(t, "operation-files.md")
-	contracts := codeBlocks(page, "yaml")
+	page := docPage(t, "operation-files.md") + docPage(t, "operation-outcomes.md") + docPage(t, "operation-auth.md")
+	contracts := codeBlocks(docPage(t, "writing-operations.md")+page, "yaml")
 	if len(contracts) < 2 {
 		t.Fatalf("%d contracts", len(contracts))
 	}

@@ -31,24 +31,24 @@ func testDocumentedOutcomes(t *testing.T, do doFunc) {
 		}
 	}
 	prooftest.Check(t, "exec", map[string]func(*testing.T) string{
-		"the program is not there, or not readable": func(t *testing.T) string {
+		"the program is missing or unreadable": func(t *testing.T) string {
 			call := script(t, "")
 			call.Argv = []string{call.Argv[0] + "-not"}
 			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
-		"its SHA-256 is another": func(t *testing.T) string {
+		"its SHA-256 differs": func(t *testing.T) string {
 			call := script(t, "")
 			writeProgram(t, call.Argv[0], "#!/bin/sh\n#\n")
 			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
-		"it may not be executed": func(t *testing.T) string {
+		"it is not executable": func(t *testing.T) string {
 			call := script(t, "")
 			if err := os.Chmod(call.Argv[0], 0o600); err != nil {
 				t.Fatal(err)
 			}
 			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
-		"it is no program of this system": func(t *testing.T) string {
+		"it is not a valid executable for this system": func(t *testing.T) string {
 			return documentedOutcome(do(t.Context(), pin(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), defaultOptions()))
 		},
 		"the deadline passes before the start": func(t *testing.T) string {
@@ -65,7 +65,7 @@ func testDocumentedOutcomes(t *testing.T, do doFunc) {
 		"the program does not read the payload": runs("exec <&-"),
 		"it leaves processes behind":            runs("setsid sleep 100 &"),
 		"exit by a signal":                      runs("kill -TERM $$"),
-		"it does not end by the deadline": func(t *testing.T) string {
+		"it does not exit by the deadline": func(t *testing.T) string {
 			return documentedOutcome(prooftest.Soon(func(within time.Duration) Answer {
 				o := defaultOptions()
 				o.Deadline = time.Now().Add(within)
@@ -83,6 +83,6 @@ func testDocumentedOutcomes(t *testing.T, do doFunc) {
 			}()
 			return documentedOutcome(do(ctx, script(t, "touch "+file+"; sleep 100"), defaultOptions()))
 		},
-		"its output is above 1 MiB": runs("head -c 1048577 /dev/zero"),
+		"its output exceeds 1 MiB": runs("head -c 1048577 /dev/zero"),
 	})
 }

@@ -59,39 +59,39 @@ func TestDocumentedOutcomes(t *testing.T) {
 		}
 	}
 	prooftest.Check(t, "file", map[string]func(*testing.T) string{
-		"to create: something has the name":  writes(Write{Path: "a"}),
-		"to replace: nothing has the name":   writes(Write{Path: "b", Expect: sum("old")}),
-		"to replace: the content is another": writes(Write{Path: "a", Expect: sum("older")}),
-		"to replace: it is no regular file":  writes(Write{Path: "dir", Expect: sum("old")}),
-		"to replace: the file system gives no lock that holds": func(*testing.T) string {
+		"create: the name already exists":           writes(Write{Path: "a"}),
+		"replace: the file does not exist":          writes(Write{Path: "b", Expect: sum("old")}),
+		"replace: the content differs":              writes(Write{Path: "a", Expect: sum("older")}),
+		"replace: the target is not a regular file": writes(Write{Path: "dir", Expect: sum("old")}),
+		"replace: the file system has no reliable lock": func(*testing.T) string {
 			return documentedOutcome(answerFor(classifyLockError(unix.ENOLCK), ""))
 		},
-		"the path leads out of the root":                                        writes(Write{Path: "up/b"}),
-		"its directory is not there":                                            writes(Write{Path: "none/b"}),
-		"the file is there, and durable":                                        writes(Write{Path: "b"}),
-		"no room for the name, or no right to it":                               moves(unix.ENOSPC, false),
-		"an I/O error in the last step, and the name does not have the content": moves(unix.EIO, false),
-		"an error in the last step, but the name has the content":               moves(unix.EIO, true),
+		"the path escapes the root":                                    writes(Write{Path: "up/b"}),
+		"the directory does not exist":                                 writes(Write{Path: "none/b"}),
+		"the file exists and is durable":                               writes(Write{Path: "b"}),
+		"no space or no permission for the name":                       moves(unix.ENOSPC, false),
+		"an I/O error in the commit, and the target lacks the content": moves(unix.EIO, false),
+		"an error in the commit, but the target has the content":       moves(unix.EIO, true),
 		"the directory cannot be fsynced": func(t *testing.T) string {
 			w := Write{Path: "b"}
 			w.Root, _ = newRoot(t)
 			return documentedOutcome(do(t.Context(), w, defaultOptions(), func(*target) error { return unix.EIO }))
 		},
-		"the deadline passes before the last step": func(t *testing.T) string {
+		"the deadline passes before the commit": func(t *testing.T) string {
 			w := Write{Path: "b"}
 			w.Root, _ = newRoot(t)
 			o := defaultOptions()
 			o.Now = func() time.Time { return o.Deadline }
 			return documentedOutcome(Do(t.Context(), w, o))
 		},
-		"the node stops before the last step": func(t *testing.T) string {
+		"the node stops before the commit": func(t *testing.T) string {
 			w := Write{Path: "b"}
 			w.Root, _ = newRoot(t)
 			ctx, stop := context.WithCancel(t.Context())
 			stop()
 			return documentedOutcome(Do(ctx, w, defaultOptions()))
 		},
-		"another writer holds the directory to the deadline": func(t *testing.T) string {
+		"another writer holds the directory lock until the deadline": func(t *testing.T) string {
 			w := Write{Path: "a", Expect: sum("old")}
 			w.Root, _ = newRoot(t)
 			put(t, filepath.Join(w.Root, "a"), "old")

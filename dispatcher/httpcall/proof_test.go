@@ -41,7 +41,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 		"the request cannot be built": func(t *testing.T) string {
 			return documentedOutcome(do(t, Call{Method: "POST", URL: "http://127.0.0.1:1/a b"}, defaultOptions()))
 		},
-		"the name is not resolved": func(t *testing.T) string {
+		"DNS resolution fails": func(t *testing.T) string {
 			// fails without a DNS query
 			return documentedOutcome(do(t, post("http://nowhere..invalid/"), defaultOptions()))
 		},
@@ -63,7 +63,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			})
 			return documentedOutcome(do(t, post(strings.Replace(s.url(), "http", "https", 1)), defaultOptions()))
 		},
-		"the certificate is not trusted, or of another name": func(t *testing.T) string {
+		"the certificate is untrusted, or is for another name": func(t *testing.T) string {
 			s, requests := tlsService(t)
 			trusting := defaultOptions()
 			trusting.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
@@ -84,9 +84,9 @@ func TestDocumentedOutcomes(t *testing.T) {
 			defer s.Close()
 			return documentedOutcome(do(t, post(s.URL), withClient(&Client{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs})))
 		},
-		"the proxy refuses CONNECT":                    refusedByProxy,
-		"a reused connection closes without an answer": lostOnReuse,
-		"the handshake does not end by the deadline": func(t *testing.T) string {
+		"the proxy refuses CONNECT":                     refusedByProxy,
+		"a reused connection closes without a response": lostOnReuse,
+		"the handshake does not finish by the deadline": func(t *testing.T) string {
 			s := serve(t, (*service).drainTCP)
 			return documentedOutcome(do(t, post(strings.Replace(s.url(), "http", "https", 1)), within(50*time.Millisecond)))
 		},
@@ -107,7 +107,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			opts.Now = onSecondClockRead(func() time.Time { <-gone; return time.Now() })
 			return documentedOutcome(do(t, post(s.url()), opts))
 		},
-		"reset in the request": func(t *testing.T) string {
+		"reset during the request": func(t *testing.T) string {
 			s := serve(t, func(_ *service, c *net.TCPConn) {
 				_, _ = io.ReadFull(c, make([]byte, 1))
 				reset(c)
@@ -117,26 +117,26 @@ func TestDocumentedOutcomes(t *testing.T) {
 			return documentedOutcome(do(t, call, defaultOptions()))
 		},
 		"reset after the request": at(func(s *service, c *net.TCPConn) { s.request(c); reset(c) }),
-		"reset after the first byte of the answer": at(func(s *service, c *net.TCPConn) {
+		"reset after the first byte of the response": at(func(s *service, c *net.TCPConn) {
 			s.request(c)
 			_, _ = io.WriteString(c, "H")
 			reset(c)
 		}),
-		"closed without an answer":                                     at(respondAndClose("")),
-		"`100 Continue`, and no more":                                  at(respondAndClose("HTTP/1.1 100 Continue\r\n\r\n")),
-		"`100 Continue`, then an answer":                               at(respondKeepOpen("HTTP/1.1 100 Continue\r\n\r\n" + okResponse)),
-		"the answer is shorter than it says":                           at(respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok")),
-		"no answer by the deadline":                                    late((*service).drainTCP),
-		"the answer is not complete by the deadline":                   late(respondKeepOpen("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok")),
-		"the answer is not HTTP/1.x, or malformed":                     at(respondKeepOpen("HTTP/2.0 200 OK\r\nContent-Length: 0\r\n\r\n")),
+		"closed without a response":                                    at(respondAndClose("")),
+		"`100 Continue` without a final response":                      at(respondAndClose("HTTP/1.1 100 Continue\r\n\r\n")),
+		"`100 Continue`, then a final response":                        at(respondKeepOpen("HTTP/1.1 100 Continue\r\n\r\n" + okResponse)),
+		"the response is shorter than its declared length":             at(respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok")),
+		"no response by the deadline":                                  late((*service).drainTCP),
+		"the response is incomplete at the deadline":                   late(respondKeepOpen("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok")),
+		"the response is malformed or not HTTP/1.x":                    at(respondKeepOpen("HTTP/2.0 200 OK\r\nContent-Length: 0\r\n\r\n")),
 		"`101 Switching Protocols`":                                    at(respondKeepOpen("HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n")),
-		"the answer is above 1 MiB":                                    at(respondKeepOpen(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", DefaultMaxBody+1, make([]byte, DefaultMaxBody+1)))),
-		"bytes follow the answer":                                      at(respondKeepOpen(okResponse + okResponse)),
+		"the response exceeds 1 MiB":                                   at(respondKeepOpen(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", DefaultMaxBody+1, make([]byte, DefaultMaxBody+1)))),
+		"extra bytes follow the response":                              at(respondKeepOpen(okResponse + okResponse)),
 		"a redirect":                                                   at(respondKeepOpen("HTTP/1.1 307 Temporary Redirect\r\nLocation: /other\r\nContent-Length: 0\r\n\r\n")),
-		"any other status, 5xx included":                               at(respondKeepOpen("HTTP/1.1 504 Gateway Timeout\r\nContent-Length: 0\r\n\r\n")),
-		"an answer comes before the request is complete":               earlyResponse,
+		"any other status, including 5xx":                              at(respondKeepOpen("HTTP/1.1 504 Gateway Timeout\r\nContent-Length: 0\r\n\r\n")),
+		"a response arrives before the request is complete":            earlyResponse,
 		"the node stops after the first byte":                          canceledAfterRequest(errors.New("stop"), true),
-		"the send is cancelled after the first byte, by anything else": canceledAfterRequest(errors.New("other"), false),
+		"the send is canceled after the first byte for another reason": canceledAfterRequest(errors.New("other"), false),
 	})
 }
 

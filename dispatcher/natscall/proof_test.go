@@ -76,7 +76,7 @@ func notSentRows(rows map[string]func(*testing.T) string) {
 			*o = options(s, "mute")
 		}},
 		"no responders": {idle: true, want: "no executor", change: func(*testing.T, *server.Server, *Call, *Options) {}},
-		"the request is larger than the server takes": {want: "payload", change: func(_ *testing.T, _ *server.Server, c *Call, _ *Options) {
+		"the request exceeds the server's size limit": {want: "payload", change: func(_ *testing.T, _ *server.Server, c *Call, _ *Options) {
 			c.Body = bytes.Repeat([]byte("x"), 3<<20)
 		}},
 		"the deadline passes before the connection": {want: "deadline", change: func(_ *testing.T, _ *server.Server, _ *Call, o *Options) { o.Deadline = o.Now() }},
@@ -92,7 +92,7 @@ func notSentRows(rows map[string]func(*testing.T) string) {
 				return open(ctx, opts...)
 			}
 		}},
-		"the connection ends before the publish": {want: "", change: func(t *testing.T, s *server.Server, _ *Call, o *Options) {
+		"the connection closes before the publish": {want: "", change: func(t *testing.T, s *server.Server, _ *Call, o *Options) {
 			var nc *nats.Conn
 			closed := make(chan struct{})
 			open := o.Connect
@@ -138,26 +138,26 @@ func lostRows(rows map[string]func(*testing.T) string) {
 		reason events.Reason
 		want   string
 	}{
-		"the connection ends after the publish": {reason: events.ReasonResponseLost, serve: func(s *server.Server, _ *nats.Msg, _ context.CancelCauseFunc) { go s.Shutdown() }},
-		"no reply by the deadline":              {short: true, reason: events.ReasonTimeout, serve: func(*server.Server, *nats.Msg, context.CancelCauseFunc) {}},
+		"the connection closes after the publish": {reason: events.ReasonResponseLost, serve: func(s *server.Server, _ *nats.Msg, _ context.CancelCauseFunc) { go s.Shutdown() }},
+		"no reply by the deadline":                {short: true, reason: events.ReasonTimeout, serve: func(*server.Server, *nats.Msg, context.CancelCauseFunc) {}},
 		"the executor dies": {short: true, reason: events.ReasonTimeout, serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Sub.Unsubscribe()
 		}},
 		"the node stops after the publish": {reason: events.ReasonShutdown, serve: func(_ *server.Server, _ *nats.Msg, cancel context.CancelCauseFunc) { cancel(errStop) }},
-		"the send is cancelled after the publish, by anything else": {reason: events.ReasonAdapterError, serve: func(_ *server.Server, _ *nats.Msg, cancel context.CancelCauseFunc) {
+		"the send is canceled after the publish for another reason": {reason: events.ReasonAdapterError, serve: func(_ *server.Server, _ *nats.Msg, cancel context.CancelCauseFunc) {
 			cancel(errors.New("something else"))
 		}},
-		"the reply names another effect": {short: true, reason: events.ReasonTimeout, want: "lack this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is for another effect": {short: true, reason: events.ReasonTimeout, want: "lack this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`{"effect_id":"E2","status":200}`))
 		}},
-		"the reply is no JSON, or names no effect": {short: true, reason: events.ReasonTimeout, want: "lack this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is not JSON, or has no effect id": {short: true, reason: events.ReasonTimeout, want: "lack this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`done`))
 		}},
 		"the reply has no status": {reason: events.ReasonAdapterError, want: "no status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) { _ = m.Respond(m.Data) }},
-		"the status is no integer": {reason: events.ReasonAdapterError, want: "no status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the status is not an integer": {reason: events.ReasonAdapterError, want: "no status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`{"effect_id":"E1","status":"200"}`))
 		}},
-		"the reply is above 1 MiB": {reason: events.ReasonAdapterError, want: "size limit", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply exceeds 1 MiB": {reason: events.ReasonAdapterError, want: "size limit", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond(bytes.Repeat([]byte(" "), DefaultMaxBody+1))
 		}},
 	} {

@@ -15,7 +15,7 @@ import (
 // Outcomes that a row can state, in addition to [Unknown].
 const (
 	NoEffect  = "no_effect"
-	Answer    = "the answer"
+	Answer    = "the response"
 	Succeeded = "succeeded"
 )
 
