@@ -13,7 +13,7 @@ import (
 // Gap describes history that is missing from the log, because another copy of the ledger may have
 // kept running or part of the log was lost (A9).
 type Gap struct {
-	// of the event that records the gap; effects open there may have been sent
+	// position of the event that records the gap; effects open there may have been sent
 	Position events.Position `json:"position"`
 	From     events.Instant  `json:"from"` // time of the last entry before the gap
 	// fingerprint of the store used after the gap
