@@ -221,7 +221,7 @@ func adviceFor(err error, refusal *wire.Error) string {
 	if errors.Is(err, home.ErrNotLedger) {
 		// serve already suggests init, because the ledger may not exist yet
 		if strings.Contains(refusal.Message, "effectd init") {
-			return "if the ledger is in another directory, " + clierr.SpecifyDirectory
+			return "if the ledger already exists elsewhere, " + clierr.SpecifyDirectory
 		}
 		return clierr.SpecifyDirectory
 	}

@@ -87,7 +87,7 @@ func statusPage(p *page, s *wire.Status) {
 		p.field("warning", p.hint(w))
 	}
 	for _, h := range s.Held {
-		p.field("held", count(h.Effects, "effect", "effects")+" of "+string(h.Operation)+" by "+describeHold(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
+		p.field("held", count(h.Effects, "effect", "effects")+" of "+string(h.Operation)+": "+describeHold(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
 	}
 	p.field("intake", display.Intake(&s.Intake))
 	p.field("signed", display.Heads(&s.Heads))

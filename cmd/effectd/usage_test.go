@@ -94,9 +94,9 @@ func TestWithoutLedger(t *testing.T) {
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
 		r := effectd(t, args...).want(t, 1)
 		said := r.out + r.err
-		elsewhere, anew := strings.Index(said, "--data DIR, or EFFECTD_DATA"), strings.Index(said, "effectd init")
-		if !strings.Contains(said, dir+": the directory does not exist") || elsewhere < 0 || (anew >= 0 && anew < elsewhere) != (name == "serve") ||
-			anew >= 0 && name != "serve" && name != "doctor" {
+		dataAt, initAt := strings.Index(said, "--data DIR or EFFECTD_DATA"), strings.Index(said, "effectd init")
+		if !strings.Contains(said, dir+": the directory does not exist") || dataAt < 0 || (initAt >= 0 && initAt < dataAt) != (name == "serve") ||
+			initAt >= 0 && name != "serve" && name != "doctor" {
 			t.Errorf("%s: %s", name, said)
 		}
 		if name == "doctor" { // doctor prints diagnoses instead of an error body

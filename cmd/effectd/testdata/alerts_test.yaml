@@ -2,7 +2,7 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 15s
 tests:
-  - name: nobody leads for more than a minute, of two nodes
+  - name: two nodes have no leader for more than a minute
     interval: 15s
     input_series:
       - {series: 'effectd_leader{job="effectd",instance="a"}', values: '1 0x40'}
@@ -58,7 +58,7 @@ tests:
       - eval_time: 1m
         alertname: EffectdClockNotTrusted
         exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "The clock of a has jumped, so writes are blocked."}}]
-  - name: the feed is behind for long
+  - name: the feed lags for several minutes
     interval: 15s
     input_series:
       - {series: 'effectd_feed_behind_seconds{job="effectd",instance="a"}', values: '0+15x60'}
