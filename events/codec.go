@@ -20,6 +20,9 @@ var ErrCorrupt = errors.New("corrupt entry")
 // append after it.
 var ErrNewer = errors.New("written by a newer version of effectd")
 
+// ErrUnknownVersion accompanies [ErrCorrupt] for a version that no release of effectd can write.
+var ErrUnknownVersion = errors.New("unknown version")
+
 // Stored is an entry together with its encoding.
 type Stored struct {
 	Entry
@@ -141,7 +144,7 @@ func openGeneric(body []byte) (Stored, error) {
 		return Stored{}, corrupt(err)
 	}
 	if raw.V < 1 || raw.V > NewestLogFormat {
-		return Stored{}, fmt.Errorf("%w: unknown entry version %d", ErrCorrupt, raw.V)
+		return Stored{}, fmt.Errorf("%w: %w %d of an entry", ErrCorrupt, ErrUnknownVersion, raw.V)
 	}
 	if len(raw.Events) == 0 {
 		return Stored{}, fmt.Errorf("%w: no events", ErrCorrupt)
@@ -168,7 +171,7 @@ func openGeneric(body []byte) (Stored, error) {
 
 func (s *storedEvent) open() (Event, error) {
 	if s.V != Format {
-		return Event{}, fmt.Errorf("%w: unknown event version %d", ErrCorrupt, s.V)
+		return Event{}, fmt.Errorf("%w: %w %d of an event", ErrCorrupt, ErrUnknownVersion, s.V)
 	}
 	form, known := dataDecoders[s.Type]
 	if !known {

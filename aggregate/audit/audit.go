@@ -3,7 +3,6 @@ package audit
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -81,7 +80,7 @@ func (a *Audit) Body(body []byte) {
 		a.at.Seq = a.lastReread.Seq + 1
 	}
 	code := CorruptEntry
-	if errors.Is(err, events.ErrNewer) || strings.Contains(err.Error(), "version") {
+	if errors.Is(err, events.ErrNewer) || errors.Is(err, events.ErrUnknownVersion) {
 		code = UnknownVersion
 	}
 	a.check(ruleLedger, false, code, err.Error())
