@@ -84,11 +84,11 @@ func (t *draft) consume(e *Effect) *wire.Error {
 
 // admission builds the event that admits a permitted effect, without emitting it.
 //
-// Do not reword the refusals of admission and reserve. In log format 1, the fold recomputes them
+// Do not reword the refusals of admission and reserve for log format 1. Its fold recomputes them
 // into [Effect.AdmitError], so they are part of the state digest.
 func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
 	if run := t.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
-		return admitted, wire.FieldError(wire.RunFinished, "run_id", "the run has its outcome")
+		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.wording("the run has its outcome", "the run is already finished"))
 	}
 	chain := t.s.ancestry(e.Tenant, e.TaskID())
 	lines, refusal := t.reserve(e, chain)
@@ -173,4 +173,12 @@ func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
 		return events.ReasonRunCancelled
 	}
 	return ""
+}
+
+// wording returns the text of an admission's refusal for the log's format.
+func (t *draft) wording(format1, current string) string {
+	if t.s.Format() < 2 {
+		return format1
+	}
+	return current
 }

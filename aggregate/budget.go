@@ -24,7 +24,8 @@ func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wi
 				return nil, task.exceeded(u, want)
 			}
 			if limit, capped := task.Exposure[u]; capped && want+account.Reserved > limit {
-				return nil, wire.FieldError(wire.ExposureExceeded, string(u), "task "+string(task.ID)+" would be exposed beyond its cap")
+				return nil, wire.FieldError(wire.ExposureExceeded, string(u), "task "+string(task.ID)+
+					t.wording(" would be exposed beyond its cap", " would exceed its cap on unsettled effects"))
 			}
 		}
 	}

@@ -29,4 +29,5 @@
 //	H6  A removed user's key is never assigned to a user again.
 //	H7  A temporary copy is removed by its process, or by the next process that needs one.
 //	    Directories that are in use, or that effectd did not create, are never removed.
+//	H8  A directory that was copied, moved or restored writes nothing until its owner confirms it.
 package home
