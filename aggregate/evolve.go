@@ -72,6 +72,10 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.PasskeysChanged:
 		s.setRules(s.rules.withPasskeys(d))
 		s.head.Retractions++
+	case events.TokenAdded:
+		s.setRules(s.rules.withToken(d.Token, ev.Time))
+	case events.TokenRemoved:
+		s.setRules(s.rules.withoutTokens(func(t events.Token) bool { return t.ID == d.ID }))
 	case events.TaskOpened:
 		s.openTask(ev, pos, d)
 	case events.TaskClosed:

@@ -72,6 +72,7 @@ type rulesRecord struct {
 	Former     map[events.Actor][]Tenure   `json:"former,omitempty"`
 	Keys       map[string]string           `json:"keys,omitempty"`
 	Passkeys   map[string][]events.Passkey `json:"passkeys,omitempty"`
+	Tokens     map[string]events.Token     `json:"tokens,omitempty"`
 	Policy     events.PolicyChanged        `json:"policy"`
 	Operations []operationRecord           `json:"operations"`
 }
@@ -151,7 +152,7 @@ func (s *State) Leads(k Key) (all []Key) {
 }
 
 func (s *State) rulesRecord() rulesRecord {
-	l := rulesRecord{Access: s.rules.access, Former: s.rules.former, Keys: s.rules.keys, Passkeys: s.rules.passkeys, Policy: events.PolicyChanged{Revision: s.rules.revision, PolicySHA256: s.rules.digest, Policy: s.rules.text}}
+	l := rulesRecord{Access: s.rules.access, Former: s.rules.former, Keys: s.rules.keys, Passkeys: s.rules.passkeys, Tokens: s.rules.tokens, Policy: events.PolicyChanged{Revision: s.rules.revision, PolicySHA256: s.rules.digest, Policy: s.rules.text}}
 	for _, o := range s.Operations() {
 		format := o.Contract.Format
 		if format == 1 {
@@ -205,6 +206,7 @@ func (s *State) loadRules(value []byte) error {
 	return load(value, func(l *rulesRecord) {
 		s.rules = s.rules.withUsers(l.Access)
 		s.rules.former, s.rules.keys, s.rules.passkeys = l.Former, l.Keys, l.Passkeys
+		s.rules.tokens = l.Tokens
 		if l.Policy.Revision > 0 {
 			s.rules = s.rules.withPolicy(l.Policy)
 		}

@@ -17,6 +17,7 @@ type rules struct {
 	former   map[events.Actor][]Tenure             // oldest first; since format 2
 	keys     map[string]string                     // retired keys and their users; since format 2
 	passkeys map[string][]events.Passkey           // by user identity; since format 2
+	tokens   map[string]events.Token               // bearer tokens by id; since format 3
 	versions map[events.OperationName][]*Operation // by version, oldest first
 	revision int64
 	digest   events.Digest // digest of the policy text
@@ -84,7 +85,7 @@ func (l *rules) withUsers(d events.AccessChanged) *rules {
 	for _, u := range d.Users {
 		n.users[events.ActorOf(u.Tenant, u.Principal)] = u
 	}
-	return n.withoutOrphanedPasskeys()
+	return n.withoutOrphanedPasskeys().withoutTokensOfFormerUsers(l)
 }
 
 // withPolicy returns rules with a new policy. A policy that does not parse allows nothing, because

@@ -18,6 +18,8 @@ type announcer struct {
 	// These are set before the first announcement. Both are empty if the node serves no console.
 	consoleURL      string // the URL that users open
 	localConsoleURL string // the URL on this machine
+
+	apiURL string // empty if the node serves no HTTP API
 }
 
 // announce writes node.json with the result of the last reload.
@@ -28,7 +30,7 @@ func (a *announcer) announce(last nodefile.Reload) error {
 	info := nodefile.Info{NATSURL: a.connections.url, Console: a.consoleURL, LocalURL: a.localConsoleURL,
 		PID: os.Getpid(), LedgerID: string(d.home.LedgerID()), Config: d.opts.Config, Data: d.home.Dir(), Waits: d.needsConfirmation,
 		External: a.connections.isShared(), Standby: !a.hasWriter(),
-		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Reload: last}
+		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Tokens: state.Tokens(), APIURL: a.apiURL, Reload: last}
 	if info.External {
 		info.TLSCA = d.config.TLS.CA
 	}

@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -100,7 +101,7 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 // process leads under this node's name.
 func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
-	if err = d.checkLocation(); err != nil {
+	if err = errors.Join(d.checkLocation(), d.checkAPIAddress()); err != nil {
 		return err
 	}
 	if n.connections, err = connect(ctx, d.opts, d.home, d.config); err != nil {

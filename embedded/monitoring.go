@@ -52,7 +52,7 @@ func (p projectedLog) Tail(ctx context.Context, from uint64, prev events.Digest,
 	})
 }
 
-// serveWeb starts the HTTP servers for health checks, metrics and the console.
+// serveWeb starts the HTTP servers for health checks, metrics, the console and the API.
 func (n *Node) serveWeb() error {
 	d, listener := n.dir, n.connections.cert
 	for _, address := range []string{d.opts.Console, d.opts.Metrics} {
@@ -76,13 +76,14 @@ func (n *Node) serveWeb() error {
 		n.web = append(n.web, s)
 		s.Health(n.unreadyReasons)
 		s.Handle("GET /metrics", s.Only(n.monitor.Handler()))
-		if address == d.opts.Console && n.announcer.consoleURL == "" {
+		if address == d.opts.Console && len(n.web) == 1 {
+			n.mountAPI(s, exposed && c.TLS == nil)
 			if err := n.serveConsole(s, exposed && c.TLS == nil); err != nil {
 				return err
 			}
 		}
 	}
-	return nil
+	return n.serveAPI()
 }
 
 // metricsURL returns the URL of the Prometheus metrics, or "" if they are not served.

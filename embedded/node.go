@@ -62,6 +62,7 @@ type Node struct {
 	handlers    handlers
 	notifier    *notify.Notifier // nil if no notifications are configured
 	web         []*web.Server
+	apiCert     *serverCert // nil unless the API uses TLS and the NATS server is external
 
 	stopLeading context.CancelFunc // stops the leader's tasks
 	leadingDone chan struct{}      // closed when they have stopped
@@ -211,7 +212,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.isShared() {
-		tasks = append(tasks, n.serveStandbys, n.held.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
+		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
 	}
 	return tasks
 }
@@ -261,6 +262,9 @@ func (n *Node) Reload(ctx context.Context) error {
 		n.stopLeading()
 		n.cancel()
 		return nil
+	}
+	if err := n.apiCert.load(n.dir.config.TLS); err != nil {
+		n.logger.Error("cannot reload the certificate of the HTTP API; keeping the previous certificate", "error", err)
 	}
 	n.checkpoints.reloadKeys()
 	n.payloads.Renew()

@@ -27,7 +27,10 @@ type Options struct {
 	Console        string
 	ConsoleAnyPort bool
 	Metrics        string
-	Logger         *slog.Logger
+	// API is a HOST:PORT address that serves only the HTTP API and health checks. Console serves the
+	// API too. An address other than loopback needs tls or api.url in effectd.yaml.
+	API    string
+	Logger *slog.Logger
 	// Adapters replaces or adds adapters by kind.
 	Adapters map[string]dispatcher.Adapter
 	// Progress is called during long-running work with the name of the work and how much is done.
@@ -83,6 +86,7 @@ type Ready struct {
 	Standby    bool   `json:"standby,omitzero"` // another node is the leader
 	NATSURL    string `json:"nats_url"`
 	ConsoleURL string `json:"console_url"`          // empty if the node serves no console
+	APIURL     string `json:"api_url,omitzero"`     // base URL of the HTTP API, without /v1/
 	MetricsURL string `json:"metrics_url,omitzero"` // the same server has /readyz and /livez
 	LedgerID   string `json:"ledger_id"`
 	Data       string `json:"data"`

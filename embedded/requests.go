@@ -221,6 +221,11 @@ func (q *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, share
 // serveLocal serves a request that did not arrive over NATS, with the same middleware. It checks
 // the verbs of the user's role, which the NATS server enforces for other requests.
 func (q *requests) serveLocal(r endpoint.Request) (any, *wire.Error) {
+	return q.serveLocalUntil(context.Background(), r)
+}
+
+// serveLocalUntil is like [requests.serveLocal], but stops waiting when ctx is canceled.
+func (q *requests) serveLocalUntil(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	u, known := q.ledger.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known {
 		return nil, wire.NotInTable()
@@ -228,7 +233,18 @@ func (q *requests) serveLocal(r endpoint.Request) (any, *wire.Error) {
 	if !slices.Contains(natsserver.Verbs(u.Role), r.Verb) {
 		return nil, wire.NewError(wire.Forbidden, "the role "+string(u.Role)+" may not use "+string(r.Verb))
 	}
-	return q.service.Ask(q.byVerb[r.Verb], r)
+	return q.askUntil(ctx, q.byVerb[r.Verb], r)
+}
+
+// askUntil calls serve under the service's limits. Its context is canceled when ctx is, or when the
+// node stops.
+func (q *requests) askUntil(ctx context.Context, serve endpoint.Serve, r endpoint.Request) (any, *wire.Error) {
+	return q.service.Ask(func(serving context.Context, r endpoint.Request) (any, *wire.Error) {
+		serving, cancel := context.WithCancel(serving)
+		defer cancel()
+		defer context.AfterFunc(ctx, cancel)()
+		return serve(serving, r)
+	}, r)
 }
 
 // serveAuthority reports to an executor whether the effect that it is executing is still

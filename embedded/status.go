@@ -17,7 +17,7 @@ import (
 func (n *Node) Ready() Ready {
 	reason := n.ledger.Distrusted()
 	return Ready{Ready: true, Trusted: reason == "", Reason: reason, Newer: eventlog.SaysNewer(reason), Standby: !n.ledger.HasWriter(), NATSURL: n.connections.url,
-		LedgerID: string(n.dir.home.LedgerID()), Data: n.dir.home.Dir(), ConsoleURL: n.announcer.consoleURL, MetricsURL: n.metricsURL()}
+		LedgerID: string(n.dir.home.LedgerID()), Data: n.dir.home.Dir(), ConsoleURL: n.announcer.consoleURL, APIURL: n.announcer.apiURL, MetricsURL: n.metricsURL()}
 }
 
 // Name returns the node's name as the log records it.

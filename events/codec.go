@@ -204,6 +204,7 @@ func Types() []Data {
 		TaskOpened{}, TaskClosed{}, Prepared{}, Permitted{}, Refused{}, Admitted{}, Dispatched{}, Settled{}, Unknown{},
 		ReconcileStarted{}, ReconcileEnded{}, Acknowledged{}, Contradicted{}, RunCancelled{}, RunFinished{}, Collected{},
 		AdmissionRefused{}, Completed{}, LimitsChanged{}, Spooled{}, KeyChanged{}, PasskeysChanged{},
+		TokenAdded{}, TokenRemoved{},
 	}
 }
 
@@ -245,6 +246,8 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeKeyChanged:          newDataDecoder[KeyChanged](),
 	TypeSpooled:             newDataDecoder[Spooled](),
 	TypePasskeysChanged:     newDataDecoder[PasskeysChanged](),
+	TypeTokenAdded:          newDataDecoder[TokenAdded](),
+	TypeTokenRemoved:        newDataDecoder[TokenRemoved](),
 }
 
 func decodeAs[T Data](b jsontext.Value) (Data, error) {

@@ -48,6 +48,9 @@ const (
 	TypeKeyChanged          Type = "key-changed"       // since format 2
 	TypeSpooled             Type = "spooled"           // since format 2
 	TypePasskeysChanged     Type = "passkeys-changed"  // since format 2
+
+	TypeTokenAdded   Type = "token-added"   // since format 3
+	TypeTokenRemoved Type = "token-removed" // since format 3
 )
 
 // Data is the type-specific part of an event.

@@ -131,6 +131,8 @@ var laterData = []Data{
 	KeyChanged{Key: KeyOfHeads, Former: "effectd/L+00000001+A", PublicKey: "effectd/L+00000002+B", Statement: "signed"},
 	PasskeysChanged{User: "main/approver", Passkeys: []Passkey{{AddedAt: at("2026-03-14T09:26:53Z"), ID: "Y3JlZGVudGlhbA", InvitedBy: "root",
 		Origin: "https://ledger.example.org", PublicKey: "a2V5", RPID: "ledger.example.org"}}},
+	TokenAdded{Token: Token{ExpiresAt: at("2026-04-13T09:26:53Z"), ID: TokenID(DigestBytes([]byte("token"))), SHA256: DigestBytes([]byte("token")), User: "main/producer"}},
+	TokenRemoved{ID: TokenID(DigestBytes([]byte("token"))), User: "main/producer"},
 }
 
 var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30", CredentialID: "Y3JlZGVudGlhbA", Signature: "c2ln"}

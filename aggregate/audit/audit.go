@@ -137,7 +137,8 @@ func (a *Audit) Next(d Digested) {
 // event checks one event and records the facts that later checks need.
 func (a *Audit) event(ev *events.Event, s *eventDigests) {
 	switch d := ev.Data.(type) {
-	case events.LedgerOpened, events.LedgerRecovered, events.OperationRegistered, events.OperationRetired, events.PolicyChanged, events.AccessChanged, events.LimitsChanged, events.KeyChanged, events.PasskeysChanged:
+	case events.LedgerOpened, events.LedgerRecovered, events.OperationRegistered, events.OperationRetired, events.PolicyChanged, events.AccessChanged, events.LimitsChanged, events.KeyChanged, events.PasskeysChanged,
+		events.TokenAdded, events.TokenRemoved:
 		a.ruleChanges = append(a.ruleChanges, ruleChange{a.at.Seq, events.CanonicalOf(ev)})
 		a.govern(ev)
 	case events.TaskOpened:

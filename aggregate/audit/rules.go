@@ -19,6 +19,7 @@ type rules struct {
 	// the user of each current or former key; since format 2
 	keys      map[string]string
 	passkeys  map[string][]events.Passkey // by user identity; since format 2
+	tokens    map[string]events.Token     // bearer tokens by id; since format 3
 	access    int64                       // revision of the user list
 	revision  int64                       // revision of the policy
 	digest    events.Digest
@@ -39,7 +40,7 @@ type contract struct {
 }
 
 func newRules() rules {
-	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, contracts: map[version]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
+	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, tokens: map[string]events.Token{}, contracts: map[version]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
 }
 
 // govern checks and applies a rule change. Only the ledger itself may write one.
@@ -88,6 +89,10 @@ func (a *Audit) govern(ev *events.Event) {
 		a.accessChanged(d)
 	case events.PasskeysChanged:
 		a.passkeysChanged(d)
+	case events.TokenAdded:
+		a.tokenAdded(d.Token)
+	case events.TokenRemoved:
+		a.tokenRemoved(d)
 	default: // not a rule change
 	}
 }
@@ -162,6 +167,7 @@ func (a *Audit) accessChanged(d events.AccessChanged) {
 	}
 	a.rules.recordNewUsers(before)
 	a.rules.retainPasskeys(who)
+	a.rules.dropTokensOfFormerUsers(before)
 }
 
 // role checks that an actor belongs to the tenant and has one of the roles.

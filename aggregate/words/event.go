@@ -81,6 +81,10 @@ func ledgerEvent(ev *events.Event) string {
 		return joinNonEmpty("revision "+Number(d.Revision), Count(len(d.Users), "user", "users"))
 	case events.PasskeysChanged:
 		return joinNonEmpty(string(d.User), Count(len(d.Passkeys), "passkey", "passkeys"))
+	case events.TokenAdded:
+		return joinNonEmpty(string(d.Token.User), d.Token.ID)
+	case events.TokenRemoved:
+		return joinNonEmpty(string(d.User), d.ID)
 	case events.TaskOpened:
 		return Amounts(d.Budgets) + required(d.Require)
 	case events.TaskClosed:

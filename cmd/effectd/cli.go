@@ -47,7 +47,7 @@ type cli struct {
 
 	Operation operationCmd `cmd:"" group:"owner" help:"List, check, test and retire operations."`
 	Policy    policyCmd    `cmd:"" group:"owner" help:"Show, check, test and apply the policy."`
-	User      userCmd      `cmd:"" group:"owner" help:"Manage users, their keys and their passkeys."`
+	User      userCmd      `cmd:"" group:"owner" help:"Manage users, their keys, passkeys and tokens."`
 	Payload   payloadCmd   `cmd:"" group:"owner" help:"Shred protected payloads."`
 	Chaos     chaosCmd     `cmd:"" group:"owner" help:"Test an operation with faults injected at every boundary, and sign a report."`
 

@@ -95,7 +95,7 @@ var errMayBeDone = errors.New("no reply, so the request may have taken effect")
 
 func codeOf(refusal *wire.Error) exit {
 	switch refusal.Code {
-	case wire.CommitUnknown, wire.WaitTimeout:
+	case wire.CommitUnknown, wire.WaitTimeout, wire.TokenInvalidated:
 		return exitUnknown
 	case wire.LedgerUnavailable, wire.LedgerUntrusted, wire.ClockUntrusted:
 		return exitUnreachable
@@ -186,6 +186,12 @@ var advice = map[wire.Code]string{
 	wire.NoResponse: "a response is stored for response_keep, and only if the effect did not succeed or the " +
 		"operation sets return_response; see the recorded evidence: effectd get EFFECT",
 	wire.WaitTimeout: "the effect is still in progress; to keep waiting: effectd get EFFECT --wait terminal",
+
+	wire.Unauthenticated:  "use a valid token; the ledger's owner creates one with effectd user token NAME",
+	wire.TokenInvalidated: "retry the same command with a valid token; this never repeats the effect",
+	wire.UnknownVerb:      "check the URL, and upgrade the node if it is older than this program",
+	wire.MethodNotAllowed: "check that no proxy changes the request's method",
+	wire.RequestTimeout:   "check the network connection, then retry the same command",
 
 	wire.IdempotencyWindowExpired:  "check the service's records, then record the proven outcome: effectd settle EFFECT",
 	wire.ReconciliationUnsupported: "record the proven outcome: effectd settle EFFECT; or accept the risk: effectd acknowledge EFFECT",

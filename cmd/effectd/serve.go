@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"syscall"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
@@ -34,7 +35,8 @@ func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Opt
 type serveCmd struct {
 	nodeFlags
 	Listen  string `default:"127.0.0.1:4222" env:"EFFECTD_LISTEN" placeholder:"HOST:PORT" help:"Address of the embedded NATS server. Port 0 picks a free port (default: ${default})."`
-	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, /livez, /readyz and /metrics (default: 127.0.0.1:8222, or a free port if that is in use)."`
+	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222, or a free port if that is in use)."`
+	API     string `name:"api" placeholder:"HOST:PORT" help:"Additional address that serves only the HTTP API, webhooks, /livez and /readyz. An address other than loopback needs tls or api.url in effectd.yaml."`
 	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Remote clients need the token in keys/metrics.token to read /metrics."`
 	Verbose bool   `short:"v" help:"Enable debug logging."`
 }
@@ -53,7 +55,7 @@ func (c *serveCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	o.Listen = c.Listen
+	o.Listen, o.API = c.Listen, c.API
 	if provider := e.traces(log); provider != nil {
 		o.Traces = provider
 		defer flushTraces(provider, log)
@@ -80,6 +82,9 @@ func (c *serveCmd) Run(e *env) error {
 		if err != nil && e.ctx.Err() != nil {
 			log.Info("stopped cleanly during startup")
 			return nil
+		}
+		if errors.Is(err, syscall.EADDRINUSE) && strings.Contains(err.Error(), "HTTP API") {
+			return clierr.Hint(err, "another program or listener is using that address; --api 127.0.0.1:0 picks a free port")
 		}
 		// the NATS server returns no typed error for this
 		if err != nil && strings.Contains(err.Error(), "address already in use") {
@@ -157,6 +162,9 @@ func readyLine(r embedded.Ready) string {
 	}
 	if r.ConsoleURL != "" {
 		text += ", console on " + r.ConsoleURL
+	}
+	if r.APIURL != "" {
+		text += ", HTTP API on " + r.APIURL
 	}
 	if r.MetricsURL != "" {
 		text += ", health and metrics on " + strings.TrimSuffix(r.MetricsURL, "/metrics")

@@ -19,6 +19,8 @@ type userCmd struct {
 	Remove        userRemoveCmd        `cmd:"" help:"Remove a user and their key. A running node applies the change immediately."`
 	Invite        userInviteCmd        `cmd:"" help:"Create a single-use link, valid for one hour, with which a user registers a passkey."`
 	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, for example after a phone is lost. Unsent effects that it approved are canceled."`
+	Token         userTokenCmd         `cmd:"" help:"Create a bearer token for the HTTP API, and print it once."`
+	RemoveToken   userRemoveTokenCmd   `cmd:"" help:"Revoke a bearer token. A running node applies the change immediately."`
 	List          userListCmd          `cmd:"" help:"List the users of a data directory."`
 }
 

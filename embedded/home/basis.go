@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // Basis records which log revisions the owner's files are based on. It is stored in the data
@@ -31,6 +32,8 @@ type Basis struct {
 	Rotated map[string]string `json:"rotated,omitempty"`
 	// LostPasskeys lists the passkeys that have yet to be removed from the log.
 	LostPasskeys []LostPasskey `json:"lost_passkeys,omitempty"`
+	// Tokens lists the changes of bearer tokens that have yet to be recorded in the log.
+	Tokens []wire.TokenChange `json:"tokens,omitempty"`
 	// Inherited has the digests of the files with ambiguous values that an earlier version left. It
 	// is nil until [Home.Inherit] has checked such a directory.
 	Inherited *[]events.Digest `json:"inherited,omitzero"`

@@ -58,6 +58,8 @@ type Config struct {
 	Place string `yaml:"place"`
 	// Console configures the web console.
 	Console ConsoleConfig `yaml:"console"`
+	// API configures the HTTP API.
+	API APIConfig `yaml:"api"`
 	// Notify configures notifications.
 	Notify NotifyConfig `yaml:"notify"`
 	// Compression selects the compression of new log blocks: none (default) or s2.
@@ -194,6 +196,9 @@ func (c Config) Validate() error {
 		}
 	}
 	errs = append(errs, c.Notify.validate()...)
+	if err := c.API.validate(); err != nil {
+		errs = append(errs, err)
+	}
 	if err := c.Console.validate(); err != nil {
 		errs = append(errs, err)
 	}

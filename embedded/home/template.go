@@ -70,6 +70,9 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # URL, and passkeys work only there.
 # console:
 #   url:                           # such as https://ledger.example.org; default: the listen address
+# The public URL of the HTTP API. Without tls, it declares that a proxy terminates TLS for the node.
+# api:
+#   url:                           # such as https://ledger.example.org; default: the listen address
 # Notifications through a webhook, ntfy or Slack. They never include payloads.
 # notify:
 #   url:                           # default: no notifications

@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // Name is the name of the file in a data directory.
@@ -37,6 +38,9 @@ type Info struct {
 	Secrets  string `json:"credentials,omitzero"` // the service manager's credentials directory
 	// Passkeys lists the registered passkeys of each user who has any.
 	Passkeys map[events.Actor][]events.Passkey `json:"passkeys,omitempty"`
+	// Tokens lists the bearer tokens of all users.
+	Tokens []events.Token `json:"tokens,omitempty"`
+	APIURL string         `json:"api_url,omitzero"` // base URL of the HTTP API
 	Reload
 }
 
@@ -54,6 +58,16 @@ type Reload struct {
 
 	// AlsoChanged lists "limits" and "users" if the reload changed them in the log.
 	AlsoChanged []string `json:"also_changed,omitempty"`
+	// TokenResults lists the most recent changes of tokens, oldest first.
+	TokenResults []TokenResult `json:"token_results,omitempty"`
+}
+
+// A TokenResult is the result of adding or revoking a token.
+type TokenResult struct {
+	ID      string      `json:"id"`
+	Remove  bool        `json:"remove,omitzero"`
+	Reload  int64       `json:"reload"`           // number of reloads that had finished before
+	Refusal *wire.Error `json:"refusal,omitzero"` // nil if the log has the change
 }
 
 // A CopyError is returned for a file that was copied along with its data directory.

@@ -53,6 +53,18 @@ const (
 	WaitTimeout               Code = "wait_timeout"
 )
 
+// The error codes that only the HTTP API returns.
+const (
+	// Unauthenticated is returned for a missing or invalid token. The request had no effect.
+	Unauthenticated Code = "unauthenticated"
+	// TokenInvalidated is returned if the token expired or was revoked during a command, which may
+	// have taken effect.
+	TokenInvalidated Code = "token_invalidated"
+	UnknownVerb      Code = "unknown_verb"
+	MethodNotAllowed Code = "method_not_allowed"
+	RequestTimeout   Code = "request_timeout"
+)
+
 // statuses maps each code to its status number.
 var statuses = map[Code]int{
 	InvalidRequest: 400, InvalidPayload: 400, InputSchemaViolation: 400, PreconditionUnsupported: 400,
@@ -69,6 +81,8 @@ var statuses = map[Code]int{
 	Unsupported:   501,
 	CommitUnknown: 503, LedgerUnavailable: 503, LedgerUntrusted: 503, ClockUntrusted: 503, NotDispatching: 503,
 	WaitTimeout: 504,
+
+	Unauthenticated: 401, TokenInvalidated: 401, UnknownVerb: 404, MethodNotAllowed: 405, RequestTimeout: 408,
 }
 
 // Status returns the code's HTTP-like status number, or 500 for an unknown code.

@@ -164,7 +164,7 @@ type PasskeyChange struct {
 }
 
 // A ProposeRequest proposes one change to the rules: a user list, a policy, a contract, a
-// retirement, limits or a passkey. Replaces is the revision of the user list, policy or limits that
+// retirement, limits, a passkey or a token. Replaces is the revision of the user list, policy or limits that
 // the proposal is based on, or 0 for the current revision.
 type ProposeRequest struct {
 	V        int                  `json:"v"`
@@ -175,6 +175,7 @@ type ProposeRequest struct {
 	Retire   events.OperationName `json:"retire,omitzero"`
 	Limits   *events.Limits       `json:"limits,omitzero"`
 	Passkey  *PasskeyChange       `json:"passkey,omitzero"`
+	Token    *TokenChange         `json:"token,omitzero"`
 	Version  int64                `json:"version,omitzero"` // the version to retire
 	Replaces int64                `json:"replaces,omitzero"`
 }
@@ -184,13 +185,13 @@ func (r *ProposeRequest) check() *Error {
 		return FieldError(InvalidRequest, "v", "this version of effectd does not support the request's version")
 	}
 	parts := 0
-	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil} {
+	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil, r.Token != nil} {
 		if named {
 			parts++
 		}
 	}
 	if parts != 1 {
-		return NewError(InvalidRequest, "want exactly one of users, policy, contract, retire, limits and passkey")
+		return NewError(InvalidRequest, "want exactly one of users, policy, contract, retire, limits, passkey and token")
 	}
 	return CheckID("ledger_id", r.LedgerID)
 }

@@ -57,6 +57,10 @@ func proposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest, bool
 		r.Passkey = &wire.PasskeyChange{User: c.User, UserID: c.UserID, Add: &c.Passkey}
 	case aggregate.RemovePasskey:
 		r.Passkey = &wire.PasskeyChange{User: c.User, Remove: c.ID}
+	case aggregate.AddToken:
+		r.Token = &wire.TokenChange{Token: c.Token, UserID: c.UserID}
+	case aggregate.RemoveToken:
+		r.Token = &wire.TokenChange{Token: events.Token{ID: c.ID, User: c.User}, Remove: true}
 	case aggregate.RetireOperation:
 		r.Retire, r.Version = c.Name, c.Version
 	default:
@@ -77,6 +81,10 @@ func commandFromProposal(r wire.ProposeRequest) (aggregate.Command, *wire.Error)
 		return aggregate.AddPasskey{User: r.Passkey.User, UserID: r.Passkey.UserID, Passkey: *r.Passkey.Add}, nil
 	case r.Passkey != nil:
 		return aggregate.RemovePasskey{User: r.Passkey.User, ID: r.Passkey.Remove}, nil
+	case r.Token != nil && r.Token.Remove:
+		return aggregate.RemoveToken{User: r.Token.Token.User, ID: r.Token.Token.ID}, nil
+	case r.Token != nil:
+		return aggregate.AddToken{Token: r.Token.Token, UserID: r.Token.UserID}, nil
 	case r.Contract != "":
 		c, err := operation.Propose("contract", []byte(r.Contract))
 		if err != nil {

@@ -21,6 +21,8 @@ func TestProposals(t *testing.T) {
 		aggregate.RetireOperation{Name: "charge", Version: 2},
 		aggregate.AddPasskey{User: "main/approver", UserID: "U", Passkey: phone},
 		aggregate.RemovePasskey{User: "main/approver", ID: phone.ID},
+		aggregate.AddToken{Token: events.Token{ExpiresAt: 5, ID: "1", SHA256: "12", User: "main/producer"}, UserID: "U"},
+		aggregate.RemoveToken{User: "main/producer", ID: "1"},
 	} {
 		r, ok := proposal(rehearsal.LedgerID, c)
 		if !ok {

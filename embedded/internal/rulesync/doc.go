@@ -15,4 +15,6 @@
 //	    with them applies.
 //	S3  A changed file never replaces a revision that it is not based on ([ErrOutdated]).
 //	S4  Loading the same files again changes nothing, so every step can be retried.
+//	S5  A queued token is submitted at most once, so it cannot return after its revocation. A
+//	    queued revocation is submitted until the log has it.
 package rulesync

@@ -156,7 +156,7 @@ func (s *Syncer) saveBases(files sources) error {
 	}
 	return s.cfg.Home.Rebase(func(kept *home.Basis) {
 		b.Rotated, b.LostPasskeys = pendingRotations(kept.Rotated, state.Users()), kept.LostPasskeys
-		b.Inherited = kept.Inherited
+		b.Inherited, b.Tokens = kept.Inherited, kept.Tokens
 		*kept = b
 	})
 }

@@ -94,7 +94,7 @@ func (s *Syncer) Reload(ctx context.Context) error {
 	defer s.mu.Unlock()
 	err := s.checkWritable()
 	if err == nil {
-		err = errors.Join(s.removeLostPasskeys(ctx), s.load(ctx))
+		err = errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx), s.load(ctx), s.addTokens(ctx))
 	}
 	s.result.Reloads++
 	s.result.Refused = ""
@@ -123,7 +123,7 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	if !s.cfg.Home.HoldsFiles() {
 		return nil
 	}
-	if err := s.removeLostPasskeys(ctx); err != nil {
+	if err := errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx)); err != nil {
 		return err
 	}
 	err := s.load(ctx)
@@ -134,9 +134,12 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	}
 	if errors.Is(err, errNoConsumers) { // for example, while the NATS servers elect a leader
 		s.cfg.Logger.Warn("users cannot read the streams yet; retrying", "error", err)
-		return nil
+		err = nil
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.addTokens(ctx)
 }
 
 // LoadLate is [Syncer.LoadAtStart] for a leader that is already serving. If the files cannot be

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"crypto/tls"
@@ -18,6 +19,7 @@ import (
 
 // Config configures a [Server].
 type Config struct {
+	Purpose   string // names the listener in errors; default: health and metrics
 	Listen    string // HOST:PORT
 	AnyPort   bool   // fall back to a free port if the port is in use
 	TokenFile string // bearer token for remote clients; created if missing
@@ -36,16 +38,17 @@ type Server struct {
 
 // Start starts listening. Handlers can be added afterwards with [Server.Handle].
 func Start(c Config) (*Server, error) {
+	purpose := cmp.Or(c.Purpose, "health and metrics")
 	host, _, err := net.SplitHostPort(c.Listen)
 	if err != nil {
-		return nil, fmt.Errorf("invalid listen address for health and metrics: %w", err)
+		return nil, fmt.Errorf("invalid listen address for %s: %w", purpose, err)
 	}
 	l, err := net.Listen("tcp", c.Listen)
 	if err != nil && c.AnyPort {
 		l, err = net.Listen("tcp", net.JoinHostPort(host, "0"))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("listen for health and metrics: %w", err)
+		return nil, fmt.Errorf("listen for %s: %w", purpose, err)
 	}
 	s := &Server{mux: http.NewServeMux(), ended: make(chan struct{})}
 	s.token, err = home.Token(c.TokenFile)

@@ -29,12 +29,26 @@ var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
 // buffers pools reply buffers, which are reusable once the connection has copied them.
 var buffers = sync.Pool{New: func() any { return new([2 << 10]byte) }}
 
-// encode marshals a reply. Effects, the most common replies, are encoded into buffer if they fit.
-func encode(buffer []byte, reply any) ([]byte, error) {
+// EncodeReply marshals a reply. Effects, the most common replies, are encoded into buffer if they fit.
+func EncodeReply(buffer []byte, reply any) ([]byte, error) {
 	if e, is := reply.(*wire.Effect); is && e != nil {
 		return effectCodec().Append(buffer[:0], e)
 	}
 	return json.Marshal(reply, marshalOptions)
+}
+
+// EncodeRefusal marshals the body of a refusal.
+func EncodeRefusal(refusal *wire.Error) []byte {
+	body, err := json.Marshal(wire.ErrorReply{Error: refusal}, marshalOptions)
+	if err != nil { // the embedded effect cannot be encoded, so send the error without it
+		body, _ = json.Marshal(wire.ErrorReply{Error: &wire.Error{Code: refusal.Code, Message: refusal.Message, Field: refusal.Field}}, marshalOptions)
+	}
+	return body
+}
+
+// ReplyTooLarge returns the refusal that replaces a reply that does not fit in a message.
+func ReplyTooLarge() *wire.Error {
+	return wire.NewError(wire.RecordTooLarge, "the reply exceeds the maximum message size; request fewer items")
 }
 
 func (a responder) respond(reply any, refusal *wire.Error) {
@@ -44,7 +58,7 @@ func (a responder) respond(reply any, refusal *wire.Error) {
 	}
 	buffer := buffers.Get().(*[2 << 10]byte)
 	defer buffers.Put(buffer)
-	body, err := encode(buffer[:], reply)
+	body, err := EncodeReply(buffer[:], reply)
 	if err != nil {
 		a.service.log.Error("cannot encode reply", "endpoint", a.name, "error", err)
 		a.refuse(wire.NewError(wire.LedgerUnavailable, "the reply cannot be encoded"))
@@ -57,11 +71,7 @@ func (a responder) refuse(refusal *wire.Error) {
 	if n, ok := a.service.errors.Load(a.name); ok {
 		n.(*atomic.Int64).Add(1)
 	}
-	body, err := json.Marshal(wire.ErrorReply{Error: refusal}, marshalOptions)
-	if err != nil { // the embedded effect cannot be encoded, so send the error without it
-		body, _ = json.Marshal(wire.ErrorReply{Error: &wire.Error{Code: refusal.Code, Message: refusal.Message, Field: refusal.Field}}, marshalOptions)
-	}
-	a.send(&nats.Msg{Subject: a.to, Data: body, Header: nats.Header{
+	a.send(&nats.Msg{Subject: a.to, Data: EncodeRefusal(refusal), Header: nats.Header{
 		wire.HeaderErrorCode: {strconv.Itoa(refusal.Code.Status())},
 		wire.HeaderError:     {string(refusal.Code)},
 	}})
@@ -70,7 +80,7 @@ func (a responder) refuse(refusal *wire.Error) {
 func (a responder) send(m *nats.Msg) {
 	err := a.service.conn.PublishMsg(m)
 	if errors.Is(err, nats.ErrMaxPayload) && m.Header == nil {
-		a.refuse(wire.NewError(wire.RecordTooLarge, "the reply exceeds the maximum message size; request fewer items"))
+		a.refuse(ReplyTooLarge())
 		return
 	}
 	if err != nil {

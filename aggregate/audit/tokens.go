@@ -1,0 +1,48 @@
+package audit
+
+import (
+	"maps"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// tokenAdded checks and records a new bearer token.
+func (a *Audit) tokenAdded(t events.Token) {
+	a.requireFormat3("a token")
+	u, known := a.rules.users[t.User]
+	a.check(ruleChanges, known && !u.Expired(a.now), RulesInvalid, "the token belongs to an unknown or expired user")
+	a.check(ruleChanges, events.ValidDigest(string(t.SHA256)) && t.ID == events.TokenID(t.SHA256), RulesInvalid,
+		"the token's id is not the beginning of a valid digest")
+	a.check(ruleChanges, !t.Expired(a.now), RulesInvalid, "the token has already expired")
+	_, taken := a.rules.tokens[t.ID]
+	a.check(ruleChanges, !taken, RulesInvalid, "another token has this id")
+	count := 0
+	for id, other := range a.rules.tokens {
+		switch {
+		case other.User != t.User:
+		case other.Expired(a.now):
+			delete(a.rules.tokens, id)
+		default:
+			count++
+		}
+	}
+	a.check(ruleChanges, count < aggregate.MaxTokens, RulesInvalid, "the user has too many tokens")
+	a.rules.tokens[t.ID] = t
+}
+
+// tokenRemoved checks and records a revocation.
+func (a *Audit) tokenRemoved(d events.TokenRemoved) {
+	a.requireFormat3("a token")
+	t, known := a.rules.tokens[d.ID]
+	a.check(ruleChanges, known && t.User == d.User, RulesInvalid, "the user does not have the revoked token")
+	delete(a.rules.tokens, d.ID)
+}
+
+// dropTokensOfFormerUsers removes the tokens of each name whose user is not the same as in before.
+func (l *rules) dropTokensOfFormerUsers(before map[events.Actor]events.User) {
+	maps.DeleteFunc(l.tokens, func(_ string, t events.Token) bool {
+		u, stays := l.users[t.User]
+		return !stays || u.Identity() != before[t.User].Identity()
+	})
+}

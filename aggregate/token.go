@@ -1,0 +1,133 @@
+package aggregate
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// MaxTokens is the maximum number of unexpired bearer tokens that a user may have.
+const MaxTokens = 100
+
+// AddToken registers a bearer token for the user whose identity is UserID. It is a no-op if the
+// token is already registered.
+type AddToken struct {
+	Token  events.Token
+	UserID string
+}
+
+// RemoveToken revokes a bearer token. It is a no-op if the user does not have the token.
+type RemoveToken struct {
+	User events.Actor
+	ID   string
+}
+
+// Token returns the token with the given id. The token may have expired.
+func (s *State) Token(id string) (events.Token, bool) {
+	t, ok := s.rules.tokens[id]
+	return t, ok
+}
+
+// Tokens returns the tokens of all users, sorted by user and id.
+func (s *State) Tokens() []events.Token {
+	return slices.SortedFunc(maps.Values(s.rules.tokens), func(a, b events.Token) int {
+		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.ID, b.ID))
+	})
+}
+
+// Bearer returns the user whom the token with the given digest authenticates at a time.
+func (s *State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *wire.Error) {
+	t, known := s.rules.tokens[events.TokenID(sha256)]
+	u := s.rules.users[t.User]
+	switch {
+	case !known || t.SHA256 != sha256:
+		return events.User{}, wire.NewError(wire.Unauthenticated, "the token is unknown or was revoked")
+	case t.Expired(at):
+		return events.User{}, wire.NewError(wire.Unauthenticated, "the token expired at "+t.ExpiresAt.String())
+	case u.Expired(at):
+		return events.User{}, wire.NewError(wire.Unauthenticated, "the token's user expired at "+u.ExpiresAt.String())
+	}
+	return u, nil
+}
+
+// TokensUnsupported returns the refusal of a token by a log before format 3.
+func TokensUnsupported() *wire.Error {
+	return wire.NewError(wire.Unsupported, "tokens need log format 3; run effectd ledger upgrade once every node runs this version")
+}
+
+func (c AddToken) decide(t *draft) *wire.Error {
+	if t.s.Format() < 3 {
+		return TokensUnsupported()
+	}
+	u, known := t.s.User(c.Token.User)
+	existing, taken := t.s.Token(c.Token.ID)
+	switch {
+	case !known || u.Identity() != c.UserID:
+		return wire.FieldError(wire.InvalidRequest, "user", string(c.Token.User)+" is not in the ledger's user list with this key; "+
+			"load the list with effectd policy apply")
+	case !events.ValidDigest(string(c.Token.SHA256)) || c.Token.ID != events.TokenID(c.Token.SHA256):
+		return wire.FieldError(wire.InvalidRequest, "token", "the id is not the beginning of a valid digest")
+	case taken && existing == c.Token:
+		t.d.Repeat = true
+		return nil
+	case taken:
+		return wire.FieldError(wire.InvalidRequest, "token", "another token has this id; create a new token")
+	case c.Token.Expired(t.in.At):
+		return wire.FieldError(wire.InvalidRequest, "expires_at", "the token has already expired; choose a later time")
+	case u.Expired(t.in.At):
+		return wire.UserExpired(u.ExpiresAt)
+	}
+	count := 0
+	for _, other := range t.s.rules.tokens {
+		if other.User == c.Token.User && !other.Expired(t.in.At) {
+			count++
+		}
+	}
+	if count >= MaxTokens {
+		return wire.FieldError(wire.InvalidRequest, "user", fmt.Sprintf("the user already has %d tokens; revoke one with effectd user remove-token", MaxTokens))
+	}
+	t.emit(system, events.TokenAdded{Token: c.Token})
+	return nil
+}
+
+func (c RemoveToken) decide(t *draft) *wire.Error {
+	if token, known := t.s.Token(c.ID); !known || token.User != c.User {
+		t.d.Repeat = true
+		return nil
+	}
+	t.emit(system, events.TokenRemoved{ID: c.ID, User: c.User})
+	return nil
+}
+
+// withToken returns the rules with a new token, and without the tokens of its user that have
+// expired at the given time.
+func (l *rules) withToken(added events.Token, at events.Instant) *rules {
+	if _, known := l.users[added.User]; !known {
+		return l
+	}
+	n := l.withoutTokens(func(t events.Token) bool { return t.User == added.User && t.Expired(at) })
+	n.tokens[added.ID] = added
+	return n
+}
+
+// withoutTokens returns a copy of the rules without the tokens that match.
+func (l *rules) withoutTokens(match func(events.Token) bool) *rules {
+	n := *l
+	n.tokens = make(map[string]events.Token, len(l.tokens))
+	for id, t := range l.tokens {
+		if !match(t) {
+			n.tokens[id] = t
+		}
+	}
+	return &n
+}
+
+// withoutTokensOfFormerUsers returns the rules without the tokens whose name belonged to another
+// user in before, or belongs to no user.
+func (l *rules) withoutTokensOfFormerUsers(before *rules) *rules {
+	return l.withoutTokens(func(t events.Token) bool { return l.users[t.User].Identity() != before.users[t.User].Identity() })
+}

@@ -1,0 +1,31 @@
+package datadir
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// LoggedAccess reads the log of a data directory, and returns a state that has only its format, its
+// users and their tokens.
+func LoggedAccess(ctx context.Context, h *home.Home) (*aggregate.State, error) {
+	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer closeLog()
+	state := aggregate.New()
+	return state, logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
+		for i, ev := range s.Events {
+			switch ev.Type {
+			case events.TypeLedgerOpened, events.TypeAccessChanged, events.TypeTokenAdded, events.TypeTokenRemoved:
+				state.ApplyEvent(&s, i)
+			}
+		}
+		return nil
+	})
+}

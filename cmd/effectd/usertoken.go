@@ -1,0 +1,227 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// tokenOwner holds the arguments that select the user of a token.
+type tokenOwner struct {
+	data
+	Name   string `arg:"" help:"Name of the user."`
+	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+}
+
+// open opens the data directory, which must contain the user list.
+func (o *tokenOwner) open() (*home.Home, error) {
+	h, err := home.Open(o.Data, "")
+	if err == nil && !h.HoldsFiles() {
+		err = clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on that node; "+
+			"its tokens are valid on every node")
+	}
+	return h, err
+}
+
+// userTokenCmd creates a bearer token for the HTTP API.
+type userTokenCmd struct {
+	tokenOwner
+	Expires string `placeholder:"720h|TIME" help:"When the token expires, as a duration or a time (default: never)."`
+}
+
+// Run implements the command.
+func (c *userTokenCmd) Run(e *env) error {
+	at, err := parseTime("expires", c.Expires, e.now(), 1)
+	if err != nil {
+		return err
+	}
+	expiresAt, _ := events.ParseInstant(at) // already validated; empty means never
+	if expiresAt != 0 && expiresAt <= events.InstantOf(e.now()) {
+		return clierr.Usage("--expires must be in the future", "specify how long the token is valid, such as 720h")
+	}
+	h, err := c.open()
+	if err != nil {
+		return err
+	}
+	u, err := lookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name))
+	if err != nil {
+		return err
+	}
+	if home.Unlocked(h.Dir()) == nil { // a running node checks the format itself
+		if logged, err := datadir.LoggedAccess(e.ctx, h); err == nil && logged.Head().LedgerID != "" && logged.Format() < 3 {
+			return aggregate.TokensUnsupported()
+		}
+	}
+	token, t, err := h.IssueToken(u, expiresAt)
+	if err != nil {
+		return err
+	}
+	known, err := e.awaitTokenChange(h, t.ID, false)
+	if err != nil { // the token was never shown, so it is harmless even if the log has it
+		_, undone := h.DequeueToken(wire.TokenChange{Token: t, UserID: u.Identity()})
+		return errors.Join(err, undone)
+	}
+	e.show(struct {
+		Token     string         `json:"token"`
+		ID        string         `json:"id"`
+		User      events.Actor   `json:"user"`
+		ExpiresAt events.Instant `json:"expires_at,omitzero"`
+		Known     bool           `json:"known"`
+	}{token, t.ID, t.User, t.ExpiresAt, known}, func(*page) { e.printf("%s", token) })
+	if !e.json {
+		e.note("This token acts as %s, and is not shown again. To revoke it: effectd user remove-token %s %s", t.User, c.arguments(), t.ID)
+	}
+	if !known {
+		e.note("The token takes effect when the node next starts.")
+	}
+	return nil
+}
+
+// arguments returns the arguments that select the same user in another command.
+func (o *tokenOwner) arguments() string {
+	if events.Tenant(o.Tenant) != home.DefaultTenant {
+		return "--tenant " + shellWord(o.Tenant) + " " + shellWord(o.Name)
+	}
+	return shellWord(o.Name)
+}
+
+// awaitTokenChange makes the running node load a queued change, and returns the node's refusal. It
+// reports false if no node is running. An error in another file does not affect the change.
+func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool, err error) {
+	before, _ := connect.Node(h) // results from earlier reloads belong to earlier commands
+	result := func(node nodefile.Info) *nodefile.TokenResult {
+		for _, r := range slices.Backward(node.TokenResults) {
+			if r.ID == id && r.Remove == remove && (!remove || r.Refusal == nil || r.Reload >= before.Reloads) {
+				return &r
+			}
+		}
+		return nil
+	}
+	// One reload may have been in progress already, without the change.
+	node, err := e.reloadNode(h, func(n nodefile.Info) bool { return result(n) != nil || n.Refused != "" })
+	if result(node) == nil && node.Refused != "" {
+		node, err = e.reloadNode(h, func(nodefile.Info) bool { return true })
+	}
+	switch r := result(node); {
+	case r != nil && r.Refusal != nil:
+		return true, r.Refusal
+	case r != nil:
+		return true, nil
+	case errors.Is(err, connect.ErrNotRunning):
+		return false, nil
+	case err == nil:
+		err = errors.New("the running node has not reported the result; check its log")
+	}
+	return true, err
+}
+
+// userRemoveTokenCmd revokes a bearer token.
+type userRemoveTokenCmd struct {
+	tokenOwner
+	ID string `arg:"" optional:"" help:"ID of the token, or the token itself. Omit it to list the user's tokens."`
+}
+
+// Run implements the command.
+func (c *userRemoveTokenCmd) Run(e *env) error {
+	h, err := c.open()
+	if err != nil {
+		return err
+	}
+	who, id := events.ActorOf(events.Tenant(c.Tenant), events.Principal(c.Name)), c.ID
+	if _, _, isToken := wire.UserOfToken(id); isToken {
+		id = events.TokenID(events.DigestBytes([]byte(id)))
+	}
+	if id == "" {
+		if _, err := lookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name)); err != nil {
+			return err
+		}
+		return e.listTokens(h, who)
+	}
+	listThem := "list the user's tokens: effectd user remove-token " + c.arguments()
+	// The argument may be a mistyped token, so it is not repeated or stored.
+	if len(id) != 16 || !events.ValidDigest(id+id+id+id) {
+		return clierr.Hint(errors.New("no such token: an ID has 16 hexadecimal characters"), "%s", listThem)
+	}
+	if home.Unlocked(h.Dir()) == nil { // a running node checks the ID itself
+		if tokens, err := e.tokensOf(h, who); err == nil && !slices.ContainsFunc(tokens, func(t events.Token) bool { return t.ID == id }) {
+			return clierr.Hint(fmt.Errorf("%s has no token %s", who, id), "%s", listThem)
+		}
+	}
+	if err := h.RevokeToken(who, id); err != nil {
+		return err
+	}
+	known, err := e.awaitTokenChange(h, id, true)
+	if errors.As(err, new(*wire.Error)) {
+		return clierr.Hint(err, "%s", listThem)
+	}
+	if err != nil {
+		return clierr.Hint(err, "the token may be valid until the next successful reload; fix the error, then run effectd policy apply")
+	}
+	e.show(struct {
+		Removed string       `json:"removed"`
+		User    events.Actor `json:"user"`
+		Known   bool         `json:"known"`
+	}{id, who, known}, func(p *page) {
+		p.field("removed", id)
+		p.field("user", string(who))
+		p.field("status", map[bool]string{true: "every node rejects this token",
+			false: "takes effect when this node next starts; any other nodes accept the token until then"}[known])
+	})
+	return nil
+}
+
+// tokensOf returns a user's tokens, including the queued ones. For a running node, these are the
+// tokens at its last reload.
+func (e *env) tokensOf(h *home.Home, who events.Actor) ([]events.Token, error) {
+	node, err := connect.Node(h)
+	tokens := node.Tokens
+	if err != nil || home.Unlocked(h.Dir()) == nil {
+		logged, err := datadir.LoggedAccess(e.ctx, h)
+		if err != nil {
+			return nil, err
+		}
+		tokens = logged.Tokens()
+	}
+	basis, err := h.Basis()
+	for _, c := range basis.Tokens {
+		if tokens = slices.DeleteFunc(tokens, func(t events.Token) bool { return t.ID == c.Token.ID }); !c.Remove {
+			tokens = append(tokens, c.Token)
+		}
+	}
+	return slices.DeleteFunc(tokens, func(t events.Token) bool { return t.User != who }), err
+}
+
+func (e *env) listTokens(h *home.Home, who events.Actor) error {
+	tokens, err := e.tokensOf(h, who)
+	switch {
+	case err != nil:
+		return err
+	case e.json:
+		for _, t := range tokens {
+			e.printJSON(t)
+		}
+	case len(tokens) == 0:
+		e.note("%s has no token.", who)
+	default:
+		e.page(func(p *page) {
+			p.row("TOKEN", "EXPIRES")
+			for _, t := range tokens {
+				expires := "never"
+				if t.ExpiresAt != 0 {
+					expires = formatTime(t.ExpiresAt, e.now())
+				}
+				p.row(t.ID, expires)
+			}
+		})
+	}
+	return nil
+}

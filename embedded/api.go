@@ -1,0 +1,115 @@
+package embedded
+
+import (
+	"context"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// tokenCheckInterval is how often a waiting request checks that its token is still valid.
+const tokenCheckInterval = 100 * time.Millisecond
+
+// apiNode adapts a [Node] to the HTTP API.
+type apiNode struct{ node *Node }
+
+// bearer returns the user of a token according to the newest state that this node knows.
+func (a apiNode) bearer(token events.Digest) (events.User, *wire.Error) {
+	return a.node.newestState().Bearer(token, a.node.ledger.Instant())
+}
+
+// Authenticate returns a refusal unless the token is valid.
+func (a apiNode) Authenticate(ctx context.Context, token events.Digest) *wire.Error {
+	_, refusal := a.bearer(token)
+	if refusal != nil && a.node.connections.isShared() { // another node may have just added it
+		if refusal = a.catchUp(ctx); refusal == nil {
+			_, refusal = a.bearer(token)
+		}
+	}
+	if refusal != nil {
+		a.node.monitor.Refused(refusal.Code)
+	}
+	return refusal
+}
+
+// catchUp waits until this node has read the whole log. It fails if the log does not respond,
+// because another node may have revoked a token in the meantime.
+func (a apiNode) catchUp(ctx context.Context) *wire.Error {
+	n := a.node
+	if !n.connections.isShared() || n.ledger.Distrusted() != "" {
+		return nil
+	}
+	last, err := n.store.lastSeq(catchUpTimeout)
+	if err == nil && n.newestState().Seq() < last {
+		ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+		defer cancel()
+		err = n.store.projection.AwaitPosition(ctx, events.Position{Seq: last})
+	}
+	if err != nil {
+		return wire.NewError(wire.LedgerUnavailable, "this node cannot read the end of the log to check the token; retry the request")
+	}
+	return nil
+}
+
+// Serve serves a request as the user of the token. A standby serves reads, and forwards the other
+// verbs to the leader.
+func (a apiNode) Serve(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error) {
+	n := a.node
+	if n.handlers.reads[r.Verb] != nil {
+		if refusal := a.catchUp(ctx); refusal != nil {
+			return nil, refusal
+		}
+		return a.serveAs(ctx, token, r, n.requests.serveLocalUntil)
+	}
+	// As with NATS, a command continues after its client has disconnected.
+	ctx = context.WithoutCancel(ctx)
+	if a.isStandby() {
+		return a.serveAs(ctx, token, r, func(ctx context.Context, r endpoint.Request) (any, *wire.Error) { return a.forward(ctx, token, r) })
+	}
+	return a.serveAs(ctx, token, r, n.requests.serveLocalUntil)
+}
+
+func (a apiNode) isStandby() bool {
+	return !a.node.ledger.HasWriter() && a.node.ledger.Distrusted() == ""
+}
+
+// serveAs calls serve with the token's user as the caller. If the token stops being valid before
+// serve returns, it cancels serve and withholds the reply.
+func (a apiNode) serveAs(ctx context.Context, token events.Digest, r endpoint.Request, serve endpoint.Serve) (any, *wire.Error) {
+	user, refusal := a.bearer(token)
+	if refusal != nil {
+		return nil, refusal
+	}
+	r.Tenant, r.Principal, r.Subject = user.Tenant, user.Principal, wire.APISubject(user.Tenant, user.Principal, r.Verb)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	// Most requests finish within the first interval, and never start the goroutine.
+	defer time.AfterFunc(tokenCheckInterval, func() { a.cancelWhenInvalid(ctx, token, cancel) }).Stop()
+	reply, refusal := serve(ctx, r)
+	_, invalid := a.bearer(token)
+	switch {
+	case invalid == nil:
+		return reply, refusal
+	case a.node.handlers.reads[r.Verb] != nil:
+		return nil, invalid
+	}
+	return nil, wire.NewError(wire.TokenInvalidated, "the token expired or was revoked while the request was in progress; the request "+
+		"may have taken effect, so repeat it with a valid token")
+}
+
+func (a apiNode) cancelWhenInvalid(ctx context.Context, token events.Digest, cancel context.CancelFunc) {
+	tick := time.NewTicker(tokenCheckInterval)
+	defer tick.Stop()
+	for {
+		if _, invalid := a.bearer(token); invalid != nil {
+			cancel()
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}

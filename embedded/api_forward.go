@@ -1,0 +1,119 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/embedded/internal/httpapi"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// nodeAPI forwards a request of the HTTP API to the leader. The message contains the request's body
+// unchanged, so the leader refuses invalid JSON in the same way as it does over NATS. The leader
+// also checks the token again, because the standby may not have read its revocation yet.
+const (
+	nodeAPI         wire.NodeVerb = "api"
+	headerVerb                    = "Effectd-Verb"
+	headerTokenHash               = "Effectd-Token-Sha256"
+)
+
+// forward sends a request to the leader, and counts it against this node's quotas while it waits.
+// While no node leads, it waits for a takeover.
+func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error) {
+	n := a.node
+	for deadline := time.Now().Add(2 * time.Duration(n.dir.config.FailoverTimeout)); a.isStandby(); {
+		var err error
+		reply, refusal := n.requests.askUntil(ctx, chain(func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+			var m *nats.Msg
+			if m, err = a.askLeader(ctx, token, r); err != nil {
+				return nil, forwardError(err)
+			}
+			return parseForwardedReply(m)
+		}, n.requests.limitInFlight), r)
+		// Without a responder the request reached no node, so it can be sent again.
+		if !errors.Is(err, nats.ErrNoResponders) || time.Now().After(deadline) || !wait.For(ctx, tokenCheckInterval) {
+			return reply, refusal
+		}
+	}
+	return n.requests.serveLocalUntil(ctx, r)
+}
+
+// askLeader sends a request once. It stops waiting for a leader that has been superseded.
+func (a apiNode) askLeader(ctx context.Context, token events.Digest, r endpoint.Request) (*nats.Msg, error) {
+	n := a.node
+	var waits struct {
+		TimeoutMS  int64 `json:"timeout_ms"`
+		DeadlineMS int64 `json:"deadline_ms"`
+	}
+	_ = json.Unmarshal(r.Body, &waits) // the leader refuses an invalid body at once
+	ctx, cancel := context.WithTimeout(ctx, forwardTimeout+wire.WaitFor(max(waits.TimeoutMS, waits.DeadlineMS)))
+	defer cancel()
+	leader := n.newestState().Head().Writer().Incarnation
+	go func() {
+		for wait.For(ctx, tokenCheckInterval) {
+			if n.newestState().Head().Writer().Incarnation != leader {
+				wait.For(ctx, time.Second) // a leader that has handed over still replies
+				cancel()
+			}
+		}
+	}()
+	header := nats.Header{headerVerb: {string(r.Verb)}, headerTokenHash: {string(token)}}
+	for name, values := range tracecontext.Headers(tracecontext.Extract(context.Background(), r.Header)) {
+		header[name] = values
+	}
+	return n.connections.ledger.RequestMsgWithContext(ctx, &nats.Msg{Subject: wire.NodeSubject(n.dir.home.LedgerID(), nodeAPI), Header: header, Data: r.Body})
+}
+
+func parseForwardedReply(m *nats.Msg) (any, *wire.Error) {
+	if m.Header.Get(wire.HeaderError) == "" {
+		return events.Raw(m.Data), nil
+	}
+	var reply wire.ErrorReply
+	if err := json.Unmarshal(m.Data, &reply); err != nil || reply.Error == nil {
+		return nil, wire.NewError(wire.CommitUnknown, "this node is a standby and cannot decode the leader's reply; retry the same request")
+	}
+	return nil, reply.Error
+}
+
+// serveStandbys serves the requests that standbys forward. Only the leader runs it.
+func (a apiNode) serveStandbys(ctx context.Context) {
+	n := a.node
+	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(n.dir.home.LedgerID(), nodeAPI), func(m *nats.Msg) {
+		if strings.HasPrefix(m.Reply, wire.InboxPrefix) {
+			go a.serveStandby(context.WithoutCancel(ctx), m)
+		}
+	})
+	if err != nil {
+		n.logger.Warn("cannot serve HTTP requests forwarded by standbys", "error", err)
+		return
+	}
+	<-ctx.Done()
+	_ = sub.Drain() // it fails only on a closed connection
+}
+
+func (a apiNode) serveStandby(ctx context.Context, m *nats.Msg) {
+	r := endpoint.Request{Verb: wire.Verb(m.Header.Get(headerVerb)), Body: m.Data, Header: m.Header}
+	respond := func(reply any, refusal *wire.Error) error {
+		var out nats.Msg
+		if out.Data, refusal = httpapi.Encode(reply, refusal); refusal != nil {
+			out.Header = nats.Header{wire.HeaderError: {string(refusal.Code)}}
+		}
+		return m.RespondMsg(&out)
+	}
+	err := respond(a.serveAs(ctx, events.Digest(m.Header.Get(headerTokenHash)), r, a.node.requests.serveLocalUntil))
+	if errors.Is(err, nats.ErrMaxPayload) {
+		err = respond(nil, endpoint.ReplyTooLarge())
+	}
+	if err != nil {
+		a.node.logger.Warn("cannot reply to an HTTP request forwarded by a standby", "verb", r.Verb, "error", err)
+	}
+}

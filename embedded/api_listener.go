@@ -1,0 +1,118 @@
+package embedded
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"strings"
+
+	"github.com/effectd/effectd/embedded/internal/httpapi"
+	"github.com/effectd/effectd/embedded/internal/web"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// apiRoutes returns the handlers that both the console's listener and the API's listener serve, by
+// pattern. They bypass the console's sessions and origin check, so each authenticates its own
+// requests.
+func (n *Node) apiRoutes() map[string]http.Handler {
+	return map[string]http.Handler{
+		wire.HTTPPrefix: httpapi.Handler(apiNode{n}),
+	}
+}
+
+// checkAPIAddress refuses an address at which other machines would send tokens without TLS.
+func (d *directory) checkAPIAddress() error {
+	if d.opts.API == "" {
+		return nil
+	}
+	if _, _, err := net.SplitHostPort(d.opts.API); err != nil {
+		return fmt.Errorf("invalid address for the HTTP API: %w", err)
+	}
+	if Exposed("http://"+d.opts.API) && d.config.TLS.Cert == "" && !d.config.DeclaresProxy() {
+		return fmt.Errorf("cannot serve the HTTP API on %s: %s", d.opts.API, apiNeedsTLS)
+	}
+	return nil
+}
+
+const apiNeedsTLS = "other machines could reach this address without TLS; in effectd.yaml, set tls, or set api.url to the https:// " +
+	"URL of a proxy that terminates TLS; or listen on 127.0.0.1"
+
+// serveAPI starts the listener that serves only the API and health checks.
+func (n *Node) serveAPI() error {
+	d := n.dir
+	if d.opts.API == "" {
+		return nil
+	}
+	c := web.Config{Purpose: "the HTTP API", Listen: d.opts.API, TokenFile: filepath.Join(d.home.KeysDir(), "metrics.token"), Logger: n.logger}
+	exposed := Exposed("http://" + d.opts.API)
+	if exposed {
+		if err := n.loadAPICert(); err != nil {
+			return err
+		}
+		c.TLS = cmp.Or(n.connections.cert, n.apiCert).config()
+	}
+	s, err := web.Start(c)
+	if err != nil {
+		return err
+	}
+	d.onRelease(s.Stop)
+	s.Health(n.unreadyReasons)
+	n.mountAPI(s, exposed && c.TLS == nil)
+	return nil
+}
+
+// loadAPICert loads the certificate if no embedded server has loaded it. Behind a proxy the files
+// may be missing, because tls then only configures the external NATS servers.
+func (n *Node) loadAPICert() error {
+	if !n.connections.isShared() {
+		return nil
+	}
+	cert, err := loadServerCert(n.dir.config.TLS)
+	switch {
+	case err == nil:
+		n.apiCert = cert
+	case !errors.Is(err, fs.ErrNotExist) || !n.dir.config.DeclaresProxy():
+		return fmt.Errorf("serve the HTTP API: %w", err)
+	}
+	return nil
+}
+
+// mountAPI adds the API to s. If other machines can reach s without TLS, and no proxy is declared,
+// every request is refused. The last listener that serves the API is announced.
+func (n *Node) mountAPI(s *web.Server, plainText bool) {
+	refused := plainText && !n.dir.config.DeclaresProxy()
+	for pattern, h := range n.apiRoutes() {
+		if refused {
+			h = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				httpapi.RefuseUnread(w, r, wire.NewError(wire.Forbidden, "the HTTP API is disabled because "+apiNeedsTLS))
+			})
+		}
+		s.Handle(pattern, h)
+	}
+	if refused {
+		return
+	}
+	if plainText {
+		n.logger.Warn("serving the HTTP API without TLS for the proxy in effectd.yaml; make sure that only the proxy can reach this port",
+			"address", s.URL())
+	}
+	n.announcer.apiURL = cmp.Or(strings.TrimRight(n.dir.config.API.URL, "/"), n.certifiedURL(s.URL()))
+}
+
+// certifiedURL returns a listener's URL, with the certificate's name if the certificate does not
+// cover the listener's host.
+func (n *Node) certifiedURL(listener string) string {
+	at, err := url.Parse(listener)
+	if err != nil || at.Scheme != "https" {
+		return listener
+	}
+	if cert := cmp.Or(n.connections.cert, n.apiCert).current.Load(); cert.Leaf.VerifyHostname(at.Hostname()) != nil {
+		at.Host = net.JoinHostPort(cert.Name, at.Port())
+	}
+	return at.String()
+}

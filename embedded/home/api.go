@@ -1,0 +1,28 @@
+package home
+
+import (
+	"errors"
+	"net/url"
+	"strings"
+)
+
+// APIConfig configures the HTTP API.
+type APIConfig struct {
+	// URL is the public URL of the API. Without a certificate, it declares that a proxy terminates
+	// TLS in front of the node (default: the node's listen address).
+	URL string `yaml:"url"`
+}
+
+func (c APIConfig) validate() error {
+	at, err := url.Parse(c.URL)
+	if c.URL != "" && (err != nil || at.Scheme != "https" || at.Hostname() == "" || at.User != nil || strings.ContainsAny(c.URL, "?#")) {
+		return errors.New("api.url: must be the https:// URL at which clients reach the API, such as https://ledger.example.org")
+	}
+	return nil
+}
+
+// DeclaresProxy reports whether the configuration has a public https URL. A node that has no
+// certificate can only be reached at such a URL through a proxy that terminates TLS.
+func (c Config) DeclaresProxy() bool {
+	return c.API.URL != "" || strings.HasPrefix(c.Console.URL, "https://")
+}

@@ -1,0 +1,43 @@
+package home
+
+import (
+	"crypto/rand"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// IssueToken generates a bearer token for u, and queues its digest for the node to add to the log.
+// The token itself is not stored. If expiresAt is 0, the token never expires.
+func (h *Home) IssueToken(u events.User, expiresAt events.Instant) (token string, t events.Token, err error) {
+	token = wire.BearerToken(u.Tenant, u.Principal, rand.Text()+rand.Text())
+	sha := events.DigestBytes([]byte(token))
+	t = events.Token{ExpiresAt: expiresAt, ID: events.TokenID(sha), SHA256: sha, User: events.ActorOf(u.Tenant, u.Principal)}
+	return token, t, h.QueueToken(wire.TokenChange{Token: t, UserID: u.Identity()})
+}
+
+// RevokeToken queues a token for the node to remove from the log.
+func (h *Home) RevokeToken(user events.Actor, id string) error {
+	return h.QueueToken(wire.TokenChange{Token: events.Token{ID: id, User: user}, Remove: true})
+}
+
+// QueueToken queues a change. A revocation cancels a queued addition of the same token.
+func (h *Home) QueueToken(c wire.TokenChange) error {
+	return h.Rebase(func(b *Basis) {
+		same := func(o wire.TokenChange) bool { return o.Token.ID == c.Token.ID && o.Token.User == c.Token.User }
+		if c.Remove || !slices.ContainsFunc(b.Tokens, same) {
+			b.Tokens = append(slices.DeleteFunc(slices.Clone(b.Tokens), same), c)
+		}
+	})
+}
+
+// DequeueToken removes a change from the queue, and reports whether it was queued.
+func (h *Home) DequeueToken(c wire.TokenChange) (queued bool, err error) {
+	err = h.Rebase(func(b *Basis) {
+		if queued = slices.Contains(b.Tokens, c); queued {
+			b.Tokens = slices.DeleteFunc(slices.Clone(b.Tokens), func(o wire.TokenChange) bool { return o == c })
+		}
+	})
+	return queued, err
+}

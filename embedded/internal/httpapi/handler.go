@@ -1,0 +1,165 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// TransferTimeout limits the time in which a client must send a body, or receive a response.
+const TransferTimeout = 10 * time.Second
+
+// A Node serves the requests of authenticated users.
+type Node interface {
+	// Authenticate returns a refusal unless the token with this digest is valid.
+	Authenticate(ctx context.Context, token events.Digest) *wire.Error
+	// Serve serves a request as the user of the token, and fills in the caller. ctx is canceled
+	// when the client disconnects.
+	Serve(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error)
+}
+
+// Handler returns the handler for the paths below [wire.HTTPPrefix].
+func Handler(node Node) http.Handler {
+	verbs := wire.Verbs()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		token, refusal := bearerDigest(r.Header)
+		if refusal == nil {
+			refusal = node.Authenticate(r.Context(), token)
+		}
+		verb := wire.Verb(strings.TrimPrefix(r.URL.Path, wire.HTTPPrefix))
+		switch {
+		case refusal != nil:
+		case !slices.Contains(verbs, verb):
+			refusal = wire.NewError(wire.UnknownVerb, "the path is not /v1/ followed by a verb, such as /v1/effect.submit; "+
+				"effectd schema --openapi lists the verbs")
+		case r.Method != http.MethodPost:
+			w.Header().Set("Allow", http.MethodPost)
+			refusal = wire.NewError(wire.MethodNotAllowed, "use POST for every verb")
+		}
+		var body []byte
+		if refusal == nil {
+			body, refusal = ReadBody(w, r, wire.MaxHTTPBody)
+		}
+		if refusal != nil {
+			RefuseUnread(w, r, refusal)
+			return
+		}
+		reply, refusal := node.Serve(r.Context(), token, endpoint.Request{Verb: verb, Body: body, Header: traceHeaders(r.Header)})
+		Respond(w, reply, refusal)
+	})
+}
+
+// bearerDigest returns the digest of a request's token (A1, A2).
+func bearerDigest(h http.Header) (events.Digest, *wire.Error) {
+	scheme, token, _ := strings.Cut(h.Get("Authorization"), " ")
+	if token = strings.TrimSpace(token); len(h["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") || token == "" {
+		return "", wire.NewError(wire.Unauthenticated, "send one header of the form Authorization: Bearer TOKEN; the ledger's owner "+
+			"creates a token with effectd user token NAME")
+	}
+	// a token file may start with a byte-order mark
+	return events.DigestBytes(events.WithoutMark([]byte(token))), nil
+}
+
+// traceHeaders returns the only headers that reach the node (A2).
+func traceHeaders(h http.Header) map[string][]string {
+	parent := h["Traceparent"]
+	if parent == nil {
+		return nil
+	}
+	return map[string][]string{tracecontext.Header: parent, tracecontext.StateHeader: h["Tracestate"]}
+}
+
+// ReadBody reads a body of at most limit bytes within [TransferTimeout] (A3). Pass a refusal to
+// [RefuseUnread].
+func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wire.Error) {
+	if r.ContentLength > limit {
+		return nil, tooLarge(limit)
+	}
+	conn := http.NewResponseController(w)
+	_ = conn.SetReadDeadline(time.Now().Add(TransferTimeout)) // it fails only on a closed connection
+	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, wire.NewError(wire.RequestTimeout, fmt.Sprintf("the body did not arrive within %v, so nothing was done; retry the request", TransferTimeout))
+	case err != nil:
+		return nil, wire.NewError(wire.InvalidRequest, "the body is truncated or its chunks are malformed, so nothing was done")
+	case int64(len(body)) > limit:
+		return nil, tooLarge(limit)
+	}
+	_ = conn.SetReadDeadline(time.Time{}) // an expired deadline would cancel a waiting request
+	return body, nil
+}
+
+func tooLarge(limit int64) *wire.Error {
+	return wire.NewError(wire.RecordTooLarge, fmt.Sprintf("the request exceeds the limit of %d bytes", limit))
+}
+
+// drainTimeout is how long the rest of a refused body is discarded. Closing a connection with
+// unread data resets it, and the client could lose the response.
+const drainTimeout = time.Second
+
+// RefuseUnread refuses a request whose body was not read completely. It responds at once, and then
+// closes the connection instead of waiting for the rest.
+func RefuseUnread(w http.ResponseWriter, r *http.Request, refusal *wire.Error) {
+	if r.ContentLength == 0 {
+		Respond(w, nil, refusal)
+		return
+	}
+	conn := http.NewResponseController(w)
+	w.Header().Set("Connection", "close")
+	_ = conn.EnableFullDuplex()
+	_ = conn.SetReadDeadline(time.Now().Add(drainTimeout))
+	Respond(w, nil, refusal)
+	if conn.Flush() == nil {
+		_, _ = io.CopyN(io.Discard, r.Body, 8*wire.MaxHTTPBody)
+	}
+}
+
+// Respond writes a reply, or the refusal if it is not nil (A4).
+func Respond(w http.ResponseWriter, reply any, refusal *wire.Error) {
+	body, refusal := Encode(reply, refusal)
+	h, status := w.Header(), http.StatusOK
+	if refusal != nil {
+		status = refusal.Code.Status()
+		h.Set(wire.HTTPHeaderError, string(refusal.Code))
+	}
+	if status == http.StatusUnauthorized {
+		h.Set("WWW-Authenticate", `Bearer realm="effectd"`)
+	}
+	h.Set("Content-Type", "application/json")
+	h.Set("Content-Length", strconv.Itoa(len(body)))
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(TransferTimeout))
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // a client that misses the response retries the request
+}
+
+// Encode returns the JSON of a reply or a refusal, and the refusal that the JSON contains, if any.
+// A reply of type [events.Raw] is already encoded.
+func Encode(reply any, refusal *wire.Error) ([]byte, *wire.Error) {
+	if refusal == nil {
+		body, err := endpoint.EncodeReply(make([]byte, 0, 2<<10), reply)
+		switch {
+		case err != nil:
+			refusal = wire.NewError(wire.CommitUnknown, "the reply cannot be encoded")
+		case len(body) > wire.MaxHTTPBody:
+			refusal = endpoint.ReplyTooLarge()
+		default:
+			return body, nil
+		}
+	}
+	return endpoint.EncodeRefusal(refusal), refusal
+}

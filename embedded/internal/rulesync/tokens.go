@@ -1,0 +1,81 @@
+package rulesync
+
+import (
+	"context"
+	"errors"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// maxTokenResults is the number of recent results that node.json reports.
+const maxTokenResults = 256
+
+// revokeTokens removes the tokens that the owner has revoked. It does not depend on the other files
+// being valid. A revocation stays queued until the log has it. The caller must hold s.mu.
+func (s *Syncer) revokeTokens(ctx context.Context) error {
+	return s.forEachTokenChange(true, func(c wire.TokenChange) error {
+		if !s.cfg.Ledger.HasWriter() { // a standby may not have seen the token yet
+			if err := s.submit(ctx, aggregate.ReadBarrier{}); err != nil {
+				return err
+			}
+		}
+		var refusal *wire.Error
+		if t, known := s.cfg.Ledger.State().Token(c.Token.ID); !known || t.User != c.Token.User {
+			refusal = wire.NewError(wire.InvalidRequest, string(c.Token.User)+" has no token "+c.Token.ID)
+		} else if err := s.submit(ctx, aggregate.RemoveToken{User: t.User, ID: t.ID}); err != nil {
+			return err
+		}
+		s.noteTokenResult(c, refusal)
+		_, err := s.cfg.Home.DequeueToken(c)
+		return err
+	})
+}
+
+// addTokens registers the tokens that the owner has issued. Each is dequeued before it is
+// submitted, so that a crash can lose a token but never restore a revoked one (S5). The caller must
+// hold s.mu.
+func (s *Syncer) addTokens(ctx context.Context) error {
+	return s.forEachTokenChange(false, func(c wire.TokenChange) error {
+		if queued, err := s.cfg.Home.DequeueToken(c); err != nil || !queued {
+			return err
+		}
+		var refusal *wire.Error
+		if s.cfg.Ledger.State().Format() < 3 { // a leader of an earlier version would not understand the command
+			refusal = aggregate.TokensUnsupported()
+		} else if err := s.submit(ctx, aggregate.AddToken{Token: c.Token, UserID: c.UserID}); err != nil && !errors.As(err, &refusal) {
+			refusal = wire.NewError(wire.CommitUnknown, err.Error())
+		}
+		s.noteTokenResult(c, refusal)
+		return nil
+	})
+}
+
+// forEachTokenChange calls apply for each queued revocation, or for each queued addition.
+func (s *Syncer) forEachTokenChange(remove bool, apply func(wire.TokenChange) error) error {
+	basis, err := s.cfg.Home.Basis()
+	for _, c := range basis.Tokens {
+		if err == nil && c.Remove == remove {
+			err = apply(c)
+		}
+	}
+	return err
+}
+
+// noteTokenResult logs the result of a change, and records it for the command that is waiting.
+func (s *Syncer) noteTokenResult(c wire.TokenChange, refusal *wire.Error) {
+	log := s.cfg.Logger.With("user", c.Token.User, "id", c.Token.ID)
+	switch {
+	case refusal != nil && c.Remove:
+		log.Warn("no token was revoked", "error", refusal)
+	case refusal != nil:
+		log.Error("cannot add a token", "error", refusal)
+	case c.Remove:
+		log.Info("a token was revoked")
+	default:
+		log.Info("a token was added")
+	}
+	recent := s.result.TokenResults[max(0, len(s.result.TokenResults)+1-maxTokenResults):]
+	s.result.TokenResults = append(recent, nodefile.TokenResult{ID: c.Token.ID, Remove: c.Remove, Refusal: refusal, Reload: s.result.Reloads})
+}

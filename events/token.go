@@ -1,0 +1,36 @@
+package events
+
+// A Token describes a bearer token for the HTTP API, without revealing it.
+type Token struct {
+	ExpiresAt Instant `json:"expires_at,omitzero"` // zero means never
+	ID        string  `json:"id"`                  // see [TokenID]
+	SHA256    Digest  `json:"sha256"`              // digest of the whole token
+	User      Actor   `json:"user"`
+}
+
+// Expired reports whether the token has expired at the given time.
+func (t Token) Expired(at Instant) bool { return t.ExpiresAt != 0 && at >= t.ExpiresAt }
+
+// TokenID returns the id of the token with the given digest: its first 16 characters.
+func TokenID(sha256 Digest) string { return string(sha256[:min(len(sha256), 16)]) }
+
+// TokenAdded records that a token authenticates its user. It also removes that user's expired
+// tokens. Since log format 3.
+type TokenAdded struct {
+	Token Token `json:"token"`
+}
+
+// TokenRemoved records that a token was revoked. Since log format 3.
+type TokenRemoved struct {
+	ID   string `json:"id"`
+	User Actor  `json:"user"`
+}
+
+// Type implements [Data].
+func (TokenAdded) Type() Type { return TypeTokenAdded }
+
+// Type implements [Data].
+func (TokenRemoved) Type() Type { return TypeTokenRemoved }
+
+func (TokenAdded) isData()   {}
+func (TokenRemoved) isData() {}
