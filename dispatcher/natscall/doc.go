@@ -32,7 +32,7 @@
 //	the server refuses the publish               NotSent             it drops refused messages
 //	no responders                                NotSent             the server had no subscriber
 //	the connection closes after the publish      Lost response_lost  an executor may have it
-//	no reply by the deadline                     Lost timeout        an executor may still get it
+//	no reply by the deadline                     Lost timeout        an executor may have or get it
 //	cancellation after the publish               Lost shutdown       the cause is [Options.Shutdown]
 //	                                             Lost adapter_error  any other cause
 //	only replies without the effect ID           Lost timeout        they are ignored (N4)

@@ -14,7 +14,7 @@
 //
 // Invariants:
 //
-//	L1  An entry is stored at exactly the sequence that it specifies.
+//	L1  An entry is stored durably at exactly the sequence that it specifies.
 //	L2  Append returns nil only if the log contains the same bytes at that sequence. The proof
 //	    is a non-duplicate acknowledgement with the right stream and sequence, or a read.
 //	L3  Append returns ErrConflict only after reading another entry at that sequence. It

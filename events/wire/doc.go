@@ -11,6 +11,6 @@
 //	W1  A request that Decode accepts is well-formed. Identifiers are bounded, tokens are
 //	    valid, amounts are integers from 0 to 2^53−1, and raw members are canonical.
 //	W2  An error may mention field names, but never values from the request.
-//	W3  Two requests have the same digest if and only if they have the same members, treating
-//	    null as absent (SPEC 3, request_sha256).
+//	W3  Two requests have the same digest if and only if they have the same members and
+//	    values, treating null as absent (SPEC 3, request_sha256).
 package wire

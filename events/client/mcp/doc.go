@@ -13,7 +13,8 @@
 //	T3  No input from a client or a model counts as an approval. A tool accepts step, payload,
 //	    retry and precondition, and refuses every other argument.
 //	T4  An effect that may have happened is never reported as an error, because models react to
-//	    errors by trying another way. A new step is suggested only if nothing provably happened.
+//	    errors by trying another way. A new step is suggested only if it is proven that nothing
+//	    happened.
 //	T5  Under [Strict], no effect is submitted whose contract cannot resolve an unknown outcome.
 //	T6  Every call returns within [AnswerWithin].
 //	T7  The state and outcome at the top level of a result belong to the request in this call,
