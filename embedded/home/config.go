@@ -58,6 +58,8 @@ type Config struct {
 	Place string `yaml:"place"`
 	// Console configures the web console.
 	Console ConsoleConfig `yaml:"console"`
+	// Units specifies how to display budget units. It is a pointer so that Config stays comparable.
+	Units *UnitsConfig `yaml:"units"`
 	// API configures the HTTP API.
 	API APIConfig `yaml:"api"`
 	// Notify configures notifications.
@@ -196,6 +198,7 @@ func (c Config) Validate() error {
 		}
 	}
 	errs = append(errs, c.Notify.validate()...)
+	errs = append(errs, c.Units.validate()...)
 	if err := c.API.validate(); err != nil {
 		errs = append(errs, err)
 	}

@@ -70,6 +70,9 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # URL, and passkeys work only there.
 # console:
 #   url:                           # such as https://ledger.example.org; default: the listen address
+# How the console and reports display a unit. The cents of a currency with two decimals, such as
+# usd_cents, need no entry. Any other unit without an entry is displayed as it is stored.
+# units:                           # such as {yen: {currency: JPY, exponent: 0}}
 # The public URL of the HTTP API. Without tls, it declares that a proxy terminates TLS for the node.
 # api:
 #   url:                           # such as https://ledger.example.org; default: the listen address

@@ -97,8 +97,12 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 	return nil
 }
 
-// fieldOf returns the type of a struct's field by its YAML key, or anyType if there is none.
+// fieldOf returns the type of the value under a YAML key of a struct or map, or anyType if there is
+// none.
 func fieldOf(t reflect.Type, key string) (field reflect.Type, omitsEmpty bool) {
+	if t.Kind() == reflect.Map {
+		return t.Elem(), false
+	}
 	if t.Kind() != reflect.Struct {
 		return anyType, false
 	}

@@ -1,0 +1,58 @@
+package home
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+)
+
+// UnitsConfig specifies how to display budget units. It never changes a stored amount.
+type UnitsConfig map[string]UnitConfig
+
+// UnitConfig specifies the currency of one unit.
+type UnitConfig struct {
+	// Currency is the currency's code, such as JPY.
+	Currency string `yaml:"currency"`
+	// Exponent is the number of decimals in a stored amount: 2 for cents. If it is nil, the
+	// declaration has no effect, because the unit could be the currency or a fraction of it.
+	Exponent *int `yaml:"exponent"`
+}
+
+const maxExponent = 18
+
+var currencyCode = regexp.MustCompile(`^[A-Z][A-Z0-9]{1,11}$`)
+
+func (c *UnitsConfig) validate() (errs []error) {
+	if c == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(*c)) {
+		switch u := (*c)[name]; {
+		case !events.ValidToken(name):
+			errs = append(errs, fmt.Errorf("units: %q is not a valid unit; use 1 to 64 characters from a-z 0-9 - _", name))
+		case !currencyCode.MatchString(u.Currency):
+			errs = append(errs, fmt.Errorf("units.%s.currency: must be a currency code in capitals, as in {currency: JPY, exponent: 0}", name))
+		case u.Exponent != nil && (*u.Exponent < 0 || *u.Exponent > maxExponent):
+			errs = append(errs, fmt.Errorf("units.%s.exponent: must be between 0 and %d", name, maxExponent))
+		}
+	}
+	return errs
+}
+
+// DisplayUnits returns the units whose currency and exponent the configuration declares.
+func (c Config) DisplayUnits() words.Units {
+	if c.Units == nil {
+		return nil
+	}
+	all := words.Units{}
+	for name, u := range *c.Units {
+		if u.Exponent != nil {
+			all[events.Unit(name)] = words.Currency{Code: u.Currency, Exponent: *u.Exponent}
+		}
+	}
+	return all
+}
