@@ -67,6 +67,9 @@ func (t *draft) admit(e *Effect) *wire.Error {
 		t.end(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}
+	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
+		return refusal
+	}
 	return t.consume(e)
 }
 

@@ -29,6 +29,9 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		t.end(e, events.SystemActor, reason)
 		return nil
 	}
+	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
+		return refusal
+	}
 	if e.hasOtherCredential(c.CredentialSHA256) {
 		t.endWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation changed after the permit "+
 			"was issued; a new request is permitted with the new secret")
@@ -85,7 +88,7 @@ func (c Report) decide(t *draft) *wire.Error {
 	case c.Result.Outcome != events.OutcomeUnknown:
 		t.prove(e, events.SystemActor, c.Result, settleOptions{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
 	case e.State == wire.StateDispatched:
-		t.emitFor(e, events.SystemActor, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
+		t.markUnknown(e, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
 			AuditIncomplete: c.AuditIncomplete})
 		t.d.Repeat = false
 	}
@@ -217,7 +220,7 @@ func (t *draft) markLost(e *Effect) {
 	if ended {
 		detail = "the claiming process has ended"
 	}
-	t.emitFor(e, events.SystemActor, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended,
+	t.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended,
 		Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}})
 }
 

@@ -84,6 +84,10 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 			t.Position = pos
 		})
 		s.head.Retractions++
+	case events.Paused:
+		s.pause(ev, d)
+	case events.Resumed:
+		s.resume(ev, d)
 	case events.RunCancelled:
 		s.changeRun(ev, pos, d.Principal, func(r *Run) { r.Cancelled = true })
 		s.head.Retractions++
@@ -168,6 +172,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		s.settle(old, &e, d)
 		e.Polling = s.startPolling(&e, ev.Time)
 		s.head.trackFailure(old, ev, d.Reason, &d.Evidence)
+		s.head.countSettled(old)
 	case events.Unknown:
 		e.State, e.Unknown = wire.StateUnknown, &Unknown{Unknown: d, Since: ev.Time}
 		if d.Reservation != nil {
@@ -175,6 +180,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		}
 		s.addUnknown(e.Tenant, e.lines(), +1)
 		s.head.trackFailure(old, ev, d.Reason, d.Evidence)
+		s.countUnknown(old, d.Reason)
 	case events.ReconcileStarted:
 		a := Attempt{ReconcileStarted: d, StartedAt: ev.Time, Started: s.identityPosition(pos), Completing: e.State == wire.StateSettled}
 		e.Attempts = append(slices.Clone(e.Attempts), a)

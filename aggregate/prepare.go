@@ -55,6 +55,9 @@ func (c Prepare) create(t *draft, user events.User) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
+	if refusal := pausedError(t.s.pauseOver(c.Caller, c.Request.Operation, c.Request.TaskID)); refusal != nil {
+		return refusal
+	}
 	prepared, refusal := c.bind(t, user, chain)
 	if refusal != nil || t.d.Seal {
 		return refusal

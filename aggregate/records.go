@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/workers"
 )
 
@@ -73,6 +74,7 @@ type rulesRecord struct {
 	Keys       map[string]string           `json:"keys,omitempty"`
 	Passkeys   map[string][]events.Passkey `json:"passkeys,omitempty"`
 	Tokens     map[string]events.Token     `json:"tokens,omitempty"`
+	Pauses     []wire.Pause                `json:"pauses,omitempty"`
 	Policy     events.PolicyChanged        `json:"policy"`
 	Operations []operationRecord           `json:"operations"`
 }
@@ -153,6 +155,7 @@ func (s *State) Leads(k Key) (all []Key) {
 
 func (s *State) rulesRecord() rulesRecord {
 	l := rulesRecord{Access: s.rules.access, Former: s.rules.former, Keys: s.rules.keys, Passkeys: s.rules.passkeys, Tokens: s.rules.tokens, Policy: events.PolicyChanged{Revision: s.rules.revision, PolicySHA256: s.rules.digest, Policy: s.rules.text}}
+	l.Pauses = s.AllPauses()
 	for _, o := range s.Operations() {
 		format := o.Contract.Format
 		if format == 1 {
@@ -207,6 +210,7 @@ func (s *State) loadRules(value []byte) error {
 		s.rules = s.rules.withUsers(l.Access)
 		s.rules.former, s.rules.keys, s.rules.passkeys = l.Former, l.Keys, l.Passkeys
 		s.rules.tokens = l.Tokens
+		s.rules = s.rules.withPauses(l.Pauses...)
 		if l.Policy.Revision > 0 {
 			s.rules = s.rules.withPolicy(l.Policy)
 		}

@@ -30,7 +30,7 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 			"with the query method, or settle it with evidence")
 	}
 	if reason == "" {
-		return nil
+		return pausedError(s.PauseOf(e))
 	}
 	refusal := RefusalError(reason)
 	return wire.FieldError(refusal.Code, "method", refusal.Message+"; reconcile it with the query method, or settle it with evidence")

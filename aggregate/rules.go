@@ -8,9 +8,10 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
-// rules contains the logged contracts, policy and users. It is immutable.
+// rules contains the logged contracts, policy, users and pauses. It is immutable.
 type rules struct {
 	users    map[events.Actor]events.User
 	access   events.AccessChanged
@@ -19,6 +20,7 @@ type rules struct {
 	passkeys map[string][]events.Passkey           // by user identity; since format 2
 	tokens   map[string]events.Token               // bearer tokens by id; since format 3
 	versions map[events.OperationName][]*Operation // by version, oldest first
+	pauses   map[pauseKey]*wire.Pause              // since format 3
 	revision int64
 	digest   events.Digest // digest of the policy text
 	text     string

@@ -77,6 +77,9 @@ type Head struct {
 	LiveBytes   int64 `json:"live_bytes"` // encoded size of the live effects' events
 	// Failing are the operations whose last send failed; see [Head.FailingAt].
 	Failing map[events.OperationName]Failing `json:"failing,omitempty"`
+	// Unknowns counts the consecutive unknown outcomes toward pause_after_unknown, by
+	// "tenant/operation".
+	Unknowns map[string]int64 `json:"unknowns,omitempty"`
 	// Last is the position of the last event, which replies report.
 	Last events.Position `json:"last"`
 	// Events is the number of events so far, which is also the feed's number for the last event.

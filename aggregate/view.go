@@ -53,6 +53,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	v.Result, v.AuditIncomplete = e.resultEvidence().Result, e.AuditIncomplete()
 	s.showLapse(e, v, at)
+	s.showPause(e, v)
 	s.showStep(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
 	v.Permit = permitView(e, v)

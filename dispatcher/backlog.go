@@ -14,7 +14,7 @@ import (
 // effects of paced operations.
 func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 	held, ok := d.scheduler.heldBy(id)
-	return held, ok && d.isAdmitted(id)
+	return held, ok && d.isWaiting(id)
 }
 
 // Backlog counts the admitted effects that wait in this process, by operation and reason.
@@ -37,10 +37,11 @@ func (d *Dispatcher) Backlog() []wire.Held {
 	return groups
 }
 
-// isAdmitted filters out effects that expired or were revoked, which stay queued until their turn.
-func (d *Dispatcher) isAdmitted(id events.EffectID) bool {
-	e := d.ledger.State().Effect(id)
-	return e != nil && e.State == wire.StateAdmitted
+// isWaiting filters out effects that expired, were revoked or are paused, which stay queued until
+// their turn.
+func (d *Dispatcher) isWaiting(id events.EffectID) bool {
+	state := d.ledger.State()
+	return isClaimable(state, state.Effect(id))
 }
 
 func (w *scheduler) ids() []events.EffectID {

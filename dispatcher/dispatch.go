@@ -24,6 +24,7 @@ const (
 	actionDone    nextAction = iota // no more work
 	actionRetry                     // retry after [Config.Retry]
 	actionRequeue                   // requeue until its operation's pacing allows it
+	actionPause                     // leave the scheduler until a resume
 )
 
 // dispatch verifies, claims, sends and reports one admitted effect.
@@ -41,6 +42,9 @@ func (d *Dispatcher) dispatch(ctx context.Context, t task) nextAction {
 	}
 	if t.paced && !d.cfg.Last() {
 		return actionDone // D8
+	}
+	if state.PauseOf(e) != nil {
+		return actionPause // D10
 	}
 	if d.cfg.Held() != "" {
 		return actionRetry
@@ -171,6 +175,9 @@ func (d *Dispatcher) claimAndFire(ctx context.Context, t task, e *aggregate.Effe
 		// attempt recognizes the claim by its nonce and resolves it.
 		return actionRetry
 	}
+	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
+		return d.afterPausedClaim(e)
+	}
 	if !won.Claimed {
 		return d.resolveOwnClaim(won.State.Effect(e.ID))
 	}
@@ -195,7 +202,7 @@ func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce strin
 	o, err := d.ledger.Do(ctx, events.SystemActor, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
 		Dispatcher: d.cfg.Self, NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: ready.contract.Timeout.Milliseconds(),
 		CredentialSHA256: ready.credential})
-	if err == nil && o.Refusal != nil {
+	if err == nil && o.Refusal != nil && o.Refusal.Code != wire.Paused {
 		d.cfg.Logger.Error("claim refused", "effect_id", e.ID, "code", o.Refusal.Code)
 	}
 	return o, err

@@ -162,7 +162,7 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 	state := d.ledger.State()
 	state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
 		if e.UpdatedAt < before {
-			d.scheduler.add(taskOf(state, e))
+			d.enqueue(state, e)
 		}
 		return true
 	})
@@ -184,10 +184,11 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 		}
 		state := d.ledger.State()
 		for i := range entry.Events {
-			if ev := &entry.Events[i]; ev.Type == events.TypeAdmitted {
-				if e := state.Effect(ev.EffectID); e != nil && e.State == wire.StateAdmitted {
-					d.scheduler.add(taskOf(state, e))
-				}
+			switch ev := &entry.Events[i]; ev.Type {
+			case events.TypeAdmitted:
+				d.enqueue(state, state.Effect(ev.EffectID))
+			case events.TypeResumed:
+				d.addAdmitted()
 			}
 		}
 		if err := entry.Ack(); err != nil {
@@ -267,6 +268,10 @@ func (d *Dispatcher) begin(t task) {
 		case actionDone:
 			d.nonces.forget(t.id)
 			d.scheduler.done(t)
+		case actionPause:
+			d.nonces.forget(t.id)
+			d.scheduler.done(t)
+			d.enqueueIfResumed(t.id)
 		case actionRetry:
 			d.scheduler.requeue(t, d.cfg.Retry)
 		case actionRequeue:

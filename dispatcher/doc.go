@@ -27,4 +27,6 @@
 //	    apply across all nodes. A waiting effect stays admitted and occupies no slot.
 //	D9  An effect is sent with the secret values that its permit bound, or not at all. No secret
 //	    or token leaves this package in a result, a kept response or an error.
+//	D10 A paused effect stays admitted, occupies no slot and causes no I/O. It is queued again
+//	    when its pause is lifted.
 package dispatcher

@@ -29,7 +29,7 @@ func (d *Dispatcher) adoptPaced(ctx context.Context) {
 		state := d.ledger.State()
 		scanned, delay = state.Seq(), adoptInterval
 		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
-			if t := taskOf(state, e); t.paced {
+			if t := taskOf(state, e); t.paced && isClaimable(state, e) {
 				d.scheduler.add(t)
 			}
 			delay += adoptCost

@@ -86,7 +86,7 @@ func (h *heldReasons) addReasons(ctx context.Context, views []*wire.Effect) {
 	}
 	reasons := h.lookUp(ctx, request).Effects
 	for i, v := range views {
-		if held, ok := reasons[v.EffectID]; ok && v.State == wire.StateAdmitted {
+		if held, ok := reasons[v.EffectID]; ok && v.State == wire.StateAdmitted && v.HeldBy == "" {
 			copied := *v
 			copied.HeldBy, copied.HeldUntil, copied.HeldDetail = held.HeldBy, held.Until, held.Detail
 			views[i] = &copied
@@ -98,7 +98,7 @@ func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
 	if status.Effects[wire.StateAdmitted] == 0 {
 		return
 	}
-	status.Held = h.lookUp(ctx, heldRequest{Backlog: true}).Backlog
+	status.Held = append(status.Held, h.lookUp(ctx, heldRequest{Backlog: true}).Backlog...)
 	for _, held := range status.Held {
 		if held.HeldBy == wire.HeldByUnreachable {
 			status.Warnings = append(status.Warnings, fmt.Sprintf("cannot connect to the service of %s, so its effects wait until they expire: %s",

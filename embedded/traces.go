@@ -53,7 +53,7 @@ func annotateSpan(span trace.Span, reply any, refusal *wire.Error) {
 	if refusal != nil {
 		e = refusal.Effect
 		span.SetAttributes(attribute.String("error.type", string(refusal.Code)))
-		if refusal.Code.Status() >= 500 {
+		if refusal.Code.Status() >= 500 && refusal.Code != wire.Paused {
 			span.SetStatus(codes.Error, string(refusal.Code))
 		}
 	}

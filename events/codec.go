@@ -205,6 +205,7 @@ func Types() []Data {
 		ReconcileStarted{}, ReconcileEnded{}, Acknowledged{}, Contradicted{}, RunCancelled{}, RunFinished{}, Collected{},
 		AdmissionRefused{}, Completed{}, LimitsChanged{}, Spooled{}, KeyChanged{}, PasskeysChanged{},
 		TokenAdded{}, TokenRemoved{},
+		Paused{}, Resumed{}, Approved{},
 	}
 }
 
@@ -239,6 +240,9 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeContradicted:        newDataDecoder[Contradicted](),
 	TypeRunCancelled:        newDataDecoder[RunCancelled](),
 	TypeRunFinished:         newDataDecoder[RunFinished](),
+	TypePaused:              newDataDecoder[Paused](),
+	TypeResumed:             newDataDecoder[Resumed](),
+	TypeApproved:            newDataDecoder[Approved](),
 	TypeCollected:           newDataDecoder[Collected](),
 	TypeAdmissionRefused:    newDataDecoder[AdmissionRefused](),
 	TypeCompleted:           newDataDecoder[Completed](),

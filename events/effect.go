@@ -134,6 +134,9 @@ type PolicyError struct {
 
 // Authorization is a snapshot of the decision that authorized a permit.
 type Authorization struct {
+	// Approvals lists the statement digests of the effect's [Approved] events that were still valid
+	// when Approver's signature completed the required number. Since log format 3.
+	Approvals       []Digest      `json:"approvals,omitempty"`
 	Approver        Actor         `json:"approver,omitzero"`
 	CedarRequest    Raw           `json:"cedar_request"`
 	Decision        string        `json:"decision"` // "allow"

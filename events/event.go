@@ -42,6 +42,9 @@ const (
 	TypeRunCancelled        Type = "run-cancelled"
 	TypeRunFinished         Type = "run-finished"
 	TypeCollected           Type = "collected"
+	TypePaused              Type = "paused"            // since format 3
+	TypeResumed             Type = "resumed"           // since format 3
+	TypeApproved            Type = "approved"          // since format 3
 	TypeAdmissionRefused    Type = "admission-refused" // since format 2
 	TypeCompleted           Type = "completed"         // since format 2
 	TypeLimitsChanged       Type = "limits-changed"    // since format 2

@@ -157,6 +157,8 @@ type User struct {
 	// log format 2.
 	FormerKey   string  `json:"former_key,omitzero"`
 	FormerUntil Instant `json:"former_until,omitzero"`
+	// Groups are the groups that a policy's @approvers can require. Since log format 3.
+	Groups []string `json:"groups,omitempty"`
 	// auditor only: may read the log and the feed (default true)
 	Log *bool `json:"log,omitzero"`
 	// executor only: the operations that it serves

@@ -133,6 +133,9 @@ var laterData = []Data{
 		Origin: "https://ledger.example.org", PublicKey: "a2V5", RPID: "ledger.example.org"}}},
 	TokenAdded{Token: Token{ExpiresAt: at("2026-04-13T09:26:53Z"), ID: TokenID(DigestBytes([]byte("token"))), SHA256: DigestBytes([]byte("token")), User: "main/producer"}},
 	TokenRemoved{ID: TokenID(DigestBytes([]byte("token"))), User: "main/producer"},
+	Paused{AfterUnknown: 3, Principal: "producer", Reason: "the provider is down"},
+	Resumed{Principal: "producer", Reason: "the provider is back"},
+	Approved{Batch: `{"v":2}`, PublicKey: sampleUser, Signature: sampleSign, Statement: `{"v":1}`, UserID: sampleUser, WebAuthn: sampleWebAuthn},
 }
 
 var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30", CredentialID: "Y3JlZGVudGlhbA", Signature: "c2ln"}
@@ -200,6 +203,12 @@ var extendedData = map[string]Data{
 		Payload: samplePayload, OnPermit: OnPermitAdmit, Traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 		Tracestate: "vendor=1",
 	},
+	"permitted.approvals": Permitted{Permit: Permit{
+		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: at("2026-03-14T09:36:53Z"),
+		Authorization: Authorization{V: Format, Kind: AuthorizationApproval, PolicyRevision: 3, PolicySHA256: digest("policy"), CedarRequest: Raw(`{"action":"request_approval"}`),
+			Determining: []string{"producers"}, Decision: "allow", Approver: "main/approver", Approvals: []Digest{digest("first statement")}},
+	}},
+	"access-changed.groups":      AccessChanged{Revision: 8, Users: []User{{Tenant: "main", Principal: "approver", Role: RoleApprover, PublicKey: sampleUser, Groups: []string{"finance"}}}},
 	"run-cancelled.outcome":      RunCancelled{Outcome: RunOutcomeCancelled, Principal: "producer", Reason: "operator asked"},
 	"reconcile-ended.unanswered": ReconcileEnded{AttemptID: sampleAttempt, Result: AttemptInconclusive, Evidence: &sampleEvidence, Unanswered: true},
 	"ledger-recovered.confirmed": LedgerRecovered{

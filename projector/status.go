@@ -27,6 +27,7 @@ func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRe
 		Usage:   wire.Usage{EffectRecords: int64(state.EffectCount()), LiveBytes: head.LiveBytes, LogBytes: standing.LogBytes},
 		Effects: map[wire.State]int64{}, Intake: standing.Intake, Heads: standing.Heads, Feed: standing.Feed, Troubles: linesOf(standing.Troubles), Warnings: linesOf(standing.Warnings), Time: q.projection.now(state),
 	}
+	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
 	state.EachTotal(func(t *aggregate.Total) bool {
 		for _, s := range wire.States() {
 			if n := t.In(s); t.Tenant == c.Tenant && n > 0 {

@@ -71,6 +71,7 @@ func (a *Audit) dispatched(ev *events.Event, e *effectRecord, d events.Dispatche
 	}
 	a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "the claim was granted by an actor other than the ledger")
 	a.checkAuthority(e)
+	a.checkNotPaused(e, "claimed")
 	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "nonce_sha256 is not a valid digest")
 	if e.Permit != nil && e.Permit.CredentialSHA256 != "" {
 		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the claim uses different secrets than the "+

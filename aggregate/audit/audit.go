@@ -119,6 +119,7 @@ func (a *Audit) Next(d Digested) {
 		a.at = events.Position{Seq: e.Seq, Index: i}
 		a.envelope(e, ev)
 		a.event(ev, &d.sums[i])
+		a.checkDuePause(e, i)
 		apply(i)
 	}
 	folded()
@@ -145,6 +146,10 @@ func (a *Audit) event(ev *events.Event, s *eventDigests) {
 		a.taskOpened(ev, d)
 	case events.TaskClosed:
 		a.taskClosed(ev)
+	case events.Paused:
+		a.paused(ev, d)
+	case events.Resumed:
+		a.resumed(ev, d)
 	case events.RunCancelled:
 		a.runCancelled(ev, d)
 	case events.RunFinished:

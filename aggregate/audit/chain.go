@@ -23,6 +23,8 @@ type head struct {
 	Gaps  int                           `json:"gaps,omitzero"`
 	IDsOf uint64                        `json:"ids_of"`
 	Nodes map[string]events.Incarnation `json:"nodes"` // latest incarnation of each node
+
+	Pauses pauses `json:"pauses"`
 }
 
 func newHead() head {

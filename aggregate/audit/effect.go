@@ -152,6 +152,7 @@ func (a *Audit) effect(ev *events.Event, s *eventDigests) {
 	}
 	a.commonFields(ev, e)
 	a.transition(ev, e)
+	a.countSend(ev, e)
 	a.result(e, evidenceOf(ev.Data))
 	switch d := ev.Data.(type) {
 	case events.Permitted:

@@ -20,6 +20,7 @@ func (a *Audit) prepared(ev *events.Event, d events.Prepared, s *eventDigests) {
 	a.check(ruleUnique, !a.before.useName(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "run_id and causal_id are already used by another effect")
 	a.bindingDigests(ev, &d, s)
 	a.checkProducer(ev, e)
+	a.checkNotPaused(e, "prepared")
 	a.retried(e)
 	if d.Tracestate != "" {
 		a.requireFormat3("a tracestate")

@@ -43,6 +43,8 @@ const (
 	RetryUnfounded     Code = "retry_unfounded"     // the earlier attempts do not allow this retry
 	ReceiptMismatch    Code = "receipt_mismatch"    // the receipt does not match the admission
 	ClaimMismatch      Code = "claim_mismatch"      // the contract or rules do not allow the claim
+	PauseIgnored       Code = "pause_ignored"       // a pause was not observed, or not recorded
+	TooFewApprovers    Code = "too_few_approvers"   // a policy requires more distinct approvers
 	ResultNoIntent     Code = "result_without_intent"
 	IntentNoResult     Code = "intent_without_result" // collected before it was settled
 	IntentMismatch     Code = "intent_commitment_mismatch"

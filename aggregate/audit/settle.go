@@ -197,6 +197,7 @@ func (a *Audit) resubmitted(ev *events.Event, e *effectRecord, d events.Reconcil
 		return
 	}
 	a.checkOperator(ev, e, policy.ActionResubmit)
+	a.checkNotPaused(e, "resubmitted")
 	a.check(ruleAuthority, a.closeReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authority")
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt outlives its task")

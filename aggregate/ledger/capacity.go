@@ -15,7 +15,7 @@ const (
 	entryBytes    = 1 << 10   // per entry, in addition to its events
 	endBytes      = 2 << 10   // per unclaimed effect, for its refusal and admission refusals
 	admittedBytes = 16 << 10  // per admitted effect, for its claim, result and one reconciliation
-	spareBytes    = 256 << 10 // for takeovers and task closures
+	spareBytes    = 256 << 10 // for takeovers, task closures and pauses
 
 	collectedBytes = 32 // per collected record
 )
@@ -31,7 +31,9 @@ func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	if left >= maxSpace(c) { // fast path that needs no lookups
 		return nil
 	}
-	if bytes, effects := newWork(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedBytes {
+	// A full log can still be paused, but repeated pauses must not use up the space for results.
+	_, pauses := c.(aggregate.Pause)
+	if bytes, effects := newWork(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedBytes || pauses && left < -spareBytes/2 {
 		return wire.NewError(wire.CapacityExhausted, "the log has reached its maximum size")
 	}
 	return nil

@@ -75,6 +75,8 @@ func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 		wire.EffectReconcile:   endpoint.Decoded(e.reconcile),
 		wire.EffectSettle:      endpoint.Decoded(e.settle),
 		wire.EffectAcknowledge: endpoint.Decoded(e.acknowledge),
+		wire.LedgerPause:       endpoint.Decoded(e.pause),
+		wire.LedgerResume:      endpoint.Decoded(e.resume),
 		wire.RunCancel:         endpoint.Decoded(e.runCancel),
 		wire.RunFinish:         endpoint.Decoded(e.runFinish),
 		wire.LedgerConfirm:     endpoint.Decoded(e.confirmClock),

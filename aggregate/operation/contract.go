@@ -64,6 +64,7 @@ type Contract struct {
 
 	Rate               Rate          // limits the sends across all nodes
 	WaitsIfUnreachable bool          // on_unreachable: wait
+	PauseAfterUnknown  int64         // consecutive unknown outcomes; 0 means never
 	ResponseKeep       time.Duration // how long a response is kept; see [Contract.ResponseLimit]
 	// the file sets response_keep; if false, ResponseKeep is the default
 	ResponseKeepDeclared bool
@@ -258,7 +259,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 func (c *compiler) contract(root *node) *Contract {
 	keys := c.since2([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
-	s := c.section(root, c.since3(keys, "rate", "on_unreachable", "response_keep", "return_response")...)
+	s := c.section(root, c.since3(keys, "rate", "on_unreachable", "pause_after_unknown", "response_keep", "return_response")...)
 	c.integer(s.get("format"), 1, 1, 1) // file format; 1 is the only version
 	out := &Contract{
 		Format:      c.format,

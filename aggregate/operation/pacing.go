@@ -34,6 +34,8 @@ func (r Rate) String() string {
 	return ""
 }
 
+const maxPauseAfterUnknown = 1_000_000
+
 var rateSyntax = regexp.MustCompile(`^([1-9][0-9]{0,8})/([smh])$`)
 
 func (c *compiler) pacing(out *Contract, s section) {
@@ -45,6 +47,7 @@ func (c *compiler) pacing(out *Contract, s section) {
 			c.errorf(n, "want a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
 		}
 	}
+	out.PauseAfterUnknown = c.integer(s.get("pause_after_unknown"), 1, maxPauseAfterUnknown, 0)
 	n := s.get("on_unreachable")
 	out.WaitsIfUnreachable = c.oneOf(n, "fail", "wait") == "wait"
 	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != "" {

@@ -23,6 +23,7 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	d.Operations = changes(was.Operations, is.Operations, func(o *wire.Operation) events.Digest { return o.Digest }, nil)
 	d.Tasks = changes(was.Tasks, is.Tasks, func(t *wire.TenantTask) [2]string { return [2]string{string(t.Tenant), string(t.TaskID)} },
 		func(t *wire.TenantTask) { t.Position = events.Position{} })
+	d.Pauses = changes(was.Pauses, is.Pauses, func(p *wire.Pause) wire.Pause { return *p }, nil)
 	d.Runs = changes(was.Runs, is.Runs, func(r *wire.TenantRun) [2]string { return [2]string{string(r.Tenant), string(r.RunID)} },
 		func(r *wire.TenantRun) { r.Position = events.Position{} })
 	d.Effects = changes(values(was.Effects), values(is.Effects), func(x *wire.Effect) events.EffectID { return x.EffectID },

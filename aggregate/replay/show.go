@@ -35,6 +35,9 @@ func (m Moment) show(part Part) *wire.Replay {
 			out.Users = append(out.Users, u)
 		}
 	}
+	if out.Pauses = s.AllPauses(); part.Tenant != "" {
+		out.Pauses = s.Pauses(part.Tenant)
+	}
 	for _, o := range s.Operations() {
 		out.Operations = append(out.Operations, s.OperationView(o))
 	}

@@ -89,6 +89,10 @@ func ledgerEvent(ev *events.Event) string {
 		return Amounts(d.Budgets) + required(d.Require)
 	case events.TaskClosed:
 		return d.Reason
+	case events.Paused:
+		return wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}.Describe() + ": " + d.Reason
+	case events.Resumed:
+		return joinNonEmpty(wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}.Describe(), d.Reason)
 	case events.RunFinished:
 		return string(d.Outcome)
 	case events.RunCancelled:

@@ -182,6 +182,7 @@ var advice = map[wire.Code]string{
 	wire.LedgerUntrusted: "nothing is written or sent until the ledger is trusted again; for the cause and the fix: " +
 		"effectd doctor",
 	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
+	wire.Paused:         "retry the same command after an operator has run effectd resume; list the pauses: effectd ledger status",
 	wire.NotDispatching: "check the cause: effectd ledger status",
 	wire.NoResponse: "a response is stored for response_keep, and only if the effect did not succeed or the " +
 		"operation sets return_response; see the recorded evidence: effectd get EFFECT",

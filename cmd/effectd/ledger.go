@@ -80,6 +80,7 @@ func statusPage(p *page, s *wire.Status) {
 		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms the clock")
 	}
 	p.field("dispatching", yesNo(s.Dispatching))
+	pauseFields(p, "paused", s.Pauses, s.Time.Time())
 	for _, trouble := range s.Troubles {
 		p.field("trouble", p.hint(trouble))
 	}

@@ -131,6 +131,8 @@ func placePage(p *page, r *confirmedPlace, now time.Time) {
 	if r.HistoryMissing {
 		p.line("The log has no record of effects after " + clockTime(r.Since) + ". Check the services for effects since then, and do not submit them again.")
 		p.line(count(r.Unknown, "effect was", "effects were") + " open and may have been sent. Open effects become unknown, and this ledger never sends them.")
+		p.line("Whatever else was recorded in the gap is lost: unique keys, the use of limits, pauses, task amendments and revoked tokens. " +
+			"Pause, amend and revoke again where needed, and expect limits and unique keys to allow more than they should.")
 	}
 	if r.HeadKey != "" {
 		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes, and give this public key to your witnesses and auditors: " + r.HeadKey)

@@ -15,11 +15,12 @@ const (
 	NotifyRefused  = "refused"  // an effect was refused
 	NotifyDistrust = "distrust" // the ledger is not trusted
 	NotifyBudget   = "budget"   // a task has nearly spent its budget
+	NotifyPause    = "pause"    // sending was paused
 )
 
 // NotifyKinds returns all notification kinds.
 func NotifyKinds() []string {
-	return []string{NotifyApproval, NotifyUnknown, NotifyRefused, NotifyDistrust, NotifyBudget}
+	return []string{NotifyApproval, NotifyUnknown, NotifyRefused, NotifyDistrust, NotifyBudget, NotifyPause}
 }
 
 // Notification formats.

@@ -22,6 +22,7 @@ var verbs = map[events.Role][]wire.Verb{
 	events.RoleOperator: {
 		wire.TaskOpen, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
 		wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.PermitRevoke, wire.LedgerConfirm,
+		wire.LedgerPause, wire.LedgerResume,
 		wire.EffectResponse, wire.EffectReconcile, wire.EffectSettle, wire.EffectAcknowledge, wire.DenialsRead, wire.PayloadShred,
 		wire.ProofInclusion, wire.ProofConsistency, wire.LedgerUsage, wire.LedgerUpgrade,
 	},

@@ -39,6 +39,7 @@ var nextSteps = map[wire.Code]string{
 	wire.BindingMismatch: "this step was already used for a different request; call Step for its outcome. To repeat that " +
 		"request, send it unchanged. Use a new step only for a new action",
 
+	wire.Paused:       "this request had no effect; retry the same step after an operator has lifted the pause",
 	wire.PolicyDenied: "the owner's policy does not allow it",
 	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost; raise the limit or wait for " +
 		"budget to be released, then retry the same step",

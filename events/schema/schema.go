@@ -27,6 +27,8 @@ var requests = map[wire.Verb]reflect.Type{
 	wire.EffectReconcile:   reflect.TypeFor[wire.ReconcileRequest](),
 	wire.EffectSettle:      reflect.TypeFor[wire.SettleRequest](),
 	wire.EffectAcknowledge: reflect.TypeFor[wire.EffectReasonRequest](),
+	wire.LedgerPause:       reflect.TypeFor[wire.PauseRequest](),
+	wire.LedgerResume:      reflect.TypeFor[wire.PauseRequest](),
 	wire.RunCancel:         reflect.TypeFor[wire.RunRequest](),
 	wire.RunFinish:         reflect.TypeFor[wire.RunRequest](),
 	wire.RunGet:            reflect.TypeFor[wire.RunRequest](),
@@ -47,6 +49,7 @@ var requests = map[wire.Verb]reflect.Type{
 var required = map[wire.Verb][]string{
 	wire.EffectPrepare: {"causal_id", "run_id"},
 	wire.EffectSubmit:  {"causal_id", "run_id"},
+	wire.LedgerPause:   {"reason"},
 	wire.RunFinish:     {"outcome"},
 }
 
@@ -59,6 +62,7 @@ var replies = map[string]reflect.Type{
 	"ledger.usage":         reflect.TypeFor[wire.UsageReply](),
 	"ledger.confirm-clock": reflect.TypeFor[wire.ClockReply](),
 	"ledger.upgrade":       reflect.TypeFor[wire.UpgradeReply](),
+	"pauses":               reflect.TypeFor[wire.PauseReply](),
 	"effect.history":       reflect.TypeFor[wire.History](),
 	"effect.response":      reflect.TypeFor[wire.Response](),
 	"operation.list":       reflect.TypeFor[wire.List[wire.Operation]](),
@@ -84,6 +88,7 @@ var replyOf = map[wire.Verb]string{
 	wire.EffectList: "effect.list", wire.EffectHistory: "effect.history", wire.EffectWithdraw: "effect",
 	wire.PermitPending: "permit.pending", wire.PermitApprove: "effect", wire.PermitDeny: "effect", wire.PermitRevoke: "effect",
 	wire.EffectReconcile: "effect", wire.EffectSettle: "effect", wire.EffectAcknowledge: "effect",
+	wire.LedgerPause: "pauses", wire.LedgerResume: "pauses",
 	wire.RunCancel: "run", wire.RunFinish: "run", wire.RunGet: "run",
 	wire.OperationList: "operation.list", wire.LedgerStatus: "ledger.status", wire.LedgerUsage: "ledger.usage", wire.LedgerConfirm: "ledger.confirm-clock", wire.LedgerUpgrade: "ledger.upgrade", wire.DenialsRead: "denial.list",
 	wire.EffectResponse: "effect.response",
@@ -125,6 +130,8 @@ var summaries = map[wire.Verb]string{
 	wire.EffectReconcile:   "Determine the outcome of an unknown effect from the service.",
 	wire.EffectSettle:      "Record the outcome of an unknown effect, with evidence.",
 	wire.EffectAcknowledge: "Accept the risk of an unknown effect; it stays unknown.",
+	wire.LedgerPause:       "Stop new requests and sends in the tenant, or for one operation, task or principal.",
+	wire.LedgerResume:      "Lift the pause with the same selector.",
 	wire.RunCancel:         "Stop admitting effects of a run.",
 	wire.RunFinish:         "Record the final outcome of a run.",
 	wire.RunGet:            "Show a run.",

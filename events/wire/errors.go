@@ -48,6 +48,7 @@ const (
 	CommitUnknown             Code = "commit_unknown"
 	LedgerUnavailable         Code = "ledger_unavailable"
 	LedgerUntrusted           Code = "ledger_untrusted"
+	Paused                    Code = "paused"
 	ClockUntrusted            Code = "clock_untrusted"
 	NotDispatching            Code = "not_dispatching"
 	WaitTimeout               Code = "wait_timeout"
@@ -79,7 +80,7 @@ var statuses = map[Code]int{
 	BudgetExceeded:       422, ExposureExceeded: 422, CostUnbounded: 422, ReconciliationUnsupported: 422,
 	CapacityExhausted: 429, QuotaExceeded: 429,
 	Unsupported:   501,
-	CommitUnknown: 503, LedgerUnavailable: 503, LedgerUntrusted: 503, ClockUntrusted: 503, NotDispatching: 503,
+	CommitUnknown: 503, LedgerUnavailable: 503, LedgerUntrusted: 503, ClockUntrusted: 503, NotDispatching: 503, Paused: 503,
 	WaitTimeout: 504,
 
 	Unauthenticated: 401, TokenInvalidated: 401, UnknownVerb: 404, MethodNotAllowed: 405, RequestTimeout: 408,

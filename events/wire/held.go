@@ -2,8 +2,8 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// HeldBy is the reason why an admitted effect has not been claimed yet. The dispatcher determines
-// it at run time, and it is not recorded in the log.
+// HeldBy is the reason why an admitted effect has not been claimed yet. Only a pause is recorded
+// in the log. The dispatcher determines the other reasons at run time.
 type HeldBy string
 
 // The reasons for which an admitted effect waits.
@@ -12,6 +12,7 @@ const (
 	HeldByRetryAfter  HeldBy = "retry_after" // the service's Retry-After header
 	HeldByUnreachable HeldBy = "unreachable" // connecting fails, with "on_unreachable: wait"
 	HeldByConcurrency HeldBy = "concurrency" // all send slots of the operation are in use
+	HeldByPause       HeldBy = "paused"      // a pause covers the effect
 )
 
 // Held summarizes the admitted effects of one operation that wait for the same reason.

@@ -22,6 +22,7 @@ type Replay struct {
 	Operations    []Operation          `json:"operations"`
 	Tasks         []TenantTask         `json:"tasks"`
 	Runs          []TenantRun          `json:"runs"`
+	Pauses        []Pause              `json:"pauses,omitempty"`
 	States        map[State]int64      `json:"states"`  // number of effects in each state
 	Effects       []*Effect            `json:"effects"` // newest first
 }
@@ -67,6 +68,7 @@ type Difference struct {
 	Users      []Change[events.User]         `json:"users"`
 	Operations []Change[Operation]           `json:"operations"`
 	Tasks      []Change[TenantTask]          `json:"tasks"`
+	Pauses     []Change[Pause]               `json:"pauses,omitempty"`
 	Runs       []Change[TenantRun]           `json:"runs"`
 	Effects    []Change[Effect]              `json:"effects"` // newest first
 }

@@ -117,6 +117,15 @@ type Permit struct {
 	// Approvers lists up to 16 users who may approve a pending effect. It is nil if none are
 	// listed, and a pointer so that Permit stays comparable.
 	Approvers *[]events.Actor `json:"approvers,omitzero"`
+	// Approvals lists the users who have signed an approval, oldest first. While the permit is
+	// pending, it omits approvals that have lost their validity. It is nil for a permit that policy
+	// issued, and before log format 3.
+	Approvals *[]events.Actor `json:"approvals,omitzero"`
+	// Needed is the total number of approvals, including Approvals. If several groups must approve,
+	// it decreases when a member of more than one of them signs.
+	Needed int `json:"needed,omitzero"`
+	// Quorums lists the policies with @approvals or @approvers that apply to a pending effect.
+	Quorums *[]Quorum `json:"quorums,omitzero"`
 }
 
 // Unknown describes why and since when an effect's outcome is unknown.
@@ -289,6 +298,14 @@ type Pending struct {
 	ExpiresAt     events.Instant               `json:"expires_at"`
 	Statement     string                       `json:"statement"`
 	DenyStatement string                       `json:"deny_statement"`
+
+	// Approvals, Needed and Quorums are as in [Permit].
+	Approvals []events.Actor `json:"approvals,omitempty"`
+	Needed    int            `json:"needed,omitzero"`
+	Quorums   []Quorum       `json:"quorums,omitempty"`
+	// Signed reports that the caller has approved, and that the effect waits for other approvers.
+	// Such an effect is returned only when it is requested by id.
+	Signed bool `json:"signed,omitzero"`
 }
 
 // Referenced is the current state of an effect that a payload field refers to.
@@ -347,6 +364,8 @@ type Status struct {
 	Feed           Feed            `json:"feed"`
 	// Nodes lists the nodes of a ledger on an external server, sorted by name.
 	Nodes []NodeStatus `json:"nodes,omitempty"`
+	// Pauses lists the pauses in force in the caller's tenant, oldest first.
+	Pauses []Pause `json:"pauses,omitempty"`
 	// Held lists the operations whose admitted effects wait, with the reasons.
 	Held []Held `json:"held,omitempty"`
 	// Troubles lists what is currently failing although the ledger is trusted, each with its cause,

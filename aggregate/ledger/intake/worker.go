@@ -120,6 +120,9 @@ func (l *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 		if n == 0 {
 			l.log.Warn("cannot decide a queued request yet; retrying", "principal", l.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
 		}
+		if refusal.Code == wire.Paused { // notice a resume within a second
+			n = min(n, 4)
+		}
 		if err := backoff(ctx, n); err != nil {
 			return "", err
 		}
@@ -163,7 +166,7 @@ func isTransient(c wire.Code) bool {
 	switch c {
 	case wire.LedgerUnavailable, wire.CommitUnknown, wire.ClockUntrusted, wire.LedgerUntrusted,
 		// the ledger cannot decide right now
-		wire.QuotaExceeded, wire.CapacityExhausted: // no effect was created, for lack of capacity
+		wire.Paused, wire.QuotaExceeded, wire.CapacityExhausted: // no effect was created
 		return true
 	}
 	return false

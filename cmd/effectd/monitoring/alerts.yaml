@@ -73,6 +73,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used."
+      - alert: EffectdPaused
+        expr: effectd_paused == 1
+        labels: {severity: ticket}
+        annotations:
+          summary: "Sending is paused in tenant {{ $labels.tenant }} ({{ $labels.scope }} {{ $labels.name }})."
       - alert: EffectdUnknownForLong
         expr: effectd_unknown_oldest_seconds > 3600
         labels: {severity: ticket}

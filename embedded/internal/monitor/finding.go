@@ -44,6 +44,10 @@ func (v *View) Findings() []Finding {
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
 			Message: fmt.Sprintf("%s: the last %d sends have failed, starting at %s: %s", f.Operation, f.Sends, formatTime(f.Since.Time()), f.Detail)})
 	}
+	for _, p := range v.State.AllPauses() {
+		all = append(all, Finding{Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
+			Message: fmt.Sprintf("in tenant %s, %s has been paused since %s: %s; lift the pause with effectd resume", p.Tenant, p.Describe(), formatTime(p.Since.Time()), p.Reason)})
+	}
 	return append(all, v.effectFindings()...)
 }
 

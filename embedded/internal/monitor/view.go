@@ -69,7 +69,7 @@ var (
 		"if there is none.")
 	descWaiting  = desc("approvals_waiting", "Effects awaiting approval.")
 	descApproval = desc("approval_oldest_seconds", "Longest time that an effect has been awaiting approval; 0 if there is none.")
-	descAdmitted = desc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent; 0 "+
+	descAdmitted = desc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent, unless it is paused; 0 "+
 		"if there is none.")
 	descBudget      = desc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
 	descLimit       = desc("limit_ratio", "Used fraction of each limit in effectd.yaml; at 1, requests are refused.", "limit")
@@ -86,11 +86,12 @@ var (
 	descBackup      = desc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
 	descFailing     = desc("failing_sends", "Consecutive sends that did not get a response that the contract expects.", "operation")
+	descPaused      = desc("paused", "1 for each pause in force; scope is tenant, operation, task or principal.", "tenant", "scope", "name")
 	descCertificate = desc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
 	descLedger      = desc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")
 	descProblem     = desc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
 	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descLimit, descLog, descSilent, descTrusted,
-		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descCertificate, descProblem, descLedger}
+		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descPaused, descCertificate, descProblem, descLedger}
 )
 
 // Describe implements [prometheus.Collector].
@@ -139,16 +140,20 @@ func (s viewCollector) Collect(out chan<- prometheus.Metric) {
 	for _, f := range Failing(v.State, v.Now) {
 		gauge(descFailing, float64(f.Sends), string(f.Operation))
 	}
+	for _, p := range v.State.AllPauses() {
+		scope, name := p.Selector()
+		gauge(descPaused, 1, string(p.Tenant), scope, name)
+	}
 	if !v.Certificate.IsZero() {
 		gauge(descCertificate, v.Certificate.Sub(v.Now.Time()).Seconds())
 	}
 }
 
 // oldest returns the longest time that any effect has been in a state, or 0. It ignores unknown
-// effects that an operator has acknowledged.
+// effects that an operator has acknowledged, and admitted effects that are paused.
 func (v *View) oldest(in wire.State) (age time.Duration) {
 	v.State.Longest(in, func(e *aggregate.Effect, since events.Instant) bool {
-		if e.Acknowledged != nil {
+		if e.Acknowledged != nil || in == wire.StateAdmitted && v.State.PauseOf(e) != nil {
 			return true
 		}
 		age = max(0, v.Now.Sub(since))

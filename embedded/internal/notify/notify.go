@@ -49,7 +49,8 @@ func New(c Config) *Notifier { return &Notifier{Config: c, to: newReceiver(c.URL
 const consumer = "notify"
 
 // triggerEvents maps each notification kind to the event that triggers it.
-var triggerEvents = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused}
+var triggerEvents = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused,
+	home.NotifyPause: events.TypePaused}
 
 // The checks under which failures are reported.
 const (
@@ -181,6 +182,9 @@ func (n *Notifier) aboutDelivery(d delivery) (*Notice, time.Duration) {
 // about returns the notice for an event, or how long to wait before checking again. It returns
 // neither if the effect no longer needs attention.
 func (n *Notifier) about(ev *events.Event) (*Notice, time.Duration) {
+	if d, ok := ev.Data.(events.Paused); ok {
+		return n.aboutPause(ev, d), 0
+	}
 	s := n.State()
 	if s.Head().Time < ev.Time { // the feed can be ahead
 		return nil, minBackoff

@@ -79,7 +79,9 @@ func notAdmitted(x *wire.Effect) (what, next string) {
 // inFlight describes an admitted effect that has no outcome yet.
 func inFlight(x *wire.Effect) (what, next string) {
 	what = "It is still being sent, and there is no response yet."
-	if x.HeldBy != "" {
+	if x.HeldBy == wire.HeldByPause {
+		what = "It has not been sent yet, because sending is paused. It is sent automatically when an operator resumes, unless it expires first."
+	} else if x.HeldBy != "" {
 		what = "It has not been sent yet (" + string(x.HeldBy) + "). It is sent automatically, unless it expires first."
 	}
 	return what, "Call effect_status for this step. Do not do it under another step: it would happen twice."
@@ -166,6 +168,9 @@ func advice(c wire.Code) string {
 		return "Check the budget tool. More steps, smaller parts or another tool do not help: all are paid from the same budget. " + tellUser + continueElsewhere
 	case wire.ExposureExceeded:
 		return "Too much of the budget is held by effects whose outcome is not known. " + tellUser + " Once their outcomes are known, call again with the same step."
+	case wire.Paused:
+		return "Sending is paused, and only an operator can resume it. Do not work around the pause with another step or tool. " + tellUser +
+			" After the pause, call again with the same step and the same payload."
 	case wire.PreconditionRequired:
 		return "Read the current state of the resource, and call the tool again with the same step and that state as precondition."
 	case wire.PreconditionUnsupported:

@@ -11,6 +11,7 @@ export const beforeLookup = new Set(["forbidden", "quota_exceeded", "capacity_ex
 
 const next = {
   later: "retry later with the same ids",
+  paused: "this request had no effect; retry with the same ids after an operator has lifted the pause",
   correct: "fix the cause given in the message, and retry with the same ids",
   newStep: "it was never sent; if you still need it, submit it as a new step",
   retry: "it was not sent; to try again, submit the same request under the same step with retry",
@@ -63,6 +64,7 @@ export function refusedBy({ code, message, field, effect }) {
   const refused = (again, next) => /** @type {const} */ ({ kind: "refused", code, message, field, again, next, effect });
   switch (effect?.state) {
     case undefined:
+      if (code === "paused") return refused(true, next.paused);
       if (used.has(code)) return refused(false, next.look);
       return refused(true, beforeLookup.has(code) ? next.later : next.correct);
     case "prepared":

@@ -1,0 +1,109 @@
+package audit
+
+import (
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// pauses is the audit's record of the pauses in force. Its keys come from [scopeKey].
+type pauses struct {
+	InForce map[string]bool `json:"in_force,omitempty"`
+	// consecutive unknown outcomes, by the scope of their operation
+	Unknowns map[string]int64 `json:"unknowns,omitempty"`
+	// due is the scope that the next event must pause, or "". It is empty between entries.
+	due string
+}
+
+func scopeKey(tenant events.Tenant, o events.OperationName, task events.TaskID, p events.Principal) string {
+	return strings.Join([]string{string(tenant), string(o), string(task), string(p)}, "\x00")
+}
+
+// paused checks that an operator paused the scope, or that the contract required the ledger to.
+func (a *Audit) paused(ev *events.Event, d events.Paused) {
+	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
+	a.check(ruleTransitions, !p.InForce[key], IllegalTransition, "the scope is already paused")
+	if ev.Actor == events.SystemActor || d.AfterUnknown != 0 {
+		a.check(ruleAuthority, ev.Actor == events.SystemActor && key == p.due && d.AfterUnknown == p.Unknowns[key], ReasonUnfounded,
+			"the log does not contain the consecutive unknown outcomes that the pause states")
+		p.due = ""
+	} else {
+		a.role(ev.Actor, ev.Tenant, events.RoleOperator)
+	}
+	if p.InForce == nil {
+		p.InForce = map[string]bool{}
+	}
+	p.InForce[key] = true
+}
+
+// resumed checks that an operator lifted a pause that was in force.
+func (a *Audit) resumed(ev *events.Event, d events.Resumed) {
+	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
+	a.check(ruleTransitions, p.InForce[key], IllegalTransition, "the resumed scope is not paused")
+	a.role(ev.Actor, ev.Tenant, events.RoleOperator)
+	delete(p.InForce, key)
+	delete(p.Unknowns, key)
+}
+
+// pauseScope checks the scope of a pause or a resume, and returns its key.
+func (a *Audit) pauseScope(ev *events.Event, p events.Principal) string {
+	a.requireFormat3("a pause")
+	selectors := 0
+	for _, name := range []string{string(ev.Operation), string(ev.TaskID), string(p)} {
+		selectors += min(len(name), 1)
+	}
+	a.check(rulePairs, selectors <= 1 && ev.EffectID == "", EnvelopeMismatch, "the pause has more than one selector, or refers to an effect")
+	return scopeKey(ev.Tenant, ev.Operation, ev.TaskID, p)
+}
+
+// checkNotPaused checks that no pause covers an effect that was just prepared, claimed or
+// resubmitted.
+func (a *Audit) checkNotPaused(e *effectRecord, action string) {
+	inForce, b := a.head.Pauses.InForce, &e.Prepared.Binding
+	if len(inForce) == 0 {
+		return
+	}
+	paused := inForce[scopeKey(e.Tenant, "", "", "")] || inForce[scopeKey(e.Tenant, b.Operation, "", "")] ||
+		inForce[scopeKey(e.Tenant, "", "", e.Prepared.Context.Principal)]
+	ids, _ := a.books.chain(e.Tenant, b.TaskID)
+	for _, id := range ids {
+		paused = paused || inForce[scopeKey(e.Tenant, "", id, "")]
+	}
+	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while a pause covered it")
+}
+
+// countSend counts the first result of a send toward pause_after_unknown. Call it before the effect
+// advances.
+func (a *Audit) countSend(ev *events.Event, e *effectRecord) {
+	p, b := &a.head.Pauses, &e.Prepared.Binding
+	switch {
+	case e.Stage != dispatched:
+	case ev.Type == events.TypeSettled && len(p.Unknowns) > 0:
+		delete(p.Unknowns, scopeKey(e.Tenant, b.Operation, "", ""))
+	case ev.Type == events.TypeUnknown && !isGapUnknown(ev):
+		c := a.rules.contractOf(b)
+		if c == nil || c.PauseAfterUnknown == 0 {
+			return
+		}
+		if p.Unknowns == nil {
+			p.Unknowns = map[string]int64{}
+		}
+		key := scopeKey(e.Tenant, b.Operation, "", "")
+		if p.Unknowns[key]++; p.Unknowns[key] >= c.PauseAfterUnknown && !p.InForce[key] {
+			p.due = key
+		}
+	}
+}
+
+// checkDuePause checks that an automatic pause directly follows the event at index i, if that event
+// made one due.
+func (a *Audit) checkDuePause(e *events.Stored, i int) {
+	p := &a.head.Pauses
+	if p.due == "" {
+		return
+	}
+	follows := i+1 < len(e.Events) && e.Events[i+1].Type == events.TypePaused
+	if !a.check(ruleAuthority, follows, PauseIgnored, "the operation has reached pause_after_unknown, but was not paused") {
+		p.due = ""
+	}
+}

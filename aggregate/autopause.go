@@ -1,0 +1,64 @@
+package aggregate
+
+import (
+	"fmt"
+	"maps"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// The ledger pauses an operation in a tenant after as many consecutive unknown outcomes as the
+// contract's pause_after_unknown specifies. Only the first result of each send counts. A later
+// reconciliation does not reset the count, because it does not show that new sends would work.
+
+func unknownsKey(t events.Tenant, o events.OperationName) string { return string(t) + "/" + string(o) }
+
+// pauseThreshold returns the pause_after_unknown of the effect's version, or 0 if it sets none.
+func (s *State) pauseThreshold(e *Effect) int64 {
+	if op := s.contract(&e.Prepared.Binding); op != nil {
+		return op.Contract.PauseAfterUnknown
+	}
+	return 0
+}
+
+// countUnknown folds an unknown event of the effect was into [Head.Unknowns].
+func (s *State) countUnknown(was *Effect, reason events.Reason) {
+	if was.State != wire.StateDispatched || reason == events.ReasonHistoryMissing || s.pauseThreshold(was) == 0 {
+		return
+	}
+	counts := make(map[string]int64, len(s.head.Unknowns)+1) // branches share the old map
+	maps.Copy(counts, s.head.Unknowns)
+	counts[unknownsKey(was.Tenant, was.Operation())]++
+	s.head.Unknowns = counts
+}
+
+// countSettled folds a settlement of the effect was into [Head.Unknowns].
+func (h *Head) countSettled(was *Effect) {
+	if len(h.Unknowns) > 0 && was.State == wire.StateDispatched {
+		h.resetUnknowns(was.Tenant, was.Operation())
+	}
+}
+
+func (h *Head) resetUnknowns(t events.Tenant, o events.OperationName) {
+	if key := unknownsKey(t, o); h.Unknowns[key] > 0 {
+		h.Unknowns = maps.Clone(h.Unknowns)
+		delete(h.Unknowns, key)
+	}
+}
+
+// markUnknown records that a send has no proven outcome. If that reaches the contract's threshold,
+// it pauses the operation in the same entry, so that no claim can come between the two events.
+func (t *draft) markUnknown(e *Effect, d events.Unknown) {
+	t.emitFor(e, events.SystemActor, d)
+	threshold, count := t.s.pauseThreshold(e), t.s.head.Unknowns[unknownsKey(e.Tenant, e.Operation())]
+	key := pauseKey{e.Tenant, wire.PauseScope{Operation: e.Operation()}}
+	if threshold == 0 || count < threshold || t.s.rules.pauses[key] != nil {
+		return
+	}
+	reason := fmt.Sprintf("%d consecutive sends had an unknown outcome (pause_after_unknown)", count)
+	if count == 1 {
+		reason = "a send had an unknown outcome (pause_after_unknown)"
+	}
+	t.emit(key.subject(events.SystemActor), events.Paused{AfterUnknown: count, Reason: reason})
+}

@@ -1,0 +1,217 @@
+package aggregate
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// MaxPauses is the number of pauses in a tenant at which no further task or principal can be
+// paused. An operation and the whole tenant can always be paused.
+const MaxPauses = 256
+
+// Pause stops new requests, claims and resubmissions in a scope of the caller's tenant.
+type Pause struct {
+	Caller
+	Scope  wire.PauseScope
+	Reason string
+}
+
+// Resume lifts the pause that has exactly the given scope.
+type Resume struct {
+	Caller
+	Scope  wire.PauseScope
+	Reason string
+}
+
+type pauseKey struct {
+	tenant events.Tenant
+	scope  wire.PauseScope
+}
+
+// decide records a pause. A scope that is already paused keeps its original reason.
+func (c Pause) decide(t *draft) *wire.Error {
+	key, refusal := t.pauseKey(c.Caller, c.Scope, c.Reason)
+	if refusal != nil {
+		return refusal
+	}
+	if strings.TrimSpace(c.Reason) == "" {
+		return wire.FieldError(wire.InvalidRequest, "reason", "it is required")
+	}
+	if t.d.Repeat = t.s.rules.pauses[key] != nil; t.d.Repeat {
+		return nil
+	}
+	if refusal := t.s.checkScopeExists(key); refusal != nil {
+		return refusal
+	}
+	if (key.scope.TaskID != "" || key.scope.Principal != "") && len(t.s.Pauses(c.Tenant)) >= MaxPauses {
+		return wire.NewError(wire.QuotaExceeded, fmt.Sprintf("the tenant already has %d pauses; resume some, or pause an "+
+			"operation or the whole tenant", MaxPauses))
+	}
+	t.emit(key.subject(c.Actor()), events.Paused{Principal: key.scope.Principal, Reason: c.Reason})
+	return nil
+}
+
+// decide lifts a pause. It is a no-op for a scope that exists and is not paused.
+func (c Resume) decide(t *draft) *wire.Error {
+	key, refusal := t.pauseKey(c.Caller, c.Scope, c.Reason)
+	if refusal != nil {
+		return refusal
+	}
+	if t.d.Repeat = t.s.rules.pauses[key] == nil; t.d.Repeat {
+		return t.s.checkScopeExists(key)
+	}
+	t.emit(key.subject(c.Actor()), events.Resumed{Principal: key.scope.Principal, Reason: c.Reason})
+	return nil
+}
+
+// pauseKey performs the checks that a pause and a resume share, and returns their scope.
+func (t *draft) pauseKey(c Caller, scope wire.PauseScope, reason string) (pauseKey, *wire.Error) {
+	if _, refusal := t.user(c, events.RoleOperator); refusal != nil {
+		return pauseKey{}, refusal
+	}
+	if t.s.Format() < 3 {
+		return pauseKey{}, wire.NewError(wire.Unsupported, "pausing needs log format 3; run effectd ledger upgrade")
+	}
+	scope.Principal = events.Principal(strings.TrimPrefix(string(scope.Principal), string(c.Tenant)+"/"))
+	return pauseKey{c.Tenant, scope}, checkReason(reason)
+}
+
+func (k pauseKey) subject(actor events.Actor) subject {
+	return subject{tenant: k.tenant, actor: actor, operation: k.scope.Operation, task: k.scope.TaskID}
+}
+
+// checkScopeExists refuses a misspelled name, because its pause would stop nothing.
+func (s *State) checkScopeExists(k pauseKey) *wire.Error {
+	switch scope := k.scope; {
+	case scope.Operation != "" && len(s.rules.versions[scope.Operation]) == 0:
+		return wire.FieldError(wire.UnknownOperation, "operation", "no such operation is registered")
+	case scope.TaskID != "" && s.Task(k.tenant, scope.TaskID) == nil:
+		return wire.NoSuchTask("task_id")
+	case scope.Principal != "" && s.rules.users[events.ActorOf(k.tenant, scope.Principal)].Role != events.RoleProducer:
+		return wire.FieldError(wire.InvalidRequest, "principal", "tenant "+string(k.tenant)+" has no producer with this name")
+	}
+	return nil
+}
+
+// pauseOver returns a pause that covers a principal's effects of an operation in a task, or nil.
+func (s *State) pauseOver(c Caller, o events.OperationName, task events.TaskID) *wire.Pause {
+	pauses := s.rules.pauses
+	if len(pauses) == 0 {
+		return nil
+	}
+	for _, scope := range [...]wire.PauseScope{{}, {Operation: o}, {Principal: c.Principal}} {
+		if p := pauses[pauseKey{c.Tenant, scope}]; p != nil {
+			return p
+		}
+	}
+	for _, t := range s.ancestry(c.Tenant, task) {
+		if p := pauses[pauseKey{c.Tenant, wire.PauseScope{TaskID: t.ID}}]; p != nil {
+			return p
+		}
+	}
+	return nil
+}
+
+// PauseOf returns a pause that covers an effect, or nil. The caller must not modify it.
+func (s *State) PauseOf(e *Effect) *wire.Pause {
+	return s.pauseOver(Caller{e.Tenant, e.Principal}, e.Operation(), e.TaskID())
+}
+
+// pausedError returns the refusal for a request that p covers, or nil if p is nil.
+func pausedError(p *wire.Pause) *wire.Error {
+	if p == nil {
+		return nil
+	}
+	return wire.NewError(wire.Paused, describePause(p))
+}
+
+func describePause(p *wire.Pause) string { return p.Describe() + " is paused: " + p.Reason }
+
+// showPause marks an admitted effect that waits for a resume.
+func (s *State) showPause(e *Effect, v *wire.Effect) {
+	if e.State != wire.StateAdmitted {
+		return
+	}
+	if p := s.PauseOf(e); p != nil {
+		v.HeldBy, v.HeldDetail = wire.HeldByPause, describePause(p)
+	}
+}
+
+// AllPauses returns the pauses of every tenant, oldest first.
+func (s *State) AllPauses() (all []wire.Pause) {
+	for _, p := range s.rules.pauses {
+		all = append(all, *p)
+	}
+	slices.SortFunc(all, func(a, b wire.Pause) int {
+		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation),
+			cmp.Compare(a.TaskID, b.TaskID), cmp.Compare(a.Principal, b.Principal))
+	})
+	return all
+}
+
+// Pauses returns the pauses of a tenant, oldest first.
+func (s *State) Pauses(tenant events.Tenant) []wire.Pause {
+	return slices.DeleteFunc(s.AllPauses(), func(p wire.Pause) bool { return p.Tenant != tenant })
+}
+
+// PausesSeenBy returns the pauses of the caller's tenant, oldest first. For a producer or an
+// executor, it omits those of other principals and of tasks that the caller may not read.
+func (s *State) PausesSeenBy(c Caller) []wire.Pause {
+	all := s.Pauses(c.Tenant)
+	if role := s.rules.users[c.Actor()].Role; role != events.RoleProducer && role != events.RoleExecutor {
+		return all
+	}
+	return slices.DeleteFunc(all, func(p wire.Pause) bool {
+		return p.Principal != "" && p.Principal != c.Principal || p.TaskID != "" && !s.MaySeeTask(c, s.Task(c.Tenant, p.TaskID))
+	})
+}
+
+// PausedBacklog counts the admitted effects of a tenant that wait for a resume, by operation.
+func (s *State) PausedBacklog(tenant events.Tenant) (all []wire.Held) {
+	if len(s.rules.pauses) == 0 {
+		return nil
+	}
+	counts := map[events.OperationName]int64{}
+	s.Longest(wire.StateAdmitted, func(e *Effect, _ events.Instant) bool {
+		if e.Tenant == tenant && s.PauseOf(e) != nil {
+			counts[e.Operation()]++
+		}
+		return true
+	})
+	for _, o := range slices.Sorted(maps.Keys(counts)) {
+		all = append(all, wire.Held{Operation: o, HeldBy: wire.HeldByPause, Effects: counts[o]})
+	}
+	return all
+}
+
+// pause folds a pause.
+func (s *State) pause(ev *events.Event, d events.Paused) {
+	scope := wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}
+	s.setRules(s.rules.withPauses(wire.Pause{Tenant: ev.Tenant, PauseScope: scope, Reason: d.Reason, By: ev.Actor, Since: ev.Time,
+		AfterUnknown: d.AfterUnknown}))
+}
+
+// resume folds a resume. Resuming an operation also restarts its count of unknown outcomes.
+func (s *State) resume(ev *events.Event, d events.Resumed) {
+	n := s.rules.withPauses()
+	delete(n.pauses, pauseKey{ev.Tenant, wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}})
+	s.setRules(n)
+	s.head.resetUnknowns(ev.Tenant, ev.Operation)
+}
+
+// withPauses returns rules with a private copy of the pauses, to which it adds the given ones.
+func (l *rules) withPauses(added ...wire.Pause) *rules {
+	n := *l
+	n.pauses = make(map[pauseKey]*wire.Pause, len(l.pauses)+len(added))
+	maps.Copy(n.pauses, l.pauses)
+	for _, p := range added {
+		n.pauses[pauseKey{p.Tenant, p.PauseScope}] = &p
+	}
+	return &n
+}

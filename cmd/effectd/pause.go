@@ -1,0 +1,94 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A pauseSelector selects the effects of a pause. Its flags are pointers so that an empty value, such as an
+// unset shell variable, is an error and does not select the whole tenant.
+type pauseSelector struct {
+	Operation *string `xor:"scope" placeholder:"NAME" help:"Only this operation (default: the whole tenant)."`
+	Task      *string `xor:"scope" placeholder:"TASK" help:"Only this task and its descendants."`
+	Principal *string `xor:"scope" placeholder:"USER" help:"Only this producer."`
+}
+
+func (f *pauseSelector) scope() (s wire.PauseScope, err error) {
+	switch {
+	case f.Operation != nil:
+		s.Operation = events.OperationName(*f.Operation)
+	case f.Task != nil:
+		s.TaskID = events.TaskID(*f.Task)
+	case f.Principal != nil:
+		s.Principal = events.Principal(*f.Principal)
+	default:
+		return s, nil
+	}
+	if s == (wire.PauseScope{}) {
+		return s, clierr.Usage("the value of --operation, --task or --principal is empty", "specify a name, or omit the flag to select the whole tenant")
+	}
+	return s, nil
+}
+
+// A pauseFunc sends a pause or a resume.
+type pauseFunc func(*client.Client, context.Context, wire.PauseRequest) (wire.PauseReply, error)
+
+// change sends a pause or a resume, and shows the pauses that are then in force. The output labels
+// the scope with done, or with unchanged if the request was a repeat.
+func (f *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done, unchanged string) error {
+	scope, err := f.scope()
+	if err != nil {
+		return err
+	}
+	return t.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		r, err := send(l, ctx, wire.PauseRequest{PauseScope: scope, Reason: reason})
+		if err != nil {
+			return markMayBeDone(err)
+		}
+		if r.Repeat {
+			done = unchanged
+		}
+		e.show(r, func(p *page) {
+			p.field(done, scope.Describe())
+			pauseFields(p, "in force", r.Pauses, e.now())
+			p.field("as of", "position "+r.Position.String())
+		})
+		return nil
+	})
+}
+
+// pauseFields shows one field for each pause.
+func pauseFields(p *page, label string, pauses []wire.Pause, now time.Time) {
+	for _, x := range pauses {
+		p.field(label, x.Describe()+", by "+string(x.By)+" since "+formatTime(x.Since, now)+": "+x.Reason)
+	}
+}
+
+// pauseCmd stops new requests and sends.
+type pauseCmd struct {
+	target
+	pauseSelector
+	Reason string `required:"" placeholder:"TEXT" help:"Reason for the pause, recorded in the log and shown to producers."`
+}
+
+// Run implements the command.
+func (c *pauseCmd) Run(e *env) error {
+	return c.change(e, &c.target, (*client.Client).Pause, c.Reason, "paused", "already paused")
+}
+
+// resumeCmd lifts the pause with the same selector.
+type resumeCmd struct {
+	target
+	pauseSelector
+	Reason string `placeholder:"TEXT" help:"Reason for resuming, recorded in the log."`
+}
+
+// Run implements the command.
+func (c *resumeCmd) Run(e *env) error {
+	return c.change(e, &c.target, (*client.Client).Resume, c.Reason, "resumed", "had no pause")
+}

@@ -1,0 +1,20 @@
+package notify
+
+import (
+	"fmt"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// aboutPause returns the notice for a pause, even if the pause has been lifted since.
+func (n *Notifier) aboutPause(ev *events.Event, d events.Paused) *Notice {
+	scope := wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}
+	by := string(ev.Actor)
+	if ev.Actor == events.SystemActor {
+		by = "the ledger"
+	}
+	return &Notice{On: home.NotifyPause, Title: "Sending was paused", Operation: ev.Operation, At: ev.Time, Link: n.Link("/"),
+		Text: fmt.Sprintf("In tenant %s, %s paused %s until an operator runs effectd resume: %s", ev.Tenant, by, scope.Describe(), d.Reason)}
+}

@@ -1,0 +1,27 @@
+package events
+
+// Paused records that no effect in a scope may be prepared, claimed or resubmitted until a
+// [Resumed] event with the same scope. The scope is the envelope's tenant, narrowed by at most one
+// of the envelope's operation, the envelope's task and Principal. Since log format 3.
+type Paused struct {
+	// AfterUnknown is the number of consecutive unknown outcomes that made the ledger pause an
+	// operation. It is zero if an operator paused.
+	AfterUnknown int64     `json:"after_unknown,omitzero"`
+	Principal    Principal `json:"principal,omitzero"`
+	Reason       string    `json:"reason"`
+}
+
+// Resumed lifts the pause that has exactly the same scope; see [Paused]. Since log format 3.
+type Resumed struct {
+	Principal Principal `json:"principal,omitzero"`
+	Reason    string    `json:"reason,omitzero"`
+}
+
+// Type implements [Data].
+func (Paused) Type() Type { return TypePaused }
+
+// Type implements [Data].
+func (Resumed) Type() Type { return TypeResumed }
+
+func (Paused) isData()  {}
+func (Resumed) isData() {}

@@ -1,0 +1,82 @@
+package wire
+
+import (
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// The verbs with which an operator stops and restarts sending. They need log format 3.
+const (
+	LedgerPause  Verb = "ledger.pause"
+	LedgerResume Verb = "ledger.resume"
+)
+
+// A PauseScope selects effects of one tenant. At most one field is set, and the zero value selects
+// all of them.
+type PauseScope struct {
+	Operation events.OperationName `json:"operation,omitzero"`
+	TaskID    events.TaskID        `json:"task_id,omitzero"` // includes the task's descendants
+	// a producer's name; a request may also give TENANT/NAME
+	Principal events.Principal `json:"principal,omitzero"`
+}
+
+// Selector returns "operation", "task" or "principal" and the selected name. For the whole tenant,
+// it returns "tenant" and "".
+func (s PauseScope) Selector() (kind, name string) {
+	switch {
+	case s.Operation != "":
+		return "operation", string(s.Operation)
+	case s.TaskID != "":
+		return "task", string(s.TaskID)
+	case s.Principal != "":
+		return "principal", string(s.Principal)
+	}
+	return "tenant", ""
+}
+
+// Describe returns the scope as a noun phrase, such as "operation charge".
+func (s PauseScope) Describe() string {
+	if kind, name := s.Selector(); name != "" {
+		return kind + " " + name
+	}
+	return "the whole tenant"
+}
+
+// PauseRequest pauses or resumes a scope of the caller's tenant. A pause requires a reason.
+type PauseRequest struct {
+	PauseScope
+	Reason string `json:"reason,omitzero"`
+}
+
+func (r *PauseRequest) check() *Error {
+	if r.Operation != "" && (r.TaskID != "" || r.Principal != "") || r.TaskID != "" && r.Principal != "" {
+		return NewError(InvalidRequest, "specify at most one of operation, task_id and principal")
+	}
+	principal := CheckOptionalToken("principal", r.Principal)
+	if strings.Contains(string(r.Principal), "/") {
+		principal = CheckActor("principal", events.Actor(r.Principal))
+	}
+	return firstError(CheckOptionalToken("operation", r.Operation), CheckOptionalID("task_id", r.TaskID), principal)
+}
+
+// A Pause describes one pause that is in force.
+type Pause struct {
+	Tenant events.Tenant `json:"tenant"`
+	PauseScope
+	Reason string         `json:"reason"`
+	By     events.Actor   `json:"by"`
+	Since  events.Instant `json:"since"`
+	// AfterUnknown is set if the ledger paused the operation after that many consecutive unknown
+	// outcomes.
+	AfterUnknown int64 `json:"after_unknown,omitzero"`
+}
+
+// PauseReply is the reply of ledger.pause and ledger.resume.
+type PauseReply struct {
+	// Pauses lists all pauses of the caller's tenant after the request, oldest first.
+	Pauses   []Pause         `json:"pauses"`
+	Position events.Position `json:"position"`
+	// Repeat reports that the scope was already paused or, for a resume, was not paused.
+	Repeat bool `json:"repeat"`
+}
