@@ -87,6 +87,9 @@ func differencePage(p *page, d *wire.Difference) {
 	for _, c := range d.Operations {
 		p.field("operation", describeChange(c, func(o *wire.Operation) string { return operationNames([]wire.Operation{*o}) }))
 	}
+	for _, c := range d.Pauses {
+		p.field("pause", describeChange(c, func(x *wire.Pause) string { return x.Describe() + " of " + string(x.Tenant) + ": " + x.Reason }))
+	}
 	ended := endedRuns(d.Runs)
 	for _, run := range ended {
 		p.field("run", run)
@@ -102,7 +105,7 @@ func differencePage(p *page, d *wire.Difference) {
 	if more := len(d.Effects) - maxRows; more > 0 {
 		p.line(number(int64(more)) + " older effects are not shown; use --json to see all")
 	}
-	if d.Policy == nil && len(d.Users)+len(d.Operations)+len(d.Tasks)+len(d.Effects)+len(ended) == 0 {
+	if d.Policy == nil && len(d.Users)+len(d.Operations)+len(d.Tasks)+len(d.Effects)+len(d.Pauses)+len(ended) == 0 {
 		p.line("Nothing changed.")
 	}
 }

@@ -52,6 +52,7 @@ func replayPage(p *page, r *wire.Replay) {
 	p.field("records", formatUsage(r.EffectRecords, r.Limits.EffectRecords, number))
 	p.field("policy", "revision "+number(r.Policy.Revision)+", "+string(r.Policy.PolicySHA256))
 	p.field("operations", operationNames(r.Operations))
+	pauseFields(p, "paused", r.Pauses, now)
 	for i, u := range r.Users {
 		name := ""
 		if i == 0 {

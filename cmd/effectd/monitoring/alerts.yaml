@@ -74,10 +74,10 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used."
       - alert: EffectdPaused
-        expr: effectd_paused == 1
+        expr: effectd_paused > 0
         labels: {severity: ticket}
         annotations:
-          summary: "Sending is paused in tenant {{ $labels.tenant }} ({{ $labels.scope }} {{ $labels.name }})."
+          summary: "Sending is paused in tenant {{ $labels.tenant }} (scope: {{ $labels.scope }}{{ with $labels.operation }} {{ . }}{{ end }})."
       - alert: EffectdUnknownForLong
         expr: effectd_unknown_oldest_seconds > 3600
         labels: {severity: ticket}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
@@ -182,6 +183,12 @@ func conditions() []condition {
 		}},
 		{alert: "EffectdNothingSent", age: time.Minute + time.Second, setupLog: func(w *monitoredLedger, _ bool) {
 			w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
+		}},
+		{alert: "EffectdPaused", age: time.Minute + time.Second, setupLog: func(w *monitoredLedger, wrong bool) {
+			if wrong { // the waiting effect must not also fire EffectdNothingSent
+				w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
+				w.apply(aggregate.Pause{Caller: rehearsal.Operator, Reason: "outage"})
+			}
 		}},
 		{alert: "EffectdUnknownForLong", age: time.Hour + time.Second, setupLog: func(w *monitoredLedger, _ bool) { w.send("lost", events.OutcomeUnknown, 0) }},
 		{alert: "EffectdApprovalWaits", age: 5*time.Minute + time.Second, setupLog: func(w *monitoredLedger, _ bool) {

@@ -86,7 +86,7 @@ var (
 	descBackup      = desc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
 	descFailing     = desc("failing_sends", "Consecutive sends that did not get a response that the contract expects.", "operation")
-	descPaused      = desc("paused", "1 for each pause in force; scope is tenant, operation, task or principal.", "tenant", "scope", "name")
+	descPaused      = desc("paused", "Pauses in force; scope is tenant, operation, task or principal.", "tenant", "scope", "operation")
 	descCertificate = desc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
 	descLedger      = desc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")
 	descProblem     = desc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
@@ -140,9 +140,13 @@ func (s viewCollector) Collect(out chan<- prometheus.Metric) {
 	for _, f := range Failing(v.State, v.Now) {
 		gauge(descFailing, float64(f.Sends), string(f.Operation))
 	}
+	pauses := map[[3]string]float64{} // by labels, which never identify a user
 	for _, p := range v.State.AllPauses() {
-		scope, name := p.Selector()
-		gauge(descPaused, 1, string(p.Tenant), scope, name)
+		scope, _ := p.Selector()
+		pauses[[3]string{string(p.Tenant), scope, string(p.Operation)}]++
+	}
+	for labels, n := range pauses {
+		gauge(descPaused, n, labels[:]...)
 	}
 	if !v.Certificate.IsZero() {
 		gauge(descCertificate, v.Certificate.Sub(v.Now.Time()).Seconds())

@@ -154,6 +154,13 @@ func (o *outbox) summarize(notices []*Notice) *Notice {
 		return notices[0]
 	}
 	s := &Notice{On: notices[0].On, At: notices[0].At, Count: len(notices)}
+	if s.On == home.NotifyPause {
+		s.Title, s.Link = fmt.Sprintf("Sending was paused %d more times", s.Count), o.link("/")
+		for _, n := range notices {
+			s.Text = strings.TrimPrefix(s.Text+"\n"+n.Text, "\n")
+		}
+		return s
+	}
 	counts := map[events.OperationName]int{}
 	for _, n := range notices {
 		s.EffectIDs = append(s.EffectIDs, n.EffectID)

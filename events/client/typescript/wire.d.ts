@@ -118,7 +118,7 @@ export interface ClockReply {
   clock_trusted: boolean;
 }
 
-export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "cost_unbounded" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "method_not_allowed" | "no_response" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "request_timeout" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "token_invalidated" | "too_late" | "unauthenticated" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unknown_verb" | "unsupported" | "wait_timeout";
+export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "cost_unbounded" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "method_not_allowed" | "no_response" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "paused" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "request_timeout" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "token_invalidated" | "too_late" | "unauthenticated" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unknown_verb" | "unsupported" | "wait_timeout";
 
 export interface Collectable {
   by: string;
@@ -535,6 +535,30 @@ export interface OperationListRequest {
 
 export type Outcome = "succeeded" | "failed" | "partial" | "no_effect";
 
+export interface Pause {
+  tenant: string;
+  operation?: string;
+  task_id?: string;
+  principal?: string;
+  reason: string;
+  by: string;
+  since: string;
+  after_unknown?: number;
+}
+
+export interface PauseReply {
+  pauses: Pause[];
+  position: string;
+  repeat: boolean;
+}
+
+export interface PauseRequest {
+  operation?: string;
+  task_id?: string;
+  principal?: string;
+  reason?: string;
+}
+
 export interface Payloads {
   reason?: string;
   count: number;
@@ -557,6 +581,10 @@ export interface Pending {
   expires_at: string;
   statement: string;
   deny_statement: string;
+  approvals?: string[];
+  needed?: number;
+  quorums?: Quorum[];
+  signed?: boolean;
 }
 
 export interface PendingList {
@@ -579,6 +607,9 @@ export interface Permit {
   approver?: string;
   expires_at?: string;
   approvers?: string[];
+  approvals?: string[];
+  needed?: number;
+  quorums?: Quorum[];
 }
 
 export type PermitState = "pending" | "issued" | "consumed" | "revoked" | "expired" | "refused";
@@ -608,6 +639,13 @@ export interface Previewed {
   failed?: string;
   guarantees?: string;
   sha256?: string;
+}
+
+export interface Quorum {
+  policy: string;
+  group?: string;
+  needed: number;
+  signed: number;
 }
 
 export interface Receipt {
@@ -742,6 +780,7 @@ export interface Status {
   heads: Heads;
   feed: Feed;
   nodes?: NodeStatus[];
+  pauses?: Pause[];
   held?: Held[];
   troubles?: string[];
   warnings?: string[];
@@ -900,4 +939,6 @@ export interface Verbs {
   "ledger.usage": { request: EmptyRequest; reply: UsageReply };
   "ledger.upgrade": { request: EmptyRequest; reply: UpgradeReply };
   "effect.response": { request: ResponseRequest; reply: Response };
+  "ledger.pause": { request: With<PauseRequest, "reason">; reply: PauseReply };
+  "ledger.resume": { request: PauseRequest; reply: PauseReply };
 }
