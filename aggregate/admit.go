@@ -107,7 +107,9 @@ func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Er
 		ReservationID: reservation.ReservationID, Reservation: lines,
 	}
 	if len(lines) > maxUncheckedLines && t.exceeds(t.size(subject{actor: e.Actor(), effect: e}, admitted)) {
-		return admitted, wire.NewError(wire.RecordTooLarge, "the reservation in task and ancestors exceeds the record limit of the ledger")
+		return admitted, wire.NewError(wire.RecordTooLarge, t.wording(
+			"the reservation in task and ancestors exceeds the record limit of the ledger",
+			"the reservation in the task and its ancestors exceeds the ledger's record size limit"))
 	}
 	return admitted, nil
 }

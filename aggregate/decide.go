@@ -188,7 +188,7 @@ func (t *draft) user(c Caller, roles ...events.Role) (events.User, *wire.Error) 
 			return u, nil
 		}
 	}
-	return u, wire.NewError(wire.Forbidden, "the role "+string(u.Role)+" is not allowed to do this")
+	return u, wire.NewError(wire.Forbidden, "the "+string(u.Role)+" role is not allowed to make this request")
 }
 
 // ownEffect returns one of the caller's own effects. Other effects are reported as nonexistent.

@@ -37,7 +37,7 @@ func (s *State) Check() []error {
 				errs = append(errs, fmt.Errorf("task %s unit %s: account is %+v, but the effects sum to %+v", t.ID, u, got, expected))
 			}
 			if got.Reserved < 0 || got.Unknown < 0 || got.Unknown > got.Reserved {
-				errs = append(errs, fmt.Errorf("task %s unit %s: impossible account %+v", t.ID, u, got))
+				errs = append(errs, fmt.Errorf("task %s unit %s: invalid account %+v", t.ID, u, got))
 			}
 			// after a gap, possible spending by another copy is reserved too
 			if s.head.Gap == nil && got.Reserved+got.Spent-got.Overrun > got.Max {

@@ -18,7 +18,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	}
 	r := &c.Request
 	if user.Role == events.RoleProducer && r.Parent == "" {
-		return wire.FieldError(wire.Forbidden, "parent", "a producer can open only children of a task that it holds")
+		return wire.FieldError(wire.Forbidden, "parent", "a producer can only open subtasks of a task that it holds")
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
 		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require}

@@ -37,8 +37,8 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.RecordTooLarge, "evidence.reference", "is too long to be stored together with the document")
 	}
 	if lacks := t.s.missingEvidence(e, c.Outcome, "", evidence.Named); lacks != "" {
-		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this for every success: audit "+
-			"must be a string, and cleanup must be true")
+		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this field for every success; "+
+			"an audit field must be a string, and a cleanup field must be true")
 	}
 	if c.Signed != nil {
 		signed := c.Signed.By(t.keys(user, *c.Signed))
@@ -69,7 +69,7 @@ const sourceOperator = "operator"
 func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect, evidence events.Digest) *wire.Error {
 	if c.Signed == nil {
 		if c.Outcome == events.OutcomeNoEffect {
-			return wire.FieldError(wire.ApprovalInvalid, "statement", "no_effect must be signed by the operator")
+			return wire.FieldError(wire.ApprovalInvalid, "statement", "a no_effect settlement must be signed by the operator")
 		}
 		return nil
 	}

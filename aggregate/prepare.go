@@ -30,8 +30,8 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	case known.Principal != c.Principal:
 		return wire.NoSuchRun()
 	case known.Retry != nil:
-		return wire.FieldError(wire.BindingMismatch, "causal_id", "this name belongs to a retry; submit under the step's "+
-			"original causal_id")
+		return wire.FieldError(wire.BindingMismatch, "causal_id", "this ID is reserved for a retry attempt; submit the "+
+			"request with the step's original causal_id")
 	}
 	attempts := t.s.step(known)
 	if !c.matches(t.s, attempts) {

@@ -105,7 +105,7 @@ func (t *draft) operatorEffect(c Caller, user events.User, id events.EffectID, a
 		return nil, refusal
 	}
 	if e.ownedBy(user) {
-		return nil, wire.NewError(wire.Forbidden, "you cannot do this to your own effect")
+		return nil, wire.NewError(wire.Forbidden, "you cannot perform this action on your own effect")
 	}
 	if op := t.s.contract(&e.Prepared.Binding); op != nil {
 		if allowed, _ := t.s.authorize(action, user, op.Contract, t.s.policyContext(e, op.Contract)); allowed.Allow {

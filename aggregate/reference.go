@@ -18,7 +18,7 @@ func (t *draft) references(c Prepare, contract *operation.Contract) (events.Refe
 		named := t.s.Effect(r.Effect)
 		if !t.s.MaySee(c.Caller, named) {
 			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "does not refer to one of your effects, or "+
-				"that effect has been collected")
+				"the effect has been garbage-collected")
 		}
 		if !contract.ReadsReferences() {
 			continue

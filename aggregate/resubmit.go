@@ -48,7 +48,7 @@ func (t *draft) checkResubmittable(e *Effect, c *operation.Contract, deadline ev
 	case e.Claim.CredentialSHA256 != credential:
 		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation's secrets have changed since the effect was sent")
 	case deadline.Add(resubmitMargin) >= e.Claim.IdempotencyUntil:
-		return wire.FieldError(wire.IdempotencyWindowExpired, "method", "the service may have forgotten the idempotency key")
+		return wire.FieldError(wire.IdempotencyWindowExpired, "method", "the idempotency key may have expired at the service")
 	}
 	return nil
 }

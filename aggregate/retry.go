@@ -174,11 +174,11 @@ func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wir
 	name := AttemptName(previous.FirstCausalID(), n+1)
 	if len(name) > events.MaxID {
 		return wire.FieldError(wire.InvalidRequest, "causal_id",
-			fmt.Sprintf("cannot retry the step: with the attempt's number, its name would exceed %d bytes", events.MaxID))
+			fmt.Sprintf("cannot retry the step: its name would exceed %d bytes with the attempt number appended", events.MaxID))
 	}
 	if t.s.Causal(c.Tenant, *c.Request.RunID, name) != nil {
 		return wire.FieldError(wire.BindingMismatch, "causal_id",
-			fmt.Sprintf("cannot retry the step: another step of the run uses the name of attempt %d", n+1))
+			fmt.Sprintf("cannot retry the step: the name for attempt %d is already used by another step of the run", n+1))
 	}
 	c.previous = t.recordLapse(previous)
 	b := &previous.Prepared.Binding

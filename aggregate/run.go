@@ -97,9 +97,9 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	case c.Outcome == events.RunSucceeded && run.ends[events.OutcomeSucceeded] == 0 && run.ends[events.OutcomeFailed]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "an effect of the run has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:
-		return against(wire.RunUnresolved, "an effect of the run may have happened or may still happen")
+		return against(wire.RunUnresolved, "an effect of the run may have been executed, or may still be executed")
 	case c.Outcome == events.RunRejected && run.ends[events.OutcomeSucceeded]+run.ends[events.OutcomePartial] > 0:
-		return against(wire.OutcomeMismatch, "an effect of the run has happened")
+		return against(wire.OutcomeMismatch, "an effect of the run has already been executed")
 	}
 	return nil
 }

@@ -39,8 +39,8 @@ func (d *directory) checkAPIAddress() error {
 	return nil
 }
 
-const apiNeedsTLS = "other machines could reach this address without TLS; in effectd.yaml, set tls, or set api.url to the https:// " +
-	"URL of a proxy that terminates TLS; or listen on 127.0.0.1"
+const apiNeedsTLS = "other machines could reach this address without TLS; configure \"tls\" in effectd.yaml, set api.url to " +
+	"the https:// URL of a proxy that terminates TLS, or listen on 127.0.0.1"
 
 // serveAPI starts the listener that serves only the API and health checks.
 func (n *Node) serveAPI() error {

@@ -35,7 +35,7 @@ func (s fileStamp) matches(path string) bool {
 func (b *backup) checkLogFile(ctx context.Context, path string) error {
 	file, err := archive.Append(path)
 	if err != nil {
-		return fmt.Errorf("%w; move the file away, and the node writes a new one", err)
+		return fmt.Errorf("%w; move the file elsewhere, and the node will write a new one", err)
 	}
 	last := file.Last()
 	if err := file.Close(); err != nil || last.Seq == 0 {
@@ -52,7 +52,7 @@ func (b *backup) checkLogFile(ctx context.Context, path string) error {
 	if err != nil || line == 0 {
 		return err
 	}
-	b.logger.Warn("rewriting a damaged file of the backup", "file", path, "line", line)
+	b.logger.Warn("rewriting a damaged backup file", "file", path, "line", line)
 	fresh := path + ".new"
 	if err := os.RemoveAll(fresh); err != nil {
 		return err
@@ -64,7 +64,8 @@ func (b *backup) checkLogFile(ctx context.Context, path string) error {
 }
 
 func (b *backup) foreignError() error {
-	return fmt.Errorf("backup directory %s belongs to a different log, or has entries that this log lacks; specify an empty directory", b.dir)
+	return fmt.Errorf("backup directory %s belongs to a different log, or has entries that are missing from this log; "+
+		"specify an empty directory", b.dir)
 }
 
 // checkPayloadFile finds the offset and the sequence at which the file of payloads continues. It
@@ -80,7 +81,7 @@ func (b *backup) checkPayloadFile(path string, stream jetstream.StreamState) err
 	if errors.Is(err, archive.ErrDamaged) {
 		// The stream may no longer have the payloads after the damage.
 		kept := fmt.Sprintf("%s.damaged-%d", path, time.Now().UnixNano())
-		b.logger.Warn("rewriting a damaged file of the backup", "file", path, "copy", kept, "error", err)
+		b.logger.Warn("rewriting a damaged backup file", "file", path, "copy", kept, "error", err)
 		var text []byte
 		if text, err = os.ReadFile(path); err == nil {
 			err = atomicfile.Write(kept, text, 0o600)

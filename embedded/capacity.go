@@ -125,7 +125,7 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 	if own := c.server; changed && own != nil {
 		err = own.Compress(wire.LogStream, how == jetstream.S2Compression)
 	} else if changed {
-		c.logger.Warn("the compression of the log has changed: restart each NATS server for it to take effect", "compression", c.config.Compression)
+		c.logger.Warn("the log's compression setting has changed; restart each NATS server to apply it", "compression", c.config.Compression)
 	}
 	if err != nil {
 		c.logger.Warn("cannot change the compression of the log", "err", err)
@@ -165,7 +165,7 @@ func (c *capacity) isWritable() bool {
 // Admitted effects continue, using the reserve.
 func (c *capacity) fullReason() string {
 	if free := c.diskFree.Load(); 0 < free && free < int64(c.config.DiskReserve) {
-		return "the disk is below its reserve"
+		return "free disk space is below the reserve"
 	}
 	return ""
 }
@@ -181,7 +181,7 @@ func (c *capacity) logCapacity() ledger.Capacity {
 // heldReason returns why no effect can be claimed, or "" if nothing blocks claims.
 func (c *capacity) heldReason() string {
 	if c.server != nil && c.server.Stuck() {
-		return fmt.Sprintf("the disk was full or failed: the log accepts no entries, and nothing is sent, until %d MiB are free in %s",
+		return fmt.Sprintf("the disk was full or failed: the log is not accepting entries, and nothing is sent, until %d MiB are free in %s",
 			min(minFreeToReopen, int64(c.config.DiskReserve))>>20, c.home.Dir())
 	}
 	if why := c.health.anchorError.Load(); why != nil && *why != "" {

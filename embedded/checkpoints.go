@@ -75,7 +75,7 @@ func (c *checkpoints) open(d *directory, replicas int) {
 	}
 	if err != nil {
 		c.recordError(err)
-		c.logger.Warn("no heads of the log are signed here", "reason", err)
+		c.logger.Warn("this node cannot sign log heads", "reason", err)
 	}
 	c.reloadKeys()
 }
@@ -280,7 +280,7 @@ func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
 		s.Key, s.Size, s.Position, s.Time = c.signer.Verifier().String(), last.Size, last.Position, last.Time
 	}
 	if s.Reason == "" && !writes {
-		s.Reason = "this node is a standby: the leader signs"
+		s.Reason = "this node is a standby, and only the leader signs"
 	}
 	if s.Signing = s.Reason == ""; s.Signing {
 		return s
@@ -375,7 +375,7 @@ func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) 
 // head.
 func (c *checkpoints) requireSigner() *wire.Error {
 	if c.signer == nil {
-		return wire.NewError(wire.Unsupported, "this node signs no heads: "+c.reason())
+		return wire.NewError(wire.Unsupported, "this node cannot sign log heads: "+c.reason())
 	}
 	return nil
 }

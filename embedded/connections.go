@@ -171,7 +171,7 @@ func (c *connections) checkMaxPayload(bytes int64) error {
 func splitListen(listen string) (string, int, error) {
 	host, text, err := net.SplitHostPort(listen)
 	if err != nil {
-		return "", 0, fmt.Errorf("listen: want HOST:PORT, such as 127.0.0.1:4222")
+		return "", 0, fmt.Errorf("listen: must be HOST:PORT, such as 127.0.0.1:4222")
 	}
 	port, err := strconv.Atoi(text)
 	if err != nil || port < 0 || port > 65535 {

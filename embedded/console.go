@@ -66,8 +66,8 @@ func (s consoleNode) Read(ctx context.Context, from uint64, limit int) ([]events
 // serveConsole adds the console to s, unless other machines could reach s without TLS.
 func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	if insecure {
-		n.logger.Warn("the console is disabled because other machines could reach it without TLS; set tls in effectd.yaml, "+
-			"or listen on 127.0.0.1", "address", s.URL())
+		n.logger.Warn("the console is disabled because other machines could reach it without TLS; configure TLS in "+
+			"effectd.yaml, or listen on 127.0.0.1", "address", s.URL())
 		return nil
 	}
 	at, err := url.Parse(s.URL())

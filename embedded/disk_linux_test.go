@@ -157,7 +157,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	freeSpace := fillDisk(t, disk)
 	close(full)
 	eventually(t, "every result is spooled", func() bool { return r.spooled() == sends-late })
-	const wantMessage = "the log accepts no entries"
+	const wantMessage = "the log is not accepting entries"
 	for _, command := range []string{"doctor", "ledger status"} {
 		if out, code := r.effectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, wantMessage) {
 			t.Errorf("effectd %s does not see the full disk: exit code %d\n%s", command, code, out)

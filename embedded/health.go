@@ -56,10 +56,10 @@ func (n *Node) checkHeads() {
 	problem := monitor.Problem{Check: "heads", Warning: true}
 	switch reason := n.checkpoints.reason(); {
 	case n.Writes() && reason != "":
-		problem.Message, problem.After = "no heads of the log are signed: "+reason, headsGrace
+		problem.Message, problem.After = "log heads are not being signed: "+reason, headsGrace
 	case !n.ledger.HasWriter() && n.checkpoints.hasUnusedKey():
-		problem.Message = "the key for heads was rotated on this standby, and the leader still signs with the former key; " +
-			"stop the other nodes until this one has taken over"
+		problem.Message = "the signing key was rotated on this standby, but the leader still signs with the previous key; " +
+			"stop the other nodes until this node becomes the leader"
 	default:
 		n.monitor.Clear(problem.Check)
 		return
@@ -131,7 +131,7 @@ func (n *Node) handOverIfUnhealthy(ctx context.Context) {
 		for _, standby := range n.peers.current(ctx) {
 			// Stepping down cancels ctx, which must not look like a failed hand-over.
 			if standby.Ready && n.member.HandOverTo(context.WithoutCancel(ctx), standby.Incarnation) {
-				n.logger.Warn("handed over to a standby, because this node's disk is full or cannot be written", "leader", standby.Node)
+				n.logger.Warn("transferred leadership to a standby, because this node's disk is full or not writable", "leader", standby.Node)
 				break
 			}
 		}

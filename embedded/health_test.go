@@ -171,7 +171,7 @@ func TestDeadServerIsReported(t *testing.T) {
 	r, c := newClusterRig(t, newService(t))
 	r.start()
 	c.kill(2)
-	r.awaitTrouble("only 2 of 3 copies of the log are current: the NATS server ")
+	r.awaitTrouble("only 2 of 3 log replicas are up to date: the NATS server ")
 	c.start(2)
 	eventually(t, "all copies are current", func() bool { return r.node.Standing().Troubles == "" })
 }

@@ -101,7 +101,8 @@ func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
 	status.Held = append(status.Held, h.lookUp(ctx, heldRequest{Backlog: true}).Backlog...)
 	for _, held := range status.Held {
 		if held.HeldBy == wire.HeldByUnreachable {
-			status.Warnings = append(status.Warnings, fmt.Sprintf("cannot connect to the service of %s, so its effects wait until they expire: %s",
+			status.Warnings = append(status.Warnings, fmt.Sprintf("cannot connect to the service for operation %s, so its "+
+				"effects are waiting and may expire: %s",
 				held.Operation, strings.ReplaceAll(held.Detail, "\n", " ")))
 		}
 	}

@@ -109,7 +109,7 @@ func TestLedgerWithoutIntake(t *testing.T) {
 	if out, code := r.effectd("submit", "--data", r.dir, "--queue", "--task", "shop", "--operation", "charge", `{}`); code != 4 || !strings.Contains(out, "effectd doctor") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if out, _ := r.effectd("doctor", "--data", r.dir); !strings.Contains(out, "is missing: only init creates it") {
+	if out, _ := r.effectd("doctor", "--data", r.dir); !strings.Contains(out, "is missing: it is created only with a new ledger") {
 		t.Error(out)
 	}
 	if out, code := r.effectd("denials", "--data", r.dir); code != 1 || !strings.Contains(out, "unsupported") {

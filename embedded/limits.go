@@ -36,7 +36,7 @@ func (c *capacity) limits() []monitor.Limit {
 		all = append(all, withReserve(limitOf("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logPerEffect))
 	}
 	if c.spool != nil {
-		spool := limitOf("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node sends nothing")
+		spool := limitOf("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node cannot send effects")
 		spool.PerNode = true
 		all = append(all, spool)
 	}

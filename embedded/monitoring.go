@@ -65,8 +65,8 @@ func (n *Node) serveWeb() error {
 		if exposed && listener != nil {
 			c.TLS = listener.config()
 		} else if exposed {
-			d.opts.Logger.Warn("health and metrics are served to other machines without TLS, so their token can be "+
-				"intercepted; set tls in effectd.yaml", "address", address)
+			d.opts.Logger.Warn("health and metrics are served to other machines without TLS, so the metrics token can be "+
+				"intercepted; configure TLS in effectd.yaml", "address", address)
 		}
 		s, err := web.Start(c)
 		if err != nil {
@@ -103,7 +103,7 @@ func (n *Node) Live(within time.Duration) error {
 		return nil // a restart would not repair an external server
 	}
 	if err := n.connections.replies.FlushTimeout(within); err != nil {
-		return fmt.Errorf("the embedded NATS server does not respond: %w", err)
+		return fmt.Errorf("the embedded NATS server is not responding: %w", err)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func TestSecretLookup(t *testing.T) {
 		t.Fatal(err)
 	}
 	var logged bytes.Buffer
-	if _, found := secretReader(dir, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "saved as UTF-16") {
+	if _, found := secretReader(dir, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "encoded as UTF-16") {
 		t.Errorf("logged %q", logged.String())
 	}
 	for name, want := range map[string]string{"FILE": "from the file", "BOTH": "from the environment", "EMPTY": "", "MISSING": "", "../OUTSIDE": "", ".hidden": "", "": ""} {

@@ -73,7 +73,8 @@ func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
 	if err != nil || reached <= head.Seq || shared {
 		return err
 	}
-	d.mismatch = fmt.Sprintf("an older copy was restored over this directory: it has seen entry %d, but the log ends at %d", reached, head.Seq)
+	d.mismatch = fmt.Sprintf("an older copy was restored over this directory: entry %d was recorded earlier, but the log "+
+		"ends at entry %d", reached, head.Seq)
 	if err := d.home.Lose(d.config, head.Time); err != nil {
 		return err
 	}
@@ -90,8 +91,7 @@ func (d *directory) discardLossConfirmation() error {
 	if err := d.home.FormerHeadKey(current.Confirmed.HeadKey); err != nil {
 		return err
 	}
-	d.opts.Logger.Info("another node leads, so its log is the complete history; no effect becomes unknown, and the signing " +
-		"key is unchanged")
+	d.opts.Logger.Info("another node is the leader, so its log is complete; no effects become unknown, and the signing key is unchanged")
 	return d.home.Settle(d.config, nil)
 }
 
@@ -110,12 +110,12 @@ func (d *directory) unconfirmedError(head aggregate.Head) error {
 		if _, is, _, err := d.home.Place(d.config); err != nil || is.Confirmed != nil {
 			return err
 		}
-		reason = "a part of its history is missing"
+		reason = "part of its history is missing"
 	}
 	if reason == "" {
 		return nil
 	}
-	err := fmt.Errorf("%s; another copy of the ledger may have continued since. If none has, continue with this copy: "+
+	err := fmt.Errorf("%s; another copy of the ledger may have been used since then. If not, continue with this copy: "+
 		"effectd ledger confirm-place --data %s",
 		reason, d.home.Dir())
 	if d.canSetPlace {

@@ -236,13 +236,13 @@ func errorOnly[T any](_ T, err error) error { return err }
 func (f *recovery) add(ctx context.Context, s events.Stored) error {
 	switch {
 	case s.LedgerID != f.node.dir.home.LedgerID():
-		return distrust(s.Seq, "it belongs to another ledger")
+		return distrust(s.Seq, "the entry belongs to another ledger")
 	case s.Seq != f.last+1:
 		return distrust(f.last+1, "missing")
 	}
 	for _, w := range f.seen {
 		if s.Seq == w.seq && s.SHA256 != w.sha256 && !f.acceptLoss {
-			return incompleteError{distrust(s.Seq, "it differs from the entry that "+w.source+" has seen")}
+			return incompleteError{distrust(s.Seq, "the entry differs from the one recorded by "+w.source)}
 		}
 	}
 	f.audit.Entry(s)
@@ -307,7 +307,7 @@ func (f *recovery) validate() error {
 	}
 	for _, w := range f.seen {
 		if f.last < w.seq && !f.acceptLoss {
-			return incompleteError{distrust(f.last+1, fmt.Sprintf("%s ends at %d, %s has seen %d", f.from, f.last, w.source, w.seq))}
+			return incompleteError{distrust(f.last+1, fmt.Sprintf("%s ends at entry %d, but %s has recorded entry %d", f.from, f.last, w.source, w.seq))}
 		}
 	}
 	if first := f.audit.Report().First; first != nil && (f.acceptLoss || first.Position.Seq > f.seen[0].seq) {

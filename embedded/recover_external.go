@@ -83,7 +83,7 @@ func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recover
 		case s.Seq == min(stored, last):
 			found, err := eventlog.Seen(ctx, log, s.Seq)
 			if err == nil && found.SHA256 != s.SHA256 {
-				err = distrust(s.Seq, "it differs from the entry in the "+f.from)
+				err = distrust(s.Seq, "the entry differs from the one in the "+f.from)
 			}
 			if errors.Is(err, eventlog.ErrUntrusted) {
 				return occupiedError(err)
@@ -99,7 +99,8 @@ func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recover
 }
 
 func occupiedError(cause error) error {
-	return fmt.Errorf("the server has a stream %s that cannot be continued: %w; restore to servers with empty stores, and keep the old stores",
+	return fmt.Errorf("the server already has a stream %s that cannot be reused: %w; restore to servers with empty stores, "+
+		"and keep the old stores",
 		wire.LogStream, cause)
 }
 

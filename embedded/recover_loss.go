@@ -32,7 +32,7 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 		return errPeeked
 	})
 	if of == "" {
-		return errors.Join(err, fmt.Errorf("%s is not a ledger, and the copy has no entry to recover one from", o.Data))
+		return errors.Join(err, fmt.Errorf("%s is not a ledger, and the copy has no entries to recover from", o.Data))
 	}
 	return home.Restore(o.Data, of, now().Wall)
 }

@@ -94,7 +94,7 @@ func (w *replicaWatcher) check(ctx context.Context) error {
 func (w *replicaWatcher) report() {
 	var all []string
 	for _, server := range slices.Sorted(maps.Keys(w.damage)) {
-		all = append(all, "the copy of the log on the NATS server "+server+" "+w.damage[server])
+		all = append(all, "the log replica on NATS server "+server+" "+w.damage[server])
 	}
 	if len(all) == 0 {
 		w.problems.Clear(replicaProblem)

@@ -181,11 +181,11 @@ func (q *requests) awaitTakeOver(ctx context.Context) *wire.Error {
 	defer cancel()
 	for !q.hasTakenOver() && q.ledger.Distrusted() == "" {
 		if _, trusted := q.ledger.Now(); !trusted {
-			return wire.NewError(wire.ClockUntrusted, "the node has not taken over the ledger yet because its clock is not "+
+			return wire.NewError(wire.ClockUntrusted, "the node has not become the leader yet, because its clock is not "+
 				"trusted; wait, or confirm the clock")
 		}
 		if !wait.For(ctx, 20*time.Millisecond) {
-			return wire.NewError(wire.LedgerUnavailable, "the node has not taken over the ledger yet")
+			return wire.NewError(wire.LedgerUnavailable, "the node has not become the leader yet")
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ func checkServerVersion(version string) error {
 	var major, minor int
 	n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor)
 	if n == 2 && (major < minServerMajor || major == minServerMajor && minor < minServerMinor) {
-		return fmt.Errorf("%w: it has version %s, and effectd needs nats-server %d.%d.0 or later; upgrade every server",
+		return fmt.Errorf("%w: found version %s, but effectd requires nats-server %d.%d.0 or later; upgrade every server",
 			ErrServerVersion, version, minServerMajor, minServerMinor)
 	}
 	return nil

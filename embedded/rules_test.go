@@ -150,7 +150,7 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	if err := os.Remove(r.home().UsersFile()); err != nil {
 		t.Fatal(err)
 	}
-	r.wantReloadError("users.yaml: no operator is left")
+	r.wantReloadError("users.yaml: the change would remove the last operator")
 	r.write("users.yaml", string(users))
 	r.reload()
 	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "d", 5)})

@@ -135,7 +135,7 @@ func openProjection(dir string, of events.LedgerID, opts projector.Options) (*pr
 	p, err := projector.Open(dir, opts)
 	if err == nil {
 		if head := p.State().Head(); head.Seq > 0 && head.LedgerID != of {
-			err = errors.Join(projector.ErrRebuild, errors.New("it belongs to another ledger"), p.Close())
+			err = errors.Join(projector.ErrRebuild, errors.New("the projection belongs to another ledger"), p.Close())
 		}
 	}
 	if !errors.Is(err, projector.ErrRebuild) {
@@ -162,7 +162,7 @@ func withAnchorPosition(err error, mark anchor.Mark) error {
 	if mark.Seq == 0 || !errors.As(err, &d) {
 		return err
 	}
-	return distrust(d.Seq, fmt.Sprintf("%s; the anchor has seen entry %d", d.Reason, mark.Seq))
+	return distrust(d.Seq, fmt.Sprintf("%s; the anchor has recorded entry %d", d.Reason, mark.Seq))
 }
 
 // checkHistory verifies the log against the anchor and the projection.
@@ -197,13 +197,13 @@ func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, s
 	}
 	found, err := eventlog.Seen(ctx, log, seq)
 	if errors.Is(err, eventlog.ErrUntrusted) && last < seq {
-		return distrust(last+1, fmt.Sprintf("the log ends at %d, %s has seen %d", last, who, seq))
+		return distrust(last+1, fmt.Sprintf("the log ends at entry %d, but %s has recorded entry %d", last, who, seq))
 	}
 	if err != nil {
 		return err
 	}
 	if found.SHA256 != sha {
-		return distrust(seq, "it differs from the entry that "+who+" has seen")
+		return distrust(seq, "the entry differs from the one recorded by "+who)
 	}
 	return nil
 }

@@ -110,7 +110,7 @@ func (q *queue) status(ctx context.Context) wire.Intake {
 	}
 	var err error
 	if s.Waiting, err = q.intake.Waiting(ctx); err != nil {
-		s.Serving, s.Reason = false, "the stream "+wire.RequestStream+" does not respond"
+		s.Serving, s.Reason = false, "the stream "+wire.RequestStream+" is not responding"
 	}
 	return s
 }

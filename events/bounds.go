@@ -17,7 +17,7 @@ func outOfBounds(raw []byte, depth int) (problem string, offset int) {
 			i += stringLen(raw[i:])
 		case c == '{' || c == '[':
 			if level++; level > depth {
-				return "nested deeper than " + strconv.Itoa(depth), i
+				return "nested more than " + strconv.Itoa(depth) + " levels deep", i
 			}
 			i++
 		case c == '}' || c == ']':

@@ -15,7 +15,7 @@ func ParseTime(s string) (Instant, error) {
 	}
 	at, err := ParseInstant(s + "T00:00:00Z")
 	if err != nil {
-		return 0, errors.New("want a valid date as YEAR-MONTH-DAY, after 1970-01-01 and before 2201")
+		return 0, errors.New("must be a valid date in the form YEAR-MONTH-DAY, after 1970-01-01 and before 2201")
 	}
 	return at, nil
 }

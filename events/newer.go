@@ -13,7 +13,7 @@ func Newer(body []byte, known int) error {
 		V int `json:"v"`
 	}
 	if json.Unmarshal(body, &o) == nil && o.V > known {
-		return fmt.Errorf("%w: it has version %d, but this program supports up to version %d", ErrNewer, o.V, known)
+		return fmt.Errorf("%w: the document has version %d, but this program supports up to version %d", ErrNewer, o.V, known)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ func OpenEvent(body []byte) (Event, error) {
 		return Event{}, err
 	}
 	if len(s.Events) != 1 {
-		return Event{}, fmt.Errorf("%w: not exactly one event", ErrCorrupt)
+		return Event{}, fmt.Errorf("%w: expected exactly one event", ErrCorrupt)
 	}
 	return s.Events[0], nil
 }

@@ -48,11 +48,11 @@ func ParsePosition(s string) (Position, error) {
 	}
 	n, err := strconv.ParseUint(seq, 10, 53)
 	if err != nil {
-		return Position{}, fmt.Errorf("position: want SEQ.INDEX")
+		return Position{}, fmt.Errorf("position: must be SEQ.INDEX")
 	}
 	i, err := strconv.ParseUint(index, 10, 31)
 	if err != nil {
-		return Position{}, fmt.Errorf("position: want SEQ.INDEX")
+		return Position{}, fmt.Errorf("position: must be SEQ.INDEX")
 	}
 	return Position{Seq: n, Index: int(i)}, nil
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrUTF16 is returned for a file that is encoded as UTF-16.
-var ErrUTF16 = errors.New("it is saved as UTF-16: save it as UTF-8")
+var ErrUTF16 = errors.New("the file is encoded as UTF-16; save it as UTF-8")
 
 // A NotUTF8Error reports invalid UTF-8, typically non-ASCII characters in a legacy encoding.
 type NotUTF8Error struct{ Line int }

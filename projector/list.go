@@ -63,7 +63,7 @@ func pageLimit(requested int64, fallback int) (int, *wire.Error) {
 	case requested == 0:
 		return fallback, nil
 	case requested > maxPage:
-		return 0, wire.FieldError(wire.InvalidRequest, "limit", "want an integer from 1 to 500")
+		return 0, wire.FieldError(wire.InvalidRequest, "limit", "must be an integer from 1 to 500")
 	}
 	return int(requested), nil
 }

@@ -36,7 +36,8 @@ func (q *Queries) operations(ctx context.Context, c aggregate.Caller, r wire.Ope
 	if r.Cursor != "" {
 		last := slices.IndexFunc(all, func(o *aggregate.Operation) bool { return operationCursor(o) == r.Cursor })
 		if last < 0 {
-			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "it is not a cursor of this ledger; send the cursor of the previous page unchanged")
+			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "is not a valid cursor for this ledger; pass the "+
+				"cursor from the previous page unchanged")
 		}
 		all = all[last+1:]
 	}

@@ -170,7 +170,7 @@ func (d *dictionaries) load(rows pebble.Reader, n uint64) (*dictionary, error) {
 	}
 	text, err := get(rows, dictionaryKey(n))
 	if errors.Is(err, pebble.ErrNotFound) { // ErrNotFound would be mistaken for a missing record
-		return nil, errors.New("its dictionary is missing")
+		return nil, errors.New("the record's compression dictionary is missing")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read dictionary: %w", err)

@@ -88,7 +88,7 @@ func (q *Queries) awaitMinPosition(ctx context.Context, minPosition string, time
 	}
 	at, err := events.ParsePosition(minPosition)
 	if err != nil {
-		return wire.FieldError(wire.InvalidRequest, "min_position", "want a position such as 1042.0")
+		return wire.FieldError(wire.InvalidRequest, "min_position", "must be a position such as 1042.0")
 	}
 	err = q.awaitWithTimeout(ctx, wire.WaitFor(timeoutMS), at)
 	switch {

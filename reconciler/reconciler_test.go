@@ -251,12 +251,12 @@ func TestUnanswered(t *testing.T) {
 		body, says string
 		unanswered bool
 	}{
-		{401, `{"error":"no such token"}`, "(401); it rejected the credentials", true},
+		{401, `{"error":"no such token"}`, "(401); the credentials were rejected", true},
 		{403, ``, "check the operation's secrets", true},
 		{405, ``, "check the query's URL", true},
 		{302, ``, "redirect", true},
 		{429, ``, "busy", true},
-		{503, `{"id":"1"}`, "(503); it reported a server error", true},
+		{503, `{"id":"1"}`, "(503); the service reported a server error", true},
 		{200, `<html>sign in</html>`, "is not JSON", true},
 		{200, `{"state":"who knows"}`, "provider_ref is not a valid reference", false},
 		{204, ``, "no rule", false},

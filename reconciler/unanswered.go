@@ -19,15 +19,15 @@ func describeUnanswered(status int64) string {
 	hint := "check the service and reconcile again"
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusProxyAuthRequired:
-		hint = "it rejected the credentials, so check the operation's secrets"
+		hint = "the credentials were rejected, so check the operation's secrets"
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed, status == http.StatusGone:
 		hint = "no rule of the contract matches this status, so check the query's URL"
 	case status == http.StatusTooManyRequests:
-		hint = "it is busy, so reconcile again later"
+		hint = "the service is busy, so reconcile again later"
 	case status >= 500:
-		hint = "it reported a server error, so reconcile again later"
+		hint = "the service reported a server error, so reconcile again later"
 	case status >= 300 && status < 400:
-		hint = "it sent a redirect, which is not followed, so check the query's URL"
+		hint = "redirects are not followed, so check the query's URL"
 	case status >= 200 && status < 300:
 		hint = "the contract's rules expect JSON but the response is not JSON, so check the query's URL"
 	}

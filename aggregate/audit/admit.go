@@ -48,7 +48,7 @@ func (a *Audit) intent(ev *events.Event, e *effectRecord, d events.Admitted, s *
 // checkAuthority checks that an effect has not lost its authority.
 func (a *Audit) checkAuthority(e *effectRecord) {
 	reason := a.lapseReason(e)
-	a.check(ruleAuthority, reason == "", Unauthorized, "the effect had already lapsed: "+string(reason))
+	a.check(ruleAuthority, reason == "", Unauthorized, "the effect was admitted after it had lost its authorization: "+string(reason))
 	a.check(ruleAuthority, !a.isDenied(e), Unauthorized, "the logged policy does not allow the effect")
 	if e.Prepared.Binding.Retry != nil {
 		a.check(ruleTransitions, !a.isStepContradicted(e), RetryUnfounded, "an earlier attempt of the step was contradicted")
@@ -74,8 +74,8 @@ func (a *Audit) dispatched(ev *events.Event, e *effectRecord, d events.Dispatche
 	a.checkNotPaused(e, "claimed")
 	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "nonce_sha256 is not a valid digest")
 	if e.Permit != nil && e.Permit.CredentialSHA256 != "" {
-		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the claim uses different secrets than the "+
-			"permit was issued for")
+		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the claim's secrets differ from the secrets "+
+			"that the permit was issued for")
 	}
 	now, known := a.head.Nodes[d.Dispatcher.Node]
 	a.check(ruleAuthority, d.DeadlineMS > 0 && d.Dispatcher.Incarnation != "" && (!known || now == d.Dispatcher.Incarnation), ClaimMismatch,

@@ -119,7 +119,7 @@ func (a *Audit) checkBudget(t *task, id events.TaskID, u events.Unit, amount int
 		c = *known
 	}
 	a.checkLazy(ruleBudget, c.Reserved+c.Spent+amount <= c.Max, BudgetOverdrawn,
-		func() string { return fmt.Sprintf("task %s has too little %s left for the reservation", id, u) })
+		func() string { return fmt.Sprintf("task %s does not have enough %s left for the reservation", id, u) })
 	if limit, capped := t.Exposure[u]; capped {
 		a.checkLazy(ruleBudget, c.Reserved+amount <= limit, ExposureOverdrawn,
 			func() string { return fmt.Sprintf("task %s exceeds its exposure cap for %s", id, u) })

@@ -49,7 +49,7 @@ func (a *Audit) admissionRefused(e *effectRecord, d events.AdmissionRefused) {
 	a.requireFormat2("a refused admission")
 	e.Refusals++
 	a.check(ruleTransitions, e.Refusals <= aggregate.MaxAdmissionRefusals && (d.Code != e.Refusal.Code || d.Field != e.Refusal.Field), IllegalTransition,
-		"the admission refusal repeats the previous one, or the effect has too many refusals")
+		"the admission refusal duplicates the previous refusal, or the effect has too many refusals")
 	e.Refusal = d
 }
 

@@ -181,7 +181,7 @@ func (a *Audit) effect(ev *events.Event, s *eventDigests) {
 	case events.Completed:
 		a.completed(ev, e, d)
 	case events.Spooled:
-		a.requireFormat2("a spooled result that changes nothing")
+		a.requireFormat2("a spooled result that does not change the outcome")
 		a.check(ruleTransitions, !e.Incomplete, IllegalTransition, "the effect is already marked as having a spooled result")
 		e.Incomplete = true
 	case events.Acknowledged:
@@ -227,7 +227,7 @@ func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 		a.checkLazy(rulePairs, e != nil && (e.Admitted || e.Lost) || isGapUnknown(ev), ResultNoIntent,
 			func() string { return fmt.Sprintf("%s occurs without an admission", ev.Type) })
 	}
-	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was never prepared, or has been collected")
+	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was never prepared, or has been garbage-collected")
 }
 
 // commonFields checks an event's envelope against its effect.
@@ -245,11 +245,13 @@ func (a *Audit) commonFields(ev *events.Event, e *effectRecord) {
 func (a *Audit) collected(d events.Collected) {
 	for _, id := range d.Effects {
 		e := a.effects.get(string(id))
-		if !a.check(ruleCollected, e != nil, IllegalTransition, "a collected effect does not exist") {
+		if !a.check(ruleCollected, e != nil, IllegalTransition, "the garbage-collected effect does not exist") {
 			continue
 		}
-		a.check(rulePairs, !e.Admitted || e.Stage == settled, IntentNoResult, "an admitted effect was collected before it was settled")
-		a.check(ruleCollected, e.Stage == settled || e.Stage == refused, IllegalTransition, "an effect was collected before it was terminal")
+		a.check(rulePairs, !e.Admitted || e.Stage == settled, IntentNoResult, "an admitted effect was garbage-collected "+
+			"before it was settled")
+		a.check(ruleCollected, e.Stage == settled || e.Stage == refused, IllegalTransition, "an effect was garbage-collected before it "+
+			"reached a terminal state")
 		horizon := e.Prepared.Binding.ExpiresAt
 		if t := a.books[taskKey{e.Tenant, e.Prepared.Binding.TaskID}]; t != nil {
 			horizon = max(horizon, t.Expires)
@@ -257,10 +259,10 @@ func (a *Audit) collected(d events.Collected) {
 		if e.Claim != nil {
 			horizon = max(horizon, e.Claim.IdempotencyUntil, e.Claimed.Add(time.Duration(e.Claim.DeadlineMS)*time.Millisecond))
 		}
-		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "an effect was collected before its binding, "+
-			"task and idempotency window had expired")
+		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "an effect was garbage-collected before its "+
+			"binding, task and idempotency window had expired")
 		if e.PollUntil != 0 {
-			a.check(ruleCollected, !e.accepted(), CollectedEarly, "an accepted job was collected while it was still being polled")
+			a.check(ruleCollected, !e.accepted(), CollectedEarly, "an accepted job was garbage-collected while it was still being polled")
 		}
 		if r := a.runOf(e); r != nil && e.Incomplete && a.head.Format < 2 {
 			r.Marked-- // format 1 keeps only the outcome of a collected effect

@@ -43,15 +43,15 @@ func isGapUnknown(ev *events.Event) bool {
 // that another copy of the ledger may have sent has one.
 func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 	if d.Reason != events.ReasonHistoryMissing {
-		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the unknown event has a reservation in addition "+
-			"to the admission's")
+		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget, but the effect's "+
+			"admission has already reserved it")
 		return
 	}
-	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open at a gap in the history")
+	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open when the gap in the history began")
 	e.Astray, e.Lost = false, true
 	if e.Admitted {
-		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the unknown event has a reservation in addition "+
-			"to the admission's")
+		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget, but the effect's "+
+			"admission has already reserved it")
 		return
 	}
 	if !a.check(ruleReservations, d.Reservation != nil, ReservationWrong, "another copy of the ledger may have sent the "+

@@ -174,8 +174,8 @@ func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 		a.check(ruleDigests, auth.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "statement_sha256 does not match the statement")
 		signed := approvalOf(p)
 		_, err := policy.Verify(signed, signed.Named(), a.statement(e, auth.Approver, policy.DecisionApprove), e.Since)
-		a.check(ruleDigests, err == nil, SignatureInvalid, "the approval is not signed by the key that it specifies, or does "+
-			"not match this effect")
+		a.check(ruleDigests, err == nil, SignatureInvalid, "the approval is not signed by the specified key, or does not "+
+			"match this effect")
 	}
 	e.Permit = p
 }

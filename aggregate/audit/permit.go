@@ -17,14 +17,14 @@ func (a *Audit) permitted(ev *events.Event, e *effectRecord, d events.Permitted)
 	a.check(ruleDigests, p.BindingDigest == e.Prepared.BindingDigest && p.EffectID == e.ID, DigestMismatch, "the permit belongs to a different effect or binding")
 	a.check(ruleDigests, p.V == events.Format && auth.V == events.Format, UnknownVersion, "the permit or its authorization has an unknown version")
 	a.check(ruleDigests, auth.PolicySHA256 == a.rules.digest, DigestMismatch, "policy_sha256 does not match the policy in force")
-	a.check(ruleAuthority, auth.PolicyRevision == a.rules.revision && auth.Decision == "allow", Unauthorized, "the authorization is not an allow decision "+
-		"of the policy in force")
+	a.check(ruleAuthority, auth.PolicyRevision == a.rules.revision && auth.Decision == "allow", Unauthorized, "the authorization does not record an "+
+		"\"allow\" decision by the active policy revision")
 	a.check(ruleAuthority, maps.Equal(p.MaxCost, e.Prepared.Binding.MaxCost), Unauthorized, "the permit's max_cost does not match the binding")
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit binds a credential, but the "+
 		"operation sends no secrets")
 	a.permitExpiry(e, &p)
-	a.check(ruleAuthority, a.lapseReason(e) == "", Unauthorized, "the effect had already lapsed when it was permitted")
+	a.check(ruleAuthority, a.lapseReason(e) == "", Unauthorized, "the permit was issued after the effect had lost its authorization")
 	switch auth.Kind {
 	case events.AuthorizationPolicy:
 		a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "a policy permit was issued by an actor other "+
@@ -75,7 +75,7 @@ func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, ac
 		if action == policy.ActionCommit {
 			a.rules.commits[e.ID] = d.Allow
 		}
-		a.check(ruleAuthority, d.Allow, Unauthorized, "the logged policy does not allow "+action)
+		a.check(ruleAuthority, d.Allow, Unauthorized, "the logged policy does not allow the "+action+" action")
 		a.check(ruleAuthority, slices.Equal(d.Determining, auth.Determining), Unauthorized, "the recorded determining policies do not "+
 			"match the policy's decision")
 		return
@@ -148,5 +148,5 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled:
 		ok = ev.Actor == events.SystemActor && a.lapseReason(e) == reason || reason == events.ReasonExpired && a.lapseReason(e) != ""
 	}
-	a.check(ruleTransitions, ok, ReasonUnfounded, "the log does not support ending the effect with reason "+string(reason))
+	a.check(ruleTransitions, ok, ReasonUnfounded, "nothing in the log justifies ending the effect with the reason "+string(reason))
 }

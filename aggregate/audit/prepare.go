@@ -91,10 +91,10 @@ func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 		"revision in force")
 	a.check(ruleContracts, b.ExpiresAt > a.now, ContractMismatch, "the binding had already expired when it was created")
 	if u := a.rules.users[ev.Actor]; u.ExpiresAt != 0 {
-		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding outlives its user")
+		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding expires later than its user")
 	}
 	for _, t := range tasks {
-		a.check(ruleContracts, b.ExpiresAt <= t.Expires, ContractMismatch, "the binding outlives its task")
+		a.check(ruleContracts, b.ExpiresAt <= t.Expires, ContractMismatch, "the binding expires later than its task")
 	}
 }
 
@@ -175,10 +175,10 @@ func (a *Audit) checkPreview(e *effectRecord, c *contract) {
 		return
 	}
 	a.check(ruleContracts, (shown == nil) == (read.Failed != ""), ContractMismatch, "the effect must have either a preview or a "+
-		"reason why it has none")
+		"reason why the preview is missing")
 	if shown != nil {
 		a.check(ruleContracts, read.Guarantees == c.Preview.Guarantees && read.CheckedAgain == c.Preview.CheckedAgain, ContractMismatch,
 			"the preview's guarantees do not match the contract")
-		a.check(ruleAuthority, a.rules.allows(policy.ActionPreview, e.actor(), e), Unauthorized, "the logged policy does not allow preview")
+		a.check(ruleAuthority, a.rules.allows(policy.ActionPreview, e.actor(), e), Unauthorized, "the logged policy does not allow the preview action")
 	}
 }

@@ -36,13 +36,13 @@ func (a *Audit) result(e *effectRecord, evidence *events.Evidence) {
 	}
 	a.requireFormat3("a result")
 	c := a.rules.contractOf(&e.Prepared.Binding)
-	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "the evidence has a result, but no rule of the "+
-		"contract declares one")
+	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "the evidence contains a result, but no contract "+
+		"rule declares a result")
 	fits := evidence.ResultSealed == "" && len(evidence.Result) <= events.MaxResult
 	if e.Prepared.PayloadRef != "" {
 		fits = len(evidence.Result) == 0 && len(evidence.ResultSealed) <= events.MaxSealedResult
 	}
-	a.check(ruleContracts, fits, ContractMismatch, "the result is too large, or its sealing does not match the payload's protection")
+	a.check(ruleContracts, fits, ContractMismatch, "the result is too large, or is not encrypted in the same way as the payload")
 }
 
 // retryRule checks that a settlement allows a retry only by a rule of the contract that does.

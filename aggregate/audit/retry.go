@@ -52,7 +52,7 @@ func (a *Audit) retried(e *effectRecord) {
 	}
 	a.requireFormat3("a retry")
 	previous := a.effects.get(string(link.Previous))
-	if !a.check(ruleTransitions, previous != nil, RetryUnfounded, "the previous attempt does not exist, or was collected") {
+	if !a.check(ruleTransitions, previous != nil, RetryUnfounded, "the previous attempt does not exist, or has been garbage-collected") {
 		return
 	}
 	require := func(ok bool, message string) { a.check(ruleTransitions, ok, RetryUnfounded, message) }
@@ -71,8 +71,8 @@ func (a *Audit) retried(e *effectRecord) {
 	if want.FirstClaimAt == 0 {
 		want.FirstClaimAt = previous.Claimed
 	}
-	require(*link == want && link.Number <= events.MaxStepAttempts, "the retry link does not follow from the previous "+
-		"attempt, or the step has too many attempts")
+	require(*link == want && link.Number <= events.MaxStepAttempts, "the retry link does not match the previous attempt, or "+
+		"the step has too many attempts")
 	require(e.actor() == previous.actor() && e.Owner == previous.Owner && e.Prepared.Context.RunID == before.Context.RunID &&
 		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the attempt has the wrong producer, run or name")
 	require(b.OperationDigest == before.Binding.OperationDigest && b.PayloadSHA256 == before.Binding.PayloadSHA256 &&

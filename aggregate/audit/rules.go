@@ -105,12 +105,12 @@ func (a *Audit) opened(d events.LedgerOpened) {
 	}
 	a.head.Store = d.StoreFingerprint
 	format := max(d.Format, 1)
-	a.check(ruleLedger, format >= a.head.Format && d.Format != 1, UnknownVersion, "the log goes back to an earlier format")
+	a.check(ruleLedger, format >= a.head.Format && d.Format != 1, UnknownVersion, "the log format was downgraded")
 	a.check(ruleLedger, !d.Standby || format >= 2 && d.Limits == a.rules.limits, UnknownVersion, "a standby changes the ledger's limits, or "+
 		"joins a log in format 1")
 	a.check(ruleLedger, d.Store == events.Store{} || format >= 2 && !d.Standby, UnknownVersion, "the store settings were recorded by a "+
 		"standby, or in log format 1")
-	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "opening the ledger changes its limits")
+	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "the event that opens the ledger also changes the limits")
 	if a.head.Format, a.rules.format = format, format; len(a.rules.generations) == 0 {
 		a.rules.recordNewUsers(nil)
 	}

@@ -91,7 +91,7 @@ func (a *Audit) runFinished(ev *events.Event, d events.RunFinished) {
 	a.check(ruleTransitions, !r.Cancelled || d.Outcome == events.RunOutcomeCancelled, IllegalTransition, "a cancelled run finished with an outcome "+
 		"other than cancelled")
 	a.check(ruleTransitions, a.head.Format < 3 || d.Outcome != events.RunOutcomeCancelled || r.Cancelled, IllegalTransition,
-		"a run that finishes as cancelled must be cancelled first")
+		"the run finished as cancelled without having been cancelled")
 	if d.Outcome == events.RunSucceeded {
 		for id := range r.Open {
 			e := a.effects.get(string(id))
@@ -118,9 +118,9 @@ func (a *Audit) checkRunOutcome(r *run, o events.RunOutcome) {
 		for id := range r.Open {
 			e := a.effects.get(string(id))
 			a.check(ruleTransitions, e != nil && e.Stage < admitted, IllegalTransition, "the run finished as rejected, but one of "+
-				"its effects may have happened")
+				"its effects may have been executed")
 		}
 		a.check(ruleTransitions, r.Ends[events.OutcomeSucceeded]+r.Ends[events.OutcomePartial] == 0, IllegalTransition,
-			"the run finished as rejected, but one of its effects happened")
+			"the run finished as rejected, but one of its effects was executed")
 	}
 }

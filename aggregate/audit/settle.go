@@ -53,7 +53,7 @@ func (a *Audit) outcome(e *effectRecord, d events.Settled) {
 func (a *Audit) checkDemands(e *effectRecord, o events.Outcome, m events.Means, named events.Raw) {
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && o == events.OutcomeSucceeded {
 		lacks := c.Lacking(m, named)
-		a.check(ruleContracts, lacks == "", ContractMismatch, "the success lacks "+lacks+", which the contract demands")
+		a.check(ruleContracts, lacks == "", ContractMismatch, "the effect was settled as succeeded without "+lacks+", which the contract requires")
 	}
 }
 
@@ -78,7 +78,8 @@ func (a *Audit) cost(e *effectRecord, d events.Settled) {
 		_, charged := d.Cost[u]
 		ok = ok && charged
 	}
-	a.check(ruleBudget, ok, CostMismatch, "the cost lacks a unit, is not a valid amount, or exceeds the bound without a matching overrun")
+	a.check(ruleBudget, ok, CostMismatch, "the cost is missing a unit, is not a valid amount, or exceeds the bound without a "+
+		"matching overrun")
 }
 
 // spent returns the amounts that an outcome spends, including the unit "effects".
@@ -111,7 +112,7 @@ func (a *Audit) operatorSettled(ev *events.Event, e *effectRecord, d events.Sett
 // action, and that the effect is not the operator's own.
 func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) (events.User, bool) {
 	u, ok := a.role(ev.Actor, e.Tenant, events.RoleOperator)
-	allowed := a.check(ruleAuthority, !e.ownedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the logged policy does not allow "+action)
+	allowed := a.check(ruleAuthority, !e.ownedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the logged policy does not allow the "+action+" action")
 	return u, ok && allowed
 }
 
@@ -154,7 +155,7 @@ func (a *Audit) attemptStarted(ev *events.Event, e *effectRecord, d events.Recon
 	default:
 		operator, _ := a.checkOperator(ev, e, "reconcile")
 		a.check(ruleAuthority, a.head.Format < 3 || operator.ExpiresAt == 0 || d.Deadline <= operator.ExpiresAt, Unauthorized,
-			"the attempt outlives the operator who authorized it")
+			"the attempt's deadline is later than the expiry of the operator who authorized it")
 	}
 	a.check(ruleTransitions, d.Deadline > a.now && d.Deadline <= a.now.Add(aggregate.MaxAttemptDeadline), IllegalTransition, "the attempt's deadline is in the past or "+
 		"too far in the future")
@@ -198,9 +199,9 @@ func (a *Audit) resubmitted(ev *events.Event, e *effectRecord, d events.Reconcil
 	}
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
-	a.check(ruleAuthority, a.closeReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authority")
+	a.check(ruleAuthority, a.closeReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
-	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt outlives its task")
+	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")
 }
 
 // auto checks that an automatic attempt is a query, is allowed by the contract and is within the
@@ -208,7 +209,7 @@ func (a *Audit) resubmitted(ev *events.Event, e *effectRecord, d events.Reconcil
 func (a *Audit) auto(e *effectRecord, d events.ReconcileStarted) {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	a.check(ruleAuthority, c != nil && c.Reconcile != nil && c.Reconcile.Auto && d.Method == events.MethodQuery && e.Auto < aggregate.MaxAutoAttempts,
-		Unauthorized, "the contract does not allow this automatic attempt, or there were too many")
+		Unauthorized, "the contract does not allow this automatic attempt, or the limit on automatic attempts was exceeded")
 	e.Auto++
 }
 

@@ -45,20 +45,21 @@ func (a *Audit) taskOpened(ev *events.Event, d events.TaskOpened) {
 // child checks that a task neither exceeds nor outlives its parent.
 func (a *Audit) child(ev *events.Event, d events.TaskOpened, opener events.User) {
 	_, tasks := a.books.chain(ev.Tenant, d.Parent)
-	if !a.check(ruleTransitions, len(tasks) > 0 && len(tasks) < aggregate.MaxTaskDepth, IllegalTransition, "the parent does not exist, or is too deep") {
+	if !a.check(ruleTransitions, len(tasks) > 0 && len(tasks) < aggregate.MaxTaskDepth, IllegalTransition, "the parent task does not exist, or the task "+
+		"tree is too deep") {
 		return
 	}
 	parent := tasks[0]
 	a.check(ruleAuthority, taskEndReason(tasks, ev.Time) == "", Unauthorized, "the parent or one of its ancestors is closed or has expired")
-	a.check(ruleBudget, d.ExpiresAt <= parent.Expires, BudgetOverdrawn, "the child outlives its parent")
+	a.check(ruleBudget, d.ExpiresAt <= parent.Expires, BudgetOverdrawn, "the child task expires later than its parent")
 	for unit, limit := range d.Budgets {
 		c := parent.Accounts[unit]
 		a.check(ruleBudget, limit == 0 || c != nil && limit <= c.Max, BudgetOverdrawn, "the child's budget exceeds its parent's")
 	}
 	if opener.Role == events.RoleProducer {
-		a.check(ruleAuthority, a.mayUse(parent, ev.Actor), Unauthorized, "the producer does not hold the parent")
+		a.check(ruleAuthority, a.mayUse(parent, ev.Actor), Unauthorized, "the producer is not a holder of the parent task")
 		for _, h := range d.Holders {
-			a.check(ruleAuthority, a.mayUse(parent, h), Unauthorized, "a holder does not hold the parent")
+			a.check(ruleAuthority, a.mayUse(parent, h), Unauthorized, "a holder of the child task is not a holder of the parent task")
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // queued.
 func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
 	if r.Retry { // a redelivered request could create a second attempt
-		return wire.FieldError(wire.InvalidRequest, "retry", "a queued request cannot retry; use effect.submit")
+		return wire.FieldError(wire.InvalidRequest, "retry", "is not supported for queued requests; use effect.submit")
 	}
 	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	cmd.Queued = since

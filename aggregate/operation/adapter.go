@@ -47,7 +47,7 @@ func (c *compiler) expression(n *node, l *language, s varSet, results ...types.K
 		return nil
 	}
 	if n.shape == null || n.shape == list || n.shape == object {
-		c.errorf(n, "want a CEL expression, got %s", n.shape)
+		c.errorf(n, "must be a CEL expression, got %s", n.shape)
 		return nil
 	}
 	p, err := l.compile(n.text, s, results...)
@@ -97,7 +97,7 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 	}
 	for _, key := range []string{"outcomes", "audit", "cleanup"} {
 		if n := s.get(key); out.Kind == KindFile && n != nil {
-			c.errorf(n, "not allowed for kind file, which determines the outcome from the write itself")
+			c.errorf(n, "not allowed for the file adapter, which determines the outcome from the write itself")
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (c *compiler) exec(n *node) *Exec {
 	argv := s.need("argv")
 	for _, item := range c.list(argv, maxNames) {
 		if item.shape != text {
-			c.errorf(item, "want text, got %s", item.shape)
+			c.errorf(item, "must be a string, got %s", item.shape)
 		}
 		if strings.Contains(item.text, "${") {
 			c.errorf(item, "arguments are literal and cannot contain ${…}; the program reads the payload from stdin")
@@ -121,11 +121,11 @@ func (c *compiler) exec(n *node) *Exec {
 		out.Argv = append(out.Argv, item.text)
 	}
 	if argv != nil && (len(out.Argv) == 0 || !path.IsAbs(out.Argv[0])) {
-		c.errorf(argv, "want the absolute path of the executable as the first item")
+		c.errorf(argv, "the first item must be the absolute path of the executable")
 	}
 	out.SHA256 = events.Digest(c.str(s.need("sha256")))
 	if sum := s.get("sha256"); out.SHA256 != "" && !isDigest(string(out.SHA256)) {
-		c.errorf(sum, "want 64 lower-case hexadecimal characters")
+		c.errorf(sum, "must be 64 lower-case hexadecimal characters")
 	}
 	return out
 }
@@ -155,7 +155,7 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 	case KindHTTP, "":
 		keys = append(keys, c.since2([]string{"header"}, "format")...)
 	case KindFile:
-		c.errorf(n, "kind file does not support idempotency; use a precondition instead")
+		c.errorf(n, "the file adapter does not support idempotency; use a precondition instead")
 		return nil
 	}
 	s := c.section(n, keys...)
@@ -166,7 +166,7 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 	}
 	if mismatch := c.oneOf(s.get("mismatch"), "rejected", "replayed"); mismatch != "" {
 		if older := s.get("mismatch_rejected"); older != nil && out.MismatchRejected != (mismatch == "rejected") {
-			c.errorf(older, "contradicts mismatch: %s; remove one of the two", mismatch)
+			c.errorf(older, "conflicts with \"mismatch: %s\"; remove one of the two settings", mismatch)
 		}
 		out.MismatchRejected, out.MismatchReplayed = mismatch == "rejected", mismatch == "replayed"
 	}
@@ -198,19 +198,19 @@ func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite 
 	s := c.section(n, "kind", "root", "path", "content", "mode")
 	out := &fileWrite{root: c.str(s.need("root")), mode: defaultMode}
 	if root := s.get("root"); out.root != "" && (!path.IsAbs(out.root) || path.Clean(out.root) != out.root || out.root == "/") {
-		c.errorf(root, "want a clean absolute path of a directory")
+		c.errorf(root, "must be a clean absolute path to a directory")
 	}
 	if n := s.need("path"); n != nil {
 		out.path = c.target(n, l, targetVars, exposes, segmentEscape)
 		if out.path != nil && !isLocalPath(out.path.sample()) {
-			c.errorf(n, `want a relative path without empty, "." or ".." segments`)
+			c.errorf(n, `must be a relative path without empty, "." or ".." segments`)
 		}
 	}
 	out.content = c.expression(s.get("content"), l, contentVars, jsonKinds...)
 	if n := s.get("mode"); n != nil {
 		mode, err := strconv.ParseUint(n.text, 8, 32)
 		if err != nil || mode > 0o777 || !slices.Contains([]shape{text, integer}, n.shape) {
-			c.errorf(n, "want octal permission bits such as 0644")
+			c.errorf(n, "must be octal permission bits such as 0644")
 		}
 		out.mode = uint32(mode)
 	}

@@ -19,15 +19,15 @@ func Ambiguity(t *token.Token) string {
 	switch t.Type {
 	case token.IntegerType, token.OctetIntegerType, token.FloatType:
 		if leadingZero.MatchString(t.Value) {
-			return t.Value + " may be read as another number: write it without leading zeros or separators, or in quotes if it is text"
+			return t.Value + " is ambiguous in YAML: write it without leading zeros or separators, or quote it if it is a string"
 		}
 		if grouped.MatchString(t.Value) {
-			return t.Value + " may be read as another number: write " + strings.ReplaceAll(t.Value, ".", "") + " or " +
+			return t.Value + " is ambiguous in YAML: write " + strings.ReplaceAll(t.Value, ".", "") + " or " +
 				strings.TrimSuffix(strings.TrimRight(t.Value, "0"), ".")
 		}
 	case token.StringType:
 		if innerTabs(t.Origin) > strings.Count(t.Value, "\t") {
-			return "YAML drops a tab inside of text without quotes: use a space, or put the text in single quotes"
+			return "YAML drops tabs inside an unquoted string: use a space, or put the string in single quotes"
 		}
 	default:
 	}

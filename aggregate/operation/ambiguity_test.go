@@ -15,12 +15,12 @@ func noteWith(version, text string) []byte {
 func TestAmbiguousValues(t *testing.T) {
 	for _, c := range []struct{ version, schema, want string }{
 		{"1", "{type: number, minimum: 0.5, maximum: 1.125, enum: [0, 1], description: 'a\tb'}", ""},
-		{"010", "{type: integer}", "note.yaml:2:10: version: 010 may be read as another number"},
-		{"1", "{type: integer, minimum: 0100}", "0100 may be read as another number"},
-		{"1", "{type: integer, minimum: -0100}", "-0100 may be read as another number"},
-		{"1", "{type: integer, enum: [1,000]}", "000 may be read as another number"},
+		{"010", "{type: integer}", "note.yaml:2:10: version: 010 is ambiguous in YAML"},
+		{"1", "{type: integer, minimum: 0100}", "0100 is ambiguous in YAML"},
+		{"1", "{type: integer, minimum: -0100}", "-0100 is ambiguous in YAML"},
+		{"1", "{type: integer, enum: [1,000]}", "000 is ambiguous in YAML"},
 		{"1", "{type: number, maximum: 20.000}", "write 20000 or 20"},
-		{"1", "{type: string, description: a\tb}", "drops a tab"},
+		{"1", "{type: string, description: a\tb}", "drops tabs"},
 	} {
 		text := noteWith(c.version, c.schema)
 		if _, err := Propose("note.yaml", text); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

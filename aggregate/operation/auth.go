@@ -88,7 +88,7 @@ func (c *compiler) auth(n *node, l *language) *Auth {
 		return nil
 	}
 	if n.shape != object {
-		c.errorf(n, "want a mapping, got %s", n.shape)
+		c.errorf(n, "must be a mapping, got %s", n.shape)
 		return nil
 	}
 	out := &Auth{Kind: c.oneOf(c.need(n, "kind"), AuthBasic, AuthOAuth2, AuthSigV4)}
@@ -144,7 +144,7 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 		out.ClientAuth = cmp.Or(c.oneOf(s.get("client_auth"), ClientAuthBasic, ClientAuthBody), ClientAuthBasic)
 		for _, f := range c.mapFields(s.get("params"), maxNames) {
 			if slices.Contains(oauthParams, f.name) {
-				c.errorf(f.value, "effectd sets this parameter")
+				c.errorf(f.value, "this parameter is reserved, because effectd sets it")
 			}
 			out.Params = append(out.Params, [2]string{f.name, c.literal(f.value)})
 		}
@@ -175,7 +175,7 @@ func (c *compiler) identity(n *node, l *language) Identity {
 		return Identity{Secret: value}
 	}
 	if upperCaseName.MatchString(value) && strings.Contains(value, "_") {
-		c.warn(n, "looks like the name of a secret, but is sent literally", "list it in secrets if it is a secret")
+		c.warn(n, "looks like the name of a secret, but is sent literally", "if it is a secret, add its name to the \"secrets\" list")
 	}
 	return Identity{Literal: value}
 }
@@ -195,7 +195,7 @@ var awsName = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 func (c *compiler) awsName(n *node) string {
 	name := c.str(n)
 	if name != "" && !awsName.MatchString(name) {
-		c.errorf(n, "want a literal name such as s3 or us-east-1")
+		c.errorf(n, "must be a literal name such as s3 or us-east-1")
 	}
 	return name
 }

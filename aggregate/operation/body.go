@@ -46,7 +46,7 @@ func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPa
 		lists := s.get("form_lists")
 		r.repeatLists = c.oneOf(lists, "indexed", "repeat") == "repeat"
 		if lists != nil && r.encoding != encodingForm {
-			c.errorf(lists, "needs encoding: form")
+			c.errorf(lists, "requires \"encoding: form\"")
 		}
 	}
 	switch {
@@ -62,7 +62,7 @@ func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPa
 	switch {
 	case r.body == nil && !r.defaultBody:
 	case r.encoding == encodingRaw && r.defaultBody:
-		c.errorf(s.get("encoding"), "encoding raw needs a body that evaluates to a string or bytes, such as body: payload.text")
+		c.errorf(s.get("encoding"), "raw encoding requires a body that evaluates to a string or bytes, such as \"body: payload.text\"")
 	case r.encoding == encodingForm:
 		c.checkForm(r, cmp.Or(body, s.get("encoding")), l, vars)
 	case s.get("encoding") == nil:
@@ -75,8 +75,8 @@ func (c *compiler) checkContentType(headers *node) {
 	for _, f := range headers.members() {
 		mediaType, _, _ := strings.Cut(strings.ToLower(f.value.text), ";")
 		if strings.EqualFold(f.name, "Content-Type") && !strings.Contains(mediaType, "json") {
-			c.warn(f.value, "Content-Type is not JSON, but the body is sent as JSON because encoding is not set",
-				"set encoding to form or raw, or to json if that is intended")
+			c.warn(f.value, "Content-Type is not JSON, but the body is sent as JSON because \"encoding\" is not set",
+				"set \"encoding\" to form or raw, or to json if that is intended")
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (r *request) renderBody(v *scope) ([]byte, error) {
 	case encodingRaw:
 		out, ok := bytesOf(value)
 		if !ok {
-			return nil, errors.New("encoding raw needs a string or bytes")
+			return nil, errors.New("raw encoding requires a string or bytes")
 		}
 		return limitBody(out, nil)
 	case encodingForm:

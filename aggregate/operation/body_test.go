@@ -47,9 +47,9 @@ func TestBodiesThatCannotBeEncoded(t *testing.T) {
 		{"encoding: form\nform_lists: repeat", `{"a":[{"b":"private"}]}`, "a map inside a list"},
 		{"encoding: form", `{"metadata":{"private][effect":"x"}}`, "bracket"},
 		{"encoding: form", `{"metadata":{"":"private"}}`, "empty name"},
-		{"encoding: form\nbody: payload.a", `{"a":"private"}`, "needs a map"},
+		{"encoding: form\nbody: payload.a", `{"a":"private"}`, "requires a map"},
 		{"encoding: form", `{"` + strings.Repeat("n", 5000) + `":[` + strings.Repeat("1,", 1000) + `1]}`, "longer than"},
-		{"encoding: raw\nbody: payload.a", `{"a":{"private":1}}`, "needs a string or bytes"},
+		{"encoding: raw\nbody: payload.a", `{"a":{"private":1}}`, "requires a string or bytes"},
 		{"encoding: raw\nbody: base64.decode(payload.a)", `{"a":"private!"}`, "cannot be computed"},
 	} {
 		_, err := mustPropose(t, post(tc.adapter, "")).HTTPSend(inputWith(t, tc.payload))
@@ -70,9 +70,9 @@ func TestFormErrorsAtCompileTime(t *testing.T) {
 		`body: '{"a": [payload.l]}'`:                     "10 adapter.body: " + nested,
 		`body: payload`:                                  "10 adapter.body: " + nested,
 		``:                                               "9 adapter.encoding: " + nested,
-		`body: payload.l`:                                "10 adapter.body: encoding form needs a map",
+		`body: payload.l`:                                "10 adapter.body: form encoding requires a map",
 		`body: '"a=b"'`:                                  "10 adapter.body: CEL: the result has type string",
-		"body: '{\"a\": [{\"b\": 1}]}'\nform_lists: repeat": "10 adapter.body: a form with form_lists: repeat",
+		"body: '{\"a\": [{\"b\": 1}]}'\nform_lists: repeat": "10 adapter.body: a form with \"form_lists: repeat",
 	} {
 		schema := "{type: object, properties: {l: {type: array}, grid: {type: array, items: {type: array}}}}"
 		wantFault(t, strings.Replace(post("encoding: form\n"+adapter, ""), "{type: object}", schema, 1), want)

@@ -161,26 +161,26 @@ func TestCompileErrors(t *testing.T) {
 		{"bad token", "name: charge ", "name: Charge/All ", 1, "name", "a-z"},
 		{"reserved token", "name: charge ", "name: _ ", 1, "name", "a-z"},
 		{"long token", "name: charge ", "name: " + strings.Repeat("a", 65) + " ", 1, "name", "64"},
-		{"text for integer", "version: 1", "version: one", 2, "version", "want an integer"},
-		{"version 0", "version: 1", "version: 0", 2, "version", "want 1 to"},
-		{"version fraction", "version: 1", "version: 1.5", 2, "version", "want an integer"},
+		{"text for integer", "version: 1", "version: one", 2, "version", "must be an integer"},
+		{"version 0", "version: 1", "version: 0", 2, "version", "must be between 1 and"},
+		{"version fraction", "version: 1", "version: 1.5", 2, "version", "must be an integer"},
 		{"version huge", "version: 1", "version: 9007199254740992", 2, "version", "2^53"},
 		{"nothing for a mapping", "cost: {usd_cents: payload.amount}  ", "cost:  ", 11, "cost", "got nothing"},
-		{"list for text", "description: Charge a card account.", "description: [a]", 3, "description", "want text, got a list"},
+		{"list for text", "description: Charge a card account.", "description: [a]", 3, "description", "must be a string, got a list"},
 		{"bad duration", "expires: 10m", "expires: 10 minutes", 12, "expires", "duration"},
 		{"number for duration", "expires: 10m", "expires: 600", 12, "expires", "duration"},
 		{"duration too long", "expires: 10m", "expires: 721h", 12, "expires", "720h"},
-		{"negative duration", "expires: 10m", "expires: -1m", 12, "expires", "want"},
-		{"timeout too short", "timeout: 2s", "timeout: 1us", 13, "timeout", "want"},
-		{"timeout too long", "timeout: 2s", "timeout: 11m", 13, "timeout", "want"},
-		{"concurrency 0", "concurrency: 32", "concurrency: 0", 14, "concurrency", "1 to 1024"},
-		{"concurrency large", "concurrency: 32", "concurrency: 1025", 14, "concurrency", "1 to 1024"},
+		{"negative duration", "expires: 10m", "expires: -1m", 12, "expires", "must be"},
+		{"timeout too short", "timeout: 2s", "timeout: 1us", 13, "timeout", "must be"},
+		{"timeout too long", "timeout: 2s", "timeout: 11m", 13, "timeout", "must be"},
+		{"concurrency 0", "concurrency: 32", "concurrency: 0", 14, "concurrency", "between 1 and 1024"},
+		{"concurrency large", "concurrency: 32", "concurrency: 1025", 14, "concurrency", "between 1 and 1024"},
 		{"bad payload", "payload: plain", "payload: secret", 15, "payload", "plain, protected"},
 		{"bad kind", "kind: http ", "kind: smtp ", 17, "adapter.kind", "http, nats, exec, file"},
 		{"bad method", "method: POST", "method: post", 18, "adapter.method", "one of"},
 		{"boolean as text", "auto: false", `auto: "false"`, 37, "reconcile.auto", "true or false"},
 		{"bad schema type", "{type: string}", "{type: strng}", 8, "input.properties.account.type", "bad JSON Schema"},
-		{"bad schema value", "minimum: 1", "minimum: one", 8, "input.properties.amount.minimum", "want number"},
+		{"bad schema value", "minimum: 1", "minimum: one", 8, "input.properties.amount.minimum", "must be of type number"},
 		{"bad pattern", "{type: string}", `{type: string, pattern: "(("}`, 8, "input.properties.account.pattern", "regular expression"},
 		{"remote ref", "{type: string}", `{$ref: "http://localhost/x"}`, 8, "input.properties.account.$ref", "into this schema"},
 		{"dangling ref", "{type: string}", `{$ref: "#/$defs/nope"}`, 4, "input", "not found"},
@@ -240,7 +240,7 @@ func TestCompileErrors(t *testing.T) {
 		{"precondition header", "header: If-Match,", "header: Authorization,", 23, "precondition.header", "twice"},
 		{"header with a line break", "headers: {Content-Type: application/json,", `headers: {Content-Type: "a\r\nX: b",`, 20, "adapter.headers.Content-Type", "control character"},
 		{"body of GET", "method: POST", "method: GET", 21, "adapter.body", "GET request cannot have a body"},
-		{"resubmit rules without resubmit_same_key", "resubmit_same_key: false ", "resubmit_rules: [] ", 36, "reconcile.resubmit_rules", "needs resubmit_same_key"},
+		{"resubmit rules without resubmit_same_key", "resubmit_same_key: false ", "resubmit_rules: [] ", 36, "reconcile.resubmit_rules", `requires "resubmit_same_key`},
 		{"anchor", "description: Charge a card account.", "description: &a text", 3, "description", "anchors"},
 		{"tag", "description: Charge a card account.", "description: !!str text", 3, "description", "tags"},
 		{"number as key", "{type: string}", "{1: string}", 8, "input.properties.account", "must be a string"},
@@ -280,7 +280,7 @@ func TestCompileErrorsForOtherKinds(t *testing.T) {
 		key, want  string
 	}{
 		{"nats url", head + "  kind: nats\n  url: x\n", 7, "adapter.url", "unknown key"},
-		{"nats precondition", head + "  kind: nats\nprecondition: {from: precondition.x}\n", 7, "precondition", "no precondition"},
+		{"nats precondition", head + "  kind: nats\nprecondition: {from: precondition.x}\n", 7, "precondition", "does not support preconditions"},
 		{"exec argv missing", exec + "  sha256: " + sum + "\n", 5, "adapter.argv", "missing"},
 		{"exec relative", exec + "  argv: [job]\n  sha256: " + sum + "\n", 7, "adapter.argv", "absolute"},
 		{"exec template", exec + "  argv: [/bin/job, \"${payload.x}\"]\n  sha256: " + sum + "\n", 7, "adapter.argv[1]", "literal"},
@@ -308,7 +308,7 @@ func TestCompileErrorsForOtherKinds(t *testing.T) {
 		{"preview without checked_again", minimal("preview: {query: {url: \"http://localhost/\"}, show: response.json, guarantees: none}\n"), 9, "preview.checked_again", "missing"},
 		{"two documents", minimal("---\nname: x\n"), 10, "", "second document"},
 		{"empty file", "# nothing\n", 1, "", "no contract"},
-		{"list", "- a\n", 1, "", "want a mapping"},
+		{"list", "- a\n", 1, "", "must be a mapping"},
 		{"not UTF-8", "name: \xff\n", 1, "", "UTF-8"},
 		{"too long", "#" + strings.Repeat("x", maxSourceSize), 1, "", "longer than"},
 	}
@@ -349,7 +349,7 @@ func TestFalseLineBreakInComment(t *testing.T) {
 			minimal("# plain" + end + "payload: protected\n"),
 			minimal("outcomes: [{outcome: failed, when: \"true // never" + strings.NewReplacer("\v", `\v`, "\f", `\f`).Replace(end) + "&& false\"}]\n"),
 		} {
-			if _, err := Propose("x.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), "a comment does not end at") {
+			if _, err := Propose("x.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), "does not end this comment") {
 				t.Errorf("%q: %v", end, err)
 			}
 			if _, err := Compile("x.yaml", []byte(text)); err != nil {
@@ -408,7 +408,7 @@ func TestAllErrorsAreReportedTogether(t *testing.T) {
 	if !reflect.DeepEqual(lines, []int{2, 13, 18, 27}) {
 		t.Errorf("got lines %v:\n%s", lines, err)
 	}
-	if first := strings.SplitN(err.Error(), "\n", 2)[0]; first != "charge.yaml:2:10: version: want an integer, got text" {
+	if first := strings.SplitN(err.Error(), "\n", 2)[0]; first != "charge.yaml:2:10: version: must be an integer, got a string" {
 		t.Errorf("got %q", first)
 	}
 }

@@ -318,7 +318,7 @@ func (c *compiler) checkExposes(exposes, input *node) {
 	}
 	for _, item := range exposes.items {
 		if _, named := declared.types[item.text]; item.shape == text && !named {
-			c.errorf(item, "input has no property with this name")
+			c.errorf(item, "the input schema has no property with this name")
 		}
 	}
 }
@@ -372,7 +372,7 @@ func (c *compiler) target(n *node, l *language, s varSet, exposes []string, esca
 		}
 		for _, name := range p.program.fields {
 			if !slices.Contains(exposes, name) {
-				c.errorf(n, "payload.%s is used here and must be in exposes", name)
+				c.errorf(n, "payload.%s is used here, so it must be listed in \"exposes\"", name)
 			}
 		}
 	}

@@ -30,9 +30,9 @@ func (c *compiler) costTerms(n *node, l *language, s varSet) []costTerm {
 	for _, f := range c.mapFields(n, maxUnits) {
 		switch {
 		case events.Unit(f.name) == EffectsUnit:
-			c.errorf(f.value, "the unit effects is reserved, because the ledger counts it automatically")
+			c.errorf(f.value, "the unit \"effects\" is reserved, because the ledger counts it automatically")
 		case !events.ValidToken(f.name):
-			c.errorAt(f.line, f.column, f.value.key, "want 1 to 64 characters of a-z 0-9 - _")
+			c.errorAt(f.line, f.column, f.value.key, "must be 1 to 64 characters from a-z 0-9 - _")
 		}
 		if p := c.expression(f.value, l, s, amountKinds...); p != nil {
 			out = append(out, costTerm{unit: events.Unit(f.name), program: p, source: f.value.text})
@@ -67,7 +67,7 @@ func (c *Contract) Bound(p Payload) (events.Amounts, error) {
 	for _, term := range c.cost {
 		value, err := term.program.eval(v)
 		if err != nil {
-			return nil, fmt.Errorf("cost.%s: %w: not computable", term.unit, ErrUnbounded)
+			return nil, fmt.Errorf("cost.%s: %w: the expression cannot be evaluated", term.unit, ErrUnbounded)
 		}
 		amount, ok := amountOf(value)
 		if !ok {

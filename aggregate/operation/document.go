@@ -35,7 +35,7 @@ const (
 	object
 )
 
-var shapeNames = [...]string{null: "nothing", text: "text", integer: "an integer", double: "a number", boolean: "true or false", list: "a list", object: "a mapping"}
+var shapeNames = [...]string{null: "nothing", text: "a string", integer: "an integer", double: "a number", boolean: "true or false", list: "a list", object: "a mapping"}
 
 func (s shape) String() string { return shapeNames[s] }
 
@@ -103,7 +103,7 @@ func (c *compiler) parse(source []byte) *node {
 	}
 	tokens := lexer.Tokenize(string(source))
 	if line, column, deeper := nested(tokens, maxDepth+1); deeper {
-		c.errorAt(line, column, "", "nested deeper than %d", maxDepth)
+		c.errorAt(line, column, "", "nested more than %d levels deep", maxDepth)
 		return nil
 	}
 	if line, by := comments(tokens); by != "" && c.proposed {
@@ -166,11 +166,11 @@ func (c *compiler) document(file *ast.File) *node {
 		root = c.node(doc.Body, "", 0)
 	}
 	if root == nil {
-		c.errorAt(1, 1, "", "no contract in the file")
+		c.errorAt(1, 1, "", "the file contains no contract")
 		return nil
 	}
 	if root.shape != object {
-		c.errorf(root, "want a mapping, got %s", root.shape)
+		c.errorf(root, "must be a mapping, got %s", root.shape)
 		return nil
 	}
 	root.line, root.column = 1, 1
@@ -180,7 +180,7 @@ func (c *compiler) document(file *ast.File) *node {
 // falseLineBreakMessage describes a comment that continues past a character that editors display as
 // a line break but YAML and CEL do not treat as one.
 func falseLineBreakMessage(by string) string {
-	return "a comment does not end at " + by + ", which is not a line break here; save the file with LF or CRLF line endings"
+	return by + " is not a line break in YAML, so it does not end this comment; save the file with LF or CRLF line endings"
 }
 
 func positionOf(n ast.Node) (line, column int) {
@@ -197,7 +197,7 @@ func (c *compiler) node(n ast.Node, key string, depth int) *node {
 	line, column := positionOf(n)
 	out := &node{line: line, column: column, key: key}
 	if depth > maxDepth {
-		c.markInvalid(out, fmt.Sprintf("nested deeper than %d", maxDepth))
+		c.markInvalid(out, fmt.Sprintf("nested more than %d levels deep", maxDepth))
 		return out
 	}
 	switch n := n.(type) {

@@ -52,7 +52,8 @@ func Examine(c *Contract) Examination {
 	}
 	x.out.Payloads = len(samples)
 	if len(samples) == 0 {
-		x.doubt("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload under examples, next to type", true)
+		x.doubt("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload to \"examples\" at the "+
+			"top level of the input schema", true)
 		x.out.Doubts = append(x.out.Doubts, c.warnings...)
 		return x.out
 	}
@@ -87,7 +88,7 @@ func (x *examiner) doubt(key, message, next string, warning bool) {
 		return
 	}
 	// The result of another effect has no schema, so a failure with the sample proves nothing.
-	if n := x.find(key); n != nil && strings.HasPrefix(message, "not computable") && readsResult.MatchString(n.text) {
+	if n := x.find(key); n != nil && strings.HasPrefix(message, "cannot be evaluated") && readsResult.MatchString(n.text) {
 		return
 	}
 	x.out.Doubts = slices.DeleteFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key })
@@ -134,9 +135,9 @@ func (s sample) describe() string {
 // hint suggests how to fix an expression that fails for the sample.
 func (s sample) hint() string {
 	if absent, ok := strings.CutPrefix(s.variation, "without "); ok {
-		return "test has(payload." + absent + ") first, or add the field to required"
+		return "check has(payload." + absent + ") first, or add the field to \"required\""
 	}
-	return "handle every payload that input allows, or make input stricter"
+	return "handle every payload that the input schema allows, or make the schema stricter"
 }
 
 // checkTarget evaluates the resource and the cost bound, which are computed before the send.
@@ -149,10 +150,10 @@ func (x *examiner) checkTarget(s sample) {
 		key := "cost." + string(term.unit)
 		value, err := term.program.eval(v)
 		if err != nil {
-			x.doubt(key, "not computable "+s.describe(), s.hint(), false)
+			x.doubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		} else if _, ok := amountOf(value); !ok {
-			x.doubt(key, "not an integer from 0 to 2^53−1 "+s.describe(), "round it up, as in int(payload.amount * 100 + 0.999), "+
-				"or make input stricter", false)
+			x.doubt(key, "not an integer from 0 to 2^53−1 "+s.describe(), "round it up, as in int(payload.amount * 100 + "+
+				"0.999), or make the input schema stricter", false)
 		}
 	}
 }
@@ -161,14 +162,15 @@ func (x *examiner) checkTarget(s sample) {
 // value that is deliberately rejected because it is invalid in its position.
 func (x *examiner) reportRenderError(key string, err error, s sample) {
 	if errors.Is(err, errExpression) || errors.Is(err, errBody) {
-		x.doubt(key, "not computable "+s.describe(), s.hint(), false)
+		x.doubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		return
 	}
 	message := err.Error()
 	if i := strings.LastIndex(message, ": "); i >= 0 {
 		message = message[i+2:]
 	}
-	x.doubt(key, "refused "+s.describe()+": "+message, "add a constraint such as minLength: 1 to input, so that callers get the error earlier", true)
+	x.doubt(key, "refused "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
+		"that callers get the error earlier", true)
 }
 
 // input returns the expression input of an imaginary effect with the sample payload.
@@ -231,7 +233,7 @@ func (x *examiner) checkRequests(s sample) {
 		without.Precondition = nil
 		for key := range x.buildErrors(without) {
 			if len(failed) == 0 {
-				x.doubt(key, "not computable for a request without a precondition, which then ends as no_effect", "set precondition.required: true", true)
+				x.doubt(key, "cannot be evaluated for a request without a precondition, so such a request settles as no_effect", "set precondition.required: true", true)
 			}
 		}
 	}
@@ -270,7 +272,7 @@ func (x *examiner) rules(key string, rules []rule, samples []sample) {
 		x.out.Rules++
 		for _, s := range samples {
 			if _, err := r.when.eval(x.scopeFor(s, matching[0])); err != nil {
-				x.doubt(r.name+".when", "not computable "+s.describe()+", so the rule does not match", s.hint(), false)
+				x.doubt(r.name+".when", "cannot be evaluated "+s.describe()+", so the rule does not match", s.hint(), false)
 			}
 		}
 		for name, p := range r.terms() {
@@ -306,13 +308,13 @@ func (x *examiner) term(key string, p *program, responses []Response, samples []
 	fails := func(s sample, a Response) bool { _, err := p.eval(x.scopeFor(s, a)); return err != nil }
 	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
 	if good < 0 {
-		x.doubt(key, "not computable for any sample response that the rule matches", "check the expression against a real response "+
+		x.doubt(key, "cannot be evaluated for any sample response that the rule matches", "check the expression against a real response "+
 			"of the service", true)
 		return
 	}
 	for _, s := range samples {
 		if fails(s, responses[good]) {
-			x.doubt(key, "not computable "+s.describe(), s.hint(), false)
+			x.doubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		}
 	}
 	var whole, fraction *Response
@@ -325,7 +327,7 @@ func (x *examiner) term(key string, p *program, responses []Response, samples []
 		}
 	}
 	if whole != nil && fraction != nil && fails(samples[0], *whole) != fails(samples[0], *fraction) {
-		x.doubt(key, "computable for only one of the response values 20 and 20.5", "wrap the number in double(…)", false)
+		x.doubt(key, "cannot be evaluated for both an integer (20) and a fraction (20.5) in the response", "wrap the number in double(…)", false)
 	}
 }
 
@@ -338,7 +340,7 @@ func (x *examiner) reportUnmatched(r *rule, responses []Response, s sample) {
 			return
 		}
 	}
-	x.doubt(r.name+".when", "not computable for any sample response, so the rule does not match", "check the expression against a real "+
+	x.doubt(r.name+".when", "cannot be evaluated for any sample response, so the rule does not match", "check the expression against a real "+
 		"response of the service, and test optional members with has(…)", true)
 }
 

@@ -92,8 +92,8 @@ func (l *language) check(source string, s varSet) (*program, *cel.Ast, *cel.Env,
 		return nil, nil, nil, err
 	}
 	if p.canBlowUp {
-		return nil, nil, nil, fmt.Errorf("CEL: the replacement in replace and the separator in join must be constants of at "+
-			"most %d bytes", maxFiller)
+		return nil, nil, nil, fmt.Errorf("CEL: the replacement in replace() and the separator in join() must be constants of "+
+			"at most %d bytes", maxFiller)
 	}
 	if len(p.secrets) > 0 {
 		e = withSecrets(e, p.secrets)
@@ -159,9 +159,9 @@ func (l *language) checkSecrets(names []string, s varSet) error {
 		case s&varSecrets == 0:
 			return fmt.Errorf("secrets can only be used in headers and body")
 		case name == "":
-			return fmt.Errorf("write secret.NAME")
+			return fmt.Errorf("a secret must be referenced as secret.NAME")
 		case !slices.Contains(l.secrets, name):
-			return fmt.Errorf("secret %s is not declared in secrets", name)
+			return fmt.Errorf("secret %s is not declared in \"secrets\"", name)
 		}
 	}
 	return nil
@@ -189,7 +189,7 @@ func (p *program) eval(v *scope) (ref.Val, error) {
 		return nil, err
 	}
 	if out == nil || types.IsUnknownOrError(out) {
-		return nil, fmt.Errorf("no value")
+		return nil, fmt.Errorf("the expression has no value")
 	}
 	if p.convert {
 		out = plainValue(out, p.convertDeep)

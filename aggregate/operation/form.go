@@ -15,9 +15,9 @@ import (
 )
 
 var (
-	errFormNotMap   = errors.New("encoding form needs a map")
+	errFormNotMap   = errors.New("form encoding requires a map")
 	errNestedList   = errors.New("a form cannot contain a nested list (a list directly inside a list)")
-	errRepeatedMap  = errors.New("a form with form_lists: repeat cannot contain a map inside a list")
+	errRepeatedMap  = errors.New("a form with \"form_lists: repeat\" cannot contain a map inside a list")
 	errFormBrackets = errors.New("a nested member of a form has an empty name or a bracket in its name")
 )
 

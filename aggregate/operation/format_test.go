@@ -93,7 +93,7 @@ func TestEncodedContent(t *testing.T) {
 // A keyword without effect is an error in a proposal, but not in a registered contract (O2).
 func TestIneffectiveKeywords(t *testing.T) {
 	for schema, want := range map[string]string{
-		"{type: string, format: emial}":                                  `input.properties.v.format: "emial" is not supported; want one of date, date-time`,
+		"{type: string, format: emial}":                                  `input.properties.v.format: "emial" is not supported; expected one of date, date-time`,
 		"{type: string, format: int64}":                                  `"int64" is not supported`,
 		"{type: integer, format: date}":                                  "input.properties.v.format: has no effect on type integer; it applies only to string",
 		"{type: integer, minLength: 3}":                                  "input.properties.v.minLength: has no effect on type integer; it applies only to string",
@@ -104,7 +104,7 @@ func TestIneffectiveKeywords(t *testing.T) {
 		"{if: {type: string}}":                                           "has no effect without then or else",
 		"{minContains: 2}":                                               "has no effect without contains",
 		"{contentSchema: {}}":                                            "has no effect without contentMediaType",
-		"{contentMediaType: image/png}":                                  `"image/png" is not supported; want one of application/json`,
+		"{contentMediaType: image/png}":                                  `"image/png" is not supported; expected one of application/json`,
 		"{allOf: [{type: string, contentEncoding: base16}]}":             "allOf[0].contentEncoding",
 		"{type: string, maxLength: 3, format: email}":                    "",
 		"{type: [number, 'null'], maximum: 3}":                           "",

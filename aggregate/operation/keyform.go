@@ -68,7 +68,7 @@ func (c *compiler) keyForm(n *node) *keyForm {
 	around := out.before + out.after
 	if err != nil || out.form == nil || len(around) > maxKeyText || strings.ContainsFunc(around, func(r rune) bool { return r < ' ' || r > '~' }) {
 		names := slices.Sorted(maps.Keys(forms))
-		c.errorf(n, "want one of ${%s}, with at most %d characters of ASCII around it", strings.Join(names, "}, ${"), maxKeyText)
+		c.errorf(n, "must be one of ${%s}, with at most %d characters of ASCII around it", strings.Join(names, "}, ${"), maxKeyText)
 		return nil
 	}
 	return out

@@ -49,7 +49,7 @@ func (c *compiler) checkIneffectiveKeywords(schema *node) {
 			c.errorAt(f.line, f.column, join(schema.key, f.name), format, args...)
 		}
 		if can, known := checkedValues[f.name]; known && f.value.shape == text && !slices.Contains(can, f.value.text) {
-			fault("%q is not supported; want one of %s", f.value.text, strings.Join(can, ", "))
+			fault("%q is not supported; expected one of %s", f.value.text, strings.Join(can, ", "))
 		}
 		if of, some := keywordTypes[f.name]; some && len(types) > 0 && !slices.ContainsFunc(of, func(t string) bool { return slices.Contains(types, t) }) {
 			fault("has no effect on type %s; it applies only to %s", strings.Join(types, " or "), strings.Join(of, " or "))

@@ -44,14 +44,14 @@ func (c *compiler) pacing(out *Contract, s section) {
 			count, _ := strconv.ParseInt(m[1], 10, 64) // at most nine digits
 			out.Rate = Rate{count, rateUnits[m[2]]}
 		} else {
-			c.errorf(n, "want a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
+			c.errorf(n, "must be a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
 		}
 	}
 	out.PauseAfterUnknown = c.integer(s.get("pause_after_unknown"), 1, maxPauseAfterUnknown, 0)
 	n := s.get("on_unreachable")
 	out.WaitsIfUnreachable = c.oneOf(n, "fail", "wait") == "wait"
 	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != "" {
-		c.errorf(n, "wait needs kind http, because only that adapter connects before the claim")
+		c.errorf(n, "\"wait\" requires the http adapter, because only that adapter connects before the effect is claimed")
 	}
 }
 

@@ -48,7 +48,7 @@ func TestDeepNesting(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		_, err := Propose("deep.yaml", []byte(text))
 		runtime.ReadMemStats(&after)
-		if err == nil || !strings.Contains(err.Error(), "nested deeper than 48") || !strings.HasPrefix(err.Error(), "deep.yaml:") {
+		if err == nil || !strings.Contains(err.Error(), "nested more than 48 levels deep") || !strings.HasPrefix(err.Error(), "deep.yaml:") {
 			t.Errorf("%s: %v", name, err)
 		}
 		if took := after.TotalAlloc - before.TotalAlloc; took > 100<<20 {

@@ -32,7 +32,7 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 	case KindHTTP, "":
 		keys = append(keys, "header")
 	case KindNATS, KindExec:
-		c.errorf(n, "kind %s has no precondition", kind)
+		c.errorf(n, "the %s adapter does not support preconditions", kind)
 		return nil
 	}
 	s := c.section(n, keys...)
@@ -68,7 +68,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	members, _ := value.(map[string]any)
 	for _, name := range c.neededMembers() {
 		if _, ok := members[name]; !ok {
-			return incompleteError("it has no member " + name + ", which the operation sends")
+			return incompleteError("the precondition is missing the member " + name + ", which the operation sends")
 		}
 	}
 	if err := p.checkValue("its value", state); err != nil || c.send == nil || p.Header != "" {
@@ -90,7 +90,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 type incompleteError string
 
 func (e incompleteError) Error() string {
-	return string(e) + "; send the version or digest of the resource as you last saw it"
+	return string(e) + "; send the last version or digest of the resource that you read"
 }
 
 func (incompleteError) Unwrap() error { return ErrNoPrecondition }
@@ -102,7 +102,7 @@ func (p *Precondition) checkValue(label, value string) error {
 	wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
 	switch {
 	case p.Required && (len(tags) == 0 || wildcard):
-		return incompleteError(label + " is blank or *, which does not count")
+		return incompleteError(label + " is blank or \"*\", which does not identify a version")
 	case len(tags) == 0:
 		return fmt.Errorf("%w: %s is blank", ErrPrecondition, label)
 	}

@@ -33,7 +33,7 @@ func (c *compiler) references(input, exposes *node) (names []string) {
 			if format := f.value.get("format"); format != nil && format.text == effectRef {
 				names, here = append(names, f.name), append(here, format)
 				if exposes == nil || !slices.Contains(exposes.stringValues(), f.name) {
-					c.errorf(format, "payload.%s refers to another effect, so it must be in exposes", f.name)
+					c.errorf(format, "payload.%s refers to another effect, so it must be listed in \"exposes\"", f.name)
 				}
 			}
 		}

@@ -59,7 +59,7 @@ func (c *Contract) CheckReferences(p Payload) error {
 		}
 		values, _ := p.references[use.field].(map[string]any)
 		if _, ok := values[use.member]; !ok {
-			return fmt.Errorf("payload.%s refers to effect %s, which has no %s; the operation needs it", use.field, id, use.member)
+			return fmt.Errorf("payload.%s refers to effect %s, which does not have the %s that the operation requires", use.field, id, use.member)
 		}
 	}
 	return nil
@@ -73,13 +73,13 @@ func (l *language) noteReferences(uses []variableUse) error {
 		switch path := use.path; {
 		case path[0] != "references":
 		case len(path) > 1 && !slices.Contains(l.refs, path[1]):
-			return fmt.Errorf("references.%s: input has no such member with format: %s", path[1], effectRef)
+			return fmt.Errorf("references.%s: the input schema has no such member with \"format: %s\"", path[1], effectRef)
 		case len(path) == 2 && use.tested:
 			l.referenceUses = append(l.referenceUses, referenceUse{field: path[1]})
 		case len(path) > 2 && slices.Contains(referenceMembers, path[2]):
 			l.referenceUses = append(l.referenceUses, referenceUse{path[1], path[2], use.optional || use.tested})
 		default:
-			return errors.New("write references.MEMBER.provider_ref or references.MEMBER.result")
+			return errors.New("a reference must have the form references.MEMBER.provider_ref or references.MEMBER.result")
 		}
 	}
 	return nil

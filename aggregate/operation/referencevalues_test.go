@@ -46,11 +46,11 @@ func TestReferencedValues(t *testing.T) {
 	}
 	for lacks, values := range map[string]events.Reference{"provider_ref": {Result: events.Raw(`{}`)}, "result": {ProviderRef: "ch_1"}} {
 		err := c.CheckReferences(payload.WithReferences(events.References{"charge": values}))
-		if err == nil || !strings.Contains(err.Error(), "payload.charge refers to effect C, which has no "+lacks) {
+		if err == nil || !strings.Contains(err.Error(), "payload.charge refers to effect C, which does not have the "+lacks) {
 			t.Errorf("without %s: %v", lacks, err)
 		}
 	}
-	wantFault(t, strings.Replace(refund, "result.amount", "cost.amount", 1), "9 cost.cents: write references.MEMBER")
+	wantFault(t, strings.Replace(refund, "result.amount", "cost.amount", 1), "9 cost.cents: a reference must have the form references.MEMBER")
 	if _, got := examineText(t, strings.Replace(refund, `.?currency.orValue("usd")`, ".currency", 1)); got != "" {
 		t.Errorf("operation check: %s", got)
 	}

@@ -138,7 +138,7 @@ func urlProblem(t *template) string {
 	first := t.parts[0].literal
 	scheme, rest, found := strings.Cut(first, "://")
 	if !found || scheme != "http" && scheme != "https" {
-		return "want a literal http:// or https:// and host"
+		return "must start with a literal http:// or https:// and a host"
 	}
 	authority, _, _ := strings.Cut(strings.ReplaceAll(rest, "?", "/"), "/")
 	if len(authority) == len(rest) && len(t.parts) > 1 {
@@ -159,7 +159,7 @@ func urlProblem(t *template) string {
 	case strings.Contains(sample, "#"):
 		return "contains a fragment, which is never sent; remove it"
 	case u.Hostname() == "" || !validPort(u):
-		return "want a host, optionally with a port from 1 to 65535"
+		return "must have a host, optionally with a port from 1 to 65535"
 	default:
 		return ""
 	}

@@ -32,7 +32,7 @@ func (c *compiler) parseRequirements(out *Contract, s section) {
 		if n != nil && n.shape == list && len(n.items) == 0 {
 			c.errorf(n, "empty list; remove the key")
 		}
-		return c.names(n, maxRequirements, events.ValidToken, "1 to 64 characters of a-z 0-9 - _")
+		return c.names(n, maxRequirements, events.ValidToken, "1 to 64 characters from a-z 0-9 - _")
 	}
 	if c.format < 2 {
 		return

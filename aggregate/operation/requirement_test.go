@@ -73,15 +73,15 @@ func TestRequirementErrors(t *testing.T) {
 		{"outcome: no_effect", "outcome: no_effect, audit: {by: '\"x\"'}", "outcomes[2].audit: audit is only allowed with outcome succeeded"},
 		{"audit: [receipt, by]", "audit: [receipt]", "outcomes[0].audit.by: not declared by the contract"},
 		{"audit: [receipt, by]", "audit: []", "audit: empty"},
-		{"audit: [receipt, by]", "audit: [receipt, By]", "audit[1]: want 1 to 64"},
+		{"audit: [receipt, by]", "audit: [receipt, By]", "audit[1]: must be 1 to 64"},
 		{"response.json.held == false", "response.status", "outcomes[0].cleanup.hold: CEL: the result has type int"},
 		{"{receipt: response.json.receipt, by: response.json.by}, cleanup", "{receipt: response.status == 200, by: response.json.by}, cleanup", "outcomes[0].audit.receipt: CEL: the result has type bool"},
-		{"${uuid}", "${idempotency_key}", "idempotency.format: want one of ${hex32}, ${hex40}, ${key}, ${uuid}"},
-		{"${uuid}", "constant", "idempotency.format: want one of"},
-		{"${uuid}", "${uuid}${uuid}", "idempotency.format: want one of"},
-		{"${uuid}", "${uuid}é", "idempotency.format: want one of"},
-		{"${uuid}", "${uuid", "idempotency.format: want one of"},
-		{"required: true", "required: yes", "precondition.required: want true or false"},
+		{"${uuid}", "${idempotency_key}", "idempotency.format: must be one of ${hex32}, ${hex40}, ${key}, ${uuid}"},
+		{"${uuid}", "constant", "idempotency.format: must be one of"},
+		{"${uuid}", "${uuid}${uuid}", "idempotency.format: must be one of"},
+		{"${uuid}", "${uuid}é", "idempotency.format: must be one of"},
+		{"${uuid}", "${uuid", "idempotency.format: must be one of"},
+		{"required: true", "required: yes", "precondition.required: must be true or false"},
 		{"DELETE", "GET", ""},
 		{"DELETE", "POST", ""},
 	} {
@@ -94,7 +94,7 @@ func TestRequirementErrors(t *testing.T) {
 		}
 	}
 	file := "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a}\naudit: [a]\n"
-	if _, err := Propose("x.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), "audit: not allowed for kind file") {
+	if _, err := Propose("x.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), "audit: not allowed for the file adapter") {
 		t.Error(err)
 	}
 }

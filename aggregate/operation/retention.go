@@ -22,9 +22,9 @@ func (c *compiler) responseRetention(out *Contract, s section) {
 	out.ReturnResponse = c.boolean(returned)
 	switch {
 	case out.ReturnResponse && out.Kind == KindFile:
-		c.errorf(returned, "kind file has no response")
+		c.errorf(returned, "the file adapter has no response to return")
 	case out.ReturnResponse && out.ResponseKeep == 0:
-		c.errorf(returned, "needs a response_keep above 0s")
+		c.errorf(returned, "requires response_keep to be greater than 0s")
 	}
 }
 

@@ -54,7 +54,7 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 	if out.notFound {
 		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "result"} {
 			if extra := s.get(key); extra != nil {
-				c.errorf(extra, "a not_found rule concludes no outcome, so it cannot have %s", key)
+				c.errorf(extra, "a not_found rule has no outcome, so it cannot set %s", key)
 			}
 		}
 		return out
@@ -65,8 +65,8 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 		out.means = events.MeansAccepted
 		// a registered contract is silently downgraded to accepted
 		if means := s.get("means"); means != nil && c.proposed {
-			c.errorf(means, "a program's output is not enough to prove completed; explain in adapter.guarantees why it is "+
-				"reliable, or use accepted")
+			c.errorf(means, "a program's output alone does not prove \"completed\"; explain in adapter.guarantees why the "+
+				"output is reliable, or use \"accepted\"")
 		}
 	}
 	out.providerRef = c.expression(s.get("provider_ref"), l, vars, textKinds...)
@@ -78,7 +78,7 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 	}
 	out.retry = c.boolean(s.get("retry"))
 	if out.retry && out.outcome != events.OutcomeNoEffect && out.outcome != "" {
-		c.errorf(s.get("retry"), "needs outcome no_effect, because only an effect that provably did not happen can be retried")
+		c.errorf(s.get("retry"), "requires \"outcome: no_effect\", because only an effect that provably did not happen can be retried")
 	}
 	out.result = c.expression(s.get("result"), l, vars, jsonKinds...)
 	c.ruleRequirements(&out, s, l, vars)
@@ -94,7 +94,7 @@ func (c *compiler) means(n *node, outcome events.Outcome) events.Means {
 	}
 	means := events.Means(c.oneOf(n, string(events.MeansAccepted), string(events.MeansCompleted)))
 	if outcome != "" && outcome != events.OutcomeSucceeded {
-		c.errorf(n, "means is only allowed with outcome succeeded")
+		c.errorf(n, "is allowed only with \"outcome: succeeded\"")
 	}
 	return means
 }
@@ -151,23 +151,23 @@ func (c *compiler) checkNeedsQuery(s section, r *Reconcile) {
 		return
 	}
 	if rules := s.get("rules"); rules != nil {
-		c.errorf(rules, "rules need a query; declare reconcile.query")
+		c.errorf(rules, "requires a query; declare reconcile.query")
 	}
 	if r.NotFoundIsConclusive {
-		c.errorf(s.get("not_found_is_conclusive"), "needs a query; declare reconcile.query")
+		c.errorf(s.get("not_found_is_conclusive"), "requires a query; declare reconcile.query")
 	}
 	if r.AutoFor > 0 {
-		c.errorf(s.get("auto_for"), "needs a query; declare reconcile.query")
+		c.errorf(s.get("auto_for"), "requires a query; declare reconcile.query")
 	}
 	if r.Auto {
-		c.errorf(s.get("auto"), "needs a query; declare reconcile.query")
+		c.errorf(s.get("auto"), "requires a query; declare reconcile.query")
 	}
 }
 
 func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *language) {
 	own := s.get("resubmit_rules")
 	if r.ResubmitSameKey && (out.Idempotency == nil || !out.Idempotency.coversResubmission) {
-		c.errorf(s.get("resubmit_same_key"), "needs idempotency with %s",
+		c.errorf(s.get("resubmit_same_key"), "requires an idempotency section with %s",
 			strings.Join([]string{"scope", "retention", "concurrent: true", "mismatch_rejected: true (or mismatch: rejected or replayed)"}, ", "))
 	}
 	if own == nil {
@@ -175,7 +175,7 @@ func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *langu
 		return
 	}
 	if !r.ResubmitSameKey {
-		c.errorf(own, "needs resubmit_same_key: true")
+		c.errorf(own, "requires \"resubmit_same_key: true\"")
 	}
 	out.resubmitRules = c.rules(own, l, ruleOutcome)
 }

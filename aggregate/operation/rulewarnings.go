@@ -35,8 +35,8 @@ func (x *examiner) checkRepeatedMethod(s sample) {
 	}
 	for _, status := range []int64{404, 410} {
 		if rule := x.noEffectRule(status, s); rule != "" {
-			x.add(rule+".when", fmt.Sprintf("concludes no_effect for status %d, but proxies may repeat a %s, and the repeat "+
-				"gets %[1]d after the first request took effect", status, x.send.method),
+			x.add(rule+".when", fmt.Sprintf("concludes no_effect for status %d, but a proxy may retry a %s request, and the "+
+				"retry can return %[1]d after the first request took effect", status, x.send.method),
 				"leave that status out, so that the effect is unknown until it is reconciled", true)
 			return
 		}
@@ -70,13 +70,13 @@ func (x *examiner) checkListRule(r *rule) {
 		}
 		when.any = when.any || use.any && !identifiesEffect(r.terms()[key])
 		if use.indexed && when.searched && !when.indexed && identifiesEffect(r.when) {
-			x.add(r.name+"."+key, "reads a list item by its position, which need not be the item that when found", next, true)
+			x.add(r.name+"."+key, "reads a list item by index, which may not be the item that the \"when\" condition matched", next, true)
 		}
 	}
 	// A provider_ref that selects the effect's item is a condition too, because the rule does not
 	// match without it (O9).
 	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
-		x.add(r.name+".when", "concludes from a list without comparing idempotency_key, effect_id or provider_ref, "+
+		x.add(r.name+".when", "derives the outcome from a list without comparing idempotency_key, effect_id or provider_ref, "+
 			"so it may match another effect's item if the service ignores the filter", next, true)
 	}
 }

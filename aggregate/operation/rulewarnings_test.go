@@ -16,7 +16,7 @@ func wantDoubt(t *testing.T, text, want string) {
 
 func TestWarnAboutLists(t *testing.T) {
 	const (
-		unchecked = "12 reconcile.rules[0].when: concludes from a list"
+		unchecked = "12 reconcile.rules[0].when: derives the outcome from a list"
 		exists    = "response.json.data.exists(x, x.key == idempotency_key)"
 		filtered  = "response.json.data.filter(x, x.key == idempotency_key)[0].id"
 	)
@@ -28,7 +28,7 @@ func TestWarnAboutLists(t *testing.T) {
 		{"response.status == 200", "response.json.data[0].id", unchecked},
 		{"response.json.data.exists(effect_id, effect_id == 'a')", "'a'", unchecked},
 		{"size(xml.children(response.xml.R, 'item')) > 0", "'a'", unchecked},
-		{exists, "response.json.data[0].id", "14 reconcile.rules[0].provider_ref: reads a list item by its position"},
+		{exists, "response.json.data[0].id", "14 reconcile.rules[0].provider_ref: reads a list item by index"},
 		{exists, filtered, ""},
 		{"size(response.json.data) > 0", filtered, ""},
 		{"response.json.data[0].effect == effect_id", "response.json.data[0].id", ""},
@@ -45,7 +45,7 @@ func TestWarnAboutLists(t *testing.T) {
 }
 
 func TestWarnAboutRepeatedMethods(t *testing.T) {
-	const warning = "9 outcomes[0].when: concludes no_effect for status 404, but proxies may repeat"
+	const warning = "9 outcomes[0].when: concludes no_effect for status 404, but a proxy may retry"
 	for _, tc := range []struct{ method, rule, want string }{
 		{"DELETE", "when: response.status == 404, outcome: no_effect", warning},
 		{"PUT", "when: 'response.status in [400, 404]', outcome: no_effect", warning},
@@ -82,7 +82,7 @@ func TestExamineReadsTheWholePrecondition(t *testing.T) {
 	wantDoubt(t, post(body, "precondition: {from: precondition.rv, required: true}"), "")
 	wantDoubt(t, post(body, "precondition: {header: If-Match, from: precondition.rv, required: true}"), "")
 	wantDoubt(t, post("body: precondition.n + 1", "precondition: {from: string(precondition.n), required: true}"), "")
-	wantDoubt(t, post(body, "precondition: {from: precondition.rv}"), "9 adapter.body: not computable for a request without a precondition")
+	wantDoubt(t, post(body, "precondition: {from: precondition.rv}"), "9 adapter.body: cannot be evaluated for a request without a precondition")
 }
 
 // A sample response has members of the types that the expressions need, so a working file gets no
@@ -99,7 +99,7 @@ func TestExamineBuildsMatchingResponses(t *testing.T) {
 			t.Errorf("%s: %+v", tc.when, x)
 		}
 	}
-	wantDoubt(t, post("", strings.Replace(querySection, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: not computable")
+	wantDoubt(t, post("", strings.Replace(querySection, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: cannot be evaluated")
 	// An expression that parses but is otherwise invalid must not cause a panic.
 	readsOf("contains()", "a.encode()", "children(a)", "a.orValue()").sampleValue("x", "a")
 }

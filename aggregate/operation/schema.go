@@ -52,7 +52,7 @@ func (c *compiler) input(n *node) (*schemaGraph, events.Raw) {
 		return nil, nil
 	}
 	if n.shape != object {
-		c.errorf(n, "want a JSON Schema, got %s", n.shape)
+		c.errorf(n, "must be a JSON Schema, got %s", n.shape)
 		return nil, nil
 	}
 	before := len(c.faults)
@@ -121,7 +121,7 @@ func (c *compiler) keywords(n *node) {
 		return
 	}
 	if n.shape != object {
-		c.errorf(n, "want a schema, got %s", n.shape)
+		c.errorf(n, "must be a schema, got %s", n.shape)
 		return
 	}
 	for _, f := range n.fields {
@@ -162,9 +162,9 @@ func (c *compiler) keyword(f field, kind keyword) {
 		case f.name == "pattern" && v.shape == text:
 			c.pattern(v, v.text)
 		case f.name == "$schema" && v.text != dialect:
-			c.errorf(v, "want %s", dialect)
+			c.errorf(v, "must be %s", dialect)
 		case (f.name == "$ref" || f.name == "$dynamicRef") && !strings.HasPrefix(v.text, "#"):
-			c.errorf(v, "want a reference into this schema, such as #/$defs/name")
+			c.errorf(v, "must be a reference into this schema, such as #/$defs/name")
 		}
 	}
 }

@@ -12,8 +12,8 @@ func TestValidateProtected(t *testing.T) {
 		`input: {type: object, additionalProperties: false, properties: {to: {type: string}, by: {type: object, additionalProperties: {type: integer}}}}`, 1))
 	for payload, want := range map[string]string{
 		`{"hunter2": 1}`:          "payload: has unknown members",
-		`{"by": {"hunter2": ""}}`: "payload/by: want integer",
-		`{"to": 1}`:               "payload/to: want string",
+		`{"by": {"hunter2": ""}}`: "payload/by: must be of type integer",
+		`{"to": 1}`:               "payload/to: must be of type string",
 	} {
 		if err := c.Validate(mustPayload(t, payload)); err == nil || err.Error() != want {
 			t.Errorf("%s: %v, want %s", payload, err, want)
@@ -35,23 +35,23 @@ func TestValidate(t *testing.T) {
 		{`{"account": "hunter2", "amount": 1}`, "payload/account", "does not match the pattern"},
 		{`{"account": "h", "amount": 1}`, "payload/account", "too short"},
 		{`{"account": "hunterhunter", "amount": 1}`, "payload/account", "too long"},
-		{`{"account": 5, "amount": 1}`, "payload/account", "want string"},
+		{`{"account": 5, "amount": 1}`, "payload/account", "must be of type string"},
 		{`{"account": "ab", "amount": 0}`, "payload/amount", "below the minimum"},
 		{`{"account": "ab", "amount": 101}`, "payload/amount", "above the maximum"},
-		{`{"account": "ab", "amount": 1.5}`, "payload/amount", "want integer"},
-		{`{"account": "ab", "amount": "1"}`, "payload/amount", "want integer"},
-		{`{"account": "ab", "amount": null}`, "payload/amount", "want integer"},
+		{`{"account": "ab", "amount": 1.5}`, "payload/amount", "must be of type integer"},
+		{`{"account": "ab", "amount": "1"}`, "payload/amount", "must be of type integer"},
+		{`{"account": "ab", "amount": null}`, "payload/amount", "must be of type integer"},
 		{`{"account": "ab", "amount": 1, "kind": "hunter2"}`, "payload/kind", "not one of the allowed values"},
 		{`{"account": "ab", "amount": 1, "tags": ["a", "b", "c"]}`, "payload/tags", "too long"},
 		{`{"account": "ab", "amount": 1, "tags": ["a", "a"]}`, "payload/tags", "does not satisfy uniqueItems"},
-		{`{"account": "ab", "amount": 1, "tags": ["a", 2]}`, "payload/tags/1", "want string"},
+		{`{"account": "ab", "amount": 1, "tags": ["a", 2]}`, "payload/tags/1", "must be of type string"},
 		{`{"account": "ab", "amount": 1, "a/b": 2}`, "payload/a~1b", "not the required value"},
 		{`{"account": "ab", "amount": 1, "never": 2}`, "payload/never", "not allowed"},
-		{`{"account": "ab", "amount": 1, "either": "hunter2"}`, "payload/either", "want integer"},
-		{`{"account": 5, "amount": "x", "kind": 1, "tags": 1}`, "payload/account", "want string"},
-		{`[]`, "payload", "want object"},
-		{`null`, "payload", "want object"},
-		{`"hunter2"`, "payload", "want object"},
+		{`{"account": "ab", "amount": 1, "either": "hunter2"}`, "payload/either", "must be of type integer"},
+		{`{"account": 5, "amount": "x", "kind": 1, "tags": 1}`, "payload/account", "must be of type string"},
+		{`[]`, "payload", "must be of type object"},
+		{`null`, "payload", "must be of type object"},
+		{`"hunter2"`, "payload", "must be of type object"},
 		{`{"account": "ab", "amount": 1, "` + strings.Repeat("n", 999) + `": 1}`, "payload", `unknown "` + strings.Repeat("n", 64) + `…"`},
 	}
 	for _, tc := range cases {

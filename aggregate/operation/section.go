@@ -19,7 +19,7 @@ type section struct {
 // reports an error and returns an empty section.
 func (c *compiler) section(n *node, keys ...string) section {
 	if n.shape != object {
-		c.errorf(n, "want a mapping, got %s", n.shape)
+		c.errorf(n, "must be a mapping, got %s", n.shape)
 		return section{&node{shape: null, line: n.line, column: n.column, key: n.key}, c}
 	}
 	for _, f := range n.fields {
@@ -63,7 +63,7 @@ func (c *compiler) str(n *node) string {
 		return ""
 	}
 	if n.shape != text {
-		c.errorf(n, "want text, got %s", n.shape)
+		c.errorf(n, "must be a string, got %s", n.shape)
 		return ""
 	}
 	if n.text == "" {
@@ -78,7 +78,7 @@ func (c *compiler) boolean(n *node) bool {
 	}
 	v, ok := n.value.(bool)
 	if !ok {
-		c.errorf(n, "want true or false, got %s", n.shape)
+		c.errorf(n, "must be true or false, got %s", n.shape)
 	}
 	return v
 }
@@ -90,9 +90,9 @@ func (c *compiler) integer(n *node, low, high, absent int64) int64 {
 	v, ok := n.value.(int64)
 	switch {
 	case !ok || n.shape != integer:
-		c.errorf(n, "want an integer, got %s", n.shape)
+		c.errorf(n, "must be an integer, got %s", n.shape)
 	case v < low || v > high:
-		c.errorf(n, "want %d to %d", low, high)
+		c.errorf(n, "must be between %d and %d", low, high)
 	}
 	return v
 }
@@ -104,7 +104,7 @@ func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Durat
 		return absent
 	}
 	if n.shape != text && (c.format < 3 || n.text != "0") {
-		c.errorf(n, "want a duration such as 10m, 2s or 24h, got %s", n.shape)
+		c.errorf(n, "must be a duration such as 10m, 2s or 24h, got %s", n.shape)
 		return absent
 	}
 	d, err := time.ParseDuration(n.text)
@@ -114,9 +114,9 @@ func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Durat
 	}
 	switch {
 	case err != nil:
-		c.errorf(n, "want a duration such as 10m, 2s or 24h")
+		c.errorf(n, "must be a duration such as 10m, 2s or 24h")
 	case d < low || d > high:
-		c.errorf(n, "want %s to %s", low, high)
+		c.errorf(n, "must be between %s and %s", low, high)
 	}
 	return d
 }
@@ -124,7 +124,7 @@ func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Durat
 func (c *compiler) token(n *node) string {
 	s := c.str(n)
 	if s != "" && !events.ValidToken(s) {
-		c.errorf(n, "want 1 to 64 characters of a-z 0-9 - _")
+		c.errorf(n, "must be 1 to 64 characters from a-z 0-9 - _")
 		return ""
 	}
 	return s
@@ -134,7 +134,7 @@ func (c *compiler) token(n *node) string {
 func (c *compiler) oneOf(n *node, words ...string) string {
 	s := c.str(n)
 	if s != "" && !slices.Contains(words, s) {
-		c.errorf(n, "want one of %s", strings.Join(words, ", "))
+		c.errorf(n, "must be one of %s", strings.Join(words, ", "))
 		return ""
 	}
 	return s
@@ -146,7 +146,7 @@ func (c *compiler) list(n *node, limit int) []*node {
 		return nil
 	}
 	if n.shape != list {
-		c.errorf(n, "want a list, got %s", n.shape)
+		c.errorf(n, "must be a list, got %s", n.shape)
 		return nil
 	}
 	if len(n.items) > limit {
@@ -164,7 +164,7 @@ func (c *compiler) names(n *node, limit int, valid func(string) bool, want strin
 		switch {
 		case s == "":
 		case !valid(s):
-			c.errorf(item, "want %s", want)
+			c.errorf(item, "must be %s", want)
 		case slices.Contains(out, s):
 			c.errorf(item, "listed twice")
 		default:
@@ -180,7 +180,7 @@ func (c *compiler) mapFields(n *node, limit int) []field {
 		return nil
 	}
 	if n.shape != object {
-		c.errorf(n, "want a mapping, got %s", n.shape)
+		c.errorf(n, "must be a mapping, got %s", n.shape)
 		return nil
 	}
 	if len(n.fields) > limit {

@@ -21,64 +21,64 @@ func TestInvalidSettings(t *testing.T) {
 		return "auth: {kind: oauth2, token_url: 'https://id.example/t', client_id: c, client_secret: A, " + more + "}"
 	}
 	for _, tc := range []struct{ adapter, more, want string }{
-		{"encoding: xml", "", "9 adapter.encoding: want one of json, form, raw"},
-		{"encoding: raw", "", "9 adapter.encoding: encoding raw needs a body"},
+		{"encoding: xml", "", "9 adapter.encoding: must be one of json, form, raw"},
+		{"encoding: raw", "", "9 adapter.encoding: raw encoding requires a body"},
 		{"encoding: raw\nbody: '[1]'", "", "10 adapter.body: CEL: the result has type list"},
-		{"form_lists: repeat", "", "9 adapter.form_lists: needs encoding: form"},
-		{"encoding: form\nform_lists: comma", "", "10 adapter.form_lists: want one of"},
-		{"auth: {kind: digest, user: A}", secrets, "9 adapter.auth.kind: want one of basic, oauth2, aws_sigv4"},
-		{"auth: basic", "", "9 adapter.auth: want a mapping"},
+		{"form_lists: repeat", "", "9 adapter.form_lists: requires \"encoding: form"},
+		{"encoding: form\nform_lists: comma", "", "10 adapter.form_lists: must be one of"},
+		{"auth: {kind: digest, user: A}", secrets, "9 adapter.auth.kind: must be one of basic, oauth2, aws_sigv4"},
+		{"auth: basic", "", "9 adapter.auth: must be a mapping"},
 		{"auth: {user: A}", secrets, "9 adapter.auth.kind: missing"},
-		{"auth:\n  kind: basic\n  user: A\n  password: hunter2", secrets, "12 adapter.auth.password: want the name of a secret"},
-		{"auth: {kind: basic, user: UNLISTED, password: B}", secrets, "9 adapter.auth.user: want the name of a secret"},
-		{"auth: {kind: basic, user: sk_live_1}", secrets, "9 adapter.auth.user: want the name of a secret"},
+		{"auth:\n  kind: basic\n  user: A\n  password: hunter2", secrets, "12 adapter.auth.password: must be the name of a secret"},
+		{"auth: {kind: basic, user: UNLISTED, password: B}", secrets, "9 adapter.auth.user: must be the name of a secret"},
+		{"auth: {kind: basic, user: sk_live_1}", secrets, "9 adapter.auth.user: must be the name of a secret"},
 		{"auth: {kind: basic, user: 'a:b', password: B}", secrets, "9 adapter.auth.user: a user name cannot"},
 		{"auth: {kind: basic, user: A, region: x}", secrets, "9 adapter.auth.region: unknown key"},
-		{"auth: {kind: basic, user: A}\nheaders: {authorization: x}", secrets, "10 adapter.headers.authorization: auth sets this header"},
+		{"auth: {kind: basic, user: A}\nheaders: {authorization: x}", secrets, "10 adapter.headers.authorization: this header is already set"},
 		{"auth: {kind: oauth2, client_id: c, client_secret: A}", secrets, "9 adapter.auth.token_url: missing"},
 		{"auth: {kind: oauth2, token_url: 'https://u:p@id.example/', client_id: c, client_secret: A}", secrets, "9 adapter.auth.token_url: credentials"},
 		{"auth: {kind: oauth2, token_url: 'https://id.example/${payload.a}', client_id: c, client_secret: A}", secrets, "9 adapter.auth.token_url: this value is literal"},
-		{oauth("grant: password"), secrets, "9 adapter.auth.grant: want one of"},
-		{oauth("scopes: ['a b']"), secrets, "9 adapter.auth.scopes[0]: want one scope"},
+		{oauth("grant: password"), secrets, "9 adapter.auth.grant: must be one of"},
+		{oauth("scopes: ['a b']"), secrets, "9 adapter.auth.scopes[0]: must be one scope"},
 		{oauth("params: {scope: a}"), secrets, "9 adapter.auth.params.scope: effectd sets"},
 		{oauth("header: Host"), secrets, "9 adapter.auth.header: header Host is reserved"},
 		{oauth("header: Idempotency-Key"), secrets, "9 adapter.auth: sets the header Idempotency-Key"},
 		{oauth(""), secrets + "precondition: {header: Authorization, from: precondition.a}", "9 adapter.auth: sets the header Authorization"},
 		{"auth: {kind: oauth2, grant: jwt_bearer, token_url: 'https://id.example/', issuer: a}", "", "9 adapter.auth.key: missing"},
 		{"auth: {kind: aws_sigv4, service: s3, access_key_id: A, secret_access_key: B}", secrets, "9 adapter.auth.region: missing"},
-		{"auth: {kind: aws_sigv4, service: s3/x, region: r, access_key_id: A, secret_access_key: B}", secrets, "9 adapter.auth.service: want a literal"},
+		{"auth: {kind: aws_sigv4, service: s3/x, region: r, access_key_id: A, secret_access_key: B}", secrets, "9 adapter.auth.service: must be a literal"},
 		{"tls: {cert: A}", secrets, "9 adapter.tls.key: missing"},
 		{"tls: {key: A}", secrets, "9 adapter.tls.cert: missing"},
-		{"tls: {ca: /etc/ca.pem}", "", "9 adapter.tls.ca: want the name of a secret"},
-		{"tls: {}", "", "9 adapter.tls: want ca"},
-		{"proxy: socks5://p:1080", "", "9 adapter.proxy: want a literal"},
-		{"proxy: http://p:3128/path", "", "9 adapter.proxy: want a literal"},
+		{"tls: {ca: /etc/ca.pem}", "", "9 adapter.tls.ca: must be the name of a secret"},
+		{"tls: {}", "", "9 adapter.tls: must set ca"},
+		{"proxy: socks5://p:1080", "", "9 adapter.proxy: must be a literal"},
+		{"proxy: http://p:3128/path", "", "9 adapter.proxy: must be a literal"},
 		{"proxy: http://u:hunter2@p", "", "9 adapter.proxy: credentials"},
 		{"proxy_auth: A", secrets, "9 adapter.proxy_auth: needs proxy"},
-		{"keep_alive: true", "", "9 adapter.keep_alive: want a duration"},
-		{"keep_alive: 1h", "", "9 adapter.keep_alive: want 0s to"},
+		{"keep_alive: true", "", "9 adapter.keep_alive: must be a duration"},
+		{"keep_alive: 1h", "", "9 adapter.keep_alive: must be between 0s and"},
 		{"secrets_in: env", "", "9 adapter.secrets_in: unknown key"},
-		{"", "rate: 25", "9 rate: want a whole number"},
-		{"", "rate: 0/s", "9 rate: want a whole number"},
-		{"", "rate: 0.5/s", "9 rate: want a whole number"},
-		{"", "rate: 5/d", "9 rate: want a whole number"},
-		{"", "on_unreachable: retry", "9 on_unreachable: want one of fail, wait"},
-		{"", "response_keep: -1s", "9 response_keep: want 0s to"},
-		{"", "response_keep: 0\nreturn_response: true", "10 return_response: needs a response_keep"},
-		{"", "outcomes: [{when: 'true', outcome: failed, retry: true}]", "9 outcomes[0].retry: needs outcome no_effect"},
+		{"", "rate: 25", "9 rate: must be a whole number"},
+		{"", "rate: 0/s", "9 rate: must be a whole number"},
+		{"", "rate: 0.5/s", "9 rate: must be a whole number"},
+		{"", "rate: 5/d", "9 rate: must be a whole number"},
+		{"", "on_unreachable: retry", "9 on_unreachable: must be one of fail, wait"},
+		{"", "response_keep: -1s", "9 response_keep: must be between 0s and"},
+		{"", "response_keep: 0\nreturn_response: true", "10 return_response: requires response_keep"},
+		{"", "outcomes: [{when: 'true', outcome: failed, retry: true}]", "9 outcomes[0].retry: requires \"outcome: no_effect"},
 		{"", "outcomes: [{when: 'true', outcome: failed, result: secret.A}]\n" + secrets, "9 outcomes[0].result: secrets can only be used"},
 		{"", strings.Replace(querySection, "not_found: true", "not_found: true, result: '1'", 1), "11 reconcile.rules[0].result: a not_found rule"},
 		{"", strings.Replace(querySection, "{url", "{next: '1', url", 1), "10 reconcile.query.next: CEL: the result has type int"},
 		{"", strings.Replace(querySection, "{url", "{keep_alive: 1s, url", 1), "10 reconcile.query.keep_alive: unknown key"},
 		{"", strings.Replace(querySection, "{url: 'https", "{tls: {ca: A}, url: 'http", 1) + secrets, "10 reconcile.query.tls: has no effect"},
-		{"", "reconcile: {auto_for: 1h}", "9 reconcile.auto_for: needs a query"},
-		{"", "idempotency: {mismatch: ignored}", "9 idempotency.mismatch: want one of"},
+		{"", "reconcile: {auto_for: 1h}", "9 reconcile.auto_for: requires a query"},
+		{"", "idempotency: {mismatch: ignored}", "9 idempotency.mismatch: must be one of"},
 		{"", "idempotency: {mismatch: replayed, mismatch_rejected: true}", "9 idempotency.mismatch_rejected: contradicts"},
 		{"", "precondition: {from: precondition.rv}", "9 precondition.header: missing"},
 		{"body: '[1].map(precondition, precondition)'", "precondition: {from: precondition.rv}", "10 precondition.header: missing"},
-		{"body: references.charge.provider_ref", "", "9 adapter.body: references.charge: input has no such member"},
-		{"body: references", "", "9 adapter.body: write references.MEMBER"},
-		{"body: secret.?A", secrets, "9 adapter.body: write secret.NAME"},
+		{"body: references.charge.provider_ref", "", "9 adapter.body: references.charge: the input schema has no such member"},
+		{"body: references", "", "9 adapter.body: a reference must have the form references.MEMBER"},
+		{"body: secret.?A", secrets, "9 adapter.body: a secret must be referenced as secret.NAME"},
 	} {
 		t.Run(tc.want, func(t *testing.T) {
 			text := post(tc.adapter, tc.more)
@@ -88,11 +88,11 @@ func TestInvalidSettings(t *testing.T) {
 			}
 		})
 	}
-	wantFault(t, execHead+"  secrets_in: argv\n", "9 adapter.secrets_in: want one of env")
+	wantFault(t, execHead+"  secrets_in: argv\n", "9 adapter.secrets_in: must be one of env")
 	wantFault(t, execHead+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and EFFECTD_")
-	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: wait needs kind http")
+	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http adapter")
 	// O4 also applies to optional syntax.
-	wantFault(t, strings.Replace(post("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here and must be in exposes")
+	wantFault(t, strings.Replace(post("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
 }
 
 // O11: the newer settings need log format 3, and MinFormat reports that.

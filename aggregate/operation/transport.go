@@ -65,7 +65,7 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 	if out.Auth != nil {
 		for _, f := range s.get("headers").members() {
 			if out.Auth.setsHeader(f.name) {
-				c.errorAt(f.line, f.column, f.value.key, "auth sets this header; remove one of the two")
+				c.errorAt(f.line, f.column, f.value.key, "this header is already set by \"auth\"; remove one of the two settings")
 			}
 		}
 	}
@@ -83,7 +83,7 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 	if n := s.get("proxy_auth"); n != nil {
 		out.ProxyAuth = c.secret(n, l, checkUserPassword)
 		if proxy := s.get("proxy"); out.Proxy == "" && (proxy == nil || proxy.isDisabled()) {
-			c.errorf(n, "needs proxy")
+			c.errorf(n, "requires \"proxy\" to be set")
 		}
 	}
 	if out == (Transport{}) {
@@ -113,7 +113,7 @@ func (c *compiler) tls(n *node, l *language) TLS {
 		out.Key = c.secret(s.need("key"), l, checkKeyOf(out.Cert))
 	}
 	if n.shape == object && len(n.fields) == 0 {
-		c.errorf(n, "want ca, or cert and key, or all three")
+		c.errorf(n, "must set ca, or cert and key, or all three")
 	}
 	return out
 }
@@ -127,10 +127,10 @@ func (c *compiler) proxy(n *node) string {
 	u, err := url.Parse(source)
 	switch {
 	case strings.Contains(source, "@"):
-		c.errorf(n, "credentials in a URL are not allowed; put user:password into a secret and name it in proxy_auth")
+		c.errorf(n, "credentials in a URL are not allowed; store user:password in a secret, and set proxy_auth to the secret's name")
 	case err != nil || u.Scheme != "http" || u.Hostname() == "" || !validPort(u) ||
 		strings.ContainsAny(source, "?#$") || u.Path != "" && u.Path != "/":
-		c.errorf(n, "want a literal http://HOST:PORT")
+		c.errorf(n, "must be a literal http://HOST:PORT")
 	default:
 		return origin(u.Scheme, u.Host)
 	}
@@ -159,11 +159,11 @@ func (c *compiler) secret(n *node, l *language, check secretCheck) string {
 		return ""
 	}
 	if !slices.Contains(l.secrets, name) {
-		next := "add the name to secrets, and put the value in a file or an environment variable of that name"
+		next := "add the name to \"secrets\", and put the value in a file or an environment variable of that name"
 		if strings.Contains(name, "${") {
 			next = "write only the name, without ${secret.…}"
 		}
-		c.errorf(n, "want the name of a secret that is listed in secrets: %s", next)
+		c.errorf(n, "must be the name of a secret that is listed in \"secrets\": %s", next)
 		return ""
 	}
 	if check != nil {

@@ -20,7 +20,7 @@ func describeViolation(e *jsonschema.ValidationError) string {
 	case *kind.DependentRequired:
 		return "missing " + quoteNames(k.Missing)
 	case *kind.Type:
-		return "want " + strings.Join(k.Want, " or ")
+		return "must be of type " + strings.Join(k.Want, " or ")
 	case *kind.Enum:
 		return "not one of the allowed values"
 	case *kind.Const:
@@ -35,9 +35,9 @@ func describeViolation(e *jsonschema.ValidationError) string {
 		return "too long"
 	case *kind.Format:
 		if k.Want == effectRef {
-			return "want an effect id (26 characters)"
+			return "must be an effect id (26 characters)"
 		}
-		return "want " + k.Want
+		return "must be a valid " + k.Want
 	case *kind.Pattern:
 		return "does not match the pattern"
 	case *kind.FalseSchema:

@@ -35,6 +35,6 @@ func (c *compiler) checkSecretsUsed(out *Contract, n *node) {
 	case out.Kind == KindHTTP:
 		c.warn(n, "no request uses "+names, "use it in auth, tls, a header or the body, or remove it")
 	default:
-		c.warn(n, "kind "+out.Kind+" passes no secrets, and no query uses "+names, "remove it from secrets")
+		c.warn(n, "the "+out.Kind+" adapter passes no secrets, and no query uses "+names, "remove it from secrets")
 	}
 }

@@ -36,7 +36,7 @@ func (v *nameChecker) checkEntityKind(p policySpan, variable, operator string, t
 	}
 	message := variable + " " + operator + " " + text + " is never true"
 	if operator == "==" && slices.Contains(allowed["in"], t) {
-		message += "; want " + variable + " in " + text
+		message += "; use " + variable + " in " + text
 	}
 	v.faults.add(v.lineOf(p, variable+" "+operator+" "+text, text), "%s", message)
 }
@@ -115,7 +115,7 @@ func (v *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
 	if !decidable || slices.Contains(known, name) {
 		return
 	}
-	hint := "want one of " + strings.Join(known, ", ")
+	hint := "expected one of " + strings.Join(known, ", ")
 	if len(known) == 0 {
 		hint = "it has no attributes"
 	}

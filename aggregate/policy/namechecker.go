@@ -92,7 +92,7 @@ func (v *nameChecker) checkEntityType(p policySpan, t types.EntityType) {
 	switch t {
 	case typePrincipal, typeRole, typeTenant, typeOperation, typeAction:
 	default:
-		v.faults.add(v.lineOf(p, string(t)), "unknown entity type %s; want Principal, Role, Tenant, Operation or Action", t)
+		v.faults.add(v.lineOf(p, string(t)), "unknown entity type %s; expected Principal, Role, Tenant, Operation or Action", t)
 	}
 }
 
@@ -102,11 +102,11 @@ func (v *nameChecker) checkEntity(p policySpan, uid types.EntityUID) {
 	switch uid.Type {
 	case typeAction:
 		if !slices.Contains(actions, id) {
-			v.faults.add(line, "unknown action %q; want one of %s", id, strings.Join(actions, ", "))
+			v.faults.add(line, "unknown action %q; expected one of %s", id, strings.Join(actions, ", "))
 		}
 	case typeRole:
 		if !slices.Contains(roles, id) {
-			v.faults.add(line, "unknown role %q; want one of %s", id, strings.Join(roles, ", "))
+			v.faults.add(line, "unknown role %q; expected one of %s", id, strings.Join(roles, ", "))
 		}
 	case typeOperation:
 		if v.operations != nil && !slices.ContainsFunc(v.operations, func(o Operation) bool { return string(o.Name) == id }) {
@@ -119,7 +119,7 @@ func (v *nameChecker) checkEntity(p policySpan, uid types.EntityUID) {
 	case typePrincipal:
 		tenant, principal, _ := strings.Cut(id, "/")
 		if !events.ValidToken(tenant) || !events.ValidToken(principal) {
-			v.faults.add(line, "%q is not a valid principal name; want TENANT/PRINCIPAL", id)
+			v.faults.add(line, "%q is not a valid principal name; expected TENANT/PRINCIPAL", id)
 		}
 	default:
 		v.checkEntityType(p, uid.Type)

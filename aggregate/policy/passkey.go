@@ -34,17 +34,17 @@ const (
 )
 
 // errBase64URL is returned for a member that is not encoded as browsers encode it.
-var errBase64URL = errors.New("want base64url without padding, as returned by PublicKeyCredential.toJSON")
+var errBase64URL = errors.New("must be base64url without padding, as returned by PublicKeyCredential.toJSON")
 
 // CheckPasskey returns an error if a passkey is malformed or uses an algorithm other than ES256,
 // EdDSA or RS256.
 func CheckPasskey(p events.Passkey) error {
 	// the limit in the WebAuthn standard
 	if id, err := fromBase64URL(p.ID); err != nil || len(id) == 0 || len(id) > 1023 {
-		return errors.New("credential_id: want 1 to 1023 bytes in base64url")
+		return errors.New("credential_id: must be 1 to 1023 bytes in base64url")
 	}
 	if host, err := hostOf(p.Origin); err != nil || host != p.RPID {
-		return errors.New("rp_id: want the host of the origin")
+		return errors.New("rp_id: must be the host of the origin")
 	}
 	_, err := parsePasskeyKey(p.PublicKey)
 	return err
@@ -54,14 +54,14 @@ func CheckPasskey(p events.Passkey) error {
 func hostOf(origin string) (string, error) {
 	at, err := url.Parse(origin)
 	if err != nil || at.Host == "" || at.Scheme+"://"+at.Host != origin || at.Scheme != "https" && at.Scheme != "http" {
-		return "", errors.New("origin: want a scheme and a host")
+		return "", errors.New("origin: must consist of a scheme and a host")
 	}
 	return at.Hostname(), nil
 }
 
 // parsePasskeyKey parses a public key and requires its canonical encoding.
 func parsePasskeyKey(text string) (crypto.PublicKey, error) {
-	unknown := errors.New("public_key: want one of ES256, EdDSA or RS256, as SubjectPublicKeyInfo in base64url")
+	unknown := errors.New("public_key: must be one of ES256, EdDSA or RS256, as SubjectPublicKeyInfo in base64url")
 	der, err := fromBase64URL(text)
 	if err != nil || len(der) > maxWebAuthn {
 		return nil, unknown
@@ -136,11 +136,11 @@ func checkClientData(client []byte, wantType, text, origin string) error {
 	}
 	switch {
 	case clientData.Type != wantType:
-		return errors.New("webauthn.client_data_json: its type is not " + wantType)
+		return errors.New("webauthn.client_data_json: type must be " + wantType)
 	case clientData.Challenge != Challenge(text):
 		return errors.New("webauthn.client_data_json: the challenge is not the SHA-256 of the statement")
 	case clientData.Origin != origin || clientData.CrossOrigin:
-		return errors.New("webauthn.client_data_json: the origin is not " + origin)
+		return errors.New("webauthn.client_data_json: origin must be " + origin)
 	}
 	return nil
 }
@@ -156,9 +156,9 @@ func checkAuthenticator(data []byte, rpID string) error {
 	host := sha256.Sum256([]byte(rpID))
 	switch {
 	case len(data) < minAuthDataSize || !bytes.Equal(data[:flagsOffset], host[:]):
-		return errors.New("webauthn.authenticator_data: the RP ID is not " + rpID)
+		return errors.New("webauthn.authenticator_data: RP ID must be " + rpID)
 	case data[flagsOffset]&userPresent == 0 || data[flagsOffset]&userVerified == 0:
-		return errors.New("webauthn.authenticator_data: the device has not verified its user; request user verification")
+		return errors.New("webauthn.authenticator_data: the authenticator did not verify the user; request user verification")
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 	}
 	text = events.WithoutMark(text)
 	if line, by := findFalseLineBreak(string(text)); by != "" && operations != nil {
-		return nil, Faults{{line, "a comment does not end at " + by + ", which is not a line break here; save the file with LF or CRLF line endings"}}
+		return nil, Faults{{line, by + " is not a line break in Cedar, so it does not end this comment; save the file with LF or CRLF line endings"}}
 	}
 	list, faults := parseCedar(text)
 	if faults != nil {
@@ -103,7 +103,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 	}
 	if len(list) == 0 && operations != nil {
 		// An editor may empty the file while it saves, and that must not cancel pending effects.
-		return nil, Faults{{Says: "the file contains no policy; to deny everything, write an explicit forbid"}}
+		return nil, Faults{{Says: "the file contains no policy; to deny everything, write an explicit \"forbid\" policy"}}
 	}
 	out := &Policy{policies: make(sortedPolicies, len(list))}
 	v := nameChecker{text: string(text), operations: operations}
@@ -122,7 +122,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		}
 		ids[id] = true
 		if id == "" || len(id) > events.MaxID {
-			v.faults.add(p.Position().Line, "want an @id of 1 to %d bytes", events.MaxID)
+			v.faults.add(p.Position().Line, "@id must be 1 to %d bytes long", events.MaxID)
 		}
 	}
 	slices.SortFunc(out.policies, func(a, b namedPolicy) int { return strings.Compare(string(a.id), string(b.id)) })

@@ -201,24 +201,24 @@ func TestParseErrors(t *testing.T) {
 		{"permit (principal in Tenant::\"Main\", action, resource);", `"Main" is not a valid tenant name`},
 		{"@id(\"a\") permit (principal, action, resource);\n@id(\"a\") forbid (principal, action, resource);", `line 2: duplicate policy id "a"`},
 		{"@id(\"policy1\") permit (principal, action, resource);\nforbid (principal, action, resource);", `line 2: duplicate policy id "policy1"`},
-		{"@id(\"\") permit (principal, action, resource);", "line 1: want an @id"},
+		{"@id(\"\") permit (principal, action, resource);", "line 1: @id must be"},
 		{strings.Repeat(" ", maxText+1), "longer than"},
-		{"permit (principal, action, resource)\nwhen {\n  context.amount > 1 };", `line 3: unknown attribute amount of context; want one of target, task, version, max_cost, auth, subject, payload, supports`},
-		{"permit (principal, action, resource)\nwhen { context.supports.contains(\"qeury\") };", `line 2: unknown guarantee "qeury"; want one of audit, cleanup`},
+		{"permit (principal, action, resource)\nwhen {\n  context.amount > 1 };", `line 3: unknown attribute amount of context; expected one of target, task, version, max_cost, auth, subject, payload, supports`},
+		{"permit (principal, action, resource)\nwhen { context.supports.contains(\"qeury\") };", `line 2: unknown guarantee "qeury"; expected one of audit, cleanup`},
 		{"permit (principal, action, resource) when { context.supports.containsAll([\"query\", \"all\"]) };", `unknown guarantee "all"`},
 		{"permit (principal, action, resource) when { context.supports.query };", `unknown attribute query of context.supports; it has no attributes`},
 		{"permit (principal, action, resource)\nwhen { context has amount };", `line 2: unknown attribute amount of context`},
 		{"permit (principal, action, resource) when { true\n && context[\"amount\"] > 1 };", `line 2: unknown attribute amount of context`},
-		{"permit (principal, action, resource) when { context.auth.kind == \"nkey\" };", `unknown attribute kind of context.auth; want one of source, strength`},
+		{"permit (principal, action, resource) when { context.auth.kind == \"nkey\" };", `unknown attribute kind of context.auth; expected one of source, strength`},
 		{"permit (principal, action, resource) when { context.target.host == \"x\" };", `unknown attribute host of context.target; it has no attributes`},
-		{"permit (principal, action, resource)\nwhen { context.payload has amount &&\n context.payload.amuont > 5 };", `line 3: unknown attribute amuont of context.payload; want one of account, amount, to`},
-		{"permit (principal, action, resource) when { context.max_cost has usd };", `unknown attribute usd of context.max_cost; want one of usd_cents`},
+		{"permit (principal, action, resource)\nwhen { context.payload has amount &&\n context.payload.amuont > 5 };", `line 3: unknown attribute amuont of context.payload; expected one of account, amount, to`},
+		{"permit (principal, action, resource) when { context.max_cost has usd };", `unknown attribute usd of context.max_cost; expected one of usd_cents`},
 		{"permit (principal, action, resource)\nunless { principal.role == \"x\" };", `line 2: unknown attribute role of principal; it has no attributes`},
 		{"permit (principal, action, resource) when { resource has owner };", `unknown attribute owner of resource; it has no attributes`},
 		{"permit (principal, action, resource) when { principal.hasTag(\"x\") };", `principal has no tags`},
 		{"permit (principal, action, resource) when { if context.payload.getTag(\"x\") == 1 then true else false };", `context.payload has no tags`},
-		{"permit (principal == Role::\"producer\", action, resource);", `principal == Role::"producer" is never true; want principal in Role::"producer"`},
-		{"permit (principal, action, resource)\nwhen { principal == Tenant::\"main\" };", `line 2: principal == Tenant::"main" is never true; want principal in Tenant::"main"`},
+		{"permit (principal == Role::\"producer\", action, resource);", `principal == Role::"producer" is never true; use principal in Role::"producer"`},
+		{"permit (principal, action, resource)\nwhen { principal == Tenant::\"main\" };", `line 2: principal == Tenant::"main" is never true; use principal in Tenant::"main"`},
 		{"permit (principal, action, resource) when { Role::\"auditor\" != principal };", `principal == Role::"auditor" is never true`},
 		{"permit (principal, action, resource) when { principal in [Role::\"auditor\", Operation::\"charge\"] };", `principal in Operation::"charge" is never true`},
 		{"permit (principal is Role, action, resource);", `principal is Role is never true`},
@@ -250,8 +250,8 @@ when { context.payload has amount && context.payload.amount > 5 && context.paylo
 	}
 	var faults Faults
 	_, err := Parse([]byte("permit (principal, action, resource);\npermit (principal, action == Action::\"a\", resource is X);"), nil)
-	if !errors.As(err, &faults) || faults.In("policy.cedar").Error() != "policy.cedar:2: unknown action \"a\"; want one of "+strings.Join(actions, ", ")+
-		"\npolicy.cedar:2: unknown entity type X; want Principal, Role, Tenant, Operation or Action" {
+	if !errors.As(err, &faults) || faults.In("policy.cedar").Error() != "policy.cedar:2: unknown action \"a\"; expected one of "+strings.Join(actions, ", ")+
+		"\npolicy.cedar:2: unknown entity type X; expected Principal, Role, Tenant, Operation or Action" {
 		t.Errorf("%v", faults.In("policy.cedar"))
 	}
 	_, err = Parse([]byte("permit (principal, action == Action::\"a\", resource);\npermit (principal, action == Action::\"b\", resource is X);"), nil)
@@ -269,7 +269,7 @@ func TestFalseLineBreakInComment(t *testing.T) {
 	for end, ok := range map[string]bool{"\n": true, "\r\n": true, "\r": false, "\v": false, "\f": false, "\u0085": false, "\u2028": false, "\u2029": false} {
 		proposal := []byte("\ufeff" + strings.NewReplacer("END", end, "NOTE", "/* \" // */").Replace(text))
 		p, err := Parse(proposal, testOperations)
-		if ok && (err != nil || p.Decide(newRequest()).Allow) || !ok && (err == nil || !strings.Contains(err.Error(), "line 2: a comment does not end at")) {
+		if ok && (err != nil || p.Decide(newRequest()).Allow) || !ok && (err == nil || !strings.Contains(err.Error(), "line 2: ") || !strings.Contains(err.Error(), "does not end this comment")) {
 			t.Errorf("%q: %v", end, err)
 		}
 		if _, err := Parse(proposal, nil); err != nil {

@@ -136,7 +136,7 @@ func (s Signed) checkNonce(nonce string) error {
 	case s.WebAuthn == nil && nonce != "":
 		return errors.New("nonce: only allowed in a statement that a passkey signs")
 	case s.WebAuthn != nil && !isValidNonce(nonce) && (s.Batch == "" || nonce != ""):
-		return errors.New("nonce: want 32 random bytes in hexadecimal or base64url")
+		return errors.New("nonce: must be 32 random bytes in hexadecimal or base64url")
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (s Signed) verify(keys Keys) error {
 	}
 	signature, err := base64.StdEncoding.Strict().DecodeString(s.Signature)
 	if err != nil || base64.StdEncoding.EncodeToString(signature) != s.Signature {
-		return errors.New("signature: want standard base64")
+		return errors.New("signature: must be standard base64")
 	}
 	if pair.Verify([]byte(s.Statement), signature) != nil {
 		return errors.New("signature: does not match the statement")

@@ -81,7 +81,7 @@ func ParseSettlement(text string) (Settlement, error) {
 	return s, err
 }
 
-var errCanonical = errors.New("not the canonical text of a statement")
+var errCanonical = errors.New("the statement is not in canonical form")
 
 // maxStatement is the maximum size of a statement, in bytes.
 const maxStatement = 16 << 10

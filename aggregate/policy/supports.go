@@ -35,7 +35,7 @@ func (v *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
 	}
 	for _, name := range stringLiterals(sides.Right) {
 		if known := events.Guarantees(); !slices.Contains(known, events.Guarantee(name)) {
-			v.faults.add(v.lineOf(p, `"`+name+`"`), "unknown guarantee %q; want one of %s", name, joinGuarantees(known))
+			v.faults.add(v.lineOf(p, `"`+name+`"`), "unknown guarantee %q; expected one of %s", name, joinGuarantees(known))
 		}
 	}
 }

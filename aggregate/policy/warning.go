@@ -40,7 +40,8 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 					})
 				}
 				for _, message := range unsafeReads(tree, o, payloads[i], had) {
-					out.add(line, "%s cannot be evaluated for %s %s; such a forbid denies the request, and such a permit is ignored", n.id, o.Name, message)
+					out.add(line, "%s cannot be evaluated for %s %s; a forbid policy that fails denies the request, and a "+
+						"permit policy that fails is ignored", n.id, o.Name, message)
 				}
 				for _, message := range typeMismatches(tree, payloads[i]) {
 					out.add(line, "%s compares %s; for %s they are never equal", n.id, message, o.Name)
@@ -101,7 +102,7 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 			case !slices.Contains(o.Exposes, field):
 				out = append(out, "because it does not expose "+field)
 			case !payload.Requires(field):
-				out = append(out, "when "+field+" is absent (test it with has first)")
+				out = append(out, "when "+field+" is absent (check it with \"has\" first)")
 			}
 		}
 		sides, operator := operands(n)

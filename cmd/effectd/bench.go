@@ -19,7 +19,7 @@ import (
 type benchCmd struct {
 	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Numbers of concurrent requests to measure, one row for each (default: ${default})."`
 	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to measure effectd and the baseline for each row (default: ${default})."`
-	Effects     int           `placeholder:"N" help:"Grow one ledger to N settled effects instead, and report speed, memory and disk use after each tenth. The node runs in a separate process and sends to an HTTP service."`
+	Effects     int           `placeholder:"N" help:"Instead of comparing with a baseline, grow one ledger to N settled effects, and report throughput, memory and disk use at every 10%. The node runs in a separate process and sends to an HTTP service."`
 	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression of the log (default: ${default})."`
 	Service     string        `placeholder:"http|https" help:"Send to a web server on loopback instead, and compare with plain HTTP that opens a new connection for each effect."`
 	KeepAlive   bool          `name:"keep-alive" help:"With --service: set keep_alive in the operation."`
@@ -128,7 +128,7 @@ func benchPage(p *page, r *bench.Result) {
 			fmt.Sprintf("%.3f", row.EntriesPerEffect), size(int64(row.LogBytesPerEffect)))
 	}
 	p.line("")
-	p.line("Sequential durable publishes: " + perSecond(r.RawPublishPerS) + "/s. BARE is the same pipeline without rules, digests, policy and projection.")
+	p.line("Sequential durable publishes: " + perSecond(r.RawPublishPerS) + "/s. BARE is the same pipeline without rules, digests, policy or projection.")
 }
 
 func perSecond(v float64) string { return fmt.Sprintf("%.0f", v) }

@@ -51,13 +51,13 @@ type cli struct {
 	Policy    policyCmd    `cmd:"" group:"owner" help:"Show, check, test and apply the policy."`
 	User      userCmd      `cmd:"" group:"owner" help:"Manage users, their keys, passkeys and tokens."`
 	Payload   payloadCmd   `cmd:"" group:"owner" help:"Shred protected payloads."`
-	Chaos     chaosCmd     `cmd:"" group:"owner" help:"Test an operation with faults injected at every boundary, and sign a report."`
+	Chaos     chaosCmd     `cmd:"" group:"owner" help:"Test an operation by injecting faults at every stage of an effect, and sign a report."`
 
 	Watch   watchCmd   `cmd:"" group:"log" help:"Print events as they are appended to the log."`
 	Verify  verifyCmd  `cmd:"" group:"log" help:"Verify the whole log: hash chain, digests, decisions and budgets."`
 	Replay  replayCmd  `cmd:"" group:"log" help:"Show the ledger's state at any point in the log, or test another policy against the log."`
 	Diff    diffCmd    `cmd:"" group:"log" help:"Show what changed between two points in the log."`
-	Export  exportCmd  `cmd:"" group:"log" help:"Export the log exactly as it is stored, or the passport of one effect."`
+	Export  exportCmd  `cmd:"" group:"log" help:"Export the log exactly as it is stored, or one effect's events with proofs (its passport)."`
 	Witness witnessCmd `cmd:"" group:"log" help:"Track the log's signed heads to detect a fork or a rollback."`
 	Keys    keysCmd    `cmd:"" group:"log" help:"Show and rotate the ledger's own keys."`
 

@@ -141,7 +141,7 @@ var advice = map[wire.Code]string{
 	wire.InputSchemaViolation:    "fix the payload to match the input schema in the operation file",
 	wire.PreconditionRequired:    "read the current state of the resource, and pass it with --precondition JSON",
 	wire.PreconditionUnsupported: "retry without --precondition; to see which operations support it: effectd operation list",
-	wire.ApprovalInvalid:         "sign the statement that the ledger offers: effectd pending, then effectd approve EFFECT",
+	wire.ApprovalInvalid:         "sign the ledger's statement unchanged: effectd pending, then effectd approve EFFECT",
 	wire.PolicyDenied:            "review the policy: effectd policy show; to test a change: effectd policy test",
 	wire.EffectContextMismatch:   "use the same user, run, step, service, session, process and host as when the effect was prepared",
 	wire.Forbidden:               "use --as NAME with a user whose role allows this; to list users: effectd user list",
@@ -149,13 +149,13 @@ var advice = map[wire.Code]string{
 	wire.UnknownEffect:           "list the effects that you are allowed to see: effectd list",
 	wire.UnknownTask:             "an operator must open the task with you as a holder: effectd task open TASK --holder TENANT/NAME",
 	wire.UnknownOperation:        "list the operations: effectd operation list; to load a new file in operations/: effectd policy apply",
-	wire.UnknownRun: "a run exists once it has an effect, and belongs to the producer that started it; select " +
-		"that producer with --as NAME",
+	wire.UnknownRun: "a run is created by its first effect, and belongs to the producer of that effect; select that producer " +
+		"with --as NAME",
 	wire.BindingMismatch: "this step was already used for a different request: effectd get --run-id RUN --causal-id " +
 		"ID; to repeat the step, submit the original request unchanged",
-	wire.PermitRequired:    "an approver must approve it: effectd pending, then effectd approve EFFECT",
-	wire.TooLate:           "wait for its outcome: effectd get EFFECT --wait terminal",
-	wire.IllegalTransition: "check its current state: effectd history EFFECT",
+	wire.PermitRequired:    "an approver must approve the effect: effectd pending, then effectd approve EFFECT",
+	wire.TooLate:           "wait for the effect's outcome: effectd get EFFECT --wait terminal",
+	wire.IllegalTransition: "check the effect's current state: effectd history EFFECT",
 	wire.RunUnresolved:     "find the effects that are not settled: effectd list",
 	wire.RunFinished:       "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
 	wire.OutcomeMismatch: "check the outcomes of the run's effects: effectd run get RUN; then finish the run with a " +
@@ -184,7 +184,7 @@ var advice = map[wire.Code]string{
 	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
 	wire.Paused:         "retry the same command after an operator has run effectd resume; list the pauses: effectd ledger status",
 	wire.NotDispatching: "check the cause: effectd ledger status",
-	wire.NoResponse: "a response is stored for response_keep, and only if the effect did not succeed or the " +
+	wire.NoResponse: "a response is stored only for the response_keep period, and only if the effect did not succeed or the " +
 		"operation sets return_response; see the recorded evidence: effectd get EFFECT",
 	wire.WaitTimeout: "the effect is still in progress; to keep waiting: effectd get EFFECT --wait terminal",
 

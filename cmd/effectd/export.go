@@ -111,7 +111,7 @@ func (c *exportCmd) resumePoint(e *env, entries *logsource.Entries, file *archiv
 			"specify another file")
 	}
 	if err == nil && same.SHA256 != last.SHA256 {
-		err = &eventlog.Distrust{Seq: last.Seq, Reason: "it differs from the last entry in " + c.Out}
+		err = &eventlog.Distrust{Seq: last.Seq, Reason: "the entry differs from the last entry in " + c.Out}
 	}
 	if err != nil {
 		return 0, err

@@ -157,10 +157,10 @@ func TestTruncatedLogIsDetected(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := effectd(t, "verify", "--json", "--data", dir).want(t, 4)
-	if report := decodeJSON[audit.Report](t, r); report.First == nil || !strings.Contains(report.First.Message, "the anchor has seen") {
+	if report := decodeJSON[audit.Report](t, r); report.First == nil || !strings.Contains(report.First.Message, "the anchor has recorded") {
 		t.Errorf("report: %s", r.out)
 	}
-	effectd(t, "rebuild", "--data", dir).want(t, 4).wantStderr(t, "the anchor has seen")
+	effectd(t, "rebuild", "--data", dir).want(t, 4).wantStderr(t, "the anchor has recorded")
 	if after, err := os.ReadFile(block); err != nil || !bytes.Equal(before, after) {
 		t.Errorf("the store was changed: %v", err)
 	}

@@ -13,7 +13,7 @@ import (
 // Hints about the next step for an effect. None of them may lead to a second execution.
 
 const (
-	unknownWarning = "it may have happened, so do not submit it as a new request; "
+	unknownWarning = "the effect may have happened, so do not submit it as a new request; "
 	settleHint     = "an operator can record the proven outcome: effectd settle EFFECT"
 	queryHint      = "an operator can query the service: effectd reconcile EFFECT"
 	resubmitHint   = "an operator can resend it with the same key: effectd reconcile EFFECT --method resubmit_same_key"
@@ -121,9 +121,9 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
 		return "it was never sent; if you still need it, submit it with a new --causal-id and a valid task, run and operation"
 	case x.State == wire.StateSettled:
-		return "see its outcome: effectd get EFFECT"
+		return "see the effect's outcome: effectd get EFFECT"
 	}
-	return "wait for its outcome: effectd get EFFECT --wait terminal"
+	return "wait for the effect's outcome: effectd get EFFECT --wait terminal"
 }
 
 // adviseEffect prints the hints for an effect that a command has shown.

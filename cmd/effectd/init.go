@@ -16,7 +16,7 @@ type initCmd struct {
 	NATS string `name:"nats" placeholder:"URL" help:"Create the log on this NATS server instead of the embedded one."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"With --nats: file with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
 
-	Profile string      `enum:"service,local" default:"service" help:"Capacity profile: service is limited by the log and the disk, local by 10,000 effects and 64 MiB (default: ${default})."`
+	Profile string      `enum:"service,local" default:"service" help:"Capacity profile: \"service\" is limited only by log size and disk space; \"local\" is limited to 10,000 effects and 64 MiB (default: ${default})."`
 	Example exampleName `placeholder:"NAME" help:"Add an example operation: note (default), which publishes notes as files, or stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email, delete-object."`
 }
 

@@ -47,8 +47,8 @@ func (c *keysShowCmd) Run(e *env) error {
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	case c.Ledger && h.Joined():
-		return clierr.Hint(err, "this node joined an existing ledger; run the command on the node created by init, or copy "+
-			"the key file from there")
+		return clierr.Hint(err, "this node joined an existing ledger; run the command on the node where the ledger was "+
+			"created, or copy the key file from there")
 	case c.Ledger:
 		return clierr.Hint(err, "the key is generated when the node first starts: effectd serve")
 	}

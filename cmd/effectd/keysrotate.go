@@ -46,7 +46,7 @@ func (c *keysRotateCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	known, inUse := false, "from the next start of the node"
+	known, inUse := false, "after the node next starts"
 	if changed.Key == events.KeyOfHeads && h.Elsewhere() {
 		inUse = "once this node becomes the leader; until then the leader signs with the previous key"
 	}

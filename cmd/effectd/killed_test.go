@@ -42,7 +42,7 @@ func TestZombieNodeCountsAsStopped(t *testing.T) {
 		t.Fatalf("not a zombie: %v", err)
 	}
 	effectd(t, "ledger", "status", "--data", dir).want(t, int(exitUnreachable)).wantStderr(t, "killed")
-	if r := effectd(t, "doctor", "--data", dir); !strings.Contains(r.out, "the last node was killed") {
+	if r := effectd(t, "doctor", "--data", dir); !strings.Contains(r.out, "the previous node process was killed") {
 		t.Error(r.out)
 	}
 	if r := effectd(t, "verify", "--data", dir).want(t, 0); !strings.Contains(r.out, "Every rule holds") {

@@ -180,7 +180,7 @@ func TestAgent(t *testing.T) {
 			t.Errorf("%+v", h)
 		}
 		schema, _ := json.Marshal(charge.InputSchema)
-		for _, want := range []string{`"required":["step","payload"]`, `"amount":{"minimum":1,"type":"integer"}`, "a new name is a new effect"} {
+		for _, want := range []string{`"required":["step","payload"]`, `"amount":{"minimum":1,"type":"integer"}`, "a new name creates a new effect"} {
 			if !strings.Contains(strings.ToLower(string(schema)), want) {
 				t.Errorf("the schema lacks %s: %s", want, schema)
 			}
@@ -217,7 +217,7 @@ func TestAgent(t *testing.T) {
 		if lost.isError || lost.State != wire.StateUnknown {
 			t.Errorf("%+v", lost)
 		}
-		lost.wantText(t, "it may have", "usd_cents 400", "An operator must determine the outcome", "not under another step")
+		lost.wantText(t, "may have happened", "usd_cents 400", "An operator must determine the outcome", "not under another step")
 		if again := a.pay(t, "pay-bob", "bob", 400); again.State != wire.StateUnknown || !again.Repeat {
 			t.Errorf("again: %+v", again)
 		}
@@ -266,7 +266,7 @@ func TestAgent(t *testing.T) {
 		if !over.isError || over.Code != wire.BudgetExceeded {
 			t.Errorf("%+v", over)
 		}
-		over.wantText(t, "budget_exceeded", "do not help")
+		over.wantText(t, "budget_exceeded", "does not help")
 		wantCharged(t, service, "dave", 0)
 	})
 	t.Run("bad input", func(t *testing.T) {

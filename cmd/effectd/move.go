@@ -13,7 +13,7 @@ type moveCmd struct {
 	data
 	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
-	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"Destination: a new directory to copy the ledger to. A value with a colon only labels a remote destination, and you copy the directory there yourself."`
+	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"New directory to copy the ledger to. With HOST:DIR, the destination is only recorded, and you must copy the directory there yourself."`
 }
 
 // Run implements the command.

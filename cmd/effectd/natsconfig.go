@@ -15,7 +15,7 @@ type natsConfigCmd struct {
 	data
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
 	Store  string `placeholder:"DIR" help:"Directory for the server's streams. If omitted, the server stores them in the temporary directory."`
-	Stream bool   `help:"Print the configuration of the log's stream instead. init creates this stream, or uses one that was created from this output."`
+	Stream bool   `help:"Print the configuration of the log's stream instead. \"effectd init\" creates this stream, or uses a stream that was created from this output."`
 }
 
 // Run implements the command.

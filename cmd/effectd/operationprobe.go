@@ -20,7 +20,7 @@ import (
 // secretSource has the flags that locate the secrets of an operation file without a node.
 type secretSource struct {
 	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not set in the environment."`
-	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the one whose operations directory contains the file)."`
+	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the data directory that contains the operation file)."`
 }
 
 // dir returns the directory with the secrets of an operation file, or "" if there is none.
@@ -150,11 +150,11 @@ func (c *operationProbeCmd) Run(e *env) error {
 			p.line(fmt.Sprintf("%-20s  %-14s  %s", r.Promise, r.Verdict, r.Detail))
 		}
 		if len(report.Promises) == 0 {
-			p.line("The file has no idempotency promise, precondition or query to test. Nothing was sent.")
+			p.line("The file declares no idempotency guarantee, precondition or query to test. Nothing was sent.")
 		}
 	})
 	if report.IsInconclusive() {
-		e.note("warning: no promise could be tested, so this probe proves nothing")
+		e.note("warning: no guarantee could be tested, so this probe proves nothing")
 	}
 	if report.IsBroken() {
 		return exitRefused

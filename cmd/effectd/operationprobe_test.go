@@ -71,7 +71,7 @@ func TestOperationProbe(t *testing.T) {
 
 	unauthorized := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	defer unauthorized.Close()
-	probeOf(unauthorized.URL, "--yes").want(t, 0).wantStderr(t, "no promise could be tested")
+	probeOf(unauthorized.URL, "--yes").want(t, 0).wantStderr(t, "no guarantee could be tested")
 }
 
 func TestOperationProbeNeedsReferences(t *testing.T) {

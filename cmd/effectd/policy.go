@@ -187,7 +187,7 @@ func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Fa
 // policyApplyCmd makes the running node reload its configuration files.
 type policyApplyCmd struct {
 	policyFile
-	Replace bool `help:"Apply the files even if the log has a newer revision than the one they are based on, overwriting that revision."`
+	Replace bool `help:"Apply the files even if they are based on an outdated revision, overwriting the newer revision in the log."`
 }
 
 // Run implements the command.

@@ -27,7 +27,7 @@ type recoverCmd struct {
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
 	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed for the --mirror server."`
 	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
-	NATS         string `name:"nats" placeholder:"URL" help:"The ledger's external NATS server, to restore the copy to. Without a copy, adopt the log that is already on that server. Requires --nkey."`
+	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If no source is specified, use the log that is already on that server. Requires --nkey."`
 	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
 	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. Nothing is sent until you run effectd ledger confirm-place."`
 	TLSCA        string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"With --mirror: PEM file with CA certificates to verify the server (default: the system roots)."`
@@ -62,7 +62,7 @@ func (c *recoverCmd) nextStep(err error) string {
 	case errors.Is(err, embedded.ErrAlreadyRestored):
 		return "nothing was changed; start the node with effectd serve and the same --nats and --nkey"
 	case errors.Is(err, embedded.ErrReplicas):
-		return "the server is unchanged; use a cluster, or set replicas: 1 in effectd.yaml if one copy is enough"
+		return "the server is unchanged; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"
 	case errors.Is(err, embedded.ErrIncomplete):
 		return "nothing was changed; if you have no newer copy, pass --accept-loss to continue from this one: " + page
 	case c.NATS != "" && !c.hasCopy() && errors.Is(err, eventlog.ErrUntrusted):

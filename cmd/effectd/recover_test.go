@@ -213,7 +213,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 	other := effectd(t, "export", "--data", ledgerDir(t)).want(t, 0).out
 	older := strings.Join(lines[:len(lines)-3], "")
 	for what, c := range map[string]struct{ text, says string }{
-		"shorter":        {older, "the anchor has seen"},
+		"shorter":        {older, "the anchor has recorded"},
 		"another ledger": {other, "another ledger"},
 		"altered":        {strings.Replace(all, `"amount":1`, `"amount":2`, 1), "untrusted"},
 		"a part":         {strings.Join(lines[1:], ""), "entry 1: missing"},

@@ -33,7 +33,7 @@ func TestRequire(t *testing.T) {
 		t.Error(r.out)
 	}
 
-	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--require", "quest").want(t, 1).wantStderr(t, "want one of", "query")
+	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--require", "quest").want(t, 1).wantStderr(t, "must be one of", "query")
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--require", "query").want(t, 0)
 	do("task", "open", "part", "--parent", "shop", "--as", "producer", "-b", "usd_cents=100").want(t, 0)
 	if r := do("task", "get", "shop").want(t, 0); !inOrder(r.out, "requires", "query") {

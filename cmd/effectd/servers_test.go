@@ -130,7 +130,7 @@ func TestRepairReplica(t *testing.T) {
 				eventually(t, command[0]+" reports the server", func() bool {
 					r := c.do(command...)
 					t.Log(r.out)
-					return r.code == 1 && strings.Contains(r.out, "the copy of the log on the NATS server s3")
+					return r.code == 1 && strings.Contains(r.out, "the log replica on NATS server s3")
 				})
 			}
 			charge(11)

@@ -25,11 +25,11 @@ import (
 type provenance struct {
 	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to (default: a generated ID)."`
 	CausalID    string  `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step within the run (alias: --step). Requests with the same run and step refer to the same effect, so retries are safe (default: a generated ID)."`
-	Service     *string `placeholder:"NAME" help:"Name of the calling service, sealed with the effect."`
-	Session     *string `placeholder:"ID" help:"Session ID, sealed with the effect."`
-	Process     *string `placeholder:"ID" help:"Process ID, sealed with the effect."`
-	HostBinding *string `name:"host-binding" placeholder:"DIGEST" help:"Opaque digest that identifies the host, sealed with the effect."`
-	Subject     *string `placeholder:"WHO" help:"Person or system on whose behalf you request the effect. It is sealed with the effect and visible to the policy and approvers."`
+	Service     *string `placeholder:"NAME" help:"Name of the calling service, recorded in the effect's context."`
+	Session     *string `placeholder:"ID" help:"Session ID, recorded in the effect's context."`
+	Process     *string `placeholder:"ID" help:"Process ID, recorded in the effect's context."`
+	HostBinding *string `name:"host-binding" placeholder:"DIGEST" help:"Opaque digest that identifies the host, recorded in the effect's context."`
+	Subject     *string `placeholder:"WHO" help:"Person or system on whose behalf you request the effect. It is recorded in the effect's context, and is visible to the policy and approvers."`
 }
 
 func (p *provenance) sealed() wire.SealedContext {
@@ -139,7 +139,7 @@ func (c *submitCmd) Validate() error {
 	case c.Retry && c.Queue:
 		return clierr.Usage("--retry cannot be used with --queue, which may deliver a request twice", "")
 	case c.Retry && (c.RunID == "" || c.CausalID == ""):
-		return clierr.Usage("--retry needs the --run-id and --causal-id of the step; without them the request is a new step", "")
+		return clierr.Usage("--retry requires the step's --run-id and --causal-id; without them, the request would create a new step", "")
 	}
 	return nil
 }

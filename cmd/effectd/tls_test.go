@@ -44,7 +44,7 @@ func TestTLS(t *testing.T) {
 	effectd(t, append(elsewhere, "--tls-ca", ca.File)...).want(t, 0)
 	effectd(t, append(elsewhere, "--tls-ca", filepath.Join(dir, "server.key"))...).want(t, 1).wantStderr(t, "no PEM certificate found", "server.key")
 
-	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "the certificate is for ledger.test, until ") || strings.Contains(r.out, "without TLS") {
+	if r := do("doctor").want(t, 0); !strings.Contains(r.out, "the certificate for ledger.test is valid until ") || strings.Contains(r.out, "without TLS") {
 		t.Error(r.out)
 	}
 	if r := do("nats-config").want(t, 0); !strings.Contains(r.out, "tls {\n  cert_file: \""+filepath.Join(dir, "server.pem")+"\"") {
@@ -55,7 +55,7 @@ func TestTLS(t *testing.T) {
 		t.Error(r.out)
 	}
 	ca.Issue(t, dir, "renewed.test", time.Now().Add(-time.Hour))
-	if r := do("doctor").want(t, 1); !strings.Contains(r.out, "it has expired") {
+	if r := do("doctor").want(t, 1); !strings.Contains(r.out, "renewed.test has expired") {
 		t.Error(r.out)
 	}
 	ca.Issue(t, dir, "renewed.test", time.Now().Add(30*24*time.Hour))

@@ -115,7 +115,7 @@ func reportPage(p *page, r *audit.Report) {
 		p.line(size + ", state digest " + string(r.Digest))
 	}
 	if r.Open > 0 {
-		p.line(count(r.Open, "intent has", "intents have") + " no result yet")
+		p.line(count(r.Open, "admitted effect has", "admitted effects have") + " no result yet")
 	}
 	if r.Protected > 0 {
 		p.line(count(r.Protected, "payload is protected and", "payloads are protected and") + " not in the log. Values derived from protected payloads, whether stored or shredded, were not recomputed.")

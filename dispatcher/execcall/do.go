@@ -16,7 +16,7 @@ import (
 var (
 	errDeadline        = errors.New("the deadline passed before the program was started")
 	errStdoutTooLarge  = errors.New("stdout exceeds the size limit")
-	errStdoutOpen      = errors.New("stdout was not closed, because a process that the program did not start keeps it open")
+	errStdoutOpen      = errors.New("stdout was not closed, because an unrelated process still has it open")
 	errProcessSurvived = errors.New("a process that the program left running could not be killed")
 )
 

@@ -347,7 +347,7 @@ func TestKeeperIsKilled(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "program")
 	text := `grep -q ` + keeperName + ` /proc/$PPID/cmdline || exit 9; echo $$ >` + file + `; kill -KILL $PPID; exec sleep 100`
 	a := do(t.Context(), script(t, text), defaultOptions(), startUnderKeeper)
-	if wantResult(t, a, Lost, events.ReasonAdapterError, "keeper"); a.Over {
+	if wantResult(t, a, Lost, events.ReasonAdapterError, "supervisor"); a.Over {
 		t.Fatalf("%+v", a)
 	}
 	wantDead(t, file)

@@ -59,8 +59,8 @@ type keeperRun struct {
 }
 
 var (
-	errKeeperStart  = errors.New("cannot start the keeper process that supervises the program")
-	errKeeperExited = errors.New("the keeper process that supervises the program exited before the program")
+	errKeeperStart  = errors.New("cannot start the program's supervisor process")
+	errKeeperExited = errors.New("the supervisor process exited before the program did")
 )
 
 func startUnderKeeper(o runSpec) (run, error) {

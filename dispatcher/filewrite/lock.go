@@ -42,7 +42,7 @@ func (p *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 	for {
 		file, err := p.parent.OpenFile(lockName, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, 0o666)
 		if err != nil {
-			return nil, ioError("open "+lockName+", which every node that replaces files here must be able to write", err)
+			return nil, ioError("open "+lockName+" (it must be writable by every node that replaces files in this directory)", err)
 		}
 		if err := acquire(ctx, func() error { return lockRange(file) }); err != nil {
 			file.Close()

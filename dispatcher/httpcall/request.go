@@ -102,7 +102,7 @@ func headerOf(fields [][2]string) (http.Header, error) {
 		case reservedHeaders[name]:
 			return nil, fmt.Errorf("header %s: reserved, so a contract cannot set it", name)
 		case !isValidHeaderValue(field[1]):
-			return nil, fmt.Errorf("header %s: the value has control characters", name)
+			return nil, fmt.Errorf("header %s: the value must not contain control characters", name)
 		}
 		given[name] = append(given[name], field[1])
 	}

@@ -157,7 +157,7 @@ func lost(ctx context.Context, err error, foreign int, opts Options) Answer {
 		a.Reason, a.Detail = events.ReasonTimeout, "no executor replied by the deadline"
 	}
 	if foreign > 0 {
-		a.Detail += fmt.Sprintf("; replies ignored because they lack this effect's id: %d", foreign)
+		a.Detail += fmt.Sprintf("; replies ignored because they did not contain this effect's id: %d", foreign)
 	}
 	a.Detail = truncateDetail(a.Detail)
 	return a

@@ -149,7 +149,7 @@ func capturedByStream(t *testing.T) string {
 		t.Fatal(err)
 	}
 	withoutExecutor := doUntilTimeout(t, call(), options(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
-	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "lack this effect's id: 1")
+	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "did not contain this effect's id: 1")
 	requests := executor(t, s, func(m *nats.Msg) {
 		// after the stream's ack
 		time.AfterFunc(100*time.Millisecond, func() { _ = m.Respond([]byte(successReply)) })

@@ -147,10 +147,10 @@ func lostRows(rows map[string]func(*testing.T) string) {
 		"the send is canceled after the publish for another reason": {reason: events.ReasonAdapterError, serve: func(_ *server.Server, _ *nats.Msg, cancel context.CancelCauseFunc) {
 			cancel(errors.New("something else"))
 		}},
-		"the reply is for another effect": {short: true, reason: events.ReasonTimeout, want: "lack this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is for another effect": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`{"effect_id":"E2","status":200}`))
 		}},
-		"the reply is not JSON, or has no effect id": {short: true, reason: events.ReasonTimeout, want: "lack this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is not JSON, or has no effect id": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`done`))
 		}},
 		"the reply has no status": {reason: events.ReasonAdapterError, want: "no status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) { _ = m.Respond(m.Data) }},

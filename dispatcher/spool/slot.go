@@ -93,7 +93,7 @@ func (l *Slot) Put(r Record) error {
 func (s *Spool) grow() error {
 	n := min(growBy, (s.max-s.used)/slotSize-int64(s.slots.len))
 	if n < 1 {
-		return errors.New("the size limit is reached")
+		return errors.New("the size limit has been reached")
 	}
 	// If the file system does not report its free space, only the size limit applies.
 	switch usage, err := s.fs.GetDiskUsage(s.dir); {

@@ -76,7 +76,7 @@ func TestConfigErrors(t *testing.T) {
 		"limits:\n  effect_records: 20,000\n":       "effectd.yaml:2:19: the number 20,000 is ambiguous",
 		"limits: {effect_records: 020000}\n":        "plain digits",
 		"limits: {live_bytes: 1.5}\n":               "plain digits",
-		"\xff\xfen\x00o\x00":                        "saved as UTF-16",
+		"\xff\xfen\x00o\x00":                        "encoded as UTF-16",
 		"limits: {profile: huge}\n":                 "limits.profile",
 		"disk_reserve: -5MiB\n":                     "disk_reserve: must be",
 		"permit_ttl: -3s\n":                         "permit_ttl: must be",

@@ -84,7 +84,7 @@ func (h *Home) begin(o InitOptions) error {
 	}
 	for _, path := range h.initPaths() {
 		if exists(path) {
-			return fmt.Errorf("%s %w, but %s is not a ledger; move it away, or use another directory", path, ErrExists, h.dir)
+			return fmt.Errorf("%s %w, but %s is not a ledger; move it elsewhere, or use another directory", path, ErrExists, h.dir)
 		}
 	}
 	return h.generateIdentity(o)

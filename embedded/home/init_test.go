@@ -64,7 +64,7 @@ func TestInitRefusals(t *testing.T) {
 	if err := os.Remove(h.identityFile()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Init(h.Dir(), InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrExists) || !strings.Contains(err.Error(), "move it away") {
+	if _, err := Init(h.Dir(), InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrExists) || !strings.Contains(err.Error(), "move it elsewhere") {
 		t.Errorf("existing files: %v", err)
 	}
 	if _, err := Open(h.Dir(), ""); !errors.Is(err, ErrNotLedger) || strings.Contains(err.Error(), "effectd init") {

@@ -110,7 +110,7 @@ func (r *Reader) Entry() (events.Stored, error) {
 		case s.LedgerID != before.LedgerID:
 			reason = "the entry belongs to another ledger"
 		case s.Prev != before.SHA256:
-			reason = "broken chain: it does not follow the entry before it"
+			reason = "broken hash chain: the entry does not contain the hash of the previous entry"
 		}
 		if reason != "" {
 			return events.Stored{}, &eventlog.Distrust{Seq: before.Seq + 1, Reason: reason}

@@ -42,7 +42,7 @@ func ParseText(text string) (Head, error) {
 	lines := strings.Split(text, "\n")
 	bad := func(what string) (Head, error) { return Head{}, fmt.Errorf("%w: head: %s", ErrInvalid, what) }
 	if len(lines) != 7 {
-		return bad("want six lines")
+		return bad("expected six lines")
 	}
 	var h Head
 	var err error
@@ -90,7 +90,7 @@ func (h Head) Continues(earlier Head, proof tlog.TreeProof) error {
 	case h.Size < earlier.Size:
 		return fmt.Errorf("%w: the log has %d events, but previously had %d", ErrInvalid, h.Size, earlier.Size)
 	case h.Size == earlier.Size && h.Root != earlier.Root:
-		return fmt.Errorf("%w: two different logs of %d events", ErrInvalid, h.Size)
+		return fmt.Errorf("%w: two heads of %d events have different root hashes", ErrInvalid, h.Size)
 	case h.Size == earlier.Size:
 		return nil
 	}

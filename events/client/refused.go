@@ -40,7 +40,7 @@ var nextSteps = map[wire.Code]string{
 		"request, send it unchanged. Use a new step only for a new action",
 
 	wire.Paused:       "this request had no effect; retry the same step after an operator has lifted the pause",
-	wire.PolicyDenied: "the owner's policy does not allow it",
+	wire.PolicyDenied: "the owner's policy does not allow this request",
 	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost; raise the limit or wait for " +
 		"budget to be released, then retry the same step",
 	wire.ExposureExceeded:  "too much of the task's budget is held by unknown effects; retry the same step after they are settled",

@@ -156,7 +156,7 @@ func (q *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
 	case errors.Is(err, ErrDenied), errors.Is(err, errClosed), errors.Is(err, nats.ErrConnectionClosed):
 		return nil, q.failure(err)
 	case !q.client.link.IsConnected() && errors.Is(q.client.link.LastError(), nats.ErrAuthorization):
-		q.lastErr = fmt.Errorf("%w: it no longer accepts the user's key", ErrDenied)
+		q.lastErr = fmt.Errorf("%w: the user's key is no longer accepted", ErrDenied)
 		if q.keyRefusals++; q.keyRefusals == maxKeyRefusals {
 			return nil, q.failure(q.lastErr)
 		}

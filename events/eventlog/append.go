@@ -158,7 +158,7 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 	if answer == publishWrongSequence && free {
 		// The server reports a different last sequence, but reading shows that the log ends just
 		// before this entry.
-		return a.contradiction(a.entry.Seq, "the stream counts the entry but does not return it")
+		return a.contradiction(a.entry.Seq, "the stream reports that the entry exists, but does not return it")
 	}
 	if free {
 		a.contradictions = 0
@@ -184,7 +184,7 @@ func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error)
 	case slotTaken:
 		return true, false, ErrConflict
 	case slotPrevDiffers:
-		return true, false, distrust(a.entry.Seq-1, "it differs from the entry that was stored there before")
+		return true, false, distrust(a.entry.Seq-1, "the entry differs from the one previously stored at this sequence")
 	case slotPrevMissing:
 		resolved, err = a.contradiction(a.entry.Seq-1, "missing")
 		// The replica may just be lagging, so in a cluster the expected-sequence header decides.

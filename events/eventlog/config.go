@@ -50,7 +50,7 @@ const (
 func (c Config) Validate() error {
 	var errs []error
 	if c.Replicas < 0 || c.Replicas > 5 {
-		errs = append(errs, errors.New("replicas: want 1 to 5"))
+		errs = append(errs, errors.New("replicas: must be between 1 and 5"))
 	}
 	if c.MaxBytes < 0 {
 		errs = append(errs, errors.New("max bytes: must not be negative"))

@@ -91,7 +91,7 @@ var rules = []struct {
 	{"gap", gap},
 	{"gap at the end", gapAtEnd},
 	{"gap at the beginning", gapAtBeginning},
-	{"broken chain", brokenChain},
+	{"broken hash chain", brokenChain},
 	{"another sequence", anotherSequence},
 	{"another ledger", anotherLedger},
 	{"not an entry", notAnEntry},

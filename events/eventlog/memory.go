@@ -71,11 +71,11 @@ func (m *Memory) store(e events.Stored) error {
 	case e.Seq <= last && m.bodies[e.Seq-1] != nil:
 		return ErrConflict
 	case e.Seq <= last:
-		return distrust(e.Seq, "the stream counts the entry but does not return it")
+		return distrust(e.Seq, "the stream reports that the entry exists, but does not return it")
 	case e.Seq > last+1, last > 0 && m.bodies[last-1] == nil:
 		return distrust(e.Seq-1, "missing")
 	case last > 0 && events.DigestBytes(m.bodies[last-1]) != e.Prev:
-		return distrust(e.Seq-1, "it differs from the entry that was stored there before")
+		return distrust(e.Seq-1, "the entry differs from the one previously stored at this sequence")
 	}
 	m.opener.cache.put(e)
 	m.bodies = append(m.bodies, e.Body)

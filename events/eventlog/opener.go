@@ -132,7 +132,7 @@ func (o *opener) openAll(msgs []message) func(i int) (events.Stored, error) {
 // checkLink verifies that s follows the entry with digest prev.
 func checkLink(prev events.Digest, s events.Stored) error {
 	if s.Prev != prev {
-		return distrust(s.Seq, "broken chain: it does not follow the entry before it")
+		return distrust(s.Seq, "broken hash chain: the entry does not contain the hash of the previous entry")
 	}
 	return nil
 }

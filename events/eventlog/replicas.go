@@ -152,9 +152,9 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 		for _, m := range msgs {
 			switch {
 			case m.seq == last+2:
-				return fmt.Sprintf("lacks entry %d", last+1), nil
+				return fmt.Sprintf("is missing entry %d", last+1), nil
 			case m.seq != last+1:
-				return fmt.Sprintf("lacks entries %d to %d", last+1, m.seq-1), nil
+				return fmt.Sprintf("is missing entries %d to %d", last+1, m.seq-1), nil
 			case !bytes.Contains(m.body, []byte(prev)):
 				// an entry contains its predecessor's digest
 				return fmt.Sprintf("has a broken chain at entry %d", m.seq), nil

@@ -139,11 +139,11 @@ var summaries = map[wire.Verb]string{
 	wire.LedgerStatus:      "Show the status of the ledger.",
 	wire.LedgerUsage:       "Show the retained records, their owners and their retention times.",
 	wire.LedgerConfirm:     "Trust the current wall clock after it has jumped.",
-	wire.LedgerUpgrade:     "Write the log in the newest format from now on, which earlier versions cannot read.",
+	wire.LedgerUpgrade:     "Switch the log to the newest format, which earlier versions cannot read.",
 	wire.DenialsRead:       "List denials of the tenant, newest first.",
 	wire.PayloadShred:      "Overwrite the protected payload of a terminal effect.",
 	wire.ProofInclusion:    "Prove that the events of an effect are in the log.",
-	wire.ProofConsistency:  "Prove that the log only grew since an earlier signed head.",
+	wire.ProofConsistency:  "Prove that the log has only been appended to since an earlier signed head.",
 }
 
 // All returns every schema by name, in canonical form. The names are "entry", "event.<type>"

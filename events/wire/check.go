@@ -16,7 +16,7 @@ const MaxMS = int64(math.MaxInt64 / time.Millisecond)
 // CheckID requires an identifier of 1 to [events.MaxID] bytes.
 func CheckID[S ~string](field string, id S) *Error {
 	if id == "" {
-		return FieldError(InvalidRequest, field, "it is required")
+		return FieldError(InvalidRequest, field, "is required")
 	}
 	return CheckOptionalID(field, id)
 }
@@ -24,10 +24,10 @@ func CheckID[S ~string](field string, id S) *Error {
 // CheckOptionalID is like [CheckID], but accepts an empty identifier as absent.
 func CheckOptionalID[S ~string](field string, id S) *Error {
 	if len(id) > events.MaxID {
-		return FieldError(InvalidRequest, field, fmt.Sprintf("it is longer than %d bytes", events.MaxID))
+		return FieldError(InvalidRequest, field, fmt.Sprintf("must not be longer than %d bytes", events.MaxID))
 	}
 	if strings.ContainsFunc(string(id), unicode.IsControl) {
-		return FieldError(InvalidRequest, field, "it has a control character")
+		return FieldError(InvalidRequest, field, "must not contain control characters")
 	}
 	return nil
 }
@@ -36,9 +36,9 @@ func CheckOptionalID[S ~string](field string, id S) *Error {
 func CheckToken[S ~string](field string, token S) *Error {
 	switch {
 	case token == "":
-		return FieldError(InvalidRequest, field, "it is required")
+		return FieldError(InvalidRequest, field, "is required")
 	case !events.ValidToken(string(token)):
-		return FieldError(InvalidRequest, field, "want 1 to 64 characters of a-z 0-9 - _")
+		return FieldError(InvalidRequest, field, "must be 1 to 64 characters from a-z 0-9 - _")
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func CheckOptionalToken[S ~string](field string, token S) *Error {
 func CheckActor(field string, a events.Actor) *Error {
 	t, p, ok := strings.Cut(string(a), "/")
 	if !ok || !events.ValidToken(t) || !events.ValidToken(p) {
-		return FieldError(InvalidRequest, field, "want TENANT/PRINCIPAL")
+		return FieldError(InvalidRequest, field, "must be TENANT/PRINCIPAL")
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func CheckAmounts(field string, amounts events.Amounts) *Error {
 // CheckAmount requires an integer from 0 to 2^53−1.
 func CheckAmount(field string, n int64) *Error {
 	if n < 0 || n > events.MaxAmount {
-		return FieldError(InvalidRequest, field, "want an integer from 0 to 2^53−1")
+		return FieldError(InvalidRequest, field, "must be an integer from 0 to 2^53−1")
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func CheckAmount(field string, n int64) *Error {
 // CheckMS requires a valid duration in milliseconds. 0 means absent.
 func CheckMS(field string, ms int64) *Error {
 	if ms < 0 || ms > MaxMS {
-		return FieldError(InvalidRequest, field, fmt.Sprintf("want 0 to %d milliseconds", MaxMS))
+		return FieldError(InvalidRequest, field, fmt.Sprintf("must be between 0 and %d milliseconds", MaxMS))
 	}
 	return nil
 }
@@ -92,7 +92,7 @@ func CheckMS(field string, ms int64) *Error {
 // CheckTime requires an RFC 3339 time or a date.
 func CheckTime(field, text string) *Error {
 	if text == "" {
-		return FieldError(InvalidRequest, field, "it is required")
+		return FieldError(InvalidRequest, field, "is required")
 	}
 	if _, err := events.ParseTime(text); err != nil {
 		return FieldError(InvalidRequest, field, err.Error())
@@ -114,7 +114,7 @@ func CheckPosition(field, text string) *Error {
 		return nil
 	}
 	if _, err := events.ParsePosition(text); err != nil {
-		return FieldError(InvalidRequest, field, "want a position such as 1042.0")
+		return FieldError(InvalidRequest, field, "must be a position such as 1042.0")
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func CheckOneOf[S ~string](field string, word S, words ...S) *Error {
 		}
 		list[i] = string(w)
 	}
-	return FieldError(InvalidRequest, field, "want one of "+strings.Join(list, ", "))
+	return FieldError(InvalidRequest, field, "must be one of "+strings.Join(list, ", "))
 }
 
 func firstError(refusals ...*Error) *Error {

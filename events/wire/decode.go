@@ -25,7 +25,7 @@ func Decode[T any](raw []byte) (T, *Error) {
 		return req, invalidJSON(err)
 	}
 	if body[0] != '{' {
-		return req, NewError(InvalidRequest, "want a JSON object")
+		return req, NewError(InvalidRequest, "the request must be a JSON object")
 	}
 	if err := json.Unmarshal(body, &req, strict); err != nil {
 		return req, invalidField(err)
@@ -61,12 +61,12 @@ func invalidField(err error) *Error {
 	case errors.Is(err, json.ErrUnknownName):
 		return FieldError(InvalidRequest, fieldOf(semanticErr.JSONPointer), "unknown field")
 	}
-	return FieldError(InvalidRequest, fieldOf(semanticErr.JSONPointer), "want "+kindOf(semanticErr.GoType))
+	return FieldError(InvalidRequest, fieldOf(semanticErr.JSONPointer), "must be "+kindOf(semanticErr.GoType))
 }
 
 func kindOf(t reflect.Type) string {
 	if t == nil {
-		return "another type"
+		return "of a different type"
 	}
 	switch t.Kind() {
 	case reflect.String:
@@ -80,7 +80,7 @@ func kindOf(t reflect.Type) string {
 	case reflect.Map, reflect.Struct:
 		return "an object"
 	}
-	return "another type"
+	return "of a different type"
 }
 
 // maxField limits the length of a field path that an error copies from a request.
@@ -106,7 +106,7 @@ func fieldOf(p jsontext.Pointer) string {
 func rejectExplicitZero(body []byte) *Error {
 	for _, m := range [...]struct{ text, field string }{{`"expires_at":""`, "expires_at"}, {`"expires_in_ms":0`, "expires_in_ms"}, {`"version":0`, "version"}} {
 		if bytes.Contains(body, []byte(m.text)) && hasMember(body, m.text) {
-			return FieldError(InvalidRequest, m.field, "it must not be empty if it is present")
+			return FieldError(InvalidRequest, m.field, "must not be empty if present")
 		}
 	}
 	return nil

@@ -191,7 +191,7 @@ func (r *ProposeRequest) check() *Error {
 		}
 	}
 	if parts != 1 {
-		return NewError(InvalidRequest, "want exactly one of users, policy, contract, retire, limits, passkey and token")
+		return NewError(InvalidRequest, "exactly one of users, policy, contract, retire, limits, passkey and token must be set")
 	}
 	return CheckID("ledger_id", r.LedgerID)
 }
@@ -225,7 +225,7 @@ func (r *EnterRequest) check() *Error {
 
 func (r *ClaimRequest) check() *Error {
 	if r.DeadlineMS == 0 {
-		return FieldError(InvalidRequest, "deadline_ms", "it is required")
+		return FieldError(InvalidRequest, "deadline_ms", "is required")
 	}
 	if r.CredentialSHA256 != "" {
 		if refusal := checkDigest("credential_sha256", r.CredentialSHA256); refusal != nil {
@@ -256,7 +256,7 @@ func (r *DecisionReply) check() *Error { return checkDigest("sha256", r.SHA256) 
 // checkDigest requires a SHA-256 in lower-case hexadecimal.
 func checkDigest(field string, d events.Digest) *Error {
 	if !events.ValidDigest(string(d)) {
-		return FieldError(InvalidRequest, field, "want 64 lower-case hexadecimal characters")
+		return FieldError(InvalidRequest, field, "must be 64 lower-case hexadecimal characters")
 	}
 	return nil
 }

@@ -6,25 +6,25 @@ import "github.com/effectd/effectd/events"
 func RefusalError(r events.Reason) *Error {
 	switch r {
 	case events.ReasonPolicyDenied:
-		return NewError(PolicyDenied, "the owner's policy does not allow it")
+		return NewError(PolicyDenied, "the owner's policy does not allow the effect")
 	case events.ReasonApprovalDenied:
-		return NewError(PolicyDenied, "the approver denied it")
+		return NewError(PolicyDenied, "an approver denied the effect")
 	case events.ReasonExpired:
-		return NewError(Expired, "it expired before it was admitted")
+		return NewError(Expired, "the effect expired before it was admitted")
 	case events.ReasonWithdrawn:
-		return NewError(Revoked, "its producer withdrew it")
+		return NewError(Revoked, "the effect was withdrawn by its producer")
 	case events.ReasonRevoked:
-		return NewError(Revoked, "an operator revoked it")
+		return NewError(Revoked, "the effect was revoked by an operator")
 	case events.ReasonTaskClosed:
-		return NewError(TaskClosed, "its task or a parent task is closed")
+		return NewError(TaskClosed, "the effect's task or a parent task is closed")
 	case events.ReasonRunCancelled:
-		return NewError(RunCancelled, "its run was cancelled")
+		return NewError(RunCancelled, "the effect's run was cancelled")
 	case events.ReasonOperationRetired:
-		return NewError(OperationRetired, "its operation version is retired")
+		return NewError(OperationRetired, "the effect's operation version is retired")
 	case events.ReasonContradicted:
 		return NewError(Revoked, "new evidence shows that an earlier attempt of the step may have taken effect")
 	case events.ReasonContextMismatch:
 		return NewError(EffectContextMismatch, "the request's context differs from the context that the effect was prepared with")
 	}
-	return NewError(IllegalTransition, "it ended before admission")
+	return NewError(IllegalTransition, "the effect ended before it was admitted")
 }

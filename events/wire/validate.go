@@ -54,10 +54,10 @@ func (r *TaskListRequest) check() *Error {
 // ones.
 func (c *SealedContext) check() *Error {
 	if c.RunID == nil {
-		return FieldError(InvalidRequest, "run_id", "it is required")
+		return FieldError(InvalidRequest, "run_id", "is required")
 	}
 	if c.CausalID == nil {
-		return FieldError(InvalidRequest, "causal_id", "it is required")
+		return FieldError(InvalidRequest, "causal_id", "is required")
 	}
 	return firstError(CheckID("run_id", *c.RunID), CheckID("causal_id", *c.CausalID), checkSealed("service", c.Service),
 		checkSealed("session", c.Session), checkSealed("process", c.Process), checkSealed("host_binding", c.HostBinding), checkSealed("subject", c.Subject))
@@ -68,7 +68,7 @@ func checkSealed(field string, text *string) *Error {
 		return nil
 	}
 	if *text == "" {
-		return FieldError(InvalidRequest, field, "it must not be empty if it is present")
+		return FieldError(InvalidRequest, field, "must not be empty if present")
 	}
 	return CheckOptionalID(field, *text)
 }
@@ -78,10 +78,10 @@ func (r *PrepareRequest) check() *Error {
 		r.Precondition = nil
 	}
 	if r.Payload == nil {
-		return FieldError(InvalidRequest, "payload", "it is required")
+		return FieldError(InvalidRequest, "payload", "is required")
 	}
 	if r.Version < 0 {
-		return FieldError(InvalidRequest, "version", "want a positive integer")
+		return FieldError(InvalidRequest, "version", "must be a positive integer")
 	}
 	return firstError(CheckID("task_id", r.TaskID), CheckToken("operation", r.Operation), CheckAmounts("max_cost", r.MaxCost),
 		checkExpiry(r.ExpiresAt, r.ExpiresInMS, false), checkRequired(&r.Require), r.SealedContext.check())
@@ -98,7 +98,7 @@ func checkExpiry(at string, inMS int64, needed bool) *Error {
 		return FieldError(InvalidRequest, "expires_in_ms", "set either expires_at or expires_in_ms, not both")
 	}
 	if longest := int64(100 * 365 * 24 * time.Hour / time.Millisecond); inMS < 0 || inMS > longest {
-		return FieldError(InvalidRequest, "expires_in_ms", fmt.Sprintf("want 1 to %d milliseconds", longest))
+		return FieldError(InvalidRequest, "expires_in_ms", fmt.Sprintf("must be between 1 and %d milliseconds", longest))
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func checkExpiry(at string, inMS int64, needed bool) *Error {
 // does not affect the request digest.
 func checkRequired(of *[]events.Guarantee) *Error {
 	if *of != nil && len(*of) == 0 {
-		return FieldError(InvalidRequest, "require", "it must not be empty if it is present")
+		return FieldError(InvalidRequest, "require", "must not be empty if present")
 	}
 	for i, g := range *of {
 		if refusal := CheckOneOf("require."+strconv.Itoa(i), g, events.Guarantees()...); refusal != nil {
@@ -145,7 +145,7 @@ func (r *GetRequest) check() *Error {
 		return FieldError(InvalidRequest, "effect_id", "one of these is required: effect_id, run_id with causal_id, "+
 			"intent_sha256, or idempotency_key")
 	case names > 1:
-		return FieldError(InvalidRequest, "effect_id", "give only one of these: effect_id, run_id with causal_id, "+
+		return FieldError(InvalidRequest, "effect_id", "specify only one of these: effect_id, run_id with causal_id, "+
 			"intent_sha256, or idempotency_key")
 	}
 	return firstError(checkWait(r.Wait, r.TimeoutMS), CheckPosition("min_position", r.MinPosition))
@@ -181,10 +181,10 @@ func (r *ApprovalRequest) check() *Error {
 		return CheckID("effect_id", r.EffectID)
 	}
 	if r.EffectID != "" {
-		return FieldError(InvalidRequest, "effect_id", "give either effect_id or effects")
+		return FieldError(InvalidRequest, "effect_id", "specify either effect_id or effects, not both")
 	}
 	if n := len(*r.Effects); n == 0 || n > events.MaxBatch {
-		return FieldError(InvalidRequest, "effects", fmt.Sprintf("want 1 to %d effects", events.MaxBatch))
+		return FieldError(InvalidRequest, "effects", fmt.Sprintf("must contain 1 to %d effects", events.MaxBatch))
 	}
 	named := map[events.EffectID]bool{}
 	for i, x := range *r.Effects {
@@ -203,7 +203,7 @@ func (r *ApprovalRequest) check() *Error {
 // checkSingleSignature rejects a request with both a passkey and a key signature.
 func checkSingleSignature(by *events.WebAuthn, signature, publicKey string) *Error {
 	if by != nil && (signature != "" || publicKey != "") {
-		return FieldError(InvalidRequest, "webauthn", "it cannot be combined with signature or public_key; omit those")
+		return FieldError(InvalidRequest, "webauthn", "cannot be combined with signature or public_key")
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (r *ReconcileRequest) check() *Error {
 
 func (r *SettleRequest) check() *Error {
 	if len(r.Evidence) == 0 || r.Evidence[0] != '{' {
-		return FieldError(InvalidRequest, "evidence", "want an object")
+		return FieldError(InvalidRequest, "evidence", "must be an object")
 	}
 	return firstError(checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey), CheckID("effect_id", r.EffectID), CheckOneOf("outcome", r.Outcome,
 		events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect))
@@ -239,7 +239,8 @@ func (r *OperationListRequest) check() *Error { return CheckAmount("limit", r.Li
 
 func (r *DenialListRequest) check() *Error {
 	if _, err := strconv.ParseUint(r.Cursor, 10, 63); r.Cursor != "" && err != nil {
-		return FieldError(InvalidRequest, "cursor", "it is not a cursor of this ledger; pass the cursor from the previous page unchanged")
+		return FieldError(InvalidRequest, "cursor", "is not a valid cursor for this ledger; pass the cursor from the "+
+			"previous page unchanged")
 	}
 	return CheckAmount("limit", r.Limit)
 }

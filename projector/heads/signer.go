@@ -127,11 +127,11 @@ func checkExtends(t tree, now, earlier checkpoint.Head) error {
 		return nil
 	}
 	if now.Size < earlier.Size {
-		return fmt.Errorf("%w: it has %d events at %s, but had %d at %s", ErrContradicted, now.Size, now.Position, earlier.Size, earlier.Position)
+		return fmt.Errorf("%w: the log has %d events at %s, but previously had %d at %s", ErrContradicted, now.Size, now.Position, earlier.Size, earlier.Position)
 	}
 	root, err := t.Root(earlier.Size)
 	if err == nil && root != earlier.Root {
-		err = fmt.Errorf("%w: it differs at or before %s", ErrContradicted, earlier.Position)
+		err = fmt.Errorf("%w: the first difference is at or before %s", ErrContradicted, earlier.Position)
 	}
 	return err
 }

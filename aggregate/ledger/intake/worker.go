@@ -147,7 +147,7 @@ func (l *worker) remove(ctx context.Context, seq uint64, o events.OperationName)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		l.log.Warn("cannot overwrite a request with a protected payload; deleting it without overwriting", "principal", l.caller.Actor(), "error", err)
+		l.log.Warn("cannot securely erase a request with a protected payload; deleting it without overwriting", "principal", l.caller.Actor(), "error", err)
 	}
 	return l.requests.DeleteMsg(ctx, seq)
 }

@@ -162,7 +162,7 @@ func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.Clai
 		select {
 		case a := <-replies:
 			if a.err == nil && a.Claimed && !isClaimLogged(a.State, c) {
-				return ledger.Outcome{}, r.distrustError("the leader reported a claim as won, but the claim is not in the log")
+				return ledger.Outcome{}, r.distrustError("the leader reported a successful claim, but the claim is not in the log")
 			}
 			if lost = a.err; !isCommitUnknown(lost) {
 				if a.Claimed && !(isClaimActive(a.State, c) && r.won.first(c.NonceSHA256)) {

@@ -19,7 +19,7 @@ import (
 )
 
 // errNoResponse is returned when no response is kept for an effect.
-var errNoResponse = errors.New("no response is kept")
+var errNoResponse = errors.New("no response is stored")
 
 const (
 	defaultResponseBytes = 256 << 20
@@ -72,7 +72,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed || r.pendingBytes+size > maxPendingBytes {
-		r.store.log.Warn("cannot keep a response: the node is stopping, or too many are waiting to be stored", "effect_id", e.ID)
+		r.store.log.Warn("cannot store a response: the node is stopping, or too many responses are queued", "effect_id", e.ID)
 		return
 	}
 	if r.pending == nil {
@@ -90,7 +90,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 			<-earlier
 		}
 		if err := r.write(ctx, responseSubject(e.Tenant, e.ID), kept, keep); err != nil {
-			r.store.log.Warn("cannot keep a response", "effect_id", e.ID, "error", err)
+			r.store.log.Warn("cannot store a response", "effect_id", e.ID, "error", err)
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -239,7 +239,7 @@ func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.Ef
 		err = json.Unmarshal(plaintext, &kept)
 	}
 	if err != nil || kept.EffectID != id {
-		return keptResponse{}, errors.New("the kept response cannot be decrypted with the payload key, or was altered")
+		return keptResponse{}, errors.New("the stored response cannot be decrypted with the payload key, or was altered")
 	}
 	return kept, nil
 }

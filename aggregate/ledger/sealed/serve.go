@@ -53,10 +53,11 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 		kept, err := r.read(ctx, request.Tenant, e)
 		switch {
 		case errors.Is(err, errNoResponse):
-			return nil, wire.NewError(wire.NoResponse, "no response is kept for this effect: none was received or stored, or it "+
-				"has expired or was shredded. Without return_response, successes and effects with protected payloads keep none")
+			return nil, wire.NewError(wire.NoResponse, "no response is stored for this effect: none was received or stored, "+
+				"or it has expired or was shredded. Responses to successful effects and to effects with protected "+
+				"payloads are stored only if the operation sets return_response")
 		case err != nil:
-			return nil, wire.NewError(wire.LedgerUnavailable, "cannot read the kept response: "+err.Error())
+			return nil, wire.NewError(wire.LedgerUnavailable, "cannot read the stored response: "+err.Error())
 		case role == events.RoleProducer && !kept.Returned:
 			return nil, wire.NewError(wire.Forbidden, "only an operator may read this response, because its operation does not set return_response")
 		}
@@ -91,7 +92,7 @@ func (r Reader) OpenResults(next endpoint.Serve) endpoint.Serve {
 		defer cancel()
 		result, err := r.Store.OpenResult(ctx, e, e.SealedResult())
 		if errors.Is(err, ErrAway) {
-			r.Store.log.Warn("cannot open a sealed result", "effect_id", e.ID, "error", err)
+			r.Store.log.Warn("cannot decrypt a sealed result", "effect_id", e.ID, "error", err)
 		}
 		opened := *view // other callers may be waiting for the same view
 		opened.Result = result

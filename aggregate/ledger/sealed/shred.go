@@ -27,7 +27,7 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 	defer cancel()
 	found, err := s.responses.shred(ctx, e)
 	if found {
-		s.log.Info("a kept response was shredded", "effect_id", e.ID, "by", by, "reason", reason)
+		s.log.Info("a stored response was shredded", "effect_id", e.ID, "by", by, "reason", reason)
 	}
 	if err != nil || e.Prepared.PayloadRef == "" {
 		return found, err

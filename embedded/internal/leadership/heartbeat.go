@@ -136,7 +136,8 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 // afterStall is called when the roster notices that the process has stalled. It tells the roster
 // when all requests that arrived during the stall have been read.
 func (m *Member) afterStall() {
-	m.cfg.Logger.Warn("this process has stalled; refusing the commands that arrived in the meantime, because another node may lead by now")
+	m.cfg.Logger.Warn("this process stalled; refusing the commands that arrived during the stall, because another node may " +
+		"now be the leader")
 	if err := m.cfg.FlushRequests(m.cfg.Timers.ProbeTimeout); err != nil {
 		m.cfg.Logger.Debug("cannot flush the connection after the stall", "error", err)
 	}

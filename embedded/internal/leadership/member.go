@@ -16,8 +16,8 @@ import (
 // ErrTwin is returned when another process runs under this node's name. The two cannot coexist,
 // because the log ends a node's claims when it records a later incarnation, while the other process
 // would keep sending.
-var ErrTwin = errors.New("another process runs as this node, on a copy of its data directory; use effectd join to create the " +
-	"directory of an additional node")
+var ErrTwin = errors.New("another process is running as this node from a copy of its data directory; to create a directory " +
+	"for an additional node, use effectd join")
 
 // A Member switches one node between leader and standby.
 type Member struct {

@@ -15,7 +15,7 @@ import (
 )
 
 // errOvertaken is returned when a takeover is abandoned because another node took over first.
-var errOvertaken = errors.New("another node has taken over first")
+var errOvertaken = errors.New("another node became the leader first")
 
 // takeOver is the reason why a standby tries to become the leader. It is zero if an operator asked.
 type takeOver struct {
@@ -125,7 +125,7 @@ func (m *Member) completeTakeOver(ctx context.Context) bool {
 			continue
 		}
 		if opened, err := m.openFirst(ctx, nil); err != nil {
-			m.cfg.Logger.Error("cannot take over", "error", err)
+			m.cfg.Logger.Error("cannot become the leader", "error", err)
 		} else if opened {
 			m.cfg.Rules.LoadLate(ctx)
 			m.ledger.takenOver.Store(true)
@@ -140,7 +140,7 @@ func (m *Member) becomeLeader(ctx context.Context, t takeOver) {
 	log := m.newWriter(m.ledger.State().Branch())
 	stopWriter := spawn(log.writer.Run)
 	if err := m.open(ctx, log, t.silent, false); err != nil {
-		m.cfg.Logger.Warn("cannot take over; this node remains a standby", "error", err)
+		m.cfg.Logger.Warn("cannot become the leader; this node remains a standby", "error", err)
 		stopWriter()
 		m.newestLeader = log.writer.State().Head().Writer()
 		return
@@ -155,7 +155,7 @@ func (m *Member) becomeLeader(ctx context.Context, t takeOver) {
 		m.roster.SetLeader(m.cfg.Self.Incarnation)
 	}
 	m.cfg.OnTakeOver(ctx)
-	m.cfg.Logger.Info("this node leads now")
+	m.cfg.Logger.Info("this node is now the leader")
 }
 
 // TakeOver makes this node the leader. It asks the leader to hand over, and takes over anyway if

@@ -54,5 +54,5 @@ func (a *Appends) Problems(last uint64) []Problem {
 		return nil
 	}
 	return []Problem{{Check: "append", Unready: true,
-		Message: "the log accepts no entries: " + cause + "; check the disk, the limits and the output of the NATS server"}}
+		Message: "the log is not accepting entries: " + cause + "; check the NATS server's disk, limits and log output"}}
 }

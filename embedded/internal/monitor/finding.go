@@ -87,7 +87,7 @@ func (v *View) nodeFindings() (all []Finding) {
 	}
 	if v.Leaderless && v.Distrusted == "" && v.ClockTrusted {
 		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Message: "there is no leader, so no commands are " +
-			"processed; see the output of effectd serve for why this node is not leading"})
+			"processed; check this node's log output to see why it has not become the leader"})
 	}
 	if v.Held != "" {
 		all = append(all, Finding{Alert: "EffectdNothingSent", Unready: true, Message: v.Held})

@@ -101,7 +101,7 @@ func TestReplicasReportsLaggingServer(t *testing.T) {
 			wantProblem(t, observe(last, jetstream.PeerInfo{Lag: 3}), "")
 		}
 		wantProblem(t, observe(600, jetstream.PeerInfo{Lag: 103}), "")
-		wantProblem(t, observe(700, jetstream.PeerInfo{Lag: 203}), "2 of 3 copies of the log are current: the NATS server c has not caught up")
+		wantProblem(t, observe(700, jetstream.PeerInfo{Lag: 203}), "2 of 3 log replicas are up to date: the NATS server c has not caught up")
 		wantProblem(t, observe(700, jetstream.PeerInfo{Current: true}), "")
 		wantProblem(t, observe(700, jetstream.PeerInfo{Offline: true}), "server c is offline")
 		wantProblem(t, observe(700, jetstream.PeerInfo{Active: time.Minute}), "server c is offline")

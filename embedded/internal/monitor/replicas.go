@@ -63,6 +63,7 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 	if 1+len(info.Cluster.Replicas) < info.Config.Replicas {
 		problems = append(problems, "the cluster has too few servers")
 	}
-	return Problem{Check: "replicas", Message: fmt.Sprintf("only %d of %d copies of the log are current: %s; repair that before you stop another server",
+	return Problem{Check: "replicas", Message: fmt.Sprintf("only %d of %d log replicas are up to date: %s; restore all "+
+		"replicas before you stop another server",
 		current, info.Config.Replicas, strings.Join(problems, ", "))}, true
 }

@@ -64,9 +64,8 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	descEffects = desc("effects", "Retained effects, by state and operation.", "state", "operation")
-	descUnknown = desc("unknown_oldest_seconds", "Time that the oldest unacknowledged unknown effect has been unknown; 0 "+
-		"if there is none.")
+	descEffects  = desc("effects", "Retained effects, by state and operation.", "state", "operation")
+	descUnknown  = desc("unknown_oldest_seconds", "Age of the oldest unacknowledged unknown outcome; 0 if there is none.")
 	descWaiting  = desc("approvals_waiting", "Effects awaiting approval.")
 	descApproval = desc("approval_oldest_seconds", "Longest time that an effect has been awaiting approval; 0 if there is none.")
 	descAdmitted = desc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent, unless it is paused; 0 "+
@@ -76,16 +75,16 @@ var (
 	descLog         = desc("log_bytes", "Size of the log.")
 	descSilent      = desc("log_silent_seconds", "Time since this node last received a reply from the log.")
 	descTrusted     = desc("trusted", "1 if this node trusts the log, because it is consistent with the history that the node has seen.")
-	descClock       = desc("clock_trusted", "1 if the clock of this node has not stepped.")
+	descClock       = desc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
 	descDispatching = desc("dispatching", "1 if this node is sending effects.")
 	descHeld        = desc("sends_held", "1 if this node has stopped sending because a write that must precede a send has failed.")
 	descLeader      = desc("leader", "1 if this node is the leader.")
 	descReady       = desc("ready", "1 if this node is ready, as reported by /readyz.")
 	descFeed        = desc("feed_behind_events", "Events not yet published to the feed.")
-	descFeedLate    = desc("feed_behind_seconds", "How long the feed has been missing an event; 0 if it is up to date.")
+	descFeedLate    = desc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
 	descBackup      = desc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
-	descFailing     = desc("failing_sends", "Consecutive sends that did not get a response that the contract expects.", "operation")
+	descFailing     = desc("failing_sends", "Consecutive sends that did not get a response expected by the contract.", "operation")
 	descPaused      = desc("paused", "Pauses in force; scope is tenant, operation, task or principal.", "tenant", "scope", "operation")
 	descCertificate = desc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
 	descLedger      = desc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")

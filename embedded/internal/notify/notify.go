@@ -173,7 +173,7 @@ func (n *Notifier) post(ctx context.Context, notice *Notice) error {
 func (n *Notifier) aboutDelivery(d delivery) (*Notice, time.Duration) {
 	ev, err := events.OpenEvent(d.Data())
 	if err != nil {
-		n.Logger.Debug("skipping the notification for an event of a later version", "error", err)
+		n.Logger.Debug("skipping the notification for an event written by a newer version", "error", err)
 		return nil, 0
 	}
 	return n.about(&ev)

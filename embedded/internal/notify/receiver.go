@@ -102,7 +102,7 @@ func (r *receiver) send(ctx context.Context, n *Notice) (retryAfter time.Duratio
 	}
 	_ = response.Body.Close()
 	if response.StatusCode/100 != 2 {
-		return parseRetryAfter(response.Header.Get("Retry-After")), fmt.Errorf("%s responds with %s", request.URL.Host, response.Status)
+		return parseRetryAfter(response.Header.Get("Retry-After")), fmt.Errorf("%s responded with %s", request.URL.Host, response.Status)
 	}
 	return 0, nil
 }

@@ -32,10 +32,10 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	add(s.cfg.Home.NewerFiles())
 	tolerated, err := s.cfg.Home.Inherit()
 	if err != nil {
-		s.cfg.Logger.Warn("cannot record which files an earlier version left", "error", err)
+		s.cfg.Logger.Warn("cannot record the configuration files inherited from an earlier version", "error", err)
 	}
 	for _, warning := range tolerated {
-		s.cfg.Logger.Warn("check this value; the file keeps its meaning until it is edited", "warning", warning)
+		s.cfg.Logger.Warn("ambiguous value in a configuration file; it keeps its previous meaning until the file is edited", "warning", warning)
 	}
 	p.users, err = s.cfg.Home.Users()
 	if err == nil {
@@ -77,7 +77,7 @@ func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 			errs = append(errs, invalid)
 		}
 		for _, w := range warnings {
-			s.cfg.Logger.Warn("check this operation file", "warning", w.String())
+			s.cfg.Logger.Warn("possible mistake in an operation file", "warning", w.String())
 		}
 	}
 	return errors.Join(errs...)
@@ -87,7 +87,7 @@ func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 func (s *Syncer) checkOperatorRemains(users []events.User) error {
 	isOperator := func(u events.User) bool { return u.Role == events.RoleOperator }
 	if slices.ContainsFunc(s.cfg.Ledger.State().Users(), isOperator) && !slices.ContainsFunc(users, isOperator) {
-		return fmt.Errorf("%s: no operator is left; keep at least one", s.cfg.Home.UsersFile())
+		return fmt.Errorf("%s: the change would remove the last operator; keep at least one", s.cfg.Home.UsersFile())
 	}
 	return nil
 }

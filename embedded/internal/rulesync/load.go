@@ -92,7 +92,7 @@ func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file sour
 			return err
 		}
 	default:
-		s.cfg.Logger.Warn("the limits were not changed; run effectd policy apply once this node leads or the ledger is upgraded", "file", file.file)
+		s.cfg.Logger.Warn("the limits were not changed; once this node is the leader or the ledger is upgraded, run effectd policy apply", "file", file.file)
 		return nil
 	}
 	s.result.AlsoChanged = append(s.result.AlsoChanged, "limits")

@@ -110,7 +110,8 @@ func (s *Syncer) checkWritable() error {
 		return wire.NewError(wire.LedgerUntrusted, reason)
 	}
 	if _, trusted := s.cfg.Ledger.Now(); !trusted {
-		return wire.NewError(wire.ClockUntrusted, "the clock is not trusted; wait until it is, or confirm it")
+		return wire.NewError(wire.ClockUntrusted, "the clock is not trusted; wait for it to be corrected, or have an "+
+			"operator confirm the clock")
 	}
 	return nil
 }
@@ -192,7 +193,7 @@ func (s *Syncer) announceStart(err error) {
 
 // noteRefusal records why the files were not loaded. The caller must hold s.mu.
 func (s *Syncer) noteRefusal(err error) {
-	s.cfg.Logger.Error("the configuration files were not loaded; the rules in the log apply", "error", err)
+	s.cfg.Logger.Error("the configuration files were not loaded; the rules in the log remain in force", "error", err)
 	s.result.Refused = err.Error()
 }
 

@@ -29,7 +29,7 @@ func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
 		return argErr
 	}
 	if argErr = wire.CheckID("step", a.Step); argErr == nil && len(a.Payload) == 0 {
-		argErr = wire.FieldError(wire.InvalidRequest, "payload", "it is required")
+		argErr = wire.FieldError(wire.InvalidRequest, "payload", "is required")
 	}
 	return argErr
 }

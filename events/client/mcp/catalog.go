@@ -124,7 +124,7 @@ func (s *Server) findUnlisted(ctx context.Context, name string) (o catalogEntry,
 func toolOf(name string, o catalogEntry) *sdk.Tool {
 	text := []string{o.Description}
 	if o.Description == "" {
-		text[0] = "The operation " + string(o.Name) + "."
+		text[0] = "Runs the operation " + string(o.Name) + "."
 	}
 	text = append(text, costText(o))
 	if len(o.lacks) > 0 {

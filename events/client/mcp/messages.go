@@ -14,7 +14,7 @@ import (
 const (
 	continuePlan = "Continue with the next step of your plan."
 	tellUser     = "Tell your user."
-	newStep      = "If it is still wanted, call the tool with a new step."
+	newStep      = "If the action is still needed, call the tool with a new step name."
 
 	// The run id must stay the same, because steps are recognized only within their run.
 	continueElsewhere = " To continue, an operator must open another task and restart this server with it and the same run " +
@@ -31,8 +31,8 @@ func settled(x *wire.Effect) (what, next string) {
 	case events.OutcomeSucceeded:
 		what, next = "Done: "+name+" succeeded.", continuePlan+" Calling this step again changes nothing."
 		if x.Means == events.MeansAccepted {
-			what = "The service has accepted " + name + "; it is not known to be finished."
-			next = continuePlan + " Do not request it again: the service has the job."
+			what = "The service has accepted " + name + ", but has not confirmed that it finished."
+			next = continuePlan + " Do not request it again: the service already has the job."
 		}
 		if c := x.Completion; c != nil && c.Outcome == events.OutcomeSucceeded {
 			what = "Done: the service accepted " + name + ", and has finished it."
@@ -46,7 +46,7 @@ func settled(x *wire.Effect) (what, next string) {
 			what += " Reason: " + string(x.Reason) + "."
 		}
 	case events.OutcomePartial:
-		what, next = name+" happened in part.", tellUser+" Do not do the rest in another way: a person must decide what is missing."
+		what, next = name+" only partially succeeded.", tellUser+" Do not do the rest in another way: a person must decide what is missing."
 	default:
 		what, next = name+" was sent, and the service reported that it failed.", tellUser+" Do not do it in another way unless your user asks for that."
 	}
@@ -122,12 +122,12 @@ func retryAdvice(afterMS int64) string {
 	if afterMS > 0 {
 		wait = "wait " + strconv.FormatInt((afterMS+999)/1000, 10) + " s, then "
 	}
-	return "If it is still wanted, " + wait + "call the tool again with the same step, the same payload and retry: true. Do not use another step."
+	return "If the action is still needed, " + wait + "call the tool again with the same step, the same payload and retry: true. Do not use another step."
 }
 
 // unknown describes an unknown effect and warns against repeating it.
 func unknown(x *wire.Effect) (what, next string) {
-	what = "It is not known whether it happened: it may have."
+	what = "The outcome is unknown: the action may have happened."
 	if held := reservedBy(x); len(held) > 0 {
 		what += " Its budget (" + formatAmounts(held) + ") is held."
 	}
@@ -165,7 +165,7 @@ func advice(c wire.Code) string {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct the reported problem, and call the tool again with the same step."
 	case wire.BudgetExceeded:
-		return "Check the budget tool. More steps, smaller parts or another tool do not help: all are paid from the same budget. " + tellUser + continueElsewhere
+		return "Check the budget tool. Splitting the action into more steps or using another tool does not help, because all are paid from the same budget. " + tellUser + continueElsewhere
 	case wire.ExposureExceeded:
 		return "Too much of the budget is held by effects whose outcome is not known. " + tellUser + " Once their outcomes are known, call again with the same step."
 	case wire.Paused:
@@ -176,7 +176,7 @@ func advice(c wire.Code) string {
 	case wire.PreconditionUnsupported:
 		return "Call the tool again with the same step and without precondition."
 	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
-		return "You cannot change this, and no other tool is a way around it. " + tellUser
+		return "You cannot change this, and must not work around it with another tool. " + tellUser
 	case wire.TaskClosed, wire.Expired:
 		return "The task has ended, and nothing more is sent. " + tellUser + continueElsewhere
 	case wire.UnknownTask, wire.RunCancelled, wire.RunFinished:

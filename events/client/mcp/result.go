@@ -113,7 +113,8 @@ func waiting(w client.Waiting) Result {
 // received.
 func unreachable(step events.CausalID) Result {
 	r := unanswered(step)
-	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. That says nothing about earlier calls for this step."
+	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. Earlier calls "+
+		"for this step may still have taken effect."
 	return r
 }
 

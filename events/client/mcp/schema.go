@@ -8,13 +8,15 @@ import (
 )
 
 // stepText describes the step argument to a model.
-const stepText = "A name for this step of your plan, such as pay-invoice-17. Keep it when you call again: the same step is never done twice. A new name is a new effect."
+const stepText = "A name for this step of your plan, such as pay-invoice-17. Reuse the name when you retry: the same step is " +
+	"never executed twice. A new name creates a new effect."
 
 // retryText tells a model when to use the argument retry.
 const retryText = "Set to true, with the same step and payload, after a result said that the step is retryable. It never repeats something that may have happened."
 
 // preconditionText describes the precondition argument to a model.
-const preconditionText = "The state that you saw, such as a version or ETag. The service acts only if it has not changed."
+const preconditionText = "The last state of the resource that you read, such as a version or ETag. The service acts only if " +
+	"that state has not changed."
 
 // object is a decoded JSON object in a schema.
 type object = map[string]any

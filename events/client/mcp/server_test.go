@@ -301,7 +301,7 @@ func TestListOfSteps(t *testing.T) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	text := r.Content[0].(*sdk.TextContent).Text
-	if !strings.Contains(text, `step "pay": Done`) || !strings.Contains(text, `step "mail": It is not known`) || strings.Contains(text, "E1") {
+	if !strings.Contains(text, `step "pay": Done`) || !strings.Contains(text, `step "mail": The outcome is unknown`) || strings.Contains(text, "E1") {
 		t.Error(text)
 	}
 }

@@ -178,7 +178,7 @@ func (s *Service) call(serve Serve, r Request) (reply any, refusal *wire.Error) 
 	defer func() {
 		if p := recover(); p != nil {
 			s.log.Error("panic while serving", "verb", r.Verb, "panic", fmt.Sprintf("%T", p), "stack", string(debug.Stack()))
-			reply, refusal = nil, wire.NewError(wire.LedgerUnavailable, "the request failed inside the ledger")
+			reply, refusal = nil, wire.NewError(wire.LedgerUnavailable, "internal error while processing the request")
 		}
 	}()
 	return serve(s.ctx, r)

@@ -43,7 +43,7 @@ func (i Identity) Dial() (*client.Client, error) {
 	case err == nil:
 		return c, nil
 	case i.Dir != "" && home.Unlocked(i.Dir) == nil:
-		return nil, clierr.Hint(fmt.Errorf("%w: the last node was killed", ErrNotRunning), "restart it: effectd serve")
+		return nil, clierr.Hint(fmt.Errorf("%w: the previous node process was killed", ErrNotRunning), "restart it: effectd serve")
 	}
 	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }

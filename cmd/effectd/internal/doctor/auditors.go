@@ -31,7 +31,7 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 		}
 		if unseen := unobservable(p, u, contracts); len(unseen) > 0 {
 			out = append(out, warning("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" can read every unprotected payload in the log, including operations that the policy does not let this user observe: "+strings.Join(unseen, ", "),
-				"set log: false for this user in "+h.UsersFile()+" and run effectd policy apply; or permit observe in the policy"))
+				"set \"log: false\" for this user in "+h.UsersFile()+", or permit the \"observe\" action in the policy; then run effectd policy apply"))
 		}
 	}
 	return out

@@ -31,14 +31,15 @@ func checkHeadKey(h *home.Home) Diagnosis {
 	open, err := isAccessibleToOthers(file)
 	switch {
 	case os.IsNotExist(err):
-		return warning("heads", "this node cannot sign heads when it is the leader, because "+file+" is missing", "copy the file from the node created by init")
+		return warning("heads", "this node cannot sign heads when it is the leader, because "+file+" is missing", "copy the file from the node where the "+
+			"ledger was created")
 	case err != nil:
 		return fault("heads", err.Error(), "make the file readable by the user that runs effectd")
 	case open:
 		return fault("heads", file+" is readable by other users", "chmod 600 "+file)
 	}
 	if _, err := h.HeadKey(); err != nil {
-		return fault("heads", err.Error(), "copy the file again from the node created by init")
+		return fault("heads", err.Error(), "copy the file again from the node where the ledger was created")
 	}
 	return ok("heads", "the signing key is present")
 }

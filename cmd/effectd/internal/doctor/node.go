@@ -34,7 +34,7 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 	}
 	l, err := who.Dial()
 	if errors.Is(err, connect.ErrNotRunning) {
-		return c.checkStopped(ctx, h, contracts, "not running; the last node was killed")
+		return c.checkStopped(ctx, h, contracts, "not running; the previous node process was killed")
 	}
 	if err != nil {
 		return []Diagnosis{unresponsive(err)}

@@ -32,7 +32,7 @@ func checkContainment() Diagnosis {
 	by, err := execcall.Holder()
 	switch {
 	case err != nil:
-		return warning("program", "cannot contain a program's child processes: "+err.Error()+"; effects that run programs settle as no_effect",
+		return warning("program", "cannot isolate a program's child processes: "+err.Error()+"; effects that run programs settle as no_effect",
 			"run the node on Linux, from a binary that it has permission to execute")
 	case by == execcall.HeldByCgroup:
 		return ok("program", "programs and their child processes are contained by a cgroup")

@@ -43,7 +43,7 @@ func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagno
 	for _, r := range report.Replicas {
 		switch {
 		case r.Damage != "":
-			found = append(found, fault("replicas", "the copy of the log on the NATS server "+r.Server+" "+r.Damage, embedded.ReplicaRepair))
+			found = append(found, fault("replicas", "the log replica on NATS server "+r.Server+" "+r.Damage, embedded.ReplicaRepair))
 		case !r.Checked:
 			found = append(found, unchecked("replicas", "not compared: the NATS server "+r.Server+" is offline, is catching up, or did not respond",
 				"do not restart any other server until this check passes"))
@@ -57,6 +57,6 @@ func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagno
 	case report.Contents:
 		return append(found, ok("replicas", "every entry of the log was read from "+servers))
 	default:
-		return append(found, ok("replicas", "every entry of the log is counted by "+servers+"; --replicas also reads them"))
+		return append(found, ok("replicas", "the log's entry count is correct on "+servers+"; pass --replicas to read every entry as well"))
 	}
 }

@@ -17,7 +17,7 @@ func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 		node, err := connect.Node(h)
 		if err == nil && !node.External && embedded.Exposed(node.NATSURL) {
 			return []Diagnosis{warning("tls", "the node listens on "+node.NATSURL+" without TLS, so traffic from other machines can be read and modified",
-				"set tls in "+h.ConfigFile()+" and restart the node")}
+				"configure \"tls\" in "+h.ConfigFile()+" and restart the node")}
 		}
 		return nil
 	}
@@ -28,11 +28,12 @@ func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 	if err != nil {
 		return []Diagnosis{fault("tls", err.Error(), "fix the tls section in "+h.ConfigFile())}
 	}
-	message := "the certificate is for " + c.Name + ", until " + c.NotAfter.UTC().Format(time.RFC3339)
+	subject, expiry := "the certificate for "+c.Name, c.NotAfter.UTC().Format(time.RFC3339)
+	message := subject + " is valid until " + expiry
 	const renew = "renew the certificate, then run effectd policy apply"
 	switch left := c.NotAfter.Sub(now); {
 	case left <= 0:
-		return []Diagnosis{fault("tls", message+": it has expired", renew)}
+		return []Diagnosis{fault("tls", subject+" has expired; it was valid until "+expiry, renew)}
 	case left < renewalPeriod:
 		return []Diagnosis{warning("tls", message, renew)}
 	}

@@ -17,9 +17,9 @@ func (p *prober) doubtAboutRefs() string {
 	}
 	switch control := p.control(); control.ref() {
 	case "":
-		return fmt.Sprintf("for comparison the payload was sent under another key, and that request %s", control)
+		return fmt.Sprintf("as a control, the payload was sent with a different key, and that request %s", control)
 	case first.ref():
-		return fmt.Sprintf("another key also gets the reference %s, so it does not identify an action", first.ref())
+		return fmt.Sprintf("a request with a different key also returned the reference %s, so the reference does not identify an action", first.ref())
 	}
 	return ""
 }
@@ -42,23 +42,24 @@ func (p *prober) sameKey() (Verdict, string) {
 	resubmits := p.Contract.Reconcile != nil && p.Contract.Reconcile.ResubmitSameKey
 	switch {
 	case actedAgain(first, second):
-		return DoesNotHold, fmt.Sprintf("the same request under one key succeeded twice, as %s and %s", first.ref(), second.ref())
+		return DoesNotHold, fmt.Sprintf("the same request with the same key succeeded twice, as %s and %s", first.ref(), second.ref())
 	case second.isRefused():
 		if v, matched := p.Contract.ClassifyResubmit(second.response, second.in); resubmits && matched && !isSuccess(v) {
-			return DoesNotHold, fmt.Sprintf("the repeat of a success got status %d, which resubmit_same_key would record as %s by %s",
+			return DoesNotHold, fmt.Sprintf("repeating a successful request returned status %d, which resubmit_same_key "+
+				"would record as %s by %s",
 				second.response.Status, v.Outcome, v.Rule)
 		}
 		if control := p.control(); !control.succeeded() {
-			return CannotBeTold, fmt.Sprintf("the repeat was refused, but the same payload under another key %s", control)
+			return CannotBeTold, fmt.Sprintf("the repeated request was refused, but the same payload with a different key %s", control)
 		}
-		return Holds, fmt.Sprintf("the repeat was refused with status %d, and another key succeeded", second.response.Status)
+		return Holds, fmt.Sprintf("the repeated request was refused with status %d, and a request with a different key succeeded", second.response.Status)
 	case !second.succeeded() || first.ref() != second.ref():
-		return CannotBeTold, fmt.Sprintf("the repeat %s", second)
+		return CannotBeTold, fmt.Sprintf("the repeated request %s", second)
 	}
 	if doubt := p.doubtAboutRefs(); doubt != "" {
 		return CannotBeTold, doubt
 	}
-	return Holds, fmt.Sprintf("the repeat got the same reference, %s, and another key got a new one", first.ref())
+	return Holds, fmt.Sprintf("the repeated request returned the same reference, %s, and a different key returned a new reference", first.ref())
 }
 
 func (p *prober) concurrentKey() (Verdict, string) {
@@ -81,22 +82,22 @@ func (p *prober) concurrentKey() (Verdict, string) {
 		}
 	}
 	if len(refs) > 1 {
-		return DoesNotHold, fmt.Sprintf("%d simultaneous requests under one key got %d different references", concurrentSends, len(refs))
+		return DoesNotHold, fmt.Sprintf("%d concurrent requests with the same key returned %d different references", concurrentSends, len(refs))
 	}
 	if doubt := p.doubtAboutRefs(); doubt != "" {
 		return CannotBeTold, doubt
 	}
 	for _, a := range attempts {
 		if a.ref() == "" && (len(refs) == 0 || !a.isRefused()) {
-			return CannotBeTold, fmt.Sprintf("one of %d simultaneous requests %s", concurrentSends, a)
+			return CannotBeTold, fmt.Sprintf("one of %d concurrent requests %s", concurrentSends, a)
 		}
 	}
-	return Holds, fmt.Sprintf("%d simultaneous requests under one key got only the reference %s", concurrentSends, refs[0])
+	return Holds, fmt.Sprintf("%d concurrent requests with the same key returned only the reference %s", concurrentSends, refs[0])
 }
 
 func (p *prober) keyMismatch() (Verdict, string) {
 	if p.Other == nil {
-		return CannotBeTold, "it needs --other-payload"
+		return CannotBeTold, "this test requires --other-payload"
 	}
 	first := p.first()
 	if !first.succeeded() {
@@ -108,25 +109,26 @@ func (p *prober) keyMismatch() (Verdict, string) {
 	promisesRejection := p.Contract.Idempotency.MismatchRejected
 	switch {
 	case actedAgain(first, second):
-		return DoesNotHold, fmt.Sprintf("another payload under the key of %s succeeded as %s", first.ref(), second.ref())
+		return DoesNotHold, fmt.Sprintf("a different payload with the same key as %s succeeded as %s", first.ref(), second.ref())
 	case second.isRefused():
 		if control := p.send(WithNewKey(other)); !control.succeeded() {
-			return CannotBeTold, fmt.Sprintf("the other payload was refused, but under a new key it %s", control)
+			return CannotBeTold, fmt.Sprintf("the other payload was refused, but with a new key it %s", control)
 		}
 		if !promisesRejection {
-			return DoesNotHold, fmt.Sprintf("another payload under a known key was refused with status %d; declare mismatch: rejected", second.response.Status)
+			return DoesNotHold, fmt.Sprintf("a different payload with a reused key was refused with status %d; declare "+
+				"\"mismatch: rejected\"", second.response.Status)
 		}
-		return Holds, fmt.Sprintf("another payload was refused with status %d under a known key, and succeeded under a new one", second.response.Status)
+		return Holds, fmt.Sprintf("a different payload was refused with status %d with a reused key, and succeeded with a new key", second.response.Status)
 	case !second.succeeded():
-		return CannotBeTold, fmt.Sprintf("another payload under a known key %s", second)
+		return CannotBeTold, fmt.Sprintf("a different payload with a reused key %s", second)
 	case promisesRejection:
-		return DoesNotHold, fmt.Sprintf("another payload under a known key was not refused: it %s. "+
-			"If the service repeats its first response and does nothing, declare mismatch: replayed", second)
+		return DoesNotHold, fmt.Sprintf("a different payload with a reused key was not refused: it %s. If the service "+
+			"replays its first response without acting, declare \"mismatch: replayed\"", second)
 	case first.ref() != second.ref():
-		return CannotBeTold, fmt.Sprintf("another payload under a known key %s", second)
+		return CannotBeTold, fmt.Sprintf("a different payload with a reused key %s", second)
 	}
 	if doubt := p.doubtAboutRefs(); doubt != "" {
 		return CannotBeTold, doubt
 	}
-	return Holds, fmt.Sprintf("another payload under a known key got the first reference, %s", first.ref())
+	return Holds, fmt.Sprintf("a different payload with a reused key returned the first reference, %s", first.ref())
 }

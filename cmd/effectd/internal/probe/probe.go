@@ -111,7 +111,7 @@ func checks(c *operation.Contract) []check {
 		{"concurrent_key", key.Concurrent, (*prober).concurrentKey},
 		{"key_mismatch", key.MismatchHarmless(), (*prober).keyMismatch},
 		{"key_retention", key.Retention > 0, func(*prober) (Verdict, string) {
-			return CannotBeTold, fmt.Sprintf("a probe does not wait for %s", key.Retention)
+			return CannotBeTold, fmt.Sprintf("the probe does not wait for the retention period of %s", key.Retention)
 		}},
 	}
 }
@@ -155,7 +155,7 @@ func (o Options) validate() error {
 	first, firstErr := bodyAndURL(o.Input, like)
 	other, otherErr := bodyAndURL(*o.Other, like)
 	if firstErr == nil && otherErr == nil && first == other {
-		return errors.New("--other-payload gives the same URL and body as --payload, so it cannot test a mismatch")
+		return errors.New("--other-payload produces the same URL and body as --payload, so it cannot test a mismatch")
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (p *prober) sendOnce() func() attempt {
 // send sends one request, after the pause that the contract's rate requires.
 func (p *prober) send(in operation.Input) attempt {
 	if err := p.Contract.CheckPrecondition(in.Precondition); errors.Is(err, operation.ErrNoPrecondition) {
-		return attempt{err: errors.New("it needs --precondition")}
+		return attempt{err: errors.New("this test requires --precondition")}
 	}
 	p.pace(1)
 	return p.exchange(in)

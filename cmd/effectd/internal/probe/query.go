@@ -54,7 +54,8 @@ func (p *prober) queryFindsEffect() (Verdict, string) {
 		case v.NotFound && age < p.Wait && wait.For(p.ctx, min(queryInterval, p.Wait-age)):
 			continue
 		case v.NotFound:
-			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s; the file allows that, and --wait waits longer", p.Wait)
+			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s, which the operation file allows; "+
+				"increase --wait to wait longer", p.Wait)
 		case v.ProviderRef != "" && first.ref() != "" && v.ProviderRef != first.ref():
 			return DoesNotHold, fmt.Sprintf("the request %s, but the query returns %s by %s", first, v.ProviderRef, v.Rule)
 		case !isSuccess(v) && first.verdict.Means == events.MeansAccepted && v.Outcome != events.OutcomeNoEffect:
@@ -79,9 +80,9 @@ func (p *prober) queryIgnoresOthers() (Verdict, string) {
 	case !first.succeeded():
 		return p.firstFailed()
 	case !p.found:
-		return CannotBeTold, "the query did not find the effect that was sent either"
+		return CannotBeTold, "inconclusive, because the query also failed to find an effect that was sent"
 	case err == nil && isAbsent(f):
-		return Holds, fmt.Sprintf("%s reports that an effect that was never sent is not found", f.Verdict.Rule)
+		return Holds, fmt.Sprintf("%s reports \"not found\" for an effect that was never sent", f.Verdict.Rule)
 	case err == nil && byRef && f.Response.Status == 404:
 		return Holds, "a reference that was never issued gets status 404, and no rule matches"
 	}

@@ -95,7 +95,7 @@ func (s *run) storeError(a *audit.Audit) error {
 // nil.
 func HintScratchSpace(err error) error {
 	if err != nil {
-		return clierr.Hint(err, "set TMPDIR to a directory with more free space; the size of the log is always enough")
+		return clierr.Hint(err, "set TMPDIR to a directory with more free space; verification never needs more than the size of the log")
 	}
 	return nil
 }

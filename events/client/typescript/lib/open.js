@@ -74,7 +74,7 @@ function resolveConfig(config) {
     throw new InvalidRequest("keyFile", "set exactly one of keyFile, seed and data");
   }
   const named = config.user ?? (keyFile && basename(keyFile, extname(keyFile)));
-  if (!named) throw new InvalidRequest("user", "it is required: NAME or TENANT/NAME");
+  if (!named) throw new InvalidRequest("user", "is required: NAME or TENANT/NAME");
   const [tenant, user] = named.includes("/") ? named.split("/", 2) : ["main", named];
   const node = data === undefined ? undefined : readNodeInfo(data);
   const file = keyFile ?? findKeyFile(join(data ?? "", "keys"), tenant, user);
@@ -115,7 +115,7 @@ function readKey(file) {
   } catch (cause) {
     throw new InvalidRequest("keyFile", `${cause instanceof Error ? cause.message : cause}. Create a key file with effectd user add`);
   }
-  if (text.includes("\0")) throw new InvalidRequest("keyFile", `${file} is saved as UTF-16: save it as UTF-8`);
+  if (text.includes("\0")) throw new InvalidRequest("keyFile", `${file} is encoded as UTF-16; save it as UTF-8`);
   return parseSeed(text, "keyFile");
 }
 

@@ -36,7 +36,7 @@ export function encodeRequest(request) {
     members.push(`${JSON.stringify(names[/** @type {keyof typeof names} */ (member)])}:${value instanceof Date ? trimFraction(text) : text}`);
   }
   for (const member of /** @type {const} */ (["task", "run", "step", "operation", "payload"])) {
-    if (request[member] === undefined) throw new InvalidRequest(member, "it is required");
+    if (request[member] === undefined) throw new InvalidRequest(member, "is required");
   }
   return `{${members.join(",")}}`;
 }

@@ -77,5 +77,5 @@ test("a UTF-16 key file is reported as such", async (t) => {
   t.after(() => rmSync(dir, { recursive: true }));
   const keyFile = join(dir, "agent.nk");
   writeFileSync(keyFile, "\ufeffSUA\r\n", "utf16le");
-  await assert.rejects(open({ keyFile }), { field: "keyFile", message: /agent\.nk is saved as UTF-16/ });
+  await assert.rejects(open({ keyFile }), { field: "keyFile", message: /agent\.nk is encoded as UTF-16/ });
 });
