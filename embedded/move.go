@@ -128,7 +128,7 @@ func (n *offlineNode) requireConfirmedPlace() error {
 	case err != nil:
 		return err
 	case mismatch != "":
-		return fmt.Errorf("%s: %s; confirm its location first: effectd ledger confirm-place --data %s", n.dir.home.Dir(), mismatch, n.dir.home.Dir())
+		return fmt.Errorf("%s: %s; confirm the location first: effectd ledger confirm-place --data %s", n.dir.home.Dir(), mismatch, n.dir.home.Dir())
 	case recorded.Same(current):
 		return nil
 	}

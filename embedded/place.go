@@ -110,7 +110,7 @@ func (d *directory) unconfirmedError(head aggregate.Head) error {
 		if _, is, _, err := d.home.Place(d.config); err != nil || is.Confirmed != nil {
 			return err
 		}
-		reason = "part of its history is missing"
+		reason = "part of the ledger's history is missing"
 	}
 	if reason == "" {
 		return nil

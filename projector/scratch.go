@@ -247,7 +247,7 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	}
 	found, err := get(s.db, formatKey())
 	if err == nil && string(found) != format {
-		err = fmt.Errorf("%w: it was created by another version of effectd", ErrRebuild)
+		err = fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
 	}
 	if err == nil {
 		err = s.views.dicts.open(s.db)

@@ -73,7 +73,7 @@ func (s *Stored) open(dir string) error {
 	}
 	found, err := get(db, formatKey())
 	if errors.Is(err, pebble.ErrNotFound) || err == nil && !isReadableFormat(found) {
-		return fmt.Errorf("%w: it was created by another version of effectd", ErrRebuild)
+		return fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
 	}
 	if err != nil {
 		return err

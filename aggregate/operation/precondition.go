@@ -71,14 +71,14 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 			return incompleteError("the precondition is missing the member " + name + ", which the operation sends")
 		}
 	}
-	if err := p.checkValue("its value", state); err != nil || c.send == nil || p.Header != "" {
+	if err := p.checkValue("the precondition's value", state); err != nil || c.send == nil || p.Header != "" {
 		return err
 	}
 	// Without a header, the service compares the members that the request reads, which need not be
 	// the ones that from reads.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
-			if err := p.checkValue("its member "+name, text); err != nil {
+			if err := p.checkValue("the precondition's member "+name, text); err != nil {
 				return err
 			}
 		}

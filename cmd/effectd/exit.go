@@ -167,7 +167,7 @@ var advice = map[wire.Code]string{
 		"expired, an operator can open another one for new work",
 	wire.TaskClosed: "first check the outcomes of the task's effects: effectd list; an operator can open " +
 		"another task for new work",
-	wire.Revoked:          "it was never sent; if you still need it, submit it with a new --causal-id",
+	wire.Revoked:          "the effect was never sent; if you still need it, submit it with a new --causal-id",
 	wire.RunCancelled:     "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
 	wire.OperationRetired: "list the available operations: effectd operation list",
 	wire.RecordTooLarge:   "reduce the payload's size, for example by referring to a file instead of including its content",

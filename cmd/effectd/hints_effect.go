@@ -89,7 +89,7 @@ func attemptHint(x *wire.Effect) string {
 	if x.RetryAfterMS > 0 {
 		delay = "wait " + duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requests, then "
 	}
-	return "it did not happen; to try again, " + delay + "submit the same request with --retry --run-id " +
+	return "the effect did not happen; to try again, " + delay + "submit the same request with --retry --run-id " +
 		shellWord(string(x.RunID)) + " --causal-id " + shellWord(stepOf(x))
 }
 
@@ -119,7 +119,7 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 	case isContradicted(x):
 		return "this step may have taken effect after all, so do not submit it again; see the evidence: effectd get --run-id RUN --causal-id ID"
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
-		return "it was never sent; if you still need it, submit it with a new --causal-id and a valid task, run and operation"
+		return "the effect was never sent; if you still need it, submit it with a new --causal-id and a valid task, run and operation"
 	case x.State == wire.StateSettled:
 		return "see the effect's outcome: effectd get EFFECT"
 	}

@@ -447,7 +447,7 @@ func TestServeReportsCopiedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := invocation{}.start(t, "serve", "--data", moved, "--listen", "127.0.0.1:0", "--console", "off")
-	if !inOrder(node.first, "on nats://127.0.0.1:", ". It is read-only: it was at", "If not, continue with this copy: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
+	if !inOrder(node.first, "on nats://127.0.0.1:", ". It is read-only: the data directory was at", "If not, continue with this copy: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
 		t.Error(node.first)
 	}
 }

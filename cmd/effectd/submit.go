@@ -168,7 +168,7 @@ func (c *submitCmd) Run(e *env) error {
 		}
 		x, err := c.submitAndWait(ctx, e, l, r)
 		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect && attemptHint(&x) == "" && !isContradicted(&x) {
-			why := "it did not happen"
+			why := "the effect did not happen"
 			if x.RetryNumber == events.MaxStepAttempts {
 				why = fmt.Sprintf("the step has used all %d attempts, and none of them took effect", events.MaxStepAttempts)
 			}

@@ -74,11 +74,11 @@ func (h *Home) begin(o InitOptions) error {
 			return err
 		}
 		if joins := h.identity.Joined; joins != (o.Joins != "") || joins && h.identity.LedgerID != o.Joins {
-			return fmt.Errorf("%s: %w: it was started for a different ledger; use another directory", h.dir, ErrUnfinished)
+			return fmt.Errorf("%s: %w: the earlier run was for a different ledger; use another directory", h.dir, ErrUnfinished)
 		}
 		if h.identity.External != o.External {
 			with := map[bool]string{true: "with", false: "without"}[h.identity.External]
-			return fmt.Errorf("%s: %w: it was started %s --nats; run it the same way again, or use another directory", h.dir, ErrUnfinished, with)
+			return fmt.Errorf("%s: %w: the earlier run was %s --nats; repeat that command, or use another directory", h.dir, ErrUnfinished, with)
 		}
 		return nil
 	}

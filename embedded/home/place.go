@@ -104,21 +104,21 @@ func (p Place) difference(is Place) string {
 	case p.Lost != 0:
 		return "the ledger's history since " + p.Lost.Time().UTC().Format(time.RFC3339) + " is missing"
 	case p.NodeID != is.NodeID:
-		return "its place.json belongs to another node"
+		return "the data directory's place.json belongs to another node"
 	case is.Name != "" && p.Name != "":
 		if p.Name != is.Name {
-			return "it was at " + p.String() + " and is now at " + is.String()
+			return "the data directory was at " + p.String() + " and is now at " + is.String()
 		}
 		return ""
 	case is.Name != "" && p.Born != 0 && !p.wasCopied(is):
 		// same files, and the owner has added a name
 		return ""
 	case p.Machine != is.Machine && (p.Machine != "" && is.Machine != "" || p.Born == 0):
-		return "it was on another machine: " + p.unnamed().String()
+		return "the data directory was on another machine: " + p.unnamed().String()
 	case p.Path != is.Path && !sameFile(p.Path, is.Path):
-		return "it was at " + p.unnamed().String() + " and is now at " + is.unnamed().String()
+		return "the data directory was at " + p.unnamed().String() + " and is now at " + is.unnamed().String()
 	case is.Born != 0 && p.wasCopied(is):
-		return "it is a copy, such as a restored backup"
+		return "the data directory is a copy, such as a restored backup"
 	}
 	return ""
 }

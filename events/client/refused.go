@@ -76,10 +76,10 @@ func refused(e *wire.Error) Refused {
 		r.Again = true
 	case wire.StateRefused:
 		if e.Effect.Retryable && e.Code == wire.Expired {
-			r.Again, r.Next = true, "it was not sent; to try again, submit the same request under the same step with Retry"
+			r.Again, r.Next = true, "the effect was not sent; to try again, submit the same request under the same step with Retry"
 			break
 		}
-		r.Again, r.Next = false, "it was not sent and never will be; if you still need it, fix the cause given in the "+
+		r.Again, r.Next = false, "the effect was not sent and never will be; if you still need it, fix the cause given in the "+
 			"message and submit it as a new step"
 	default:
 		r.Again, r.Next = false, "call Step for its outcome, and do not submit it under another step"

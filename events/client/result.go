@@ -114,7 +114,7 @@ func (r Unknown) String() string {
 	if r.Effect.Unknown != nil {
 		why = " (" + string(r.Effect.Unknown.Reason) + ")"
 	}
-	return "unknown" + why + ": it may have been done, and must not be redone in another way"
+	return "unknown" + why + ": the action may have been done, and must not be redone in another way"
 }
 
 func (r Underway) String() string { return "underway: " + string(r.State) }

@@ -234,7 +234,7 @@ func (q *stepCall) failure(err error) error {
 	case q.verb != wire.EffectSubmit:
 		return fmt.Errorf("%s: %w", q.label(), wrapAs(ErrUnreachable, err))
 	case q.maybeProcessed || errors.Is(err, ErrNoAnswer):
-		return fmt.Errorf("%s: it may have been done; retry with the same run and step, never with different ones: %w", q.label(), wrapAs(ErrNoAnswer, err))
+		return fmt.Errorf("%s: the action may have been done; retry with the same run and step, never with different ones: %w", q.label(), wrapAs(ErrNoAnswer, err))
 	case errors.Is(err, ErrDenied):
 		return fmt.Errorf("%s: this call had no effect: %w", q.label(), err)
 	}

@@ -13,8 +13,8 @@ const next = {
   later: "retry later with the same ids",
   paused: "this request had no effect; retry with the same ids after an operator has lifted the pause",
   correct: "fix the cause given in the message, and retry with the same ids",
-  newStep: "it was never sent; if you still need it, submit it as a new step",
-  retry: "it was not sent; to try again, submit the same request under the same step with retry",
+  newStep: "the effect was never sent; if you still need it, submit it as a new step",
+  retry: "the effect was not sent; to try again, submit the same request under the same step with retry",
   look: "check the outcomes of this run's effects first; use new ids only for new actions",
 };
 
