@@ -41,7 +41,7 @@ func (c Pause) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	if strings.TrimSpace(c.Reason) == "" {
-		return wire.FieldError(wire.InvalidRequest, "reason", "it is required")
+		return wire.FieldError(wire.InvalidRequest, "reason", "is required")
 	}
 	if t.d.Repeat = t.s.rules.pauses[key] != nil; t.d.Repeat {
 		return nil
