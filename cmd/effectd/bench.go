@@ -23,6 +23,7 @@ type benchCmd struct {
 	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression of the log (default: ${default})."`
 	Service     string        `placeholder:"http|https" help:"Send to a web server on loopback instead, and compare with plain HTTP that opens a new connection for each effect."`
 	KeepAlive   bool          `name:"keep-alive" help:"With --service: set keep_alive in the operation."`
+	API         bool          `name:"api" help:"Submit through the HTTP API instead, and compare with NATS."`
 	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Directory for temporary data, on the disk that you want to measure (default: the system's temporary directory)."`
 }
 
@@ -35,6 +36,8 @@ func (c *benchCmd) Run(e *env) error {
 		return clierr.Usage("--keep-alive requires --service", "effectd bench --service https --keep-alive")
 	case c.Service != "" && c.Effects != 0:
 		return clierr.Usage("--service and --effects cannot be used together", "run the two benchmarks separately")
+	case c.API && (c.Service != "" || c.Effects != 0):
+		return clierr.Usage("--api cannot be used with --service or --effects", "run the benchmarks separately")
 	case c.Effects != 0:
 		return c.grow(e)
 	}
@@ -46,6 +49,9 @@ func (c *benchCmd) Run(e *env) error {
 		return clierr.Usage(err.Error(), "effectd bench --help")
 	}
 	setMemoryFloor(2 << 30) // producers, servers and nodes all run in this process
+	if c.API {
+		return c.api(e, o)
+	}
 	if c.Service != "" {
 		return c.transport(e, o)
 	}
@@ -57,6 +63,28 @@ func (c *benchCmd) Run(e *env) error {
 		return err
 	}
 	e.show(result, func(p *page) { benchPage(p, &result) })
+	return nil
+}
+
+// api compares the HTTP API with NATS.
+func (c *benchCmd) api(e *env, o bench.Options) error {
+	steps := newStepBar(e.err)
+	o.Progress = steps.step
+	result, err := bench.RunAPI(e.ctx, o)
+	steps.end()
+	if err != nil {
+		return err
+	}
+	e.show(result, func(p *page) {
+		p.row("IN FLIGHT", "BY HTTP/S", "BY NATS/S", "RATIO", "HTTP P50", "P99", "NATS P50", "P99")
+		for _, row := range result.Rows {
+			p.row(strconv.Itoa(row.InFlight), perSecond(row.HTTPPerS), perSecond(row.NATSPerS), fmt.Sprintf("%.2f", row.Ratio),
+				milliseconds(row.HTTPSettledMS.P50), milliseconds(row.HTTPSettledMS.P99),
+				milliseconds(row.NATSSettledMS.P50), milliseconds(row.NATSSettledMS.P99))
+		}
+		p.line("")
+		p.line("Each request waits until its effect is settled. The clients run in this process, without TLS.")
+	})
 	return nil
 }
 

@@ -68,7 +68,7 @@ type cli struct {
 	Rebuild    rebuildCmd    `cmd:"" group:"node" help:"Rebuild the projection from the log. The node must be stopped."`
 	Monitoring monitoringCmd `cmd:"" group:"node" help:"Write Prometheus alert rules and a Grafana dashboard."`
 	Bench      benchCmd      `cmd:"" group:"node" help:"Measure effects per second on a temporary ledger."`
-	Schema     schemaCmd     `cmd:"" group:"node" help:"Print the JSON Schemas of events, requests and replies, or the AsyncAPI document."`
+	Schema     schemaCmd     `cmd:"" group:"node" help:"Print the JSON Schemas of events, requests and replies, or the OpenAPI or AsyncAPI document."`
 	Completion completionCmd `cmd:"" group:"node" help:"Print a completion script for bash, zsh or fish."`
 	Man        manCmd        `cmd:"" group:"node" help:"Print the manual page in man(7) format."`
 	Version    versionCmd    `cmd:"" group:"node" help:"Print the version and build information."`

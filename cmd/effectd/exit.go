@@ -221,6 +221,9 @@ func adviceForRefusal(refusal *wire.Error) string {
 }
 
 func adviceFor(err error, refusal *wire.Error) string {
+	if refusal.Code == wire.Unauthenticated { // hints for a denial concern NATS
+		return advice[refusal.Code]
+	}
 	var h *clierr.HintError
 	if errors.As(err, &h) {
 		return h.Next

@@ -133,7 +133,7 @@ func (e *env) rememberProducer(role events.Role, who connect.Identity) {
 // as printed.
 
 // inheritedFlagNames lists the flags that select the ledger and the user.
-var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "tls-ca"}
+var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "tls-ca", "api-url", "api-token-file"}
 
 // inheritedFlags returns the connection flags that are set on the command line. It skips --data for
 // join, because that directory is unusable until join succeeds.
@@ -223,8 +223,9 @@ func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
 		switch {
 		case strings.Contains(follows, "--"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag) || f.Name == "as" && needsOtherRole:
-		case f.Name == "nkey" && needsOtherRole:
-			flags += " --nkey FILE"
+		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor: // these commands read the log
+		case (f.Name == "nkey" || f.Name == "api-token-file") && needsOtherRole:
+			flags += " --" + f.Name + " FILE"
 		default:
 			flags += " --" + f.Name + " " + shellWord(f.Target.String())
 		}

@@ -52,7 +52,7 @@ func (c *ledgerStatusCmd) Run(e *env) error {
 // outdatedFiles describes the configuration files for which the log has a newer revision.
 func (c *ledgerStatusCmd) outdatedFiles(s *wire.Status) []string {
 	h, err := home.Open(c.Data, "")
-	if c.NATS != "" || err != nil || !h.HoldsFiles() {
+	if c.resolver().IsRemote() || err != nil || !h.HoldsFiles() {
 		return nil
 	}
 	return datadir.OutdatedFiles(h, s)

@@ -81,6 +81,9 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	}
 	out := &sink{w: e.out}
 	e.ctx, e.json, e.out, e.command, e.connectionFlags = ctx, cli.JSON, out, chosen.Selected(), inheritedFlags(chosen.Path)
+	if t, ok := e.command.Target.Addr().Interface().(interface{ readEnvironment(*env) }); ok {
+		t.readEnvironment(e)
+	}
 	if err = chosen.Run(e); err == nil && out.err != nil {
 		err = fmt.Errorf("write to standard output: %w", out.err)
 	}

@@ -19,6 +19,7 @@ type schemaCmd struct {
 	Name       string `arg:"" optional:"" help:"Schema to print, such as event.prepared or request.effect.submit (default: all, keyed by name)."`
 	List       bool   `short:"l" xor:"what" help:"List only the schema names."`
 	AsyncAPI   bool   `name:"asyncapi" xor:"what" help:"Print an AsyncAPI 3.0 document that describes every subject."`
+	OpenAPI    bool   `name:"openapi" xor:"what" help:"Print an OpenAPI 3.1 document that describes the HTTP API."`
 	TypeScript bool   `name:"typescript" xor:"what" help:"Print TypeScript types for every request and reply."`
 }
 
@@ -29,6 +30,10 @@ func (c *schemaCmd) Run(e *env) error {
 	switch {
 	case c.AsyncAPI && c.Name != "":
 		return clierr.Usage("--asyncapi does not accept a schema name", "effectd schema --asyncapi")
+	case c.OpenAPI && c.Name != "":
+		return clierr.Usage("--openapi does not accept a schema name", "effectd schema --openapi")
+	case c.OpenAPI:
+		return e.printSchema(schema.OpenAPI(embedded.Version))
 	case c.TypeScript && c.Name != "":
 		return clierr.Usage("--typescript does not accept a schema name", "effectd schema --typescript")
 	case c.TypeScript:

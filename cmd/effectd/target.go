@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
@@ -23,12 +27,30 @@ type target struct {
 	data
 	As    string `group:"where" placeholder:"USER" help:"Act as this user: NAME or TENANT/NAME (default: the user with the role that the command needs, or the name of the --nkey file)."`
 	NATS  string `group:"where" name:"nats" placeholder:"URL" help:"Connect to the ledger on this NATS server instead of the local node. Requires --nkey."`
-	NKey  string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to connect with."`
+	NKey  string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to connect and sign with."`
 	TLSCA string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: the running node's certificate, or the system roots)."`
+
+	APIURL       string `group:"where" name:"api-url" placeholder:"URL" help:"Connect to this HTTP API instead of the local node (default: $$EFFECTD_URL, unless --data or --nats is given)."`
+	APITokenFile string `group:"where" name:"api-token-file" placeholder:"FILE" type:"existingfile" help:"File with the token for the HTTP API (default: the token in $$EFFECTD_TOKEN)."`
+	apiToken     string
+}
+
+// readEnvironment fills in the HTTP API from the environment. A flag that selects another ledger
+// takes precedence.
+func (t *target) readEnvironment(e *env) {
+	hasData := slices.ContainsFunc(e.connectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
+	if t.APIURL == "" && t.NATS == "" && (!hasData || t.APITokenFile != "") {
+		t.APIURL = e.getenv("EFFECTD_URL")
+	}
+	t.apiToken = e.getenv("EFFECTD_TOKEN")
+	if at, err := url.Parse(t.APIURL); err == nil && at.Scheme == "http" && !isLoopback(at.Hostname()) {
+		e.note("warning: the token is sent to %s without TLS; use an https:// URL", at.Host)
+	}
 }
 
 func (t *target) resolver() connect.Target {
-	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, TLSCA: t.TLSCA}
+	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, TLSCA: t.TLSCA,
+		API: connect.API{URL: t.APIURL, TokenFile: t.APITokenFile, Token: t.apiToken}}
 }
 
 func (t *target) tenant() events.Tenant { return t.resolver().Tenant() }

@@ -58,7 +58,7 @@ func (c *taskOpenCmd) Run(e *env) error {
 // warnIfNoProducer warns if no holder of the task is a producer, which often means that a holder is
 // misspelled. It needs the local user list, and does nothing without it.
 func (c *taskOpenCmd) warnIfNoProducer(e *env, t *wire.Task) {
-	if c.NATS != "" {
+	if c.resolver().IsRemote() {
 		return
 	}
 	h, err := home.Open(c.Data, "")

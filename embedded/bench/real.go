@@ -41,6 +41,7 @@ type real struct {
 	node      *embedded.Node
 	service   *service
 	web       *webService // if set, the real HTTP adapter sends to it
+	api       string      // if set, the address of the HTTP API
 	operator  *client.Client
 	producers []*client.Client
 	without   embedded.Options // only NoFeed and NoMetrics are used
@@ -74,7 +75,7 @@ func (r *real) open(ctx context.Context, data string) error {
 		}
 	}
 	var err error
-	r.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", ShutdownBudget: stopTimeout, NoFeed: r.without.NoFeed, NoMetrics: r.without.NoMetrics,
+	r.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", API: r.api, ShutdownBudget: stopTimeout, NoFeed: r.without.NoFeed, NoMetrics: r.without.NoMetrics,
 		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: adapter}})
 	if err != nil {
 		return err

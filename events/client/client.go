@@ -29,14 +29,14 @@ var (
 	// processed the request.
 	ErrNoAnswer = fmt.Errorf("%w: no answer", ErrUnreachable)
 	// ErrDenied is returned when the NATS server rejects the principal's key or denies it
-	// permission.
+	// permission, or when the HTTP API rejects the token.
 	ErrDenied = errors.New("denied by the NATS server")
 )
 
 // A Client is one principal's connection to a ledger. It is safe for concurrent use.
 type Client struct {
-	conn      *nats.Conn
-	link      transport // same as conn, except in tests that use a fake clock
+	conn      *nats.Conn // nil for the HTTP API
+	link      transport  // conn, an *httpTransport, or a fake in tests
 	tenant    events.Tenant
 	principal events.Principal
 
@@ -113,11 +113,21 @@ func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nat
 	return c, nil
 }
 
-// Conn returns the underlying NATS connection, for example to subscribe to the feed.
+// Conn returns the underlying NATS connection, for example to subscribe to the feed. It returns nil
+// for a client of the HTTP API.
 func (c *Client) Conn() *nats.Conn { return c.conn }
 
 // Close closes the connection. Calls in flight fail with [ErrNoAnswer].
-func (c *Client) Close() { c.conn.Close() }
+func (c *Client) Close() {
+	if t, isHTTP := c.link.(*httpTransport); isHTTP {
+		t.close()
+		return
+	}
+	c.conn.Close()
+}
+
+// User returns the user that the client acts as.
+func (c *Client) User() events.Actor { return events.ActorOf(c.tenant, c.principal) }
 
 // cancelDenied cancels the calls affected by a permission violation. The server reports a denied
 // publish or inbox subscription asynchronously, so those calls would otherwise time out.
@@ -197,6 +207,10 @@ func (c *Client) roundTrip(ctx context.Context, subject string, body []byte, pat
 
 // exchange sends a request and waits for the reply until ctx is done.
 func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.Msg, error) {
+	request := &nats.Msg{Subject: open.subject, Header: traceHeaders(ctx), Data: body}
+	if t, isHTTP := c.link.(*httpTransport); isHTTP {
+		return t.RequestMsgWithContext(ctx, request)
+	}
 	ctx, open.cancel = context.WithCancelCause(ctx)
 	defer open.cancel(nil)
 	c.mu.Lock()
@@ -207,7 +221,7 @@ func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.M
 		delete(c.calls, open)
 		c.mu.Unlock()
 	}()
-	m, err := c.link.RequestMsgWithContext(ctx, &nats.Msg{Subject: open.subject, Header: traceHeaders(ctx), Data: body})
+	m, err := c.link.RequestMsgWithContext(ctx, request)
 	if err != nil && errors.Is(context.Cause(ctx), ErrDenied) {
 		return nil, fmt.Errorf("%w: %s may not publish on %s", ErrDenied, events.ActorOf(c.tenant, c.principal), open.subject)
 	}

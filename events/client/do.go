@@ -19,7 +19,7 @@ import (
 // a decision:
 //
 //	ErrInvalid      the request is invalid and was not sent
-//	ErrDenied       the NATS server does not allow this user to submit effects
+//	ErrDenied       the server rejects the key or token, or does not let it submit effects
 //	ErrUnreachable  no node decided the request in time, so this call had no effect
 //	ErrNoAnswer     (also matches ErrUnreachable) the effect may have happened; retry with
 //	                the same run and step, never with different ones

@@ -30,6 +30,13 @@
 //	    ErrNoAnswer      (also matches ErrUnreachable) the request may have been processed;
 //	                     retry with the same run_id and causal_id
 //
+// # The HTTP API
+//
+// With [Config.APIURL], the same methods use the HTTP API and return the same errors. A role that
+// lacks a verb is refused with the code "forbidden", and a rejected token matches ErrDenied. The
+// code "token_invalidated" means that the request may have been processed. The request queue and
+// executors need NATS.
+//
 // # Invariants
 //
 //	C1  A request is sent immediately or not at all. It is never buffered for later.

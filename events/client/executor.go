@@ -33,6 +33,9 @@ func (c *Client) Execute(ctx context.Context, o events.OperationName, do func(co
 
 // execute implements [Client.Execute] for any reply type. The reply must include the effect id.
 func (c *Client) execute(ctx context.Context, o events.OperationName, do func(context.Context, wire.ExecRequest) any) error {
+	if c.conn == nil {
+		return fmt.Errorf("execute %s: %w", o, ErrNeedsNATS)
+	}
 	var running sync.WaitGroup
 	defer running.Wait()
 	jobCtx, closed := context.WithoutCancel(ctx), c.conn.StatusChanged(nats.CLOSED)

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config specifies the ledger to connect to and the user to connect as. Set either URL and KeyFile,
-// or Data for a node on this machine.
+// Config specifies the ledger to connect to and the user to connect as. Set URL and KeyFile for
+// NATS, Data for a node on this machine, or APIURL and a token for the HTTP API.
 type Config struct {
 	URL     string // NATS server URL, or a comma-separated list
 	KeyFile string // path of the user's nkey seed, as written by effectd init or effectd user add
@@ -32,14 +32,25 @@ type Config struct {
 	TLS *tls.Config
 	// Options are additional options for the NATS connection.
 	Options []nats.Option
+
+	// APIURL is the api_url of a node. If it is set, the client uses the HTTP API instead of NATS,
+	// and acts as the user of its token.
+	APIURL string
+	// Token is a token from effectd user token. Alternatively, TokenFile is the path of a file that
+	// contains it. The file is read for each request, so you can replace the token at any time.
+	Token, TokenFile string
 }
 
 // defaultTenant is used when Config.User does not specify a tenant.
 const defaultTenant = "main"
 
 // Open connects to a ledger. It fails immediately if the server is unreachable. Once connected, the
-// client reconnects automatically until Close is called.
+// client reconnects automatically until Close is called. A client of the HTTP API connects only
+// when it sends a request.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
+	if cfg.APIURL != "" {
+		return openHTTP(cfg)
+	}
 	tenant, name, err := cfg.user()
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)

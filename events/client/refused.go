@@ -8,6 +8,7 @@ import (
 // nothing about earlier requests for that step.
 var beforeLookup = map[wire.Code]bool{
 	wire.QuotaExceeded: true, wire.CapacityExhausted: true, wire.Forbidden: true, wire.LedgerUntrusted: true, wire.ClockUntrusted: true, wire.NotDispatching: true,
+	wire.UnknownVerb: true, wire.MethodNotAllowed: true,
 }
 
 // nextSteps gives the advice for each refusal that created no effect. It never suggests a new step
@@ -55,6 +56,8 @@ var nextSteps = map[wire.Code]string{
 		"this step may still have taken effect",
 	wire.NotDispatching: "the ledger is not sending effects at the moment; retry the same step later. An earlier request " +
 		"for this step may still have taken effect",
+	wire.UnknownVerb:      "correct the URL of the HTTP API; then retry the same step. An earlier request for this step may still have taken effect",
+	wire.MethodNotAllowed: "a proxy must not change the request's method; then retry the same step. An earlier request for this step may still have taken effect",
 	wire.UnknownEffect: "this user has no effect with this run and step; call Do to submit it, which is safe even if it " +
 		"was already submitted",
 }

@@ -144,10 +144,10 @@ func (q *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
 	switch {
 	case err == nil:
 		return q.handleEffect(e), nil
-	case errors.As(err, &refusal):
+	case errors.As(err, &refusal) && !errors.Is(err, ErrDenied):
 		return q.handleRefusal(refusal), nil
 	case errors.Is(err, nats.ErrMaxPayload):
-		return nil, fmt.Errorf("%s: %w: the request exceeds the NATS server's maximum payload size: %w", q.label(), ErrInvalid, err)
+		return nil, fmt.Errorf("%s: %w: the request exceeds the server's maximum payload size: %w", q.label(), ErrInvalid, err)
 	}
 	q.lastErr = err
 	// The current connection error proves nothing about requests that were sent earlier.
@@ -203,9 +203,9 @@ func (q *stepCall) handleRefusal(e *wire.Error) Result {
 		return nil
 	}
 	switch {
-	case e.Code == wire.CommitUnknown:
+	case e.Code == wire.CommitUnknown, e.Code == wire.TokenInvalidated:
 		q.maybeProcessed = true
-	case e.Code == wire.LedgerUnavailable:
+	case e.Code == wire.LedgerUnavailable, e.Code == wire.RequestTimeout:
 	case beforeLookup[e.Code] && q.maybeProcessed:
 	default:
 		return refused(e)

@@ -28,12 +28,16 @@ type Identity struct {
 	Dir       string      // the data directory that supplied URL, if any
 	Trust     *tls.Config // if nil, the system's roots are used
 	TrustFile string      // the file that Trust was read from, if the user specified one
+	API       API         // if it has a URL, it is used instead of NATS
 }
 
 // Dial connects to the ledger. The error matches [ErrNotRunning] if the connection fails and no
 // process has locked the data directory. The lock is reliable where a process id is not, because
 // the kernel releases it when a node is killed.
 func (i Identity) Dial() (*client.Client, error) {
+	if i.API.URL != "" {
+		return i.dialAPI()
+	}
 	var options []nats.Option
 	if i.Trust != nil {
 		options = append(options, nats.Secure(i.Trust))
@@ -52,6 +56,9 @@ func (i Identity) Dial() (*client.Client, error) {
 // connection is restored indefinitely, with the address, certificate and key that the files contain
 // at that time. If no node is reachable yet, it calls onUnreachable and keeps trying.
 func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, error) {
+	if i.API.URL != "" {
+		return i.dialAPI()
+	}
 	var options []nats.Option
 	if i.Trust != nil {
 		options = append(options, nats.Secure(i.Trust))
@@ -82,6 +89,9 @@ func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, e
 
 // Sign signs a statement with the user's key.
 func (i Identity) Sign(text string) (policy.Signed, error) {
+	if i.SeedFile == "" {
+		return policy.Signed{}, clierr.Hint(errors.New("this decision needs a signature, and a token cannot sign"), "pass the user's key with --nkey FILE")
+	}
 	key, err := home.LoadKey(i.SeedFile)
 	if err != nil {
 		return policy.Signed{}, err
@@ -99,6 +109,9 @@ const pollInterval = 200 * time.Millisecond
 
 // OpenLog opens a stream that mirrors the log, or the log itself if stream is empty.
 func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, func(), error) {
+	if i.API.URL != "" {
+		return nil, nil, clierr.Usage("this command reads the log, which the HTTP API does not serve", "use --data DIR, or --nats URL --nkey FILE")
+	}
 	c, err := i.Dial()
 	if err != nil {
 		return nil, nil, err

@@ -26,6 +26,7 @@ type Target struct {
 	NATS  string // URL of a NATS server
 	NKey  string // file with the user's seed
 	TLSCA string // file with the certificates to trust
+	API   API
 }
 
 // user splits As. Each part is empty if As omits it.
@@ -39,6 +40,10 @@ func (t Target) user() (tenant events.Tenant, name string) {
 // Tenant returns the user's tenant, or the default tenant.
 func (t Target) Tenant() events.Tenant {
 	tenant, _ := t.user()
+	if t.API.URL != "" {
+		who, _ := t.tokenUser() // the command reports the error when it connects
+		tenant = cmp.Or(who.Tenant, tenant)
+	}
 	return cmp.Or(tenant, home.DefaultTenant)
 }
 
@@ -47,6 +52,8 @@ func (t Target) Tenant() events.Tenant {
 // only the node's address and certificate.
 func (t Target) Identity(role events.Role) (who Identity, err error) {
 	switch {
+	case t.API.URL != "" || t.API.TokenFile != "":
+		who, err = t.tokenUser()
 	case t.NATS == "" && t.NKey == "":
 		who, err = t.local(role)
 	case t.NATS == "" || t.NKey == "":
@@ -94,6 +101,9 @@ func (t Target) local(role events.Role) (Identity, error) {
 // ExplainDenial adds a hint to err if the NATS server denied a request that needs role to a user
 // whom the target specifies. It returns any other error unchanged.
 func (t Target) ExplainDenial(role events.Role, err error) error {
+	if t.API.URL != "" {
+		return t.explainAPIError(role, err)
+	}
 	if !errors.Is(err, client.ErrDenied) || t.As == "" && t.NKey == "" {
 		return err
 	}

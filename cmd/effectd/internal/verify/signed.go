@@ -37,7 +37,7 @@ func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
 		}
 		return []checkpoint.Verifier{parsed}, nil
 	}
-	if h, err := home.Open(t.Data, ""); err == nil && t.NATS == "" {
+	if h, err := home.Open(t.Data, ""); err == nil && !t.IsRemote() {
 		if keys, err := h.HeadKeys(); err == nil {
 			return keys, nil
 		}
@@ -107,8 +107,8 @@ func requestHead(ctx context.Context, t connect.Target) (signed wire.Consistency
 		return signed, err
 	}
 	defer l.Close()
-	if signed, err = l.Consistency(ctx, wire.ConsistencyRequest{}); err == nil {
-		return signed, nil
+	if signed, err = l.Consistency(ctx, wire.ConsistencyRequest{}); err == nil || l.Conn() == nil {
+		return signed, t.ExplainDenial(events.RoleAuditor, err)
 	}
 	js, err := jetstream.New(l.Conn())
 	if err == nil {

@@ -1,0 +1,79 @@
+package connect
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An API specifies the HTTP API of a ledger and a token. If URL is empty, NATS is used.
+type API struct {
+	URL       string
+	TokenFile string
+	Token     string // used if TokenFile is empty
+}
+
+// IsRemote reports whether the target specifies a ledger without its data directory.
+func (t Target) IsRemote() bool { return t.NATS != "" || t.API.URL != "" }
+
+// tokenUser returns the identity of the token's user. A key is needed only to sign.
+func (t Target) tokenUser() (Identity, error) {
+	switch {
+	case t.NATS != "":
+		return Identity{}, clierr.Usage("--api-url and --nats cannot be used together", "pass only one of them")
+	case t.API.URL == "":
+		return Identity{}, clierr.Usage("--api-token-file requires --api-url", "pass --api-url URL, or set EFFECTD_URL")
+	case t.API.Token == "" && t.API.TokenFile == "":
+		return Identity{}, clierr.Usage("the HTTP API requires a token", "pass --api-token-file FILE, or set EFFECTD_TOKEN; the ledger's "+
+			"owner creates a token with effectd user token NAME")
+	}
+	who := Identity{API: t.API, SeedFile: t.NKey}
+	c, err := who.dialAPI()
+	if err != nil {
+		return who, err
+	}
+	defer c.Close()
+	user := c.User()
+	tenant, name, _ := strings.Cut(string(user), "/")
+	who.Tenant, who.Principal = events.Tenant(tenant), events.Principal(name)
+	if t.As != "" && t.As != name && t.As != string(user) {
+		return who, clierr.Usage(fmt.Sprintf("the token belongs to %s, not to %s", user, t.As), "omit --as, or use that user's token")
+	}
+	if h, err := home.Open(t.Data, ""); err == nil && t.NKey == "" {
+		who.SeedFile, _ = h.KeyFile(who.Tenant, who.Principal) // Sign reports a missing key
+	}
+	return who, nil
+}
+
+func (i Identity) dialAPI() (*client.Client, error) {
+	cfg := client.Config{APIURL: i.API.URL, TokenFile: i.API.TokenFile, TLS: i.Trust}
+	if cfg.TokenFile == "" {
+		cfg.Token = i.API.Token
+	}
+	return client.Open(context.Background(), cfg) // it does not connect
+}
+
+// explainAPIError adds a hint to an error of the HTTP API whose default hint concerns a local node.
+func (t Target) explainAPIError(role events.Role, err error) error {
+	refusal := new(wire.Error)
+	errors.As(err, &refusal)
+	switch {
+	case errors.As(err, new(*clierr.HintError)), errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, client.ErrNoAnswer):
+		return err
+	case refusal.Code == wire.Forbidden:
+		return clierr.Hint(err, "use the token of a user who may do this, such as one with the role %s", role)
+	case errors.Is(err, client.ErrNeedsNATS):
+		return clierr.Hint(err, "use --data DIR, or --nats URL --nkey FILE")
+	case errors.Is(err, client.ErrUnreachable):
+		return clierr.Hint(err, "check that a node is running and that its ready line has the api_url %s", t.API.URL)
+	}
+	return err
+}

@@ -1,0 +1,102 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+)
+
+// APIResult is the result of [RunAPI].
+type APIResult struct {
+	Rows []APIRow `json:"rows"`
+}
+
+// An APIRow contains the figures for one number of requests in flight.
+type APIRow struct {
+	InFlight      int       `json:"in_flight"`
+	HTTPPerS      float64   `json:"http_per_s"` // settled effects per second
+	NATSPerS      float64   `json:"nats_per_s"`
+	Ratio         float64   `json:"ratio"` // http_per_s divided by nats_per_s
+	HTTPSettledMS Quantiles `json:"http_settled_ms"`
+	NATSSettledMS Quantiles `json:"nats_settled_ms"`
+}
+
+// RunAPI measures effects that are submitted through the HTTP API, and compares them with effects
+// that are submitted over NATS, in alternating rounds (B1).
+func RunAPI(ctx context.Context, o Options) (APIResult, error) {
+	if err := o.Validate(); err != nil {
+		return APIResult{}, err
+	}
+	b := &bench{Options: o.withDefaults()}
+	b.all = len(b.InFlight) * 2 * rounds
+	var result APIResult
+	for _, n := range b.InFlight {
+		var byHTTP, byNATS tally
+		err := alternate(func() error { return b.apiRound(ctx, true, n, &byHTTP) }, func() error { return b.apiRound(ctx, false, n, &byNATS) })
+		if err != nil {
+			return APIResult{}, fmt.Errorf("bench: %w", err)
+		}
+		row := APIRow{
+			InFlight:      n,
+			HTTPPerS:      rate(byHTTP.settled.within, byHTTP.settled.elapsed),
+			NATSPerS:      rate(byNATS.settled.within, byNATS.settled.elapsed),
+			HTTPSettledMS: quantilesOf(byHTTP.settled.latencies),
+			NATSSettledMS: quantilesOf(byNATS.settled.latencies),
+		}
+		row.Ratio = quotient(row.HTTPPerS, row.NATSPerS, 3)
+		result.Rows = append(result.Rows, row)
+	}
+	return result, nil
+}
+
+func (b *bench) apiRound(ctx context.Context, byHTTP bool, n int, sum *tally) error {
+	b.step("%d in flight: %s", n, map[bool]string{true: "HTTP", false: "NATS"}[byHTTP])
+	return b.withScratchDir(func(dir string) error {
+		r, err := openRealAs(ctx, dir, &real{service: &service{sent: b.sent}, api: "127.0.0.1:0"})
+		if err != nil {
+			return err
+		}
+		if byHTTP {
+			err = r.switchToHTTP(ctx)
+		}
+		if err == nil {
+			_, err = b.settle(ctx, r, n, sum)
+		}
+		return errors.Join(err, r.close(ctx))
+	})
+}
+
+// switchToHTTP replaces the producer's NATS connections with clients of the HTTP API.
+func (r *real) switchToHTTP(ctx context.Context) error {
+	h, err := home.Open(r.node.Ready().Data, "")
+	if err != nil {
+		return err
+	}
+	users, err := h.Users()
+	if err != nil {
+		return err
+	}
+	var user events.User
+	for _, u := range users {
+		if u.Principal == producer {
+			user = u
+		}
+	}
+	token, _, err := h.IssueToken(user, 0)
+	if err == nil {
+		err = r.node.Reload(ctx)
+	}
+	closeAll(r.producers)
+	r.producers = nil
+	for err == nil && len(r.producers) < connections {
+		var c *client.Client
+		if c, err = client.Open(ctx, client.Config{APIURL: r.node.Ready().APIURL, Token: token}); err == nil {
+			r.producers = append(r.producers, c)
+		}
+	}
+	return err
+}

@@ -1,0 +1,188 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// ErrNeedsNATS is returned by a client of the HTTP API for the request queue and for executors.
+var ErrNeedsNATS = errors.New("not available over the HTTP API; connect with a NATS URL and a key")
+
+const (
+	connectTimeout = 5 * time.Second
+	// idleTimeout is shorter than the idle timeout of a node and of common proxies. A connection
+	// that the server closes during a request would make its outcome unknown.
+	idleTimeout = 30 * time.Second
+)
+
+// An httpTransport sends requests to the HTTP API.
+//
+// net/http repeats a POST only if it wrote none of its bytes, unless the request has an
+// Idempotency-Key header. This transport never sets that header, follows no redirect, and uses only
+// HTTP/1.1, so each request reaches a server at most once (C2).
+type httpTransport struct {
+	base      string // the URL up to the verb
+	subjects  string // the prefix of the user's subjects
+	token     string
+	tokenFile string
+	pool      *http.Transport
+	closed    context.Context // canceled by close
+	cancel    context.CancelFunc
+}
+
+// openHTTP returns a client of the HTTP API. It does not connect yet.
+func openHTTP(cfg Config) (*Client, error) {
+	at, err := url.Parse(cfg.APIURL)
+	switch {
+	case err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" || at.User != nil || strings.ContainsAny(cfg.APIURL, "?#"):
+		return nil, errors.New("the URL of the HTTP API must have the form https://HOST[:PORT][/PATH]")
+	case cfg.URL != "" || cfg.KeyFile != "" || cfg.Data != "":
+		return nil, errors.New("APIURL cannot be combined with URL, KeyFile or Data")
+	case (cfg.Token == "") == (cfg.TokenFile == ""):
+		return nil, errors.New("APIURL requires exactly one of Token and TokenFile")
+	}
+	t := &httpTransport{token: strings.TrimSpace(cfg.Token), tokenFile: cfg.TokenFile}
+	if t.tokenFile != "" {
+		if t.token, err = readToken(t.tokenFile); err != nil {
+			return nil, err
+		}
+	}
+	tenant, name, ok := wire.UserOfToken(t.token)
+	if !ok {
+		return nil, tokenRejected{wire.NewError(wire.Unauthenticated, "the token does not have the form effectd.TENANT.NAME.SECRET")}
+	}
+	if user := events.ActorOf(tenant, name); cfg.User != "" && cfg.User != string(name) && cfg.User != string(user) {
+		return nil, fmt.Errorf("the token belongs to %s, not to %s", user, cfg.User)
+	}
+	t.base = strings.TrimSuffix(strings.TrimRight(cfg.APIURL, "/"), "/v1") + wire.HTTPPrefix
+	t.subjects = wire.APISubject(tenant, name, "")
+	t.pool = &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		TLSClientConfig: cfg.TLS.Clone(), TLSHandshakeTimeout: connectTimeout, Protocols: new(http.Protocols),
+		MaxIdleConnsPerHost: 2 * maxInFlight, IdleConnTimeout: idleTimeout, DisableCompression: true}
+	t.pool.Protocols.SetHTTP1(true)
+	t.closed, t.cancel = context.WithCancel(context.Background())
+	return &Client{link: t, tenant: tenant, principal: name, calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight)}, nil
+}
+
+// readToken reads a token, tolerating the encodings and white space that editors introduce.
+func readToken(file string) (string, error) {
+	text, err := os.ReadFile(file)
+	if err == nil {
+		text, err = events.PlainText(text)
+	}
+	if err != nil {
+		return "", fmt.Errorf("read token file: %w", err)
+	}
+	return string(bytes.TrimSpace(text)), nil
+}
+
+// currentToken returns the token in the file if it belongs to the same user, so that a running
+// program picks up a replacement. Otherwise it returns the original token.
+func (t *httpTransport) currentToken() string {
+	if t.tokenFile == "" {
+		return t.token
+	}
+	token, _ := readToken(t.tokenFile) // empty after an error
+	if tenant, name, ok := wire.UserOfToken(token); !ok || wire.APISubject(tenant, name, "") != t.subjects {
+		return t.token
+	}
+	return token
+}
+
+// RequestMsgWithContext sends the request that m describes. Its errors already tell the caller
+// whether the request may have been processed.
+func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
+	verb, isVerb := strings.CutPrefix(m.Subject, t.subjects)
+	switch {
+	case !isVerb:
+		return nil, ErrNeedsNATS
+	case t.IsClosed():
+		return nil, errClosed
+	case len(m.Data) > wire.MaxHTTPBody:
+		return nil, fmt.Errorf("request too large: %w", nats.ErrMaxPayload)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(t.closed, cancel)()
+	var connected atomic.Bool // no byte of the request is written before it has a connection
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, t.base+verb, bytes.NewReader(m.Data))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	request.Header = http.Header{"Authorization": {"Bearer " + t.currentToken()}, "Content-Type": {"application/json"}}
+	for name := range m.Header {
+		request.Header.Set(name, m.Header.Get(name))
+	}
+	response, err := t.pool.RoundTrip(request)
+	if err != nil && !connected.Load() {
+		return nil, fmt.Errorf("%w: connect to %s: %w", ErrUnreachable, request.URL.Host, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w from %s: %w", ErrNoAnswer, request.URL.Host, err)
+	}
+	defer response.Body.Close()
+	var body bytes.Buffer
+	body.Grow(int(min(max(response.ContentLength, 0), wire.MaxHTTPBody)) + bytes.MinRead)
+	if _, err := body.ReadFrom(io.LimitReader(response.Body, 2*wire.MaxHTTPBody)); err != nil {
+		return nil, fmt.Errorf("%w: read the response of %s: %w", ErrNoAnswer, request.URL.Host, err)
+	}
+	return parseResponse(request.URL, response, body.Bytes())
+}
+
+// parseResponse converts the ledger's response to a NATS reply. Any other response, such as the
+// error page of a proxy, proves nothing, because the proxy may have forwarded the request.
+func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error) {
+	isJSON := strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
+	isFramed := r.ContentLength >= 0 || events.Raw(body).IsValid() // otherwise it may be truncated
+	if r.StatusCode == http.StatusOK && isJSON && isFramed && len(body) <= wire.MaxHTTPBody {
+		return &nats.Msg{Data: body}, nil
+	}
+	var reply wire.ErrorReply
+	if json.Unmarshal(body, &reply) == nil && reply.Error != nil {
+		code := reply.Error.Code
+		// A code of a later version is known only by the header, which a proxy may remove.
+		if wire.Codes()[code] == r.StatusCode || code != "" && string(code) == r.Header.Get(wire.HTTPHeaderError) {
+			if code == wire.Unauthenticated {
+				return nil, tokenRejected{reply.Error}
+			}
+			return &nats.Msg{Data: body, Header: nats.Header{wire.HeaderErrorCode: {strconv.Itoa(r.StatusCode)}}}, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: %s returned status %d with %q, which is not a reply of effectd; check the URL and any proxy",
+		ErrNoAnswer, to, r.StatusCode, cmp.Or(r.Header.Get("Content-Type"), "no content type"))
+}
+
+// tokenRejected is the refusal of a token. It also matches [ErrDenied].
+type tokenRejected struct{ refusal *wire.Error }
+
+func (e tokenRejected) Error() string   { return e.refusal.Error() }
+func (e tokenRejected) Unwrap() []error { return []error{e.refusal, ErrDenied} }
+
+func (t *httpTransport) IsClosed() bool    { return t.closed.Err() != nil }
+func (t *httpTransport) IsConnected() bool { return !t.IsClosed() }
+func (t *httpTransport) LastError() error  { return nil }
+
+func (t *httpTransport) close() {
+	t.cancel()
+	t.pool.CloseIdleConnections()
+}

@@ -1,0 +1,57 @@
+package schema
+
+import (
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// OpenAPI returns the OpenAPI 3.1 document of the HTTP API in canonical form, using the schemas of
+// [All]. version is the program version.
+func OpenAPI(version string) events.Raw {
+	all, schemas, paths := objects(), object{}, object{}
+	content := func(names ...string) object {
+		var refs []object
+		for _, name := range names {
+			schemas[name] = all[name]
+			refs = append(refs, ref("components", "schemas", name))
+		}
+		if len(refs) > 1 {
+			return object{"application/json": object{"schema": object{"anyOf": refs}}}
+		}
+		return object{"application/json": object{"schema": refs[0]}}
+	}
+	refusal := ref("components", "responses", "refusal")
+	for _, v := range wire.Verbs() {
+		group, _, _ := strings.Cut(string(v), ".")
+		paths[wire.HTTPPrefix+string(v)] = object{"post": object{
+			"operationId": strings.NewReplacer(".", "_", "-", "_").Replace(string(v)),
+			"summary":     summaries[v],
+			"tags":        []string{group},
+			"requestBody": object{"required": true, "content": content("request." + string(v))},
+			"responses":   object{"200": object{"description": "The reply.", "content": content(RepliesOf(v)...)}, "4XX": refusal, "5XX": refusal},
+		}}
+	}
+	return events.CanonicalOf(object{
+		"openapi": "3.1.0",
+		"info": object{
+			"title": "effectd", "version": version,
+			"description": "Governs external effects. Each request acts as the user of its token. If a response is lost, repeat the " +
+				"request with the same run_id and causal_id, which never creates a second effect.",
+			"license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
+		},
+		"servers":  []object{{"url": "http://127.0.0.1:8222", "description": "The default address. The node's ready line has its api_url."}},
+		"security": []object{{"token": []string{}}},
+		"paths":    paths,
+		"components": object{
+			"responses": object{"refusal": object{
+				"description": "A refusal. After commit_unknown, wait_timeout or token_invalidated, the request may have taken effect.",
+				"headers":     object{wire.HTTPHeaderError: object{"description": "The code of the error.", "schema": object{"type": "string"}}},
+				"content":     content("reply.error"),
+			}},
+			"schemas":         schemas,
+			"securitySchemes": object{"token": object{"type": "http", "scheme": "bearer", "description": "A token from effectd user token."}},
+		},
+	})
+}

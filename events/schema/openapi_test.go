@@ -1,0 +1,71 @@
+package schema
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// openAPIValidator checks a document against the published OpenAPI schema, and resolves its
+// references. .ci/tools installs it.
+const openAPIValidator = "../../bin/node_modules/.bin/validate-api"
+
+func TestOpenAPIIsValid(t *testing.T) {
+	tiertest.System(t)
+	if _, err := os.Stat(openAPIValidator); err != nil {
+		t.Skipf("the OpenAPI validator is not installed: %v", err)
+	}
+	validate := func(document string) (string, error) {
+		file := filepath.Join(t.TempDir(), "openapi.json")
+		if err := os.WriteFile(file, []byte(document), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.CommandContext(t.Context(), openAPIValidator, file).CombinedOutput()
+		return string(out), err
+	}
+	document := string(OpenAPI("1.0.0"))
+	if out, err := validate(document); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+	if _, err := validate(strings.Replace(document, "#/components/schemas/reply.task", "#/components/schemas/absent", 1)); err == nil {
+		t.Error("the validator accepts an invalid document")
+	}
+}
+
+// Every verb has a path, with the schemas that describe it over NATS.
+func TestOpenAPIIsComplete(t *testing.T) {
+	type components struct {
+		Schemas map[string]any `json:"schemas"`
+	}
+	var open, async struct {
+		Paths      map[string]map[string]any `json:"paths"`
+		Components components                `json:"components"`
+	}
+	if err := json.Unmarshal(OpenAPI("1.0.0"), &open); err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(AsyncAPI("1.0.0"), &async); err != nil {
+		t.Fatal(err)
+	}
+	if len(open.Paths) != len(wire.Verbs()) {
+		t.Errorf("%d paths for %d verbs", len(open.Paths), len(wire.Verbs()))
+	}
+	for _, v := range wire.Verbs() {
+		if open.Paths["/v1/"+string(v)]["post"] == nil {
+			t.Errorf("%s has no path", v)
+		}
+		for _, name := range append(RepliesOf(v), "request."+string(v), "reply.error") {
+			if got := open.Components.Schemas[name]; got == nil || !reflect.DeepEqual(got, async.Components.Schemas[name]) {
+				t.Errorf("%s: schema %s is missing or differs", v, name)
+			}
+		}
+	}
+}
