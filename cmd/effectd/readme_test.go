@@ -41,6 +41,9 @@ var continuesMark = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -->$`)
 // tutorialService is the address of the tutorial's HTTP service. Tests use a free port instead.
 const tutorialService = "127.0.0.1:8099"
 
+// defaultAPI is the default URL of the HTTP API. Tests use the URL of the page's node instead.
+const defaultAPI = "http://127.0.0.1:8222"
+
 func blocksOf(text string) (out []block) {
 	for _, m := range fenced.FindAllStringSubmatch(text, -1) {
 		out = append(out, block{m[1], m[2]})
@@ -100,6 +103,13 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	}
 	if before, ok := strings.CutPrefix(b.mark, "after "); ok {
 		b = block{text: before + "\n" + b.text}
+	}
+	if strings.Contains(b.text, defaultAPI) { // another page's node may have that port
+		node, err := nodefile.Read(filepath.Join(dir, "effectd-data"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.text = strings.ReplaceAll(b.text, defaultAPI, node.APIURL)
 	}
 	source, err := filepath.Abs("../..")
 	if err != nil {

@@ -88,7 +88,8 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wir
 		return nil, tooLarge(limit)
 	}
 	conn := http.NewResponseController(w)
-	_ = conn.SetReadDeadline(time.Now().Add(TransferTimeout)) // it fails only on a closed connection
+	// it fails only on a closed connection
+	_ = conn.SetReadDeadline(time.Now().Add(TransferTimeout))
 	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):

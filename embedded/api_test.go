@@ -1,0 +1,232 @@
+package embedded_test
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// issueToken gives a user of the tenant main a token.
+func (r *rig) issueToken(who string) (token, id string) {
+	r.Helper()
+	users, err := r.home().Users()
+	if err != nil {
+		r.Fatal(err)
+	}
+	token, t, err := r.home().IssueToken(users[slices.IndexFunc(users, func(u events.User) bool { return string(u.Principal) == who })], 0)
+	if err != nil {
+		r.Fatal(err)
+	}
+	r.reload()
+	return token, t.ID
+}
+
+func (r *rig) revokeToken(user events.Actor, id string) {
+	r.Helper()
+	if err := r.home().RevokeToken(user, id); err != nil {
+		r.Fatal(err)
+	}
+	r.reload()
+}
+
+// overHTTP returns a client of the node's HTTP API.
+func (r *rig) overHTTP(token string) *client.Client {
+	r.Helper()
+	c, err := client.Open(r.Context(), client.Config{APIURL: r.node.Ready().APIURL, Token: token})
+	if err != nil {
+		r.Fatal(err)
+	}
+	r.Cleanup(c.Close)
+	return c
+}
+
+// post sends a body unchanged, and returns the status and the body of the response.
+func post(t testing.TB, url, token, body string) (int, string) {
+	t.Helper()
+	request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(body))
+	request.Header.Set("Authorization", "Bearer "+token)
+	request.Header.Set("Origin", "https://elsewhere.test")
+	request.Close = true
+	response, err := http.DefaultTransport.RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return response.StatusCode, string(text)
+}
+
+// For every role, verb and request, HTTP returns what NATS returns. Each request is first sent once
+// by HTTP, so that the two compared requests see the same state.
+func TestHTTPMatchesNATS(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	r := newRig(t, s)
+	r.write("policy.cedar", largePolicy+`permit (principal, action in [Action::"settle", Action::"acknowledge"], resource);`)
+	r.opts.Console = "127.0.0.1:0"
+	r.start()
+	r.openTask("shop", 100_000)
+	s.setHandler(dropConnection)
+	lost, err := r.trySubmit(charge("r", "lost", 6), wire.WaitTerminal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
+	if err != nil {
+		t.Fatal(err)
+	}
+	requests := r.requestsByVerb(r.submitForApproval("waits", 2000), held, lost)
+	// These verbs would start a send, which changes the state in the background.
+	r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"})
+	client.Call[any, any](t.Context(), r.as("approver"), wire.PermitDeny, requests[wire.PermitDeny])
+	// These replies contain the time, or figures that change in the background.
+	volatile := []wire.Verb{wire.LedgerStatus, wire.LedgerUsage, wire.LedgerConfirm, wire.DenialsRead, wire.ProofInclusion, wire.ProofConsistency}
+	succeeded := 0
+	for _, role := range everyRole {
+		token, _ := r.issueToken(string(role))
+		for _, verb := range wire.Verbs() {
+			url := r.node.Ready().APIURL + wire.HTTPPrefix + string(verb)
+			valid, _ := json.Marshal(requests[verb])
+			if !slices.Contains(natsserver.Verbs(role), verb) {
+				_, err := client.Call[any, any](t.Context(), r.as(string(role)), verb, requests[verb])
+				if status, body := post(t, url, token, string(valid)); !errors.Is(err, client.ErrDenied) || status != 403 || !strings.Contains(body, `"forbidden"`) {
+					t.Errorf("%s calls %s: by NATS %v, by HTTP %d %s", role, verb, err, status, body)
+				}
+				continue
+			}
+			post(t, url, token, string(valid))
+			for _, request := range []string{string(valid), `{"unknown":1}`, `{"a":1,"a":1}`} {
+				status, body := post(t, url, token, request)
+				m, err := r.as(string(role)).Conn().Request(wire.APISubject("main", events.Principal(role), verb), []byte(request), waitTimeout)
+				if err != nil {
+					t.Fatal(err)
+				}
+				want := http.StatusOK
+				if code := m.Header.Get(wire.HeaderError); code != "" {
+					want = wire.Code(code).Status()
+				} else if succeeded++; slices.Contains(volatile, verb) {
+					body = string(m.Data)
+				}
+				if diff := cmp.Diff(string(m.Data), body); status != want || diff != "" {
+					t.Errorf("%s calls %s with %s: status %d, want %d (-NATS +HTTP):\n%s", role, verb, request, status, want, diff)
+				}
+			}
+		}
+	}
+	if succeeded < len(wire.Verbs()) {
+		t.Errorf("only %d requests succeeded", succeeded)
+	}
+	s.wantSends(t, 1)
+}
+
+// checkRevocationEndsWaits revokes a token on owner while a command and a read wait on serving.
+func checkRevocationEndsWaits(t *testing.T, s *service, owner, serving *rig) {
+	token, id := owner.issueToken("producer")
+	c := serving.overHTTP(token)
+	arrived, unblock := s.holdResponses()
+	defer close(unblock)
+	request, long := charge("r", "revoked", 5), wire.MaxWait.Milliseconds()
+	submitted, read := make(chan error, 1), make(chan error, 1)
+	go func() {
+		_, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: long})
+		submitted <- err
+	}()
+	receive(t, "the send", arrived)
+	go func() {
+		_, err := c.Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "revoked", Wait: wire.WaitTerminal, TimeoutMS: long})
+		read <- err
+	}()
+	owner.revokeToken("main/producer", id)
+	_, err := c.Status(t.Context())
+	wantRefusal(t, err, wire.Unauthenticated)
+	_, err = c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5)})
+	wantRefusal(t, err, wire.Unauthenticated)
+	wantRefusal(t, receive(t, "the reply to the command", submitted), wire.TokenInvalidated)
+	wantRefusal(t, receive(t, "the reply to the read", read), wire.Unauthenticated)
+}
+
+// A token survives a restart, and its revocation also ends the requests that are waiting.
+func TestTokenRevocation(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	r := startRig(t, s)
+	token, _ := r.issueToken("producer")
+	r.opts.API = "127.0.0.1:0"
+	r.restart()
+	if _, err := r.overHTTP(token).Status(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	checkRevocationEndsWaits(t, s, r, r)
+}
+
+// A standby forwards commands, sees a token and its revocation at once, and keeps serving when it
+// takes over.
+func TestHTTPOnStandby(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	_, leader, standby := newPair(t, s)
+	standby.opts.API = "127.0.0.1:0"
+	standby.restart()
+	token, _ := leader.issueToken("producer")
+	c := standby.overHTTP(token)
+	request := wire.SubmitRequest{PrepareRequest: charge("r", "one", 5), Wait: wire.WaitTerminal, TimeoutMS: time.Minute.Milliseconds()}
+	first, err := c.Submit(t.Context(), request)
+	if err != nil || standby.node.Writes() {
+		t.Fatal(err, standby.node.Ready())
+	}
+	wantSettled(t, first, events.OutcomeSucceeded)
+	for body, want := range map[string]int{`{"a":1,"a":1}`: 400, "\xff": 400, "": 400, strings.Repeat(" ", wire.MaxHTTPBody+1): 413} {
+		if status, reply := post(t, standby.node.Ready().APIURL+"/v1/effect.submit", token, body); status != want {
+			t.Errorf("%.20q: %d %s", body, status, reply)
+		}
+	}
+	_, err = client.Call[any, any](t.Context(), c, wire.LedgerUpgrade, wire.EmptyRequest{})
+	wantRefusal(t, err, wire.Forbidden)
+	checkRevocationEndsWaits(t, s, leader, standby)
+
+	leader.stop()
+	if again, err := c.Submit(t.Context(), request); err != nil || !again.Repeat || again.EffectID != first.EffectID {
+		t.Error(err, show(again))
+	}
+}
+
+// Away from loopback, the API needs a certificate or a declared proxy.
+func TestHTTPNeedsTLSOrProxy(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, newService(t))
+	r.opts.API = "0.0.0.0:0"
+	if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "without TLS") {
+		t.Fatal(err)
+	}
+	r.opts.API, r.opts.Console = "", "0.0.0.0:0"
+	r.start()
+	token, _ := r.issueToken("producer")
+	check := func(announced string, want int) {
+		t.Helper()
+		ready := r.node.Ready()
+		if status, body := post(t, strings.TrimSuffix(ready.MetricsURL, "/metrics")+"/v1/ledger.status", token, ""); status != want || ready.APIURL != announced {
+			t.Errorf("api_url %q: %d %s", ready.APIURL, status, body)
+		}
+	}
+	check("", http.StatusForbidden)
+	r.write("effectd.yaml", "api: {url: \"https://ledger.test/\"}\n")
+	r.opts.API = "0.0.0.0:0"
+	r.restart()
+	check("https://ledger.test", http.StatusOK)
+}
